@@ -16,61 +16,98 @@ const COMPARISONS = {
   ">": (a, b) => a > b,
   ">=": (a, b) => a >= b,
 };
-/** Lua 5.1 keeps one constant for both 0 and -0. From a string, it calculates -0 when the script runs. */
+/**
+ * Lua 5.1 stores 0 and -0 as one constant of a function, so whichever comes first would replace the other. It does not
+ * calculate `-'0'` when it compiles, so that gives a true -0.
+ */
 const NEGATIVE_ZERO = { type: "unary", operator: "-", right: literal("0") };
 const MAX_REPEATS = 100;
 
 const isTruthy = ({ value }) => value !== null && value !== false;
 
-/** Returns the result of arithmetic on numbers; NaN for any other node. */
+/** Returns the result of arithmetic on numbers, or undefined if the node is anything else or has no result. */
 function numberOf({ type, value, operator, left, right }) {
   if (typeof value === "number") return value;
-  if (type === "unary") return operator === "-" ? -numberOf(right) : NaN;
-  if (!ARITHMETIC[operator]) return NaN;
+
+  if (type === "unary" && operator === "-") {
+    const operand = numberOf(right);
+    return operand === undefined ? undefined : -operand;
+  }
+
+  if (type !== "binary" || !ARITHMETIC[operator]) return undefined;
   const operands = [numberOf(left), numberOf(right)];
-  return operands.includes(NaN) ? NaN : ARITHMETIC[operator](...operands);
+  if (operands.includes(undefined)) return undefined;
+  const result = ARITHMETIC[operator](...operands);
+  return Number.isNaN(result) ? undefined : result;
 }
 
 /** Whether a node is a literal, or arithmetic such as `2 ^ 53`, which Lua calculates when it compiles. */
-export const isConstant = (node) => node.type === "literal" || !Number.isNaN(numberOf(node));
+export const isConstant = (node) => node.type === "literal" || numberOf(node) !== undefined;
 
 /** Returns a simpler form of a node whose children are folded. A statement may become several, or none. */
 export function fold(node) {
-  const { type, test, body, operator, left, right } = node;
-  if (type === "if" && test.type === "literal")
-    return fold({ type: "do", body: isTruthy(test) ? body : node.otherwise });
-  if (type === "do" && body.every((statement) => statement.type !== "local")) return body;
   if (Object.is(numberOf(node), -0)) return NEGATIVE_ZERO;
-  if (operator === "not" && right.type === "literal") return literal(!isTruthy(right));
-  if (type === "binary" && left.type === "literal") return foldBinary(node) ?? node;
-  if (type === "call") return foldRepetition(node) ?? node;
-  return node;
+
+  switch (node.type) {
+    case "if":
+      return foldIf(node);
+    case "do":
+      return foldBlock(node);
+    case "unary":
+      return foldNot(node);
+    case "binary":
+      return foldBinary(node);
+    case "call":
+      return foldRepetition(node);
+    default:
+      return node;
+  }
 }
 
-function foldBinary({ left, operator, right }) {
+function foldIf(node) {
+  if (node.test.type !== "literal") return node;
+  return foldBlock({ type: "do", body: isTruthy(node.test) ? node.body : node.otherwise });
+}
+
+/** `do … end` is needed only to end the scope of variables. */
+function foldBlock(node) {
+  return node.body.some(({ type }) => type === "local") ? node : node.body;
+}
+
+function foldNot(node) {
+  const { operator, right } = node;
+  return operator === "not" && right.type === "literal" ? literal(!isTruthy(right)) : node;
+}
+
+function foldBinary(node) {
+  const { left, operator, right } = node;
+  if (left.type !== "literal") return node;
   if (operator === "and") return isTruthy(left) ? right : left;
   if (operator === "or") return isTruthy(left) ? left : right;
-  if (right.type !== "literal") return;
+
+  if (right.type !== "literal") return node;
   const [a, b] = [left.value, right.value];
   if (operator === "==") return literal(a === b);
   if (operator === "~=") return literal(a !== b);
-  if (operator === ".." && typeof a === "string" && typeof b === "string") return literal(a + b);
-  if (typeof a !== "number" || typeof b !== "number") return;
+  if (operator === "..")
+    return typeof a === "string" && typeof b === "string" ? literal(a + b) : node;
+
+  if (typeof a !== "number" || typeof b !== "number") return node;
   if (COMPARISONS[operator]) return literal(COMPARISONS[operator](a, b));
-  // A literal has no sign, and JavaScript may round a power differently.
-  const result = ARITHMETIC[operator]?.(a, b);
-  if (operator !== "^" && result >= 0) return literal(result);
+
+  // JavaScript may round a power differently, and a literal has no sign.
+  if (operator === "^") return node;
+  const result = ARITHMETIC[operator](a, b);
+  return result >= 0 ? literal(result) : node;
 }
 
 /** `string.rep('d', 2)` is `'dd'`. */
-function foldRepetition({ base, method, values }) {
-  if (!isGlobal(base.base, "string") || base.key?.value !== "rep" || method) return;
+function foldRepetition(call) {
+  const { base, method, values } = call;
+  const isStringRep = isGlobal(base.base, "string") && base.key?.value === "rep" && !method;
+  if (!isStringRep || values.length !== 2) return call;
+
   const [text, count] = values.map(({ value }) => value);
-  if (
-    values.length === 2 &&
-    typeof text === "string" &&
-    Number.isInteger(count) &&
-    count <= MAX_REPEATS
-  )
-    return literal(text.repeat(count));
+  const isKnown = typeof text === "string" && Number.isInteger(count);
+  return isKnown && count <= MAX_REPEATS ? literal(text.repeat(count)) : call;
 }

@@ -22,71 +22,90 @@ const OWN_STATEMENT =
 const returnsIn = (tree) => findAll(tree, ({ type }) => type === "return");
 
 /**
+ * Returns a node or a list in which all calls are inlined. Rejects any function that would remain.
  * @param functions the definitions of the files' functions, by variable.
  * @param callers the definitions whose bodies are being inlined.
  */
 export function inlineCalls(tree, functions, callers = []) {
-  const visit = (child) => inlineCalls(child, functions, callers);
   if (Array.isArray(tree)) {
-    const at = tree.findIndex((node) => isGlobal(callOf(node)?.base, "plainLimit"));
-    if (at < 0) return tree.flatMap(visit);
-    return visit([...tree.slice(0, at), ...expandPlainLimit(tree.slice(at), functions)]);
-  }
-  if (tree.type === "function" || functions.has(tree.variable))
-    reject(
-      tree,
-      `the first stage cannot inline ${tree.variable?.name ?? "a function"} here`,
-      OWN_STATEMENT,
+    return expandDirectives(tree, functions).flatMap((node) =>
+      inlineCalls(node, functions, callers),
     );
+  }
+
+  if (tree.type === "function" || functions.has(tree.variable)) {
+    const name = tree.variable?.name ?? "a function";
+    reject(tree, `the first stage cannot inline ${name} here`, OWN_STATEMENT);
+  }
+
+  const definition = calleeOf(tree, functions);
+  if (!definition) return mapChildren(tree, (child) => inlineCalls(child, functions, callers));
+
   const call = callOf(tree);
-  const definition = functions.get(call?.base.variable) ?? call?.base;
-  if (definition?.type !== "function" || call.method) return mapChildren(tree, visit);
-  if (callers.includes(definition))
+  if (callers.includes(definition)) {
     reject(call, "the first stage cannot inline a recursive call", "Use a loop");
-  checkInlinable(definition);
+  }
+  const obstacle = findObstacle(definition);
+  if (obstacle)
+    reject(obstacle.node, `the first stage cannot inline ${obstacle.what}`, obstacle.remedy);
 
-  const visitBody = (body) => inlineCalls(body, functions, [...callers, definition]);
-  return inlineCall(tree, definition, visit, visitBody);
-}
-
-const unchanged = (tree) => tree;
-
-/** Returns the statements that replace the call `f(…)` or `local a, b = f(…)`. */
-export function inlineCall(
-  statement,
-  definition,
-  visitArguments = unchanged,
-  visitBody = unchanged,
-) {
-  const call = callOf(statement);
   const { variables, body } = duplicate(definition);
-  const statements = [...bind(variables, visitArguments(call.values)), ...visitBody(body)];
-  const results = statement.variables ?? [];
-  const count = call.isOpen ? results.length : 1;
-  return [...withResults(statements, results.slice(0, count)), local(results.slice(count), [])];
+  const parameters = bind(variables, inlineCalls(call.values, functions, callers));
+  const inlinedBody = inlineCalls(body, functions, [...callers, definition]);
+  return replaceCall(tree, [...parameters, ...inlinedBody]);
 }
 
-const returnInLoop = ({ body }) => returnsIn(findAll(body, ({ type }) => LOOPS.includes(type)))[0];
+/** Returns the statements that replace the call `f(…)` or `local a, b = f(…)`. The calls in its body stay. */
+export function inlineCall(statement, definition) {
+  const { variables, body } = duplicate(definition);
+  return replaceCall(statement, [...bind(variables, callOf(statement).values), ...body]);
+}
 
 export function canInline(definition) {
   const hasClosure = findAll(definition.body, ({ type }) => type === "function").length > 0;
-  return !hasClosure && !definition.hasVarargs && !returnInLoop(definition);
+  return !hasClosure && findObstacle(definition) === undefined;
 }
 
-function checkInlinable(definition) {
-  if (definition.hasVarargs)
-    reject(
-      definition,
-      "the first stage cannot inline a function with `...`",
-      "Name each parameter",
-    );
-  const exit = returnInLoop(definition);
-  if (exit)
-    reject(
-      exit,
-      "the first stage cannot inline a `return` in a loop",
-      "Use `break`, and return after the loop",
-    );
+/** Expands the first `plainLimit` of a block. Any later one moves into the branches of the first. */
+function expandDirectives(nodes, functions) {
+  const position = nodes.findIndex((node) => isGlobal(callOf(node)?.base, "plainLimit"));
+  if (position < 0) return nodes;
+  return [...nodes.slice(0, position), ...expandPlainLimit(nodes.slice(position), functions)];
+}
+
+/** Returns the definition of the function that a statement calls, if the linker knows it. */
+function calleeOf(statement, functions) {
+  const call = callOf(statement);
+  if (!call || call.method) return undefined;
+  return call.base.type === "function" ? call.base : functions.get(call.base.variable);
+}
+
+/** Returns what keeps a function from being inlined, if anything does. */
+function findObstacle(definition) {
+  if (definition.hasVarargs) {
+    return { node: definition, what: "a function with `...`", remedy: "Name each parameter" };
+  }
+
+  // A `return` becomes a `break`, which would leave only the loop.
+  const [exit] = returnsIn(findAll(definition.body, ({ type }) => LOOPS.includes(type)));
+  if (exit) {
+    return {
+      node: exit,
+      what: "a `return` in a loop",
+      remedy: "Use `break`, and return after the loop",
+    };
+  }
+}
+
+/** Returns statements that run `body`, and declare the variables of the calling statement with its results. */
+function replaceCall(statement, body) {
+  const variables = statement.variables ?? [];
+  // In `local a, b = (f())`, only `a` gets a result.
+  const resultCount = callOf(statement).isOpen ? variables.length : 1;
+  return [
+    ...withResults(body, variables.slice(0, resultCount)),
+    local(variables.slice(resultCount), []),
+  ];
 }
 
 /** Declares the parameters one by one, so that a table among them can be split. */
@@ -100,6 +119,7 @@ function withResults(body, results) {
   const [exit] = returnsIn(body);
   if (exit === undefined) return [{ type: "do", body }, local(results, [])];
   if (exit === body.at(-1)) return [...body.slice(0, -1), local(results, exit.values)];
+
   // In `repeat … until true`, a `break` takes the place of `return`.
   const once = rewrite(body, (node) => {
     if (node.type !== "return") return;

@@ -7,87 +7,119 @@ import { callOf, findAll, isGlobal, local, nameOf, reject, rewrite, walk } from 
 const isRequire = (statement) => isGlobal(callOf(statement)?.base, "require");
 
 /**
- * Returns the modules of all files. Each has its `body`, in which variables have replaced all fields of modules, and
- * its `imports`: the modules that it requires at its top level.
+ * Returns a module for each file: its `path`, the paths that it `imports` at its top level, and its `body`, in which
+ * variables have replaced all fields of modules.
  */
 export function readModules(files, mainPath) {
-  const modules = Object.entries(files).map(([path, text]) =>
-    path === mainPath ? { path, body: parse(path, text) } : readModule(path, text),
+  const parsed = Object.entries(files).map(([path, text]) =>
+    path === mainPath ? { path, body: parse(path, text) } : readLibrary(path, text),
   );
-  const libraries = modules.filter(({ path }) => path !== mainPath);
-  return modules.map((module) => Object.assign(module, resolveImports(module, libraries)));
+  const libraries = parsed.filter(({ path }) => path !== mainPath);
+  return parsed.map((file) => resolveImports(file, libraries));
 }
 
-function readModule(path, text) {
+/** A library is any file but the main one. `table` is its variable `M`, and `fields` has a variable for each name. */
+function readLibrary(path, text) {
   const statements = parse(path, text);
-  const exit = statements.at(-1)?.type === "return" ? statements.pop() : undefined;
+  const exit = statements.at(-1);
+  if (exit?.type !== "return") {
+    checkTopLevel(statements);
+    return { path, body: statements, table: undefined, fields: new Map() };
+  }
+
+  const beforeExit = statements.slice(0, -1);
+  checkTopLevel(beforeExit);
+  const declaration = findDeclaration(exit, beforeExit);
+  const [table] = declaration.variables;
+  const rest = beforeExit.filter((statement) => statement !== declaration);
+  return { path, table, ...declareFields(rest, table) };
+}
+
+function checkTopLevel(statements) {
   walk(statements, (node) => {
     if (node.type === "vararg") reject(node, "a file has no arguments", "Use `require`");
-    if (node.type === "return")
+    if (node.type === "return") {
       reject(node, "a file cannot return early", "Use `if`, and return in the last statement");
+    }
     return node.type !== "function";
   });
-
-  const declaration = exit && findDeclaration(exit, statements);
-  const table = declaration?.variables[0];
-  const fields = new Map();
-
-  // The first assignment to a field declares its variable.
-  const body = statements.flatMap((statement) => {
-    if (statement === declaration) return [];
-    const name = table && statement.targets?.length === 1 && fieldOf(statement.targets[0], table);
-    if (!name || fields.has(name)) return statement;
-    fields.set(name, { name, fullName: `${table.name}.${name}`, at: statement.at });
-    return local([fields.get(name)], statement.values);
-  });
-  return { path, body, table, fields };
 }
 
 /** Returns the statement `local M = {}` for the statement `return M`. */
 function findDeclaration(exit, statements) {
-  const table = exit.values.length === 1 && exit.values[0].variable;
-  const declaration = statements.find(({ variables }) => table && variables?.[0] === table);
-  const [value] = declaration?.variables.length === 1 ? declaration.values : [];
-  if (value?.type === "table" && value.values.length === 0) return declaration;
+  const returnsOneName = exit.values.length === 1 && exit.values[0].type === "name";
+  const declaration = statements.find(
+    (statement) =>
+      declaresEmptyTable(statement) && statement.variables[0] === exit.values[0]?.variable,
+  );
+  if (returnsOneName && declaration) return declaration;
   reject(exit, "a file can return only its module", "Declare that with `local M = {}`");
 }
 
-/** Returns "name" if the node is `table.name`. */
-function fieldOf({ type, base, key }, table) {
-  return type === "index" && base.variable === table && typeof key.value === "string" && key.value;
+function declaresEmptyTable({ type, variables, values }) {
+  if (type !== "local" || variables.length !== 1) return false;
+  return values[0]?.type === "table" && values[0].values.length === 0;
 }
 
-function resolveImports(module, libraries) {
-  const modulesByTable = new Map(module.table ? [[module.table, module]] : []);
-  const imports = module.body.filter(isRequire).map((statement) => {
-    const required = findRequired(statement, libraries);
-    if (statement.variables) modulesByTable.set(statement.variables[0], required);
-    return required;
-  });
+/** Turns the first assignment to each field, `M.name = value`, into `local name = value`. */
+function declareFields(statements, table) {
+  const body = [];
+  const fields = new Map();
+  for (const statement of statements) {
+    const hasOneTarget = statement.type === "assign" && statement.targets.length === 1;
+    const name = hasOneTarget ? fieldOf(statement.targets[0], table) : undefined;
+    if (!name || fields.has(name)) {
+      body.push(statement);
+      continue;
+    }
 
-  const statements = module.body.filter((statement) => !isRequire(statement));
-  const body = libraries.includes(module) ? statements : resolveLateImport(statements, libraries);
-  return { imports, body: replaceFields(body, modulesByTable) };
+    const variable = { name, fullName: `${table.name}.${name}`, at: statement.at };
+    fields.set(name, variable);
+    body.push(local([variable], statement.values));
+  }
+  return { body, fields };
+}
+
+/** Returns "name" if the node is `table.name`, and otherwise undefined. */
+function fieldOf({ type, base, key }, table) {
+  const isField = type === "index" && base.variable === table && typeof key.value === "string";
+  return isField ? key.value : undefined;
+}
+
+function resolveImports(file, libraries) {
+  const librariesByTable = new Map();
+  if (file.table) librariesByTable.set(file.table, file);
+
+  const imports = [];
+  for (const statement of file.body.filter(isRequire)) {
+    const library = findRequired(statement, libraries);
+    imports.push(library.path);
+    if (statement.type === "local") librariesByTable.set(statement.variables[0], library);
+  }
+
+  const statements = file.body.filter((statement) => !isRequire(statement));
+  const body = libraries.includes(file) ? statements : resolveLateImport(statements, libraries);
+  return { path: file.path, imports, body: replaceFields(body, librariesByTable) };
 }
 
 /**
- * A `require` in a block of main.lua loads the second stage. That statement then declares a variable for each field
- * that main.lua uses, and lists the fields themselves as its `entries`.
+ * A `require` in a block of the main file loads the second stage, which is the code that only some calls need. That
+ * statement then declares a variable for each field that the main file uses, and lists the fields as `entryPoints`.
  */
 function resolveLateImport(statements, libraries) {
-  const [late] = findAll(statements, (node) => node.type === "local" && isRequire(node));
-  if (!late) return statements;
+  const [lateImport] = findAll(statements, (node) => node.type === "local" && isRequire(node));
+  if (!lateImport) return statements;
 
-  const required = findRequired(late, libraries);
-  const [table] = late.variables;
-  const used = new Set(findAll(statements, () => true).map((node) => fieldOf(node, table)));
-  const entries = [...required.fields.values()].filter(({ name }) => used.has(name));
-  const fields = new Map(entries.map(({ name }) => [name, { name, at: late.at }]));
+  const library = findRequired(lateImport, libraries);
+  const [table] = lateImport.variables;
+  const accesses = findAll(statements, (node) => fieldOf(node, table) !== undefined);
+  const usedNames = new Set(accesses.map((node) => fieldOf(node, table)));
+  const entryPoints = [...library.fields.values()].filter(({ name }) => usedNames.has(name));
+  const fields = new Map(entryPoints.map(({ name }) => [name, { name, at: lateImport.at }]));
 
-  const marked = rewrite(statements, (node) =>
-    node === late ? { ...late, variables: [...fields.values()], entries } : undefined,
-  );
-  return replaceFields(marked, new Map([[table, { ...required, fields }]]));
+  const declaration = { ...lateImport, variables: [...fields.values()], entryPoints };
+  const declared = rewrite(statements, (node) => (node === lateImport ? declaration : undefined));
+  return replaceFields(declared, new Map([[table, { ...library, fields }]]));
 }
 
 /** The name in `require('name')` is the end of a file's path. */
@@ -98,35 +130,20 @@ function findRequired(statement, libraries) {
   reject(statement, `${name} is missing or ambiguous`, "Give the end of one file's path");
 }
 
-function replaceFields(body, modulesByTable) {
+/** Replaces each `M.name` by the variable of that field, and rejects any other use of `M`. */
+function replaceFields(body, librariesByTable) {
   return rewrite(body, (node) => {
-    if (modulesByTable.has(node.variable)) {
+    if (librariesByTable.has(node.variable)) {
       const { name } = node.variable;
       reject(node, `${name} is no table in the script`, `Only use its fields, as in ${name}.name`);
     }
 
-    const module = modulesByTable.get(node.base?.variable);
-    const name = module && fieldOf(node, node.base.variable);
+    const library = librariesByTable.get(node.base?.variable);
+    if (!library) return;
+    const name = fieldOf(node, node.base.variable);
     if (!name) return;
-    if (module.fields.has(name)) return { ...nameOf(module.fields.get(name)), at: node.at };
-    reject(node, `${module.path} has no field ${name}`, "Assign it at the top level of that file");
-  });
-}
 
-/**
- * Takes the declarations out of the modules whose variable is never assigned, and whose value `matches`.
- * Returns the values by variable.
- */
-export function extract(modules, assigned, matches) {
-  const found = new Map();
-  for (const module of modules) {
-    module.body = module.body.filter(({ type, variables, values }) => {
-      if (type !== "local" || variables.length !== values.length) return true;
-      if (variables.some((variable) => assigned.has(variable))) return true;
-      if (!values.every(matches)) return true;
-      for (const [at, variable] of variables.entries()) found.set(variable, values[at]);
-      return false;
-    });
-  }
-  return found;
+    if (library.fields.has(name)) return { ...nameOf(library.fields.get(name)), at: node.at };
+    reject(node, `${library.path} has no field ${name}`, "Assign it at the top level of that file");
+  });
 }

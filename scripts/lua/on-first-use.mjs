@@ -1,8 +1,16 @@
 // Links the second stage so that each function is defined on first use. A call of the Redis script needs a quarter of
 // them, and to define all would take most of its time.
 //
-// The functions become the elements of a table `F`, whose metatable defines a missing one. That also spares Lua 5.1 a
-// search: a function that captures a variable of the running function looks through all variables captured before.
+// The functions become the elements of a table `F`, whose metatable defines a missing one:
+//
+//     local F = { nil, nil }
+//     setmetatable(F, { __index = function(_, n)
+//       if n <= 1 then F[1] = function() … end else F[2] = function() … end end
+//       return F[n]
+//     end })
+//
+// That also spares Lua 5.1 a search: a function that captures a variable of the running function looks through all
+// variables captured before.
 
 import { canInline, inlineCall } from "./inline.mjs";
 import {
@@ -27,49 +35,77 @@ import {
  * Returns the statements of the second stage.
  * @param statements those of its files, without their constants and functions.
  * @param entry the statement that declares its entry points.
- * @param written the definitions of all functions, by variable.
+ * @param definitions those of all functions, by variable.
  * @param usage see USAGE in sources.mjs.
  */
-export function defineOnFirstUse(statements, entry, written, usage) {
-  checkDeclarations(statements, written);
-  const needed = neededBy(entry, inlineSome(neededBy(entry, written), entry, usage.inlined));
-  const functions = neededBy(entry, defineInTables(needed, entry));
-  const all = [...functions.keys()];
-  const together = usage.groups.map((names) => names.flatMap((name) => functionsNamed(name, all)));
-  const single = all.filter((variable) => !together.flat().includes(variable));
-  const rare = single.filter(({ at }) =>
-    usage.rareFiles.some((name) => at.includes(`/${name}.lua:`)),
-  );
-  const usual = single.filter((variable) => !rare.includes(variable));
-  const groups = [...together, ...[...usual, ...rare].map((variable) => [variable])];
+export function defineOnFirstUse(statements, entry, definitions, usage) {
+  checkDeclarations(statements, definitions);
 
-  const [table, self, number] = ["F", "_", "n"].map((name) => ({ ...entry.variables[0], name }));
-  const elements = new Map(
-    groups
-      .flat()
-      .map((variable, at) => [
-        variable,
-        { ...index(nameOf(table), literal(at + 1)), label: fullNameOf(variable) },
-      ]),
-  );
+  // Each step leaves functions that nothing refers to any more.
+  let functions = reachableFrom(entry, definitions);
+  functions = reachableFrom(entry, inlineSome(functions, entry, usage.inlined));
+  functions = reachableFrom(entry, defineInTables(functions, entry));
 
-  /** Returns a binary search for the group of function `n`. */
-  function search(part) {
-    if (part.length <= 1)
-      return part.flat().map((variable) => assign([nameOf(variable)], [functions.get(variable)]));
-    const [low, high] = [part.slice(0, part.length >> 1), part.slice(part.length >> 1)];
-    const last = elements.get(low.flat().at(-1)).key;
-    return [branch(binary(nameOf(number), "<=", last), search(low), search(high))];
-  }
+  const { frequent, rare } = groupFunctions([...functions.keys()], usage);
+  const groups = [...frequent, ...rare];
+  const table = { name: "F", at: entry.variables[0]?.at };
+  const elements = numberFunctions(groups.flat(), table);
 
-  const result = { type: "return", values: [index(nameOf(table), nameOf(number))] };
-  const define = { type: "function", variables: [self, number], body: [...search(groups), result] };
-  const field = { type: "field", key: literal("__index"), right: define };
+  // Reserving room spares Lua the growing of the table.
+  const reservedSlots = Array(functions.size - rare.length).fill(NIL);
   const setUp = [
-    local([table], [{ type: "table", values: Array(all.length - rare.length).fill(NIL) }]),
-    callGlobal("setmetatable", nameOf(table), { type: "table", values: [field] }),
+    local([table], [{ type: "table", values: reservedSlots }]),
+    callGlobal("setmetatable", nameOf(table), createMetatable(table, groups, functions, elements)),
   ];
   return substitute([...statements, ...setUp, entry], elements);
+}
+
+/** Returns the groups of functions that are defined together. A function in no group of `usage` is a group alone. */
+function groupFunctions(variables, usage) {
+  const listed = usage.groups.map((names) => functionsNamed(names, variables));
+  const unlisted = variables.filter((variable) => !listed.flat().includes(variable));
+
+  const isRare = ({ at }) => usage.rareFiles.some((file) => at.includes(`/${file}.lua:`));
+  const alone = (variable) => [variable];
+  return {
+    frequent: [...listed, ...unlisted.filter((variable) => !isRare(variable)).map(alone)],
+    rare: unlisted.filter(isRare).map(alone),
+  };
+}
+
+/** Returns the expressions `F[1]`, `F[2]` and so on, by the variable that each replaces. */
+function numberFunctions(variables, table) {
+  const elements = new Map();
+  for (const [position, variable] of variables.entries()) {
+    const element = index(nameOf(table), literal(position + 1));
+    elements.set(variable, { ...element, label: fullNameOf(variable) });
+  }
+  return elements;
+}
+
+/** Returns `{ __index = function(_, n) … end }`, which finds the group of function `n` by a binary search. */
+function createMetatable(table, groups, functions, elements) {
+  const ignored = { name: "_", at: table.at };
+  const number = { name: "n", at: table.at };
+  const define = (variable) => assign([nameOf(variable)], [functions.get(variable)]);
+
+  function search(candidates) {
+    if (candidates.length <= 1) return candidates.flat().map(define);
+
+    const middle = Math.floor(candidates.length / 2);
+    const lower = candidates.slice(0, middle);
+    const upper = candidates.slice(middle);
+    const lastOfLower = elements.get(lower.flat().at(-1)).key;
+    return [branch(binary(nameOf(number), "<=", lastOfLower), search(lower), search(upper))];
+  }
+
+  const exit = { type: "return", values: [index(nameOf(table), nameOf(number))] };
+  const handler = {
+    type: "function",
+    variables: [ignored, number],
+    body: [...search(groups), exit],
+  };
+  return { type: "table", values: [{ type: "field", key: literal("__index"), right: handler }] };
 }
 
 const fullNameOf = ({ fullName, name }) => fullName ?? name;
@@ -78,11 +114,14 @@ const mapDefinitions = (functions, change) =>
   new Map([...functions].map(([variable, definition]) => [variable, change(definition)]));
 
 /** Returns the functions that the entry points can reach. */
-function neededBy(entry, functions) {
-  const needed = usedIn(entry);
-  for (const variable of needed)
-    for (const used of usedIn(functions.get(variable) ?? [])) needed.add(used);
-  return new Map([...functions].filter(([variable]) => needed.has(variable)));
+function reachableFrom(entry, functions) {
+  const reached = usedIn(entry);
+  // The loop also visits the variables that it adds.
+  for (const variable of reached) {
+    if (!functions.has(variable)) continue;
+    for (const used of usedIn(functions.get(variable))) reached.add(used);
+  }
+  return new Map([...functions].filter(([variable]) => reached.has(variable)));
 }
 
 /**
@@ -91,21 +130,20 @@ function neededBy(entry, functions) {
  */
 function inlineSome(functions, entry, names) {
   const uses = countUses(functions, entry);
-  const named = names.flatMap((name) => functionsNamed(name, [...functions.keys()]));
+  const named = functionsNamed(names, [...functions.keys()]);
+  const isWanted = (variable) => uses.get(variable) === 1 || named.includes(variable);
   const inlined = new Map(
-    [...functions].filter(
-      ([variable, definition]) =>
-        (uses.get(variable) === 1 || named.includes(variable)) && canInline(definition),
-    ),
+    [...functions].filter(([variable, definition]) => isWanted(variable) && canInline(definition)),
   );
 
-  const inline = (node) => {
-    const { variable } = callOf(node)?.base ?? {};
-    if (!inlined.has(variable) || callOf(node).method) return;
+  function inline(node) {
+    const call = callOf(node);
+    const definition = inlined.get(call?.base.variable);
+    if (!definition || call.method) return;
+
     // The body may have further calls.
-    const statements = inlineCall(node, inlined.get(variable));
-    return rewrite(statements, inline);
-  };
+    return rewrite(inlineCall(node, definition), inline);
+  }
   return mapDefinitions(functions, (definition) => rewrite(definition, inline));
 }
 
@@ -127,28 +165,30 @@ function defineInTables(functions, entry) {
   return mapDefinitions(functions, (definition) => rewrite(definition, define));
 }
 
-function functionsNamed(name, all) {
-  const found = all.filter((variable) => fullNameOf(variable) === name);
-  if (found.length > 0) return found;
-  reject({ at: "scripts/lua/sources.mjs" }, `the second stage has no ${name}`, "Update USAGE");
+/** Returns the variables of functions that USAGE names. */
+function functionsNamed(names, variables) {
+  return names.flatMap((name) => {
+    const found = variables.filter((variable) => fullNameOf(variable) === name);
+    if (found.length > 0) return found;
+    return reject(
+      { at: "scripts/lua/sources.mjs" },
+      `the second stage has no ${name}`,
+      "Update USAGE",
+    );
+  });
 }
 
 /** The files have no order, so they must not act when they are loaded. */
 function checkDeclarations(statements, functions) {
   for (const statement of statements) {
-    if (statement.type !== "local")
-      reject(
-        statement,
-        "a file of the second stage has only declarations",
-        "Use `local`, or move this into a function",
-      );
+    if (statement.type === "local") continue;
+    const remedy = "Use `local`, or move this into a function";
+    reject(statement, "a file of the second stage has only declarations", remedy);
   }
+
   walk(statements, (node) => {
-    if (functions.has(node.variable))
-      reject(
-        node,
-        `${node.variable.name} is not defined yet`,
-        "Use it in a `local function` that is never assigned",
-      );
+    if (!functions.has(node.variable)) return;
+    const remedy = "Use it in a `local function` that is never assigned";
+    reject(node, `${node.variable.name} is not defined yet`, remedy);
   });
 }

@@ -37,44 +37,67 @@ class Reader {
     this.commentEnds = new Map(comments.map(({ range }) => range));
   }
 
-  at = (node) => `${this.path}:${node.loc.start.line}`;
-  read = (node) => ({ ...this[node.type](node), at: this.at(node) });
-  block = (statements) => this.scoped([], statements).body;
+  at(node) {
+    return `${this.path}:${node.loc.start.line}`;
+  }
 
-  declare = (node) => {
-    const variable = { name: node.name, at: this.at(node) };
-    this.scope.set(node.name, variable);
+  read(node) {
+    return { ...this[node.type](node), at: this.at(node) };
+  }
+
+  /** Brings a new variable into the current scope. */
+  declare(identifier) {
+    const variable = { name: identifier.name, at: this.at(identifier) };
+    this.scope.set(identifier.name, variable);
     return variable;
-  };
+  }
 
-  scoped(names, statements, hiddenName) {
+  block(statements) {
+    return this.scoped([], statements).body;
+  }
+
+  /** Reads statements in a new scope, which declares `identifiers`, and in which `hiddenName` is unknown. */
+  scoped(identifiers, statements, hiddenName) {
     const outer = this.scope;
     this.scope = new Map(outer);
-    const variables = names.map(this.declare);
+    const variables = identifiers.map((identifier) => this.declare(identifier));
     this.scope.delete(hiddenName);
-    const body = statements.map(this.read);
+    const body = statements.map((statement) => this.read(statement));
     this.scope = outer;
     return { variables, body };
   }
 
-  /** luaparse drops the parentheses of `(f())`. So look for a ")" after the list that does not end its `call`. */
+  /** Reads a list of expressions. If they are arguments, `call` is their call. */
   list(nodes, call) {
-    const values = nodes.map(this.read);
-    if (!["call", "vararg"].includes(values.at(-1)?.type)) return values;
-    let next = nodes.at(-1).range[1];
-    while (this.commentEnds.has(next) || this.source[next]?.trim() === "")
-      next = this.commentEnds.get(next) ?? next + 1;
-    values.at(-1).isOpen = this.source[next] !== ")" || next + 1 === call?.range[1];
+    const values = nodes.map((node) => this.read(node));
+    const last = values.at(-1);
+    if (last?.type === "call" || last?.type === "vararg") {
+      last.isOpen = !this.hasParentheses(nodes.at(-1), call);
+    }
     return values;
   }
 
-  target = (node) => {
+  /**
+   * `g(f())` passes all results of `f`, and `g((f()))` only the first, but luaparse gives both the same tree. So this
+   * looks in the source for a ")" after the node that does not end the call around it.
+   */
+  hasParentheses(node, call) {
+    let next = node.range[1];
+    while (this.commentEnds.has(next) || this.source[next]?.trim() === "") {
+      next = this.commentEnds.get(next) ?? next + 1;
+    }
+    const endsCall = next + 1 === call?.range[1];
+    return this.source[next] === ")" && !endsCall;
+  }
+
+  /** Reads the left side of an assignment. */
+  target(node) {
     const target = this.read(node);
     const { type, name } = target.base ?? target;
     if (type === "global")
       reject(target, `this changes the global ${name}`, "Use a local variable");
     return target;
-  };
+  }
 
   Identifier(node) {
     const { name } = node;
@@ -126,23 +149,34 @@ class Reader {
   });
 
   FunctionDeclaration({ identifier, isLocal, parameters, body, loc }) {
-    const variable = isLocal && this.declare(identifier);
+    // A local function can call itself, so its name is declared before its body is read.
+    const variable = isLocal ? this.declare(identifier) : undefined;
+
     const names = parameters.filter(({ type }) => type === "Identifier");
     const hasVarargs = names.length < parameters.length;
     if (identifier?.indexer === ":") names.unshift({ name: "self", loc });
     // With `...`, Lua 5.1 declares a variable `arg`, which hides any other.
-    const scoped = this.scoped(names, body, hasVarargs && "arg");
+    const scoped = this.scoped(names, body, hasVarargs ? "arg" : undefined);
     const definition = { type: "function", hasVarargs, ...scoped, at: this.at({ loc }) };
+
     if (isLocal) return local([variable], [definition]);
     return identifier ? assign([this.target(identifier)], [definition]) : definition;
   }
 
   LocalStatement({ variables, init }) {
+    // The values come first, because they cannot see the new variables.
     const values = this.list(init);
-    return local(variables.map(this.declare), values);
+    return local(
+      variables.map((identifier) => this.declare(identifier)),
+      values,
+    );
   }
 
-  AssignmentStatement = (node) => assign(node.variables.map(this.target), this.list(node.init));
+  AssignmentStatement({ variables, init }) {
+    const targets = variables.map((node) => this.target(node));
+    return assign(targets, this.list(init));
+  }
+
   CallStatement = ({ expression }) => ({ type: "run", values: [this.read(expression)] });
   ReturnStatement = (node) => ({ type: "return", values: this.list(node.arguments) });
   BreakStatement = () => ({ type: "break" });
@@ -167,7 +201,7 @@ class Reader {
   Until = ({ condition }) => ({ type: "until", values: [this.read(condition)] });
 
   ForNumericStatement({ variable, start, end, step, body }) {
-    const values = [start, end, step].filter(Boolean).map(this.read);
+    const values = [start, end, step].filter(Boolean).map((node) => this.read(node));
     return { type: "for", operator: "=", values, ...this.scoped([variable], body) };
   }
 

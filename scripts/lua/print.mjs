@@ -11,12 +11,19 @@ const KEYWORDS = [
   ..."and break do else elseif end false for function goto if".split(" "),
   ..."in local nil not or repeat return then true until while".split(" "),
 ];
+/** The operators, from the loosest to the tightest. */
 const LEVELS = ["or", "and", "< > <= >= ~= ==", "..", "+ -", "* / %", "unary", "^"];
 const PRECEDENCE = new Map(
-  LEVELS.flatMap((all, level) => all.split(" ").map((operator) => [operator, level])),
+  LEVELS.flatMap((operators, level) => operators.split(" ").map((operator) => [operator, level])),
 );
-/** Stands on both sides of a node's `label`. Strings have it only in escaped form. */
-const MARK = "\0";
+/**
+ * A node's `label`, such as the name of the function `F[3]`, becomes a comment at the end of its line. Until the line
+ * is complete, the label stands in the code between two NUL characters. Lua strings have those only in escaped form.
+ */
+const markLabel = (label) => `\0${label}\0`;
+const MARKED_LABEL = /\0(?<label>[^\0]*)\0/g;
+/** The counter, the bound and the step of a `for` loop, or its iterator's state. */
+const HIDDEN_LOOP_LOCALS = 3;
 
 const precedenceOf = ({ type, operator }) =>
   PRECEDENCE.get(type === "binary" ? operator : type) ?? LEVELS.length;
@@ -26,58 +33,75 @@ const escapeByte = (byte) => `\\${String(byte.charCodeAt(0)).padStart(3, "0")}`;
 
 /** Returns the `text` for Redis, and the same lines with indentation and comments. */
 export function print(statements) {
-  const printer = new Printer();
+  const printer = new Printer(new Map(), 0);
   const lines = statements
     .flatMap((statement) => printer.statement(statement).split("\n"))
-    .map((line) => {
-      const parts = line.split(MARK);
-      const labels = parts.filter((_, at) => at % 2 === 1).join(", ");
-      return { code: parts.filter((_, at) => at % 2 === 0).join(""), labels };
-    });
+    .map((line) => ({
+      code: line.replaceAll(MARKED_LABEL, ""),
+      labels: Array.from(line.matchAll(MARKED_LABEL), ({ groups }) => groups.label).join(", "),
+    }));
   return {
     text: lines.map(({ code }) => code.trimStart()).join("\n"),
     readable: lines.map(({ code, labels }) => (labels ? `${code} -- ${labels}` : code)).join("\n"),
   };
 }
 
-/** Has a method for each type of node. */
+/** Prints the code of one scope, and has a method for each type of node. An inner scope gets a printer of its own. */
 class Printer {
-  /** The names of the variables in scope. */
-  names = new Map();
-  locals = 0;
-
-  print = (node) => this[node.type](node) + (node.label ? MARK + node.label + MARK : "");
-  wrapIf = (needsParentheses, node) =>
-    needsParentheses ? `(${this.print(node)})` : this.print(node);
-  prefix = (node) => this.wrapIf(!["name", "global", "index", "call"].includes(node.type), node);
-
-  list(values, takesMore = true) {
-    const isCut = ({ type, isOpen }) => takesMore && ["call", "vararg"].includes(type) && !isOpen;
-    return values
-      .map((node, at) => this.wrapIf(at === values.length - 1 && isCut(node), node))
-      .join(", ");
+  /**
+   * @param names those of the visible variables, by variable.
+   * @param localCount the number of variables that the current function has in scope.
+   */
+  constructor(names, localCount) {
+    this.names = names;
+    this.localCount = localCount;
   }
 
-  declare = (variable) => {
-    if (++this.locals > MAX_LOCALS)
-      reject(
-        variable,
-        `the script has over ${MAX_LOCALS} variables here`,
-        "Put some into `do … end`",
-      );
-    const taken = [...GLOBALS, "arg", ...this.names.values()];
-    let { name } = variable;
-    for (let count = 2; taken.includes(name); count += 1) name = `${variable.name}${count}`;
-    this.names.set(variable, name);
-    return name;
-  };
+  innerScope(localCount = this.localCount) {
+    return new Printer(new Map(this.names), localCount);
+  }
 
-  scoped(write, locals = this.locals) {
-    const outer = { names: this.names, locals: this.locals };
-    Object.assign(this, { names: new Map(this.names), locals });
-    const text = write();
-    Object.assign(this, outer);
-    return text;
+  /** Brings variables into scope, and returns their names. A name that is taken gets a number. */
+  declare(variables) {
+    for (const variable of variables) {
+      this.localCount += 1;
+      if (this.localCount > MAX_LOCALS) {
+        reject(
+          variable,
+          `the script has over ${MAX_LOCALS} variables here`,
+          "Put some into `do … end`",
+        );
+      }
+
+      const taken = [...GLOBALS, "arg", ...this.names.values()];
+      let { name } = variable;
+      for (let suffix = 2; taken.includes(name); suffix += 1) name = `${variable.name}${suffix}`;
+      this.names.set(variable, name);
+    }
+    return variables.map((variable) => this.names.get(variable));
+  }
+
+  print(node) {
+    const code = this[node.type](node);
+    return node.label ? code + markLabel(node.label) : code;
+  }
+
+  wrapIf(needsParentheses, node) {
+    return needsParentheses ? `(${this.print(node)})` : this.print(node);
+  }
+
+  /** Prints the expression before an index or a call. */
+  prefix(node) {
+    return this.wrapIf(!["name", "global", "index", "call"].includes(node.type), node);
+  }
+
+  /** If the list's place `takesMore` values, parentheses cut a final call that is not open down to one result. */
+  list(values, { takesMore = true } = {}) {
+    const last = values.at(-1);
+    const mustCut = takesMore && ["call", "vararg"].includes(last?.type) && !last.isOpen;
+    return values
+      .map((node, position) => this.wrapIf(mustCut && position === values.length - 1, node))
+      .join(", ");
   }
 
   /** Lua would read a leading "(" as a call of the line before. */
@@ -86,9 +110,14 @@ class Printer {
     return text.startsWith("(") ? `do ${text} end` : text;
   }
 
-  indented = (body) =>
-    `${body.map((node) => `\n${this.statement(node)}`.replaceAll("\n", "\n  ")).join("")}\n`;
-  block = (body) => this.scoped(() => this.indented(body));
+  indented(body) {
+    const lines = body.map((node) => `\n${this.statement(node)}`).join("");
+    return `${lines.replaceAll("\n", "\n  ")}\n`;
+  }
+
+  block(body) {
+    return this.innerScope().indented(body);
+  }
 
   literal({ value }) {
     if (typeof value === "string") return `'${value.replaceAll(/[^ -~]|['\\]/g, escapeByte)}'`;
@@ -126,29 +155,35 @@ class Printer {
 
   function(node, name = "") {
     const excess = capturedBy(node)[MAX_CAPTURED];
-    if (excess)
+    if (excess) {
       reject(excess, `functions share over ${MAX_CAPTURED} variables`, "Put some into a table");
-    return this.scoped(
-      () => {
-        const parameters = [
-          ...node.variables.map(this.declare),
-          ...(node.hasVarargs ? ["..."] : []),
-        ];
-        return `function${name}(${parameters.join(", ")})${this.indented(node.body)}end`;
-      },
-      node.hasVarargs ? 1 : 0,
-    );
+    }
+
+    // With `...`, Lua 5.1 declares the hidden variable `arg`.
+    const scope = this.innerScope(node.hasVarargs ? 1 : 0);
+    const parameters = scope.declare(node.variables);
+    if (node.hasVarargs) parameters.push("...");
+    return `function${name}(${parameters.join(", ")})${scope.indented(node.body)}end`;
   }
 
   local({ variables, values }) {
     const isRecursive = values[0]?.type === "function" && usedIn(values).has(variables[0]);
-    if (isRecursive) return `local ${this.function(values[0], ` ${this.declare(variables[0])}`)}`;
-    const list = this.list(values, variables.length > values.length);
-    return `local ${variables.map(this.declare).join(", ")}${list && ` = ${list}`}`;
+    if (isRecursive) {
+      const [name] = this.declare([variables[0]]);
+      return `local ${this.function(values[0], ` ${name}`)}`;
+    }
+
+    // The values come first, because they cannot see the new variables.
+    const list = this.list(values, { takesMore: variables.length > values.length });
+    const names = this.declare(variables).join(", ");
+    return values.length > 0 ? `local ${names} = ${list}` : `local ${names}`;
   }
 
-  assign = ({ targets, values }) =>
-    `${this.list(targets)} = ${this.list(values, targets.length > values.length)}`;
+  assign({ targets, values }) {
+    const takesMore = targets.length > values.length;
+    return `${this.list(targets)} = ${this.list(values, { takesMore })}`;
+  }
+
   run = ({ values }) => this.print(values[0]);
   return = ({ values }) => `return ${this.list(values)}`.trimEnd();
   break = () => "break";
@@ -156,7 +191,8 @@ class Printer {
   while = ({ test, body }) => `while ${this.print(test)} do${this.block(body)}end`;
 
   if({ test, body, otherwise }, keyword = "if") {
-    const [head, block] = [`${keyword} ${this.print(test)} then`, this.block(body)];
+    const head = `${keyword} ${this.print(test)} then`;
+    const block = this.block(body);
     if (otherwise.length === 1 && otherwise[0].type === "if")
       return head + block + this.if(otherwise[0], "elseif");
     if (otherwise.length > 0) return `${head}${block}else${this.block(otherwise)}end`;
@@ -166,14 +202,18 @@ class Printer {
   /** Without an `until`, the body runs once. */
   repeat({ body }) {
     if (body.at(-1)?.type !== "until") return `repeat${this.block(body)}until true`;
+
+    // The condition sees the variables of the body.
+    const scope = this.innerScope();
+    const block = scope.indented(body.slice(0, -1));
     const [test] = body.at(-1).values;
-    return this.scoped(() => `repeat${this.indented(body.slice(0, -1))}until ${this.print(test)}`);
+    return `repeat${block}until ${scope.print(test)}`;
   }
 
   for({ variables, operator, values, body }) {
-    const list = this.list(values, operator === "in");
-    const head = () => `for ${variables.map(this.declare).join(", ")} ${operator} ${list}`;
-    // A loop has three hidden variables.
-    return this.scoped(() => `${head()} do${this.indented(body)}end`, this.locals + 3);
+    const list = this.list(values, { takesMore: operator === "in" });
+    const scope = this.innerScope(this.localCount + HIDDEN_LOOP_LOCALS);
+    const names = scope.declare(variables).join(", ");
+    return `for ${names} ${operator} ${list} do${scope.indented(body)}end`;
   }
 }

@@ -30,8 +30,10 @@ export function simplify(statements) {
 
 /** Puts constants and variables in the place of their copies, folds the result, and drops unused variables. */
 function propagate(statements, captured) {
-  const [assigned, read] = [assignedIn(statements), readIn(statements)];
-  const known = new Map();
+  const assigned = assignedIn(statements);
+  const read = readIn(statements);
+  /** The values that replace variables. A declaration is visited before the uses of its variables. */
+  const replacements = new Map();
 
   /** Whether `value` is the same at each use of `variable`, which are all in the statements `rest`. */
   function canReplace(variable, value, rest) {
@@ -39,36 +41,48 @@ function propagate(statements, captured) {
     if (value.type !== "name") return isConstant(value);
     if (captured.has(variable) || captured.has(value.variable)) return false;
     if (!assigned.has(value.variable)) return true;
+
     const lastUse = rest.findLastIndex((statement) => usedIn(statement).has(variable));
     return !assignedIn(rest.slice(0, lastUse + 1)).has(value.variable);
   }
 
   function simplifyLocal(node, rest) {
-    const [variables, values] = dropPairs(node.variables, node.values, (variable, value) => {
-      if (value && canReplace(variable, value, rest)) known.set(variable, value);
-      return known.has(variable) || !(read.has(variable) || assigned.has(variable));
-    });
-    return variables.length > 0 ? local(variables, values) : discard(values);
+    for (const [position, variable] of node.variables.entries()) {
+      const value = valueAt(node.values, position);
+      if (value && canReplace(variable, value, rest)) replacements.set(variable, value);
+    }
+
+    const isNeedless = (variable) =>
+      replacements.has(variable) || (!read.has(variable) && !assigned.has(variable));
+    const { targets, values } = dropPairs(node.variables, node.values, isNeedless);
+    return targets.length > 0 ? local(targets, values) : discard(values);
   }
 
   function simplifyAssignment(node) {
-    const isUnused = ({ variable }) => variable && !read.has(variable);
-    const [targets, values] = dropPairs(node.targets, node.values, isUnused);
+    const isNeverRead = (target) => target.type === "name" && !read.has(target.variable);
+    const { targets, values } = dropPairs(node.targets, node.values, isNeverRead);
     if (targets.length === 0) return discard(values);
     return assign(targets, values.length > 0 ? values : [NIL]);
   }
 
   function visit(tree) {
-    if (!Array.isArray(tree)) return known.get(tree.variable) ?? fold(mapChildren(tree, visit));
-    const nodes = tree.flatMap((node, at) => {
-      if (node.type === "local") return simplifyLocal(visit(node), tree.slice(at + 1));
-      return node.type === "assign" ? simplifyAssignment(visit(node)) : visit(node);
+    if (!Array.isArray(tree))
+      return replacements.get(tree.variable) ?? fold(mapChildren(tree, visit));
+
+    const nodes = tree.flatMap((node, position) => {
+      if (node.type === "local") return simplifyLocal(visit(node), tree.slice(position + 1));
+      if (node.type === "assign") return simplifyAssignment(visit(node));
+      return visit(node);
     });
-    const exit = nodes.findIndex(({ type }) => type === "break" || type === "return");
-    return exit < 0 ? nodes : nodes.slice(0, exit + 1);
+    return dropUnreachable(nodes);
   }
 
   return visit(statements);
+}
+
+function dropUnreachable(statements) {
+  const exit = statements.findIndex(({ type }) => type === "break" || type === "return");
+  return exit < 0 ? statements : statements.slice(0, exit + 1);
 }
 
 /** Evaluates values only for their effects. */
@@ -76,27 +90,39 @@ function discard(values) {
   return values.length > 0 ? local([{ name: "_", at: values[0].at }], values) : [];
 }
 
-/** Returns both sides of `a, b = x, y` without the pairs that have no effect, and whose target `isNeedless`. */
-function dropPairs(allTargets, allValues, isNeedless) {
-  const [targets, values] = [[...allTargets], [...allValues]];
-  const missing = values.at(-1)?.isOpen ? undefined : NIL;
-  for (let at = Math.max(targets.length, values.length) - 1; at >= 0; at -= 1) {
-    const value = allValues[at] ?? missing;
-    // Of the further results of a call, only the last can go: the others would move.
-    const canGo = value ? hasNoEffect(value) : at === targets.length - 1;
-    if (canGo && (at >= allTargets.length || isNeedless(targets[at], value))) {
-      targets.splice(at, 1);
-      values.splice(at, 1);
-    }
-  }
-  return [targets, values];
+/**
+ * Returns the value that a target gets. For `b`, that is nil in `a, b = 1`. In `a, b = f()` it is a further result of
+ * the call, which has no node, so this returns undefined.
+ */
+function valueAt(values, position) {
+  if (position < values.length) return values[position];
+  return values.at(-1)?.isOpen ? undefined : NIL;
 }
 
+/** Returns both sides of `a, b = x, y` without the pairs whose target `isNeedless` and whose value has no effect. */
+function dropPairs(targets, values, isNeedless) {
+  const lastNeeded = targets.findLastIndex((target) => !isNeedless(target));
+
+  function canDrop(position) {
+    if (position < targets.length && !isNeedless(targets[position])) return false;
+    const value = valueAt(values, position);
+    // In `a, b, c = f()`, `b` must stay while `c` does, or `c` would get the second result.
+    return value ? hasNoEffect(value) : position > lastNeeded;
+  }
+
+  const isKept = (_, position) => !canDrop(position);
+  return { targets: targets.filter(isKept), values: values.filter(isKept) };
+}
+
+/** Returns the variables that are read. `a = 1` does not read `a`, but `a.b = 1` does. */
 function readIn(tree, read = new Set()) {
-  walk(tree, ({ variable, targets, values }) => {
-    if (variable) read.add(variable);
-    if (targets) readIn([targets.filter(({ type }) => type !== "name"), values], read);
-    return !targets;
+  walk(tree, (node) => {
+    if (node.type === "name") read.add(node.variable);
+    if (node.type !== "assign") return true;
+
+    const indexedTargets = node.targets.filter(({ type }) => type !== "name");
+    readIn([indexedTargets, node.values], read);
+    return false;
   });
   return read;
 }

@@ -1,98 +1,124 @@
 // Replaces a local table by a variable for each field, if the code uses it only as `t.name`, `t[1]` or
 // `unpack(t, 1, 3)`. Any other table stays a table.
 //
+//     local t = { a = 1, b = 2 }    becomes    local t, t_a, t_b = true, 1, 2
+//     if t then f(t.a) end                     if t then f(t_a) end
+//
 // An inlined function may return a table or nil. So the variable may also be assigned nil or a new table, and be tested
 // by `if t` or `not t`. It then stays, as a flag that is true while there is a table.
 
-import { assign, isGlobal, literal, local, NIL, nameOf, rewrite, walk } from "./tree.mjs";
+import { assign, childrenOf, isGlobal, literal, local, NIL, nameOf, rewrite } from "./tree.mjs";
 
 /** A larger table would use up the variables that Lua allows. */
 const MAX_FIELDS = 16;
 
 const isKey = (key) => Number.isSafeInteger(key) || (typeof key === "string" && /^\w+$/.test(key));
 
+/** @param captured the variables that functions capture. Their tables are not split. */
 export function splitTables(statements, captured) {
-  const fields = new Map();
-  for (const [table, keys] of findTables(statements, captured)) {
-    const variables = [...keys].map((key) => [key, { ...table, name: `${table.name}_${key}` }]);
-    if (keys.size > 0 && keys.size <= MAX_FIELDS) fields.set(table, new Map(variables));
+  const variablesByTable = new Map();
+  for (const [table, keys] of findSplittableTables(statements, captured)) {
+    if (keys.size === 0 || keys.size > MAX_FIELDS) continue;
+    const variableFor = (key) => ({ ...table, name: `${table.name}_${key}` });
+    variablesByTable.set(table, new Map([...keys].map((key) => [key, variableFor(key)])));
   }
 
-  return rewrite(statements, function replace(node) {
-    const setting = settingOf(node);
-    if (fields.has(setting?.table)) return splitSetting(node, setting, fields, replace);
-
-    const access = accessOf(node);
-    if (!fields.has(access?.table)) return;
-    const names = access.keys.map((key) => nameOf(fields.get(access.table).get(key)));
-    return node.isOpen ? names : names[0];
-  });
-}
-
-/** Returns the keys of each table that can be split. */
-function findTables(statements, captured) {
-  const tables = new Map();
-  const addKeys = ({ table, keys = [] }) => {
-    for (const key of keys) tables.get(table)?.add(key);
-  };
-
-  walk(statements, function visit(node) {
-    const setting = settingOf(node);
-    const access = accessOf(node);
-    if (setting) {
-      if (node.type === "local" && !captured.has(setting.table))
-        tables.set(setting.table, new Set());
-      addKeys(setting);
-      walk(node.values, visit);
-    } else if (access) {
-      addKeys(access);
-    } else if (node.type === "if" && node.test.variable) {
-      walk([node.body, node.otherwise], visit);
-    } else if (!(node.operator === "not" && node.right.variable)) {
-      tables.delete(node.variable);
-      return true;
+  function replace(node) {
+    const write = asTableWrite(node);
+    if (variablesByTable.has(write?.table)) {
+      const fieldValues = rewrite(write.fieldValues, replace);
+      return splitWrite({ ...write, fieldValues }, variablesByTable.get(write.table));
     }
-    return false;
-  });
-  return tables;
+
+    const access = asFieldAccess(node);
+    if (variablesByTable.has(access?.table)) {
+      const variablesByKey = variablesByTable.get(access.table);
+      const names = access.keys.map((key) => nameOf(variablesByKey.get(key)));
+      return node.isOpen ? names : names[0];
+    }
+  }
+  return rewrite(statements, replace);
 }
 
-/** If the statement sets one variable to nil or to a new table, returns that variable, and the keys of the table. */
-function settingOf({ type, variables, targets, values }) {
+/** Returns the keys of each local table that never escapes, which means that no code uses it as a whole. */
+function findSplittableTables(statements, captured) {
+  const keysByTable = new Map();
+
+  function addKeys({ table, keys }) {
+    for (const key of keys) keysByTable.get(table)?.add(key);
+  }
+
+  function visit(node) {
+    if (Array.isArray(node)) return node.forEach(visit);
+
+    const write = asTableWrite(node);
+    if (write) {
+      if (write.isDeclaration && !captured.has(write.table))
+        keysByTable.set(write.table, new Set());
+      addKeys(write);
+      return visit(node.values);
+    }
+
+    const access = asFieldAccess(node);
+    if (access) return addKeys(access);
+
+    // `if t` and `not t` need only the flag.
+    if (node.type === "if" && node.test.type === "name") return visit([node.body, node.otherwise]);
+    if (node.operator === "not" && node.right.type === "name") return;
+
+    // With any other use of its name, a table escapes.
+    if (node.type === "name") keysByTable.delete(node.variable);
+    visit(childrenOf(node));
+  }
+
+  visit(statements);
+  return keysByTable;
+}
+
+/** Describes a statement that sets one variable to nil or to a new table. Returns undefined for any other node. */
+function asTableWrite({ type, variables, targets, values }) {
   if (type !== "local" && type !== "assign") return;
-  const [table, ...others] = variables ?? targets.map(({ variable }) => variable);
+  const isDeclaration = type === "local";
+  const [table, ...others] = isDeclaration ? variables : targets.map(({ variable }) => variable);
   if (!table || others.length > 0 || values.length > 1) return;
 
   const [value = NIL] = values;
+  if (value.value === null) return { table, isDeclaration, flag: NIL, keys: [], fieldValues: [] };
+
   const keys = keysOf(value);
-  if (keys || value.value === null) return { table, keys };
+  if (!keys) return;
+  const fieldValues = value.values.map((item) => (item.type === "field" ? item.right : item));
+  return { table, isDeclaration, flag: literal(true), keys, fieldValues };
 }
 
-/** Sets the flag, and the variables of all fields: first those of the constructor, and the others to nil. */
-function splitSetting(node, { table, keys }, fields, replace) {
-  const allKeys = new Set([...(keys ?? []), ...fields.get(table).keys()]);
-  const variables = [table, ...[...allKeys].map((key) => fields.get(table).get(key))];
+/** Sets the flag and all fields. Those that the constructor lacks come last, so that Lua sets them to nil. */
+function splitWrite({ table, isDeclaration, flag, keys, fieldValues }, variablesByKey) {
+  const orderedKeys = [...new Set([...keys, ...variablesByKey.keys()])];
+  const variables = [table, ...orderedKeys.map((key) => variablesByKey.get(key))];
+  const values = [flag, ...fieldValues];
+  return isDeclaration ? local(variables, values) : assign(variables.map(nameOf), values);
+}
 
-  const items = keys ? node.values[0].values : [];
-  const fieldValues = items.map((item) => (item.type === "field" ? item.right : item));
-  const values = [keys ? literal(true) : NIL, ...rewrite(fieldValues, replace)];
-  return node.type === "local" ? local(variables, values) : assign(variables.map(nameOf), values);
+/** Returns the table and the keys of `t.name`, `t[1]` or `unpack(t, 1, 3)`, and undefined for any other node. */
+function asFieldAccess(node) {
+  if (node.type === "index" && node.base.variable && isKey(node.key.value)) {
+    return { table: node.base.variable, keys: [node.key.value] };
+  }
+
+  const isUnpack = node.isOpen && !node.method && isGlobal(node.base, "unpack");
+  if (!isUnpack || node.values.length !== 3) return;
+  const [{ variable: table }, { value: first }, { value: last }] = node.values;
+  const isShortRange = first === 1 && Number.isInteger(last) && last > 0 && last <= MAX_FIELDS;
+  if (!table || !isShortRange) return;
+  return { table, keys: Array.from({ length: last }, (_, offset) => offset + 1) };
 }
 
 /** Returns the keys of a table's constructor, if they are all known and different. */
 export function keysOf({ type, values }) {
   if (type !== "table" || values.at(-1)?.isOpen) return;
-  let position = 0;
-  const keys = values.map((item) => (item.type === "field" ? item.key.value : ++position));
-  if (keys.every(isKey) && new Set(keys).size === keys.length) return keys;
-}
 
-/** Returns the variable of a table and its keys, if the node uses only known fields of it. */
-function accessOf({ type, base, key, values, isOpen, method }) {
-  if (type === "index" && base.variable && isKey(key.value))
-    return { table: base.variable, keys: [key.value] };
-  if (!isOpen || method || !isGlobal(base, "unpack") || values.length !== 3) return;
-  const [{ variable }, { value: first }, { value: length }] = values;
-  if (variable && first === 1 && Number.isInteger(length) && length > 0 && length <= MAX_FIELDS)
-    return { table: variable, keys: Array.from({ length }, (_, at) => at + 1) };
+  const keys = [];
+  let nextPosition = 1;
+  for (const item of values) keys.push(item.type === "field" ? item.key.value : nextPosition++);
+  if (keys.every(isKey) && new Set(keys).size === keys.length) return keys;
 }

@@ -1,4 +1,14 @@
-// The syntax tree that all steps share. parse.mjs shows each type of node.
+// The syntax tree that all steps share. Each node has a `type`, and these fields:
+//
+//     literal   value (null for nil)       local, assign   variables or targets, values
+//     name      variable                   run             values: the one call of a statement `f()`
+//     global    name                       return, until   values
+//     index     base, key                  if              test, body, otherwise
+//     call      base, method, values       while           test, body
+//     unary     operator, right            for             variables, operator ("=" or "in"), values, body
+//     binary    left, operator, right      do, repeat      body; `until` is the last statement of a `repeat`
+//     table     values                     function        variables, hasVarargs, body
+//     field     key, right                 break, vararg   none
 //
 // - A `name` points to its variable, which is an object. So code can move without capturing another variable.
 // - A node declares the variables in its `variables`. A block is an array of statements.
@@ -35,11 +45,20 @@ export function callOf({ type, values }) {
 
 const CHILDREN = new Set("base key left right test targets values body otherwise".split(" "));
 
+/** Returns the nodes and the lists of nodes directly below a node. */
+export function childrenOf(node) {
+  return Object.keys(node)
+    .filter((key) => CHILDREN.has(key))
+    .map((key) => node[key]);
+}
+
 /** Calls `visit` for each node, parents first. If it returns false, the children of that node are skipped. */
 export function walk(tree, visit) {
-  if (Array.isArray(tree)) for (const node of tree) walk(node, visit);
-  else if (visit(tree) !== false)
-    for (const key in tree) if (CHILDREN.has(key)) walk(tree[key], visit);
+  if (Array.isArray(tree)) {
+    for (const node of tree) walk(node, visit);
+  } else if (visit(tree) !== false) {
+    walk(childrenOf(tree), visit);
+  }
 }
 
 export function findAll(tree, matches) {
@@ -60,7 +79,8 @@ export function mapChildren(tree, change) {
 
 /** Returns a copy in which `replace` has replaced nodes, parents first. It returns undefined to keep a node. */
 export function rewrite(tree, replace) {
-  return replace(tree) ?? mapChildren(tree, (child) => rewrite(child, replace));
+  const replacement = Array.isArray(tree) ? undefined : replace(tree);
+  return replacement ?? mapChildren(tree, (child) => rewrite(child, replace));
 }
 
 /** Replaces variables by expressions. */
