@@ -7,15 +7,30 @@ import { entriesOf } from "../../packages/server/src/config/settings.ts";
 import { configurationSchema, SETTINGS } from "../../packages/server/src/configuration.ts";
 import { filePolicyEntries } from "../../packages/server/src/node/policy-settings.ts";
 
+/** The cells of a row, as Markdown. */
+type Row = readonly string[];
+
+/** Returns the tables by the name in their markers. */
+export function configurationTables(): Record<string, string> {
+  return {
+    keys: table(["key", "default", "meaning"], rowsOf(configurationSchema.entries)),
+    policy: table(["key of a policy", "default", "meaning"], rowsOf(filePolicyEntries)),
+    limit: table(["key of a limit", "algorithm", "required", "meaning"], limitRows()),
+    override: table(["key of an override", "default", "meaning"], rowsOf(overrideEntries)),
+    gossip: table(["key", "default", "meaning"], gossipRows()),
+    variables: table(["variable", "key"], variableRows()),
+  };
+}
+
 const code = (text: unknown) => `\`${text}\``;
 
-function table(head: readonly string[], rows: readonly (readonly string[])[]): string {
-  const line = (cells: readonly string[]) => `| ${cells.join(" | ")} |\n`;
+function table(head: Row, rows: readonly Row[]): string {
+  const line = (cells: Row) => `| ${cells.join(" | ")} |\n`;
   return `${line(head)}|${"---|".repeat(head.length)}\n${rows.map(line).join("")}`;
 }
 
 /** An entry with a description is one row. A section without one has the rows of its entries. */
-function rowsOf(entries: Entries, prefix = ""): string[][] {
+function rowsOf(entries: Entries, prefix = ""): Row[] {
   return Object.entries(entries).flatMap(([key, schema]) => {
     const { description } = notesOf(schema);
     if (description !== undefined) return [[code(prefix + key), defaultOf(schema), description]];
@@ -28,8 +43,8 @@ function rowsOf(entries: Entries, prefix = ""): string[][] {
 function defaultOf(schema: Schema): string {
   if (schema.type !== "exact_optional") return "required";
   const value: unknown = getDefault(schema);
-  const isSingle = value !== undefined && typeof value !== "object";
-  return notesOf(schema).otherwise ?? (isSingle ? code(value) : "none");
+  const isScalar = value !== undefined && typeof value !== "object";
+  return notesOf(schema).otherwise ?? (isScalar ? code(value) : "none");
 }
 
 function meaningOf({ kind, description, choices, min, max, example }: AlgorithmOption): string {
@@ -41,37 +56,53 @@ function meaningOf({ kind, description, choices, min, max, example }: AlgorithmO
   return `${description}${link}, such as ${code(example)}`;
 }
 
-/** Algorithms that have the same option share its row. */
-function limitRows(): string[][] {
-  const all = Object.entries(ALGORITHMS).flatMap(([algorithm, { options }]) =>
-    Object.entries<AlgorithmOption>(options).map(([key, option]) => ({ algorithm, key, option })),
-  );
-  const groups = Map.groupBy(all, ({ key, option }) => `${key} ${meaningOf(option)}`);
-  const rows = Array.from(groups.values(), (same) => {
-    const { key, option } = same[0]!;
-    const isCommon = same.length === Object.keys(ALGORITHMS).length;
-    const algorithms = isCommon ? "all" : same.map(({ algorithm }) => code(algorithm)).join(", ");
-    return [code(key), algorithms, option.required ? "yes" : "no", meaningOf(option)];
-  });
-  return rows.toSorted((a, b) => b[2]!.localeCompare(a[2]!));
+interface LimitOption {
+  readonly key: string;
+  readonly meaning: string;
+  readonly isRequired: boolean;
+  readonly algorithms: string[];
 }
 
-/** Returns the tables by the name in their markers. */
-export function configurationTables(): Record<string, string> {
-  const { entries } = configurationSchema;
-  const ofGossip = (["peers", "gossip"] as const).flatMap((key) =>
-    rowsOf(entriesOf(entries[key]), `${key}.`),
+/** Lists the options of all algorithms. Algorithms share an entry if its key means the same to them. */
+function listLimitOptions(): LimitOption[] {
+  const listed: LimitOption[] = [];
+  for (const [algorithm, { options }] of Object.entries(ALGORITHMS)) {
+    for (const [key, option] of Object.entries<AlgorithmOption>(options)) {
+      const meaning = meaningOf(option);
+      const shared = listed.find((other) => other.key === key && other.meaning === meaning);
+      if (shared) shared.algorithms.push(algorithm);
+      else
+        listed.push({
+          key,
+          meaning,
+          isRequired: Boolean(option.required),
+          algorithms: [algorithm],
+        });
+    }
+  }
+  return listed;
+}
+
+function limitRows(): Row[] {
+  const requiredFirst = listLimitOptions().toSorted(
+    (a, b) => Number(b.isRequired) - Number(a.isRequired),
   );
-  const variables = SETTINGS.map(({ name, variable, schema }) => {
+
+  return requiredFirst.map(({ key, algorithms, isRequired, meaning }) => {
+    const isCommon = algorithms.length === Object.keys(ALGORITHMS).length;
+    const algorithmCell = isCommon ? "all" : algorithms.map(code).join(", ");
+    return [code(key), algorithmCell, isRequired ? "yes" : "no", meaning];
+  });
+}
+
+function gossipRows(): Row[] {
+  const { peers, gossip } = configurationSchema.entries;
+  return [...rowsOf(entriesOf(peers), "peers."), ...rowsOf(entriesOf(gossip), "gossip.")];
+}
+
+function variableRows(): Row[] {
+  return SETTINGS.map(({ name, variable, schema }) => {
     const isList = notesOf(schema).type === "array";
     return [code(variable), code(name) + (isList ? ", separated by commas" : "")];
   });
-  return {
-    keys: table(["key", "default", "meaning"], rowsOf(entries)),
-    policy: table(["key of a policy", "default", "meaning"], rowsOf(filePolicyEntries)),
-    limit: table(["key of a limit", "algorithm", "required", "meaning"], limitRows()),
-    override: table(["key of an override", "default", "meaning"], rowsOf(overrideEntries)),
-    gossip: table(["key", "default", "meaning"], ofGossip),
-    variables: table(["variable", "key"], variables),
-  };
 }

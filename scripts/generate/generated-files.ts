@@ -12,18 +12,34 @@ import { adminDocument, httpDocument } from "./openapi.ts";
 
 export const ROOT = new URL("../../", import.meta.url);
 
-const PART =
-  /(<!-- written by npm run generate: (\S+) -->\n).*?(<!-- end of the written part -->)/gs;
+const DRAFT_7 = "http://json-schema.org/draft-07/schema#";
+
+/** A generated section of a page, with the two comments that mark it. */
+const MARKED_SECTION =
+  /(?<start><!-- written by npm run generate: (?<name>\S+) -->\n).*?(?<end><!-- end of the written part -->)/gs;
 
 const toJson = (value: object) => `${JSON.stringify(value, undefined, 2)}\n`;
 
 /** Returns a page with these texts between its markers. */
-function withParts(path: string, parts: Readonly<Record<string, string>>): string {
+function fillSections(path: string, sections: Readonly<Record<string, string>>): string {
   const page = readFileSync(new URL(path, ROOT), "utf8");
-  const names = Array.from(page.matchAll(PART), (match) => match[2]);
-  if (names.sort().join() !== Object.keys(parts).sort().join())
-    throw new Error(`${path} must have one marker for each of ${Object.keys(parts).join(", ")}`);
-  return page.replace(PART, (_, start, name, end) => `${start}\n${parts[name]}\n${end}`);
+
+  const expected = Object.keys(sections);
+  const found = Array.from(page.matchAll(MARKED_SECTION), ({ groups }) => groups?.name);
+  if (found.toSorted().join() !== expected.toSorted().join()) {
+    throw new Error(`${path} must have one marker for each of ${expected.join(", ")}`);
+  }
+  return page.replace(
+    MARKED_SECTION,
+    (_, start, name, end) => `${start}\n${sections[name]}\n${end}`,
+  );
+}
+
+function scenarioJsonSchema(): JsonSchema {
+  // The schema calls its arguments only when it parses a scenario, so they do not matter here.
+  const scenario = scenarioFile(readFileSync, () => {});
+  const schema = jsonSchemaOf(scenario, { definitions: { limit }, isYaml: true });
+  return { $schema: DRAFT_7, title: "A scenario of tidegate simulate", ...schema };
 }
 
 function configurationJsonSchema(): JsonSchema {
@@ -33,7 +49,7 @@ function configurationJsonSchema(): JsonSchema {
     const path = name.split(".").flatMap((key) => ["properties", key]);
     (valueAt(schema, path) as JsonSchema).description += `. Variable: ${variable}`;
   }
-  return { $schema: "http://json-schema.org/draft-07/schema#", title: "tidegate.yaml", ...schema };
+  return { $schema: DRAFT_7, title: "tidegate.yaml", ...schema };
 }
 
 /** Returns the content of each file, by its path from the repository. */
@@ -47,14 +63,7 @@ export async function generatedFiles(): Promise<Record<string, string>> {
     "packages/server/tidegate.schema.json": toJson(configurationJsonSchema()),
     "packages/server/openapi.json": toJson(await httpDocument()),
     "packages/server/admin-openapi.json": toJson(adminDocument()),
-    "packages/simulator/scenario.schema.json": toJson({
-      $schema: "http://json-schema.org/draft-07/schema#",
-      title: "A scenario of tidegate simulate",
-      ...jsonSchemaOf(
-        scenarioFile(readFileSync, () => {}),
-        { definitions: { limit }, isYaml: true },
-      ),
-    }),
-    "docs/configuration.md": withParts("docs/configuration.md", configurationTables()),
+    "packages/simulator/scenario.schema.json": toJson(scenarioJsonSchema()),
+    "docs/configuration.md": fillSections("docs/configuration.md", configurationTables()),
   };
 }

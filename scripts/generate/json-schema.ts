@@ -16,56 +16,86 @@ interface Options {
 /** Returns the JSON Schema of the input of a schema, without `$schema`. */
 export function jsonSchemaOf(schema: GenericSchema, options: Options = {}): JsonSchema {
   const { definitions = {}, isYaml = false } = options;
-  const { $schema: _, ...converted } = toJsonSchema(schema, {
+  const converted = toJsonSchema(schema, {
     definitions,
     target: isYaml ? "draft-07" : "draft-2020-12",
     // Conversions and checks by functions have no keywords.
     overrideAction: ({ jsonSchema }) => jsonSchema,
     overrideSchema: ({ valibotSchema }) => (valibotSchema.type === "custom" ? {} : undefined),
   });
-  return finish(JSON.parse(JSON.stringify(converted)), isYaml);
+
+  // The round trip drops whatever JSON cannot hold, such as undefined values.
+  const plain: JsonSchema = JSON.parse(JSON.stringify({ ...converted, $schema: undefined }));
+  return translateNotes(plain, isYaml);
 }
 
-const MAPS = ["properties", "$defs"];
-const LISTS = ["anyOf", "oneOf", "allOf"];
-const SINGLES = ["items", "additionalProperties", "propertyNames"];
+/** The converter copies the notes that tidegate-schema keeps about a setting. These are no keywords of JSON Schema. */
+const NOTES = ["asWritten", "isPort", "reloads", "otherwise", "variable"];
 
-/** Turns the notes of tidegate-schema into keywords, here and in all inner schemas. */
-function finish(schema: JsonSchema, isYaml: boolean): JsonSchema {
-  const { asWritten, isPort, reloads, otherwise, variable, ...own } = schema;
-  for (const [key, value] of Object.entries(own)) {
-    if (typeof value !== "object" || value === null) continue;
-    const inner = (one: unknown) => finish(one as JsonSchema, isYaml);
-    if (SINGLES.includes(key)) own[key] = inner(value);
-    if (LISTS.includes(key)) own[key] = (value as unknown[]).map(inner);
-    if (MAPS.includes(key))
-      own[key] = Object.fromEntries(Object.entries(value).map(([name, one]) => [name, inner(one)]));
+/** Replaces the notes by standard keywords, in a schema and all its subschemas. */
+function translateNotes(schema: JsonSchema, isYaml: boolean): JsonSchema {
+  const result: JsonSchema = {};
+  for (const [keyword, value] of Object.entries(schema)) {
+    const requiresNothing = keyword === "required" && Array.isArray(value) && value.length === 0;
+    if (NOTES.includes(keyword) || requiresNothing) continue;
+    result[keyword] = mapSubschemas(keyword, value, (inner) => translateNotes(inner, isYaml));
   }
-  if ((own.required as unknown[] | undefined)?.length === 0) delete own.required;
-  if (own.description !== undefined) own.description = describe(schema);
-  return isYaml ? { ...own, ...yamlSpellings(own, asWritten === true) } : own;
+
+  if (schema.description !== undefined) result.description = describe(schema);
+  if (!isYaml) return result;
+
+  // A setting with the note `asWritten` is text, even if YAML would read it as a number or a boolean.
+  const isFreeText = schema.asWritten === true && !schema.enum;
+  return { ...result, ...(isFreeText ? yamlTextKeywords(result) : yamlValueKeywords(result)) };
+}
+
+/** Returns the value of a keyword, with `change` applied to each schema in it. */
+function mapSubschemas(
+  keyword: string,
+  value: unknown,
+  change: (schema: JsonSchema) => JsonSchema,
+): unknown {
+  if (typeof value !== "object" || value === null) return value;
+
+  switch (keyword) {
+    case "items":
+    case "additionalProperties":
+    case "propertyNames":
+      return change({ ...value });
+    case "anyOf":
+    case "oneOf":
+    case "allOf":
+      return Object.values(value).map(change);
+    case "properties":
+    case "$defs":
+      return Object.fromEntries(
+        Object.entries(value).map(([name, inner]) => [name, change(inner)]),
+      );
+    default:
+      return value;
+  }
 }
 
 /** Returns sentences without links, which lead nowhere outside the documentation. */
 function describe({ description = "", otherwise }: Notes): string {
-  const text = description.replace(/\[(.+?)\]\(\S+?\)/g, "$1");
-  const sentences = [
-    text.charAt(0).toUpperCase() + text.slice(1),
-    otherwise && `Default: ${otherwise}`,
-  ];
-  return sentences.filter(Boolean).join(". ");
+  const text = description.replace(/\[(?<label>.+?)\]\(\S+?\)/g, "$<label>");
+  const sentences: string[] = [];
+  if (text) sentences.push(text.charAt(0).toUpperCase() + text.slice(1));
+  if (otherwise) sentences.push(`Default: ${otherwise}`);
+  return sentences.join(". ");
 }
 
-function yamlSpellings(schema: JsonSchema, asWritten: boolean): JsonSchema {
-  const { type } = schema;
-  if (asWritten && !schema.enum) {
-    // Editors suggest true and false for every value that may be a boolean.
-    const mayBeBoolean = new RegExp(String(schema.pattern ?? "")).test("true");
-    return { type: mayBeBoolean ? ["string", "number", "boolean"] : ["string", "number"] };
-  }
+function yamlTextKeywords({ pattern = "" }: JsonSchema): JsonSchema {
+  // Editors suggest true and false for every value that may be a boolean, so allow that only if the pattern does.
+  const mayBeBoolean = new RegExp(String(pattern)).test("true");
+  return { type: mayBeBoolean ? ["string", "number", "boolean"] : ["string", "number"] };
+}
+
+function yamlValueKeywords({ type, required, minItems }: JsonSchema): JsonSchema {
+  // YAML reads an integer with grouped digits as a string.
   if (type === "integer") return { type: [type, "string"], pattern: GROUPED.source };
+
   // A key without a value is an empty map or list.
-  const mayBeEmpty =
-    (type === "object" && !schema.required) || (type === "array" && !schema.minItems);
+  const mayBeEmpty = (type === "object" && !required) || (type === "array" && !minItems);
   return mayBeEmpty ? { type: [type, "null"] } : {};
 }
