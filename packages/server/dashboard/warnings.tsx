@@ -3,26 +3,15 @@
 import type { ComponentChildren } from "preact";
 import type { NodeStatus } from "../src/node/resources.ts";
 import type { Problem } from "./api.ts";
-import { type Tone, withCode } from "./components/layout.tsx";
-import { withLocalTimes } from "./format.ts";
-import { linkTo } from "./routes.ts";
+import type { Tone } from "./components/layout.tsx";
+import { findTime, LinkedSentence } from "./components/linked-sentence.tsx";
 import { useService } from "./service.ts";
-import { rangeAround } from "./time-range.ts";
-
-const ISO_TIME = /\d{4}-[\d-]+T[\d:.]+Z/;
-const CODE_SPAN = /`[^`]+`/;
-const POLICY_IN_PATH = /(?<=policies\.)[\w-]+/;
-const CHANGE_NUMBER = /(?<=change )#\d+/;
-/** Has a single group, so split() returns plain text at even indexes and references at odd ones. */
-const REFERENCE = new RegExp(
-  `(${[CODE_SPAN, POLICY_IN_PATH, CHANGE_NUMBER, ISO_TIME].map(({ source }) => source).join("|")})`,
-);
 
 export function Warnings({ problem }: { problem: Problem | undefined }) {
   const { nodes, degraded } = useService().status;
 
   // If one sentence has the start of an outage, the others are its causes or effects, so they link to the same time.
-  const outageStart = ISO_TIME.exec(degraded.join())?.[0];
+  const outageStart = findTime(degraded.join());
   const degradations = degraded.map((text) => <LinkedSentence text={text} since={outageStart} />);
   const nodeProblems = groupProblems(nodes).map(({ text, since }) => (
     <LinkedSentence text={text} since={since} />
@@ -80,42 +69,5 @@ function Banner({ title, tone, sentences, maxVisible = 1 }: BannerProps) {
         </details>
       )}
     </div>
-  );
-}
-
-/** Links the policies, changes and times in a sentence. If it has none, it ends in a link to the likely cause. */
-function LinkedSentence({ text, since }: { text: string; since: string | undefined }) {
-  const { policies } = useService();
-  const range = since ? { from: rangeAround(since).from } : {};
-
-  function linkReference(reference: string) {
-    if (ISO_TIME.test(reference))
-      return <a href={linkTo("", {}, range)}>{withLocalTimes(reference)}</a>;
-    if (reference.startsWith("#")) return <a href={linkTo("changes", {}, {})}>{reference}</a>;
-
-    const name = reference.replaceAll("`", "");
-    const isPolicy = policies.some((policy) => policy.name === name);
-    return isPolicy ? <a href={linkTo("policy", { name }, range)}>{name}</a> : reference;
-  }
-
-  const segments = text
-    .split(REFERENCE)
-    .map((segment, index) => (index % 2 === 0 ? segment : linkReference(segment)));
-  const content = segments.map((segment) =>
-    typeof segment === "string" ? withCode(segment) : segment,
-  );
-  const hasLink = segments.some((segment) => typeof segment !== "string");
-  if (hasLink) return content;
-
-  const cause = text.includes(" is overloaded: ") ? (
-    <a href={linkTo("", {}, range)}>See the traffic</a>
-  ) : (
-    <a href={linkTo("nodes", {}, range)}>See the nodes</a>
-  );
-
-  return (
-    <>
-      {content} · {cause}
-    </>
   );
 }
