@@ -17,12 +17,47 @@ const MAX_TOKEN_FIELDS = {
 export type ApiPath = keyof typeof MAX_TOKEN_FIELDS;
 
 const ALLOWED_FIELDS = [
-  "model messages input system instructions stream stream_options truncation",
-  "temperature top_p top_k seed logit_bias frequency_penalty presence_penalty stop stop_sequences",
-  "response_format text output_config verbosity logprobs top_logprobs include encoding_format dimensions",
-  "tools tool_choice parallel_tool_calls reasoning reasoning_effort thinking",
-  "user metadata safety_identifier store prompt_cache_key prompt_cache_options prompt_cache_retention cache_control",
-].flatMap((names) => names.split(" "));
+  "model",
+  "messages",
+  "input",
+  "system",
+  "instructions",
+  "stream",
+  "stream_options",
+  "truncation",
+  "temperature",
+  "top_p",
+  "top_k",
+  "seed",
+  "logit_bias",
+  "frequency_penalty",
+  "presence_penalty",
+  "stop",
+  "stop_sequences",
+  "response_format",
+  "text",
+  "output_config",
+  "verbosity",
+  "logprobs",
+  "top_logprobs",
+  "include",
+  "encoding_format",
+  "dimensions",
+  "tools",
+  "tool_choice",
+  "parallel_tool_calls",
+  "reasoning",
+  "reasoning_effort",
+  "thinking",
+  "user",
+  "metadata",
+  "safety_identifier",
+  "store",
+  "prompt_cache_key",
+  "prompt_cache_options",
+  "prompt_cache_retention",
+  "cache_control",
+];
 
 /** These fields are allowed only with their default value. */
 const FIXED_FIELDS: Fields = { n: 1, background: false };
@@ -32,10 +67,25 @@ const ALLOWED_TOOL_TYPES: unknown[] = [undefined, "function", "custom"];
 
 /** Other content hides its tokens (files, sound, stored items), or brings the provider's tools (additional_tools). */
 const ALLOWED_CONTENT_TYPES: unknown[] = [
-  "message text input_text output_text refusal image image_url input_image",
-  "function_call function_call_output custom_tool_call custom_tool_call_output tool_use tool_result",
-  "reasoning reasoning_text thinking redacted_thinking",
-].flatMap((names) => names.split(" "));
+  "message",
+  "text",
+  "input_text",
+  "output_text",
+  "refusal",
+  "image",
+  "image_url",
+  "input_image",
+  "function_call",
+  "function_call_output",
+  "custom_tool_call",
+  "custom_tool_call_output",
+  "tool_use",
+  "tool_result",
+  "reasoning",
+  "reasoning_text",
+  "thinking",
+  "redacted_thinking",
+];
 
 /** The deepest content is a text in the result of a tool in a message. */
 const MAX_CONTENT_DEPTH = 3;
@@ -53,7 +103,7 @@ export function findProblem(path: ApiPath, body: Fields): string | undefined {
     if (maxTokenFields.includes(name)) {
       const isValid = Number.isInteger(value) && Number(value) >= 1;
       if (!isValid) return `${name} must be a whole number from 1.`;
-    } else if (!ALLOWED_FIELDS.includes(name) && value !== FIXED_FIELDS[name]) {
+    } else if (!isAllowedField(name, value)) {
       return `The field ${name} is not allowed; leave it out.`;
     }
   }
@@ -69,11 +119,16 @@ export function findProblem(path: ApiPath, body: Fields): string | undefined {
   return undefined;
 }
 
+function isAllowedField(name: string, value: unknown): boolean {
+  if (Object.hasOwn(FIXED_FIELDS, name)) return value === FIXED_FIELDS[name];
+  return ALLOWED_FIELDS.includes(name);
+}
+
 function isAllowedContent({ type, role, content, output }: Fields, depth: number): boolean {
-  // The type of a message is optional, and so is that of a reference to a stored item.
-  const impliedType = role ? "message" : "item_reference";
-  if (depth > MAX_CONTENT_DEPTH || !ALLOWED_CONTENT_TYPES.includes(type ?? impliedType))
-    return false;
+  // A message may omit its type. So may a reference to a stored item, but that has no role.
+  const isUntypedMessage = (type === undefined || type === null) && Boolean(role);
+  if (!isUntypedMessage && !ALLOWED_CONTENT_TYPES.includes(type)) return false;
+  if (depth > MAX_CONTENT_DEPTH) return false;
 
   return listObjects([content, output]).every((child) => isAllowedContent(child, depth + 1));
 }
