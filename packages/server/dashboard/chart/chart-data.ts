@@ -29,7 +29,9 @@ export const toSeconds = (iso: string) => Date.parse(iso) / 1_000;
 
 export function computeChartData(history: History, lines: Line[]): ChartData {
   const starts = listStepStarts(history);
-  const firstStep = findFirstVisibleStep(history);
+  // A chosen range is shown in full, and so is a history with gaps, in which an empty step need not be idle.
+  const showsAllSteps = Boolean(currentRange()) || history.gaps.length > 0;
+  const firstStep = showsAllSteps ? 0 : findFirstVisibleStep(history);
   const visibleFrom = toSeconds(history.from) + (firstStep * history.stepMs) / 1_000;
 
   // If the history has gaps, a step without any count is unknown, not zero.
@@ -69,16 +71,7 @@ function listStepStarts({ from, to, stepMs, firstStartAt = from }: History) {
  * A live chart skips the idle steps at its start, so that recent traffic fills it. It begins one step before the first
  * request or fault, unless no node was running then. The lines play no role, so all charts of a page begin together.
  */
-function findFirstVisibleStep({
-  from,
-  stepMs,
-  firstStartAt = from,
-  policies,
-  events,
-  gaps,
-}: History) {
-  if (currentRange() || gaps.length > 0) return 0;
-
+function findFirstVisibleStep({ from, stepMs, firstStartAt = from, policies, events }: History) {
   const firstRequestSteps = policies
     .map(({ points }) => points.findIndex(({ allowed, denied }) => allowed + denied > 0))
     .filter((step) => step >= 0);
@@ -91,20 +84,28 @@ function findFirstVisibleStep({
   return Math.max(0, wasRunningBefore ? firstActive - 1 : firstActive);
 }
 
+/** Replaces the counts of the steps that the nodes are still writing by estimates of their final counts. */
 function withEstimates(column: Column, { to, now, stepMs, isUnfinished }: History): Column {
   if (!isUnfinished) return column;
 
   const stepSeconds = stepMs / 1_000;
   const elapsedSeconds = toSeconds(now) - (toSeconds(to) - stepSeconds);
-  const writtenShare = (elapsedSeconds - LAG_SECONDS) / stepSeconds;
-  const last = column.length - 1;
+  const lastStep = column.length - 1;
   const result = [...column];
 
+  // With steps of 60 s and a lag of 20 s, half of a step is written 50 s after its start.
+  const writtenShare = (secondsSinceStart: number) =>
+    (secondsSinceStart - LAG_SECONDS) / stepSeconds;
+
   // Just after a step has ended, the nodes are still writing that step too.
-  if (elapsedSeconds < WRITE_SECONDS && last > 0) {
-    result[last - 1] = estimateStep(result, last - 1, writtenShare + 1);
+  if (elapsedSeconds < WRITE_SECONDS && lastStep > 0) {
+    result[lastStep - 1] = estimateStep(
+      result,
+      lastStep - 1,
+      writtenShare(stepSeconds + elapsedSeconds),
+    );
   }
-  result[last] = estimateStep(result, last, writtenShare);
+  result[lastStep] = estimateStep(result, lastStep, writtenShare(elapsedSeconds));
   return result;
 }
 

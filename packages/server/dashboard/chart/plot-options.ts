@@ -35,6 +35,21 @@ const AXIS = {
   ticks: { show: false },
 };
 
+// In pixels, `size` is the room for the labels, and `space` the least distance between them.
+const TIME_AXIS: uPlot.Axis = {
+  ...AXIS,
+  size: 24,
+  space: 70,
+  incrs: TICK_SECONDS,
+  values: (_, ticks) => ticks.map(formatTick),
+};
+const VALUE_AXIS: uPlot.Axis = {
+  ...AXIS,
+  size: 48,
+  space: 24,
+  values: (_, ticks) => ticks.map(formatShort),
+};
+
 export function createPlotOptions(
   setup: PlotSetup,
   getData: () => ChartData,
@@ -44,13 +59,19 @@ export function createPlotOptions(
   // The first series of uPlot is the time. `cursor` is the index of the point under the pointer, if there is one.
   const timeSeries: uPlot.Series = {
     label: "Time",
-    value: (_plot, _value, _series, cursor) => describeTime(setup, getData(), cursor),
+    value: (_plot, _value, _series, cursor) =>
+      typeof cursor === "number"
+        ? timeAtCursor(setup, getData(), cursor)
+        : chooseSummary(setup, getData()).heading,
   };
   const lineSeries = lines.map(
     (line, index): uPlot.Series => ({
       ...styleOf(line),
-      value: (_plot, _value, _series, cursor) =>
-        describeValue(setup, getData().recorded[index] ?? [], cursor),
+      value(_plot, _value, _series, cursor) {
+        const column = getData().recorded[index] ?? [];
+        if (typeof cursor === "number") return valueAtCursor(column, cursor);
+        return chooseSummary(setup, getData()).summarize(column.map((value) => value ?? 0));
+      },
     }),
   );
 
@@ -62,16 +83,7 @@ export function createPlotOptions(
     },
     cursor: { y: false, drag: { setScale: false, dist: 3 } },
     scales: { y: { range: (_plot, _min, max) => [0, max * HEADROOM_FACTOR || 1] } },
-    axes: [
-      {
-        ...AXIS,
-        size: 24,
-        space: 70,
-        incrs: TICK_SECONDS,
-        values: (_, ticks) => ticks.map(formatTick),
-      },
-      { ...AXIS, size: 48, space: 24, values: (_, ticks) => ticks.map(formatShort) },
-    ],
+    axes: [TIME_AXIS, VALUE_AXIS],
     series: [timeSeries, ...lineSeries],
     hooks: {
       drawAxes: [(plot) => drawEvents(plot, getData().events)],
@@ -80,46 +92,48 @@ export function createPlotOptions(
   };
 }
 
-/** The legend's entry for the time. Without a cursor, it is the heading for the summaries of describeValue(). */
-function describeTime(
+/** What the legend shows while the pointer is not on the chart. */
+interface Summary {
+  heading: string;
+  summarize(values: number[]): string;
+}
+
+function chooseSummary(
   { lines, isUnfinished }: PlotSetup,
   { stepStarts, end }: ChartData,
-  cursor: number | null,
-) {
-  if (typeof cursor === "number") {
-    const start = valueAtCursor(stepStarts, cursor);
-    if (start === undefined) return "unknown";
-
-    const time = formatTime(new Date(start * 1_000).toISOString());
-    const isLastStep = cursor >= stepStarts.length - 1;
-    return isLastStep && isUnfinished ? `${time}, so far` : time;
-  }
-
-  if (hasLimit(lines)) return "Peak";
-  if (!currentRange()) return `About ${LAG_SECONDS} s behind`;
-  const span = formatDuration(1_000 * (end - (stepStarts[0] ?? end)));
-  return isUnfinished ? `Total, last ${span}` : `Total over ${span}`;
-}
-
-/** The legend's entry for a line: its value at the cursor, or else a summary. */
-function describeValue({ lines }: PlotSetup, column: (number | null)[], cursor: number | null) {
-  if (typeof cursor === "number") {
-    const value = valueAtCursor(column, cursor);
-    return typeof value === "number" ? formatShort(value) : "unknown";
-  }
-
-  const values = column.map(Number);
+): Summary {
   // A limit applies to one step, so a total beside it would mislead.
-  if (hasLimit(lines)) return formatShort(Math.max(...values));
+  if (lines.some(({ kind }) => kind === "limit")) {
+    return { heading: "Peak", summarize: (values) => formatShort(Math.max(...values)) };
+  }
+
   // A live page has current figures. The history lags, so its total would contradict them.
-  if (!currentRange()) return "";
-  return formatShort(values.reduce((sum, value) => sum + value, 0));
+  const isLive = !currentRange();
+  if (isLive) return { heading: `About ${LAG_SECONDS} s behind`, summarize: () => "" };
+
+  const span = formatDuration(1_000 * (end - (stepStarts[0] ?? end)));
+  return {
+    heading: isUnfinished ? `Total, last ${span}` : `Total over ${span}`,
+    summarize: (values) => formatShort(values.reduce((sum, value) => sum + value, 0)),
+  };
 }
 
-const hasLimit = (lines: Line[]) => lines.some(({ kind }) => kind === "limit");
+function timeAtCursor({ isUnfinished }: PlotSetup, { stepStarts }: ChartData, cursor: number) {
+  const start = stepAtCursor(stepStarts, cursor);
+  if (start === undefined) return "unknown";
+
+  const time = formatTime(new Date(start * 1_000).toISOString());
+  const isLastStep = cursor >= stepStarts.length - 1;
+  return isLastStep && isUnfinished ? `${time}, so far` : time;
+}
+
+function valueAtCursor(column: (number | null)[], cursor: number) {
+  const value = stepAtCursor(column, cursor);
+  return typeof value === "number" ? formatShort(value) : "unknown";
+}
 
 /** The plot has one more point than there are steps. That point belongs to the last step. */
-const valueAtCursor = <T>(steps: T[], cursor: number) => steps[Math.min(cursor, steps.length - 1)];
+const stepAtCursor = <T>(steps: T[], cursor: number) => steps[Math.min(cursor, steps.length - 1)];
 
 /** Lines have no area, because the colours of areas would mix. */
 function styleOf(line: Line): uPlot.Series {

@@ -11,6 +11,14 @@ import { type ChangeForm, useService } from "../service.ts";
 const AUTHOR_STORAGE_KEY = "tidegate-author";
 const CONFLICT_STATUS = 409;
 
+/**
+ * Some new limits cannot take over the old counts, so every key would start afresh. A PUT asks to keep the counts, and
+ * the service rejects it if it cannot. The dialog then shows a checkbox, with which the user withdraws that demand.
+ */
+const CONSENT_CHECKBOX = "acceptsFresh";
+const demandsCounts = (fields: FormData) => !fields.has(CONSENT_CHECKBOX);
+const needsConsent = (problem: Problem) => problem.field === "keepCounts";
+
 interface ChangeDialogProps {
   form: ChangeForm;
   onSaved: (change: ChangeEntry) => void;
@@ -19,6 +27,7 @@ interface ChangeDialogProps {
 
 export function ChangeDialog({ form, onSaved, onClose }: ChangeDialogProps) {
   const { policies, status } = useService();
+  // The path of a change to a policy, or to one of its keys, begins with "policies/NAME".
   const policy = policies.find(({ name }) => `${form.path}/`.startsWith(`policies/${name}/`));
   const dialog = useRef<HTMLDialogElement>(null);
   const [problem, setProblem] = useState<Problem>();
@@ -94,8 +103,7 @@ function sendChange({ path, method, revision, readBody }: ChangeForm, fields: Fo
     reason: fields.get("reason"),
     author: readText(fields, "author") || undefined,
     revision,
-    // Some new limits cannot take over the old counts. The service rejects those until the user agrees in Rejection.
-    keepCounts: method === "PUT" ? !fields.has("acceptsFresh") : undefined,
+    keepCounts: method === "PUT" ? demandsCounts(fields) : undefined,
   };
   return callApi<ChangeEntry>(path, { method, body });
 }
@@ -118,12 +126,12 @@ function AuditFields({ caller }: { caller: string }) {
 }
 
 function Rejection({ problem }: { problem: Problem }) {
-  if (problem.field === "keepCounts") {
+  if (needsConsent(problem)) {
     return (
       <div class="notice warn stack" role="alert">
         <p>Not saved yet. {problem.detail}</p>
         <label class="choice">
-          <input type="checkbox" name="acceptsFresh" />
+          <input type="checkbox" name={CONSENT_CHECKBOX} />
           Hand out the fresh limit
         </label>
       </div>
@@ -146,18 +154,25 @@ function EditSummary({ form }: { form: ChangeForm }) {
   const [text, setText] = useState("");
 
   useLayoutEffect(() => {
-    const formElement = output.current?.form as HTMLFormElement;
+    const formElement = output.current?.form;
+    if (!formElement) return;
 
-    function update() {
+    const update = () => {
       const edits = form.describeEdits?.(new FormData(formElement));
       if (edits === undefined) setText("");
       else setText(edits.join("\n") || "You have not changed a limit yet.");
-    }
+    };
 
     formElement.addEventListener("input", update);
     // Adding or removing a limit fires no input event.
-    new MutationObserver(update).observe(formElement, { childList: true, subtree: true });
+    const observer = new MutationObserver(update);
+    observer.observe(formElement, { childList: true, subtree: true });
     update();
+
+    return () => {
+      formElement.removeEventListener("input", update);
+      observer.disconnect();
+    };
   }, [form]);
 
   return (

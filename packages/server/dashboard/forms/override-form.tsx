@@ -1,4 +1,7 @@
 // The form that creates or edits an override, which gives a key other limits, a plan, no limits at all, or a block.
+//
+// Other limits come in two kinds. By default, the override has only the limits that the user has edited, and the rest
+// follow the key's plan or the policy. With `only`, it has all limits of the form, and no others apply.
 
 import { useState } from "preact/hooks";
 import type { Limit } from "tidegate";
@@ -22,6 +25,7 @@ export interface OverrideDraft {
   revision: number;
   /** Without it, the form has a field for the key. */
   key?: string;
+  /** The limits that apply now, which the form shows. */
   limits: readonly Limit[];
   /** The first entries of `limits`, as the policy or the plan defines them. */
   baseLimits: readonly Limit[];
@@ -73,13 +77,18 @@ function readOverride(fields: FormData, draft: OverrideDraft) {
 
 /** Unless the override replaces all limits, it omits the unchanged ones, so that they follow a new plan. */
 function readLimitsToSave(fields: FormData, { limits, baseLimits }: OverrideDraft) {
-  const replacesAll = fields.has("only");
+  const limitsByRow = readLimits(fields, limits);
+  if (fields.has("only")) return [...limitsByRow.values()];
 
-  return [...readLimits(fields, limits)]
-    .filter(
-      ([id, limit]) => replacesAll || describeChangedOptions(baseLimits[id], limit).length > 0,
-    )
-    .map(([, limit]) => limit);
+  const edited = [...limitsByRow].filter(
+    ([row, limit]) => describeChangedOptions(baseLimits[row], limit).length > 0,
+  );
+  return edited.map(([, limit]) => limit);
+}
+
+/** Returns the plan that the unedited limits follow. Without one, they follow whichever plan the key has. */
+function findPinnedPlan({ existing, inheritedPlan }: OverrideDraft): string | undefined {
+  return existing?.pinsPlan ? existing.plan : inheritedPlan;
 }
 
 function OverrideFields({ draft }: { draft: OverrideDraft }) {
@@ -139,7 +148,7 @@ function effectOf(override: OverrideEntry | undefined): Effect {
 function CustomLimits({ draft, plans }: { draft: OverrideDraft; plans: string[] }) {
   const { existing, limits, baseLimits, exceededIndex } = draft;
   const [replacesAll, setReplacesAll] = useState(existing?.only === true);
-  const plan = existing?.pinsPlan ? existing.plan : draft.inheritedPlan;
+  const plan = findPinnedPlan(draft);
 
   return (
     <>

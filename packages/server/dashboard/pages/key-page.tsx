@@ -92,41 +92,62 @@ function ChangeButtons({ explanation }: { explanation: Explanation }) {
 }
 
 function draftOverride(explanation: Explanation): OverrideDraft {
-  const { policy, key, revision, override, recent, allowed } = explanation;
-  const exceededName = recent?.limitName ?? (allowed ? undefined : explanation.limitName);
-  const exceededIndex = explanation.limits.findIndex(({ name }) => name === exceededName);
-  // The override that applies may be for a pattern. The form then creates another for the key itself.
-  const isForThisKey = override?.key === key;
-
-  return {
+  const { policy, key, revision, override } = explanation;
+  const draft = {
     policy,
     key,
     revision,
     limits: explanation.definitions,
+    // An override with `only` has replaced all limits of the policy.
     baseLimits: override?.only ? [] : explanation.baseLimits,
-    inheritedPlan: isForThisKey ? undefined : override?.plan,
-    existing: isForThisKey && !isPlanOnly(override) ? override : undefined,
-    exceededIndex: exceededIndex >= 0 ? exceededIndex : undefined,
+    exceededIndex: findExceededLimit(explanation),
   };
+
+  if (override === undefined) return draft;
+  // The override of a pattern stays as it is. The form creates another for the key itself.
+  if (override.key !== key) return { ...draft, inheritedPlan: override.plan };
+  // An override that only assigns a plan has no limits to edit.
+  return isPlanOnly(override) ? draft : { ...draft, existing: override };
+}
+
+/** Returns the index of the limit that has denied the key recently, or else of the one that denies it now. */
+function findExceededLimit({
+  limits,
+  limitName,
+  allowed,
+  recent,
+}: Explanation): number | undefined {
+  const denyingNow = allowed ? undefined : limitName;
+  const exceeded = recent?.limitName ?? denyingNow;
+  const index = limits.findIndex(({ name }) => name === exceeded);
+  return index >= 0 ? index : undefined;
+}
+
+/** Returns a sentence about the key's denials. The history lags, so the live traffic stands in until it has them. */
+function useDenialSummary({ policy, key, recent }: Explanation): string | undefined {
+  const liveDenials = useLiveDenials(policy, key);
+  if (recent) return recent.summary;
+  return liveDenials ? `At least ${plural(liveDenials, "denial")} in the last minute.` : undefined;
+}
+
+/** Returns the time at which a denied key is allowed again, if that is certain. */
+function findEndOfWait({ allowed, allowedAt, onlyHeld, source }: Explanation) {
+  // Permits may be released early, and a store may come back at any time.
+  const mayEndEarly = onlyHeld || source === "fail-closed";
+  return allowed || mayEndEarly ? undefined : allowedAt;
 }
 
 /** The next decision, and the recent denials. A busy key alternates, so the decision alone could mislead. */
 function Verdict({ explanation }: { explanation: Explanation }) {
-  const { policy, key, allowed, summary, allowedAt, onlyHeld, recent, historyNote, source } =
-    explanation;
-  const liveDenials = useLiveDenials(policy, key);
-  const liveSummary = liveDenials
-    ? `At least ${plural(liveDenials, "denial")} in the last minute.`
-    : undefined;
-  const recentDenials = recent?.summary ?? liveSummary;
-  // Permits may be released early, and a store may come back at any time.
-  const isWaitCertain = !allowed && !onlyHeld && source !== "fail-closed";
+  const { summary, recent, historyNote } = explanation;
+  const denialSummary = useDenialSummary(explanation);
+  const endOfWait = findEndOfWait(explanation);
 
   return (
-    <section class={`notice verdict ${chooseTone(explanation, recentDenials)}`}>
+    <section class={`notice verdict ${chooseTone(explanation, denialSummary)}`}>
       <h2>{summary}</h2>
-      {isWaitCertain && allowedAt && <p>The wait ends on {formatTime(allowedAt)}.</p>}
-      {recentDenials && <p class="lead">{recentDenials}</p>}
+      {endOfWait && <p>The wait ends on {formatTime(endOfWait)}.</p>}
+      {denialSummary && <p class="lead">{denialSummary}</p>}
       {recent && (
         <p>
           The first denial was on {formatTime(recent.since)}. {recent.remedy}
@@ -137,9 +158,10 @@ function Verdict({ explanation }: { explanation: Explanation }) {
   );
 }
 
-function chooseTone({ allowed, isUnused }: Explanation, recentDenials: string | undefined): Tone {
+/** `allowed` is undefined if only an application has the counts. The tone is then neutral. */
+function chooseTone({ allowed, isUnused }: Explanation, denialSummary: string | undefined): Tone {
   if (allowed === false) return "bad";
   if (isUnused) return "accent";
-  if (recentDenials) return "warn";
+  if (denialSummary) return "warn";
   return allowed ? "good" : "accent";
 }

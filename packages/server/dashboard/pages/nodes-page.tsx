@@ -16,6 +16,9 @@ const DASHBOARDS = "Dashboards";
 /** The process of an application is named like "shop@host:pid". */
 const APPLICATION_PROCESS = /^(?<application>.+?)@/;
 
+/** The entry of the status' `degraded` if the service's nodes were started with different policies. */
+const FILES_DIFFER = "The nodes have different policies in their files.";
+
 interface ListedNode {
   name: string;
   /** Absent if the node is not reporting. */
@@ -23,7 +26,7 @@ interface ListedNode {
 }
 
 export function NodesPage() {
-  const { nodes, unknownNodes, node: servingNode } = useService().status;
+  const { nodes, unknownNodes, node: servingName } = useService().status;
   const report = useTrafficReport();
 
   const listed: ListedNode[] = [
@@ -36,7 +39,7 @@ export function NodesPage() {
 
   return (
     <>
-      <PageHead title="Nodes" note={`${plural(nodeCount, "node")}, as seen by ${servingNode}`} />
+      <PageHead title="Nodes" note={`${plural(nodeCount, "node")}, as seen by ${servingName}`} />
       {nodes.some(({ application }) => application) && <p class="muted">{NOT_JOINED}</p>}
       {groups.map((group) => (
         <NodeTable
@@ -51,6 +54,7 @@ export function NodesPage() {
   );
 }
 
+/** A node that is not reporting has no status, so its application is read from its name. */
 function groupOf({ name, status }: ListedNode) {
   const application = APPLICATION_PROCESS.exec(name)?.groups?.application;
   return application ?? (status?.isDashboard ? DASHBOARDS : "Service");
@@ -75,7 +79,7 @@ function NodeTable({ group, members }: { group: string; members: ListedNode[] })
             {members.map(({ name, status }) => (
               <tr key={name}>
                 <th scope="row">{name}</th>
-                {status ? <StatusCells node={status} /> : <UnknownCells />}
+                {status ? <StatusCells status={status} /> : <UnknownCells />}
               </tr>
             ))}
           </tbody>
@@ -91,7 +95,7 @@ function UnknownCells() {
       <td>
         <span class="badge warn">unknown</span>
       </td>
-      <td colSpan={5} class="muted">
+      <td colSpan={COLUMNS.length - COLUMNS.indexOf("Started")} class="muted">
         This node is not reporting. It may still answer requests.
       </td>
     </>
@@ -99,32 +103,33 @@ function UnknownCells() {
 }
 
 /** Marks the values in which a node differs from the reference, the node that serves this page. */
-function StatusCells({ node }: { node: NodeStatus }) {
-  const { nodes, degraded, node: servingNode } = useService().status;
-  const reference = nodes.find(({ name }) => name === servingNode) ?? node;
+function StatusCells({ status }: { status: NodeStatus }) {
+  const { nodes, degraded, node: servingName } = useService().status;
+  const reference = nodes.find(({ name }) => name === servingName) ?? status;
 
   const compare = (field: "version" | "revision" | "fileHash") => (
     <>
-      {node[field]} {node[field] !== reference[field] && <span class="badge warn">differs</span>}
+      {status[field]}{" "}
+      {status[field] !== reference[field] && <span class="badge warn">differs</span>}
     </>
   );
 
   // Applications and dashboards have other policies than the service by design, so their hashes are not compared.
-  const filesDiffer = degraded.some((sentence) => sentence.endsWith("in their files."));
-  const comparesHash = filesDiffer && !node.application && !reference.isDashboard;
-  const hash = comparesHash ? compare("fileHash") : node.fileHash;
+  const filesDiffer = degraded.includes(FILES_DIFFER);
+  const comparesHash = filesDiffer && !status.application && !reference.isDashboard;
+  const hash = comparesHash ? compare("fileHash") : status.fileHash;
 
   return (
     <>
       <td>
-        <StateBadge readiness={node.readiness} />
+        <StateBadge readiness={status.readiness} />
       </td>
-      <td>{formatTime(node.startedAt)}</td>
+      <td>{formatTime(status.startedAt)}</td>
       <td>{compare("version")}</td>
       <td>{compare("revision")}</td>
-      <td>{node.isDashboard ? "none" : hash}</td>
+      <td>{status.isDashboard ? "none" : hash}</td>
       <td>
-        <StoreDetails node={node} />
+        <StoreDetails status={status} />
       </td>
     </>
   );
@@ -135,8 +140,8 @@ function StateBadge({ readiness }: Pick<NodeStatus, "readiness">) {
   return <span class="badge warn">{readiness.draining ? "draining" : "starting"}</span>;
 }
 
-function StoreDetails({ node }: { node: NodeStatus }) {
-  const { store, circuits, gossip } = node.readiness;
+function StoreDetails({ status }: { status: NodeStatus }) {
+  const { store, circuits, gossip } = status.readiness;
   const storeTone = store === "reachable" ? "good" : "warn";
   const trippedCircuits = circuits.filter(({ state }) => state !== "closed");
   const lostPeers = gossip?.peers?.filter(({ state }) => state !== "reachable") ?? [];
@@ -144,7 +149,8 @@ function StoreDetails({ node }: { node: NodeStatus }) {
   return (
     <>
       <p>
-        {node.store} {node.store !== "memory" && <span class={`badge ${storeTone}`}>{store}</span>}
+        {status.store}{" "}
+        {status.store !== "memory" && <span class={`badge ${storeTone}`}>{store}</span>}
       </p>
       {trippedCircuits.map(({ node: address, state, since }) => (
         <p>{`Circuit ${address} ${state} since ${formatTime(since)}`}</p>
@@ -161,12 +167,12 @@ function StoreDetails({ node }: { node: NodeStatus }) {
           {address} <span class="badge warn">{state}</span> {reason}
         </p>
       ))}
-      {node.problemsSince && (
+      {status.problemsSince && (
         <p>
-          <span class="badge warn">problems since {formatTime(node.problemsSince)}</span>
+          <span class="badge warn">problems since {formatTime(status.problemsSince)}</span>
         </p>
       )}
-      {node.problems.map((problem) => (
+      {status.problems.map((problem) => (
         <p>{withCode(problem)}</p>
       ))}
     </>

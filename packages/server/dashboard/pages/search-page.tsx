@@ -78,11 +78,19 @@ function findRecordedKeys(text: string, { history, traffic, isLive }: TrafficRep
     )
     .filter(({ key }) => words.every((word) => key.toLowerCase().includes(word)));
 
+  // A key may be found several times, so keep its first match, and prefer one with denials.
   const matches = [...(history?.matches ?? []), ...liveMatches];
-  matches.sort((a, b) => Number(b.denied > 0) - Number(a.denied > 0));
+  const withDenials = matches.filter(({ denied }) => denied > 0);
+  const withoutDenials = matches.filter(({ denied }) => denied === 0);
+  return dropRepeats([...withDenials, ...withoutDenials]);
+}
 
-  const ids = matches.map(idOf);
-  return matches.filter((match, index) => ids.indexOf(idOf(match)) === index);
+function dropRepeats(matches: Match[]): Match[] {
+  const firstById = new Map<string, Match>();
+  for (const match of matches) {
+    if (!firstById.has(idOf(match))) firstById.set(idOf(match), match);
+  }
+  return [...firstById.values()];
 }
 
 const idOf = ({ policy, key }: Match) => `${policy} ${key}`;
@@ -105,12 +113,11 @@ function MatchRow({ match: { policy, key, denied } }: { match: Match }) {
     );
   }
 
-  const { allowed, isUnused, recent, summary } = explanation;
-  const recentDenials =
-    recent?.summary ?? (denied > 0 ? `At least ${plural(denied, "denial")}.` : "");
-  const wasDenied = recentDenials !== "";
-  // The decision is unknown if only an application has the counts.
-  const mayBeDenied = allowed === false || (allowed === undefined && wasDenied);
+  const recentDenials = describeDenials(explanation, denied);
+  const wasDenied = recentDenials !== undefined;
+  // The service does not know the next decision if only an application has the counts. Then go by the past.
+  const isDecisionKnown = explanation.allowed !== undefined;
+  const offersRelease = isDecisionKnown ? !explanation.allowed : wasDenied;
 
   return (
     <li class="entry">
@@ -118,27 +125,26 @@ function MatchRow({ match: { policy, key, denied } }: { match: Match }) {
         <div class="actions">
           <KeyLink policy={policy} value={key} />
           <span class="badge cut">{policy}</span>
-          <DecisionBadge explanation={explanation} wasDenied={wasDenied} />
+          {decisionBadge(explanation, { wasDenied })}
         </div>
-        {(wasDenied || !isUnused) && (
+        {(wasDenied || !explanation.isUnused) && (
           <p class="muted">
-            {withLocalTimes(summary)} {recentDenials}
+            {withLocalTimes(explanation.summary)} {recentDenials}
           </p>
         )}
       </div>
-      {mayBeDenied && <ReleaseButtons explanation={explanation} />}
+      {offersRelease && <ReleaseButtons explanation={explanation} />}
     </li>
   );
 }
 
-function DecisionBadge({
-  explanation,
-  wasDenied,
-}: {
-  explanation: Explanation;
-  wasDenied: boolean;
-}) {
-  const { allowed, isUnused } = explanation;
+/** Returns a sentence about the key's recent denials, if it had any. The service's own sentence is more exact. */
+function describeDenials({ recent }: Explanation, recordedDenials: number): string | undefined {
+  if (recent) return recent.summary;
+  return recordedDenials > 0 ? `At least ${plural(recordedDenials, "denial")}.` : undefined;
+}
+
+function decisionBadge({ allowed, isUnused }: Explanation, { wasDenied }: { wasDenied: boolean }) {
   if (allowed === false) return <span class="badge bad">Denied</span>;
   if (wasDenied) return <span class="badge warn">Was denied</span>;
   if (isUnused) return <span class="badge">No counts</span>;
