@@ -37,11 +37,16 @@ export function describeHeader(): string {
   const states =
     " ".repeat(WIDTHS.label) + "Redis".padEnd(WIDTHS.redis) + "circuits".padEnd(WIDTHS.circuits);
   const policies = MODES.map((mode) => mode.padEnd(WIDTHS[mode])).join("");
-  const rates = MODES.map((mode) => " yes   no by".padEnd(WIDTHS[mode])).join("");
+  const rates = MODES.map((mode) =>
+    `${alignRate("yes")} ${alignRate("no")} by`.padEnd(WIDTHS[mode]),
+  ).join("");
 
-  const lines = [`${" ".repeat(states.length)}${policies} slowest`, `${states}${rates}  answer`];
-  return lines.map((line) => paint("dim", line)).join("\n");
+  const upper = " ".repeat(states.length) + policies + "slowest".padStart(WIDTHS.slowest);
+  const lower = states + rates + "answer".padStart(WIDTHS.slowest);
+  return `${paint("dim", upper)}\n${paint("dim", lower)}`;
 }
+
+const alignRate = (text: string) => text.padStart(RATE_WIDTH);
 
 export function formatPeriod(label: string, { redis, circuits, seconds, tally }: Period): string {
   const slowestMs = tally.slowest.tookMs;
@@ -63,7 +68,7 @@ function formatPolicyCell(
   seconds: number,
   width: number,
 ): string {
-  const formatRate = (count: number) => String(Math.round(count / seconds)).padStart(RATE_WIDTH);
+  const formatRate = (count: number) => alignRate(String(Math.round(count / seconds)));
   const [mainSource = ""] = [...bySource].sort(([, a], [, b]) => b - a).map(([source]) => source);
   const sources = bySource.size > 1 ? `${mainSource}+` : mainSource;
   const sourceWidth = width - 2 * (RATE_WIDTH + 1);
@@ -94,9 +99,14 @@ export function describeVerdict(tally: DemoTally): string {
   ];
 
   if (lateByStalls + lateWithoutStalls === 0) {
-    const text = `Each stayed within ${timeout}, with ${TOLERANCE_MS} ms of tolerance for timers.`;
-    lines.push(paint("green", text));
+    lines.push(
+      paint(
+        "green",
+        `Each stayed within ${timeout}, with ${TOLERANCE_MS} ms of tolerance for timers.`,
+      ),
+    );
   }
+
   if (lateByStalls > 0) {
     const stall = formatDuration(slowest.stalledMs);
     lines.push(
@@ -104,10 +114,12 @@ export function describeVerdict(tally: DemoTally): string {
       `${formatNumber(lateByStalls)} ("busy") came after ${timeout} only because of such stalls.`,
     );
   }
+
   if (lateWithoutStalls > 0) {
-    const worst = `without stalls, up to ${formatDuration(slowestWithoutStallsMs)}`;
+    const count = formatNumber(lateWithoutStalls);
+    const worst = formatDuration(slowestWithoutStallsMs);
     lines.push(
-      paint("red", `${formatNumber(lateWithoutStalls)} ("LATE") exceeded ${timeout}: ${worst}.`),
+      paint("red", `${count} ("LATE") exceeded ${timeout}: without stalls, up to ${worst}.`),
     );
   }
 

@@ -30,21 +30,26 @@ const regions = await Promise.all(
   })),
 );
 
-await runPhase("Redis runs.", { waitMs: DISCOVERY_MS });
-// kill() and revive() return a sentence about their effect.
-await runPhase(await redis.kill(), { waitMs: 0 });
-await runPhase(await redis.revive(), { waitMs: RECOVERY_MS });
+console.log("\nRedis runs.");
+await sleep(DISCOVERY_MS);
+await sendTraffic("before");
+
+const outage = await redis.kill();
+console.log(`\n${outage}`);
+await sendTraffic("during");
+
+const recovery = await redis.revive();
+console.log(`\n${recovery}`);
+await sleep(RECOVERY_MS);
+await sendTraffic("after");
 process.exit();
 
 /** Sends each region the requests of 50 ordinary users, and a flood from one more. Each phase has new keys. */
-async function runPhase(title: string, { waitMs }: { waitMs: number }): Promise<void> {
-  console.log(`\n${title}`);
-  await sleep(waitMs);
-
+async function sendTraffic(phase: string): Promise<void> {
   const lines = regions.map(async ({ label, node }) => {
     const [users, flood] = await Promise.all([
-      node.send({ keys: createKeys(title + label, 50), perSecond: 50, seconds: 2 }),
-      node.send({ keys: [title + label], perSecond: 250, seconds: 2 }),
+      node.send({ keys: createKeys(phase + label, 50), perSecond: 50, seconds: 2 }),
+      node.send({ keys: [phase + label], perSecond: 250, seconds: 2 }),
     ]);
     return `  ${label} users ${describeAllowed(users)} (${describeSources(users)}); a flood ${describeAllowed(flood)}`;
   });

@@ -18,6 +18,10 @@ const MAX_FOR_BOT = 150;
 /** The nodes notice a change of the network within this time. */
 const SETTLE_MS = 3_000;
 
+/** A page needs this many requests, which a browser sends almost at once. */
+const PAGE_REQUESTS = 40;
+const PAGE_SECONDS = 0.1;
+
 const policy = {
   coordination: "gossip",
   limits: [tokenBucket({ capacity: LIMIT, refill: "10/h" })],
@@ -54,16 +58,7 @@ process.exit();
 async function sell(phase: string, { sides }: { sides: number }): Promise<void> {
   await sleep(SETTLE_MS);
 
-  const [bot, pages] = await Promise.all([
-    sendToEach(nodes, { keys: [`${phase}:bot`], perSecond: 100, seconds: 2 }),
-    Promise.all(
-      nodes.map((node, index) =>
-        node.send({ keys: [`${phase}:${index}`], perSecond: 400, seconds: 0.1 }),
-      ),
-    ),
-    sendToEach(nodes, { keys: ["ann"], perSecond: 5, seconds: 1 }),
-  ]);
-  const shoppers = pages.flat();
+  const [bot, shoppers] = await Promise.all([floodAsBot(phase), loadPages(phase), browseAsAnn()]);
   const countsOfAnn = await Promise.all(nodes.map((node) => node.used("ann")));
 
   console.log(`\n${phase}
@@ -71,9 +66,25 @@ async function sell(phase: string, { sides }: { sides: number }): Promise<void> 
   A new bot:   ${describeAllowed(bot)} (expected: ${LIMIT * sides} to ${MAX_FOR_BOT * sides})
   Ann's count: ${countsOfAnn.join(", ")} (she visits all nodes)`);
 
-  // This also clears the warnings of the nodes, so it is called in every phase.
+  // The nodes forget their warnings once asked. Ask in every phase, so that none is blamed on a later one.
   const trouble = await describeTrouble(nodes, [...shoppers, ...bot]);
   const isExpected =
     countAllowed(shoppers) === shoppers.length && countAllowed(bot) <= MAX_FOR_BOT * sides;
   if (!isExpected) console.log(trouble);
+}
+
+function floodAsBot(phase: string) {
+  return sendToEach(nodes, { keys: [`${phase}:bot`], perSecond: 100, seconds: 2 });
+}
+
+/** Each node serves one page to a shopper of its own. */
+async function loadPages(phase: string) {
+  const pace = { perSecond: PAGE_REQUESTS / PAGE_SECONDS, seconds: PAGE_SECONDS };
+  const pages = nodes.map((node, index) => node.send({ keys: [`${phase}:${index}`], ...pace }));
+  return (await Promise.all(pages)).flat();
+}
+
+/** Ann stays far below the limit. Her requests only show how each node counts them. */
+async function browseAsAnn(): Promise<void> {
+  await sendToEach(nodes, { keys: ["ann"], perSecond: 5, seconds: 1 });
 }
