@@ -34,7 +34,7 @@ export const keepModuleUrls = {
 
 /**
  * Replaces the imports of Node's modules by `getBuiltinModule()`, so that the command starts faster. An import would
- * also load the lazy members of a module, such as Web Crypto.
+ * also load the lazy members of a module, such as Web Crypto. An import that the pattern misses stays, and still works.
  */
 export const getBuiltins = {
   name: "get-builtins",
@@ -70,9 +70,12 @@ export const shipScenarios = {
   name: "ship-scenarios",
   transform(code, id) {
     if (!id.endsWith("shipped-scenarios.ts")) return undefined;
-    return code
-      .replace('"tidegate-simulator/package.json"', '"tidegate-server/package.json"')
-      .replace('"../scenarios"', '"../dist/scenarios"');
+    const inServer = replaceExpected(
+      code,
+      '"tidegate-simulator/package.json"',
+      '"tidegate-server/package.json"',
+    );
+    return replaceExpected(inServer, '"../scenarios"', '"../dist/scenarios"');
   },
   generateBundle() {
     const scenarios = readdirSync("../simulator/scenarios")
@@ -83,3 +86,9 @@ export const shipScenarios = {
       this.emitFile({ type: "asset", fileName, source: readFileSync(`../simulator/${fileName}`) });
   },
 };
+
+/** Fails the build if a source no longer has the text that a plugin must change. */
+function replaceExpected(code, text, replacement) {
+  if (!code.includes(text)) throw new Error(`command-bundle.mjs cannot find ${text} to replace`);
+  return code.replace(text, replacement);
+}

@@ -87,6 +87,23 @@ function isLoadedLater(id) {
   return isDependency && !STARTUP_DEPENDENCIES.test(id);
 }
 
+/**
+ * Each file costs time to load, so each stage of a start gets one chunk. A chunk has the modules that match, and their
+ * imports, except for those of a chunk with a higher priority. A dot in a pattern matches either path separator.
+ */
+const STARTUP_CHUNKS = [
+  // Parses the command line.
+  { name: "program", test: /server.src.cli.program\.ts$/, priority: 3 },
+  // Reads the configuration.
+  { name: "settings", test: /server.src.(configuration|base.pieces)\.ts$/, priority: 2 },
+  // Starts the service and its usual ports.
+  {
+    name: "start",
+    test: /server.src.(service|cli.serve.serve|frontends.*((http|grpc|admin)-server|forward-auth-route))\.ts$/,
+    priority: 1,
+  },
+];
+
 /** The `tidegate` command includes its dependencies, because finding and loading modules would dominate its start. */
 const command = {
   ...service,
@@ -101,18 +118,7 @@ const command = {
   outputOptions: {
     chunkFileNames: "cli/chunks/[name]-[hash].js",
     comments: false,
-    // Each group has these modules and their imports, except for those of the groups before it.
-    codeSplitting: {
-      groups: [
-        { name: "program", test: /server.src.cli.program\.ts$/, priority: 3 },
-        { name: "settings", test: /server.src.(configuration|base.pieces)\.ts$/, priority: 2 },
-        {
-          name: "start",
-          test: /server.src.(service|cli.serve.serve|frontends.*((http|grpc|admin)-server|forward-auth-route))\.ts$/,
-          priority: 1,
-        },
-      ],
-    },
+    codeSplitting: { groups: STARTUP_CHUNKS },
   },
 };
 
