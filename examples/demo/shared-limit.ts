@@ -34,17 +34,27 @@ export async function shareLimit(
   const alone = await race(separateLimiters, key, recoveryMs);
   await Promise.all(separateLimiters.map((limiter) => limiter.close()));
 
-  const shared = await race(limiters, key, recoveryMs);
-  const isKept = sum(shared) === LIMIT;
+  const together = await race(limiters, key, recoveryMs);
+  const isKept = sum(together) === LIMIT;
+  return { isKept, text: describeRaces({ alone, together, isKept }) };
+}
 
+interface Races {
+  /** The allowed requests of each node, with counts in its own memory. */
+  alone: number[];
+  /** The same, with the count in Redis. */
+  together: number[];
+  isKept: boolean;
+}
+
+function describeRaces({ alone, together, isKept }: Races): string {
   const verdict = isKept ? paint("green", "exactly the limit") : paint("red", "NOT the limit");
-  const text = `
+  return `
   ${paint("bold", "1. One limit for all nodes.")} A user may send ${LIMIT} requests, but sends ${REQUESTS_PER_NODE} \
 to each node, all nodes at once.
 
      If each node counts alone:  ${formatSum(alone)}
-     With the count in Redis:    ${formatSum(shared)}: ${verdict}`;
-  return { isKept, text };
+     With the count in Redis:    ${formatSum(together)}: ${verdict}`;
 }
 
 /** Returns the number of allowed requests of each node. If Redis misses a check, the race restarts with a new key. */

@@ -3,7 +3,10 @@
 import { limit } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
 import { PROBLEM_TYPE, PROBLEMS, problemDetails } from "../../packages/server/src/base/problem.ts";
-import { ADMIN_ROUTES, type AdminRoute } from "../../packages/server/src/frontends/admin/admin-routes.ts";
+import {
+  ADMIN_ROUTES,
+  type AdminRoute,
+} from "../../packages/server/src/frontends/admin/admin-routes.ts";
 import { readiness } from "../../packages/server/src/node/resources.ts";
 import { jsonSchemaOf } from "./json-schema.ts";
 import { type RouteExample, recordExamples } from "./openapi-examples.ts";

@@ -28,12 +28,12 @@ export function downloadPackages(packages, cache, statusFile) {
   if (process.getuid?.() === 0) settings.push("APT::Sandbox::User=root");
   const options = settings.flatMap((setting) => ["-o", setting]);
 
-  return (
-    aptGet(options, "update") ??
-    aptGet(options, "install", ...DOWNLOAD_ONLY, ...withCompanions(packages, options))
-  );
+  const updateProblem = aptGet(options, "update");
+  if (updateProblem !== undefined) return updateProblem;
+  return aptGet(options, "install", ...DOWNLOAD_ONLY, ...withCompanions(packages, options));
 }
 
+/** Returns the problem if the command failed, else undefined. */
 function aptGet(options, command, ...args) {
   const failure = findFailure(
     spawnSync("apt-get", [...options, "-qq", command, ...args], { encoding: "utf8" }),
@@ -55,15 +55,17 @@ export function findFailure({ status, stdout, stderr, error }) {
  */
 function withCompanions(packages, options) {
   const names = new Set(packages);
-  const queue = showPackages(packages, options);
+  const pending = showPackages(packages, options);
 
-  for (const parent of queue) {
+  while (pending.length > 0) {
+    const parent = pending.shift();
     const unseen = parent.dependencies.filter((name) => !names.has(name));
     const companions = showPackages(unseen, options).filter(
       ({ source }) => source === parent.source,
     );
     for (const { name } of companions) names.add(name);
-    queue.push(...companions);
+    // A companion may have companions of its own.
+    pending.push(...companions);
   }
   return names;
 }
@@ -72,6 +74,7 @@ function withCompanions(packages, options) {
 function showPackages(packages, options) {
   const args = [...options, "show", "--no-all-versions", ...packages];
   const { stdout } = spawnSync("apt-cache", args, { encoding: "utf8" });
+  // Each record is a paragraph of lines such as "Package: chromium" and "Depends: libc6 (>= 2.38), chromium-common".
   const records = stdout?.match(/^Package: .*(\n.+)*/gm) ?? [];
 
   return records.map((record) => {

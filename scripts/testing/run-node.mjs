@@ -1,6 +1,7 @@
 // Runs a step, such as Vitest or the type checker, on the pinned Node, and leaves no process of it behind.
 
 import { spawn } from "node:child_process";
+import { once } from "node:events";
 import { constants } from "node:os";
 import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -19,8 +20,8 @@ const POLL_MS = 50;
  * Runs Node in the repository, and resolves with its exit code. After a signal, or if npm is killed, it ends this
  * process too.
  * @param timeoutMs ends a step that hangs, with the code 1.
- * @param isLauncher whether the step calls this function itself. It then ends its own step in time, and is never
- * killed, because removing the temporary folder of a long run may take a minute.
+ * @param isLauncher whether the step is a script that runs steps of its own with this function. Such a script kills its
+ * steps itself, and may then need a minute to remove their temporary files. So it is not killed after a signal.
  */
 export async function runNode(args, env, { timeoutMs, isLauncher = false } = {}) {
   // In a process group of its own, the step can be ended together with all servers that it has started.
@@ -31,37 +32,53 @@ export async function runNode(args, env, { timeoutMs, isLauncher = false } = {})
     detached: process.platform !== "win32",
   });
 
-  let receivedSignal;
-  const stop = (signal) => {
+  function stop(signal) {
     signalGroup(child, signal);
     if (!isLauncher) setTimeout(() => signalGroup(child, "SIGKILL"), GRACE_MS).unref();
-  };
-  const onSignal = (signal) => {
-    receivedSignal = signal;
+  }
+
+  const interruptions = watchInterruptions(stop);
+  const timeout = startTimeout(timeoutMs, stop);
+
+  const [code] = await once(child, "exit");
+  await endGroup(child);
+  clearTimeout(timeout);
+
+  const signal = interruptions.close();
+  if (signal !== undefined) process.exit(128 + constants.signals[signal]);
+  return code ?? 1;
+}
+
+/** Calls `stop` for each signal to this process. The death of its parent counts as SIGTERM. */
+function watchInterruptions(stop) {
+  let lastSignal;
+  function onSignal(signal) {
+    lastSignal = signal;
     stop(signal);
+  }
+
+  for (const signal of SIGNALS) process.on(signal, onSignal);
+  const stopWatchingParent = whenOrphaned(() => onSignal("SIGTERM"));
+
+  return {
+    /** Stops watching, and returns the last signal, if there was one. */
+    close() {
+      for (const signal of SIGNALS) process.off(signal, onSignal);
+      stopWatchingParent();
+      return lastSignal;
+    },
   };
-  const onTimeout = () => {
+}
+
+function startTimeout(timeoutMs, stop) {
+  if (timeoutMs === undefined) return undefined;
+
+  return setTimeout(() => {
     console.error(
       `This step has not ended after ${timeoutMs / 60_000} minutes. A test may be in an endless loop.`,
     );
     stop("SIGTERM");
-  };
-
-  for (const signal of SIGNALS) process.on(signal, onSignal);
-  const stopWatching = whenOrphaned(() => onSignal("SIGTERM"));
-  const timeout = timeoutMs === undefined ? undefined : setTimeout(onTimeout, timeoutMs);
-
-  const code = await new Promise((resolve, reject) =>
-    child.on("exit", resolve).on("error", reject),
-  );
-
-  await endGroup(child);
-  for (const signal of SIGNALS) process.off(signal, onSignal);
-  stopWatching();
-  clearTimeout(timeout);
-
-  if (receivedSignal !== undefined) process.exit(128 + constants.signals[receivedSignal]);
-  return code ?? 1;
+  }, timeoutMs);
 }
 
 /** Ends the processes that a step has left. They get a moment to stop their servers, which may be in other groups. */
