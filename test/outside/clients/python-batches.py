@@ -9,8 +9,10 @@ import time
 import unittest
 from unittest import mock
 
-from tidegate_client import AsyncClient, TidegateError, _buckets, _callers, _remote
+from tidegate_client import AsyncClient, TidegateError, _call_pool
 from tidegate_client._async_client import guard_request
+from tidegate_client._fallback import buckets as _buckets
+from tidegate_client._transport import remote as _remote
 
 
 class Batches(unittest.IsolatedAsyncioTestCase):
@@ -18,7 +20,7 @@ class Batches(unittest.IsolatedAsyncioTestCase):
         self.client = AsyncClient([os.environ["URL"]] * 2, timeout=20)
         await self.client.ping()
         self.sizes, self.before_answer = [], lambda: None
-        remote = self.client._sync._own.remote
+        remote = self.client._core.remote
         post = remote._post
 
         def record(endpoint, data, *rest):
@@ -33,7 +35,7 @@ class Batches(unittest.IsolatedAsyncioTestCase):
         return asyncio.create_task(self.client.check("api", self.id() + key, **fields))
 
     def guard(self, policy):
-        return asyncio.create_task(guard_request(self.client._sync, {"policy": policy, "key": self.id()}))
+        return asyncio.create_task(guard_request(self.client._core, {"policy": policy, "key": self.id()}))
 
     def cancel_in_flight(self, task):
         self.before_answer = lambda: task.get_loop().call_soon_threadsafe(task.cancel)
@@ -69,7 +71,7 @@ class Batches(unittest.IsolatedAsyncioTestCase):
         self.assertEqual([one.key for one in decisions if one], [f"{self.id()}hot"] * 3)
 
     async def test_a_quiet_key_does_not_wait_for_a_flood_of_calls_that_go_alone(self):
-        remote, may_answer = self.client._sync._own.remote, threading.Event()
+        remote, may_answer = self.client._core.remote, threading.Event()
         post = remote._post
 
         def stall(endpoint, data, *rest):
@@ -90,7 +92,7 @@ class Batches(unittest.IsolatedAsyncioTestCase):
             await flood
 
     async def test_a_new_call_goes_before_a_batch_of_distinct_keys(self):
-        answers, queue = threading.Semaphore(0), self.client._sync._own.remote._quiet_queue
+        answers, queue = threading.Semaphore(0), self.client._core.remote._quiet_queue
         self.before_answer = answers.acquire
 
         async def until_all_threads_wait(sent):
@@ -116,7 +118,7 @@ class Batches(unittest.IsolatedAsyncioTestCase):
     async def test_calls_beyond_the_memory_of_the_queue_are_shed_unsent(self):
         may_answer = threading.Event()
         self.before_answer = lambda: may_answer.wait(30)
-        with mock.patch.object(_callers, "MAX_QUEUED_BYTES", 40_000), self.assertLogs("tidegate_client"):
+        with mock.patch.object(_call_pool, "MAX_QUEUED_BYTES", 40_000), self.assertLogs("tidegate_client"):
             checks = [self.check(str(number)) for number in range(64)]
             await checks[-1]
             may_answer.set()
@@ -125,10 +127,10 @@ class Batches(unittest.IsolatedAsyncioTestCase):
 
     def source_after_queueing(self, seconds, method):
         _remote.queued.since = time.monotonic() - seconds
-        return self.client._sync._decide(method, {"policy": "api", "key": self.id()}).source
+        return self.client._core.decide(method, {"policy": "api", "key": self.id()}).source
 
     async def test_a_stall_does_not_let_the_rest_of_a_batch_pass(self):
-        remote, now = self.client._sync._own.remote, time.monotonic()
+        remote, now = self.client._core.remote, time.monotonic()
         remote._timeout, remote._failed_at = 0.25, now
         remote._answered_at = remote._endpoints[0].answered_at = now - 1
         with mock.patch.object(_remote, "MAX_QUEUE_SECONDS", 60), self.assertLogs("tidegate_client"):
@@ -136,14 +138,14 @@ class Batches(unittest.IsolatedAsyncioTestCase):
         self.assertEqual((sources, self.sizes), (["overload", "fail-open"], []))
 
     async def test_a_middleware_queues_for_less_time_than_a_check(self):
-        self.client._sync._own.remote._timeout = 0.25
+        self.client._core.remote._timeout = 0.25
         with mock.patch.object(_remote, "MAX_QUEUE_SECONDS", 60), self.assertLogs("tidegate_client"):
             self.assertEqual((self.source_after_queueing(0.6, "guard"), self.sizes), ("overload", []))
             self.source_after_queueing(0.6, "check")
         self.assertEqual(self.sizes[0], 1)
 
     async def test_a_full_fallback_keeps_its_counts_and_limits_new_keys(self):
-        self.client._sync._own.remote.catalog["policies"]["api"]["onStoreFailure"] = "local"
+        self.client._core.remote.catalog["policies"]["api"]["onStoreFailure"] = "local"
         self.before_answer = mock.Mock(side_effect=OSError("cut"))
         with mock.patch.object(_buckets, "MAX_BUCKETS", 1):
             allowed = [bool(await self.check(key, cost=3)) for key in ("old", "new", "old", "new")]
@@ -154,7 +156,7 @@ class Batches(unittest.IsolatedAsyncioTestCase):
         self.assertEqual(sorted(self.sizes), [1, 1, 2, 2])
 
     async def test_a_cancelled_request_releases_a_permit_that_the_catalog_lacks(self):
-        self.client._sync._own.remote.catalog["limits"]["jobs"][""] = []
+        self.client._core.remote.catalog["limits"]["jobs"][""] = []
         self.cancel_in_flight(task := self.guard("jobs"))
         await asyncio.wait([task])
         async with self.client.schedule("jobs", self.id(), max_wait=30) as turn:

@@ -3,7 +3,7 @@
 import unittest
 from unittest import mock
 
-from tidegate_client._fallback import Fallback
+from tidegate_client._fallback.fallback import Fallback
 
 LIMIT = {"algorithm": "token-bucket", "name": "api", "id": "/1d", "limit": 1, "windowMs": 86_400_000, "soft": False}
 CATALOG = {"policies": {"api": {}}, "limits": {"api": {"": [LIMIT]}}}
@@ -11,7 +11,7 @@ HOURLY = {"algorithm": "token-bucket", "capacity": 2, "refill": "1/h"}
 FAST = {"algorithm": "token-bucket", "capacity": 9, "refill": "9/s"}
 
 
-@mock.patch("tidegate_client._buckets.MAX_BUCKETS", 4)
+@mock.patch("tidegate_client._fallback.buckets.MAX_BUCKETS", 4)
 @mock.patch("time.monotonic", lambda: 0)
 class FullFallback(unittest.TestCase):
     def fill(self):
@@ -21,7 +21,7 @@ class FullFallback(unittest.TestCase):
 
     def wait_for(self, *limits, key="ada"):
         request = {"policy": "api", "key": key} | ({"limits": limits} if limits else {})
-        return round(self.fallback.decide(CATALOG, "check", request, False).retry_after)
+        return round(self.fallback.decide(CATALOG, "check", request, is_overload=False).retry_after)
 
     def test_a_shared_bucket_follows_the_id_of_its_limit(self):
         self.fill()
@@ -32,7 +32,7 @@ class FullFallback(unittest.TestCase):
         self.fill()
         self.wait_for(HOURLY)
         self.assertEqual([self.wait_for(FAST | {"name": name}) for name in "abcde"], [0, 0, 0, 1, 1])
-        self.assertEqual((self.wait_for(HOURLY), self.wait_for(), len(self.fallback._buckets._ad_hoc)), (0, 0, 4))
+        self.assertEqual((self.wait_for(HOURLY), self.wait_for(), len(self.fallback._counts._buckets._shared_ad_hoc)), (0, 0, 4))
         with mock.patch("time.monotonic", lambda: 1):
             self.assertEqual((self.wait_for(FAST), self.wait_for(HOURLY)), (0, 3599))
 

@@ -12,9 +12,11 @@ from unittest import mock
 from fastapi import Depends, FastAPI, Request
 from flask import Flask, session
 from tidegate_client import AsyncClient, Client, TidegateError, asgi, wsgi
-from tidegate_client import _client, _connections, _keeper
-from tidegate_client._call_queue import OverloadError
-from tidegate_client._remote import queued
+from tidegate_client import _core, _keeper
+from tidegate_client._errors import OverloadError
+from tidegate_client._transport.call_queue import queued
+from tidegate_client._transport.connections import NotSentError
+from tidegate_client._transport.response import Reader
 from tidegate_client.fastapi import DeniedError, rate_limit, send_denial
 from tidegate_client.flask import limit_requests
 
@@ -65,12 +67,12 @@ class Calls(unittest.TestCase):
         queued.since = time.monotonic() - 5.1
         with self.assertLogs("tidegate_client") as logs:
             decision = Client(URL, timeout=1).check("api", "busy")
-        self.assertEqual([one.message for one in logs.records], [_client.SHED])
+        self.assertEqual([one.message for one in logs.records], [_core.TOO_BUSY])
         self.assertEqual((decision.allowed, decision.source, decision.problem["status"]), (False, "overload", 503))
 
     def test_an_answer_that_has_arrived_is_read_after_the_timeout(self):
         ours, theirs = socket.socketpair()
-        with ours, theirs, _connections.Reader(ours, end=lambda: 0) as reader:
+        with ours, theirs, Reader(ours, deadline=lambda: 0) as reader:
             theirs.send(b"late")
             self.assertEqual(reader.read(9), b"late")
             self.assertRaises(TimeoutError, reader.read, 9)
@@ -80,8 +82,8 @@ class Calls(unittest.TestCase):
 
         def check_behind(ending):
             client, since = Client(URL, timeout=1), time.monotonic() - 2
-            client._own.remote._endpoints[0].is_new = False
-            remote = client._own.remote
+            client._core.remote._endpoints[0].is_new = False
+            remote = client._core.remote
             with mock.patch.object(remote, "_post", wraps=remote._post, side_effect=[ending, mock.DEFAULT]):
                 client.check("api", "ahead")
                 queued.since = since
@@ -95,12 +97,12 @@ class Calls(unittest.TestCase):
         client.ping()
 
         def post(*_):
-            del client._own.remote._post
+            del client._core.remote._post
             queued.since = time.monotonic() - 3
             client.check("api", "has waited")
-            raise _connections.NotSentError() from TimeoutError()
+            raise NotSentError() from TimeoutError()
 
-        client._own.remote._post = post
+        client._core.remote._post = post
         self.assertEqual(client.check("api", "unlucky").source, "overload")
 
     def test_a_lookup_that_hangs_ends_with_the_timeout(self):
@@ -111,14 +113,14 @@ class Calls(unittest.TestCase):
 
     def test_a_connection_that_was_closed_while_the_process_was_frozen_is_no_outage(self):
         self.client.check("api", "frozen", cost=3)
-        for connection, _ in self.client._own.remote._endpoints[0].connections._idle:
+        for connection, _ in self.client._core.remote._endpoints[0].connections._idle:
             connection.sock.shutdown(socket.SHUT_WR)
             connection.sock.settimeout(20)
             self.assertEqual(connection.sock.recv(1), b"")
         self.assertEqual({self.client.check("api", "frozen").source for _ in range(8)}, {"local"})
 
     def test_a_settlement_may_come_after_the_ttl(self):
-        with mock.patch.object(self.client._own.keeper, "extend", wraps=self.client._own.keeper.extend) as extend:
+        with mock.patch.object(self.client._core._keeper, "extend", wraps=self.client._core._keeper.extend) as extend:
             with self.client.reserve("llm", "slow", cost={"tokens": 8}, ttl=3) as reservation:
                 while extend.call_count < 4:
                     time.sleep(0.05)
@@ -131,9 +133,9 @@ class Calls(unittest.TestCase):
             with client.reserve("jobs", "late"):
                 client.reset("jobs", "late")
             with client.reserve("jobs", "lost"):
-                client._own.remote._post = mock.Mock(side_effect=OSError("cut"))
+                client._core.remote._post = mock.Mock(side_effect=OSError("cut"))
             client.close()
-        self.assertEqual([one.message for one in logs.records], [_keeper.GONE, _keeper.GIVEN_UP])
+        self.assertEqual([one.message for one in logs.records], [_keeper.RESERVATION_GONE, _keeper.SETTLEMENT_LOST])
 
     def test_a_job_gets_its_turn_beside_the_backlog_of_another_client(self):
         other, done = Client(URL, timeout=20), threading.Event()

@@ -15,7 +15,7 @@ from unittest import mock
 
 from tidegate_client import AsyncClient, Client, TidegateError
 from tidegate_client._batches import MAX_CALLS
-from tidegate_client._call_queue import MAX_IN_FLIGHT
+from tidegate_client._transport.call_queue import MAX_IN_FLIGHT
 
 URL = os.environ["URL"]
 client = Client(URL, timeout=20)
@@ -40,8 +40,8 @@ class Mishaps(unittest.TestCase):
         own = Client(URL, timeout=20)
         with (
             own.reserve("jobs", "interrupted") as reservation,
-            mock.patch.object(own._own.remote, "_post", side_effect=KeyboardInterrupt),
-            mock.patch("tidegate_client._keeper.RESEND_SECONDS", 3600),
+            mock.patch.object(own._core.remote, "_post", side_effect=KeyboardInterrupt),
+            mock.patch("tidegate_client._keeper.RETRY_SECONDS", 3600),
         ):
             self.assertRaises(KeyboardInterrupt, own.settle, reservation)
         own.close()
@@ -50,12 +50,12 @@ class Mishaps(unittest.TestCase):
     def test_a_forked_worker_that_is_terminated_releases_its_permit(self):
         def before_work(own):
             # The second of these checks follows the reservation.
-            terminated = mock.patch("tidegate_client._turns.Job._raise_if_closed", side_effect=[None, SystemExit])
+            terminated = mock.patch("tidegate_client._waiting.job.Job._raise_if_closed", side_effect=[None, SystemExit])
             with terminated, own.schedule("jobs", "terminated"):
                 pass
 
         def in_settlement(own):
-            remote = own._own.remote
+            remote = own._core.remote
             with own.reserve("jobs", "terminated"):
                 remote._post = mock.Mock(wraps=remote._post, side_effect=[SystemExit, mock.DEFAULT])
 
@@ -70,11 +70,11 @@ class Mishaps(unittest.TestCase):
         with client.reserve("jobs", "rests"):
             for name, waited_ms in ("older", 600_000), ("younger", 60_000):
                 waiter = {"id": name, "waitedMs": waited_ms, "keepMs": [10_000]}
-                url, answer = own._own.remote.call("reserve", body | {"waiter": waiter})
-        own._own.remote.call = lambda *_: (url, answer)
+                url, answer = own._core.remote.call("reserve", body | {"waiter": waiter})
+        own._core.remote.call = lambda *_: (url, answer)
         for max_wait, pause in (math.inf, answer["result"]["restMs"] / 1000), (0.25, 0.25):
-            with mock.patch("tidegate_client._turns.Job._left", return_value=max_wait):
-                steps = own._find_turn(body, max_wait, wake=mock.Mock(), abandon=mock.Mock())
+            with mock.patch("tidegate_client._waiting.job.Job._time_left", return_value=max_wait):
+                steps = own._core.find_turn(body, max_wait, wake=mock.Mock(), abandon=mock.Mock())
                 self.assertEqual([next(steps), next(steps)], [0, pause])
                 steps.close()
 
@@ -88,28 +88,28 @@ class Mishaps(unittest.TestCase):
     def test_a_wrong_settlement_that_is_sent_again_still_releases_its_permit(self):
         own = Client(URL, timeout=20)
         with own.reserve("jobs", "wrong") as reservation:
-            with mock.patch.object(own._own.remote, "_post", side_effect=OSError("cut")):
+            with mock.patch.object(own._core.remote, "_post", side_effect=OSError("cut")):
                 self.assertTrue(own.settle(reservation, used=[1, 1]).pending)
         wait_for_permit("wrong")
 
     def test_the_end_of_the_process_sends_a_pending_settlement(self):
         program = """if True:
             import os, tidegate_client
-            tidegate_client._keeper.RESEND_SECONDS = 3600
+            tidegate_client._keeper.RETRY_SECONDS = 3600
             client = tidegate_client.Client(os.environ["URL"], timeout=20)
             with client.reserve("jobs", "exit") as reservation:
-                client._own.remote._post = lambda *_: os.stat("")
+                client._core.remote._post = lambda *_: os.stat("")
                 assert client.settle(reservation).pending
-                del client._own.remote._post
+                del client._core.remote._post
         """
         subprocess.run([sys.executable, "-c", program], check=True)
         self.assertTrue(client.check("jobs", "exit"))
 
     def test_the_end_of_a_child_of_multiprocessing_sends_a_pending_settlement(self):
         def work():
-            mock.patch("tidegate_client._keeper.RESEND_SECONDS", 3600).start()
+            mock.patch("tidegate_client._keeper.RETRY_SECONDS", 3600).start()
             with client.reserve("jobs", "child") as reservation:
-                with mock.patch.object(client._own.remote, "_post", side_effect=OSError("cut")):
+                with mock.patch.object(client._core.remote, "_post", side_effect=OSError("cut")):
                     assert client.settle(reservation).pending
 
         (child := multiprocessing.get_context("fork").Process(target=work)).start()
@@ -123,7 +123,7 @@ class Mishaps(unittest.TestCase):
 
         def collect():
             next(chunks := stream())
-            with client._own.queues._lock, client._own.remote._endpoints[0].circuit._lock:
+            with client._core.queues._lock, client._core.remote._endpoints[0].circuit._lock:
                 del chunks
 
         (thread := threading.Thread(target=collect, daemon=True)).start()
@@ -136,7 +136,7 @@ class Mishaps(unittest.TestCase):
 
         async def work():
             async with own.schedule("jobs", "dropped"):
-                own._sync._own.settlers.shutdown()
+                own._core.settle_pool.shutdown()
                 raise GeneratorExit
 
         async def drop():
@@ -149,14 +149,14 @@ class Mishaps(unittest.TestCase):
     def test_a_short_list_of_costs_releases_all_permits_in_an_outage(self):
         own = Client(URL, timeout=20, on_service_failure="local")
         own.ping()
-        own._own.remote._post = mock.Mock(side_effect=OSError("cut"))
+        own._core.remote._post = mock.Mock(side_effect=OSError("cut"))
         with own.reserve([{"policy": "api", "key": "short"}, {"policy": "jobs", "key": "short"}]) as reservation:
             own.settle(reservation, [1])
         self.assertTrue(own.check("jobs", "short"))
 
     def test_a_client_that_is_dropped_closes_its_connections(self):
         (own := Client(URL, timeout=20)).ping()
-        ((connection, _),) = own._own.remote._endpoints[0].connections._idle
+        ((connection, _),) = own._core.remote._endpoints[0].connections._idle
         del own
         gc.collect()
         self.assertIsNone(connection.sock)
@@ -164,7 +164,7 @@ class Mishaps(unittest.TestCase):
     def test_a_burst_that_hangs_after_its_first_answers_is_denied(self):
         own = AsyncClient(URL, timeout=60)
         own._sync.ping()
-        remote = own._sync._own.remote
+        remote = own._core.remote
         in_flight, answered, post = threading.Barrier(MAX_IN_FLIGHT // MAX_CALLS), threading.Event(), remote._post
 
         def hang(*_):

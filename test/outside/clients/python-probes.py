@@ -10,7 +10,8 @@ import time
 import unittest
 from unittest import mock
 
-from tidegate_client import Client, TidegateError, _circuit
+from tidegate_client import Client, TidegateError
+from tidegate_client._transport import circuit as _circuit
 
 URL = os.environ["URL"]
 DEAD_URL = "http://127.0.0.1:1"
@@ -22,7 +23,7 @@ _circuit.MAX_LATENESS_SECONDS = 600
 def open_circuit(client):
     """Fails the first call of a client, and returns the thread that probes."""
     earlier = set(threading.enumerate())
-    with mock.patch.object(client._own.remote._endpoints[0].connections, "post", fail):
+    with mock.patch.object(client._core.remote._endpoints[0].connections, "post", fail):
         assert client.check("api", "probes").source == "fail-open"
         (thread,) = (thread for thread in set(threading.enumerate()) - earlier if thread.name == "tidegate-probe")
     return thread
@@ -53,13 +54,13 @@ class Probes(unittest.TestCase):
         client = Client(URL, timeout=20)
         thread = open_circuit(client)
         eventually(lambda: not thread.is_alive())
-        self.assertIsNotNone(client._own.remote.catalog)
+        self.assertIsNotNone(client._core.remote.catalog)
 
     def test_a_probe_finds_a_wrong_token(self):
         client = Client(DEAD_URL, timeout=20)
         open_circuit(client)
-        client._own.remote._endpoints[0].connections.post = lambda *_: (401, b"")
-        eventually(lambda: client._own.remote._rejection)
+        client._core.remote._endpoints[0].connections.post = lambda *_: (401, b"")
+        eventually(lambda: client._core.remote._rejection)
         self.assertRaisesRegex(TidegateError, "rejects the client", client.check, "api", "probes")
 
     def test_calls_from_a_past_outage_do_not_open_the_circuit_again(self):
@@ -95,13 +96,13 @@ class Probes(unittest.TestCase):
 
         with a_day_later():
             # The thread wakes first.
-            client._own.remote._endpoints[0].circuit._expect_progress_within(20)
+            client._core.remote._endpoints[0].circuit._expect_progress_within(20)
             self.assertEqual(client.check("api", "probes").source, "local")
 
     def test_a_call_after_a_freeze_prefers_a_healthy_endpoint(self):
         client = Client([DEAD_URL, URL], timeout=20)
         open_circuit(client)
-        client._own.remote._endpoints[0].connections.post = fail
+        client._core.remote._endpoints[0].connections.post = fail
         with a_day_later():
             self.assertEqual(client.check("api", "probes").source, "local")
 
@@ -118,7 +119,7 @@ class Probes(unittest.TestCase):
             monkey.patch_all()
             import os, sys, time, tidegate_client
 
-            tidegate_client._circuit.PROBE_PAUSE_SECONDS = 0.01
+            tidegate_client._transport.circuit.PROBE_PAUSE_SECONDS = 0.01
             client = tidegate_client.Client(sys.argv[1], timeout=20)
             senders = []
 
@@ -126,7 +127,7 @@ class Probes(unittest.TestCase):
                 senders.append(os.getpid())
                 raise OSError("cut")
 
-            client._own.remote._post = fail
+            client._core.remote._post = fail
             client.check("api", "probes")
             if os.fork() == 0:
                 # Timers fire in order, so the inherited greenlet has its turn before this ends.
@@ -136,8 +137,8 @@ class Probes(unittest.TestCase):
                 os._exit(0)
             assert os.waitpid(-1, 0)[1] == 0
 
-            del client._own.remote._post
-            while client._own.remote.catalog is None:
+            del client._core.remote._post
+            while client._core.remote.catalog is None:
                 time.sleep(0.01)
         """)
 

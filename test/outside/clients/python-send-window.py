@@ -23,7 +23,7 @@ class SendWindow(unittest.IsolatedAsyncioTestCase):
 
     async def asyncSetUp(self):
         self.client = AsyncClient("http://unused")
-        self.client._sync._own.remote.call = self.call
+        self.client._core.remote.call = self.call
         self.in_flight, self.started, self.returned = [], [], []
         self.jobs = [asyncio.create_task(self.work(number)) for number in range(4)]
 
@@ -52,9 +52,9 @@ class SendWindow(unittest.IsolatedAsyncioTestCase):
 
     async def answer_first(self, call, result):
         """Answers one call, and waits until the window has passed the answer on."""
-        (waiting,) = self.client._sync._own.queues._queues.values()
+        (waiting,) = self.client._core.queues._queues.values()
         call.put(result)
-        await until(lambda: any(asker.reply for asker in waiting.window._in_order()))
+        await until(lambda: any(sender.reply for sender in waiting.window._in_order()))
 
     async def test_the_older_job_starts_if_only_the_call_of_the_younger_is_allowed(self):
         await self.answer_first(self.older_call, DENIAL)
@@ -80,7 +80,7 @@ class SendWindow(unittest.IsolatedAsyncioTestCase):
     async def test_close_returns_permits_that_were_handed_over_or_in_flight(self):
         await self.answer_first(self.younger_call, ROOMY_PERMIT)
         closing = asyncio.create_task(self.client.close())
-        await until(lambda: self.client._sync._own.queues.is_closed)
+        await until(lambda: self.client._core.queues.is_closed)
         self.older_call.put(ROOMY_PERMIT)
         await asyncio.gather(closing, *self.jobs, return_exceptions=True)
         self.assertEqual((len(self.started), len(self.returned)), (2, 2))

@@ -2,18 +2,9 @@
 
 from ._async_client import AsyncClient
 from ._client import Client
-from ._decision import (
-    CheckRequest,
-    Cost,
-    Crossing,
-    Decision,
-    LimitStatus,
-    LimitUsage,
-    Settlement,
-    TidegateError,
-    UnavailableError,
-    Usage,
-)
+from ._errors import TidegateError, UnavailableError
+from ._requests import CheckRequest, Cost
+from ._results import Crossing, Decision, LimitStatus, LimitUsage, Settlement, Usage
 
 __all__ = [
     "AsyncClient",

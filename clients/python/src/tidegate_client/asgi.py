@@ -5,7 +5,10 @@ from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any, Unpack
 
 from ._async_client import AsyncClient, guard_request
-from ._guard import Guard, Options, build_denial, validate_client
+from ._middleware.address import Origin
+from ._middleware.denial import build_denial
+from ._middleware.guard import Guard, Options, validate_client
+from ._results import Decision
 
 __all__ = ["RateLimitMiddleware"]
 
@@ -24,37 +27,50 @@ class RateLimitMiddleware:
 
     def __init__(self, app: App, *, client: AsyncClient, **options: Unpack[Options[Scope]]) -> None:
         validate_client(client, AsyncClient)
-        self._app, self._client, self._guard = app, client, Guard(client._sync, **options)
+        self._app = app
+        self._client = client
+        self._guard = Guard(client._sync, **options)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        if scope["type"] != "http" or not (call := await self._guard.async_body(scope, *addresses_of(scope))):
-            return await self._app(scope, receive, send)
-        self._guard.record_count(call, scope)
-        decision = self._guard.watch(await guard_request(self._client._sync, call))
+        call = await self._guard.build_call_async(scope, origin_of(scope)) if scope["type"] == "http" else None
+        if call is None:
+            await self._app(scope, receive, send)
+            return
+
+        self._guard.record_call(call, scope)
+        decision = await guard_request(self._client._core, call)
+        self._guard.warn_if_proxy_denied(decision)
         scope.setdefault("state", {})["rate_limit"] = decision
         if not decision.allowed:
-            status, headers, body = build_denial(decision, dict(scope["headers"]).get(b"accept", b"").decode("latin-1"))
-            await send({"type": "http.response.start", "status": status, "headers": encoded(headers)})
-            return await send({"type": "http.response.body", "body": body})
+            await _send_denial(scope, send, decision)
+            return
 
         async def send_with_headers(message: Message) -> None:
             if message["type"] == "http.response.start":
-                message = {**message, "headers": [*message.get("headers", ()), *encoded(decision.headers)]}
+                message = {**message, "headers": [*message.get("headers", ()), *_encode_headers(decision.headers)]}
             await send(message)
 
         try:
             await asyncio.sleep(decision.delay)
             await self._app(scope, receive, send_with_headers)
         finally:
-            if decision._held:
+            if decision._holds:
                 await self._client.settle(decision)
 
 
-def addresses_of(scope: Scope) -> tuple[str, str]:
-    """Returns the peer, and X-Forwarded-For."""
+def origin_of(scope: Scope) -> Origin:
+    """Return the peer and the X-Forwarded-For header of a request."""
+    peer = scope["client"][0] if scope.get("client") else ""
     forwarded_for = b",".join(value for name, value in scope["headers"] if name == b"x-forwarded-for")
-    return (scope.get("client") or [""])[0], forwarded_for.decode("latin-1")
+    return Origin(peer, forwarded_for.decode("latin-1"))
 
 
-def encoded(headers: dict[str, str]) -> list[tuple[bytes, bytes]]:
+async def _send_denial(scope: Scope, send: Send, decision: Decision) -> None:
+    accept = dict(scope["headers"]).get(b"accept", b"").decode("latin-1")
+    denial = build_denial(decision, accept)
+    await send({"type": "http.response.start", "status": denial.status, "headers": _encode_headers(denial.headers)})
+    await send({"type": "http.response.body", "body": denial.body})
+
+
+def _encode_headers(headers: dict[str, str]) -> list[tuple[bytes, bytes]]:
     return [(name.lower().encode(), value.encode()) for name, value in headers.items()]

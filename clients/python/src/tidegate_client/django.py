@@ -12,9 +12,12 @@ from django.http import HttpRequest, HttpResponse
 
 from ._async_client import guard_request
 from ._client import Client
-from ._decision import Decision, Json
-from ._guard import Guard, Options, Visit, build_denial, validate_client
-from .wsgi import addresses_of
+from ._middleware.allowed_request import AllowedRequest
+from ._middleware.denial import build_denial
+from ._middleware.guard import Guard, Options, validate_client
+from ._requests import Json
+from ._results import Decision
+from .wsgi import origin_of
 
 __all__ = ["rate_limit"]
 
@@ -22,90 +25,118 @@ View = TypeVar("View", bound=Callable[..., Any])
 
 
 def rate_limit(client: Client, **options: Unpack[Options[HttpRequest]]) -> Callable[[View], View]:
-    """Returns a decorator for sync and async views, which MIDDLEWARE may name too. It sets `request.rate_limit`.
+    """Return a decorator for sync and async views, which MIDDLEWARE may name too. It sets `request.rate_limit`.
 
     Django REST framework checks tokens after all middleware. To count its users, put the decorator below @api_view.
     """
     validate_client(client, Client)
     guard = Guard(client, **options)
-    for name in guard.async_names():
+    # The options always run in a thread, where `request.user` may query the database.
+    for name in guard.async_options():
         setattr(guard, name, async_to_sync(getattr(guard, name)))
 
-    def build_body(request: HttpRequest) -> Json | None:
-        call = guard.body(request, *addresses_of(request.META))
-        if call:
-            # Under ASGI, a middleware around Django has the scope, and not META.
-            guard.record_count(call, getattr(request, "scope", request.META))
-        return call
-
     def decorate(view: View) -> View:
-        def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
-            if not (call := build_body(request)):
-                return view(request, *args, **kwargs)
-            if not (decision := record(request, guard.watch(client._guard(call)))):
-                return denial(request, decision)
-            visit = Visit(client, decision)
-            try:
-                time.sleep(decision.delay)
-                return finish(visit, request, view(request, *args, **kwargs))
-            except BaseException:
-                visit.end()
-                raise
+        limited = _limit_async(view, guard) if iscoroutinefunction(view) else _limit_sync(view, guard)
+        return cast(View, wraps(view)(limited))
 
-        async def async_limited(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
-            # In a thread, `request.user` may ask the database.
-            if not (call := await sync_to_async(build_body)(request)):
-                return await view(request, *args, **kwargs)
-            if not (decision := record(request, guard.watch(await guard_request(client, call)))):
-                return denial(request, decision)
-            visit = Visit(client, decision)
-            try:
-                await asyncio.sleep(decision.delay)
-                return finish(visit, request, await view(request, *args, **kwargs))
-            except BaseException:
-                visit.end_later()
-                raise
-
-        return cast(View, wraps(view)(async_limited if iscoroutinefunction(view) else limited))
-
+    # Django reads these attributes of a middleware.
     vars(decorate).update(sync_capable=True, async_capable=True)
     return decorate
 
 
-def record(request: HttpRequest, decision: Decision) -> Decision:
-    request.rate_limit = unwrapped(request).rate_limit = decision
-    return decision
+def _limit_sync(view: Callable[..., Any], guard: Guard[HttpRequest]) -> Callable[..., Any]:
+    def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+        call = _build_call(guard, request)
+        if call is None:
+            return view(request, *args, **kwargs)
+
+        decision = guard.client._core.guard(call)
+        _record_decision(guard, request, decision)
+        if not decision.allowed:
+            return _denial_response(request, decision)
+
+        allowed = AllowedRequest(guard.client, decision)
+        try:
+            time.sleep(decision.delay)
+            return _tie_to_response(allowed, request, view(request, *args, **kwargs))
+        except BaseException:
+            allowed.settle()
+            raise
+
+    return limited
 
 
-def unwrapped(request: HttpRequest) -> HttpRequest:
-    """Django REST framework wraps the request that a middleware has."""
-    return getattr(request, "_request", request)
+def _limit_async(view: Callable[..., Any], guard: Guard[HttpRequest]) -> Callable[..., Any]:
+    async def limited(request: HttpRequest, *args: Any, **kwargs: Any) -> Any:
+        call = await sync_to_async(_build_call)(guard, request)
+        if call is None:
+            return await view(request, *args, **kwargs)
+
+        decision = await guard_request(guard.client._core, call)
+        _record_decision(guard, request, decision)
+        if not decision.allowed:
+            return _denial_response(request, decision)
+
+        allowed = AllowedRequest(guard.client, decision)
+        try:
+            await asyncio.sleep(decision.delay)
+            return _tie_to_response(allowed, request, await view(request, *args, **kwargs))
+        except BaseException:
+            allowed.settle_later()
+            raise
+
+    return limited
 
 
-def denial(request: HttpRequest, decision: Decision) -> HttpResponse:
-    status, headers, body = build_denial(decision, request.headers.get("accept", ""))
-    return HttpResponse(body, status=status, headers=headers)
+def _build_call(guard: Guard[HttpRequest], request: HttpRequest) -> Json | None:
+    call = guard.build_call(request, origin_of(request.META))
+    if call is not None:
+        # Under ASGI, a middleware around Django has the scope, and not META.
+        guard.record_call(call, getattr(request, "scope", request.META))
+    return call
 
 
-def finish(visit: Visit, request: HttpRequest, response: HttpResponse) -> HttpResponse:
-    for name, value in visit.decision.headers.items():
+def _record_decision(guard: Guard[HttpRequest], request: HttpRequest, decision: Decision) -> None:
+    guard.warn_if_proxy_denied(decision)
+    request.rate_limit = decision
+    _unwrap(request).rate_limit = decision
+
+
+def _denial_response(request: HttpRequest, decision: Decision) -> HttpResponse:
+    denial = build_denial(decision, request.headers.get("accept", ""))
+    return HttpResponse(denial.body, status=denial.status, headers=denial.headers)
+
+
+def _tie_to_response(allowed: AllowedRequest, request: HttpRequest, response: HttpResponse) -> HttpResponse:
+    """Add the rate-limit headers, and settle when the response has ended."""
+    for name, value in allowed.decision.headers.items():
         response[name] = f"{response[name]}, {value}" if name in response else value
-    if visit.decision._held:
-        # Django closes the request with the last response. This response may be replaced, or pickled by a cache.
-        closers = ExitStack()
-        closers.callback(visit.end)
-        closers.callback(unwrapped(request).close)
-        unwrapped(request).close = closers.close
-        visit.end_with(response)
-        if getattr(response, "is_async", False):
-            response.streaming_content = ending(response.streaming_content, visit)
+    if not allowed.needs_settlement:
+        return response
+
+    # This response may be replaced, or pickled by a cache. So hook into the request, which Django closes with the
+    # response that it finally sends.
+    django_request = _unwrap(request)
+    closers = ExitStack()
+    closers.callback(allowed.settle)
+    closers.callback(django_request.close)
+    django_request.close = closers.close
+
+    allowed.settle_when_collected(response)
+    if getattr(response, "is_async", False):
+        response.streaming_content = _settle_after(response.streaming_content, allowed)
     return response
 
 
-async def ending(chunks: AsyncIterator[bytes], visit: Visit) -> AsyncIterator[bytes]:
-    """Under ASGI, Django does not close a response that fails, or whose caller has left."""
+async def _settle_after(chunks: AsyncIterator[bytes], allowed: AllowedRequest) -> AsyncIterator[bytes]:
+    """Under ASGI, Django does not close a streaming response that fails, or whose caller has left."""
     try:
         async for chunk in chunks:
             yield chunk
     finally:
-        visit.end_later()
+        allowed.settle_later()
+
+
+def _unwrap(request: HttpRequest) -> HttpRequest:
+    """Return Django's request, which Django REST framework wraps in one of its own."""
+    return getattr(request, "_request", request)

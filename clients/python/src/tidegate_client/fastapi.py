@@ -8,9 +8,10 @@ from fastapi import HTTPException, Request, Response
 from fastapi.requests import HTTPConnection
 
 from ._async_client import AsyncClient, guard_request
-from ._decision import Decision
-from ._guard import Guard, Options, build_denial, validate_client
-from .asgi import addresses_of
+from ._middleware.denial import build_denial
+from ._middleware.guard import Guard, Options, validate_client
+from ._results import Decision
+from .asgi import origin_of
 
 __all__ = ["DeniedError", "rate_limit", "send_denial"]
 
@@ -26,15 +27,15 @@ class DeniedError(HTTPException):
 
 
 async def send_denial(request: Request, error: DeniedError) -> Response:
-    """Sends the denial of the middlewares: FastAPI(exception_handlers={DeniedError: send_denial})."""
-    status, headers, body = build_denial(error.decision, request.headers.get("accept", ""))
-    return Response(body, status, headers)
+    """Respond as the middlewares do. Register it with FastAPI(exception_handlers={DeniedError: send_denial})."""
+    denial = build_denial(error.decision, request.headers.get("accept", ""))
+    return Response(denial.body, denial.status, denial.headers)
 
 
 def rate_limit(
     client: AsyncClient, **options: Unpack[Options[Request]]
 ) -> Callable[..., AsyncIterator[Decision | None]]:
-    """Returns a dependency whose value is the decision, or None for a WebSocket or a skipped request.
+    """Return a dependency whose value is the decision, or None for a WebSocket or a skipped request.
 
     To count by user, list the authentication before it in the same `dependencies`. Those run before the parameters.
     """
@@ -43,22 +44,26 @@ def rate_limit(
 
     # FastAPI also calls the dependencies of a router for its WebSockets, and has no Request for those.
     async def dependency(request: HTTPConnection, response: Response) -> AsyncIterator[Decision | None]:
-        call = await guard.async_body(request, *addresses_of(request.scope)) if isinstance(request, Request) else None
-        if not call:
+        call = await guard.build_call_async(request, origin_of(request.scope)) if isinstance(request, Request) else None
+        if call is None:
             yield None
             return
-        guard.record_count(call, request.scope)
-        decision = guard.watch(await guard_request(client._sync, call))
+
+        guard.record_call(call, request.scope)
+        decision = await guard_request(client._core, call)
+        guard.warn_if_proxy_denied(decision)
         if not decision.allowed:
             request.state.rate_limit = decision
             raise DeniedError(decision)
+
         for name, value in decision.headers.items():
             response.headers.append(name, value)
+
         try:
             await asyncio.sleep(decision.delay)
             yield decision
         finally:
-            if decision._held:
+            if decision._holds:
                 await client.settle(decision)
 
     return dependency

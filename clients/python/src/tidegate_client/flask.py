@@ -2,56 +2,71 @@
 
 import time
 from collections.abc import Iterable
+from functools import partial
 from typing import Unpack, cast
 
 from flask import Blueprint, Flask, Request, Response, after_this_request, g, request
 
 from ._client import Client
-from ._guard import Guard, Options, Visit, build_denial, validate_client
-from .wsgi import addresses_of, ending
+from ._middleware.allowed_request import AllowedRequest
+from ._middleware.denial import build_denial
+from ._middleware.guard import Guard, Options, validate_client
+from .wsgi import origin_of, settle_on_close
 
 __all__ = ["limit_requests"]
 
 
 def limit_requests(app: Flask | Blueprint, client: Client, **options: Unpack[Options[Request]]) -> None:
-    """Limits the requests of an application or a blueprint. The decision is in `g.rate_limit`.
+    """Limit the requests of an application or a blueprint. The decision is in `g.rate_limit`.
 
     `key` runs before the decorators of a view, and before each `before_request` function that is added later.
     """
     validate_client(client, Client)
     guard = Guard(client, **options)
 
-    @app.teardown_request
-    def end_without_response(_error: BaseException | None) -> None:
-        for visit in g.pop("tidegate_visits", ()):
-            visit.end_later()
-
     @app.before_request
     def limit() -> Response | None:
-        # Flask answers this preflight without a view. If it were denied, a browser could not read the real 429.
-        if request.method == "OPTIONS" and getattr(request.url_rule, "provide_automatic_options", False):
+        if _is_automatic_preflight():
             return None
-        if not (call := guard.body(request, *addresses_of(request.environ))):
+        call = guard.build_call(request, origin_of(request.environ))
+        if call is None:
             return None
-        guard.record_count(call, request.environ)
-        decision = g.rate_limit = guard.watch(client._guard(call))
+
+        guard.record_call(call, request.environ)
+        decision = client._core.guard(call)
+        guard.warn_if_proxy_denied(decision)
+        g.rate_limit = decision
         if not decision.allowed:
-            status, headers, body = build_denial(decision, request.headers.get("accept", ""))
-            return Response(body, status, headers)
-        visit = Visit(client, decision)
-        g.setdefault("tidegate_visits", []).append(visit)
+            denial = build_denial(decision, request.headers.get("accept", ""))
+            return Response(denial.body, denial.status, denial.headers)
 
-        def finish(response: Response) -> Response:
-            g.tidegate_visits = [one for one in g.tidegate_visits if one is not visit]
-            response.headers.extend(decision.headers)
-            if response.direct_passthrough:
-                # Flask gives a file to the server, and drops its response.
-                response.response = ending(cast(Iterable[bytes], response.response), visit, request.environ)
-            else:
-                response.call_on_close(visit.end)
-                visit.end_with(response)
-            return response
-
-        after_this_request(finish)
+        # A request may pass several limits. Each stays in this list until it is tied to a response.
+        allowed = AllowedRequest(client, decision)
+        g.setdefault("tidegate_unanswered", []).append(allowed)
+        after_this_request(partial(_tie_to_response, allowed))
         time.sleep(decision.delay)
         return None
+
+    @app.teardown_request
+    def settle_unanswered(_error: BaseException | None) -> None:
+        for allowed in g.pop("tidegate_unanswered", ()):
+            allowed.settle_later()
+
+
+def _is_automatic_preflight() -> bool:
+    """Flask answers such a request without a view. If it were denied, a browser could not read the real 429."""
+    return request.method == "OPTIONS" and getattr(request.url_rule, "provide_automatic_options", False)
+
+
+def _tie_to_response(allowed: AllowedRequest, response: Response) -> Response:
+    """Add the rate-limit headers, and settle when the response is closed."""
+    g.tidegate_unanswered = [other for other in g.tidegate_unanswered if other is not allowed]
+    response.headers.extend(allowed.decision.headers)
+
+    if response.direct_passthrough:
+        # Flask gives a file to the server, and drops its response.
+        response.response = settle_on_close(cast(Iterable[bytes], response.response), allowed, request.environ)
+    else:
+        response.call_on_close(allowed.settle)
+        allowed.settle_when_collected(response)
+    return response

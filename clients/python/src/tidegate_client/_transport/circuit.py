@@ -13,6 +13,8 @@ MAX_LATENESS_SECONDS = 1
 
 
 class Circuit:
+    """Opens after MAX_FAILURES in a row, and closes with the next answer."""
+
     def __init__(self, timeout: float, probe: Callable[[], None]) -> None:
         """`probe` must end within `timeout`, and call succeeded() if the endpoint answers."""
         self._timeout = timeout
@@ -24,15 +26,16 @@ class Circuit:
         self._is_stopped = False
         # Each outage has its own thread, and its own event to end it.
         self._probes_ended = threading.Event()
-        # By the wall clock, which goes on while a machine is suspended.
+        # From then on, a call may replace the probe. By the wall clock, which goes on while a machine is suspended.
         self._overdue_at = 0.0
 
     @property
     def is_open(self) -> bool:
+        """Whether calls should skip the endpoint."""
         return self._failures >= MAX_FAILURES
 
     def succeeded(self) -> bool:
-        """Returns whether this closes the circuit."""
+        """Count an answer, and return whether it closes the circuit."""
         with self._lock:
             was_open = self.is_open
             self._failures = 0
@@ -42,7 +45,7 @@ class Circuit:
             return was_open
 
     def failed(self, sent_at: float, *, opens_at_once: bool) -> bool:
-        """Returns whether this opens the circuit. `sent_at` is a reading of the monotonic clock."""
+        """Count a failure, and return whether it opens the circuit. `sent_at` is by the monotonic clock."""
         with self._lock:
             # With a long timeout, the calls of an outage may still be failing after it has ended.
             is_outdated = sent_at < self._recovered_at
@@ -54,7 +57,8 @@ class Circuit:
                 return False
 
             self._overdue_at = time.time() + PROBE_PAUSE_SECONDS + MAX_LATENESS_SECONDS
-            self._probes_ended = ended = threading.Event()
+            ended = threading.Event()
+            self._probes_ended = ended
 
         # Python starts no thread while it exits. The probe then becomes overdue, and a call replaces it.
         with suppress(RuntimeError):
@@ -62,7 +66,7 @@ class Circuit:
         return True
 
     def claim_overdue_probe(self) -> bool:
-        """Returns whether the caller should send its call although the circuit is open.
+        """Return whether the caller should send its call although the circuit is open.
 
         A serverless process is frozen between requests, so its thread may never have the time to finish a probe.
         """
@@ -74,7 +78,7 @@ class Circuit:
             return True
 
     def stop(self) -> None:
-        """Ends the probes for good. It takes no lock, so a signal handler or the garbage collector may call it."""
+        """End the probes for good. It takes no lock, so a signal handler or the garbage collector may call it."""
         self._is_stopped = True
 
     def _probe_until(self, ended: threading.Event) -> None:

@@ -1,0 +1,86 @@
+"""A thread pool that makes the blocking calls of asyncio tasks."""
+
+import math
+import threading
+import time
+from collections import deque
+from collections.abc import Callable
+from concurrent.futures import Future, ThreadPoolExecutor
+from dataclasses import dataclass
+from typing import Any, Generic, TypeVar
+
+from ._transport.call_queue import MAX_IN_FLIGHT, MAX_QUEUE_SECONDS, queued
+
+T = TypeVar("T")
+
+MAX_QUEUED_BYTES = 128 * 2**20
+CALL_OVERHEAD_BYTES = 768
+
+
+def estimate_bytes(encoded_call: str) -> int:
+    """Estimate the memory of a queued call: its objects, its key and its JSON."""
+    return CALL_OVERHEAD_BYTES + 2 * len(encoded_call)
+
+
+@dataclass(slots=True)
+class _WorkItem(Generic[T]):
+    work: Callable[[], T]
+    future: Future[T]
+    queued_at: float
+
+    def run(self) -> None:
+        if not self.future.set_running_or_notify_cancel():
+            return
+        try:
+            self.future.set_result(_run_queued(self.work, self.queued_at))
+        except BaseException as error:
+            self.future.set_exception(error)
+
+
+class CallPool(ThreadPoolExecutor):
+    """Runs functions that call the service. Their wait for a thread counts as time in the call queue."""
+
+    def __init__(self) -> None:
+        super().__init__(max_workers=MAX_IN_FLIGHT, thread_name_prefix="tidegate")
+        self._lock = threading.RLock()
+        self._waiting: deque[_WorkItem[Any]] = deque()
+        self._bytes = 0
+
+    def submit_in_order(self, work: Callable[[], T]) -> Future[T]:
+        """Queue work that is never shed. It starts in FIFO order, so it may wait for earlier work."""
+        return self.submit(_run_queued, work, time.monotonic())
+
+    def submit_or_shed(self, work: Callable[[], T], size: int) -> Future[T]:
+        """Queue work that takes `size` bytes of memory. If there is no room, its call ends at once as overload."""
+        future: Future[T] = Future()
+        if self._bytes + size > MAX_QUEUED_BYTES:
+            # The work must still run to produce its denial. A call that has waited for ever is not sent.
+            _WorkItem(work, future, queued_at=-math.inf).run()
+            return future
+
+        with self._lock:
+            self.submit(self._run_next)
+            self._waiting.append(_WorkItem(work, future, queued_at=time.monotonic()))
+            self._bytes += size
+        future.add_done_callback(lambda _: self._release_bytes(size))
+        return future
+
+    def _run_next(self) -> None:
+        # The newest work goes first, so that a user's request does not wait for a backlog. Work that has waited too
+        # long is the exception: it only needs to be denied.
+        with self._lock:
+            is_oldest_late = time.monotonic() - self._waiting[0].queued_at >= MAX_QUEUE_SECONDS
+            item = self._waiting.popleft() if is_oldest_late else self._waiting.pop()
+        item.run()
+
+    def _release_bytes(self, size: int) -> None:
+        with self._lock:
+            self._bytes -= size
+
+
+def _run_queued(work: Callable[[], T], queued_at: float) -> T:
+    queued.since = queued_at
+    try:
+        return work()
+    finally:
+        queued.since = None

@@ -1,0 +1,68 @@
+"""The catalog is the client's copy of the service's policies. It arrives with a response whenever it has changed."""
+
+from typing import NotRequired, TypedDict
+
+from ._requests import Json, OnFailure
+
+
+class Limit(TypedDict):
+    """A limit, reduced to the fields that the client needs."""
+
+    id: NotRequired[str]
+    name: str
+    algorithm: str
+    limit: int
+    windowMs: float
+    unit: NotRequired[str]
+    soft: NotRequired[bool]
+    start: NotRequired[str]
+    """For a fixed window: "first-request" if it is not aligned with the clock."""
+    isAdHoc: NotRequired[bool]
+    """Set by the client if the limit comes from a request, and not from the catalog."""
+
+
+class Policy(TypedDict, total=False):
+    """The settings of a policy."""
+
+    onStoreFailure: OnFailure
+    shadow: bool
+    plans: Json
+
+
+class Catalog(TypedDict):
+    """The policies for which the client has a permission, without their overrides and grants."""
+
+    version: str
+    defaultPolicy: NotRequired[str]
+    """Decides the requests that name an unknown policy."""
+    policies: dict[str, Policy]
+    limits: dict[str, dict[str, list[Limit]]]
+    """By policy, and then by plan. The limits for requests without a plan are under NO_PLAN."""
+
+
+NO_PLAN = ""
+
+
+def has_permits(limit: Limit) -> bool:
+    """Return whether the limit counts running requests. Each holds a permit until it is settled."""
+    return limit["algorithm"] == "concurrency"
+
+
+def lacks_plan(catalog: Catalog | None, request: Json) -> bool:
+    """Return whether the catalog has the policy of a request, but not its plan."""
+    if "plan" not in request or not catalog:
+        return False
+
+    policies = catalog["policies"]
+    policy = policies.get(request["policy"]) or policies.get(catalog.get("defaultPolicy", ""))
+    return policy is not None and request["plan"] not in policy.get("plans", {})
+
+
+def may_await_permit(catalog: Catalog | None, request: Json) -> bool:
+    """Return whether the service may delay its answer until a permit is free. Unknown limits count as yes."""
+    if "limits" in request or not catalog:
+        return True
+
+    plans = catalog["limits"].get(request["policy"]) or catalog["limits"].get(catalog.get("defaultPolicy", ""), {})
+    limits = plans.get(request.get("plan", NO_PLAN))
+    return limits is None or any(map(has_permits, limits))

@@ -1,0 +1,1 @@
+"""Decisions that the client makes by itself, during an outage or an overload."""

@@ -1,0 +1,182 @@
+"""Counts requests in the memory of this process, for the failure modes "local" and "share"."""
+
+import math
+import threading
+import time
+from collections.abc import Iterable
+from dataclasses import dataclass, replace
+
+from .._catalog import Limit, has_permits
+from .._requests import Cost, Used
+from .._results import Decision
+from .buckets import Bucket, Buckets
+from .decisions import RETRY_SECONDS, deny_for, deny_too_large, strictest, unlimited
+
+MIN_WAIT_SECONDS = 0.001
+
+
+@dataclass(frozen=True)
+class LocalRequest:
+    """A request, with the limits that apply to it."""
+
+    policy: str
+    key: str
+    cost: Cost
+    limits: list[Limit]
+    clients: int
+    """Each limit is divided by this number."""
+
+    def share_of(self, limit: Limit) -> int:
+        """Return the units of a limit that this process may use: at least one."""
+        return max(1, limit["limit"] // self.clients)
+
+
+@dataclass(frozen=True)
+class Charge:
+    """Units that a request takes from one bucket."""
+
+    limit: Limit
+    bucket: Bucket
+    amount: int
+    share: int
+
+    def settle(self, used: Cost | None) -> None:
+        """Replace the amount by the actual cost. A key can go into debt by one full limit at most."""
+        corrected = self.bucket.used + self._actual_amount(used) - self.amount
+        self.bucket.used = min(max(0, corrected), self.share + self.limit["limit"])
+
+    def _actual_amount(self, used: Cost | None) -> int:
+        if has_permits(self.limit):
+            return 0
+        if isinstance(used, dict):
+            return used.get(self.limit.get("unit", ""), self.amount)
+        return self.amount if used is None else used
+
+
+class LocalHold:
+    """The charges of a reservation that the fallback has granted."""
+
+    def __init__(self, lock: threading.RLock) -> None:
+        """`lock` is the one that guards the buckets."""
+        self._lock = lock
+        self._charges_by_request: list[list[Charge]] = []
+
+    def add(self, charges: list[Charge]) -> None:
+        """Record the charges of the next request of the list."""
+        self._charges_by_request.append(charges)
+
+    def settle(self, used: Used) -> None:
+        """Correct the charges, and release the permits. Call it only once."""
+        with self._lock:
+            for index, charges in enumerate(self._charges_by_request):
+                for charge in charges:
+                    charge.settle(_used_by(used, index))
+
+    def roll_back(self) -> None:
+        """Return everything that was taken."""
+        self.settle(0)
+
+
+class LocalCounts:
+    """A bucket for each key and limit. The caller must hold a lock."""
+
+    def __init__(self) -> None:
+        self._buckets = Buckets()
+
+    def take(self, request: LocalRequest, *, takes_permits: bool) -> tuple[Decision, list[Charge]]:
+        """Charge a request if all its limits allow it. Without `takes_permits`, it only needs a free permit."""
+        decisions: list[Decision] = []
+        charges: list[Charge] = []
+        for limit in request.limits:
+            amount = amount_for(request.cost, limit)
+            if limit["limit"] == 0:
+                decisions.append(_decide_zero_limit(request, limit, amount))
+                continue
+
+            bucket = self._refilled_bucket(request, limit)
+            decision = _decide(request, limit, bucket, amount)
+            if decision.allowed and (takes_permits or not has_permits(limit)):
+                share = request.share_of(limit)
+                charges.append(Charge(limit, bucket, amount, share))
+                decision = replace(decision, remaining=decision.remaining - min(amount, share))
+            decisions.append(decision)
+
+        decision = strictest(decisions)
+        if not decision.allowed:
+            return decision, []
+        for charge in charges:
+            charge.bucket.used += charge.amount
+        return decision, charges
+
+    def refund(self, request: LocalRequest) -> Decision:
+        """Return the cost of a request. Permits stay taken, and so do the units of a bucket that keys share."""
+        decisions: list[Decision] = []
+        for limit in request.limits:
+            if limit["limit"] == 0:
+                decisions.append(_decide_zero_limit(request, limit, amount=0))
+                continue
+
+            bucket = self._refilled_bucket(request, limit)
+            if bucket.kind == "private" and not has_permits(limit):
+                bucket.used = max(0, bucket.used - amount_for(request.cost, limit))
+            decisions.append(_decide(request, limit, bucket, amount=0))
+        return strictest(decisions)
+
+    def reset(self, policy: str, key: str, limits: Iterable[Limit]) -> None:
+        """Clear the counts of a key."""
+        for limit in limits:
+            self._buckets.remove(policy, key, limit)
+
+    def make_room(self) -> None:
+        """See Buckets.make_room(). Call it before a list, so that none of its buckets is dropped halfway."""
+        self._buckets.make_room()
+
+    def _refilled_bucket(self, request: LocalRequest, limit: Limit) -> Bucket:
+        bucket = self._buckets.get_or_create(request.policy, request.key, limit)
+        bucket.refill(limit, units_per_window=limit["limit"] / request.clients)
+        return bucket
+
+
+def amount_for(cost: Cost, limit: Limit) -> int:
+    """Return the units that a cost takes from a limit. With a cost by unit, a limit without a unit counts 1."""
+    if isinstance(cost, dict):
+        return cost.get(limit["unit"], 0) if "unit" in limit else 1
+    return cost
+
+
+def _decide(request: LocalRequest, limit: Limit, bucket: Bucket, amount: int) -> Decision:
+    """Decide under one limit, without taking anything."""
+    share = request.share_of(limit)
+    remaining = max(0, math.floor(share - bucket.used))
+    decision = _allowed(request, limit, size=share, remaining=remaining)
+    if amount > limit["limit"]:
+        return deny_too_large(decision)
+
+    # A cost above the share passes when the share is unused, and leaves a debt.
+    needed = min(amount, share)
+    if needed > 0 and bucket.kind == "unstored":
+        return deny_for(replace(decision, remaining=0), RETRY_SECONDS)
+    if needed <= remaining:
+        return decision
+    if has_permits(limit):
+        return deny_for(replace(decision, only_held=True), RETRY_SECONDS)
+
+    wait = bucket.refilled_at(bucket.used + needed - share) - time.monotonic()
+    return deny_for(decision, max(wait, MIN_WAIT_SECONDS))
+
+
+def _decide_zero_limit(request: LocalRequest, limit: Limit, amount: int) -> Decision:
+    if amount == 0:
+        return unlimited(request.policy, request.key, "fallback")
+    return deny_too_large(_allowed(request, limit, size=0, remaining=0))
+
+
+def _allowed(request: LocalRequest, limit: Limit, *, size: int, remaining: int) -> Decision:
+    decision = unlimited(request.policy, request.key, "fallback")
+    return replace(decision, limit_name=limit["name"], limit=size, remaining=remaining)
+
+
+def _used_by(used: Used, index: int) -> Cost | None:
+    if not isinstance(used, list):
+        return used
+    return used[index] if index < len(used) else None

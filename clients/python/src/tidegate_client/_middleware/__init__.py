@@ -1,0 +1,1 @@
+"""The code that the middlewares of all frameworks share."""

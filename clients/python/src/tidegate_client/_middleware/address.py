@@ -1,0 +1,153 @@
+"""Finds the IP address of a request's client behind proxies, and turns it into a key."""
+
+import re
+from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_address, ip_network
+from typing import NamedTuple
+
+from .._errors import TidegateError
+
+MAX_PROXIES = 16
+
+BRACKETED_IPV6 = re.compile(r"\[(?P<address>[^\]]*)\](?::\d{1,5})?")
+IPV4_WITH_PORT = re.compile(r"(?P<address>\d+\.\d+\.\d+\.\d+):\d{1,5}")
+
+# The addresses in these ranges end with an IPv4 address.
+IPV4_MAPPED = IPv6Network("::ffff:0:0/96")
+IPV4_TRANSLATED = IPv6Network("::ffff:0:0:0/96")
+NAT64 = IPv6Network("64:ff9b::/96")
+IPV4_COMPATIBLE = IPv6Network("::/96")
+# These are the exception: ::1 is the loopback address, and not 0.0.0.1.
+NOT_IPV4_COMPATIBLE = IPv6Network("::/112")
+# In this range, the position of the IPv4 address varies.
+LOCAL_NAT64 = IPv6Network("64:ff9b:1::/48")
+
+Proxies = int | list[IPv4Network | IPv6Network]
+"""The trusted proxies: their number, or their IP ranges."""
+
+
+class Origin(NamedTuple):
+    """Where a request has come from."""
+
+    peer: str
+    """The other end of the connection."""
+    forwarded_for: str
+    """The X-Forwarded-For header, or an empty string."""
+
+
+class ClientAddress(NamedTuple):
+    """The address that counts as the client of a request."""
+
+    address: str
+    is_trusted_proxy: bool
+    """True if all hops were trusted, so that the real client is unknown."""
+
+
+def parse_proxies(value: object) -> Proxies:
+    """Validate the option `trust_proxy`."""
+    if type(value) is int and 0 <= value <= MAX_PROXIES:
+        return value
+
+    expected = (
+        f'trust_proxy must be a whole number from 0 to {MAX_PROXIES}, or a list of IP ranges such as ["10.0.0.0/8"]'
+    )
+    if not (isinstance(value, list | tuple) and value):
+        raise ValueError(f"{expected}, got {value!r}")
+    try:
+        return [ip_network(str(entry)) for entry in value]
+    except ValueError as error:
+        raise ValueError(f"{expected}: {error}") from None
+
+
+def find_client(origin: Origin, proxies: Proxies) -> ClientAddress:
+    """Return the last hop that is not a trusted proxy.
+
+    Each proxy appends its peer to X-Forwarded-For. The client may have forged the entries before those.
+    """
+    hops = [*origin.forwarded_for.split(","), origin.peer] if origin.forwarded_for else [origin.peer]
+    untrusted = _without_trusted(hops, proxies)
+    if untrusted:
+        return ClientAddress(untrusted[-1], is_trusted_proxy=False)
+    return ClientAddress(hops[0], is_trusted_proxy=True)
+
+
+def is_untrusted_proxy(origin: Origin, proxies: Proxies) -> bool:
+    """Return whether the peer has sent X-Forwarded-For, but counts as the client itself."""
+    if not origin.forwarded_for:
+        return False
+    client = find_client(origin, proxies)
+    if client.address != origin.peer or client.is_trusted_proxy:
+        return False
+
+    # uvicorn and Werkzeug's ProxyFix replace the peer by an entry of the header, and leave the header in place.
+    return _strip(origin.peer) not in map(_strip, origin.forwarded_for.split(","))
+
+
+def address_key(hop: str, ipv6_prefix: int) -> str:
+    """Return an IPv4 address, or the prefix of an IPv6 address: one subscriber usually has a whole /64."""
+    address = _parse(hop)
+    if isinstance(address, IPv4Address):
+        return str(address)
+    # By their prefix, all clients of a translator or a tunnel would share one limit.
+    if embedded := _embedded_ipv4(address):
+        return str(embedded)
+    return str(IPv6Network((address, ipv6_prefix), strict=False)).removesuffix("/128")
+
+
+def _without_trusted(hops: list[str], proxies: Proxies) -> list[str]:
+    """Drop the trusted proxies from the end."""
+    if isinstance(proxies, int):
+        return hops[: max(len(hops) - proxies, 0)]
+
+    remaining = hops.copy()
+    while remaining and _is_in_ranges(remaining[-1], proxies):
+        remaining.pop()
+    return remaining
+
+
+def _is_in_ranges(hop: str, ranges: list[IPv4Network | IPv6Network]) -> bool:
+    address = _parse(hop)
+    # Other embedded addresses earn no trust, because the user of a tunnel may choose them.
+    if isinstance(address, IPv6Address) and address.ipv4_mapped:
+        address = address.ipv4_mapped
+    return any(address in network for network in ranges)
+
+
+def _parse(hop: str) -> IPv4Address | IPv6Address:
+    try:
+        return ip_address(_strip(hop))
+    except ValueError:
+        remedy = "behind a proxy, set trust_proxy; without an IP address, pass a key function"
+        raise TidegateError(f"key must come from an IPv4 or IPv6 address, got {hop[:60]!r}; {remedy}") from None
+
+
+def _strip(hop: str) -> str:
+    """Drop spaces, brackets, a port and a zone."""
+    address = hop.strip()
+    if match := BRACKETED_IPV6.fullmatch(address) or IPV4_WITH_PORT.fullmatch(address):
+        address = match["address"]
+    return address.partition("%")[0]
+
+
+def _embedded_ipv4(address: IPv6Address) -> IPv4Address | None:
+    if address in LOCAL_NAT64:
+        return _ipv4_in_local_nat64(address)
+
+    is_compatible = address in IPV4_COMPATIBLE and address not in NOT_IPV4_COMPATIBLE
+    if is_compatible or address in IPV4_MAPPED or address in IPV4_TRANSLATED or address in NAT64:
+        return IPv4Address(address.packed[-4:])
+    if address.teredo:
+        _server, client = address.teredo
+        return client
+    return address.sixtofour
+
+
+def _ipv4_in_local_nat64(address: IPv6Address) -> IPv4Address:
+    """See RFC 8215, and section 2.2 of RFC 6052.
+
+    The IPv4 address follows a prefix of 48, 56, 64 or 96 bits, and skips byte 8. Only zeros come after it.
+    """
+    after_48_bits = address.packed[6:8] + address.packed[9:]
+    for start in 0, 1, 2:
+        if not any(after_48_bits[start + 4 :]):
+            return IPv4Address(after_48_bits[start : start + 4])
+    return IPv4Address(address.packed[-4:])

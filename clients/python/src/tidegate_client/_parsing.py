@@ -1,0 +1,63 @@
+"""Converts the JSON of the service into the dataclasses that the client returns."""
+
+import re
+from datetime import datetime
+from functools import lru_cache
+from typing import Any, TypeVar
+
+from ._requests import Json
+from ._results import Crossing, Decision, LimitStatus, LimitUsage, Room, Step, Usage
+
+Result = TypeVar("Result", Decision, Crossing, LimitStatus, LimitUsage, Usage)
+
+DATETIME_TYPES = datetime, datetime | None
+
+
+def parse_decision(answer: Json) -> Decision:
+    """Parse the answer to a call: its `result`, and the `headers` and the `denial` for an HTTP response."""
+    result = answer["result"]
+    return _parse(
+        Decision,
+        result,
+        headers=answer.get("headers", {}),
+        problem=answer.get("denial"),
+        crossed=parse_crossings(result),
+        parts=[parse_decision({"result": part}) if part else None for part in result.get("parts", ())],
+        limits=[_parse(LimitStatus, status) for status in result.get("limits", ())],
+        _min_pause=result.get("restMs", 0) / 1000,
+        _step=Step(units=result.get("stepUnits", 0), seconds=result.get("stepUs", 0) / 1e6),
+        _room=[Room(jobs=room["jobs"], gap=room["gapUs"] / 1e6) for room in result.get("room", ())],
+    )
+
+
+def parse_crossings(result: Json) -> list[Crossing]:
+    """Parse the thresholds that a decision or a settlement has reached."""
+    return [_parse(Crossing, crossing) for crossing in result.get("crossed", ())]
+
+
+def parse_usage(result: Json) -> Usage:
+    """Parse the usage of one key."""
+    return _parse(Usage, result, limits=[_parse(LimitUsage, limit) for limit in result["limits"]])
+
+
+def _parse(cls: type[Result], source: Json, **values: Any) -> Result:
+    """Build a dataclass from `values`, and take its other fields from `source`.
+
+    For example, `delayMs` becomes `delay`, in seconds. Unknown fields are ignored, since the service may be newer.
+    """
+    for json_name, value in source.items():
+        field = cls.__dataclass_fields__.get(_python_name(json_name))
+        if field is None:
+            continue
+
+        if value and json_name.endswith("Ms"):
+            value /= 1000
+        elif value and field.type in DATETIME_TYPES:
+            value = datetime.fromisoformat(value)
+        values.setdefault(field.name, value)
+    return cls(**values)
+
+
+@lru_cache
+def _python_name(json_name: str) -> str:
+    return re.sub("([A-Z])", r"_\1", json_name.removesuffix("Ms")).lower()

@@ -1,0 +1,116 @@
+"""The arguments of calls, and the JSON bodies that are built from them.
+
+The client validates keys and costs itself, so that an outage hides no mistake.
+"""
+
+from collections.abc import Mapping, Sequence
+from typing import Any, Literal, Required, TypedDict
+from uuid import UUID
+
+from ._errors import TidegateError
+
+MAX_UNITS = 999_999_999_999_999
+MAX_LIST_LENGTH = 256
+MAX_KEY_LENGTH = 65_536
+
+Json = dict[str, Any]
+OnFailure = Literal["allow", "deny", "local", "share"]
+Key = str | UUID
+"""Identifies a caller. A UUID is the same key as its string."""
+Cost = int | dict[str, int]
+"""Units for every limit, or an amount for each unit, such as {"tokens": 1200}."""
+Used = Cost | list[Cost | None] | None
+"""The actual cost of a reservation, or one for each request of its list. None keeps the estimate."""
+Limits = Sequence[Mapping[str, Any]]
+"""Limits as in the service's file, such as [{"algorithm": "token-bucket", "capacity": 100, "refill": "10/s"}]."""
+
+
+class Choice(TypedDict, total=False):
+    """A replacement for the policy's default limits. It needs the permission `choose`."""
+
+    plan: str | None
+    limits: Limits | None
+
+
+class Fields(Choice, total=False):
+    """The optional fields of a request."""
+
+    cost: Cost
+
+
+class CheckRequest(Fields):
+    """A request in a list."""
+
+    policy: Required[str]
+    key: Required[Key]
+
+
+Requests = str | Sequence[CheckRequest]
+"""The name of a policy, or a list of requests that are allowed or denied together."""
+
+
+def build_body(policy: Requests, key: Key | None, fields: Mapping[str, Any]) -> Json:
+    """Return the body for a single request, or {"requests": [...]} for a list."""
+    if isinstance(policy, str):
+        return _build_request(policy, key, fields)
+
+    if not 0 < len(policy) <= MAX_LIST_LENGTH or key is not None or fields:
+        raise TidegateError(f"requests must be 1 to {MAX_LIST_LENGTH}, each with its own key and fields")
+    return {"requests": [build_body(request["policy"], request["key"], _fields_of(request)) for request in policy]}
+
+
+def requests_in(body: Json) -> list[Json]:
+    """Return the requests of a body, whether it has one or a list."""
+    return list(body.get("requests", [body]))
+
+
+def cost_of(request: Json) -> Cost:
+    """Return the cost of a request, which is 1 by default."""
+    cost: Cost = request.get("cost", 1)
+    return cost
+
+
+def without_none(**fields: object) -> Json:
+    """Return the fields that have a value."""
+    return {name: value for name, value in fields.items() if value is not None}
+
+
+def format_duration(seconds: float | str | None) -> str | None:
+    """Write seconds as the service expects them, such as "1500ms". Strings and None pass through."""
+    if seconds is None or isinstance(seconds, str):
+        return seconds
+    return f"{max(round(seconds * 1000), 0)}ms"
+
+
+def validate_cost(name: str, cost: Cost) -> None:
+    """Raise TidegateError unless all amounts are in range. `name` is the argument's name in the message."""
+    amounts = cost.values() if isinstance(cost, dict) else [cost]
+    for amount in amounts:
+        # isinstance() would accept True.
+        if type(amount) is not int or not 0 <= amount <= MAX_UNITS:
+            raise TidegateError(f"{name} must be a whole number from 0 to {MAX_UNITS}, got {amount!r}")
+
+
+def _build_request(policy: str, key: Key | None, fields: Mapping[str, Any]) -> Json:
+    if unknown := fields.keys() - Fields.__optional_keys__:
+        raise TidegateError(f"a request may have cost, plan and limits, got {sorted(unknown)}")
+    if isinstance(key, UUID):
+        key = str(key)
+
+    _validate_key(key)
+    validate_cost("cost", fields.get("cost", 1))
+    return without_none(policy=policy, key=key, **fields)
+
+
+def _fields_of(request: CheckRequest) -> Json:
+    return {name: value for name, value in request.items() if name not in ("policy", "key")}
+
+
+def _validate_key(key: object) -> None:
+    if not isinstance(key, str):
+        raise TidegateError(f"key must be a string, got {type(key).__name__}")
+
+    # The service counts UTF-16 code units.
+    length = len(key.encode("utf-16-le", "surrogatepass")) // 2
+    if not 0 < length <= MAX_KEY_LENGTH:
+        raise TidegateError(f"key must have 1 to {MAX_KEY_LENGTH} characters, got {length}")

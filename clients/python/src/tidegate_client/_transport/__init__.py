@@ -1,0 +1,1 @@
+"""Sending calls to the service: queueing, timeouts, failover and HTTP."""

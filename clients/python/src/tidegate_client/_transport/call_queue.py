@@ -1,0 +1,100 @@
+"""Bounds the calls in flight, so that a burst cannot make the service time out.
+
+All instants are readings of the monotonic clock, in seconds.
+"""
+
+import threading
+from bisect import insort
+from collections.abc import Callable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from time import monotonic
+
+from .._errors import OverloadError
+
+MAX_IN_FLIGHT = 64
+MAX_QUEUE_SECONDS = 5
+MAX_MIDDLEWARE_SECONDS = 0.5
+
+# Indexes into the list of waiters.
+OLDEST = 0
+NEWEST = -1
+
+
+class _QueuedSince(threading.local):
+    """Lets a thread pool report that the next call of its thread has already waited."""
+
+    since: float | None = None
+
+    def take(self) -> float | None:
+        since, self.since = self.since, None
+        return since
+
+
+queued = _QueuedSince()
+
+
+@dataclass(eq=False, slots=True)
+class _Waiter:
+    slots: int
+    queued_at: float
+    wake: Callable[[], None]
+    has_slots: bool = False
+
+
+class CallQueue:
+    """A semaphore with a slot for each call in flight.
+
+    The newest waiter goes first, so that a user's request does not wait for a backlog. While the service is failing,
+    the oldest goes first, because its timeout ends first.
+    """
+
+    def __init__(self, is_failing: Callable[[], bool]) -> None:
+        self._is_failing = is_failing
+        self._lock = threading.RLock()
+        self._free_slots = MAX_IN_FLIGHT
+        self._waiting: list[_Waiter] = []
+
+    @contextmanager
+    def slots(self, count: int, queued_at: float, deadline: float) -> Iterator[None]:
+        """Hold `count` slots during the block. Raise OverloadError if they are not free by the deadline."""
+        if monotonic() >= deadline:
+            raise OverloadError
+
+        # A lock that starts out locked is a cheaper signal than an Event.
+        signal = threading.Lock()
+        signal.acquire()
+        waiter = _Waiter(count, queued_at, wake=signal.release)
+        try:
+            self._enter(waiter)
+            if not signal.acquire(timeout=max(deadline - monotonic(), 0)):
+                raise OverloadError
+            yield
+        finally:
+            self._leave(waiter)
+
+    def is_crowded(self) -> bool:
+        """Return whether a further call would have to wait."""
+        return self._free_slots <= 0 or bool(self._waiting)
+
+    def _enter(self, waiter: _Waiter) -> None:
+        with self._lock:
+            insort(self._waiting, waiter, key=lambda other: other.queued_at)
+            # If newcomers took free slots while others wait, single calls could starve a batch that needs many.
+            if len(self._waiting) == 1:
+                self._grant_slots(OLDEST)
+
+    def _leave(self, waiter: _Waiter) -> None:
+        with self._lock:
+            if waiter.has_slots:
+                self._free_slots += waiter.slots
+            elif waiter in self._waiting:
+                self._waiting.remove(waiter)
+            self._grant_slots(OLDEST if self._is_failing() else NEWEST)
+
+    def _grant_slots(self, index: int) -> None:
+        while self._waiting and self._waiting[index].slots <= self._free_slots:
+            waiter = self._waiting.pop(index)
+            self._free_slots -= waiter.slots
+            waiter.has_slots = True
+            waiter.wake()

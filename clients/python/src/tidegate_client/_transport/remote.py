@@ -1,0 +1,247 @@
+"""Sends calls to the first endpoint that is available, and tells an outage from an overload.
+
+The difference matters. In an outage (UnavailableError) a policy may allow every request. If a flood of calls could
+cause the same, it would switch its own limit off. So a call that is late because of a burst is denied (OverloadError).
+
+All instants are readings of the monotonic clock, in seconds.
+"""
+
+import json
+from dataclasses import dataclass
+from functools import partial
+from http import HTTPStatus
+from http.client import HTTPException
+from ssl import SSLContext
+from time import monotonic
+
+from .._catalog import Catalog
+from .._errors import OverloadError, TidegateError, UnavailableError
+from .._log import log
+from .._requests import Json
+from .busy_keys import BusyKeys, keys_of
+from .call_queue import MAX_MIDDLEWARE_SECONDS, MAX_QUEUE_SECONDS, CallQueue, queued
+from .connections import Connections, NotSentError
+from .endpoint import Endpoint
+from .protocol import encode_batch, encode_call, raise_for_problem
+from .response import Deadline
+
+FIRST_CALL_SECONDS = 1
+"""The minimum timeout of the first call to an endpoint, which must also connect."""
+CROWDED_WAIT_SHARE = 0.1
+"""A call that has queued for this share of the timeout shows that there is a burst."""
+
+CALL_FAILURES = (NotSentError, HTTPException, OSError, ValueError)
+
+UNAVAILABLE = (
+    "The Tidegate service at %s is unavailable (%s). Unless another endpoint answers, limits are not enforced as "
+    "configured. Check that the service is running, and check the client's url, token and timeout."
+)
+REJECTED = (
+    "The Tidegate service at %s rejects the client (%s). Unless another endpoint answers, every call fails. Check the "
+    "client's token or certificate."
+)
+
+
+class UnauthorizedError(NotSentError):
+    """The endpoint has rejected the credentials."""
+
+
+@dataclass(slots=True)
+class _Batch:
+    data: str
+    call_count: int
+    is_busy: bool
+    """Whether its keys have many open calls, and so may be the cause of a flood."""
+    queued_at: float
+    give_up_at: float
+
+
+class Remote:
+    """The service, as one process sees it. Any thread may use it."""
+
+    def __init__(self, urls: list[str], token: str | None, ssl: SSLContext | None, timeout: float) -> None:
+        headers = {"Content-Type": "application/json"}
+        if token:
+            headers["Authorization"] = f"Bearer {token}"
+        urls = [url.rstrip("/") for url in urls]
+
+        self.catalog: Catalog | None = None
+        self._timeout = timeout
+        self._endpoints = [Endpoint(url, Connections(url, headers, ssl), timeout, self._probe) for url in urls]
+        self._rejection: str | None = None
+
+        # Busy keys have a queue of their own, so that a flood of one key delays no other key.
+        self._busy_keys = BusyKeys()
+        self._quiet_queue = CallQueue(self._is_failing)
+        self._busy_queue = CallQueue(self._is_failing)
+
+        # When a call was last answered, last failed, and last found its queue crowded.
+        self._answered_at = 0.0
+        self._failed_at = 0.0
+        self._crowded_at = 0.0
+
+    def call(self, method: str, body: Json, granted_by: str | None = None) -> tuple[str, Json]:
+        """Send one call. Return the URL that answered, and its answer. See send()."""
+        calls = [encode_call(method, body)]
+        keys = None if granted_by else keys_of(body)
+        is_busy = self._busy_keys.enter(keys)
+        try:
+            url, (answer,) = self.send(calls, granted_by=granted_by, is_busy=is_busy, method=method)
+        finally:
+            self._busy_keys.leave(keys)
+
+        raise_for_problem(answer)
+        return url, answer
+
+    def send(
+        self, calls: list[str], *, granted_by: str | None = None, is_busy: bool = False, method: str | None = None
+    ) -> tuple[str, list[Json]]:
+        """Send encoded calls in one request. Return the URL that answered, and an answer for each call.
+
+        `granted_by` is for a settlement or an extension: the URL that granted the reservation. It is tried first.
+        """
+        queued_at = queued.take() or monotonic()
+        max_wait = MAX_MIDDLEWARE_SECONDS if method == "guard" else MAX_QUEUE_SECONDS
+        data = encode_batch(calls, self._timeout, self.catalog)
+        batch = _Batch(data, len(calls), is_busy, queued_at, give_up_at=queued_at + max(max_wait, self._timeout))
+        queue = self._busy_queue if is_busy else self._quiet_queue
+
+        if granted_by:
+            # It skips the queue, because a flood would otherwise keep permits from returning.
+            self._record_crowding(queue, waited=0)
+            return self._try_endpoints(sorted(self._endpoints, key=lambda endpoint: endpoint.url != granted_by), batch)
+
+        with queue.slots(max(len(calls), 1), queued_at, batch.give_up_at):
+            self._record_crowding(queue, waited=monotonic() - queued_at)
+            return self._try_endpoints(self._endpoints, batch)
+
+    def close(self) -> None:
+        """Stop the probes, and close the idle connections."""
+        for endpoint in self._endpoints:
+            endpoint.close()
+
+    def _try_endpoints(self, endpoints: list[Endpoint], batch: _Batch) -> tuple[str, list[Json]]:
+        # The wait in the queue counts towards the timeout only if a call ahead has failed since the last answer.
+        silent_since = max(batch.queued_at, self._answered_at)
+        is_behind_failure = self._failed_at > silent_since
+        timeout_start = silent_since if is_behind_failure else monotonic()
+
+        # Neither a flood that has made the service fail, nor the rest of a burst during a stall, may fail open.
+        is_stalled = monotonic() >= timeout_start + self._timeout
+        is_shed_in_burst = is_behind_failure and (batch.is_busy or is_stalled)
+
+        for endpoint in endpoints:
+            if is_shed_in_burst and self._is_in_burst(endpoint, batch):
+                raise OverloadError
+            if not self._claim_call(endpoint):
+                continue
+
+            timeout = max(self._timeout, FIRST_CALL_SECONDS) if endpoint.is_new else self._timeout
+            deadline = timeout_start + timeout
+            if deadline <= monotonic() and self._failed_at > timeout_start:
+                break
+
+            try:
+                return endpoint.url, self._try_endpoint(endpoint, batch, deadline)
+            except NotSentError:
+                continue
+            except CALL_FAILURES:
+                # The endpoint may have carried out the calls, so only an empty batch is sent again.
+                if batch.call_count > 0:
+                    break
+        raise self._outage_error()
+
+    def _try_endpoint(self, endpoint: Endpoint, batch: _Batch, deadline: float) -> list[Json]:
+        sent_at = monotonic()
+        moving_deadline = partial(self._extend_deadline, endpoint, batch, deadline)
+        try:
+            answers = self._post(endpoint, batch.data, batch.call_count, moving_deadline)
+        except CALL_FAILURES as error:
+            if isinstance(error.__cause__ or error, TimeoutError) and self._is_in_burst(endpoint, batch):
+                self._raise_if_overloaded(endpoint, batch)
+            self._failed_at = monotonic()
+            self._record_failure(endpoint, error, sent_at)
+            raise
+
+        self._record_answer(endpoint)
+        return answers
+
+    def _raise_if_overloaded(self, endpoint: Endpoint, batch: _Batch) -> None:
+        """Judge a timeout in a burst. It is an outage only for a quiet key, and only if all answers have stopped."""
+        is_silent = monotonic() >= endpoint.answered_at + self._timeout
+        if is_silent:
+            self._failed_at = monotonic()
+        if batch.is_busy or not is_silent:
+            raise OverloadError from None
+
+    def _extend_deadline(self, endpoint: Endpoint, batch: _Batch, deadline: float) -> float:
+        """Give a late call more time while others of its burst are answered."""
+        if not self._is_in_burst(endpoint, batch):
+            return deadline
+        return max(deadline, min(endpoint.answered_at, batch.give_up_at) + self._timeout)
+
+    def _is_in_burst(self, endpoint: Endpoint, batch: _Batch) -> bool:
+        """Return whether a queue was crowded, and the endpoint has answered, since the batch was queued."""
+        return min(self._crowded_at, endpoint.answered_at) > batch.queued_at
+
+    def _is_failing(self) -> bool:
+        return self._failed_at > self._answered_at
+
+    def _claim_call(self, endpoint: Endpoint) -> bool:
+        """Return whether a call may go to the endpoint now. If its circuit is open, the call replaces a probe."""
+        if not endpoint.circuit.is_open:
+            return True
+
+        # A call is never risked as a probe if another endpoint can decide it.
+        if any(not other.circuit.is_open for other in self._endpoints if other is not endpoint):
+            return False
+        return endpoint.circuit.claim_overdue_probe()
+
+    def _probe(self, endpoint: Endpoint) -> None:
+        """Send an empty batch. Like any response, its response closes the circuit and brings the catalog."""
+        sent_at = monotonic()
+        try:
+            self._post(endpoint, encode_batch([], self._timeout, self.catalog), 0, lambda: sent_at + self._timeout)
+        except CALL_FAILURES as error:
+            self._record_failure(endpoint, error, sent_at)
+        else:
+            self._record_answer(endpoint)
+
+    def _post(self, endpoint: Endpoint, data: str, call_count: int, deadline: Deadline) -> list[Json]:
+        status, body = endpoint.connections.post(data.encode(), deadline, self._timeout / 2)
+        response = json.loads(body) if body.startswith(b"{") else {}
+
+        answers = response.get("answers")
+        if status == HTTPStatus.OK and isinstance(answers, list) and len(answers) == call_count:
+            self.catalog = response.get("catalog", self.catalog)
+            return answers
+
+        message = f"HTTP {status}: {response.get('detail', 'the response is not from Tidegate')}"
+        if status == HTTPStatus.UNAUTHORIZED:
+            raise UnauthorizedError(message)
+        raise ValueError(message)
+
+    def _record_crowding(self, queue: CallQueue, waited: float) -> None:
+        if waited > self._timeout * CROWDED_WAIT_SHARE or queue.is_crowded():
+            self._crowded_at = monotonic()
+
+    def _record_answer(self, endpoint: Endpoint) -> None:
+        endpoint.succeeded()
+        self._answered_at = monotonic()
+
+    def _record_failure(self, endpoint: Endpoint, error: Exception, sent_at: float) -> None:
+        is_misconfigured = isinstance(error, UnauthorizedError) and self.catalog is None
+        if is_misconfigured:
+            self._rejection = REJECTED % (endpoint.url, error)
+
+        has_opened = endpoint.failed(str(error), sent_at)
+        if has_opened:
+            log.warning(REJECTED if is_misconfigured else UNAVAILABLE, endpoint.url, error)
+
+    def _outage_error(self) -> TidegateError:
+        # A client with wrong credentials never gets the policies, so its fallback would allow everybody for ever.
+        if self._rejection and self.catalog is None:
+            return TidegateError(self._rejection)
+
+        reasons = [f"{endpoint.url}: {endpoint.last_failure}" for endpoint in self._endpoints if endpoint.last_failure]
+        return UnavailableError(f"the service is unavailable ({'; '.join(reasons)})")

@@ -1,0 +1,1 @@
+"""The implementation of schedule(): jobs that wait in FIFO queues until a limit allows them."""

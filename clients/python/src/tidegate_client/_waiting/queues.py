@@ -1,0 +1,111 @@
+"""All wait queues of a process. A job with several keys is in one queue at a time: that of the key that holds it up."""
+
+import math
+import threading
+from dataclasses import replace
+
+from .send_window import Reply, Sender, SendWindow
+from .wait_queue import QueueName, Waiter, WaitQueue
+
+
+class WaitQueues:
+    """Moves jobs between queues, under one lock. A queue exists only while it has jobs."""
+
+    def __init__(self) -> None:
+        self.is_closed = False
+        self._queues: dict[QueueName, WaitQueue] = {}
+        # Reentrant: the garbage collector may end a generator, whose block then settles, while its thread has the lock.
+        self._lock = threading.RLock()
+
+    def line_up(self, waiter: Waiter) -> float:
+        """Move a job to the queue in which older jobs hold it up, if there is one.
+
+        Return the seconds until it may call the service, or infinity if it must wait to be woken.
+        """
+        with self._lock:
+            if waiter.final_denial is not None:
+                return math.inf
+
+            queues = [self._queues[name] for name in waiter.queue_names if name in self._queues]
+            with_older_jobs = [queue for queue in queues if queue.waiters[0] < waiter]
+            for queue in with_older_jobs:
+                wait = queue.time_until_send(waiter)
+                if wait > 0:
+                    self._move(waiter, queue.name)
+                    return wait
+
+            # Nothing holds it up. It still needs a queue, so that later jobs line up behind it.
+            name = with_older_jobs[0].name if with_older_jobs else waiter.queue_names[0]
+            queue = waiter.queue or self._move(waiter, name)
+            queue.denial = None
+            return 0
+
+    def window_of(self, waiter: Waiter) -> SendWindow:
+        """Return the window for a job's call. A job that has left its queue makes its last call alone."""
+        return waiter.queue.window if waiter.queue else SendWindow(self._lock)
+
+    def begin_call(self, waiter: Waiter, window: SendWindow, sender: Sender) -> None:
+        """Count the call that a job is about to make, and let the next job follow if there is room."""
+        with self._lock:
+            window.enter(sender)
+            if queue := waiter.queue:
+                follower = queue.next_to_send()
+                if follower and queue.time_until_send(follower) < math.inf:
+                    follower.wake()
+
+    def wait_for(self, waiter: Waiter, name: QueueName, denial: Reply) -> None:
+        """Move a job to the queue of the key that has denied it, and hold up that queue."""
+        with self._lock:
+            self._move(waiter, name).record_denial(waiter, denial)
+
+    def share_denial(self, first: Waiter, reply: Reply) -> None:
+        """Pass a denial that ends a job on to the equal jobs right behind it. They would get it one by one."""
+        denial = reply.decision
+        if not first.queue or denial.only_held or denial.retry_after is None or denial.parts:
+            return
+
+        allowed_at = reply.sent_at + denial.retry_after
+        with self._lock:
+            for waiter in first.queue.behind(first):
+                if waiter.deadline >= allowed_at or waiter.requests != first.requests:
+                    return
+                waiter.end_with(replace(denial, crossed=[]))
+
+    def time_next_call(self, waiter: Waiter, reply: Reply) -> float:
+        """Plan the next call of a job's queue, and return the seconds until then."""
+        return waiter.queue.time_next_call(waiter, reply) if waiter.queue else 0
+
+    def leave(self, waiter: Waiter) -> None:
+        """Remove a job from its queue, if it is in one."""
+        with self._lock:
+            queue = waiter.queue
+            if queue is None:
+                return
+            waiter.queue = None
+            queue.remove(waiter)
+            if not queue.waiters:
+                del self._queues[queue.name]
+
+    def wake(self) -> None:
+        """Wake the first job of each queue that a settlement may have helped, or of all queues after close()."""
+        with self._lock:
+            for queue in list(self._queues.values()):
+                waits_for_refill = queue.denial is not None and not queue.denial.only_held
+                if queue.waiters and (self.is_closed or not waits_for_refill):
+                    queue.waiters[0].wake()
+
+    def close(self) -> None:
+        """End all waiting jobs. Each job that ends wakes the next."""
+        self.is_closed = True
+        self.wake()
+
+    def _move(self, waiter: Waiter, name: QueueName) -> WaitQueue:
+        if waiter.queue and waiter.queue.name == name:
+            return waiter.queue
+
+        self.leave(waiter)
+        if name not in self._queues:
+            self._queues[name] = WaitQueue(name, SendWindow(self._lock))
+        waiter.queue = self._queues[name]
+        waiter.queue.add(waiter)
+        return waiter.queue
