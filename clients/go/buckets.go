@@ -9,83 +9,137 @@ import (
 )
 
 const (
-	maxBuckets  = 262_144
-	sharedSlots = 65_536
+	maxBuckets    = 262_144
+	sharedSlots   = 65_536
+	sweepInterval = time.Second
 )
 
-// bucket counts one limit and key. A rate.Limiter could not take back a part of a reservation.
+// A bucket counts the units that a key has used of one limit during an outage. The Limiter of x/time/rate does not
+// fit, because it cannot take back a part of a reservation.
 type bucket struct {
-	used, perWindow, windowMs float64
-	at                        time.Time
-	isFixed                   bool // units return at the end of a window, instead of evenly
-	isShared                  bool
+	kind      bucketKind
+	used      float64
+	updatedAt time.Time // for a fixed window: the start of the current window
+
+	unitsPerWindow float64
+	windowMs       float64
+	isFixedWindow  bool // units return at the end of a window, instead of evenly
 }
 
-func (b *bucket) refill(l limit, perWindow float64) {
+type bucketKind uint8
+
+const (
+	privateBucket  bucketKind = iota // belongs to one key
+	sharedBucket                     // belongs to several keys
+	unstoredBucket                   // there was no room for it, so it cannot count
+)
+
+// refill adopts the current settings of the limit, and returns the units that have become due to the bucket.
+func (b *bucket) refill(l limit, unitsPerWindow float64) {
+	b.unitsPerWindow = unitsPerWindow
+	b.windowMs = l.WindowMs
+	b.isFixedWindow = l.Algorithm == "fixed-window"
+
 	now := time.Now()
-	b.perWindow, b.windowMs, b.isFixed = perWindow, l.WindowMs, l.Algorithm == "fixed-window"
-	windows, at := now.Sub(b.at).Seconds()*1000/l.WindowMs, now
-	if b.isFixed {
-		windows = math.Floor(windows)
-		at = b.at.Add(duration(windows * l.WindowMs))
+	windows := milliseconds(now.Sub(b.updatedAt)) / b.windowMs
+	if !b.isFixedWindow {
+		b.used = max(0, b.used-windows*unitsPerWindow)
+		b.updatedAt = now
+		return
 	}
-	if b.used, b.at = max(0, b.used-windows*perWindow), at; b.isFixed && b.used == 0 {
-		if b.at = now; l.Start != "first-request" {
-			b.at = now.Add(-duration(math.Mod(float64(now.UnixMilli()), l.WindowMs)))
-		}
+
+	windows = math.Floor(windows)
+	b.used = max(0, b.used-windows*unitsPerWindow)
+	switch {
+	case b.used > 0:
+		b.updatedAt = b.updatedAt.Add(duration(windows * b.windowMs))
+	case l.Start == "first-request":
+		b.updatedAt = now
+	default:
+		sinceBoundary := duration(math.Mod(float64(now.UnixMilli()), b.windowMs))
+		b.updatedAt = now.Add(-sinceBoundary)
 	}
 }
 
-func (b *bucket) returnedAt(units float64) time.Time {
-	windows := units / b.perWindow
-	if b.isFixed {
+// refilledAt returns the time by which so many units will have returned.
+func (b *bucket) refilledAt(units float64) time.Time {
+	windows := units / b.unitsPerWindow
+	if b.isFixedWindow {
 		windows = math.Ceil(windows)
 	}
-	return b.at.Add(duration(windows * b.windowMs))
+	return b.updatedAt.Add(duration(windows * b.windowMs))
 }
 
-// buckets gives each key its own. If too many are in use, new keys share some, so that no flood of keys clears a count.
-// Two limits never share one, because the faster would refill the slower.
+// buckets gives each key a private bucket for each limit, as long as there is room. It is not safe for concurrent use.
+//
+// A bucket in use is never evicted, or a flood of keys could clear a count. Instead, further keys are hashed into
+// shared buckets. Two limits never share one, because the faster would refill the slower.
 type buckets struct {
-	seed    maphash.Seed
-	own     map[uint64]*bucket
-	shared  map[uint64]*bucket // for the limits of the catalog, whose number bounds it
-	adHoc   map[uint64]*bucket // shared too, for the limits that requests bring
-	sweptAt time.Time
+	seed        maphash.Seed
+	private     bucketTable
+	shared      bucketTable // bounded by the number of limits in the catalog
+	sharedAdHoc bucketTable // requests can bring ever new limits, so these need a bound of their own
+	sweptAt     time.Time
 }
 
-func newBuckets() buckets {
-	type table = map[uint64]*bucket
-	return buckets{seed: maphash.MakeSeed(), own: table{}, shared: table{}, adHoc: table{}}
+// A bucketTable is indexed by a hash, so that a long key takes no more memory than a short one.
+type bucketTable map[uint64]*bucket
+
+func newBuckets() *buckets {
+	return &buckets{seed: maphash.MakeSeed(), private: bucketTable{}, shared: bucketTable{}, sharedAdHoc: bucketTable{}}
 }
 
-func (b *buckets) nameOf(request Request, l limit) uint64 {
-	return maphash.Comparable(b.seed, [...]string{request.Policy, request.Key, cmp.Or(l.ID, l.Name)})
-}
-
-// find returns false, and a bucket that is not kept, if there is no room for a limit of the request.
-func (b *buckets) find(request Request, l limit) (*bucket, bool) {
-	name := b.nameOf(request, l)
-	if b.own[name] != nil || len(b.own) < maxBuckets {
-		b.own[name] = cmp.Or(b.own[name], &bucket{})
-		return b.own[name], true
+// getOrCreate returns the bucket that counts a key under a limit.
+func (b *buckets) getOrCreate(policy, key string, l limit) *bucket {
+	id := b.hash(policy, key, l)
+	if b.private.hasRoomFor(id) {
+		return b.private.getOrCreate(id, privateBucket)
 	}
-	name, table := b.nameOf(Request{Policy: request.Policy}, l)+name%sharedSlots, b.shared
-	if l.isAdHoc {
-		if table = b.adHoc; table[name] == nil && len(table) >= maxBuckets {
-			return &bucket{}, false
-		}
+
+	// Each limit has a range of slots, and the key selects one of them.
+	slot := b.hash(policy, "", l) + id%sharedSlots
+	switch {
+	case !l.isAdHoc:
+		return b.shared.getOrCreate(slot, sharedBucket)
+	case b.sharedAdHoc.hasRoomFor(slot):
+		return b.sharedAdHoc.getOrCreate(slot, sharedBucket)
+	default:
+		return &bucket{kind: unstoredBucket}
 	}
-	table[name] = cmp.Or(table[name], &bucket{isShared: true})
-	return table[name], true
 }
 
-// makeRoom drops the buckets that are full again, once a second at most.
+// remove drops the private buckets of a key.
+func (b *buckets) remove(policy, key string, limits []limit) {
+	for _, l := range limits {
+		delete(b.private, b.hash(policy, key, l))
+	}
+}
+
+// makeRoom drops the buckets whose units have all returned, if a table is full.
 func (b *buckets) makeRoom() {
-	if max(len(b.own), len(b.adHoc)) >= maxBuckets && time.Since(b.sweptAt) >= time.Second {
-		b.sweptAt = time.Now()
-		isFull := func(_ uint64, kept *bucket) bool { return !kept.returnedAt(kept.used).After(b.sweptAt) }
-		maps.DeleteFunc(b.own, isFull)
-		maps.DeleteFunc(b.adHoc, isFull)
+	isFull := len(b.private) >= maxBuckets || len(b.sharedAdHoc) >= maxBuckets
+	if !isFull || time.Since(b.sweptAt) < sweepInterval {
+		return
 	}
+
+	b.sweptAt = time.Now()
+	b.private.dropUnused(b.sweptAt)
+	b.sharedAdHoc.dropUnused(b.sweptAt)
+}
+
+func (b *buckets) hash(policy, key string, l limit) uint64 {
+	return maphash.Comparable(b.seed, [...]string{policy, key, cmp.Or(l.ID, l.Name)})
+}
+
+func (t bucketTable) hasRoomFor(id uint64) bool { return t[id] != nil || len(t) < maxBuckets }
+
+func (t bucketTable) getOrCreate(id uint64, kind bucketKind) *bucket {
+	if t[id] == nil {
+		t[id] = &bucket{kind: kind}
+	}
+	return t[id]
+}
+
+func (t bucketTable) dropUnused(now time.Time) {
+	maps.DeleteFunc(t, func(_ uint64, b *bucket) bool { return !b.refilledAt(b.used).After(now) })
 }

@@ -11,7 +11,7 @@ func localCheck(l limit) (*fallback, func(key string) *Reservation) {
 	known := &catalog{Limits: map[string]map[string][]limit{"api": {"": {l}}}}
 	f := newFallback(Options{OnServiceFailure: Local})
 	return f, func(key string) *Reservation {
-		decision, _ := f.decide(known, "check", []Request{{Policy: "api", Key: key}}, false)
+		decision, _ := f.decide(known, "check", []Request{{Policy: "api", Key: key}}, ErrUnavailable)
 		return decision
 	}
 }
@@ -32,19 +32,19 @@ func TestAFullFallbackKeepsItsCountsUntilTheyExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		f, check := localCheck(limit{Limit: 1, WindowMs: 60_000})
 		check("ada")
-		used := &bucket{used: 1, perWindow: 1, windowMs: 1000, at: time.Now()}
+		used := &bucket{used: 1, unitsPerWindow: 1, windowMs: 1000, updatedAt: time.Now()}
 		for name := range uint64(maxBuckets - 1) {
-			f.buckets.own[name] = used
+			f.buckets.private[name] = used
 		}
-		expect(t, "true false 262144", check("new").Allowed, check("new").Allowed, len(f.buckets.own))
+		expect(t, "true false 262144", check("new").Allowed, check("new").Allowed, len(f.buckets.private))
 		time.Sleep(time.Second)
-		expect(t, "false 1", check("ada").Allowed, len(f.buckets.own))
+		expect(t, "false 1", check("ada").Allowed, len(f.buckets.private))
 	})
 }
 
 // fillTable adds buckets to a table until it is full. They are in use for the given time.
 func fillTable(table map[uint64]*bucket, ms float64) {
-	used := &bucket{used: 1, perWindow: 1, windowMs: ms, at: time.Now()}
+	used := &bucket{used: 1, unitsPerWindow: 1, windowMs: ms, updatedAt: time.Now()}
 	for name := uint64(0); len(table) < maxBuckets; name++ {
 		table[name] = used
 	}
@@ -52,9 +52,9 @@ func fillTable(table map[uint64]*bucket, ms float64) {
 
 func TestASharedBucketFollowsTheIDOfItsLimit(t *testing.T) {
 	f := newFallback(Options{})
-	fillTable(f.buckets.own, dayMs)
+	fillTable(f.buckets.private, dayMs)
 	allows := func(limits ...limit) bool {
-		decision, _ := f.count("check", Local, Request{Policy: "api", Key: "ada", Cost: Units(1)}, limits)
+		decision, _ := localRequest{policy: "api", key: "ada", limits: limits, clients: 1}.take(f.buckets, methodCheck)
 		return decision.Allowed
 	}
 	day, second := limit{ID: "/1d", Limit: 2, WindowMs: dayMs}, limit{ID: "/1s", Limit: 9, WindowMs: 1000}
@@ -68,14 +68,14 @@ func TestEverNewLimitsOfRequestsTakeBoundedMemory(t *testing.T) {
 		waitFor := func(name string) time.Duration {
 			request := Request{Policy: "api", Key: "ada"}
 			_ = json.Unmarshal([]byte(`[{"name":"`+name+`","capacity":2,"refill":"1/h"}]`), &request.Limits)
-			decision, _ := f.decide(known, "check", []Request{request}, false)
+			decision, _ := f.decide(known, "check", []Request{request}, ErrUnavailable)
 			return decision.RetryAfter.Round(time.Second)
 		}
-		fillTable(f.buckets.own, dayMs)
+		fillTable(f.buckets.private, dayMs)
 		waitFor("old")
-		fillTable(f.buckets.adHoc, 1000)
-		expect(t, "1s 0s true 262144", waitFor("new"), waitFor("old"), check("ada").Allowed, len(f.buckets.adHoc))
+		fillTable(f.buckets.sharedAdHoc, 1000)
+		expect(t, "1s 0s true 262144", waitFor("new"), waitFor("old"), check("ada").Allowed, len(f.buckets.sharedAdHoc))
 		time.Sleep(time.Second)
-		expect(t, "0s 59m59s 2", waitFor("new"), waitFor("old"), len(f.buckets.adHoc))
+		expect(t, "0s 59m59s 2", waitFor("new"), waitFor("old"), len(f.buckets.sharedAdHoc))
 	})
 }

@@ -12,12 +12,13 @@ const (
 	maxProbeLateness = time.Second
 )
 
-// circuit is a circuit breaker. While it is open, a timer probes the endpoint, so that no call has to wait for it.
+// A circuit is a circuit breaker. It opens after maxFailures in a row, and closes with the next answer. While it is
+// open, a timer probes the endpoint, so that no call has to wait for it.
 type circuit struct {
 	probe   func()        // must call succeeded if the endpoint answers
 	timeout time.Duration // of a call or a probe
 
-	mutex       sync.Mutex
+	mu          sync.Mutex
 	failures    int // in a row
 	hasAnswered bool
 	recoveredAt time.Time // the end of the last outage
@@ -27,17 +28,19 @@ type circuit struct {
 }
 
 func (c *circuit) isOpen() bool {
-	c.mutex.Lock()
-	defer c.mutex.Unlock()
-	return c.failures >= maxFailures
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.isOpenLocked()
 }
+
+func (c *circuit) isOpenLocked() bool { return c.failures >= maxFailures }
 
 // succeeded counts an answer.
 func (c *circuit) succeeded() (hasClosed bool) {
-	c.mutex.Lock()
-	defer c.mutex.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 
-	wasOpen := c.failures >= maxFailures
+	wasOpen := c.isOpenLocked()
 	c.failures = 0
 	c.hasAnswered = true
 	if wasOpen {
@@ -48,12 +51,12 @@ func (c *circuit) succeeded() (hasClosed bool) {
 
 // failed counts a call without an answer.
 func (c *circuit) failed(sentAt time.Time) (hasOpened bool) {
-	c.mutex.Lock()
-	defer c.mutex.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 
 	// With a long timeout, the calls of an outage may still be failing after it has ended.
 	isOutdated := sentAt.Before(c.recoveredAt)
-	if isOutdated || c.failures >= maxFailures {
+	if isOutdated || c.isOpenLocked() {
 		return false
 	}
 
@@ -62,7 +65,7 @@ func (c *circuit) failed(sentAt time.Time) (hasOpened bool) {
 		// An endpoint that has never answered is probably wrong.
 		c.failures = maxFailures
 	}
-	if c.failures < maxFailures {
+	if !c.isOpenLocked() {
 		return false
 	}
 
@@ -74,11 +77,11 @@ func (c *circuit) failed(sentAt time.Time) (hasOpened bool) {
 	return true
 }
 
-// claimOverdueProbe returns whether the caller should send its call although the circuit is open. A serverless process
+// claimOverdueProbe reports whether the caller should send its call although the circuit is open. A serverless process
 // is frozen between requests, so it may never have the time to finish a probe in the background.
 func (c *circuit) claimOverdueProbe() bool {
-	c.mutex.Lock()
-	defer c.mutex.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 
 	if wallClock().Before(c.overdueAt) {
 		return false
@@ -89,8 +92,8 @@ func (c *circuit) claimOverdueProbe() bool {
 
 // stop ends the probes for good.
 func (c *circuit) stop() {
-	c.mutex.Lock()
-	defer c.mutex.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	c.isStopped = true
 }
 
@@ -105,12 +108,12 @@ func (c *circuit) runProbe() {
 	}
 }
 
-// continueProbing returns whether probes are still needed, and records how long their next step may take.
+// continueProbing reports whether probes are still needed, and records how long their next step may take.
 func (c *circuit) continueProbing(nextStep time.Duration) bool {
-	c.mutex.Lock()
-	defer c.mutex.Unlock()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 
-	if c.isStopped || c.failures < maxFailures {
+	if c.isStopped || !c.isOpenLocked() {
 		c.isProbing = false
 		return false
 	}

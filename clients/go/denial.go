@@ -15,21 +15,19 @@ const denialPage = `<!doctype html><html lang="en"><meta name="viewport" content
 // writeDenial sends a page to a browser, and problem details to other clients.
 func writeDenial(w http.ResponseWriter, r *http.Request) {
 	decision, _ := FromContext(r.Context())
-	if accept := r.Header.Get("Accept"); strings.Contains(accept, "text/html") && !strings.Contains(accept, "json") {
+	accept := r.Header.Get("Accept")
+
+	if strings.Contains(accept, "text/html") && !strings.Contains(accept, "json") {
 		w.Header().Set("Content-Type", "text/html; charset=utf-8")
 		w.WriteHeader(decision.Denial.Status)
 		_, _ = fmt.Fprintf(w, denialPage, denialMessage(decision))
 		return
 	}
+
 	w.Header().Set("Content-Type", "application/problem+json")
 	w.WriteHeader(decision.Denial.Status)
 	_ = json.NewEncoder(w).Encode(decision.Denial)
 }
-
-var waitUnits = []struct {
-	name    string
-	seconds float64
-}{{"days", 86400}, {"hours", 3600}, {"minutes", 60}, {"seconds", 1}}
 
 func denialMessage(decision Decision) string {
 	if decision.RetryAfter == Never {
@@ -42,7 +40,17 @@ func denialMessage(decision Decision) string {
 	return reason + ". " + retryAdvice(decision.RetryAfter)
 }
 
-// retryAdvice rounds a long wait up to minutes, hours or days.
+var waitUnits = []struct {
+	name    string
+	seconds float64
+}{
+	{"days", 86_400},
+	{"hours", 3_600},
+	{"minutes", 60},
+	{"seconds", 1},
+}
+
+// retryAdvice returns a sentence for people. It rounds a long wait up to minutes, hours or days.
 func retryAdvice(wait time.Duration) string {
 	seconds := math.Ceil(wait.Seconds())
 	for _, unit := range waitUnits {

@@ -7,23 +7,42 @@ import (
 	"time"
 )
 
-// endpoint is one URL of the service, behind its circuit breaker.
+const (
+	warnUnavailable = "The Tidegate service is unavailable. Unless another endpoint answers, limits are not enforced " +
+		"as configured. Check that it is running, and check the client's URLs, Token and Timeout."
+	warnRejected = "The Tidegate service rejects the client. Unless another endpoint answers, every call fails. " +
+		"Check the client's Token or certificate."
+)
+
+// An endpoint is one URL of the service, behind its circuit breaker.
 type endpoint struct {
-	url        string
-	circuit    circuit
-	last       atomic.Pointer[error] // the result of the last call or probe; nil before the first
-	answeredAt atomic.Pointer[time.Time]
+	url         string
+	circuit     circuit
+	answeredAt  timestamp
+	lastAttempt atomic.Pointer[attempt] // nil before the first call
 }
+
+// An attempt is a call or a probe that has ended.
+type attempt struct{ err error }
 
 func (r *remote) newEndpoint(url string) *endpoint {
 	e := &endpoint{url: url}
-	e.circuit = circuit{probe: func() { r.probe(e) }, timeout: r.Timeout}
-	e.answeredAt.Store(&time.Time{})
+	e.circuit = circuit{probe: func() { r.probe(e) }, timeout: r.timeout}
 	return e
 }
 
-// allowCall returns whether a call may go to the endpoint now.
-func (r *remote) allowCall(e *endpoint) bool {
+func (e *endpoint) isNew() bool { return e.lastAttempt.Load() == nil }
+
+// lastFailure returns nil unless the last attempt has failed.
+func (e *endpoint) lastFailure() error {
+	if last := e.lastAttempt.Load(); last != nil {
+		return last.err
+	}
+	return nil
+}
+
+// claimCall reports whether a call may go to the endpoint now. If its circuit is open, the call replaces a probe.
+func (r *remote) claimCall(e *endpoint) bool {
 	if !e.circuit.isOpen() {
 		return true
 	}
@@ -37,24 +56,22 @@ func (r *remote) allowCall(e *endpoint) bool {
 	return e.circuit.claimOverdueProbe()
 }
 
-// probe sends an empty batch. Like any answer, its answer closes the circuit and brings the policies.
+// probe sends an empty batch. Like any reply, its reply closes the circuit and brings the policies.
 func (r *remote) probe(e *endpoint) {
 	sentAt := time.Now()
-	lagBefore := r.lag.read(r.Timeout)
-	wasMoved := false
+	lagAtStart := r.lag.sample(r.timeout)
 
-	// If this process was busy or frozen, the answer may be waiting unread. The probe then gets more time, once.
-	ctx, stop := withMovingDeadline(sentAt.Add(r.Timeout), func() (time.Duration, error) {
-		lag := r.lag.read(r.Timeout) - lagBefore
-		if wasMoved || !wasTooBusy(lag, time.Since(sentAt)) {
-			return 0, context.DeadlineExceeded
+	// If this process was busy or frozen, the reply may be waiting unread. The probe then gets more time, once.
+	ctx, stop := withMovingDeadline(sentAt.Add(r.timeout), func(extensions int) (time.Duration, error) {
+		lag := r.lag.sample(r.timeout)
+		if extensions == 0 && lag.wasTooBusySince(lagAtStart) {
+			return r.timeout, nil
 		}
-		wasMoved = true
-		return r.Timeout, nil
+		return 0, context.DeadlineExceeded
 	})
 	defer stop()
 
-	_, err := r.post(ctx, e, r.encodeBatch(nil), 0)
+	_, err := r.post(ctx, e, encodeBatch(nil, r.timeout, r.catalog.Load()), 0)
 	r.recordResult(e, sentAt, err)
 }
 
@@ -66,11 +83,11 @@ func (r *remote) stopProbes() {
 
 // recordResult counts the result of a call or a probe, and logs if the circuit opens or closes.
 func (r *remote) recordResult(e *endpoint, sentAt time.Time, err error) {
-	e.last.Store(&err)
+	e.lastAttempt.Store(&attempt{err: err})
 
 	if err == nil {
 		if hasClosed := e.circuit.succeeded(); hasClosed {
-			r.Logger.Info("The Tidegate service is available again.", "url", e.url)
+			r.log.Info("The Tidegate service is available again.", "url", e.url)
 		}
 		return
 	}
@@ -78,12 +95,9 @@ func (r *remote) recordResult(e *endpoint, sentAt time.Time, err error) {
 	if hasOpened := e.circuit.failed(sentAt); !hasOpened {
 		return
 	}
-	if errors.Is(err, errRejected) && r.catalog.Load() == nil {
-		r.Logger.Warn("The Tidegate service rejects the client. Unless another endpoint answers, every call "+
-			"fails. Check the client's Token or certificate.", "url", e.url, "error", err)
-	} else {
-		r.Logger.Warn("The Tidegate service is unavailable. Unless another endpoint answers, limits are not "+
-			"enforced as configured. Check that it is running, and check the client's URLs, Token and Timeout.",
-			"url", e.url, "error", err)
+	message := warnUnavailable
+	if errors.Is(err, errUnauthorized) && r.catalog.Load() == nil {
+		message = warnRejected
 	}
+	r.log.Warn(message, "url", e.url, "error", err)
 }

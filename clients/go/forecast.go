@@ -1,73 +1,31 @@
 package tidegate
 
 import (
-	"fmt"
 	"math"
-	"slices"
 	"time"
 )
 
-// clients/README.md explains these times.
-const (
-	forecastPause = 100 * time.Microsecond
-	paceValidity  = time.Second
-	distantTrip   = 5 * time.Millisecond
-)
-
-// step is the most that a limit lets pass after the first job of a queue. It is zero if the rate is unknown.
+// A step is the pace of a limit: at most so many units pass in so many milliseconds. It is zero if the pace is unknown.
 type step struct{ units, ms float64 }
 
-// forecast finds the jobs of a queue whose turn lies beyond their maxWait. It needs the mutex of queues.
+// A forecast predicts the turns of the later jobs in a queue from the denial of the first one. So a job that cannot
+// wait that long gives up at once.
 type forecast struct {
-	firstDue  time.Time
-	firstCost float64
-	step      step
-	ahead     map[string]float64 // units, by the keys of a job
+	firstTurn  time.Time
+	firstUnits float64
+	step       step
+	// unitsAhead has the costs of the jobs counted so far, by their allKeys. A job with other keys may be held up
+	// elsewhere, so it does not count.
+	unitsAhead map[string]float64
 }
 
-// add returns the least wait of the next job of the queue, and counts the job if it can wait that long.
-func (f *forecast) add(j *job) (wait time.Duration, isLate bool) {
-	cost := j.costInQueue()
-	units := max(f.ahead[j.keys]-max(f.firstCost-cost, 0), 0)
-	ms := milliseconds(time.Until(f.firstDue)) + f.step.ms*math.Floor(units/max(f.step.units, 1))
-	if j.maxWait != Never && ms > milliseconds(j.left()) {
-		return duration(math.Ceil(ms)), true
-	}
-	f.ahead[j.keys] += cost
-	return 0, false
+// waitMs returns the least wait of a job that follows those counted so far.
+func (f *forecast) waitMs(w *waiter, units float64) float64 {
+	// A job that is cheaper than the first needs that much less to be refilled.
+	saving := max(f.firstUnits-units, 0)
+	missing := max(f.unitsAhead[w.allKeys]-saving, 0)
+	steps := math.Floor(missing / max(f.step.units, 1))
+	return milliseconds(time.Until(f.firstTurn)) + steps*f.step.ms
 }
 
-// wakeIfLate wakes the first job instead if canRenew is set. Its answer gives a new forecast.
-func (q *queue) wakeIfLate(j *job, canRenew bool) {
-	if q.denial == nil || q.forecast == nil || j.late != nil {
-		return
-	}
-	if wait, isLate := q.forecast.add(j); isLate && canRenew {
-		q.jobs[0].wakeUp()
-	} else if isLate {
-		j.late = new(*q.denial)
-		j.late.RetryAfter = wait
-		j.wakeUp()
-	}
-}
-
-func keysOf(requests []Request) (keys string) {
-	for _, request := range requests {
-		keys += fmt.Sprintf("%q", nameOf(request))
-	}
-	return keys
-}
-
-// indexIn returns the index of the job's request that belongs to a queue.
-func (j *job) indexIn(q *queue) int {
-	return slices.IndexFunc(j.requests, func(r Request) bool { return nameOf(r) == q.name })
-}
-
-func (j *job) requestInQueue() Request { return j.requests[j.indexIn(j.queue)] }
-
-func (j *job) costInQueue() float64 {
-	if units, ok := j.requestInQueue().Cost.(Units); ok {
-		return float64(units)
-	}
-	return 1
-}
+func (f *forecast) add(w *waiter, units float64) { f.unitsAhead[w.allKeys] += units }

@@ -2,11 +2,16 @@ package tidegate
 
 import (
 	"context"
-	"errors"
 	"regexp"
 	"slices"
 	"time"
 )
+
+const warnNoPatterns = `Reset and Block do not support "*" patterns or IP ranges, so only the key with exactly that ` +
+	"name was changed. To reset many keys, include a version number in them and increase it. To block many, use an " +
+	"override."
+
+var looksLikePattern = regexp.MustCompile(`\*|^(\d+\.){3}\d+/\d+$`)
 
 // Usage has the true counts of a key.
 type Usage struct {
@@ -30,14 +35,22 @@ type LimitUsage struct {
 	ResetAt                time.Time // if Used is above 0: when the whole limit is available again
 }
 
+// ResetOptions choose the counts that [Client.ResetWith] clears.
+type ResetOptions struct {
+	Limit    string `json:"limit,omitempty"`    // the id of the only limit to clear; a block then stays
+	Previous bool   `json:"previous,omitempty"` // also the total that keepPrevious keeps
+}
+
 // Usage returns the counts of each request's key. It ignores their costs.
-func (c *Client) Usage(ctx context.Context, requests ...Request) (all []Usage, err error) {
-	for chunk := range slices.Chunk(requests, maxList) {
-		var list body
+func (c *Client) Usage(ctx context.Context, requests ...Request) ([]Usage, error) {
+	var all []Usage
+	for chunk := range slices.Chunk(requests, maxListLength) {
+		var list callBody
 		for _, request := range chunk {
 			list.Requests = append(list.Requests, keyBody(request))
 		}
-		usages, err := fetch[[]Usage](ctx, c, "usage", list)
+
+		usages, err := callService[[]Usage](ctx, c.remote, methodUsage, list)
 		if err != nil {
 			return nil, err
 		}
@@ -46,14 +59,15 @@ func (c *Client) Usage(ctx context.Context, requests ...Request) (all []Usage, e
 	return all, nil
 }
 
-// Refund returns the cost of a request that was allowed. During an outage, Local changes the client's own count
+// Refund returns the cost of a request that was allowed. During an outage, Local changes the count in the client
 // instead, as it does for [Client.Reset].
 func (c *Client) Refund(ctx context.Context, request Request) (Decision, error) {
-	refund := requestBody(request)
-	refund.ID = text(request.ID)
-	result, err := fetch[result](ctx, c, "refund", refund)
+	body := requestBody(request)
+	body.ID = losslessString(request.ID)
+
+	result, err := callService[decisionResult](ctx, c.remote, methodRefund, body)
 	if isOutage(err) {
-		if decision, ok := c.fallback.change(c.remote.catalog.Load(), "refund", request, true); ok {
+		if decision, ok := c.fallback.refund(c.remote.catalog.Load(), request); ok {
 			return decision, nil
 		}
 	}
@@ -67,63 +81,54 @@ func (c *Client) Reset(ctx context.Context, request Request) error {
 
 // ResetWith is like [Client.Reset], with options. With a Limit, it fails during an outage.
 func (c *Client) ResetWith(ctx context.Context, request Request, options ResetOptions) error {
-	reset := keyBody(request)
-	reset.ResetOptions = options
-	c.warnOfPattern(request.Key)
-	_, err := fetch[any](ctx, c, "reset", reset)
+	request.Cost = nil
+	body := keyBody(request)
+	body.ResetOptions = options
+
+	err := c.changeKey(ctx, methodReset, request.Key, body)
 	if options.Limit != "" {
 		return err
 	}
-	// Also after an answer, or the count of one outage would come back in the next.
-	if request.Cost = nil; err == nil || isOutage(err) {
-		if _, ok := c.fallback.change(c.remote.catalog.Load(), "reset", request, err != nil); ok {
-			return nil
-		}
+
+	known := c.remote.catalog.Load()
+	isResetLocally := isOutage(err) && c.fallback.replacesService(known, request)
+	if err != nil && !isResetLocally {
+		return err
 	}
-	return err
+	// Also after an answer, or the count of one outage would come back in the next.
+	c.fallback.reset(known, request)
+	return nil
 }
 
-// ResetOptions choose the counts that [Client.ResetWith] clears.
-type ResetOptions struct {
-	Limit    string `json:"limit,omitempty"`    // the id of the only limit to clear; a block then stays
-	Previous bool   `json:"previous,omitempty"` // also the total that keepPrevious keeps
+// Block denies a key on all nodes for some time. It ignores the cost.
+func (c *Client) Block(ctx context.Context, request Request, length time.Duration) error {
+	body := keyBody(request)
+	body.Duration = formatDuration(max(length, 0))
+	return c.changeKey(ctx, methodBlock, request.Key, body)
 }
 
 // Unblock ends the block of a key, and keeps its counts. It fails if an override blocks the key.
 func (c *Client) Unblock(ctx context.Context, request Request) error {
-	c.warnOfPattern(request.Key)
-	_, err := fetch[any](ctx, c, "unblock", keyBody(request))
+	return c.changeKey(ctx, methodUnblock, request.Key, keyBody(request))
+}
+
+func (c *Client) changeKey(ctx context.Context, m method, key string, body callBody) error {
+	if looksLikePattern.MatchString(key) {
+		c.log.warnThrottled(warnNoPatterns)
+	}
+	_, err := callService[any](ctx, c.remote, m, body)
 	return err
 }
 
-func isOutage(err error) bool { return errors.Is(err, ErrUnavailable) && !errors.Is(err, errOverload) }
-
-// Block denies a key on all nodes for some time. It ignores the cost.
-func (c *Client) Block(ctx context.Context, request Request, length time.Duration) error {
-	block := keyBody(request)
-	block.Duration = durationText(max(length, 0))
-	c.warnOfPattern(request.Key)
-	_, err := fetch[any](ctx, c, "block", block)
-	return err
-}
-
-// fetch makes a call without the fallback.
-func fetch[T any](ctx context.Context, c *Client, method string, body body) (result T, err error) {
+// callService makes a call without the fallback, and returns its result as a T.
+func callService[T any](ctx context.Context, r *remote, m method, body callBody) (T, error) {
 	if err := ctx.Err(); err != nil {
-		return result, err
+		var zero T
+		return zero, err
 	}
-	return detach(ctx, func() (result T, err error) {
-		_, err = c.remote.call(call{method, body}, nil, &result)
+	return detach(ctx, func() (T, error) {
+		var result T
+		err := r.call(m, body, &result)
 		return result, err
-	}, nil)
-}
-
-var keyPattern = regexp.MustCompile(`\*|^(\d+\.){3}\d+/\d+$`)
-
-func (c *Client) warnOfPattern(key string) {
-	if keyPattern.MatchString(key) {
-		c.remote.warn(`Reset and Block do not support "*" patterns or IP ranges, so only the key with exactly ` +
-			"that name was changed. To reset many keys, include a version number in them and increase it. " +
-			"To block many, use an override.")
-	}
+	})
 }

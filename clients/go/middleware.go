@@ -23,81 +23,107 @@ func (c *Client) Middleware(options MiddlewareOptions) func(http.Handler) http.H
 	if options.Denied == nil {
 		options.Denied = writeDenial
 	}
+
 	return func(next http.Handler) http.Handler {
 		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			peer := Peer{r.RemoteAddr, r.Header.Values("X-Forwarded-For")}
-			err := options.Serve(r.Context(), c, r, peer, func(ctx context.Context, decision Decision) {
-				if decision.Allowed {
-					respond(ctx, w, r, decision, next)
-					return
+			respond := func(ctx context.Context, decision Decision) {
+				addHeaders(w.Header(), decision)
+				handler := next
+				if !decision.Allowed {
+					handler = options.Denied
 				}
-				w.Header().Set("Cache-Control", "no-store")
-				respond(ctx, w, r, decision, options.Denied)
-			})
-			if err != nil && r.Context().Err() != nil {
-				http.Error(w, "The request ended before it was allowed.", http.StatusServiceUnavailable)
-			} else if err != nil {
-				http.Error(w, "The rate limiter failed.", http.StatusInternalServerError)
+				serveWithContext(ctx, w, r, handler, decision.Headers)
+			}
+
+			peer := Peer{Address: r.RemoteAddr, ForwardedFor: r.Header.Values("X-Forwarded-For")}
+			if err := options.Serve(r.Context(), c, r, peer, respond); err != nil {
+				writeFailure(w, r)
 			}
 		})
 	}
 }
 
-func respond(ctx context.Context, w http.ResponseWriter, r *http.Request, decision Decision, next http.Handler) {
+func writeFailure(w http.ResponseWriter, r *http.Request) {
+	if r.Context().Err() != nil {
+		http.Error(w, "The request ended before it was allowed.", http.StatusServiceUnavailable)
+		return
+	}
+	http.Error(w, "The rate limiter failed.", http.StatusInternalServerError)
+}
+
+func addHeaders(header http.Header, decision Decision) {
+	if !decision.Allowed {
+		header.Set("Cache-Control", "no-store")
+	}
+	for name, value := range decision.Headers {
+		header.Add(name, value)
+	}
+
+	if !decision.Allowed {
+		// Outer middlewares may have added limits. The denying one goes first, because some clients read only that.
+		slices.Reverse(header.Values("RateLimit"))
+		slices.Reverse(header.Values("RateLimit-Policy"))
+	}
+}
+
+// serveWithContext passes a copy of r with ctx to the handler. Before the final response begins, it copies the
+// handler's changes back to r, and restores the rate-limit headers if they may have been lost.
+func serveWithContext(
+	ctx context.Context, w http.ResponseWriter, r *http.Request, handler http.Handler, headers map[string]string,
+) {
 	inner := r.WithContext(ctx)
 	defer copyBack(r, inner)
-	for name, value := range decision.Headers {
-		w.Header().Add(name, value)
-	}
-	if !decision.Allowed {
-		// The denying limit goes first, because some clients read only the first item.
-		slices.Reverse(w.Header().Values("RateLimit"))
-		slices.Reverse(w.Header().Values("RateLimit-Policy"))
-	}
-	var once sync.Once
-	hadInterim := false
-	begin := func() {
-		once.Do(func() {
-			copyBack(r, inner)
-			for name, value := range decision.Headers {
-				// A ReverseProxy clears all headers after an interim response, such as 100 Continue.
-				if hadInterim && !slices.Contains(w.Header().Values(name), value) {
-					w.Header().Add(name, value)
-				}
-			}
-		})
-	}
-	next.ServeHTTP(watch(w, func(status int) {
-		if status >= http.StatusOK || status == http.StatusSwitchingProtocols {
-			begin()
-		} else {
-			hadInterim = true
+
+	hadInterimResponse := false
+	beforeFinalResponse := sync.OnceFunc(func() {
+		copyBack(r, inner)
+		// A ReverseProxy clears all headers after an interim response, such as 100 Continue.
+		if hadInterimResponse {
+			addMissingHeaders(w.Header(), headers)
 		}
-	}), inner)
-	begin()
+	})
+
+	watched := beforeWriting(w, func(status int) {
+		if status < http.StatusOK && status != http.StatusSwitchingProtocols {
+			hadInterimResponse = true
+			return
+		}
+		beforeFinalResponse()
+	})
+	handler.ServeHTTP(watched, inner)
+	beforeFinalResponse() // in case the handler has written nothing
 }
 
-// watch calls before with a status, before anything is written. Its writer has the same optional interfaces as w.
-func watch(w http.ResponseWriter, before func(status int)) http.ResponseWriter {
+func addMissingHeaders(header http.Header, wanted map[string]string) {
+	for name, value := range wanted {
+		if !slices.Contains(header.Values(name), value) {
+			header.Add(name, value)
+		}
+	}
+}
+
+// beforeWriting returns a writer that calls hook before anything is written. It has the same optional interfaces as w.
+func beforeWriting(w http.ResponseWriter, hook func(status int)) http.ResponseWriter {
 	return httpsnoop.Wrap(w, httpsnoop.Hooks{
 		WriteHeader: func(next httpsnoop.WriteHeaderFunc) httpsnoop.WriteHeaderFunc {
-			return func(status int) { before(status); next(status) }
+			return func(status int) { hook(status); next(status) }
 		},
 		Write: func(next httpsnoop.WriteFunc) httpsnoop.WriteFunc {
-			return func(part []byte) (int, error) { before(http.StatusOK); return next(part) }
+			return func(p []byte) (int, error) { hook(http.StatusOK); return next(p) }
 		},
 		ReadFrom: func(next httpsnoop.ReadFromFunc) httpsnoop.ReadFromFunc {
-			return func(body io.Reader) (int64, error) { before(http.StatusOK); return next(body) }
+			return func(body io.Reader) (int64, error) { hook(http.StatusOK); return next(body) }
 		},
 		Flush: func(next httpsnoop.FlushFunc) httpsnoop.FlushFunc {
-			return func() { before(http.StatusOK); next() }
+			return func() { hook(http.StatusOK); next() }
 		},
 		Hijack: func(next httpsnoop.HijackFunc) httpsnoop.HijackFunc {
-			return func() (net.Conn, *bufio.ReadWriter, error) { before(http.StatusOK); return next() }
+			return func() (net.Conn, *bufio.ReadWriter, error) { hook(http.StatusOK); return next() }
 		},
 	})
 }
 
+// wildcard captures the name in "{id}" or "{path...}", in a pattern of http.ServeMux.
 var wildcard = regexp.MustCompile(`\{([^}.$]+)`)
 
 // copyBack gives a request the changes that handlers have made to its copy. The server removes the files of an upload
@@ -105,21 +131,23 @@ var wildcard = regexp.MustCompile(`\{([^}.$]+)`)
 func copyBack(outer, inner *http.Request) {
 	if outer.Pattern != inner.Pattern {
 		for _, match := range wildcard.FindAllStringSubmatch(inner.Pattern, -1) {
-			outer.SetPathValue(match[1], inner.PathValue(match[1]))
+			name := match[1]
+			outer.SetPathValue(name, inner.PathValue(name))
 		}
 	}
 	if outer.Form == nil && inner.Form != nil {
 		outer.Form, outer.PostForm = inner.Form, inner.PostForm
 	}
-	update(&outer.Pattern, inner.Pattern)
-	update(&outer.MultipartForm, inner.MultipartForm)
-	update(&outer.RemoteAddr, inner.RemoteAddr)
-	update(&outer.Method, inner.Method)
-	update(&outer.Host, inner.Host)
-	update(&outer.URL, inner.URL)
+
+	setIfChanged(&outer.Pattern, inner.Pattern)
+	setIfChanged(&outer.MultipartForm, inner.MultipartForm)
+	setIfChanged(&outer.RemoteAddr, inner.RemoteAddr)
+	setIfChanged(&outer.Method, inner.Method)
+	setIfChanged(&outer.Host, inner.Host)
+	setIfChanged(&outer.URL, inner.URL)
 }
 
-func update[T comparable](field *T, value T) {
+func setIfChanged[T comparable](field *T, value T) {
 	if *field != value {
 		*field = value
 	}

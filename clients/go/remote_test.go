@@ -35,7 +35,8 @@ func expectSource(t *testing.T, client *Client, want string) {
 
 // fill takes all turns, and returns them after the wait.
 func fill(client *Client, wait time.Duration) {
-	time.AfterFunc(wait, client.remote.takeTurns(make([]outgoing, maxInFlight), false))
+	release, _ := client.remote.acquireSlots(make([]outgoingCall, maxInFlight), quietLane)
+	time.AfterFunc(wait, release)
 }
 
 func TestACallIsShedUnsentAfterFiveSecondsOrIfTheQueueIsFull(t *testing.T) {
@@ -43,14 +44,14 @@ func TestACallIsShedUnsentAfterFiveSecondsOrIfTheQueueIsFull(t *testing.T) {
 		synctest.Test(t, func(t *testing.T) {
 			client := silentClient(t)
 			if isFull {
-				client.remote.quiet.bytes.Store(maxQueuedBytes)
+				client.remote.quietQueue.bytes.Store(maxQueuedBytes)
 			} else {
 				fill(client, 5001*time.Millisecond)
 			}
 			var log strings.Builder
-			client.remote.Logger = slog.New(slog.NewTextHandler(&log, nil))
+			client.log.Logger = slog.New(slog.NewTextHandler(&log, nil))
 			expectSource(t, client, "overload")
-			expect(t, "true <nil>", strings.Contains(log.String(), "too busy"), client.remote.endpoints[0].last.Load())
+			expect(t, "true <nil>", strings.Contains(log.String(), "too busy"), client.remote.endpoints[0].lastAttempt.Load())
 		})
 	}
 }
@@ -107,16 +108,17 @@ func TestANewCallGoesBeforeABatchOfDistinctKeys(t *testing.T) {
 func TestTheOldestCallGoesFirstIfItIsLateOrBehindAFailure(t *testing.T) {
 	for wait, hasFailed := range map[time.Duration]bool{time.Second: true, 6 * time.Second: false} {
 		synctest.Test(t, func(t *testing.T) {
-			r, all, order := silentClient(t).remote, make([]outgoing, maxInFlight), []int{}
-			release := r.takeTurns(all, false)
+			r, all, order := silentClient(t).remote, make([]outgoingCall, maxInFlight), []int{}
+			release, _ := r.acquireSlots(all, quietLane)
 			time.AfterFunc(wait, func() {
 				if hasFailed {
-					r.failedAt.Store(new(time.Now()))
+					r.failedAt.setNow()
 				}
 				release()
 			})
 			together(2, func(index int) {
-				defer r.takeTurns(all, false)()
+				release, _ := r.acquireSlots(all, quietLane)
+				defer release()
 				order = append(order, index)
 			})
 			expect(t, "[0 1]", order)
@@ -128,7 +130,7 @@ func TestALateCallBehindAFailedCallIsAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := silentClient(t)
 		for range maxInFlight - 1 {
-			client.remote.takeTurns(nil, false)
+			client.remote.acquireSlots(nil, quietLane)
 		}
 		var ahead sync.WaitGroup
 		defer ahead.Wait()
@@ -140,15 +142,15 @@ func TestALateCallBehindAFailedCallIsAnOutage(t *testing.T) {
 
 // A busy service accepts new connections late, so the first calls of a burst may wait longest.
 func TestInABurstTheTimeoutBeginsWithTheLastAnswer(t *testing.T) {
-	for isBusy, want := range map[bool]string{false: "false 450ms", true: "true 450ms"} {
+	for lane, want := range map[lane]string{quietLane: "false 450ms", busyLane: "true 450ms"} {
 		synctest.Test(t, func(t *testing.T) {
 			r, started := silentClient(t).remote, time.Now()
-			r.endpoints[0].last.Store(new(error))
+			r.endpoints[0].lastAttempt.Store(&attempt{})
 			time.AfterFunc(200*time.Millisecond, func() {
-				r.crowdedAt.Store(new(time.Now()))
-				r.endpoints[0].answeredAt.Store(new(time.Now()))
+				r.crowdedAt.setNow()
+				r.endpoints[0].answeredAt.setNow()
 			})
-			_, err := r.send(nil, nil, isBusy)
+			_, err := r.send(nil, lane)
 			expect(t, want, err == errOverload, time.Since(started))
 		})
 	}
@@ -158,8 +160,8 @@ func TestAStallDoesNotLetTheRestOfABatchPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := silentClient(t)
 		r := client.remote
-		time.AfterFunc(100*time.Millisecond, func() { r.endpoints[0].answeredAt.Store(new(time.Now())) })
-		time.AfterFunc(350*time.Millisecond, func() { r.failedAt.Store(new(time.Now())) })
+		time.AfterFunc(100*time.Millisecond, func() { r.endpoints[0].answeredAt.setNow() })
+		time.AfterFunc(350*time.Millisecond, func() { r.failedAt.setNow() })
 		fill(client, 351*time.Millisecond)
 		expectSource(t, client, "overload")
 		expectSource(t, client, "fail-open")

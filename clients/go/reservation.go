@@ -22,24 +22,23 @@ type Receipt struct {
 	Crossed []Crossing
 }
 
-// holder keeps a reservation: the service, or the fallback.
-type holder interface {
+// A hold is the units and permits of a reservation, which the service or the fallback keeps.
+type hold interface {
 	settle(Settlement) (Receipt, error)
-	extend() (bool, error)
+	extend() (isHeld bool, err error)
 }
 
 // A Reservation is a decision that holds its cost and its permits until it is settled, or until its ttl ends.
 type Reservation struct {
 	Decision
-	start   time.Time     // the end of its Delay
-	pause   time.Duration // between two extensions; 0 if it needs none
-	rest    time.Duration // the least pause of a job that waits behind an older one
-	step    step
-	room    []room    // for an allowed job: one for each request
-	running *sync.Map // of its client
-	settled func()
-	mutex   sync.Mutex
-	holder  holder // nil if nothing is held
+	startAt        time.Time     // the end of its Delay
+	extendInterval time.Duration // 0 if it needs no extensions
+	pacing         pacing        // only for Schedule
+	runningJobs    *sync.Map     // where Run registers it, so that Client.Close can wait; may be nil
+	onSettled      func()
+
+	mu   sync.Mutex
+	hold hold // nil if nothing is held
 }
 
 // Run calls work, and extends the reservation meanwhile. Then it settles, also after a panic, unless work has settled.
@@ -48,15 +47,18 @@ func (r *Reservation) Run(ctx context.Context, work func() error) error {
 	if !r.Allowed {
 		return fmt.Errorf("%w: %s", ErrDenied, r.Denial.Detail)
 	}
-	if r.running != nil {
-		r.running.Store(r, nil)
-		defer r.running.Delete(r)
+
+	if r.runningJobs != nil {
+		r.runningJobs.Store(r, nil)
+		defer r.runningJobs.Delete(r)
 	}
 	if err := r.awaitStart(ctx); err != nil {
 		return err
 	}
+
 	defer func() { _, _ = r.Settle(Settlement{}) }()
-	defer r.keep()()
+	stopExtending := r.keepExtending()
+	defer stopExtending()
 	return work()
 }
 
@@ -64,23 +66,21 @@ func (r *Reservation) Run(ctx context.Context, work func() error) error {
 // a caller who has left must be charged too: the Timeout of the client bounds it. If the settlement is late or lost,
 // the client logs a warning.
 func (r *Reservation) Settle(settlement Settlement) (Receipt, error) {
-	settlement.Used, settlement.UsedEach = copyOf(settlement.Used), slices.Clone(settlement.UsedEach)
-	err := validateCost("used", settlement.Used)
-	for at, used := range settlement.UsedEach {
-		settlement.UsedEach[at], err = copyOf(used), errors.Join(err, validateCost("used", used))
-	}
-	if err != nil {
+	// A pending settlement outlives this call, and the caller may then reuse its arguments.
+	settlement = settlement.clone()
+	if err := settlement.validate(); err != nil {
 		return Receipt{}, err
 	}
-	r.mutex.Lock()
-	defer r.mutex.Unlock()
-	if r.holder == nil {
+
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	if r.hold == nil {
 		return Receipt{}, nil
 	}
-	receipt, err := r.holder.settle(settlement)
+	receipt, err := r.hold.settle(settlement)
 	if err == nil {
-		r.holder = nil
-		r.settled()
+		r.hold = nil
+		r.onSettled()
 	}
 	return receipt, err
 }
@@ -89,27 +89,32 @@ func (r *Reservation) Settle(settlement Settlement) (Receipt, error) {
 // middlewares call it by themselves.
 func (r *Reservation) Extend(ctx context.Context) (bool, error) {
 	return detach(ctx, func() (bool, error) {
-		r.mutex.Lock()
-		defer r.mutex.Unlock()
-		if r.holder == nil {
+		r.mu.Lock()
+		defer r.mu.Unlock()
+		if r.hold == nil {
 			return false, nil
 		}
-		return r.holder.extend()
-	}, nil)
+		return r.hold.extend()
+	})
 }
 
-// keep extends the reservation until the returned function is called.
-func (r *Reservation) keep() (stop func()) {
-	if r.pause == 0 {
+// keepExtending extends the reservation in the background, until stop is called or the reservation is lost.
+func (r *Reservation) keepExtending() (stop func()) {
+	if r.extendInterval == 0 {
 		return func() {}
 	}
+
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
-		for pause := r.pause; sleep(ctx, pause, nil) == nil; {
+		pause := r.extendInterval
+		for sleep(ctx, pause, nil) == nil {
 			isHeld, err := r.Extend(ctx)
-			if pause = r.pause; err != nil {
-				pause = min(pause, resendPause)
-			} else if !isHeld {
+			switch {
+			case err != nil:
+				pause = min(r.extendInterval, retryPause)
+			case isHeld:
+				pause = r.extendInterval
+			default:
 				return
 			}
 		}
@@ -122,8 +127,10 @@ func (r *Reservation) awaitStart(ctx context.Context) error {
 	if r.Delay == 0 {
 		return nil
 	}
-	defer r.keep()()
-	err := sleep(ctx, time.Until(r.start), nil)
+	stopExtending := r.keepExtending()
+	defer stopExtending()
+
+	err := sleep(ctx, time.Until(r.startAt), nil)
 	if err != nil {
 		r.abandon()
 	}
@@ -135,11 +142,18 @@ func (r *Reservation) abandon() {
 	_, _ = r.Settle(Settlement{Used: Units(0)})
 }
 
-func sleep(ctx context.Context, pause time.Duration, wake <-chan struct{}) error {
-	select {
-	case <-time.After(pause):
-	case <-wake:
-	case <-ctx.Done():
+func (s Settlement) clone() Settlement {
+	clone := Settlement{Used: cloneCost(s.Used), UsedEach: slices.Clone(s.UsedEach)}
+	for i, used := range clone.UsedEach {
+		clone.UsedEach[i] = cloneCost(used)
 	}
-	return ctx.Err()
+	return clone
+}
+
+func (s Settlement) validate() error {
+	err := validateCost("used", s.Used)
+	for _, used := range s.UsedEach {
+		err = errors.Join(err, validateCost("used", used))
+	}
+	return err
 }

@@ -1,45 +1,35 @@
 package tidegate
 
+// This file has the loop of a job that waits for its turn. "Waiting for a turn" in clients/README.md specifies it.
+
 import (
 	"context"
-	"math"
 	"slices"
 	"time"
 )
 
-const (
-	maxPauseMs   = 1_000
-	positionTime = 2 * time.Second
-)
-
-// waiter lets processes take turns. clients/README.md describes its fields.
-type waiter struct {
-	ID       string    `json:"id"`
-	WaitedMs float64   `json:"waitedMs"`
-	DeniedMs float64   `json:"deniedMs,omitempty"`
-	WaitsFor string    `json:"waitsFor,omitempty"`
-	LeftMs   float64   `json:"leftMs"`
-	KeepMs   []float64 `json:"keepMs"`
-	DeniedBy *string   `json:"deniedBy,omitempty"`
-	TurnMs   float64   `json:"turnMs,omitempty"`
-}
-
-// job is one call of Schedule.
+// A job is one call of Schedule. It repeats "reserve" until it is allowed, or until no wait within maxWait helps.
 type job struct {
-	client   *Client
-	caller   context.Context // Close does not end it
-	requests []Request
-	keys     string
-	since    time.Time
-	maxWait  time.Duration
-	arrival  int64
-	wake     chan struct{}
-	queue    *queue    // guarded by the mutex of queues
-	late     *Decision // likewise; set if its turn lies beyond maxWait
-	isAsking bool      // likewise; whether it is in the window of its queue
+	client *Client
+	waiter *waiter // its entry in the wait queues
+	hints  *waiterHints
+	// callCtx is the context of the caller. Close does not end it, because the permits of a call that is in flight
+	// must still be returned.
+	callCtx context.Context
 }
 
-func (j *job) left() time.Duration { return max(0, j.maxWait-time.Since(j.since)) }
+// pacing is the advice that the service adds to its decision for a job.
+type pacing struct {
+	minPause time.Duration // after a denial: how long to leave the key to an older job of another process
+	step     step          // after a denial
+	room     []room        // after an allowed decision: one for each request
+}
+
+// An outcome is the result of a job's call, with the time at which that call was sent.
+type outcome struct {
+	*Reservation
+	sentAt time.Time
+}
 
 // Schedule is like [Client.Reserve], but waits for a turn under any limit. It returns a denial if no wait of up to
 // maxWait helps; with [Never] it waits as long as it takes. Pass the work to [Reservation.Run].
@@ -47,146 +37,152 @@ func (c *Client) Schedule(ctx context.Context, maxWait time.Duration, requests .
 	if err := validateRequests(requests); err != nil {
 		return nil, err
 	}
-	if c.open.Err() != nil {
+	if c.lifetime.Err() != nil {
 		return nil, ErrClosed
 	}
-	c.waiting.Add(1)
-	defer c.waiting.Add(-1)
-	j := &job{client: c, caller: ctx, requests: requests, keys: keysOf(requests), since: time.Now(), maxWait: maxWait}
-	j.arrival, j.wake = c.queues.arrivals.Add(1), make(chan struct{}, 1)
-	defer c.queues.leave(j)
-	ctx, cancel := context.WithCancel(ctx)
+	c.waitingJobs.Add(1)
+	defer c.waitingJobs.Add(-1)
+
+	w := c.queues.newWaiter(requests, maxWait)
+	defer c.queues.leave(w)
+	j := &job{client: c, waiter: w, hints: newWaiterHints(c.id, w), callCtx: ctx}
+
+	// Unlike its calls, the pauses of a job also end with Close.
+	waitCtx, cancel := context.WithCancel(ctx)
 	defer cancel()
-	defer context.AfterFunc(c.open, cancel)()
-	turn, err := j.findTurn(ctx)
-	if c.open.Err() == nil {
-		return turn, err
+	stopWatching := context.AfterFunc(c.lifetime, cancel)
+	defer stopWatching()
+
+	reservation, err := j.findTurn(waitCtx)
+	if c.lifetime.Err() != nil {
+		if err == nil {
+			reservation.abandon()
+		}
+		return nil, ErrClosed
 	}
-	if err == nil {
-		turn.abandon()
-	}
-	return nil, ErrClosed
+	return reservation, err
 }
 
 // findTurn returns a reservation, or a denial.
 func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
-	onlyHeld, waitsFor := false, ""
-	var firstDenial time.Time
-	lastDenials := make([]time.Time, len(j.requests))
+	queues, w := j.client.queues, j.waiter
 	for {
-		if denial, err := j.comeFirst(ctx); err != nil {
-			return nil, err
-		} else if denial != nil {
-			return j.giveUp(*denial), nil
-		}
-		hint := waiter{ID: j.client.id, WaitedMs: milliseconds(time.Since(j.since)), KeepMs: make([]float64, len(j.requests))}
-		left := j.left()
-		hint.LeftMs, hint.WaitsFor = milliseconds(left), waitsFor
-		pauseMs := min(10+hint.WaitedMs/4, maxPauseMs)
-		if onlyHeld {
-			pauseMs = min(10+math.Sqrt(hint.WaitedMs)/2, maxPauseMs)
-		}
-		for at, denial := range lastDenials {
-			// Otherwise one exhausted user would stop everybody at a common key.
-			if len(j.requests) == 1 || time.Since(denial) < positionTime {
-				hint.KeepMs[at] = min(pauseMs, hint.LeftMs)
-			}
-		}
-		if !firstDenial.IsZero() {
-			hint.DeniedMs = milliseconds(time.Since(firstDenial))
-		}
-
-		answer, err := j.findAnswer(ctx, &hint)
+		denial, err := j.waitInQueue(ctx)
 		if err != nil {
 			return nil, err
 		}
-		turn, asked := answer.turn, answer.asked
-		if turn.Allowed {
-			j.client.queues.timeNextCall(j, turn.Decision, asked)
-		}
-		if turn.Allowed || turn.RetryAfter == Never {
-			return turn, nil
-		}
-		if onlyHeld = turn.OnlyHeld; left == 0 || !onlyHeld && turn.RetryAfter > left {
-			j.client.queues.shareDenial(j, turn.Decision)
-			return turn, nil
+		if denial != nil {
+			return j.giveUp(*denial), nil
 		}
 
-		j.waitFor(turn.Decision, turn.step, asked)
-		waitsFor = turn.LimitName
-		if firstDenial.IsZero() {
-			firstDenial = time.Now()
+		timeLeft := w.timeLeft()
+		hint, maxPause := j.hints.forNextCall(timeLeft)
+		result, err := j.reserve(ctx, hint, timeLeft)
+		if err != nil {
+			return nil, err
 		}
-		for at, part := range turn.Parts {
-			if part != nil && !part.Allowed {
-				lastDenials[at] = time.Now()
-			}
+
+		switch {
+		case result.Allowed:
+			queues.timeNextCall(w, result)
+			return result.Reservation, nil
+		case result.RetryAfter == Never:
+			return result.Reservation, nil
+		case !canOutwait(result.Decision, timeLeft):
+			queues.shareDenial(w, result.Decision)
+			return result.Reservation, nil
 		}
-		due := j.client.queues.timeNextCall(j, turn.Decision, asked)
-		pause := max(min(due, duration(pauseMs)), turn.rest, time.Millisecond)
-		if err := sleep(ctx, min(pause, j.left()), j.wake); err != nil {
+
+		queues.waitFor(w, result)
+		j.hints.recordDenial(result.Decision)
+		untilNextCall := queues.timeNextCall(w, result)
+		pause := max(min(untilNextCall, maxPause), result.pacing.minPause, time.Millisecond)
+		if err := sleep(ctx, min(pause, w.timeLeft()), w.wake); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// comeFirst waits until the job may call the service, or returns the denial with which it gives up.
-func (j *job) comeFirst(ctx context.Context) (*Decision, error) {
+// waitInQueue returns nil when the job may call the service, or the denial with which it must give up.
+func (j *job) waitInQueue(ctx context.Context) (*Decision, error) {
 	for {
-		left := j.left()
-		wait, denial := j.client.queues.lineUp(j)
-		if wait == 0 {
-			wait = j.client.queues.hold(j)
-		}
-		wait = min(wait, left)
-		// Without a denial, the queue waits only for an answer, and there may be room for this job too.
-		if denial != nil || wait <= 0 {
+		timeLeft := j.waiter.timeLeft()
+		wait, denial := j.client.queues.lineUp(j.waiter)
+		if denial != nil {
 			return denial, nil
 		}
-		if err := sleep(ctx, wait, j.wake); err != nil {
+		if wait == 0 {
+			wait = j.client.queues.delayBeforeCall(j.waiter)
+		}
+
+		// A job whose time is up makes a last call. Its queue has no denial, so the limits may have room for it.
+		if wait <= 0 || timeLeft == 0 {
+			return nil, nil
+		}
+		if err := sleep(ctx, min(wait, timeLeft), j.waiter.wake); err != nil {
 			return nil, err
 		}
 	}
 }
 
-// findAnswer calls the service. A job without time left may be anywhere in its queue, so it stays out of the window.
-func (j *job) findAnswer(ctx context.Context, hint *waiter) (timedAnswer, error) {
-	if hint.LeftMs == 0 {
-		return j.ask(hint)
+// reserve calls the service, and returns the job's outcome. That may be the outcome of an equal job's call.
+func (j *job) reserve(ctx context.Context, hint *waiterHint, timeLeft time.Duration) (outcome, error) {
+	if timeLeft == 0 {
+		// The job may be anywhere in its queue, so its last call stays out of the send window.
+		return j.call(hint)
 	}
-	return j.askInWindow(ctx, hint)
+
+	queues := j.client.queues
+	s := queues.beginCall(j.waiter)
+	result, err := j.call(hint)
+	if err != nil {
+		abandonSpare(queues.withdraw(s))
+		return outcome{}, err
+	}
+
+	abandonSpare(queues.deliver(s, result))
+	select {
+	case <-s.ready:
+		return queues.take(s), nil
+	case <-ctx.Done():
+		abandonSpare(queues.withdraw(s))
+		return outcome{}, ctx.Err()
+	}
 }
 
-func (j *job) ask(hint *waiter) (timedAnswer, error) {
-	asked := time.Now()
-	// Close must wait for this answer, to return its permits.
-	turn, err := j.client.decide(j.caller, "reserve", hint, j.requests...)
-	return timedAnswer{turn, asked}, err
+func (j *job) call(hint *waiterHint) (outcome, error) {
+	sentAt := time.Now()
+	reservation, err := j.client.decide(j.callCtx, methodReserve, hint, j.waiter.requests...)
+	return outcome{Reservation: reservation, sentAt: sentAt}, err
 }
 
-// giveUp ends a job that is behind others, and reports its denial to the service.
+// giveUp ends a job that is behind others. The service has not seen its denial, so the job reports it.
 func (j *job) giveUp(denial Decision) *Reservation {
-	request := j.requestInQueue()
-	j.client.queues.leave(j)
-	hint := waiter{ID: j.client.id, KeepMs: []float64{}, DeniedBy: &denial.LimitName}
-	hint.TurnMs = milliseconds(denial.RetryAfter)
-	if answer, err := j.client.decide(j.caller, "reserve", &hint, request); err == nil {
-		answer.abandon() // in an outage, the fallback may have taken units
+	request := j.waiter.requestIn(j.waiter.queue)
+	j.client.queues.leave(j.waiter)
+
+	if report, err := j.client.decide(j.callCtx, methodReserve, j.hints.forReport(denial), request); err == nil {
+		report.abandon() // in an outage, the fallback may have taken units
 	}
 	return &Reservation{Decision: denial}
 }
 
-// waitFor moves the job to the queue of the key that a denial describes, so that it holds up no other key.
-func (j *job) waitFor(denial Decision, step step, asked time.Time) {
-	request := j.requests[deniedIndex(denial)]
-	denial.Parts, denial.Crossed = nil, nil
-	j.client.queues.waitFor(j, request, denial, step, asked)
+// abandonSpare abandons a reservation that is left over because a job was cancelled. spare may be nil.
+func abandonSpare(spare *Reservation) {
+	if spare != nil {
+		spare.abandon()
+	}
 }
 
-// deniedIndex returns the index of the request that a denial describes.
+func canOutwait(denial Decision, timeLeft time.Duration) bool {
+	// A settlement may free held units at any moment, so their RetryAfter is only a hint.
+	return timeLeft > 0 && (denial.OnlyHeld || denial.RetryAfter <= timeLeft)
+}
+
+// deniedIndex returns the index of the request that a denial describes. It is 0 for a single request.
 func deniedIndex(denial Decision) int {
-	at := slices.IndexFunc(denial.Parts, func(part *Decision) bool {
+	i := slices.IndexFunc(denial.Parts, func(part *Decision) bool {
 		return part != nil && part.Policy == denial.Policy && part.Key == denial.Key
 	})
-	return max(at, 0)
+	return max(i, 0)
 }

@@ -1,6 +1,9 @@
 package tidegate
 
+// This file encodes the request of POST /v1/batch, which carries a list of calls. clients/README.md specifies it.
+
 import (
+	"bytes"
 	"encoding/json"
 	"fmt"
 	"maps"
@@ -9,130 +12,129 @@ import (
 	"unicode/utf8"
 )
 
-type call struct {
-	Method string `json:"method"`
-	Body   any    `json:"body"`
+const maxCallBytes = 500_000
+
+// A method is an operation of the service.
+type method string
+
+const (
+	methodCheck   method = "check"
+	methodPeek    method = "peek"
+	methodReserve method = "reserve"
+	methodGuard   method = "guard" // a reserve if the key's limits have permits, and otherwise a check
+	methodSettle  method = "settle"
+	methodExtend  method = "extend"
+	methodUsage   method = "usage"
+	methodRefund  method = "refund"
+	methodReset   method = "reset"
+	methodBlock   method = "block"
+	methodUnblock method = "unblock"
+)
+
+// encodeBatch joins encoded calls. The reply will have a catalog unless known is the current one.
+func encodeBatch(calls [][]byte, timeout time.Duration, known *catalog) []byte {
+	var version losslessString
+	if known != nil {
+		version = losslessString(known.Version)
+	}
+	return fmt.Appendf(nil, `{"ready":true,"timeoutMs":%d,"catalogVersion":%s,"calls":[%s]}`,
+		timeout.Milliseconds(), version.quoted(), bytes.Join(calls, []byte(",")))
 }
 
-func (c call) encode() ([]byte, error) {
-	encoded, err := json.Marshal(c)
+func encodeCall(m method, body any) ([]byte, error) {
+	encoded, err := json.Marshal(struct {
+		Method method `json:"method"`
+		Body   any    `json:"body"`
+	}{m, body})
 	if err != nil {
-		return nil, mistake("limits must have plain values: %v", err)
+		return nil, mistakef("limits must have plain values: %v", err)
 	}
 	if len(encoded) > maxCallBytes {
-		return nil, mistake("a call must have at most %d bytes in JSON, got %d", maxCallBytes, len(encoded))
+		return nil, mistakef("a call must have at most %d bytes in JSON, got %d", maxCallBytes, len(encoded))
 	}
 	return encoded, nil
 }
 
-// body has one request or a list. It shares no map with the caller, who may leave before it is sent.
-type body struct {
-	Policy   string  `json:"policy,omitempty"`
-	Key      *text   `json:"key,omitempty"`
-	Cost     Cost    `json:"cost,omitempty"`
-	Plan     string  `json:"plan,omitempty"`
-	Limits   []Limit `json:"limits,omitempty"`
-	Requests []body  `json:"requests,omitempty"`
-	ID       text    `json:"id,omitempty"`
-	TTL      string  `json:"ttl,omitempty"`
-	Duration string  `json:"duration,omitempty"`
-	Waiter   *waiter `json:"waiter,omitempty"`
+// A callBody has the arguments of a call. It shares no map with the caller, who may leave before it is encoded.
+type callBody struct {
+	// Either one request or a list.
+	Policy   string          `json:"policy,omitempty"`
+	Key      *losslessString `json:"key,omitempty"`
+	Cost     Cost            `json:"cost,omitempty"`
+	Plan     string          `json:"plan,omitempty"`
+	Limits   []Limit         `json:"limits,omitempty"`
+	Requests []callBody      `json:"requests,omitempty"`
+
+	// The options of particular methods.
+	ID       losslessString `json:"id,omitempty"`
+	TTL      string         `json:"ttl,omitempty"`
+	Duration string         `json:"duration,omitempty"`
+	Waiter   *waiterHint    `json:"waiter,omitempty"`
 	ResetOptions
 }
 
-func keyBody(request Request) body {
-	own := body{Policy: request.Policy, Key: new(text(request.Key)), Plan: request.Plan}
+// keyBody returns a request without its cost.
+func keyBody(request Request) callBody {
+	body := callBody{Policy: request.Policy, Key: new(losslessString(request.Key)), Plan: request.Plan}
 	for _, limit := range request.Limits {
-		own.Limits = append(own.Limits, maps.Clone(limit))
+		body.Limits = append(body.Limits, maps.Clone(limit))
 	}
-	return own
+	return body
 }
 
-func requestBody(request Request) body {
-	own := keyBody(request)
-	own.Cost = copyOf(request.Cost)
-	return own
+func requestBody(request Request) callBody {
+	body := keyBody(request)
+	body.Cost = cloneCost(request.Cost)
+	return body
 }
 
-func decisionBody(method string, requests []Request, hint *waiter) (own body) {
-	for _, request := range requests {
-		own.Requests = append(own.Requests, requestBody(request))
-	}
+// decisionBody returns the body of a check, a peek, a reserve or a guard.
+func decisionBody(m method, requests []Request, hint *waiterHint) callBody {
+	var body callBody
 	if len(requests) == 1 {
-		own = own.Requests[0]
+		body = requestBody(requests[0])
+	} else {
+		for _, request := range requests {
+			body.Requests = append(body.Requests, requestBody(request))
+		}
 	}
-	own.Waiter = hint
+	body.Waiter = hint
+	if m == methodPeek {
+		return body
+	}
+
+	// A list has one ID and one TTL, which any of its requests may set.
 	for _, request := range requests {
-		if request.ID != "" && method != "peek" {
-			own.ID = text(request.ID)
+		if request.ID != "" {
+			body.ID = losslessString(request.ID)
 		}
-		if request.TTL != 0 && method != "peek" {
-			own.TTL = durationText(request.TTL)
-		}
-	}
-	return own
-}
-
-func durationText(length time.Duration) string { return fmt.Sprintf("%dms", length.Milliseconds()) }
-
-// text keeps the bytes that are not UTF-8 as lone surrogates (PEP 383). encoding/json would make them all equal.
-type text string
-
-func (t text) MarshalJSON() ([]byte, error) {
-	quoted := []byte{'"'}
-	for at, char := range t {
-		if char == utf8.RuneError && !strings.HasPrefix(string(t[at:]), "\uFFFD") {
-			quoted = fmt.Appendf(quoted, `\udc%02x`, t[at])
-		} else if char < ' ' || char == '"' || char == '\\' {
-			quoted = fmt.Appendf(quoted, `\u%04x`, char)
-		} else {
-			quoted = utf8.AppendRune(quoted, char)
+		if request.TTL != 0 {
+			body.TTL = formatDuration(request.TTL)
 		}
 	}
-	return append(quoted, '"'), nil
+	return body
 }
 
-type answer struct {
-	Result          json.RawMessage
-	Headers         map[string]string
-	Denial, Problem *Problem
-	from            *endpoint
-}
+func formatDuration(d time.Duration) string { return fmt.Sprintf("%dms", d.Milliseconds()) }
 
-// result is a decision or a reservation.
-type result struct {
-	Decision
-	hold
-	RetryAfterMs         *float64
-	ResetAfterMs         float64
-	NextUnitAfterMs      float64
-	RestMs               float64
-	StepUnits, StepUs    float64
-	DelayMs, PermitTTLMs float64
-	Room                 []room
-	Parts                []*result
-	Limits               []struct {
-		LimitStatus
-		ResetAfterMs float64
-	}
-}
+// A losslessString encodes bytes that are not UTF-8 as lone surrogates (PEP 383). encoding/json would replace them all
+// by U+FFFD, and so merge different keys.
+type losslessString string
 
-func (r result) decision() Decision {
-	r.Delay, r.RetryAfter = duration(r.DelayMs), Never
-	if r.RetryAfterMs != nil {
-		r.RetryAfter = duration(*r.RetryAfterMs)
-	}
-	r.ResetAfter, r.NextUnitAfter = duration(r.ResetAfterMs), duration(r.NextUnitAfterMs)
-	for _, status := range r.Limits {
-		status.ResetAfter = duration(status.ResetAfterMs)
-		r.Decision.Limits = append(r.Decision.Limits, status.LimitStatus)
-	}
-	for _, part := range r.Parts {
-		var own *Decision
-		if part != nil {
-			own = new(part.decision())
+func (s losslessString) MarshalJSON() ([]byte, error) { return s.quoted(), nil }
+
+func (s losslessString) quoted() []byte {
+	out := []byte{'"'}
+	for i, r := range s {
+		isInvalidByte := r == utf8.RuneError && !strings.HasPrefix(string(s[i:]), "\uFFFD")
+		switch {
+		case isInvalidByte:
+			out = fmt.Appendf(out, `\udc%02x`, s[i])
+		case r < ' ' || r == '"' || r == '\\':
+			out = fmt.Appendf(out, `\u%04x`, r)
+		default:
+			out = utf8.AppendRune(out, r)
 		}
-		r.Decision.Parts = append(r.Decision.Parts, own)
 	}
-	return r.Decision
+	return append(out, '"')
 }

@@ -23,7 +23,12 @@ import (
 	"tidegate"
 )
 
-const maxPushback = 20 * 24 * time.Hour
+const (
+	// A longer wait is not sent to the client, which is told not to retry instead.
+	maxPushback = 20 * 24 * time.Hour
+	// As a pushback, this stops the retries of a client (gRFC A6).
+	doNotRetry = "-1"
+)
 
 // Options configure an interceptor. Their functions receive the context of the call: see [grpc.Method] and
 // [metadata.ValueFromIncomingContext].
@@ -48,65 +53,92 @@ func StreamServerInterceptor(client *tidegate.Client, options Options) grpc.Stre
 	mustBeValid(options)
 	return func(server any, stream grpc.ServerStream, _ *grpc.StreamServerInfo, next grpc.StreamHandler) error {
 		return intercept(stream.Context(), client, options, func(ctx context.Context) error {
-			return next(server, allowedStream{stream, ctx})
+			return next(server, streamWithContext{ServerStream: stream, ctx: ctx})
 		})
 	}
 }
 
 func mustBeValid(options Options) {
-	if options.MustBeValid(); options.Denied != nil {
+	options.MustBeValid()
+	if options.Denied != nil {
 		panic("tidegate: Denied must be nil for an interceptor; it is an option of the middleware for net/http")
 	}
 }
 
-type allowedStream struct {
+// A streamWithContext gives its handler the context that carries the decision.
+type streamWithContext struct {
 	grpc.ServerStream
 	ctx context.Context
 }
 
-func (s allowedStream) Context() context.Context { return s.ctx }
+func (s streamWithContext) Context() context.Context { return s.ctx }
 
+// intercept calls next if the call is allowed, and returns the status of the call.
 func intercept(ctx context.Context, client *tidegate.Client, options Options, next func(context.Context) error) error {
+	var callErr error
+	respond := func(ctx context.Context, decision tidegate.Decision) {
+		setTrailer(ctx, metadata.New(decision.Headers))
+		if decision.Allowed {
+			callErr = next(ctx)
+		} else {
+			callErr = deny(ctx, codeOf(decision.Denial), decision.Denial.Detail, decision.RetryAfter)
+		}
+	}
+
+	// The context also stands for the request: the functions of Options receive it.
+	err := options.Serve(ctx, client, ctx, peerOf(ctx), respond)
+	switch {
+	case err == nil:
+		return callErr
+	case ctx.Err() != nil:
+		return status.FromContextError(ctx.Err()).Err()
+	default:
+		return deny(ctx, codes.Internal, "The rate limiter failed.", tidegate.Never)
+	}
+}
+
+func peerOf(ctx context.Context) tidegate.Peer {
 	origin := tidegate.Peer{ForwardedFor: metadata.ValueFromIncomingContext(ctx, "x-forwarded-for")}
 	if p, ok := peer.FromContext(ctx); ok {
 		origin.Address = fmt.Sprint(p.Addr)
 	}
-	var result error
-	respond := func(ctx context.Context, decision tidegate.Decision) {
-		_ = grpc.SetTrailer(ctx, metadata.New(decision.Headers))
-		switch {
-		case decision.Allowed:
-			result = next(ctx)
-		case decision.Denial.Status == http.StatusTooManyRequests:
-			result = deny(ctx, codes.ResourceExhausted, decision.Denial.Detail, decision.RetryAfter)
-		default:
-			result = deny(ctx, codes.Unavailable, decision.Denial.Detail, decision.RetryAfter)
-		}
-	}
-	switch err := options.Serve(ctx, client, ctx, origin, respond); {
-	case err == nil:
-		return result
-	case ctx.Err() != nil:
-		return status.FromContextError(ctx.Err()).Err()
-	}
-	return deny(ctx, codes.Internal, "The rate limiter failed.", tidegate.Never)
+	return origin
 }
 
-// deny sends the wait for a client with a retry policy, or -1, which stops its retries (gRFC A6). A client would also
-// wait beyond its deadline, and then report DeadlineExceeded instead of the denial.
-func deny(ctx context.Context, code codes.Code, detail string, wait time.Duration) error {
-	ms := wait.Milliseconds()
-	if deadline, ok := ctx.Deadline(); wait > maxPushback || ok && wait >= time.Until(deadline) {
-		ms = -1
+func codeOf(denial *tidegate.Problem) codes.Code {
+	if denial.Status == http.StatusTooManyRequests {
+		return codes.ResourceExhausted
 	}
-	_ = grpc.SetTrailer(ctx, metadata.Pairs("grpc-retry-pushback-ms", strconv.FormatInt(ms, 10)))
-	info := &errdetails.RetryInfo{RetryDelay: durationpb.New(wait)}
-	withWait, err := status.New(code, detail).WithDetails(info)
-	if err != nil || wait > maxPushback {
+	return codes.Unavailable
+}
+
+// deny returns an error status, and sends the wait in each form that clients read.
+func deny(ctx context.Context, code codes.Code, detail string, wait time.Duration) error {
+	setTrailer(ctx, metadata.Pairs("grpc-retry-pushback-ms", pushback(ctx, wait)))
+	if wait > maxPushback {
 		return status.Error(code, detail)
 	}
-	// OpenTelemetry's exporter for Go reads the details of the status, and that for Python only this trailer.
-	encoded, _ := proto.Marshal(info)
-	_ = grpc.SetTrailer(ctx, metadata.Pairs("google.rpc.retryinfo-bin", string(encoded)))
-	return withWait.Err()
+
+	// OpenTelemetry's exporter for Go reads the details of the status, and that for Python only the trailer.
+	info := &errdetails.RetryInfo{RetryDelay: durationpb.New(wait)}
+	withInfo, err := status.New(code, detail).WithDetails(info)
+	if err != nil {
+		return status.Error(code, detail)
+	}
+	encoded, _ := proto.Marshal(info) // WithDetails has marshalled it too
+	setTrailer(ctx, metadata.Pairs("google.rpc.retryinfo-bin", string(encoded)))
+	return withInfo.Err()
 }
+
+// pushback returns the wait for a client with a retry policy.
+func pushback(ctx context.Context, wait time.Duration) string {
+	// A client would wait even beyond its deadline, and then report DeadlineExceeded instead of the denial.
+	deadline, hasDeadline := ctx.Deadline()
+	if wait > maxPushback || (hasDeadline && wait >= time.Until(deadline)) {
+		return doNotRetry
+	}
+	return strconv.FormatInt(wait.Milliseconds(), 10)
+}
+
+// setTrailer ignores errors, because a call that can take no trailers has already ended.
+func setTrailer(ctx context.Context, trailer metadata.MD) { _ = grpc.SetTrailer(ctx, trailer) }

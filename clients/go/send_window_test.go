@@ -76,7 +76,7 @@ func (s *scriptedService) serve(connection net.Conn) {
 	var batch struct {
 		Calls []struct {
 			Method string
-			Body   struct{ Waiter waiter }
+			Body   struct{ Waiter waiterHint }
 		}
 	}
 	body, _ := io.ReadAll(request.Body)

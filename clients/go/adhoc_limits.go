@@ -1,0 +1,131 @@
+package tidegate
+
+// This file converts the Limits that a request brings into the form of the catalog, so that the fallback can count
+// them. For example, {"capacity": 100, "refill": "10/s"} becomes a limit of 100 in a window of 10 seconds. Parsing is
+// lenient, because only the service validates them.
+
+import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"math"
+	"regexp"
+	"strconv"
+	"strings"
+)
+
+const dayMs = 86_400_000
+
+var (
+	// A unit is recognised by its first letters.
+	msByUnit = map[string]float64{
+		"ms": 1, "mil": 1, "s": 1000, "m": 60_000, "h": 3_600_000,
+		"d": dayMs, "w": 7 * dayMs, "mo": 28 * dayMs, "y": 365 * dayMs,
+	}
+	durationTerm = regexp.MustCompile(`(?P<count>[\d.]*)(?P<unit>ms|mil|mo|[smhdwy])[a-z]*`)
+	normalizer   = strings.NewReplacer(" ", "", ",", "", "_", "", "per", "/")
+)
+
+// A writtenLimit has the fields of a limit in tidegate.yaml. Each algorithm uses only some of them.
+type writtenLimit struct {
+	limit
+	Capacity, Queue  int64
+	Refill, Rate     string // such as "10/s"
+	Window, TTL, Per any    // a string such as "1h30m", or a number of milliseconds
+}
+
+// parseAdHocLimits returns the limits that are not soft. It reports false for nil, or if one cannot be parsed.
+func parseAdHocLimits(given []Limit) (limits []limit, ok bool) {
+	if given == nil {
+		return nil, false
+	}
+
+	// The way through JSON accepts the same Go types as a call to the service does.
+	var written []writtenLimit
+	encoded, err := json.Marshal(given)
+	if err != nil || json.Unmarshal(encoded, &written) != nil {
+		return nil, false
+	}
+
+	for _, w := range written {
+		l, ok := w.parse()
+		if !ok {
+			return nil, false
+		}
+		if !l.Soft {
+			limits = append(limits, l)
+		}
+	}
+	return limits, true
+}
+
+func (w writtenLimit) parse() (l limit, ok bool) {
+	l = w.limit
+	l.isAdHoc = true
+	l.Limit = w.size()
+
+	units, periodMs := parseRate(w.Refill + w.Rate)
+	if units > 0 {
+		l.WindowMs = periodMs * float64(l.Limit) / units
+	} else {
+		l.WindowMs = parseDurationMs(w.Window) + parseDurationMs(w.TTL) + parseDurationMs(w.Per)
+	}
+	if l.Limit < 0 || l.WindowMs <= 0 || l.Algorithm == "burst" {
+		return limit{}, false
+	}
+
+	if l.Name == "" {
+		l.Name = l.Unit + "/" + w.formatPeriod(cmp.Or(periodMs, l.WindowMs))
+	}
+	return l, true
+}
+
+func (w writtenLimit) size() int64 {
+	if w.Algorithm == "leaky-bucket" {
+		// One request passes while the others queue.
+		return w.Queue + 1
+	}
+	return cmp.Or(w.Limit, w.Capacity)
+}
+
+// formatPeriod returns the period as the service writes it in the id of a limit.
+func (w writtenLimit) formatPeriod(ms float64) string {
+	if w.hasPermits() {
+		return w.Algorithm
+	}
+	if w.Per == "month" || w.Per == "year" {
+		return fmt.Sprint(w.Per)
+	}
+
+	for _, unit := range []string{"d", "h", "m", "s"} {
+		if math.Mod(ms, msByUnit[unit]) == 0 {
+			return fmt.Sprintf("%.0f%s", ms/msByUnit[unit], unit)
+		}
+	}
+	return fmt.Sprintf("%.0fms", ms)
+}
+
+// parseRate parses "10/s" or "10 per second". Parts that it cannot parse are 0.
+func parseRate(rate string) (units, periodMs float64) {
+	amount, period, _ := strings.Cut(normalize(rate), "/")
+	units, _ = strconv.ParseFloat(amount, 64)
+	return units, parseDurationMs(period)
+}
+
+// parseDurationMs returns 0 for a value that is no duration.
+func parseDurationMs(value any) float64 {
+	written, isString := value.(string)
+	if !isString {
+		ms, _ := value.(float64)
+		return ms
+	}
+
+	var ms float64
+	for _, term := range durationTerm.FindAllStringSubmatch(normalize(written), -1) {
+		count, _ := strconv.ParseFloat(cmp.Or(term[durationTerm.SubexpIndex("count")], "1"), 64)
+		ms += count * msByUnit[term[durationTerm.SubexpIndex("unit")]]
+	}
+	return ms
+}
+
+func normalize(s string) string { return normalizer.Replace(strings.ToLower(s)) }

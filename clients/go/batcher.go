@@ -1,0 +1,140 @@
+package tidegate
+
+import (
+	"sync"
+	"time"
+)
+
+const (
+	// Two full batches can be in flight, so the reply to one shows that the timeout of the other is no outage.
+	maxBatchCalls = maxInFlight / 2
+	// Without this bound, a check would wait for two round trips to a distant or slow service.
+	maxGatherTime = time.Millisecond
+)
+
+// A batcher lets concurrent checks share an HTTP request, much like Nagle's algorithm. It sends a batch when it is
+// full, when no other is in flight, or after maxGatherTime.
+type batcher struct {
+	remote *remote
+
+	mu        sync.Mutex
+	gathering map[batchKind]*batch
+	inFlight  int // without the calls that were sent alone
+}
+
+// Only calls of one batchKind share a batch.
+type batchKind struct {
+	policy string // because a reply waits for its slowest call
+	lane   lane
+}
+
+// A batch is the calls of one HTTP request.
+type batch struct {
+	calls []outgoingCall
+	timer *time.Timer   // ends the gathering; nil if the batch was sent at once
+	done  chan struct{} // closed when reply and err are set
+	reply reply
+	err   error
+}
+
+// A ticket refers to one call in a batch.
+type ticket struct {
+	batch *batch
+	index int
+}
+
+func (t ticket) done() <-chan struct{} { return t.batch.done }
+
+// read returns the answer to the call, and unmarshals its result. Wait for done first.
+func (t ticket) read(result any) (answer, error) {
+	if t.batch.err != nil {
+		return answer{}, t.batch.err
+	}
+	return t.batch.reply.read(t.index, result)
+}
+
+func newBatcher(r *remote) *batcher {
+	return &batcher{remote: r, gathering: map[batchKind]*batch{}}
+}
+
+func newBatch(first outgoingCall) *batch {
+	return &batch{calls: []outgoingCall{first}, done: make(chan struct{})}
+}
+
+// sendAlone sends a call in a request of its own, without blocking.
+func (b *batcher) sendAlone(call outgoingCall, lane lane) ticket {
+	alone := newBatch(call)
+	go func() {
+		defer close(alone.done)
+		alone.reply, alone.err = b.remote.send(alone.calls, lane)
+	}()
+	return ticket{batch: alone}
+}
+
+// add sends a call together with others of its kind, without blocking.
+func (b *batcher) add(call outgoingCall, kind batchKind) ticket {
+	// A full batch of larger calls would exceed the size of a request.
+	if len(call.encoded) > maxCallBytes/maxBatchCalls {
+		return b.sendAlone(call, kind.lane)
+	}
+
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	if open := b.gathering[kind]; open != nil {
+		open.calls = append(open.calls, call)
+		if len(open.calls) == maxBatchCalls {
+			b.flushLocked(kind)
+		}
+		return ticket{batch: open, index: len(open.calls) - 1}
+	}
+
+	created := newBatch(call)
+	if b.inFlight == 0 {
+		b.sendLocked(created, kind.lane)
+	} else {
+		b.gatherLocked(created, kind)
+	}
+	return ticket{batch: created}
+}
+
+// gatherLocked keeps a batch open for further calls.
+func (b *batcher) gatherLocked(open *batch, kind batchKind) {
+	b.gathering[kind] = open
+	open.timer = time.AfterFunc(maxGatherTime, func() {
+		b.mu.Lock()
+		defer b.mu.Unlock()
+		if b.gathering[kind] == open {
+			b.flushLocked(kind)
+		}
+	})
+}
+
+// flushLocked sends the open batch of a kind.
+func (b *batcher) flushLocked(kind batchKind) {
+	open := b.gathering[kind]
+	delete(b.gathering, kind)
+	open.timer.Stop()
+	b.sendLocked(open, kind.lane)
+}
+
+func (b *batcher) sendLocked(sent *batch, lane lane) {
+	b.inFlight++
+	go func() {
+		defer close(sent.done)
+		sent.reply, sent.err = b.remote.send(sent.calls, lane)
+		b.onBatchEnded()
+	}()
+}
+
+func (b *batcher) onBatchEnded() {
+	b.mu.Lock()
+	defer b.mu.Unlock()
+
+	b.inFlight--
+	if b.inFlight == 0 {
+		for kind := range b.gathering {
+			b.flushLocked(kind)
+		}
+	}
+}

@@ -1,0 +1,101 @@
+package tidegate
+
+import (
+	"math"
+	"time"
+)
+
+// "Waiting for a turn" in clients/README.md specifies these numbers and their formulas.
+const (
+	basePauseMs      = 10
+	maxPauseMs       = 1_000
+	keepPositionTime = 2 * time.Second
+)
+
+// A waiterHint is the "waiter" field of a job's call. With it, the service lets the jobs of all processes take turns
+// by age.
+type waiterHint struct {
+	ID       string    `json:"id"`                 // of the client
+	WaitedMs float64   `json:"waitedMs"`           // since the job's arrival
+	DeniedMs float64   `json:"deniedMs,omitempty"` // since its first denial
+	WaitsFor string    `json:"waitsFor,omitempty"` // the limit of its last denial
+	LeftMs   float64   `json:"leftMs"`             // of its maxWait
+	KeepMs   []float64 `json:"keepMs"`             // by request: how long to keep its position at that key
+
+	// Only in the report of a job that has given up: the limit, and the wait that was too long.
+	DeniedBy *string `json:"deniedBy,omitempty"`
+	TurnMs   float64 `json:"turnMs,omitempty"`
+}
+
+// waiterHints remembers the denials of one job, and builds its hints from them.
+type waiterHints struct {
+	clientID      string
+	arrivedAt     time.Time
+	firstDeniedAt time.Time   // zero before the first denial
+	lastDeniedAt  []time.Time // by request
+	waitsFor      string
+	awaitsPermit  bool
+}
+
+func newWaiterHints(clientID string, w *waiter) *waiterHints {
+	return &waiterHints{clientID: clientID, arrivedAt: w.arrivedAt, lastDeniedAt: make([]time.Time, len(w.requests))}
+}
+
+// forNextCall also returns the longest pause after which the job promises to call again.
+func (h *waiterHints) forNextCall(timeLeft time.Duration) (hint *waiterHint, maxPause time.Duration) {
+	hint = &waiterHint{
+		ID:       h.clientID,
+		WaitedMs: milliseconds(time.Since(h.arrivedAt)),
+		WaitsFor: h.waitsFor,
+		LeftMs:   milliseconds(timeLeft),
+		KeepMs:   make([]float64, len(h.lastDeniedAt)),
+	}
+	if !h.firstDeniedAt.IsZero() {
+		hint.DeniedMs = milliseconds(time.Since(h.firstDeniedAt))
+	}
+
+	// A list keeps its position only at keys that have denied it recently. Otherwise, one exhausted user would stop
+	// everybody at a common key.
+	isList := len(h.lastDeniedAt) > 1
+	pauseMs := h.backoffMs(hint.WaitedMs)
+	for i, deniedAt := range h.lastDeniedAt {
+		if !isList || time.Since(deniedAt) < keepPositionTime {
+			hint.KeepMs[i] = min(pauseMs, hint.LeftMs)
+		}
+	}
+	return hint, duration(pauseMs)
+}
+
+// forReport returns the hint of a job that gives up with a denial that the service has not seen.
+func (h *waiterHints) forReport(denial Decision) *waiterHint {
+	return &waiterHint{
+		ID:       h.clientID,
+		KeepMs:   []float64{},
+		DeniedBy: &denial.LimitName,
+		TurnMs:   milliseconds(denial.RetryAfter),
+	}
+}
+
+// recordDenial records a denial after which the job goes on waiting.
+func (h *waiterHints) recordDenial(denial Decision) {
+	h.waitsFor = denial.LimitName
+	h.awaitsPermit = denial.OnlyHeld
+	if h.firstDeniedAt.IsZero() {
+		h.firstDeniedAt = time.Now()
+	}
+
+	for i, part := range denial.Parts {
+		if part != nil && !part.Allowed {
+			h.lastDeniedAt[i] = time.Now()
+		}
+	}
+}
+
+func (h *waiterHints) backoffMs(waitedMs float64) float64 {
+	growthMs := waitedMs / 4
+	if h.awaitsPermit {
+		// A permit may be released at any moment, so the job backs off more slowly.
+		growthMs = math.Sqrt(waitedMs) / 2
+	}
+	return min(basePauseMs+growthMs, maxPauseMs)
+}
