@@ -1,127 +1,104 @@
 package tidegate
 
-// Concurrent checks with the real service. The fake clock of synctest makes the batches the same in each run.
+// Concurrent checks with the real service, a second away. The fake clock makes the batches the same in each run. The
+// first call is always sent alone, because nothing is in flight yet.
 
 import (
-	"bytes"
 	"context"
 	"crypto/rand"
 	"errors"
-	"fmt"
-	"io"
-	"net/http"
-	"os"
-	"slices"
-	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"tidegate/internal/assert"
 )
 
-// distant is a transport that delays each request by a second.
-type distant struct {
-	mutex   sync.Mutex
-	sizes   []int
-	isLossy bool
-}
-
-func (d *distant) RoundTrip(request *http.Request) (*http.Response, error) {
-	body, _ := io.ReadAll(request.Body)
-	d.mutex.Lock()
-	d.sizes = append(d.sizes, bytes.Count(body, []byte(`"method"`)))
-	d.mutex.Unlock()
-	time.Sleep(time.Second)
-	request.Body = io.NopCloser(bytes.NewReader(body))
-	response, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(request)
-	if err == nil && d.isLossy {
-		response.Body.Close()
-		return nil, io.EOF
-	}
-	return response, err
-}
-
-func expect(t *testing.T, want string, got ...any) {
-	t.Helper()
-	if fmt.Sprintln(got...) != want+"\n" {
-		t.Errorf("got %v, want %s", got, want)
-	}
-}
-
-// expectBatches runs a test, and compares the number of calls in each of its requests.
-func expectBatches(t *testing.T, want string, run func(*testing.T, *Client, *distant)) {
-	synctest.Test(t, func(t *testing.T) {
-		url, network := os.Getenv("TIDEGATE_URL"), &distant{}
-		client, _ := New(Options{URLs: []string{url, url}, Timeout: time.Minute})
-		client.remote.transport.RegisterProtocol("http", network)
-		expect(t, "<nil>", client.Ping(t.Context()))
-		run(t, client, network)
-		expect(t, want, slices.Sorted(slices.Values(network.sizes[1:])))
-	})
-}
-
-// together starts the calls in order, at the same instant, and waits for them.
-func together(count int, call func(index int)) {
-	var group sync.WaitGroup
-	for index := range count {
-		group.Go(func() { call(index) })
-		synctest.Wait()
-	}
-	group.Wait()
-}
-
 func TestEachCheckGetsItsOwnAnswerAndOnlyAnOpenBatchWaits(t *testing.T) {
-	expectBatches(t, "[1 7 32]", func(t *testing.T, client *Client, _ *distant) {
+	synctest.Test(t, func(t *testing.T) {
+		client, network := newSlowClient(t)
+
 		together(40, func(index int) {
-			key, started, want := rand.Text(), time.Now(), " local 1s"
-			if index >= 33 {
-				want = " local 1.001s"
+			request, start := requestWithNewKey(), time.Now()
+			decision, _ := client.Check(t.Context(), request)
+
+			wantLatency := time.Second
+			if isInOpenBatch := index > maxBatchCalls; isInOpenBatch {
+				wantLatency += time.Millisecond
 			}
-			decision, _ := client.Check(t.Context(), Request{Policy: "api", Key: key})
-			expect(t, key+want, decision.Key, decision.Source, time.Since(started))
+			assert.Equal(t, "Key", decision.Key, request.Key)
+			assert.Equal(t, "Source", decision.Source, "local")
+			assert.Equal(t, "latency", time.Since(start), wantLatency)
 		})
+
+		network.assertBatchSizes(t, 1, 7, 32)
 	})
 }
 
 func TestAMistakeOrATimeoutAffectsOnlyItsCaller(t *testing.T) {
-	expectBatches(t, "[1 4]", func(t *testing.T, client *Client, _ *distant) {
-		brief, cancel := context.WithTimeout(t.Context(), time.Second/2)
-		defer cancel()
-		together(6, func(index int) {
-			ctx, request, want := t.Context(), Request{Policy: "api", Key: rand.Text()}, "local false false"
-			switch index {
-			case 2:
-				ctx, want = brief, " false true"
-			case 3:
-				request.Plan, want = "misspelt", " true false"
-			case 4:
-				request.Limits, want = []Limit{{"limit": func() {}}}, " true false"
-			}
-			decision, err := client.Check(ctx, request)
-			expect(t, want, decision.Source, errors.As(err, new(*Problem)), err == context.DeadlineExceeded)
-		})
+	synctest.Test(t, func(t *testing.T) {
+		client, network := newSlowClient(t)
+
+		valid := func() {
+			decision, err := client.Check(t.Context(), requestWithNewKey())
+			assert.NoError(t, err)
+			assert.Equal(t, "Source", decision.Source, "local")
+		}
+		impatient := func() {
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second/2)
+			defer cancel()
+			decision, err := client.Check(ctx, requestWithNewKey())
+			assert.Equal(t, "error", err, context.DeadlineExceeded)
+			assert.Equal(t, "Source after a timeout", decision.Source, "")
+		}
+		assertMistake := func(request Request) {
+			decision, err := client.Check(t.Context(), request)
+			_, isProblem := errors.AsType[*Problem](err)
+			assert.Equal(t, "error is a Problem", isProblem, true)
+			assert.Equal(t, "Source after a mistake", decision.Source, "")
+		}
+		unknownPlan := func() { assertMistake(Request{Policy: "api", Key: rand.Text(), Plan: "misspelt"}) }
+		notJSON := func() { assertMistake(Request{Policy: "api", Key: rand.Text(), Limits: []Limit{{"limit": valid}}}) }
+
+		callers := []func(){valid, valid, impatient, unknownPlan, notJSON, valid}
+		together(len(callers), func(index int) { callers[index]() })
+
+		// The call that cannot be encoded is not sent.
+		network.assertBatchSizes(t, 1, 4)
 	})
 }
 
 func TestALostBatchIsNotSentAgain(t *testing.T) {
-	expectBatches(t, "[1 1 6]", func(t *testing.T, client *Client, network *distant) {
+	synctest.Test(t, func(t *testing.T) {
+		const capacity, lostCalls = 10, 7
+		client, network := newSlowClient(t)
 		request := Request{Policy: "api", Key: rand.Text(), Plan: "pro"}
-		network.isLossy = true
-		together(7, func(int) {
+
+		network.losesResponses = true
+		together(lostCalls, func(int) {
 			decision, _ := client.Check(t.Context(), request)
-			expect(t, "fail-open", decision.Source)
+			assert.Equal(t, "Source", decision.Source, "fail-open")
 		})
-		network.isLossy = false
+
+		network.losesResponses = false
 		decision, _ := client.Check(t.Context(), request)
-		expect(t, "2", decision.Remaining)
+		assert.Equal(t, "Remaining", decision.Remaining, capacity-lostCalls-1)
+		network.assertBatchSizes(t, 1, 1, 6)
 	})
 }
 
 func TestAMiddlewareSharesARequestWithinAPolicyWithoutPermits(t *testing.T) {
-	expectBatches(t, "[1 1 1 1 2 3]", func(t *testing.T, client *Client, _ *distant) {
-		together(9, func(index int) {
-			request := Request{Policy: []string{"jobs", "api", "queue"}[index%3], Key: rand.Text()}
-			_, err := client.decide(t.Context(), "guard", nil, request)
-			expect(t, "<nil>", err)
+	synctest.Test(t, func(t *testing.T) {
+		client, network := newSlowClient(t)
+		policies := []string{"jobs", "api", "queue"}
+
+		together(3*len(policies), func(index int) {
+			request := Request{Policy: policies[index%len(policies)], Key: rand.Text()}
+			_, err := client.decide(t.Context(), methodGuard, nil, request)
+			assert.NoError(t, err)
 		})
+
+		// The three calls of "jobs" need permits, so they go alone, as does the first call of "api".
+		network.assertBatchSizes(t, 1, 1, 1, 1, 2, 3)
 	})
 }

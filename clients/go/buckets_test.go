@@ -1,81 +1,110 @@
 package tidegate
 
 import (
-	"encoding/json"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"tidegate/internal/assert"
 )
 
-func localCheck(l limit) (*fallback, func(key string) *Reservation) {
-	known := &catalog{Limits: map[string]map[string][]limit{"api": {"": {l}}}}
-	f := newFallback(Options{OnServiceFailure: Local})
-	return f, func(key string) *Reservation {
-		decision, _ := f.decide(known, "check", []Request{{Policy: "api", Key: key}}, ErrUnavailable)
-		return decision
+var oncePerMinute = limit{Limit: 1, WindowMs: 60_000}
+
+// A localPolicy is the policy "api" in a fallback with the mode Local.
+type localPolicy struct {
+	*fallback
+	catalog *catalog
+}
+
+func newLocalPolicy(limits ...limit) localPolicy {
+	return localPolicy{
+		fallback: newFallback(Options{OnServiceFailure: Local}),
+		catalog:  &catalog{Limits: map[string]limitsByPlan{"api": {"": limits}}},
+	}
+}
+
+func (p localPolicy) check(key string, adHoc ...Limit) Decision {
+	requests := []Request{{Policy: "api", Key: key, Limits: adHoc}}
+	reservation, _ := p.decide(p.catalog, methodCheck, requests, ErrUnavailable)
+	return reservation.Decision
+}
+
+// fillTable adds buckets to a table until it is full. They are in use for the given time.
+func fillTable(table bucketTable, inUse time.Duration) {
+	used := &bucket{used: 1, unitsPerWindow: 1, windowMs: milliseconds(inUse), updatedAt: time.Now()}
+	for id := uint64(0); len(table) < maxBuckets; id++ {
+		table[id] = used
 	}
 }
 
 func TestAFixedWindowOfTheFallbackEndsOnTime(t *testing.T) {
-	for start, want := range map[string]string{"": "true 1s", "first-request": "true 1m0s"} {
+	for start, wantWait := range map[string]time.Duration{"": time.Second, "first-request": time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
-			_, check := localCheck(limit{Algorithm: "fixed-window", Limit: 1, WindowMs: 60_000, Start: start})
+			policy := newLocalPolicy(limit{Algorithm: "fixed-window", Limit: 1, WindowMs: 60_000, Start: start})
+
+			// The fake clock starts at a full minute.
 			time.Sleep(59 * time.Second)
-			expect(t, want, check("ada").Allowed, check("ada").RetryAfter)
-			time.Sleep(check("ada").RetryAfter)
-			expect(t, "true false", check("ada").Allowed, check("ada").Allowed)
+			assert.Equal(t, "first check allowed", policy.check("ada").Allowed, true)
+			assert.Equal(t, "RetryAfter", policy.check("ada").RetryAfter, wantWait)
+
+			time.Sleep(policy.check("ada").RetryAfter)
+			assert.Equal(t, "first check of the next window allowed", policy.check("ada").Allowed, true)
+			assert.Equal(t, "second check of the next window allowed", policy.check("ada").Allowed, false)
 		})
 	}
 }
 
 func TestAFullFallbackKeepsItsCountsUntilTheyExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, check := localCheck(limit{Limit: 1, WindowMs: 60_000})
-		check("ada")
-		used := &bucket{used: 1, unitsPerWindow: 1, windowMs: 1000, updatedAt: time.Now()}
-		for name := range uint64(maxBuckets - 1) {
-			f.buckets.private[name] = used
-		}
-		expect(t, "true false 262144", check("new").Allowed, check("new").Allowed, len(f.buckets.private))
+		policy := newLocalPolicy(oncePerMinute)
+		policy.check("ada")
+		fillTable(policy.buckets.private, time.Second)
+
+		assert.Equal(t, "first check of a new key allowed", policy.check("new").Allowed, true)
+		assert.Equal(t, "second check of a new key allowed", policy.check("new").Allowed, false)
+		assert.Equal(t, "private buckets", len(policy.buckets.private), 262_144)
+
 		time.Sleep(time.Second)
-		expect(t, "false 1", check("ada").Allowed, len(f.buckets.private))
+		assert.Equal(t, "old key allowed", policy.check("ada").Allowed, false)
+		assert.Equal(t, "private buckets after the sweep", len(policy.buckets.private), 1)
 	})
 }
 
-// fillTable adds buckets to a table until it is full. They are in use for the given time.
-func fillTable(table map[uint64]*bucket, ms float64) {
-	used := &bucket{used: 1, unitsPerWindow: 1, windowMs: ms, updatedAt: time.Now()}
-	for name := uint64(0); len(table) < maxBuckets; name++ {
-		table[name] = used
-	}
-}
-
 func TestASharedBucketFollowsTheIDOfItsLimit(t *testing.T) {
-	f := newFallback(Options{})
-	fillTable(f.buckets.private, dayMs)
-	allows := func(limits ...limit) bool {
-		decision, _ := localRequest{policy: "api", key: "ada", limits: limits, clients: 1}.take(f.buckets, methodCheck)
+	all := newBuckets()
+	fillTable(all.private, 24*time.Hour)
+	isAllowed := func(limits ...limit) bool {
+		decision, _ := localRequest{policy: "api", key: "ada", limits: limits, clients: 1}.take(all, methodCheck)
 		return decision.Allowed
 	}
-	day, second := limit{ID: "/1d", Limit: 2, WindowMs: dayMs}, limit{ID: "/1s", Limit: 9, WindowMs: 1000}
-	expect(t, "true true false true", allows(day, second), allows(second, day), allows(day), allows(second))
+	twoPerDay := limit{ID: "/1d", Limit: 2, WindowMs: dayMs}
+	ninePerSecond := limit{ID: "/1s", Limit: 9, WindowMs: 1000}
+
+	assert.Equal(t, "allowed under both", isAllowed(twoPerDay, ninePerSecond), true)
+	assert.Equal(t, "allowed under both in reverse", isAllowed(ninePerSecond, twoPerDay), true)
+	assert.Equal(t, "allowed a third time today", isAllowed(twoPerDay), false)
+	assert.Equal(t, "allowed a third time this second", isAllowed(ninePerSecond), true)
 }
 
 func TestEverNewLimitsOfRequestsTakeBoundedMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f, check := localCheck(limit{Limit: 1, WindowMs: 60_000})
-		known := &catalog{Limits: map[string]map[string][]limit{"api": {"": {}}}}
-		waitFor := func(name string) time.Duration {
-			request := Request{Policy: "api", Key: "ada"}
-			_ = json.Unmarshal([]byte(`[{"name":"`+name+`","capacity":2,"refill":"1/h"}]`), &request.Limits)
-			decision, _ := f.decide(known, "check", []Request{request}, ErrUnavailable)
+		policy := newLocalPolicy(oncePerMinute)
+		waitUnder := func(limitName string) time.Duration {
+			decision := policy.check("ada", Limit{"name": limitName, "capacity": 2, "refill": "1/h"})
 			return decision.RetryAfter.Round(time.Second)
 		}
-		fillTable(f.buckets.private, dayMs)
-		waitFor("old")
-		fillTable(f.buckets.sharedAdHoc, 1000)
-		expect(t, "1s 0s true 262144", waitFor("new"), waitFor("old"), check("ada").Allowed, len(f.buckets.sharedAdHoc))
+		fillTable(policy.buckets.private, 24*time.Hour)
+		waitUnder("old")
+		fillTable(policy.buckets.sharedAdHoc, time.Second)
+
+		assert.Equal(t, "wait under a new limit", waitUnder("new"), time.Second)
+		assert.Equal(t, "wait under the old limit", waitUnder("old"), 0)
+		assert.Equal(t, "allowed under the catalog's limit", policy.check("ada").Allowed, true)
+		assert.Equal(t, "buckets", len(policy.buckets.sharedAdHoc), 262_144)
+
 		time.Sleep(time.Second)
-		expect(t, "0s 59m59s 2", waitFor("new"), waitFor("old"), len(f.buckets.sharedAdHoc))
+		assert.Equal(t, "wait under a new limit after the sweep", waitUnder("new"), 0)
+		assert.Equal(t, "wait under the exhausted old limit", waitUnder("old"), time.Hour-time.Second)
+		assert.Equal(t, "buckets after the sweep", len(policy.buckets.sharedAdHoc), 2)
 	})
 }

@@ -1,10 +1,10 @@
 package tidegate
 
-// The probes of an open circuit, mostly on the fake clock of synctest.
+// The probes of an open circuit, mostly on the fake clock of synctest. An outage shows as the source "fail-open", and a
+// decision of the service as "local".
 
 import (
 	"io"
-	"log/slog"
 	"net/http"
 	"runtime"
 	"strings"
@@ -12,15 +12,18 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"tidegate/internal/assert"
 )
 
-// flaky is a transport on which the host "flaky" fails until isUp is set. It counts the requests to that host.
-type flaky struct {
+// A flakyNetwork is a transport on which the host "flaky" fails until isUp is set. It counts the requests
+// to that host. All other hosts answer.
+type flakyNetwork struct {
 	isUp          atomic.Bool
 	calls, probes atomic.Int64
 }
 
-func (f *flaky) RoundTrip(request *http.Request) (*http.Response, error) {
+func (f *flakyNetwork) RoundTrip(request *http.Request) (*http.Response, error) {
 	body, _ := io.ReadAll(request.Body)
 	counter, answers := &f.calls, `{"answers":[{"result":{"source":"local"}}]}`
 	if strings.Contains(string(body), `"calls":[]`) {
@@ -37,11 +40,12 @@ func (f *flaky) RoundTrip(request *http.Request) (*http.Response, error) {
 }
 
 // clientInOutage returns a client whose first endpoint has an open circuit.
-func clientInOutage(t *testing.T, otherURLs ...string) (*Client, *flaky) {
-	urls, network := append([]string{"http://flaky"}, otherURLs...), &flaky{}
-	client, _ := New(Options{URLs: urls, Timeout: time.Minute, Logger: slog.New(slog.DiscardHandler)})
+func clientInOutage(t *testing.T, otherURLs ...string) (*Client, *flakyNetwork) {
+	client := newTestClient(t, time.Minute, append([]string{"http://flaky"}, otherURLs...)...)
+	network := &flakyNetwork{}
 	client.remote.transport.RegisterProtocol("http", network)
 
+	// The circuit opens if the first call fails.
 	client.Check(t.Context(), Request{Policy: "api", Key: "ada"})
 	network.calls.Store(0)
 	return client, network
@@ -59,14 +63,15 @@ func TestProbesReplaceTheCallsUntilOneIsAnswered(t *testing.T) {
 		client, network := clientInOutage(t)
 		for range 5 {
 			time.Sleep(1500 * time.Millisecond)
-			expectSource(t, client, "fail-open")
+			assertCheckSource(t, client, "fail-open")
 		}
-		expect(t, "0 7", network.calls.Load(), network.probes.Load())
+		assert.Equal(t, "calls", network.calls.Load(), 0)
+		assert.Equal(t, "probes in 7.5 seconds", network.probes.Load(), 7)
 
 		network.isUp.Store(true)
 		time.Sleep(time.Minute)
-		expect(t, "8", network.probes.Load())
-		expectSource(t, client, "local")
+		assert.Equal(t, "probes until the recovery", network.probes.Load(), 8)
+		assertCheckSource(t, client, "local")
 	})
 }
 
@@ -77,8 +82,8 @@ func TestCloseEndsTheProbesButALaterCallStillFindsTheService(t *testing.T) {
 		network.isUp.Store(true)
 
 		time.Sleep(time.Minute)
-		expect(t, "0", network.probes.Load())
-		expectSource(t, client, "local")
+		assert.Equal(t, "probes", network.probes.Load(), 0)
+		assertCheckSource(t, client, "local")
 	})
 }
 
@@ -86,10 +91,13 @@ func TestDroppingTheClientEndsTheProbes(t *testing.T) {
 	client, _ := clientInOutage(t)
 	circuit := &client.remote.endpoints[0].circuit
 
-	for started := time.Now(); circuit.continueProbing(probePause); runtime.GC() {
-		if time.Since(started) > time.Minute {
+	// The client is unreachable from here on.
+	deadline := time.Now().Add(time.Minute)
+	for circuit.continueProbing(probePause) {
+		if time.Now().After(deadline) {
 			t.Fatal("the probes go on")
 		}
+		runtime.GC()
 	}
 }
 
@@ -97,14 +105,14 @@ func TestAfterAFreezeOneCallIsTheProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, network := clientInOutage(t)
 		thaw(client)
-		expectSource(t, client, "fail-open")
-		expectSource(t, client, "fail-open")
-		expect(t, "1", network.calls.Load())
+		assertCheckSource(t, client, "fail-open")
+		assertCheckSource(t, client, "fail-open")
+		assert.Equal(t, "calls", network.calls.Load(), 1)
 
 		network.isUp.Store(true)
 		thaw(client)
-		expectSource(t, client, "local")
-		expectSource(t, client, "local")
+		assertCheckSource(t, client, "local")
+		assertCheckSource(t, client, "local")
 	})
 }
 
@@ -112,8 +120,8 @@ func TestACallAfterAFreezePrefersAHealthyEndpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, network := clientInOutage(t, "http://healthy")
 		thaw(client)
-		expectSource(t, client, "local")
-		expect(t, "0", network.calls.Load())
+		assertCheckSource(t, client, "local")
+		assert.Equal(t, "calls to the flaky host", network.calls.Load(), 0)
 	})
 }
 

@@ -7,22 +7,21 @@ import (
 	"crypto/rand"
 	"errors"
 	"fmt"
-	"io"
-	"log/slog"
 	"net/http"
-	"net/http/httptest"
 	"runtime"
-	"strings"
 	"testing"
 	"time"
 
 	"tidegate"
+	"tidegate/internal/assert"
 	"tidegate/internal/testservice"
 )
 
 func TestPlainCalls(t *testing.T) {
 	client, ctx := testservice.Start(t).Client, t.Context()
 	callModel := func() int64 { return 300 }
+
+	// docs/start/go.md quotes the body of this function.
 	err := func() error {
 		user := tidegate.Request{Policy: "llm", Key: "user:42", Cost: tidegate.ByUnit{"tokens": 800}}
 		team := tidegate.Request{Policy: "llm", Key: "team:7", Cost: user.Cost}
@@ -35,70 +34,104 @@ func TestPlainCalls(t *testing.T) {
 			return err
 		})
 	}()
+	assert.NoError(t, err)
+
 	decision, _ := client.Check(ctx, tidegate.Request{Policy: "llm", Key: "user:42", Cost: tidegate.Units(0)})
-	testservice.Equal(t, err, nil)
-	testservice.Equal(t, decision.Remaining, 700)
+	assert.Equal(t, "tokens left of 1,000", decision.Remaining, 700)
 }
 
-func TestErrorsAreValues(t *testing.T) {
-	service := testservice.Start(t)
-	_, err := service.Client.Check(t.Context(), tidegate.Request{Policy: "misspelt", Key: "ada"})
+func TestUsageTakesAnyNumberOfKeys(t *testing.T) {
+	var requests []tidegate.Request
+	for i := range 600 {
+		requests = append(requests, tidegate.Request{Policy: "api", Key: fmt.Sprint("customer:", i)})
+	}
+
+	usages, err := testservice.Start(t).Client.Usage(t.Context(), requests...)
+	assert.NoError(t, err)
+	assert.Equal(t, "last key", usages[599].Key, "customer:599")
+}
+
+func TestAMistakeIsAProblem(t *testing.T) {
+	_, err := testservice.Start(t).Client.Check(t.Context(), tidegate.Request{Policy: "misspelt", Key: "ada"})
+
 	problem, ok := errors.AsType[*tidegate.Problem](err)
-	testservice.Equal(t, ok && problem.Status == http.StatusNotFound, true)
+	if !ok {
+		t.Fatalf("error = %v, want a Problem", err)
+	}
+	assert.Equal(t, "Status", problem.Status, http.StatusNotFound)
+}
+
+func TestPingReportsAnOutage(t *testing.T) {
+	service := testservice.Start(t)
+	assert.NoError(t, service.Client.Ping(t.Context()))
+
 	service.Close()
-	testservice.Equal(t, errors.Is(service.Client.Ping(t.Context()), tidegate.ErrUnavailable), true)
+	assert.ErrorIs(t, service.Client.Ping(t.Context()), tidegate.ErrUnavailable)
 }
 
 func TestBinaryKeysStayDifferent(t *testing.T) {
 	client := testservice.Start(t).Client
+
+	// The policy has one permit for each key, so the second of two keys that were merged would be denied.
+	var reservations []*tidegate.Reservation
 	for _, key := range []string{"\xff", "\xfe", "\uFFFD", `\udcff`, "\xc3", "é"} {
 		reservation, err := client.Reserve(t.Context(), tidegate.Request{Policy: "jobs", Key: key})
-		testservice.Equal(t, err == nil && reservation.Allowed && reservation.Source == "local", true)
-		defer func() {
-			receipt, _ := reservation.Settle(tidegate.Settlement{})
-			testservice.Equal(t, receipt.Settled, true)
-		}()
+		if err != nil {
+			t.Fatal(err)
+		}
+		assert.Equal(t, fmt.Sprintf("%q allowed", key), reservation.Allowed, true)
+		assert.Equal(t, "Source", reservation.Source, "local")
+		reservations = append(reservations, reservation)
+	}
+
+	for _, reservation := range reservations {
+		receipt, _ := reservation.Settle(tidegate.Settlement{})
+		assert.Equal(t, "Settled", receipt.Settled, true)
 	}
 }
 
 func TestWrongOptionsAreNamed(t *testing.T) {
 	urls := []string{"http://127.0.0.1:8080"}
-	for name, options := range map[string]tidegate.Options{
-		"URLs":             {URLs: []string{"127.0.0.1:8080"}},
-		"Token":            {URLs: urls, Token: "secret\n"},
-		"Timeout":          {URLs: urls, Timeout: 250},
-		"OnServiceFailure": {URLs: urls, OnServiceFailure: "closed"},
-		"ExpectedClients":  {URLs: urls, ExpectedClients: -1},
+	for want, options := range map[string]tidegate.Options{
+		"URLs must":             {URLs: []string{"127.0.0.1:8080"}},
+		"Token must":            {URLs: urls, Token: "secret\n"},
+		"has a placeholder":     {URLs: urls, Token: "${TOKEN}"},
+		"Timeout must":          {URLs: urls, Timeout: 250},
+		"OnServiceFailure must": {URLs: urls, OnServiceFailure: "closed"},
+		"ExpectedClients must":  {URLs: urls, ExpectedClients: -1},
 	} {
 		_, err := tidegate.New(options)
-		testservice.Equal(t, strings.Contains(fmt.Sprint(err), name+" must"), true)
+		assert.Contains(t, "error", fmt.Sprint(err), want)
 	}
-	_, err := tidegate.New(tidegate.Options{URLs: urls, Token: "${TOKEN}"})
-	testservice.Equal(t, strings.Contains(fmt.Sprint(err), "has a placeholder"), true)
-	for name, options := range map[string]tidegate.MiddlewareOptions{
-		"Policy":     {},
-		"TrustProxy": {Policy: "api", TrustProxy: -1},
-		"IPv6Prefix": {Policy: "api", IPv6Prefix: 129},
+}
+
+func TestWrongMiddlewareOptionsAreNamed(t *testing.T) {
+	for want, options := range map[string]tidegate.MiddlewareOptions{
+		"Policy must":     {},
+		"TrustProxy must": {Policy: "api", TrustProxy: -1},
+		"IPv6Prefix must": {Policy: "api", IPv6Prefix: 129},
 	} {
-		func() {
-			defer func() { testservice.Equal(t, strings.Contains(fmt.Sprint(recover()), name+" must"), true) }()
-			new(tidegate.Client).Middleware(options)
-		}()
+		recovered := panicOf(func() { new(tidegate.Client).Middleware(options) })
+		assert.Contains(t, "panic", fmt.Sprint(recovered), want)
 	}
 }
 
 func TestACallerThatLeavesIsNoFailureAndKeepsNoPermit(t *testing.T) {
+	const moreThanOpenACircuit = 7
 	service := testservice.Start(t)
 	request := tidegate.Request{Policy: "jobs", Key: rand.Text()}
-	for range 7 {
+
+	for range moreThanOpenACircuit {
 		ctx, cancel := context.WithCancel(t.Context())
 		service.BeforeNextAnswer(cancel)
 		_, err := service.Client.Reserve(ctx, request)
-		testservice.Equal(t, err, context.Canceled)
+		assert.Equal(t, "error", err, context.Canceled)
 		service.AwaitSettlement(t)
 	}
+
 	decision, _ := service.Client.Check(t.Context(), request)
-	testservice.Equal(t, fmt.Sprint(decision.Allowed, " ", decision.Source), "true local")
+	assert.Equal(t, "Allowed", decision.Allowed, true)
+	assert.Equal(t, "Source", decision.Source, "local")
 }
 
 func TestATimeoutInABusyProcessIsADenial(t *testing.T) {
@@ -107,91 +140,39 @@ func TestATimeoutInABusyProcessIsADenial(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	service.BeforeNextAnswer(func() { <-ctx.Done() })
-	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+
+	// Eight goroutines spin on one processor.
+	processors := runtime.GOMAXPROCS(1)
+	defer runtime.GOMAXPROCS(processors)
 	for range 8 {
 		go func() {
 			for ctx.Err() == nil {
 			}
 		}()
 	}
+
 	decision, _ := client.Check(ctx, tidegate.Request{Policy: "api", Key: rand.Text()})
-	testservice.Equal(t, fmt.Sprint(decision.Allowed, " ", decision.Source), "false overload")
+	assert.Equal(t, "Allowed", decision.Allowed, false)
+	assert.Equal(t, "Source", decision.Source, "overload")
 }
 
 // net/http repeats some requests if a connection that it has reused breaks.
 func TestALostAnswerOnAReusedConnectionIsChargedOnce(t *testing.T) {
 	service := testservice.Start(t)
 	request := tidegate.Request{Policy: "api", Key: rand.Text()}
-	testservice.Equal(t, service.Client.Ping(t.Context()), nil)
-	service.BeforeNextAnswer(func() { panic(http.ErrAbortHandler) })
+	assert.NoError(t, service.Client.Ping(t.Context()))
+
+	service.LoseNextAnswer()
 	lost, _ := service.Client.Check(t.Context(), request)
+	assert.Equal(t, "Source", lost.Source, "fail-open")
+
 	next, _ := service.Client.Check(t.Context(), request)
-	testservice.Equal(t, lost.Source, "fail-open")
-	testservice.Equal(t, next.Remaining, 1)
+	assert.Equal(t, "units left of 3", next.Remaining, 1)
 }
 
-func TestMiddlewareSettlesHoweverTheResponseEnds(t *testing.T) {
-	service := testservice.Start(t)
-	limit := service.Client.Middleware(tidegate.MiddlewareOptions{
-		Policy: "jobs",
-		Key:    func(*http.Request) string { return t.Name() },
-	})
-	for _, one := range []struct {
-		body   string
-		handle func(http.ResponseWriter)
-	}{
-		{"", func(http.ResponseWriter) { panic("failed") }},
-		{"", func(w http.ResponseWriter) { w.WriteHeader(404) }},
-		{"", func(w http.ResponseWriter) { w.WriteHeader(103); w.WriteHeader(503) }},
-		{"<nil>", func(w http.ResponseWriter) {
-			w.(http.Flusher).Flush()
-			fmt.Fprint(w, http.NewResponseController(w).SetWriteDeadline(time.Time{}))
-		}},
-		{"hijacked", func(w http.ResponseWriter) {
-			connection, _, _ := http.NewResponseController(w).Hijack()
-			fmt.Fprint(connection, "HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nhijacked")
-			t.Cleanup(func() { connection.Close() })
-		}},
-	} {
-		handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { one.handle(w) })
-		server := httptest.NewUnstartedServer(limit(handler))
-		server.Config.ErrorLog = slog.NewLogLogger(slog.DiscardHandler, slog.LevelError)
-		server.Start()
-		var body []byte
-		if response, err := http.Get(server.URL); err == nil {
-			body, _ = io.ReadAll(response.Body)
-		}
-		testservice.Equal(t, string(body), one.body)
-		service.AwaitSettlement(t)
-		server.Close()
-	}
-}
-
-func status(ctx context.Context, limit func(http.Handler) http.Handler, path string) int {
-	recorder := httptest.NewRecorder()
-	limit(http.NotFoundHandler()).ServeHTTP(recorder, httptest.NewRequestWithContext(ctx, "GET", path, nil))
-	return recorder.Code
-}
-
-func TestMiddlewareOptions(t *testing.T) {
-	limit := testservice.Start(t).Client.Middleware(tidegate.MiddlewareOptions{
-		Policy: "api",
-		Key:    func(r *http.Request) string { return r.URL.Path },
-		Cost:   func(*http.Request) tidegate.Cost { return tidegate.Units(3) },
-		Plan:   func(r *http.Request) string { return r.FormValue("plan") },
-		Skip:   func(r *http.Request) bool { return r.FormValue("skip") != "" },
-	})
-	var statuses []int
-	for _, path := range []string{"/a", "/a", "/a?skip=1", "/b?plan=pro", "/b?plan=pro"} {
-		statuses = append(statuses, status(t.Context(), limit, path))
-	}
-	testservice.Equal(t, fmt.Sprint(statuses), "[404 429 404 404 404]")
-}
-
-func TestARequestThatEndsInTheQueueIsNotAllowed(t *testing.T) {
-	limit := testservice.Start(t).Client.Middleware(tidegate.MiddlewareOptions{Policy: "queue"})
-	testservice.Equal(t, status(t.Context(), limit, "/"), http.StatusNotFound)
-	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
-	defer cancel()
-	testservice.Equal(t, status(ctx, limit, "/"), http.StatusServiceUnavailable)
+// panicOf returns the value with which f panics, or nil.
+func panicOf(f func()) (recovered any) {
+	defer func() { recovered = recover() }()
+	f()
+	return nil
 }

@@ -9,25 +9,28 @@ import (
 	"testing"
 
 	"tidegate"
+	"tidegate/internal/assert"
 	"tidegate/internal/testservice"
 )
 
 type options = tidegate.MiddlewareOptions
 
 // logAfterTwoRequests sends requests from 10.0.0.1 through the middlewares, and returns the log of their client.
+// The first middleware is the innermost.
 func logAfterTwoRequests(t *testing.T, forwardedFor string, middlewares ...options) string {
 	service := testservice.Start(t)
 	handler := http.NotFoundHandler()
 	for _, middleware := range middlewares {
 		handler = service.Client.Middleware(middleware)(handler)
 	}
+
 	for range 2 {
 		request := httptest.NewRequest("GET", "/", nil)
 		request.RemoteAddr = "10.0.0.1:1234"
 		request.Header.Set("X-Forwarded-For", forwardedFor)
 		response := httptest.NewRecorder()
 		handler.ServeHTTP(response, request)
-		testservice.Equal(t, response.Code, http.StatusNotFound)
+		assert.Equal(t, "status", response.Code, http.StatusNotFound)
 	}
 	return service.Log.String()
 }
@@ -36,7 +39,7 @@ func newKey(*http.Request) string { return rand.Text() }
 
 func TestAnUntrustedProxyCausesOneWarning(t *testing.T) {
 	trust := func(prefix string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(prefix)} }
-	for name, row := range map[string]struct {
+	for name, test := range map[string]struct {
 		options      options
 		forwardedFor string
 		warnings     int
@@ -50,9 +53,9 @@ func TestAnUntrustedProxyCausesOneWarning(t *testing.T) {
 		"no header":       {options{}, "", 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			row.options.Policy = "llm"
-			log := logAfterTwoRequests(t, row.forwardedFor, row.options)
-			testservice.Equal(t, strings.Count(log, "not come from a trusted proxy"), row.warnings)
+			test.options.Policy = "llm"
+			log := logAfterTwoRequests(t, test.forwardedFor, test.options)
+			assert.Equal(t, "warnings", strings.Count(log, "not come from a trusted proxy"), test.warnings)
 		})
 	}
 }
@@ -60,7 +63,7 @@ func TestAnUntrustedProxyCausesOneWarning(t *testing.T) {
 func TestARequestThatCountsTwiceCausesOneWarning(t *testing.T) {
 	free := func(*http.Request) tidegate.Cost { return tidegate.Units(0) }
 	tokens := func(*http.Request) tidegate.Cost { return tidegate.ByUnit{"tokens": 1} }
-	for name, row := range map[string]struct {
+	for name, test := range map[string]struct {
 		inner    options
 		warnings int
 	}{
@@ -70,8 +73,8 @@ func TestARequestThatCountsTwiceCausesOneWarning(t *testing.T) {
 		"no cost":        {options{Policy: "llm", Cost: free}, 0},
 	} {
 		t.Run(name, func(t *testing.T) {
-			log := logAfterTwoRequests(t, "", row.inner, options{Policy: "llm"})
-			testservice.Equal(t, strings.Count(log, "counted one request twice"), row.warnings)
+			log := logAfterTwoRequests(t, "", test.inner, options{Policy: "llm"})
+			assert.Equal(t, "warnings", strings.Count(log, "counted one request twice"), test.warnings)
 		})
 	}
 }

@@ -1,24 +1,25 @@
 package tidegate
 
-// Calls that wait for a turn, on the fake clock of synctest.
+// Calls that queue for a slot, on the fake clock of synctest. An outage shows as the source "fail-open", and a decision
+// of the service as "local".
 
 import (
 	"context"
-	"crypto/rand"
 	"io"
 	"log/slog"
 	"net"
-	"os"
 	"strings"
 	"sync"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"tidegate/internal/assert"
 )
 
-// silentClient returns a client whose service has answered once, and now accepts no connection.
-func silentClient(t *testing.T) *Client {
-	client, _ := New(Options{URLs: []string{"http://a"}, Logger: slog.New(slog.DiscardHandler)})
+// newSilentClient returns a client whose service has answered once, and now accepts no connection.
+func newSilentClient(t *testing.T) *Client {
+	client := newTestClient(t, defaultTimeout, "http://a")
 	client.remote.transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
 		<-t.Context().Done()
 		return nil, io.EOF
@@ -27,143 +28,179 @@ func silentClient(t *testing.T) *Client {
 	return client
 }
 
-func expectSource(t *testing.T, client *Client, want string) {
-	if decision, err := client.Check(t.Context(), Request{Policy: "api", Key: "ada"}); decision.Source != want {
-		t.Errorf("got the source %q and the error %v, want %q", decision.Source, err, want)
-	}
+// newNearlyTimedOutClient returns a client whose round trip to the real service takes two thirds of its timeout.
+func newNearlyTimedOutClient(t *testing.T) *Client {
+	client := newTestClient(t, 1500*time.Millisecond, serviceURL())
+	client.remote.transport.RegisterProtocol("http", &slowNetwork{})
+	return client
 }
 
-// fill takes all turns, and returns them after the wait.
-func fill(client *Client, wait time.Duration) {
-	release, _ := client.remote.acquireSlots(make([]outgoingCall, maxInFlight), quietLane)
-	time.AfterFunc(wait, release)
+// takeSlots waits for slots of the quiet lane.
+func takeSlots(client *Client, count int) (release func()) {
+	release, _ = client.remote.acquireSlots(make([]outgoingCall, count), quietLane)
+	return release
 }
 
-func TestACallIsShedUnsentAfterFiveSecondsOrIfTheQueueIsFull(t *testing.T) {
-	for _, isFull := range []bool{false, true} {
-		synctest.Test(t, func(t *testing.T) {
-			client := silentClient(t)
-			if isFull {
-				client.remote.quietQueue.bytes.Store(maxQueuedBytes)
-			} else {
-				fill(client, 5001*time.Millisecond)
-			}
-			var log strings.Builder
-			client.log.Logger = slog.New(slog.NewTextHandler(&log, nil))
-			expectSource(t, client, "overload")
-			expect(t, "true <nil>", strings.Contains(log.String(), "too busy"), client.remote.endpoints[0].lastAttempt.Load())
+func blockQueueFor(client *Client, d time.Duration) {
+	time.AfterFunc(d, takeSlots(client, maxInFlight))
+}
+
+func TestACallIsShedUnsent(t *testing.T) {
+	for name, overload := range map[string]func(*Client){
+		"after five seconds":   func(c *Client) { blockQueueFor(c, 5001*time.Millisecond) },
+		"if the queue is full": func(c *Client) { c.remote.quietQueue.bytes.Store(maxQueuedBytes) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				client := newSilentClient(t)
+				var log strings.Builder
+				client.log.Logger = slog.New(slog.NewTextHandler(&log, nil))
+				overload(client)
+
+				assertCheckSource(t, client, "overload")
+				assert.Contains(t, "log", log.String(), "too busy")
+				assert.Equal(t, "endpoint is untried", client.remote.endpoints[0].isNew(), true)
+			})
 		})
 	}
 }
 
 func TestACallerWhoHasLeftTheQueueIsNotCharged(t *testing.T) {
-	expectBatches(t, "[2]", func(t *testing.T, client *Client, _ *distant) {
-		fill(client, 40*time.Second)
-		together(5, func(index int) {
+	synctest.Test(t, func(t *testing.T) {
+		client, network := newSlowClient(t)
+		blockQueueFor(client, 40*time.Second)
+
+		patient := func() {
+			request := requestWithNewKey()
+			decision, _ := client.Check(t.Context(), request)
+			assert.Equal(t, "Key", decision.Key, request.Key)
+		}
+		impatient := func() {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			key, want := rand.Text(), ""
-			if index == 2 || index == 4 {
-				ctx, want = t.Context(), key
-			}
-			decision, _ := client.Check(ctx, Request{Policy: "api", Key: key})
-			expect(t, want, decision.Key)
-		})
+			decision, _ := client.Check(ctx, requestWithNewKey())
+			assert.Equal(t, "Key of a caller who has left", decision.Key, "")
+		}
+		callers := []func(){impatient, impatient, patient, impatient, patient}
+		together(len(callers), func(index int) { callers[index]() })
+
+		network.assertBatchSizes(t, 2)
 	})
 }
 
-func TestABatchOfOneKeyIsServedAndDelaysNoOtherKey(t *testing.T) {
+func TestAFloodOfOneKeyIsServedAndDelaysNoOtherKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, _ := New(Options{URLs: []string{os.Getenv("TIDEGATE_URL")}, Timeout: 1500 * time.Millisecond})
-		client.remote.transport.RegisterProtocol("http", &distant{})
-		hot, started := rand.Text(), time.Now()
-		together(250, func(index int) {
-			if index < 249 {
-				decision, _ := client.Check(t.Context(), Request{Policy: "api", Key: hot})
-				expect(t, "local", decision.Source)
-			} else {
-				decision, _ := client.Check(t.Context(), Request{Policy: "api", Key: rand.Text()})
-				expect(t, "true 1.001s", decision.Allowed, time.Since(started))
+		const floodSize = 249
+		client := newNearlyTimedOutClient(t)
+		hot, start := requestWithNewKey(), time.Now()
+
+		together(floodSize+1, func(index int) {
+			if index < floodSize {
+				decision, _ := client.Check(t.Context(), hot)
+				assert.Equal(t, "Source for the hot key", decision.Source, "local")
+				return
 			}
+			decision, _ := client.Check(t.Context(), requestWithNewKey())
+			assert.Equal(t, "other key allowed", decision.Allowed, true)
+			assert.Equal(t, "latency of the other key", time.Since(start), time.Second+time.Millisecond)
 		})
 	})
 }
 
-func TestANewCallGoesBeforeABatchOfDistinctKeys(t *testing.T) {
+func TestANewCallGoesBeforeABacklogOfDistinctKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client, _ := New(Options{URLs: []string{os.Getenv("TIDEGATE_URL")}, Timeout: 1500 * time.Millisecond})
-		client.remote.transport.RegisterProtocol("http", &distant{})
-		started := time.Now()
-		together(250, func(index int) {
-			if index == 0 {
-				time.Sleep(500 * time.Millisecond)
-				defer func() { expect(t, "2s", time.Since(started)) }()
-			}
-			decision, _ := client.Check(t.Context(), Request{Policy: "api", Key: rand.Text()})
-			expect(t, "local", decision.Source)
+		client, start := newNearlyTimedOutClient(t), time.Now()
+		check := func() {
+			decision, _ := client.Check(t.Context(), requestWithNewKey())
+			assert.Equal(t, "Source", decision.Source, "local")
+		}
+
+		var latecomer sync.WaitGroup
+		latecomer.Go(func() {
+			time.Sleep(500 * time.Millisecond)
+			check()
+			// It gets a slot after the first round trip, and then needs one itself.
+			assert.Equal(t, "end of the new call", time.Since(start), 2*time.Second)
 		})
+		together(249, func(int) { check() })
+		latecomer.Wait()
 	})
 }
 
-func TestTheOldestCallGoesFirstIfItIsLateOrBehindAFailure(t *testing.T) {
-	for wait, hasFailed := range map[time.Duration]bool{time.Second: true, 6 * time.Second: false} {
-		synctest.Test(t, func(t *testing.T) {
-			r, all, order := silentClient(t).remote, make([]outgoingCall, maxInFlight), []int{}
-			release, _ := r.acquireSlots(all, quietLane)
-			time.AfterFunc(wait, func() {
-				if hasFailed {
-					r.failedAt.setNow()
-				}
-				release()
+func TestTheOldestCallGoesFirst(t *testing.T) {
+	for name, test := range map[string]struct {
+		wait      time.Duration
+		hasFailed bool
+	}{
+		"behind a failure": {wait: time.Second, hasFailed: true},
+		"if it is late":    {wait: 6 * time.Second},
+	} {
+		t.Run(name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				client := newSilentClient(t)
+				unblock := takeSlots(client, maxInFlight)
+				time.AfterFunc(test.wait, func() {
+					if test.hasFailed {
+						client.remote.failedAt.setNow()
+					}
+					unblock()
+				})
+
+				var order []int
+				together(2, func(index int) {
+					release := takeSlots(client, maxInFlight)
+					order = append(order, index)
+					release()
+				})
+				assert.EqualSlices(t, "order", order, []int{0, 1})
 			})
-			together(2, func(index int) {
-				release, _ := r.acquireSlots(all, quietLane)
-				defer release()
-				order = append(order, index)
-			})
-			expect(t, "[0 1]", order)
 		})
 	}
 }
 
 func TestALateCallBehindAFailedCallIsAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client := silentClient(t)
-		for range maxInFlight - 1 {
-			client.remote.acquireSlots(nil, quietLane)
-		}
+		client := newSilentClient(t)
+		takeSlots(client, maxInFlight-1)
+
 		var ahead sync.WaitGroup
-		defer ahead.Wait()
-		ahead.Go(func() { expectSource(t, client, "fail-open") })
+		ahead.Go(func() { assertCheckSource(t, client, "fail-open") })
 		time.Sleep(time.Millisecond)
-		expectSource(t, client, "fail-open")
+		assertCheckSource(t, client, "fail-open")
+		ahead.Wait()
 	})
 }
 
 // A busy service accepts new connections late, so the first calls of a burst may wait longest.
 func TestInABurstTheTimeoutBeginsWithTheLastAnswer(t *testing.T) {
-	for lane, want := range map[lane]string{quietLane: "false 450ms", busyLane: "true 450ms"} {
+	const lastAnswer = 200 * time.Millisecond
+	for lane, wantOverload := range map[lane]bool{quietLane: false, busyLane: true} {
 		synctest.Test(t, func(t *testing.T) {
-			r, started := silentClient(t).remote, time.Now()
-			r.endpoints[0].lastAttempt.Store(&attempt{})
-			time.AfterFunc(200*time.Millisecond, func() {
+			r, start := newSilentClient(t).remote, time.Now()
+			r.endpoints[0].lastAttempt.Store(&attempt{}) // a first call would get more time
+			time.AfterFunc(lastAnswer, func() {
 				r.crowdedAt.setNow()
 				r.endpoints[0].answeredAt.setNow()
 			})
+
 			_, err := r.send(nil, lane)
-			expect(t, want, err == errOverload, time.Since(started))
+			assert.Equal(t, "is overload", err == errOverload, wantOverload)
+			assert.Equal(t, "latency", time.Since(start), lastAnswer+250*time.Millisecond)
 		})
 	}
 }
 
-func TestAStallDoesNotLetTheRestOfABatchPass(t *testing.T) {
+func TestAStallDoesNotLetTheRestOfABurstPass(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		client := silentClient(t)
-		r := client.remote
-		time.AfterFunc(100*time.Millisecond, func() { r.endpoints[0].answeredAt.setNow() })
-		time.AfterFunc(350*time.Millisecond, func() { r.failedAt.setNow() })
-		fill(client, 351*time.Millisecond)
-		expectSource(t, client, "overload")
-		expectSource(t, client, "fail-open")
+		const lastAnswer = 100 * time.Millisecond
+		const failure = lastAnswer + defaultTimeout
+		client := newSilentClient(t)
+		time.AfterFunc(lastAnswer, client.remote.endpoints[0].answeredAt.setNow)
+		time.AfterFunc(failure, client.remote.failedAt.setNow)
+		blockQueueFor(client, failure+time.Millisecond)
+
+		// The first check has queued since before the last answer. The second arrives during the outage.
+		assertCheckSource(t, client, "overload")
+		assertCheckSource(t, client, "fail-open")
 	})
 }

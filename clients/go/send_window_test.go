@@ -8,7 +8,6 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
-	"log/slog"
 	"math"
 	"net"
 	"net/http"
@@ -17,6 +16,8 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"tidegate/internal/assert"
 )
 
 const (
@@ -24,30 +25,29 @@ const (
 	longDenial  = `{"allowed":false,"retryAfterMs":60000}`
 )
 
-// scriptedService holds each reservation until the test answers it.
+// A scriptedService delays each call of "reserve" until the test answers it.
 type scriptedService struct {
-	t      *testing.T
 	client *Client
 	ctx    context.Context
 	cancel []context.CancelFunc // by job
 
-	mutex    sync.Mutex
-	inFlight []heldCall // in the order of the jobs
-	started  []int      // the numbers of the jobs
-	ended    int
-	settled  int
+	mu       sync.Mutex
+	inFlight []delayedCall // in the order of the jobs
+	started  []int         // the numbers of the jobs that were allowed
+	ended    int           // jobs whose Schedule has returned
+	settled  int           // settlements received
 }
 
-type heldCall struct {
+type delayedCall struct {
 	jobArrival time.Time
 	result     chan string
 }
 
 // withJobs runs a test with equal jobs, which are numbered from 0 in the order of their arrival.
-func withJobs(t *testing.T, count int, test func(*scriptedService)) {
+func withJobs(t *testing.T, count int, test func(*testing.T, *scriptedService)) {
 	synctest.Test(t, func(t *testing.T) {
-		client, _ := New(Options{URLs: []string{"http://a"}, Timeout: time.Minute, Logger: slog.New(slog.DiscardHandler)})
-		s := &scriptedService{t: t, client: client, ctx: t.Context()}
+		client := newTestClient(t, time.Minute, "http://a")
+		s := &scriptedService{client: client, ctx: t.Context()}
 		client.remote.transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
 			near, far := net.Pipe()
 			go s.serve(far)
@@ -57,8 +57,9 @@ func withJobs(t *testing.T, count int, test func(*scriptedService)) {
 			s.schedule(Units(1))
 		}
 
-		test(s)
+		test(t, s)
 
+		// synctest requires that all goroutines end.
 		for _, cancel := range s.cancel {
 			cancel()
 		}
@@ -67,9 +68,10 @@ func withJobs(t *testing.T, count int, test func(*scriptedService)) {
 	})
 }
 
-func (s *scriptedService) serve(connection net.Conn) {
-	defer connection.Close()
-	request, err := http.ReadRequest(bufio.NewReader(connection))
+// serve handles one request, which has one call.
+func (s *scriptedService) serve(conn net.Conn) {
+	defer conn.Close()
+	request, err := http.ReadRequest(bufio.NewReader(conn))
 	if err != nil {
 		return
 	}
@@ -83,42 +85,43 @@ func (s *scriptedService) serve(connection net.Conn) {
 	_ = json.Unmarshal(body, &batch)
 
 	result := make(chan string, 1)
-	s.mutex.Lock()
+	s.mu.Lock()
 	if batch.Calls[0].Method == "settle" {
 		s.settled++
 		result <- `{"settled":true}`
 	} else {
 		// Calls that are sent at the same instant get here in any order.
 		waited := time.Duration(batch.Calls[0].Body.Waiter.WaitedMs * float64(time.Millisecond))
-		s.inFlight = append(s.inFlight, heldCall{time.Now().Add(-waited), result})
-		slices.SortFunc(s.inFlight, func(a, b heldCall) int { return a.jobArrival.Compare(b.jobArrival) })
+		s.inFlight = append(s.inFlight, delayedCall{jobArrival: time.Now().Add(-waited), result: result})
+		slices.SortFunc(s.inFlight, func(a, b delayedCall) int { return a.jobArrival.Compare(b.jobArrival) })
 	}
-	s.mutex.Unlock()
-	fmt.Fprintf(connection, "HTTP/1.0 200 OK\r\n\r\n"+`{"answers":[{"result":%s}]}`, <-result)
+	s.mu.Unlock()
+	fmt.Fprintf(conn, "HTTP/1.0 200 OK\r\n\r\n"+`{"answers":[{"result":%s}]}`, <-result)
 }
 
+// schedule starts the next job.
 func (s *scriptedService) schedule(cost Cost) {
 	ctx, cancel := context.WithCancel(s.ctx)
 	number := len(s.cancel)
 	s.cancel = append(s.cancel, cancel)
 	go func() {
 		turn, err := s.client.Schedule(ctx, Never, Request{Policy: "mail", Key: "smtp", Cost: cost})
-		s.mutex.Lock()
-		defer s.mutex.Unlock()
+		s.mu.Lock()
+		defer s.mu.Unlock()
 		s.ended++
 		if err == nil && turn.Allowed {
 			s.started = append(s.started, number)
 		}
 	}()
-	time.Sleep(time.Millisecond)
+	time.Sleep(time.Millisecond) // so that each job has a different age
 }
 
-// answer ends one of the calls in flight.
+// answer ends a call in flight. Index 0 is that of the oldest job.
 func (s *scriptedService) answer(index int, result string) {
-	s.mutex.Lock()
+	s.mu.Lock()
 	s.inFlight[index].result <- result
 	s.inFlight = slices.Delete(s.inFlight, index, index+1)
-	s.mutex.Unlock()
+	s.mu.Unlock()
 	synctest.Wait()
 }
 
@@ -132,16 +135,9 @@ func (s *scriptedService) answerAll(result string) int {
 }
 
 func (s *scriptedService) calls() int {
-	s.mutex.Lock()
-	defer s.mutex.Unlock()
+	s.mu.Lock()
+	defer s.mu.Unlock()
 	return len(s.inFlight)
-}
-
-func (s *scriptedService) expect(name string, got, want any) {
-	s.t.Helper()
-	if fmt.Sprint(got) != fmt.Sprint(want) {
-		s.t.Errorf("%s: got %v, want %v", name, got, want)
-	}
 }
 
 // openWindow starts jobs 0 and 1. The calls of jobs 2 and 3 are then in flight.
@@ -151,17 +147,17 @@ func (s *scriptedService) openWindow() {
 }
 
 func TestTheWindowDoublesUpToTheCallsThatAClientHasInFlight(t *testing.T) {
-	withJobs(t, 260, func(s *scriptedService) {
+	withJobs(t, 260, func(t *testing.T, s *scriptedService) {
 		var rounds []int
 		for s.calls() > 0 {
 			rounds = append(rounds, s.answerAll(roomyPermit))
 		}
-		s.expect("calls", rounds, []int{1, 1, 2, 4, 8, 16, 32, 64, 64, 64, 4})
+		assert.EqualSlices(t, "calls", rounds, []int{1, 1, 2, 4, 8, 16, 32, 64, 64, 64, 4})
 	})
 }
 
 func TestTheWindowGrowsSlowlyAfterAnOvershoot(t *testing.T) {
-	withJobs(t, 60, func(s *scriptedService) {
+	withJobs(t, 60, func(t *testing.T, s *scriptedService) {
 		s.openWindow()
 		s.answerAll(longDenial)
 		time.Sleep(time.Second)
@@ -169,93 +165,95 @@ func TestTheWindowGrowsSlowlyAfterAnOvershoot(t *testing.T) {
 		for range 5 {
 			s.answerAll(roomyPermit)
 		}
-		s.expect("from 2 to 5 calls", s.calls() >= 2 && s.calls() <= 5, true)
+		if calls := s.calls(); calls < 2 || calls > 5 {
+			t.Errorf("calls = %d, want 2 to 5", calls)
+		}
 	})
 }
 
 func TestAJobTakesItsAnswerOnlyAfterOlderJobs(t *testing.T) {
-	withJobs(t, 3, func(s *scriptedService) {
+	withJobs(t, 3, func(t *testing.T, s *scriptedService) {
 		s.schedule(Units(2))
 		s.openWindow()
 		s.answer(1, roomyPermit)
-		s.expect("started", s.started, []int{0, 1})
+		assert.EqualSlices(t, "started", s.started, []int{0, 1})
 
 		s.cancel[2]()
 		synctest.Wait()
-		s.expect("started", s.started, []int{0, 1, 3})
+		assert.EqualSlices(t, "started", s.started, []int{0, 1, 3})
 	})
 }
 
 func TestJobsCallOneByOneWithoutRoom(t *testing.T) {
 	for _, result := range []string{`{"allowed":true}`, `{"allowed":true,"room":[{"jobs":1,"gapUs":0}]}`} {
-		withJobs(t, 5, func(s *scriptedService) {
+		withJobs(t, 5, func(t *testing.T, s *scriptedService) {
 			for range 5 {
-				s.expect("calls", s.answerAll(result), 1)
+				assert.Equal(t, "calls", s.answerAll(result), 1)
 			}
 		})
 	}
 }
 
 func TestSmallJobsDoNotPassOneThatTheRoomCannotHold(t *testing.T) {
-	withJobs(t, 3, func(s *scriptedService) {
+	withJobs(t, 3, func(t *testing.T, s *scriptedService) {
 		s.schedule(Units(1_000))
 		s.schedule(Units(1))
 		s.openWindow()
-		s.expect("calls", s.calls(), 1)
+		assert.Equal(t, "calls", s.calls(), 1)
 	})
 }
 
 func TestCallsKeepTheGapOfALeakyBucket(t *testing.T) {
 	const paced = `{"allowed":true,"room":[{"jobs":10,"gapUs":2500}]}`
-	withJobs(t, 5, func(s *scriptedService) {
+	withJobs(t, 5, func(t *testing.T, s *scriptedService) {
 		s.answerAll(paced)
 		s.answerAll(paced)
 		time.Sleep(2499 * time.Microsecond)
 		synctest.Wait()
-		s.expect("calls before the gap", s.calls(), 1)
+		assert.Equal(t, "calls before the gap", s.calls(), 1)
 
 		time.Sleep(time.Microsecond)
 		synctest.Wait()
-		s.expect("calls after the gap", s.calls(), 2)
+		assert.Equal(t, "calls after the gap", s.calls(), 2)
 	})
 }
 
 func TestTheOlderJobStartsIfOnlyTheCallOfTheYoungerIsAllowed(t *testing.T) {
-	withJobs(t, 6, func(s *scriptedService) {
+	withJobs(t, 6, func(t *testing.T, s *scriptedService) {
 		s.openWindow()
 		s.answer(0, longDenial)
 		s.answer(0, roomyPermit)
-		s.expect("started", s.started, []int{0, 1, 2})
+		assert.EqualSlices(t, "started", s.started, []int{0, 1, 2})
 	})
 }
 
 func TestACancelledJobPassesOnTheAnswerThatItWasGiven(t *testing.T) {
-	withJobs(t, 4, func(s *scriptedService) {
+	withJobs(t, 4, func(t *testing.T, s *scriptedService) {
 		s.openWindow()
 		s.answer(1, roomyPermit)
 		s.cancel[2]()
 		synctest.Wait()
-		s.expect("started", s.started, []int{0, 1, 3})
+		assert.EqualSlices(t, "started", s.started, []int{0, 1, 3})
 
 		s.answer(0, roomyPermit)
-		s.expect("settled", s.settled, 1)
+		assert.Equal(t, "settled", s.settled, 1)
 	})
 }
 
 func TestTheAnswerForACancelledJobIsSettled(t *testing.T) {
-	withJobs(t, 4, func(s *scriptedService) {
+	withJobs(t, 4, func(t *testing.T, s *scriptedService) {
 		s.openWindow()
 		s.answer(1, roomyPermit)
 		s.cancel[3]()
 		synctest.Wait()
 		s.answer(0, roomyPermit)
-		s.expect("started", s.started, []int{0, 1, 2})
-		s.expect("settled", s.settled, 1)
+		assert.EqualSlices(t, "started", s.started, []int{0, 1, 2})
+		assert.Equal(t, "settled", s.settled, 1)
 	})
 }
 
 func TestCloseSettlesAnswersThatWereHandedOverOrInFlight(t *testing.T) {
-	withJobs(t, 6, func(s *scriptedService) {
+	withJobs(t, 6, func(t *testing.T, s *scriptedService) {
 		s.openWindow()
 		s.answer(1, roomyPermit)
 		var closing sync.WaitGroup
@@ -264,9 +262,9 @@ func TestCloseSettlesAnswersThatWereHandedOverOrInFlight(t *testing.T) {
 		late := s.answerAll(roomyPermit)
 		closing.Wait()
 
-		s.expect("started", s.started, []int{0, 1})
-		s.expect("ended", s.ended, 6)
-		s.expect("settled", s.settled, 1+late)
+		assert.EqualSlices(t, "started", s.started, []int{0, 1})
+		assert.Equal(t, "ended", s.ended, 6)
+		assert.Equal(t, "settled", s.settled, 1+late)
 	})
 }
 

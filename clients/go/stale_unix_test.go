@@ -11,12 +11,15 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"tidegate/internal/assert"
 )
 
-// frozenConnection reports its end only after the next write, as in a process that has just been thawed.
+// A frozenConnection reports its end only after the next write, as in a process that has just been thawed.
 type frozenConnection struct {
 	*net.TCPConn
-	ended, thawed chan struct{}
+	ended  chan struct{} // closed when the other end has closed the connection
+	thawed chan struct{} // closed by the first write after that
 }
 
 func (c frozenConnection) Read(buffer []byte) (int, error) {
@@ -44,19 +47,21 @@ func TestACallAvoidsAConnectionThatWasClosedWhileTheProcessWasFrozen(t *testing.
 		io.WriteString(w, `{"answers":[{"result":{"allowed":false,"source":"local"}}]}`)
 	}))
 	defer server.Close()
-	client, _ := New(Options{URLs: []string{server.URL}, Timeout: time.Minute})
+
+	client := newTestClient(t, time.Minute, server.URL)
 	opened := make(chan frozenConnection, 2)
 	client.remote.transport.DialContext = func(_ context.Context, network, address string) (net.Conn, error) {
-		connection, _ := net.Dial(network, address)
-		frozen := frozenConnection{connection.(*net.TCPConn), make(chan struct{}), make(chan struct{})}
+		conn, _ := net.Dial(network, address)
+		frozen := frozenConnection{TCPConn: conn.(*net.TCPConn), ended: make(chan struct{}), thawed: make(chan struct{})}
 		opened <- frozen
 		return frozen, nil
 	}
-	expectSource(t, client, "local")
+
+	assertCheckSource(t, client, "local")
+	first := <-opened
 	server.CloseClientConnections()
-	<-(<-opened).ended
-	expectSource(t, client, "local")
-	if calls.Load() != 2 {
-		t.Errorf("got %d calls, want 2", calls.Load())
-	}
+	<-first.ended
+
+	assertCheckSource(t, client, "local")
+	assert.Equal(t, "calls", calls.Load(), 2)
 }

@@ -1,11 +1,14 @@
 package tidegategrpc_test
 
+// The interceptors with the real service. Its policy "api" allows 3 calls and refills one a day. "jobs" has one permit
+// and denies during an outage, and "brief" has one permit with a ttl of 3 seconds.
+
 import (
 	"context"
-	"fmt"
 	"net"
 	"regexp"
 	"strconv"
+	"strings"
 	"testing"
 	"time"
 
@@ -18,109 +21,164 @@ import (
 	"google.golang.org/grpc/status"
 
 	"tidegate"
+	"tidegate/internal/assert"
 	"tidegate/internal/testservice"
 	"tidegate/tidegategrpc"
 )
 
-// shop sends the key of the decision as a trailer or a header. A request names the code of its answer.
-type shop struct {
+const (
+	pushbackTrailer  = "grpc-retry-pushback-ms"
+	retryInfoTrailer = "google.rpc.retryinfo-bin"
+)
+
+// An echoServer sends the key of the decision as a trailer or a header. Check ends with the status code in its request.
+type echoServer struct {
 	health.UnimplementedHealthServer
 }
 
-func (shop) Check(ctx context.Context, request *health.HealthCheckRequest) (*health.HealthCheckResponse, error) {
+func (echoServer) Check(ctx context.Context, request *health.HealthCheckRequest) (*health.HealthCheckResponse, error) {
 	decision, _ := tidegate.FromContext(ctx)
 	grpc.SetTrailer(ctx, metadata.Pairs("key", decision.Key))
 	code, _ := strconv.Atoi(request.Service)
 	return &health.HealthCheckResponse{}, status.Error(codes.Code(code), "from the handler")
 }
 
-func (shop) Watch(_ *health.HealthCheckRequest, stream health.Health_WatchServer) error {
+func (echoServer) Watch(_ *health.HealthCheckRequest, stream health.Health_WatchServer) error {
 	decision, _ := tidegate.FromContext(stream.Context())
 	stream.SendHeader(metadata.Pairs("key", decision.Key))
 	<-stream.Context().Done()
 	return nil
 }
 
+// serve starts an echoServer behind the interceptors, and returns its client.
 func serve(t *testing.T, client *tidegate.Client, options tidegategrpc.Options) health.HealthClient {
+	// docs/start/go.md quotes this statement.
 	server := grpc.NewServer(
 		grpc.ChainUnaryInterceptor(tidegategrpc.UnaryServerInterceptor(client, options)),
 		grpc.ChainStreamInterceptor(tidegategrpc.StreamServerInterceptor(client, options)),
 	)
-	health.RegisterHealthServer(server, shop{})
+	health.RegisterHealthServer(server, echoServer{})
+
 	listener, err := net.Listen("tcp", "127.0.0.1:0")
-	testservice.Equal(t, err, nil)
+	if err != nil {
+		t.Fatal(err)
+	}
 	go server.Serve(listener)
 	t.Cleanup(server.Stop)
-	connection, err := grpc.NewClient(listener.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
-	testservice.Equal(t, err, nil)
-	t.Cleanup(func() { connection.Close() })
-	return health.NewHealthClient(connection)
+
+	conn, err := grpc.NewClient(listener.Addr().String(), grpc.WithTransportCredentials(insecure.NewCredentials()))
+	if err != nil {
+		t.Fatal(err)
+	}
+	t.Cleanup(func() { conn.Close() })
+	return health.NewHealthClient(conn)
 }
 
-// check returns the code of a call, and the trailer of this name.
-func check(ctx context.Context, client health.HealthClient, name string) string {
+// assertCheck makes a unary call, and compares its status code. It returns the trailers.
+func assertCheck(t *testing.T, ctx context.Context, client health.HealthClient, want codes.Code) metadata.MD {
+	t.Helper()
 	var trailers metadata.MD
 	_, err := client.Check(ctx, &health.HealthCheckRequest{}, grpc.Trailer(&trailers))
-	return fmt.Sprint(status.Code(err), " ", trailers[name])
+	assert.Equal(t, "code", status.Code(err), want)
+	return trailers
 }
 
-const pushback = "grpc-retry-pushback-ms"
+// assertMetadata compares all values of a header or a trailer.
+func assertMetadata(t *testing.T, md metadata.MD, name string, want ...string) {
+	t.Helper()
+	assert.EqualSlices(t, name, md[name], want)
+}
 
 func TestADenialHasTrailersAndAPushback(t *testing.T) {
 	client := serve(t, testservice.Start(t).Client, tidegategrpc.Options{Policy: "api", TrustProxy: 1})
 	ctx := metadata.AppendToOutgoingContext(t.Context(), "x-forwarded-for", "203.0.113.9, 2001:db8::1")
-	testservice.Equal(t, check(ctx, client, "ratelimit"), `OK ["api";r=2;t=86400]`)
-	testservice.Equal(t, check(ctx, client, "key"), "OK [2001:db8::/64]")
-	testservice.Equal(t, check(ctx, client, pushback), "OK []")
-	testservice.Equal(t, check(ctx, client, "ratelimit-policy"), `ResourceExhausted ["api";q=3;w=259200]`)
-	waitsADay := regexp.MustCompile(`^ResourceExhausted \[86\d{6}]$`)
-	testservice.Equal(t, waitsADay.MatchString(check(ctx, client, pushback)), true)
-	testservice.Equal(t, check(t.Context(), client, "key"), "OK [127.0.0.1]")
+
+	allowed := assertCheck(t, ctx, client, codes.OK)
+	assertMetadata(t, allowed, "ratelimit", `"api";r=2;t=86400`)
+	assertMetadata(t, allowed, "key", "2001:db8::/64")
+	assertCheck(t, ctx, client, codes.OK)
+	lastAllowed := assertCheck(t, ctx, client, codes.OK)
+	assertMetadata(t, lastAllowed, pushbackTrailer)
+
+	denied := assertCheck(t, ctx, client, codes.ResourceExhausted)
+	assertMetadata(t, denied, "ratelimit-policy", `"api";q=3;w=259200`)
+	aboutADayInMs := regexp.MustCompile(`^86\d{6}$`)
+	if got := strings.Join(denied[pushbackTrailer], ","); !aboutADayInMs.MatchString(got) {
+		t.Errorf("pushback = %q, want about a day", got)
+	}
+
+	withoutProxy := assertCheck(t, t.Context(), client, codes.OK)
+	assertMetadata(t, withoutProxy, "key", "127.0.0.1")
+
+	// A wait beyond the deadline of the call stops its retries.
 	ctx, cancel := context.WithTimeout(ctx, time.Hour)
 	defer cancel()
-	testservice.Equal(t, check(ctx, client, pushback), "ResourceExhausted [-1]")
+	assertMetadata(t, assertCheck(t, ctx, client, codes.ResourceExhausted), pushbackTrailer, "-1")
 }
 
-func TestAMistakeAnOutageAndACostAboveTheLimit(t *testing.T) {
-	service, ctx := testservice.Start(t), t.Context()
-	misspelt := serve(t, service.Client, tidegategrpc.Options{Policy: "misspelt"})
-	testservice.Equal(t, check(ctx, misspelt, pushback), "Internal [-1]")
+func TestAMistakeIsInternalAndNotRetried(t *testing.T) {
+	client := serve(t, testservice.Start(t).Client, tidegategrpc.Options{Policy: "misspelt"})
+
+	trailers := assertCheck(t, t.Context(), client, codes.Internal)
+	assertMetadata(t, trailers, pushbackTrailer, "-1")
+}
+
+func TestACostAboveTheLimitIsNotRetried(t *testing.T) {
 	cost := func(context.Context) tidegate.Cost { return tidegate.Units(4) }
-	costly := serve(t, service.Client, tidegategrpc.Options{Policy: "api", Cost: cost})
-	testservice.Equal(t, check(ctx, costly, pushback), "ResourceExhausted [-1]")
-	testservice.Equal(t, check(ctx, costly, "google.rpc.retryinfo-bin"), "ResourceExhausted []")
+	client := serve(t, testservice.Start(t).Client, tidegategrpc.Options{Policy: "api", Cost: cost})
+
+	trailers := assertCheck(t, t.Context(), client, codes.ResourceExhausted)
+	assertMetadata(t, trailers, pushbackTrailer, "-1")
+	assertMetadata(t, trailers, retryInfoTrailer)
+}
+
+func TestADenialDuringAnOutageIsUnavailableForASecond(t *testing.T) {
+	const oneSecondInProtobuf = "\n\x02\x08\x01"
+	service := testservice.Start(t)
+	assert.NoError(t, service.Client.Ping(t.Context())) // fetches the policies
 	service.Close()
-	closed := serve(t, service.Client, tidegategrpc.Options{Policy: "jobs"})
-	testservice.Equal(t, check(ctx, closed, pushback), "Unavailable [1000]")
-	testservice.Equal(t, check(ctx, closed, "google.rpc.retryinfo-bin"), "Unavailable [\n\x02\x08\x01]")
-	_, err := closed.Check(ctx, &health.HealthCheckRequest{})
-	testservice.Equal(t, status.Convert(err).Details()[0].(*errdetails.RetryInfo).RetryDelay.AsDuration(), time.Second)
+	client := serve(t, service.Client, tidegategrpc.Options{Policy: "jobs"})
+
+	trailers := assertCheck(t, t.Context(), client, codes.Unavailable)
+	assertMetadata(t, trailers, pushbackTrailer, "1000")
+	assertMetadata(t, trailers, retryInfoTrailer, oneSecondInProtobuf)
+
+	_, err := client.Check(t.Context(), &health.HealthCheckRequest{})
+	info := status.Convert(err).Details()[0].(*errdetails.RetryInfo)
+	assert.Equal(t, "RetryDelay", info.RetryDelay.AsDuration(), time.Second)
 }
 
 func TestAMethodCanBeExempt(t *testing.T) {
 	options := tidegategrpc.Options{Policy: "misspelt"}
+	// docs/start/go.md quotes this statement.
 	options.Skip = func(ctx context.Context) bool {
 		method, _ := grpc.Method(ctx)
 		return method == "/grpc.health.v1.Health/Check"
 	}
 	client := serve(t, testservice.Start(t).Client, options)
-	testservice.Equal(t, check(t.Context(), client, pushback), "OK []")
+
+	trailers := assertCheck(t, t.Context(), client, codes.OK)
+	assertMetadata(t, trailers, pushbackTrailer)
+
 	_, err := client.List(t.Context(), &health.HealthListRequest{})
-	testservice.Equal(t, status.Code(err), codes.Internal)
+	assert.Equal(t, "code of another method", status.Code(err), codes.Internal)
 }
 
 func TestAStreamKeepsItsPermitBeyondTheTTL(t *testing.T) {
 	service := testservice.Start(t)
 	client := serve(t, service.Client, tidegategrpc.Options{Policy: "brief"})
 	stream, _ := client.Watch(t.Context(), &health.HealthCheckRequest{})
-	stream.Header()
-	// The client extends after each third of the ttl.
+	stream.Header() // waits until the handler runs
+
+	// The client extends after each third of the ttl, so the fourth extension comes after its end.
 	for range 4 {
-		answered := make(chan struct{})
-		service.BeforeNextAnswer(func() { close(answered) })
-		<-answered
+		extended := make(chan struct{})
+		service.BeforeNextAnswer(func() { close(extended) })
+		<-extended
 	}
-	testservice.Equal(t, check(t.Context(), client, "key"), "ResourceExhausted []")
+
+	trailers := assertCheck(t, t.Context(), client, codes.ResourceExhausted)
+	assertMetadata(t, trailers, "key")
 }
 
 func TestACallHoldsItsPermitUntilItEnds(t *testing.T) {
@@ -128,18 +186,23 @@ func TestACallHoldsItsPermitUntilItEnds(t *testing.T) {
 	client := serve(t, service.Client, tidegategrpc.Options{Policy: "jobs"})
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
+
 	first, _ := client.Watch(ctx, &health.HealthCheckRequest{})
 	header, _ := first.Header()
-	testservice.Equal(t, fmt.Sprint(header["key"]), "[127.0.0.1]")
+	assertMetadata(t, header, "key", "127.0.0.1")
+
 	second, _ := client.Watch(ctx, &health.HealthCheckRequest{})
 	_, err := second.Recv()
-	testservice.Equal(t, status.Code(err), codes.ResourceExhausted)
-	testservice.Equal(t, len(second.Trailer()[pushback]), 1)
+	assert.Equal(t, "code of a second stream", status.Code(err), codes.ResourceExhausted)
+	assert.Equal(t, "number of pushbacks", len(second.Trailer()[pushbackTrailer]), 1)
+
 	cancel()
 	service.AwaitSettlement(t)
+
+	// A unary call releases its permit, whether its handler succeeds or fails.
 	for _, code := range []codes.Code{codes.OK, codes.NotFound} {
 		_, err := client.Check(t.Context(), &health.HealthCheckRequest{Service: strconv.Itoa(int(code))})
-		testservice.Equal(t, status.Code(err), code)
+		assert.Equal(t, "code", status.Code(err), code)
 		service.AwaitSettlement(t)
 	}
 }

@@ -1,0 +1,75 @@
+package main
+
+import (
+	"bytes"
+	"log/slog"
+	"reflect"
+	"strings"
+	"sync/atomic"
+	"time"
+
+	"tidegate"
+)
+
+func errorResult(err error) object { return object{"error": err.Error()} }
+
+func decisionResult(decision tidegate.Decision, err error) (any, error) { return toJSON(decision), err }
+
+// toJSON gives a result of the client the names and units of the service. For example, the field RetryAfter becomes
+// "retryAfterMs", in whole milliseconds, and null for Never.
+func toJSON(value any) any {
+	switch value := value.(type) {
+	case time.Duration:
+		if value == tidegate.Never {
+			return nil
+		}
+		return value.Milliseconds()
+	case time.Time, *tidegate.Problem:
+		return value // these have their own encoding
+	}
+
+	v := reflect.ValueOf(value)
+	if (v.Kind() == reflect.Pointer || v.Kind() == reflect.Slice) && v.IsNil() {
+		return nil
+	}
+
+	switch v.Kind() {
+	case reflect.Pointer:
+		return toJSON(v.Elem().Interface())
+	case reflect.Slice:
+		items := make([]any, v.Len())
+		for i := range items {
+			items[i] = toJSON(v.Index(i).Interface())
+		}
+		return items
+	case reflect.Struct:
+		fields := object{}
+		for i := range v.NumField() {
+			fields[jsonName(v.Type().Field(i))] = toJSON(v.Field(i).Interface())
+		}
+		return fields
+	default:
+		return value
+	}
+}
+
+func jsonName(field reflect.StructField) string {
+	name := strings.ToLower(field.Name[:1]) + field.Name[1:]
+	if field.Type == reflect.TypeFor[time.Duration]() {
+		return name + "Ms"
+	}
+	return name
+}
+
+// A warningCounter counts the warnings of a client. It ignores those of overload, which depend on the machine.
+type warningCounter struct{ count atomic.Int64 }
+
+func (c *warningCounter) logger() *slog.Logger { return slog.New(slog.NewTextHandler(c, nil)) }
+
+// Write receives one record of the logger.
+func (c *warningCounter) Write(record []byte) (int, error) {
+	if bytes.Contains(record, []byte("level=WARN")) && !bytes.Contains(record, []byte("too busy")) {
+		c.count.Add(1)
+	}
+	return len(record), nil
+}

@@ -1,0 +1,124 @@
+package main
+
+import (
+	"crypto/tls"
+	"crypto/x509"
+	"encoding/json"
+	"os"
+	"time"
+
+	"tidegate"
+)
+
+// A step is one line of the input. Do names it, and decides which of the other fields are set.
+type step struct {
+	Do string
+
+	// For open. CA and Cert are files, and Key is then the file of the private key.
+	URL              []string
+	Token, CA, Cert  string
+	TimeoutMs        milliseconds // also for close
+	OnServiceFailure tidegate.FailureMode
+	ExpectedClients  int
+
+	// For calls: one request, or a list.
+	request
+	Requests   []request
+	ID         string
+	TTLMs      milliseconds
+	DurationMs milliseconds
+	Used       json.RawMessage // a cost, or a list of them
+	tidegate.ResetOptions
+
+	// For jobs.
+	Job       string
+	MaxWaitMs *milliseconds
+
+	// For burst.
+	Count, Others int
+
+	// For serve.
+	Inner      string
+	IPv6Prefix int
+	TrustProxy json.RawMessage // a number, or a list of IP ranges
+}
+
+type request struct {
+	Policy, Key, Plan string
+	Cost              json.RawMessage
+	Limits            []tidegate.Limit
+}
+
+type milliseconds int64
+
+func (ms milliseconds) duration() time.Duration { return time.Duration(ms) * time.Millisecond }
+
+func (s step) requests() []tidegate.Request {
+	given := s.Requests
+	if given == nil {
+		given = []request{s.request}
+	}
+
+	var requests []tidegate.Request
+	for _, r := range given {
+		requests = append(requests, tidegate.Request{
+			Policy: r.Policy,
+			Key:    r.Key,
+			Cost:   parseCost(r.Cost),
+			Plan:   r.Plan,
+			Limits: r.Limits,
+			ID:     s.ID,
+			TTL:    s.TTLMs.duration(),
+		})
+	}
+	return requests
+}
+
+func (s step) maxWait() time.Duration {
+	if s.MaxWaitMs == nil {
+		return tidegate.Never
+	}
+	return s.MaxWaitMs.duration()
+}
+
+func (s step) settlement() tidegate.Settlement {
+	var list []json.RawMessage
+	if json.Unmarshal(s.Used, &list) != nil {
+		return tidegate.Settlement{Used: parseCost(s.Used)}
+	}
+
+	var settlement tidegate.Settlement
+	for _, used := range list {
+		settlement.UsedEach = append(settlement.UsedEach, parseCost(used))
+	}
+	return settlement
+}
+
+func (s step) tlsConfig() *tls.Config {
+	config := &tls.Config{}
+	if s.CA != "" {
+		config.RootCAs = x509.NewCertPool()
+		config.RootCAs.AppendCertsFromPEM(must(os.ReadFile(s.CA)))
+	}
+	if s.Cert != "" {
+		config.Certificates = []tls.Certificate{must(tls.LoadX509KeyPair(s.Cert, s.Key))}
+	}
+	return config
+}
+
+// parseCost parses a number, or an object with a number for each unit. It returns nil for anything else.
+func parseCost(raw json.RawMessage) tidegate.Cost {
+	if string(raw) == "null" {
+		return nil
+	}
+
+	var units tidegate.Units
+	if json.Unmarshal(raw, &units) == nil {
+		return units
+	}
+	var byUnit tidegate.ByUnit
+	if json.Unmarshal(raw, &byUnit) == nil {
+		return byUnit
+	}
+	return nil
+}
