@@ -60,7 +60,7 @@ func (g Guard[R]) MustBeValid() {
 
 // Serve decides a request, and waits for its turn in a leaky bucket. Then it calls respond, also for a denial, and
 // extends the permits meanwhile. It settles afterwards, also after a panic. After an error it does not call
-// respond. It logs a mistakef.
+// respond. It logs a mistake.
 func (g Guard[R]) Serve(
 	ctx context.Context, client *Client, r R, peer Peer, respond func(context.Context, Decision),
 ) error {
