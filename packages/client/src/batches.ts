@@ -2,36 +2,49 @@
 // bounds the silence of the service. No call is sent again if the service may have carried it out.
 
 import { type CheckRequest, TidegateError } from "tidegate";
-import { fieldsOf, PendingCall, Timeout, type Timing } from "tidegate/internal";
+import { type CallQueue, fieldsOf, PendingCall, Timeout, type Timing } from "tidegate/internal";
 import { requestError } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
-import { CONNECT_MS, type Endpoint, RejectedError } from "./endpoint.ts";
+import { CONNECT_MS, type Endpoint, NotExecutedError } from "./endpoint.ts";
 import type { Mirror } from "./mirror.ts";
 import { type BatchAnswer, type BatchReply, MAX_BYTES, MAX_CALLS } from "./protocol.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
 
-interface OpenBatch {
+/** If a call's timeout ends, whether it rejects, or waits for a late answer. The latter needs a timeout outside. */
+export type AfterTimeout = "reject" | "keep-waiting";
+
+/** Shorter JSON is not encoded to measure it. Each code unit is assumed to have the maximum of three bytes. */
+const MIN_MEASURED_LENGTH = 1_000;
+
+/** For `late`: the call was sent, and no answer will arrive. */
+const LOST_ANSWER: BatchAnswer = {};
+
+interface Batch {
   /** In JSON. */
   readonly calls: string[];
-  requests: number;
+  requestCount: number;
   bytes: number;
+  /** Settles within the timeout. */
   readonly reply: Promise<BatchReply>;
-  /** The last request, which goes on after the timeout. */
+  /** The last HTTP request, which goes on after the timeout. */
   posted?: Promise<BatchReply>;
 }
 
 /** No endpoint has answered a batch. */
 export class UnavailableError extends TidegateError {
-  readonly #rest: Batches | undefined;
+  /** The endpoints that the batch has not tried, with the rest of its timeout. */
+  readonly #untried: Batches | undefined;
 
-  constructor(reasons: readonly string[], rest?: Batches) {
+  constructor(reasons: readonly string[], untried?: Batches) {
     super("STORE_UNAVAILABLE", `the service is unavailable (${reasons.join("; ")})`);
-    this.#rest = rest;
+    this.#untried = untried;
   }
 
   /** Sends a peek to the endpoints that the batch has not tried. Returns undefined if none answers in time. */
   async peek(request: CheckRequest): Promise<BatchAnswer | undefined> {
-    return this.#rest?.send({ method: "peek", body: fieldsOf(request) }, 1).catch(() => undefined);
+    return this.#untried
+      ?.send({ method: "peek", body: fieldsOf(request) }, 1)
+      .catch(() => undefined);
   }
 }
 
@@ -39,17 +52,18 @@ export class UnavailableError extends TidegateError {
 export interface BatchContext {
   readonly mirror: Mirror;
   readonly timing: Timing;
-  /** Returns the number of calls that were answered at full load. */
-  busyAnswers(): number;
+  /** The queue in front of the batches. Its `busyAnswers` counts the calls that were answered at full load. */
+  readonly queue: CallQueue;
 }
 
+/** Batches for one order of the endpoints. */
 export class Batches {
   readonly endpoints: readonly Endpoint[];
   readonly #context: BatchContext;
   readonly #timeoutMs: number;
   readonly #inFlight = new Set<Promise<BatchReply>>();
   /** The batch that accepts further calls. */
-  #open: OpenBatch | undefined;
+  #open: Batch | undefined;
   /** By endpoint: the batches that try it first. */
   readonly #preferring = new Map<string, Batches>();
 
@@ -62,54 +76,57 @@ export class Batches {
   /**
    * Sends a call with this number of requests.
    * @param late receives the answer if it arrives after the timeout, or an empty one if it is lost.
-   * @param waitsOn whether to return a late answer instead. The caller then needs a timeout of its own.
    * @throws TidegateError STORE_UNAVAILABLE without an answer in time; INVALID_REQUEST if the call is too large.
    */
   async send(
     call: object,
-    requests: number,
+    requestCount: number,
     late?: (answer: BatchAnswer) => void,
-    waitsOn = false,
+    afterTimeout: AfterTimeout = "reject",
   ): Promise<BatchAnswer> {
     const json = JSON.stringify(call);
-    // A code unit has at most three bytes.
-    const bytes = json.length < 1_000 ? 3 * json.length : new TextEncoder().encode(json).length;
-    if (bytes > MAX_BYTES)
+    const bytes = maxBytesOf(json);
+    if (bytes > MAX_BYTES) {
       throw requestError("requests", `at most ${MAX_BYTES} bytes in JSON`, bytes);
-    const count = Math.max(requests, 1);
-    let batch = this.#open;
-    if (
-      batch === undefined ||
-      batch.requests + count > MAX_CALLS ||
-      batch.bytes + bytes > MAX_BYTES
-    ) {
-      batch = this.#begin();
     }
-    batch.requests += count;
+
+    const count = Math.max(requestCount, 1);
+    const batch = this.#batchWithRoom(count, bytes);
+    const index = batch.calls.length;
+    batch.calls.push(json);
+    batch.requestCount += count;
     batch.bytes += bytes;
-    const index = batch.calls.push(json) - 1;
+
     try {
+      // An endpoint accepts only a reply with an answer for each call.
       return (await batch.reply).answers[index]!;
     } catch (error) {
-      const lateAnswer = batch.posted?.then(
+      if (batch.posted === undefined) throw error;
+
+      const lateAnswer = batch.posted.then(
         ({ answers }) => answers[index]!,
         (cause) => {
-          if (!(cause instanceof RejectedError)) late?.({});
+          if (!(cause instanceof NotExecutedError)) late?.(LOST_ANSWER);
           throw error;
         },
       );
-      if (waitsOn && lateAnswer) return lateAnswer;
-      lateAnswer?.then(late, () => undefined);
+      if (afterTimeout === "keep-waiting") return lateAnswer;
+      lateAnswer.then(late, () => undefined);
       throw error;
     }
   }
 
   /** Returns batches that try this endpoint before the others. */
   preferring(url: string | undefined): Batches {
-    if (url === undefined || url === this.endpoints[0]!.url) return this;
-    const order = this.endpoints.toSorted((a, b) => Number(b.url === url) - Number(a.url === url));
-    const batches = this.#preferring.get(url) ?? new Batches(order, this.#context, this.#timeoutMs);
-    this.#preferring.set(url, batches);
+    if (url === undefined || url === this.endpoints[0]?.url) return this;
+
+    let batches = this.#preferring.get(url);
+    if (batches === undefined) {
+      const preferred = this.endpoints.filter((endpoint) => endpoint.url === url);
+      const others = this.endpoints.filter((endpoint) => endpoint.url !== url);
+      batches = new Batches([...preferred, ...others], this.#context, this.#timeoutMs);
+      this.#preferring.set(url, batches);
+    }
     return batches;
   }
 
@@ -120,7 +137,8 @@ export class Batches {
 
   /** If the endpoint in use is new, and so has more time: returns a promise for the end of the batches in flight. */
   connecting(): Promise<void> | undefined {
-    if (!this.endpoints.find(({ circuit }) => !circuit.isOpen)?.isNew) return undefined;
+    const inUse = this.endpoints.find(({ circuit }) => !circuit.isOpen);
+    if (!inUse?.isNew) return undefined;
     return Promise.allSettled(this.#inFlight).then(() => undefined);
   }
 
@@ -130,34 +148,47 @@ export class Batches {
     for (const endpoint of this.endpoints) endpoint.close();
   }
 
-  #begin(): OpenBatch {
+  #batchWithRoom(requestCount: number, bytes: number): Batch {
+    const open = this.#open;
+    if (open === undefined) return this.#begin();
+
+    const fits = open.requestCount + requestCount <= MAX_CALLS && open.bytes + bytes <= MAX_BYTES;
+    return fits ? open : this.#begin();
+  }
+
+  /** Opens a batch, which is sent at the end of this tick. */
+  #begin(): Batch {
     const reply = new Promise<BatchReply>((resolve) => {
       this.#context.timing.scheduler.afterTick(() => {
         if (this.#open === batch) this.#open = undefined;
         resolve(this.#exchange(batch).finally(() => this.#inFlight.delete(reply)));
       });
     });
-    const batch: OpenBatch = { calls: [], requests: 0, bytes: 0, reply };
+    const batch: Batch = { calls: [], requestCount: 0, bytes: 0, reply };
     // A batch that an edge runtime cancels would stay in the set.
     if (IS_PROCESS) this.#inFlight.add(reply);
     this.#open = batch;
     return batch;
   }
 
-  async #exchange(batch: OpenBatch): Promise<BatchReply> {
-    const { timing, busyAnswers } = this.#context;
+  /** Tries the endpoints in order, within one timeout. */
+  async #exchange(batch: Batch): Promise<BatchReply> {
+    const { timing, queue } = this.#context;
     const { clock } = timing;
-    const answersBefore = busyAnswers();
+    const answersBefore = queue.busyAnswers;
     const reasons: string[] = [];
     let spentMs = 0;
+
     for (const [index, endpoint] of this.endpoints.entries()) {
       const leftMs = Math.max(this.#timeoutMs, endpoint.isNew ? CONNECT_MS : 0) - spentMs;
       if (leftMs <= 0) break;
+
       const { generation, reason } = endpoint.circuit;
-      if (!endpoint.maySend()) {
+      if (!endpoint.requestSend()) {
         reasons.push(`${endpoint.url}: ${reason}`);
         continue;
       }
+
       const startedAt = clock.now();
       try {
         const reply = await this.#post(endpoint, batch, leftMs);
@@ -165,11 +196,14 @@ export class Batches {
         return reply;
       } catch (error) {
         // If other calls of its burst were answered, the service is only busy, and the circuit must stay closed.
-        if (error instanceof RejectedError || busyAnswers() === answersBefore)
-          endpoint.failed(generation, messageOf(error));
+        const isOnlyBusy =
+          !(error instanceof NotExecutedError) && queue.busyAnswers !== answersBefore;
+        if (!isOnlyBusy) endpoint.failed(generation, messageOf(error));
+
         reasons.push(`${endpoint.url}: ${messageOf(error)}`);
         spentMs += Math.max(Math.ceil((clock.now() - startedAt) / 1_000), 0);
-        if (error instanceof RejectedError || batch.calls.length === 0) continue;
+        if (error instanceof NotExecutedError || batch.calls.length === 0) continue;
+
         // The endpoint may have carried the calls out, so they are not sent again.
         const restMs = this.#timeoutMs - spentMs;
         if (restMs <= 0) break;
@@ -180,21 +214,28 @@ export class Batches {
     throw new UnavailableError(reasons);
   }
 
-  #post(endpoint: Endpoint, batch: OpenBatch, timeoutMs: number): Promise<BatchReply> {
+  #post(endpoint: Endpoint, batch: Batch, timeoutMs: number): Promise<BatchReply> {
     const { mirror, timing } = this.#context;
     const timeout = new Timeout(timeoutMs, { ...timing, store: { connecting: () => undefined } });
     batch.posted = endpoint.post(batch.calls, mirror.version).then((reply) => {
-      if (endpoint !== this.endpoints[0])
+      if (endpoint !== this.endpoints[0]) {
         for (const answer of reply.answers) answer.url = endpoint.url;
+      }
       if (reply.catalog !== undefined) mirror.update(reply.catalog);
       return reply;
     });
-    return new PendingCall(timeout, BATCHES, batch).wait(batch.posted);
+    return new PendingCall(timeout, RETHROW, batch).wait(batch.posted);
   }
 }
 
-const BATCHES = {
-  fallback(_batch: OpenBatch, error: Error): BatchReply {
+/** Makes a PendingCall reject at its timeout, instead of falling back. */
+const RETHROW = {
+  fallback(_batch: Batch, error: Error): BatchReply {
     throw error;
   },
 };
+
+function maxBytesOf(json: string): number {
+  if (json.length < MIN_MEASURED_LENGTH) return 3 * json.length;
+  return new TextEncoder().encode(json).length;
+}

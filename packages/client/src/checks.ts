@@ -12,38 +12,53 @@ import {
   withId,
 } from "./request-bodies.ts";
 
+/** Each method validates its arguments, calls the service, and says how the fallback would decide. */
 export function createChecks(remote: Remote) {
   const { mirror } = remote;
-  const checkAlone = (body: RequestsBody, id: string | undefined, denials: RequestDenials) =>
+  const checkInFallback = (body: RequestsBody, id: string | undefined, denials: RequestDenials) =>
     mirror.decide(body, denials, (limiter, known) => limiter.check(known, { id }));
+
   return {
     check: (requests, options, hints?: QueueHints) =>
       runCall("check", options, async () => {
-        const asked = requestsBody(requests);
-        if (options?.chargeDenied)
+        const body = requestsBody(requests);
+        if (options?.chargeDenied) {
           throw requestError("chargeDenied", "left out for a client", true);
-        const fallback = (denials: RequestDenials) => checkAlone(asked, options?.id, denials);
-        const call = { method: "check", body: withId(asked, options?.id) } as const;
-        return remote.reported(await remote.call<Decision>(call, { fallback, ...hints }), asked);
+        }
+
+        const fallback = (denials: RequestDenials) => checkInFallback(body, options?.id, denials);
+        const call = { method: "check", body: withId(body, options?.id) } as const;
+        const decision = await remote.call<Decision>(call, { fallback, ...hints });
+        remote.report(decision, body);
+        return decision;
       }),
+
+    // A client can never decide without waiting. It still rejects a wrong call, as the library does.
     checkNow(requests) {
       remote.requireOpen();
       requestsBody(requests);
       return undefined;
     },
+
     checkEach: (all, options) =>
       runCall("checkEach", options, async () => {
         const requests = bodiesWithIds(all);
         const fallback = (denials: RequestDenials) =>
           Promise.all(
-            requests.map(({ id, ...request }, index) => checkAlone(request, id, [denials[index]])),
+            requests.map(({ id, ...request }, index) =>
+              checkInFallback(request, id, [denials[index]]),
+            ),
           );
         const decisions = await remote.call(
           { method: "checkEach", body: { requests } },
           { fallback },
         );
-        return decisions.map((decision, index) => remote.reported(decision, requests[index]!));
+
+        for (const [index, decision] of decisions.entries())
+          remote.report(decision, requests[index]!);
+        return decisions;
       }),
+
     peek: (request, options) =>
       runCall("peek", options, () => {
         const body = checkBody(request);

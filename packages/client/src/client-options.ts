@@ -68,39 +68,58 @@ const OPTIONS = [
 ];
 const TIMEOUT = { range: "from 1ms to 1m", maxMs: 60_000 };
 const MAX_URLS = 16;
+const MAX_CLIENTS = 10_000;
 
 /** @throws TidegateError INVALID_OPTION */
 export function readSettings(options: ClientOptions): ClientSettings {
   validateOptions("createClient", options, OPTIONS);
-  const { token, timeout = "250ms", onServiceFailure, expectedClients = 1, fetch } = options;
+  const {
+    timeout = "250ms",
+    onServiceFailure,
+    expectedClients = 1,
+    initialPolicies = {},
+    fetch,
+  } = options;
+
   const urls = [options.url].flat();
-  if (urls.length === 0 || urls.length > MAX_URLS)
+  if (urls.length === 0 || urls.length > MAX_URLS) {
     throw optionError("url", `1 to ${MAX_URLS} URLs`, urls.length);
-  for (const url of urls) validateUrl(url, options);
-  rejectPlaceholder("token", token);
-  if (token !== undefined && !(typeof token === "string" && /^[!-~]+$/.test(token))) {
-    const remedy = "check for a trailing newline";
-    throw invalid({ path: ["token"], expected: "printable ASCII without spaces", remedy });
   }
-  if (onServiceFailure !== undefined)
+  for (const url of urls) validateUrl(url, options);
+  validateToken(options.token);
+
+  if (onServiceFailure !== undefined) {
     validateWord("onServiceFailure", onServiceFailure, FAILURE_ANSWERS);
-  positiveInteger("expectedClients", expectedClients, 10_000);
-  if (fetch !== undefined && typeof fetch !== "function")
+  }
+  positiveInteger("expectedClients", expectedClients, MAX_CLIENTS);
+  if (fetch !== undefined && typeof fetch !== "function") {
     throw optionError("fetch", "a function", fetch);
-  const { initialPolicies = {} } = options;
-  if (typeof initialPolicies !== "object" || initialPolicies === null)
+  }
+  if (typeof initialPolicies !== "object" || initialPolicies === null) {
     throw optionError("initialPolicies", "an object", initialPolicies);
+  }
   validateTelemetry(options.telemetry);
   validateFallback(options);
+
   return { ...options, urls, timeoutMs: parseBoundedDuration("timeout", timeout, TIMEOUT) };
+}
+
+function validateToken(token: string | undefined): void {
+  rejectPlaceholder("token", token);
+  if (token === undefined || (typeof token === "string" && /^[!-~]+$/.test(token))) return;
+
+  const remedy = "check for a trailing newline";
+  throw invalid({ path: ["token"], expected: "printable ASCII without spaces", remedy });
 }
 
 function validateFallback(options: ClientOptions): void {
   const { localFallback, onServiceFailure, expectedClients, initialPolicies } = options;
   if (typeof localFallback === "function") return;
+
   const isNeeded =
     hasFallback(onServiceFailure) || (expectedClients ?? initialPolicies) !== undefined;
   if (!isNeeded && localFallback === undefined) return;
+
   const expected = 'the localFallback function exported by "tidegate-client"';
   const remedy =
     'expectedClients, initialPolicies and onServiceFailure: "local" or "share" need it';
@@ -110,8 +129,9 @@ function validateFallback(options: ClientOptions): void {
 function validateUrl(url: unknown, { fetch }: ClientOptions): void {
   const text = typeof url === "string" ? url : "";
   if (text.startsWith("unix:/")) {
-    if (!IS_PROCESS)
+    if (!IS_PROCESS) {
       throw optionError("url", "an HTTP URL, because this runtime has no Unix sockets", url);
+    }
     if (fetch !== undefined) throw optionError("fetch", "left out for a Unix socket", fetch);
   } else if (text.includes("@")) {
     const remedy = "use the token option instead";

@@ -13,13 +13,16 @@ import { messageOf } from "tidegate/internal/platform";
 import type { ClientSettings } from "./client-options.ts";
 import { type BatchReply, isRejection, type ServiceProblem } from "./protocol.ts";
 import { IS_PROCESS } from "./runtime/platform.ts";
-import { type BatchTransport, createTransport, isUnsent } from "./transport.ts";
+import { type BatchTransport, causeOf, createTransport, isUnsent } from "./transport.ts";
 
 /** Time to open a connection. A request goes on this long after its timeout, to keep its connection for the next. */
 export const CONNECT_MS = 1_000;
 
+const HTTP_OK = 200;
+const HTTP_UNAUTHORIZED = 401;
+
 /** The service has not carried out the batch, so another endpoint may receive it. */
-export class RejectedError extends Error {}
+export class NotExecutedError extends Error {}
 
 export class Endpoint {
   /** Whether no batch has succeeded or failed yet. */
@@ -29,7 +32,7 @@ export class Endpoint {
   readonly circuit: Circuit;
   readonly url: string;
   readonly #timeoutMs: number;
-  readonly #isOnly: boolean;
+  readonly #isOnlyEndpoint: boolean;
   readonly #timing: Timing;
   readonly #transport: BatchTransport;
   readonly #inFlight = new Set<AbortController>();
@@ -37,12 +40,16 @@ export class Endpoint {
   constructor(url: string, settings: ClientSettings, timing: Timing, telemetry: InternalTelemetry) {
     this.url = url;
     this.#timeoutMs = settings.timeoutMs;
-    this.#isOnly = settings.urls.length === 1;
+    this.#isOnlyEndpoint = settings.urls.length === 1;
     this.#timing = timing;
     this.#transport = createTransport(url, settings);
+
+    // The circuit is that of the library, which takes this endpoint for its store.
     // An edge runtime would cancel the timer of a probe, and the circuit would stay open. There, calls are the probes.
     const store = {
-      ping: async () => void (await this.post([])),
+      ping: async () => {
+        await this.post([]);
+      },
       isServerless: !IS_PROCESS,
       restsWhenIdle: IS_PROCESS,
       busyAnswers: 0,
@@ -52,14 +59,14 @@ export class Endpoint {
     this.circuit = new Circuit(url, settings.timeoutMs, options);
   }
 
-  /** Returns whether a batch may be sent now. */
-  maySend(): boolean {
+  /** Returns whether a batch may be sent now. If the circuit is open, this also starts a probe that is due. */
+  requestSend(): boolean {
     this.circuit.wake();
     if (!IS_PROCESS) this.circuit.beginTrialIfDue();
     return this.circuit.state === "closed";
   }
 
-  /** Counts a batch that was answered in time. */
+  /** Counts a batch that was answered in time. `generation` is that of the circuit when the batch was sent. */
   succeeded(generation: number): void {
     this.isNew = false;
     this.circuit.countSuccess(generation);
@@ -75,16 +82,20 @@ export class Endpoint {
 
   /**
    * Sends calls, each in JSON.
-   * @throws RejectedError, or another Error if the service may have carried them out.
+   * @throws NotExecutedError, or another Error if the service may have carried them out.
    */
   async post(calls: readonly string[], catalogVersion = ""): Promise<BatchReply> {
     const body = `{"calls":[${calls.join()}],"catalogVersion":${JSON.stringify(catalogVersion)}}`;
     const { status, text } = await outsideRequest(() => this.#request(body));
-    const reply = parse(text);
-    if (status === 200 && reply?.answers?.length === calls.length) return reply as BatchReply;
+    const reply = parseReply(text);
+    if (status === HTTP_OK && reply?.answers?.length === calls.length) return reply as BatchReply;
+
     const message = `HTTP ${status}: ${reply?.detail ?? "the response is not from Tidegate"}`;
-    if (status === 401) this.rejection = message;
-    throw status === 401 || isRejection(reply) ? new RejectedError(message) : new Error(message);
+    if (status === HTTP_UNAUTHORIZED) {
+      this.rejection = message;
+      throw new NotExecutedError(message);
+    }
+    throw isRejection(reply) ? new NotExecutedError(message) : new Error(message);
   }
 
   close(): void {
@@ -96,30 +107,32 @@ export class Endpoint {
   async #request(body: string): ReturnType<BatchTransport["post"]> {
     const request = new AbortController();
     const timeoutMs = this.#timeoutMs + CONNECT_MS;
-    const cancel = afterSteps(this.#timing.timer, timeoutMs, () => request.abort());
+    const cancelTimeout = afterSteps(this.#timing.timer, timeoutMs, () => request.abort());
     // A request that an edge runtime cancels would stay in the set.
     if (IS_PROCESS) this.#inFlight.add(request);
+
     const post = () => this.#transport.post(body, request.signal);
     try {
       return await post().catch((error) => {
         // Nothing was sent. If there are other endpoints, the remaining time is theirs.
-        if (this.#isOnly && isConnectTimeout(Object(error).cause ?? error)) return post();
+        if (this.#isOnlyEndpoint && isConnectTimeout(causeOf(error))) return post();
         throw error;
       });
     } catch (error) {
       if (request.signal.aborted) throw new Error(`no answer within ${timeoutMs} ms`);
-      // The message of fetch is "fetch failed". If a name has several addresses, that of node:http is empty.
-      const cause = Object(error).cause ?? error;
+
+      // If a name has several addresses, the error of node:http has an empty message.
+      const cause = causeOf(error);
       const reason = messageOf(cause) || cause.code;
-      throw isUnsent(error) ? new RejectedError(reason) : new Error(reason);
+      throw isUnsent(error) ? new NotExecutedError(reason) : new Error(reason);
     } finally {
-      cancel();
+      cancelTimeout();
       this.#inFlight.delete(request);
     }
   }
 }
 
-function parse(text: string): Partial<BatchReply & ServiceProblem> | undefined {
+function parseReply(text: string): Partial<BatchReply & ServiceProblem> | undefined {
   try {
     return JSON.parse(text) ?? undefined;
   } catch {

@@ -4,7 +4,6 @@
 import type {
   CheckRequest,
   Decision,
-  KeyStatus,
   LimitChoice,
   Limiter,
   PolicyDescription,
@@ -31,7 +30,7 @@ const MAX_OVERRIDES = 10_000;
 export class Mirror {
   /** Version of the catalog; undefined until the service has sent one. */
   version: string | undefined;
-  /** It is `#uncounted` until `localFallback` has a policy to count. */
+  /** Decides during an outage. It is `#uncounted` until `localFallback` has a policy to count. */
   #offline: Offline;
   readonly #uncounted: Uncounted;
   readonly #createFallback: ReturnType<LocalFallback> | undefined;
@@ -42,12 +41,13 @@ export class Mirror {
   constructor(settings: ClientSettings, telemetry: InternalTelemetry) {
     this.#settings = settings;
     this.#telemetry = telemetry;
-    this.#offline = this.#uncounted = new Uncounted(settings);
+    this.#uncounted = new Uncounted(settings);
+    this.#offline = this.#uncounted;
     this.#createFallback = settings.localFallback?.(settings.expectedClients ?? 1);
     this.#openLimiter({ policies: settings.initialPolicies ?? {} });
   }
 
-  /** See Offline. */
+  /** The limiter of `localFallback`. It throws UNKNOWN_POLICY if the client does not count. */
   get limiter(): Limiter {
     return this.#offline.limiter;
   }
@@ -61,22 +61,23 @@ export class Mirror {
     denials: readonly (Decision | undefined)[],
     call: LocalCall<Result>,
   ): Promise<Result | Decision> {
+    // By request: its decision, or undefined if that needs the policy.
     const parts = [...denials];
-    for (const [index, request] of listIn(body).entries())
+    for (const [index, request] of listIn(body).entries()) {
       if (this.lacks(request.policy)) parts[index] ??= this.#decideWithoutPolicy(request);
+    }
     if (!("requests" in body)) return parts[0] ?? this.#offline.decide(body, call);
 
+    // A list is all or nothing, so after a denial the rest must take no units.
     const decided = parts.filter((part) => part !== undefined);
     const denial = decided.find(({ allowed }) => !allowed);
     if (denial !== undefined) return { ...denial, parts };
-    const open = body.requests.filter((_, index) => parts[index] === undefined);
-    if (open.length === 0) return { ...combineDecisions(decided), parts };
-    const decision = await this.#offline.decide(open, call);
-    const ofOpen = [...decision.parts!];
-    return {
-      ...withDegraded(decision, decided),
-      parts: parts.map((part) => part ?? ofOpen.shift()),
-    };
+
+    const undecided = body.requests.filter((_, index) => parts[index] === undefined);
+    if (undecided.length === 0) return { ...combineDecisions(decided), parts };
+
+    const decision = await this.#offline.decide(undecided, call);
+    return { ...withDegraded(decision, decided), parts: fillGaps(parts, decision.parts ?? []) };
   }
 
   #decideWithoutPolicy(request: CheckRequest): Decision {
@@ -85,13 +86,14 @@ export class Mirror {
   }
 
   /** Returns the denial of a request that was shed. Undefined if it needs none, as under a shadow policy. */
-  shed(request: CheckRequest): Decision | undefined {
+  denyOverload(request: CheckRequest): Decision | undefined {
     if (this.lacks(request.policy)) return undefined;
     const policy = this.#offline.describe(request.policy ?? "", request.key, request);
     const decision = decideUncounted(policy, request, "overload");
     return decision.allowed ? undefined : decision;
   }
 
+  /** Returns infinity if the limits of the request are unknown. */
   smallestLimitOf(request: CheckRequest): number {
     try {
       const { limits } = this.describe(request.policy ?? "", request.key, request);
@@ -114,16 +116,18 @@ export class Mirror {
     return !this.lacks(policy) && this.#offline.isLocal(policy);
   }
 
-  /** See Offline. */
+  /** Ends the fallback's blocks of the keys that the service has allowed. */
   observe(answer: BatchAnswer, askedAt: number): void {
     this.#offline.observe(answer, askedAt);
   }
 
+  /** Adopts the catalog of a reply. */
   update(catalog: PolicyCatalog): void {
     if (catalog.version === this.version) return;
     this.version = catalog.version;
     this.#warnWithoutFallback(catalog);
     this.#warnWithoutShare(catalog);
+
     try {
       this.#uncounted.update(catalog);
       this.#openLimiter(catalog);
@@ -138,27 +142,29 @@ export class Mirror {
     if (this.lacks(policy)) return { name: policy, limits: [], shadow: false };
     const common = this.#offline.describe(policy, key, choice);
     if (key === undefined || this.#overrides.size === 0) return common;
-    return this.#overrides.get(nameOf({ ...choice, policy, key })) ?? common;
+    return this.#overrides.get(overrideKeyOf({ ...choice, policy, key })) ?? common;
   }
 
   /** Stores the overrides of an answer, and deletes those that have ended. */
-  remember(requests: readonly CheckRequest[], { overrides }: BatchAnswer): void {
+  rememberOverrides(requests: readonly CheckRequest[], { overrides }: BatchAnswer): void {
     const known = this.#overrides;
     if (overrides === undefined && known.size === 0) return;
+
     for (const [index, request] of requests.entries()) {
-      const name = nameOf(request);
-      const own = overrides?.[index];
-      if (own) setNewest(known, name, own, MAX_OVERRIDES);
+      const name = overrideKeyOf(request);
+      const override = overrides?.[index];
+      if (override) setNewest(known, name, override, MAX_OVERRIDES);
       else known.delete(name);
     }
   }
 
   #warnWithoutFallback({ policies }: PolicyCatalog): void {
     const { localFallback, onServiceFailure } = this.#settings;
-    const names = Object.keys(policies).filter((name) =>
-      hasFallback(policies[name]!.onStoreFailure),
-    );
-    if (names.length === 0 || (localFallback ?? onServiceFailure) !== undefined) return;
+    const names = Object.entries(policies)
+      .filter(([, policy]) => hasFallback(policy.onStoreFailure))
+      .map(([name]) => name);
+    if (names.length === 0 || localFallback !== undefined || onServiceFailure !== undefined) return;
+
     const message =
       `These policies have onStoreFailure: local or share, but the client has no fallback: ${names.join(", ")}. ` +
       "While the service is unavailable, it allows their requests without counting them. Import localFallback " +
@@ -168,16 +174,18 @@ export class Mirror {
 
   #warnWithoutShare({ policies }: PolicyCatalog): void {
     const { expectedClients = 1, onServiceFailure } = this.#settings;
-    const answers = Object.values(policies).map(
+    const modes = Object.values(policies).map(
       (policy) => onServiceFailure ?? policy.onStoreFailure,
     );
-    if (expectedClients === 1 || answers.includes("share")) return;
+    if (expectedClients === 1 || modes.includes("share")) return;
+
     const message =
       `expectedClients: ${expectedClients} has no effect, because only the fallback "share" divides a limit. Set ` +
       'onStoreFailure or onServiceFailure to "share", or leave expectedClients out.';
     this.#telemetry.onWarning?.({ code: "TIDEGATE_NOTHING_TO_DIVIDE", message });
   }
 
+  /** Replaces the limiter of `localFallback` by one with these policies. Its counts stay. */
   #openLimiter(catalog: Omit<PolicyCatalog, "version" | "limits">): void {
     const { policies, defaultPolicy, region } = catalog;
     const { onServiceFailure } = this.#settings;
@@ -186,6 +194,7 @@ export class Mirror {
       { ...policy, onStoreFailure: onServiceFailure ?? policy.onStoreFailure },
     ]);
     if (this.#createFallback === undefined || entries.length === 0) return;
+
     const options = { policies: Object.fromEntries(entries), defaultPolicy, region };
     const onWarning = (warning: Warning) => {
       // The client reports this one itself.
@@ -195,17 +204,17 @@ export class Mirror {
   }
 }
 
-function nameOf({ policy, key, plan, limits }: CheckRequest): string {
+function overrideKeyOf({ policy, key, plan, limits }: CheckRequest): string {
   return countedKey(JSON.stringify([policy, key, plan, limits]));
 }
 
-/** Returns the decision of a peek if it is a denial. */
-export function denialOf({
-  limits,
-  plan,
-  override,
-  estimated,
-  ...decision
-}: KeyStatus): Decision | undefined {
-  return decision.allowed ? undefined : decision;
+/** Replaces each undefined entry of `parts` by the next one of `rest`. */
+function fillGaps(
+  parts: readonly (Decision | undefined)[],
+  rest: readonly (Decision | undefined)[],
+): (Decision | undefined)[] {
+  const remaining = rest.values();
+  const filled = [];
+  for (const part of parts) filled.push(part ?? remaining.next().value);
+  return filled;
 }

@@ -17,6 +17,9 @@ import type { LocalFallback } from "./local-fallback.ts";
 import type { BatchAnswer, PolicyCatalog } from "./protocol.ts";
 import { decideUncounted } from "./uncounted.ts";
 
+/** In a catalog, the name of the limits for requests without a plan. */
+const NO_PLAN = "";
+
 /** The caller's call, such as a check or a reservation, for a limiter in the client. */
 export type LocalCall<Result> = (limiter: Limiter, requests: Requests) => Promise<Result>;
 
@@ -28,7 +31,7 @@ export interface Offline {
   decide<Result>(requests: Requests, call: LocalCall<Result>): Promise<Result | Decision>;
   /** Whether `limiter` refunds and resets the keys of a policy in place of the service. */
   isLocal(policy: string | undefined): boolean;
-  /** Ends the client's own blocks of the keys that the service has allowed. */
+  /** Ends the fallback's blocks of the keys that the service has allowed. */
   observe(answer: BatchAnswer, askedAt: number): void;
 }
 
@@ -41,18 +44,21 @@ export function createCounting(fallback: ReturnType<ReturnType<LocalFallback>>):
     describe: (policy, key, choice) => limiter.describe(policy, key, choice),
     decide: (requests, call) => call(limiter, requests),
     observe({ result }, askedAt) {
-      for (const answer of [result].flat() as Decision[])
-        for (const decision of answer.parts ?? [answer])
+      // The result of checkEach is an array, and that of a list has parts.
+      for (const whole of [result].flat() as Decision[]) {
+        for (const decision of whole.parts ?? [whole]) {
           if (decision && isCounted(decision)) fallback.observe(decision, askedAt);
+        }
+      }
     },
   };
 }
 
-/** Without it, each policy allows or denies all requests. */
+/** Without `localFallback`, each policy allows or denies all requests. */
 export class Uncounted implements Offline {
   readonly #settings: ClientSettings;
   #catalog: PolicyCatalog | undefined;
-  /** By policy, and by plan: "" for none. */
+  /** By policy, and then by plan. */
   readonly #descriptions = new Map<string, Map<string, PolicyDescription>>();
 
   constructor(settings: ClientSettings) {
@@ -64,8 +70,9 @@ export class Uncounted implements Offline {
     this.#descriptions.clear();
     for (const [name, { shadow = false }] of Object.entries(catalog.policies)) {
       const plans = new Map<string, PolicyDescription>();
-      for (const [plan, limits] of Object.entries(catalog.limits[name]!))
+      for (const [plan, limits] of Object.entries(catalog.limits[name]!)) {
         plans.set(plan, { name, limits: limits.map(({ id: _, ...limit }) => limit), shadow });
+      }
       this.#descriptions.set(name, plans);
     }
   }
@@ -73,15 +80,19 @@ export class Uncounted implements Offline {
   describe(policy: string, key?: string, choice: LimitChoice = {}): PolicyDescription {
     const all = this.#descriptions;
     if (all.size === 0) throw noPolicies();
-    const standard = key === undefined ? undefined : this.#catalog?.defaultPolicy;
-    const plans = all.get(policy) ?? all.get(standard ?? "");
+
+    // The default policy applies only to a request, which has a key.
+    const defaultPolicy = key === undefined ? undefined : this.#catalog?.defaultPolicy;
+    const plans = all.get(policy) ?? all.get(defaultPolicy ?? "");
     if (plans === undefined) {
       const message = unknownName("policy", policy, "this limiter", [...all.keys()]);
       throw new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
     }
-    const description = plans.get(choice.plan ?? "");
+
+    const description = plans.get(choice.plan ?? NO_PLAN);
     if (description !== undefined) return description;
-    const expected = `a plan of the policy ${plans.get("")!.name}`;
+
+    const expected = `a plan of the policy ${plans.get(NO_PLAN)!.name}`;
     const problem = { path: ["plan"], expected, got: show(choice.plan), isUnknownPlan: true };
     throw invalid(problem, "INVALID_REQUEST");
   }
@@ -89,14 +100,15 @@ export class Uncounted implements Offline {
   async decide(requests: Requests): Promise<Decision> {
     if ("key" in requests) return this.#decideOne(requests);
     const parts = requests.map((request) => this.#decideOne(request));
-    return { ...(parts.find(({ allowed }) => !allowed) ?? combineDecisions(parts)), parts };
+    const denial = parts.find(({ allowed }) => !allowed);
+    return { ...(denial ?? combineDecisions(parts)), parts };
   }
 
   #decideOne(request: CheckRequest): Decision {
     const policy = this.describe(request.policy ?? "", request.key, request);
-    const answer =
+    const mode =
       this.#settings.onServiceFailure ?? this.#catalog!.policies[policy.name]!.onStoreFailure;
-    return decideUncounted(policy, request, answer === "deny" ? "fail-closed" : "fail-open");
+    return decideUncounted(policy, request, mode === "deny" ? "fail-closed" : "fail-open");
   }
 
   get limiter(): never {

@@ -1,6 +1,6 @@
 // The messages of POST /v1/batch, as openapi.json of the service describes them.
 
-import type { LimitDescription, PolicyDescription, PolicyOptions } from "tidegate";
+import type { Decision, LimitDescription, PolicyDescription, PolicyOptions } from "tidegate";
 
 /** Bounds of one batch. The service allows a few more bytes, for the JSON around the calls. */
 export const MAX_CALLS = 100;
@@ -16,7 +16,7 @@ export interface BatchReply {
 /** The result of one call, or its problem. */
 export interface BatchAnswer {
   readonly result?: unknown;
-  /** For each request of the call: the limits of its key's override, or its own, or null. Absent if all are null. */
+  /** For each request of the call: the limits that replace those of its policy, or null. Absent if all are null. */
   readonly overrides?: readonly (PolicyDescription | null)[];
   readonly problem?: ServiceProblem;
   /** Added by the client: the endpoint that answered, unless that is the first. */
@@ -44,6 +44,11 @@ export interface PolicyCatalog {
   >;
   readonly defaultPolicy?: string;
   readonly region?: string;
+}
+
+/** Returns the results of an answer: one, or a list as for checkEach. Not every method returns a whole decision. */
+export function resultsIn({ result }: BatchAnswer): Partial<Decision>[] {
+  return [result ?? []].flat() as Partial<Decision>[];
 }
 
 /** Whether the service rejected the work before it took any units. */

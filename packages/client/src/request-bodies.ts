@@ -1,4 +1,5 @@
-// Checks requests as the library does, and keeps the fields that the service accepts.
+// Builds the bodies of calls. Each function validates its argument as the library does, throws INVALID_REQUEST if it is
+// wrong, and copies only the fields that the service accepts.
 
 import type { CheckRequest, Held, KeyRequest, Requests } from "tidegate";
 import {
@@ -18,17 +19,19 @@ import { MAX_REQUESTS } from "./protocol.ts";
 /** One request, or a list. */
 export type RequestsBody = CheckRequest | { readonly requests: readonly CheckRequest[] };
 
-/** @throws TidegateError INVALID_REQUEST, like all functions here. */
+/** For calls without a cost, such as reset. */
 export function keyBody(request: KeyRequest): KeyRequest {
   validateRequest(request);
   const { policy, key, plan, limits } = request;
-  if (policy !== undefined && typeof policy !== "string")
+  if (policy !== undefined && typeof policy !== "string") {
     throw requestError("policy", "a policy's name", policy);
+  }
   validateKey(key);
   rejectOtherFields(request);
   return { policy, key, plan, limits };
 }
 
+/** For one request with its cost. */
 export function checkBody(request: CheckRequest): CheckRequest {
   const { policy, key, plan, limits } = keyBody(request);
   const { cost } = request;
@@ -36,20 +39,24 @@ export function checkBody(request: CheckRequest): CheckRequest {
   return { policy, key, cost, plan, limits };
 }
 
+/** For check and reserve, which also take a list. */
 export function requestsBody(requests: Requests): RequestsBody {
   if (!Array.isArray(requests)) return checkBody(requests as CheckRequest);
   return { requests: bodiesOf(toRequestList(requests), checkBody) };
 }
 
-/** For checkEach. */
+/** For checkEach, whose requests each have an idempotency key. */
 export function bodiesWithIds(
   requests: readonly (CheckRequest & { readonly id?: string | undefined })[],
 ) {
   const bodies = bodiesOf(requests, (request) => withId(checkBody(withoutId(request)), request.id));
-  if (bodies.length <= MAX_REQUESTS) return bodies;
-  throw requestError("requests", `at most ${MAX_REQUESTS}`, bodies.length);
+  if (bodies.length > MAX_REQUESTS) {
+    throw requestError("requests", `at most ${MAX_REQUESTS}`, bodies.length);
+  }
+  return bodies;
 }
 
+/** Adds an idempotency key, if there is one. */
 export function withId<Body>(
   body: Body,
   id: string | undefined,
@@ -58,6 +65,7 @@ export function withId<Body>(
   return id === undefined ? (body as Body & {}) : { ...body, id };
 }
 
+/** For settle and extend. */
 export function heldBody(held: Held): Held {
   validateRequest(held);
   const { id, ttlMs } = held;
@@ -70,6 +78,7 @@ export function listIn(body: RequestsBody): readonly CheckRequest[] {
   return "requests" in body ? body.requests : [body];
 }
 
+/** Maps a list through validateRequests(), so that an error names the position of the wrong request. */
 function bodiesOf<Request, Body>(
   requests: readonly Request[],
   bodyOf: (request: Request) => Body,

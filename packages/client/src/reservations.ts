@@ -1,10 +1,13 @@
-// reserve, settle and extend over the network.
+// reserve, settle and extend over the network. A reservation is held by the service or, if that was unavailable, by
+// the fallback in the client.
 
 import type { Held, Reservation, Settlement, Used } from "tidegate";
 import {
   createSystemId,
+  holdsNothing,
   isReported,
   isUnavailable,
+  NOTHING_HELD,
   type Reservations,
   runCall,
   validateCost,
@@ -15,60 +18,66 @@ import type { Remote, RequestDenials } from "./remote.ts";
 import { heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
 import { failOpen } from "./uncounted.ts";
 
-export function createReservations(
-  remote: Remote,
-  settling: (held: Held, result: Promise<Settlement>) => Promise<Settlement>,
-) {
-  const { mirror } = remote;
+/** Receives each settlement as it starts, so that waiting jobs can be woken when it ends. */
+type FollowSettlement = (held: Held, result: Promise<Settlement>) => Promise<Settlement>;
+
+export function createReservations(remote: Remote, follow: FollowSettlement): Reservations {
   const calls: Reservations = {
-    reserve: (requests, options = {}, { maxQueueMs, ...hints } = {}) =>
-      runCall("reserve", options, async () => {
-        const { id, ttl, signal } = options;
-        rejectBareNumber("ttl", ttl);
-        const asked = requestsBody(requests);
-        const fallback = async (denials: RequestDenials): Promise<Reservation> => ({
-          id: id ?? createSystemId(),
-          ttlMs: 0,
-          permitTtlMs: 0,
-          ...(await mirror.decide(asked, denials, (limiter, known) =>
-            (limiter as Reservations).reserve(known, { id, ttl }, hints),
-          )),
-          requests: listIn(asked),
-        });
-        const newId = id === undefined ? createSystemId() : undefined;
-        // The caller never receives the new id of a late, lost or aborted reservation, so only this call can end it.
-        const end = (held: Held, used?: number) => {
-          if (id === undefined && held.ttlMs !== 0) calls.settle(held, used).catch(() => undefined);
-        };
-        const body = { ...withId(asked, id), ttl, ...hints, newId };
-        const late = async (granted: Reservation | undefined) => {
-          const isUsed = (await answer.catch(() => undefined))?.allowed;
-          end(granted ?? { ...asked, id: newId!, ttlMs: MAX_RECORD_MS }, isUsed ? undefined : 0);
-        };
-        const answer: Promise<Reservation> = remote.call(
-          { method: "reserve", body },
-          { fallback, late, maxQueueMs },
-        );
-        const reservation = await answer;
-        if (signal?.aborted) end(reservation, 0);
-        return !isReported(reservation, hints.waiter) || "provisional" in reservation
-          ? reservation
-          : remote.reported(reservation, asked);
-      }),
-    settle: (held, used, options) =>
-      settling(
-        held,
-        runCall("settle", options, () => settle(remote, held, used)),
-      ),
-    extend: (held, options) =>
-      runCall("extend", options, async () => {
-        const body = heldBody(withoutFailOpen(held));
-        return (
-          (await remote.inFallback((local) => local.extend(body))) ??
-          remote.send({ method: "extend", body }, { held })
-        );
-      }),
+    reserve: (requests, options = {}, hints = {}) =>
+      runCall("reserve", options, () => reserve(requests, options, hints)),
+    settle: (held, used, options) => {
+      const result = runCall("settle", options, () => settle(remote, held, used));
+      return follow(held, result);
+    },
+    extend: (held, options) => runCall("extend", options, () => extend(remote, held)),
   };
+
+  async function reserve(
+    ...[requests, options = {}, allHints = {}]: Parameters<Reservations["reserve"]>
+  ): Promise<Reservation> {
+    const { id, ttl, signal } = options;
+    const { maxQueueMs, ...hints } = allHints;
+    rejectBareNumber("ttl", ttl);
+    const requested = requestsBody(requests);
+    // Unless the caller has chosen an id, the client does. So it can settle even if the answer is lost.
+    const newId = id === undefined ? createSystemId() : undefined;
+
+    const fallback = async (denials: RequestDenials): Promise<Reservation> => {
+      const unheld = { id: id ?? createSystemId(), ...NOTHING_HELD };
+      const decision = await remote.mirror.decide(requested, denials, (limiter, known) =>
+        (limiter as Reservations).reserve(known, { id, ttl }, hints),
+      );
+      return { ...unheld, ...decision, requests: listIn(requested) };
+    };
+
+    // The caller never receives `newId` for a late or lost reservation, so only this call can end it.
+    const late = async (granted: Reservation | undefined) => {
+      const returned = await pending.catch(() => undefined);
+      if (newId === undefined) return;
+
+      const orphan = granted ?? { ...requested, id: newId, ttlMs: MAX_RECORD_MS };
+      // If the fallback has let the work run, its estimate stays charged.
+      settleInBackground(orphan, returned?.allowed ? undefined : 0);
+    };
+
+    const body = { ...withId(requested, id), ttl, ...hints, newId };
+    const handlers = { fallback, late, maxQueueMs };
+    const pending: Promise<Reservation> = remote.call({ method: "reserve", body }, handlers);
+    const reservation = await pending;
+
+    // Nor does a caller who has aborted receive it.
+    if (signal?.aborted && newId !== undefined) settleInBackground(reservation, 0);
+
+    if (isReported(reservation, hints.waiter) && !("provisional" in reservation)) {
+      remote.report(reservation, requested);
+    }
+    return reservation;
+  }
+
+  function settleInBackground(held: Held, used: number | undefined): void {
+    if (!holdsNothing(held)) calls.settle(held, used).catch(() => undefined);
+  }
+
   return calls;
 }
 
@@ -76,31 +85,45 @@ export function createReservations(
 async function settle(remote: Remote, reservation: Held, used: Used): Promise<Settlement> {
   const held = heldBody(reservation);
   // JSON would turn NaN into null, which keeps the estimate.
-  for (const cost of [used].flat()) if (cost !== undefined) validateCost(cost, "used");
+  for (const cost of [used].flat()) {
+    if (cost !== undefined) validateCost(cost, "used");
+  }
+
   const local = await remote.inFallback((limiter) => limiter.settle(held, used));
+  if (local !== undefined) return local;
+
   const post = (used: Used) => {
     const body = { ...held, used };
     return remote.send<Settlement>({ method: "settle", body }, { held: reservation });
   };
+
   let attempts = 0;
-  const send = async () => {
+  const attempt = async () => {
     attempts += 1;
     try {
       return await post(used);
     } catch (error) {
       if (attempts === 1 || isUnavailable(error)) throw error;
-      // The caller has moved on and cannot correct it, so at least release the permits.
+
+      // The service has rejected a retry. The caller has moved on and cannot correct it, so release the permits.
       const message = `A pending settlement was rejected, and the estimate stays charged: ${messageOf(error)}`;
       remote.telemetry.onWarning?.({ code: "TIDEGATE_SETTLEMENT_LOST", message });
       return post(undefined);
     }
   };
-  return local ?? remote.resender.settle(held, send, () => failOpen(listIn(held)[0]!));
+  return remote.resender.settle(held, attempt, () => failOpen(listIn(held)[0]!));
+}
+
+async function extend(remote: Remote, reservation: Held): Promise<boolean> {
+  const body = heldBody(withoutFailOpen(reservation));
+  const local = await remote.inFallback((limiter) => limiter.extend(body));
+  return local ?? remote.send({ method: "extend", body }, { held: reservation });
 }
 
 /** Leaves out the requests of a list that were allowed without a count. They would seem to be lost. */
 function withoutFailOpen(held: Held): Held {
-  const { parts, requests } = Object(held) as Partial<Reservation>;
+  // The argument is not validated yet, so it may be anything.
+  const { parts, requests } = (held ?? {}) as Partial<Reservation>;
   const counted = requests?.filter((_, index) => parts?.[index]?.source !== "fail-open");
   return counted?.length ? { ...held, requests: counted } : held;
 }

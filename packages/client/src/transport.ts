@@ -16,19 +16,24 @@ export interface BatchTransport {
 const AGENT = { keepAlive: true, maxSockets: 64, timeout: 30_000 };
 
 export function createTransport(address: string, settings: ClientSettings): BatchTransport {
-  const { token } = settings;
-  const headers = {
-    "content-type": "application/json",
-    ...(token && { authorization: `Bearer ${token}` }),
-  };
+  const headers: Record<string, string> = { "content-type": "application/json" };
+  if (settings.token !== undefined) headers.authorization = `Bearer ${settings.token}`;
+
   if (address.startsWith("unix:")) {
-    return nodeTransport("http://localhost/v1/batch", {
-      headers,
-      socketPath: address.slice("unix:".length),
-    });
+    const socketPath = address.slice("unix:".length);
+    return nodeTransport("http://localhost/v1/batch", { headers, socketPath });
   }
+
   const url = `${address.replace(/\/$/, "")}/v1/batch`;
   if (IS_NODE && settings.fetch === undefined) return nodeTransport(url, { headers });
+  return fetchTransport(url, headers, settings);
+}
+
+function fetchTransport(
+  url: string,
+  headers: Record<string, string>,
+  settings: ClientSettings,
+): BatchTransport {
   return {
     async post(body, signal) {
       const { fetch = globalThis.fetch } = settings;
@@ -82,15 +87,32 @@ function nodeTransport(url: string, options: import("node:http").RequestOptions)
 const NO_CONNECTION = /^(ECONNREFUSED|ConnectionRefused|ENOENT|ENOTFOUND|EAI_AGAIN)$/;
 const BAD_CERTIFICATE = /^(CERT_|ERR_TLS_CERT_|UNABLE_TO_(VERIFY|GET_ISSUER)_)|SELF_SIGNED_CERT/;
 
+/** The fields of network errors that matter here. Each runtime sets only some. */
+interface NetworkError {
+  readonly code?: string;
+  readonly syscall?: string;
+  readonly cause?: NetworkError;
+  /** If a name has several addresses, Node reports one error for each. */
+  readonly errors?: readonly NetworkError[];
+}
+
+/** Returns the actual error behind one of post(). That of fetch says only "fetch failed". */
+export function causeOf(error: unknown): NetworkError {
+  const failure = error as NetworkError;
+  // A custom fetch may reject with anything, even undefined.
+  return failure?.cause ?? failure;
+}
+
 /** Whether an error of post() proves that the request was not sent. */
 export function isUnsent(error: unknown): boolean {
-  const { code, cause } = Object(error) as { code?: string; cause?: { code?: string } };
-  // If a name has several addresses, Node reports one error for each.
-  const failure = cause ?? error;
-  const attempts: unknown[] =
-    Object(failure).errors?.length > 0 ? Object(failure).errors : [failure];
-  if (attempts.every((attempt) => Object(attempt).syscall === "connect")) return true;
+  const outer = (error ?? {}) as NetworkError;
+  const failure = causeOf(outer);
+  const attempts = failure.errors?.length ? failure.errors : [failure];
+  if (attempts.every((attempt) => attempt?.syscall === "connect")) return true;
+
   // Deno sets no code.
-  if (String(cause).includes("client error (Connect)")) return true;
-  return [NO_CONNECTION, BAD_CERTIFICATE].some((codes) => codes.test(code ?? cause?.code ?? ""));
+  if (String(outer.cause).includes("client error (Connect)")) return true;
+
+  const code = outer.code ?? failure.code ?? "";
+  return NO_CONNECTION.test(code) || BAD_CERTIFICATE.test(code);
 }

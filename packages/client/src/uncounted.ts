@@ -32,9 +32,11 @@ export function decideUncounted(
   const isOpen = source === "fail-open";
   const decide = (limit: LimitDescription): Decision => {
     const cost = costOf(limit, request.cost);
-    // The description may not be that of the request's own limits.
+    // If the request brings its own limits, the description may not be theirs.
     const isHard = !limit.soft && request.limits === undefined;
-    const isNever = source === "fail-closed" && isHard && cost > limit.limit;
+    const exceedsLimit = source === "fail-closed" && isHard && cost > limit.limit;
+    const waitMs = exceedsLimit ? null : RETRY_MS;
+
     const isDenied = !isOpen && cost > 0;
     const allowed = shadow || !isDenied;
     return {
@@ -43,7 +45,7 @@ export function decideUncounted(
       limitName: limit.name,
       limit: limit.limit,
       remaining: isOpen ? limit.limit : 0,
-      retryAfterMs: allowed ? 0 : isNever ? null : RETRY_MS,
+      retryAfterMs: allowed ? 0 : waitMs,
       resetAfterMs: isOpen ? 0 : RETRY_MS,
       nearLimit: !isOpen,
       shadow: shadow && isDenied,

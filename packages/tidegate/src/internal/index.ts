@@ -8,6 +8,7 @@ export { runCall } from "../calls/abort.ts";
 export { contextOf } from "../calls/call-context.ts";
 export { createClosing } from "../calls/closing.ts";
 export { OpenCalls } from "../calls/open-calls.ts";
+export { holdsNothing, holdsPermits, NOTHING_HELD } from "../calls/reservations/holdings.ts";
 export { Resender } from "../calls/reservations/resender.ts";
 export type { Reservations } from "../calls/reservations/reservations.ts";
 export { createReadAll } from "../calls/usage/read-all.ts";

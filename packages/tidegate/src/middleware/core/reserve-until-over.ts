@@ -1,6 +1,7 @@
 // Decides a request for which a plain check is not enough: it may have to wait in a queue, hold a concurrency permit
 // while it runs, or be refunded afterwards. Such a request keeps a reservation until its response is over.
 
+import { holdsNothing, holdsPermits } from "../../calls/reservations/holdings.ts";
 import { scheduleSoon } from "../../calls/waiting/permit-wait.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import type { Limiter, Reservation } from "../../limiter.ts";
@@ -79,12 +80,4 @@ async function settle(
 
   // The response is over, so an error has nowhere to go. The units then stay charged.
   await limiter.settle(reservation, actualCost).catch(() => undefined);
-}
-
-function holdsNothing({ ttlMs }: Reservation): boolean {
-  return ttlMs === 0;
-}
-
-function holdsPermits({ permitTtlMs }: Reservation): boolean {
-  return permitTtlMs > 0;
 }

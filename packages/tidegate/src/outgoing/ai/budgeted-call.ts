@@ -5,6 +5,7 @@
 // So our callback hands the adapter a Turn, the permission to send. It waits until the adapter ends that turn, and then
 // settles.
 
+import { holdsNothing } from "../../calls/reservations/holdings.ts";
 import { scheduleSoon } from "../../calls/waiting/permit-wait.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import type { PolicyDescription, Reservation } from "../../limiter.ts";
@@ -155,7 +156,7 @@ export class BudgetedCall {
 
     const finalCosts = this.#pricing.finalCosts(this.#meter.measure(ending), reservedCosts);
     return options.limiter.settle(reservation, finalCosts).then(({ settled, pending }) => {
-      const wasHoldingUnits = reservation.ttlMs > 0;
+      const wasHoldingUnits = !holdsNothing(reservation);
       if (wasHoldingUnits && !settled && !pending) reporter.error(new Error(RESERVATION_LOST));
     }, reporter.error);
   }

@@ -1,0 +1,96 @@
+// usage, refund, reset, block and unblock over the network. The fallback has counts and blocks of its own, for outages,
+// so most changes are repeated there.
+
+import type { Clock, Limiter, Warning } from "tidegate";
+import {
+  createReadAll,
+  EXACT_KEY_WARNING,
+  looksLikePattern,
+  PatientReads,
+  readBlockMs,
+  runCall,
+} from "tidegate/internal";
+import type { Remote } from "./remote.ts";
+import { checkBody, keyBody, withId } from "./request-bodies.ts";
+import { createTiming, IS_PROCESS } from "./runtime/platform.ts";
+
+type KeyCalls = Pick<Limiter, "usage" | "refund" | "reset" | "block" | "unblock">;
+
+export function createKeyCalls(remote: Remote, clock: Clock): KeyCalls {
+  const { mirror } = remote;
+  const warnOnce = oncePerCode(remote);
+  const warnOfPattern = (key: string) => {
+    if (looksLikePattern(key)) warnOnce(EXACT_KEY_WARNING);
+  };
+
+  return {
+    usage: createUsage(remote),
+
+    refund: (request, options) =>
+      runCall("refund", options, () => {
+        const body = withId(checkBody(request), options?.id);
+        const local = () => mirror.limiter.refund(request, options);
+        return remote.call({ method: "refund", body }, { local });
+      }),
+
+    reset: (request, options) =>
+      runCall("reset", options, async () => {
+        const { limit, previous } = options ?? {};
+        const body = { ...keyBody(request), limit, previous };
+        // The fallback can reset only all limits of a key.
+        const local = () => mirror.limiter.reset(request);
+        const isWholeKey = limit === undefined;
+
+        await remote.call({ method: "reset", body }, isWholeKey ? { local } : undefined);
+        warnOfPattern(request.key);
+        if (isWholeKey) await inMirror(local);
+      }),
+
+    block: (request, duration, options) =>
+      runCall("block", options, async () => {
+        const ms = readBlockMs(duration, clock, warnOnce);
+        const body = { ...keyBody(request), duration: `${ms}ms` };
+
+        // The fallback blocks the key even if the service is unavailable.
+        await remote
+          .call({ method: "block", body })
+          .finally(() => inMirror(() => mirror.limiter.block(request, body.duration)));
+        warnOfPattern(request.key);
+      }),
+
+    unblock: (request, options) =>
+      runCall("unblock", options, async () => {
+        await remote.call({ method: "unblock", body: keyBody(request) });
+        warnOfPattern(request.key);
+        await inMirror(() => mirror.limiter.unblock(request));
+      }),
+  };
+}
+
+function createUsage(remote: Remote): Limiter["usage"] {
+  const reads = new PatientReads();
+  return createReadAll(createTiming().scheduler, (request) => {
+    const body = keyBody(request);
+    const read = () => remote.call({ method: "usage", body });
+    // In an edge runtime, no request may wait for the calls of another.
+    return IS_PROCESS ? () => reads.read(read) : read;
+  }) as Limiter["usage"];
+}
+
+/** Returns a function that reports the first warning with each code. */
+function oncePerCode(remote: Remote): (warning: Warning) => void {
+  const reported = new Set<string>();
+  return (warning) => {
+    if (!reported.has(warning.code)) remote.telemetry.onWarning?.(warning);
+    reported.add(warning.code);
+  };
+}
+
+/** Repeats a change for the fallback, which rejects it if it has no counts of that policy. */
+async function inMirror(change: () => Promise<void>): Promise<void> {
+  try {
+    await change();
+  } catch {
+    // The caller gets the result of the service.
+  }
+}
