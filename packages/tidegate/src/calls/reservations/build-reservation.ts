@@ -5,10 +5,10 @@
 
 import { isPermits } from "../../algorithms/dispatch.ts";
 import { type Decision, isCounted } from "../../decisions/decision.ts";
+import { NOTHING_HELD } from "../../decisions/holdings.ts";
 import type { CheckRequest, Reservation } from "../../limiter.ts";
 import type { CallPart, Outcome } from "../../ports/store.ts";
 import type { PartList } from "../requests/parts.ts";
-import { NOTHING_HELD } from "./holdings.ts";
 
 export interface ReservationTerms {
   readonly id: string;

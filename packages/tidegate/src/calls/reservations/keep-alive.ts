@@ -1,8 +1,8 @@
 // Keeps a reservation from expiring while its work runs, by extending it several times in each ttl.
 
+import { holdsNothing, holdsPermits } from "../../decisions/holdings.ts";
 import type { Limiter, Reservation } from "../../limiter.ts";
 import type { Timer } from "../../ports/timer.ts";
-import { holdsNothing, holdsPermits } from "./holdings.ts";
 
 /** More than one, so that a single failed call does not lose the reservation. */
 const EXTENSIONS_PER_TTL = 3;

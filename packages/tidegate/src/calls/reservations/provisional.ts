@@ -4,6 +4,7 @@
 // A store starts a block in the same step in which it denies. So we first ask it without `blockFor`. If another limit
 // denies the request, that is final, and we ask again to start the block.
 
+import { holdsNothing } from "../../decisions/holdings.ts";
 import type { Reservation } from "../../limiter.ts";
 import type { Awaitable } from "../../ports/awaitable.ts";
 import { denies } from "../../ports/parts.ts";
@@ -20,7 +21,6 @@ import {
   runAttempt,
 } from "./attempt.ts";
 import { buildEmptyReservation, buildReservation, copyRequests } from "./build-reservation.ts";
-import { holdsNothing } from "./holdings.ts";
 import { settle } from "./settlements.ts";
 
 export function reserveProvisionally(attempt: Attempt): Awaitable<Reservation> {

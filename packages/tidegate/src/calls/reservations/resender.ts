@@ -5,13 +5,13 @@
 // answer or the reservation has expired.
 
 import type { Decision } from "../../decisions/decision.ts";
+import { holdsNothing } from "../../decisions/holdings.ts";
 import { isUnavailable } from "../../errors.ts";
 import type { Held, Settlement } from "../../limiter.ts";
 import { requestsOf, toRequestList } from "../../policy/request.ts";
 import type { Clock } from "../../ports/clock.ts";
 import type { Warning } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
-import { holdsNothing } from "./holdings.ts";
 import { estimateBytes } from "./pending-size.ts";
 
 const ROUND_PAUSE_MS = 500;

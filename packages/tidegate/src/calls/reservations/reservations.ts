@@ -8,6 +8,7 @@
 //
 // A part is one counter that the call touches: that of a policy, a unit and a key.
 
+import { holdsNothing } from "../../decisions/holdings.ts";
 import type { Limiter, Requests, Reservation, ReserveOptions } from "../../limiter.ts";
 import type { ReserveHints } from "../../policy/hints.ts";
 import type { Awaitable } from "../../ports/awaitable.ts";
@@ -16,7 +17,6 @@ import type { CallContext } from "../call-context.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
 import { answerGivenUp, type WaiterAnswer } from "../waiting/waiter-answer.ts";
 import { createAttempt, deferBlocks, reportAndBuild, runAttempt } from "./attempt.ts";
-import { holdsNothing } from "./holdings.ts";
 import { reserveProvisionally } from "./provisional.ts";
 import { extend, settle } from "./settlements.ts";
 

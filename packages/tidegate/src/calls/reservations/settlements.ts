@@ -5,6 +5,7 @@
 // key) from its requests, under the limits that are in force now. Those may have changed since it was taken.
 
 import type { Decision } from "../../decisions/decision.ts";
+import { holdsNothing, seemsToHaveNoRecord } from "../../decisions/holdings.ts";
 import { createFailOpen } from "../../decisions/store-failure.ts";
 import type { CheckRequest, Cost, Held, Reservation, Settlement, Used } from "../../limiter.ts";
 import { costOf, unitsOf } from "../../policy/limit-set.ts";
@@ -25,7 +26,6 @@ import { buildListDecision } from "../lists/list-decision.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
 import { rejectMisspeltUnit } from "../requests/resolve-request.ts";
 import { wasCharged } from "./build-reservation.ts";
-import { holdsNothing, seemsToHaveNoRecord } from "./holdings.ts";
 
 /** The caller passes a whole reservation, or only its id with its requests. */
 type MaybeReservation = Held & Partial<Pick<Reservation, "permitTtlMs" | "parts">>;

@@ -1,9 +1,9 @@
 // The reservation of a job in schedule(), from its grant to its settlement. It is extended for as long as the job runs,
 // and settled afterwards, unless the job's work has settled it with its true cost.
 
+import { holdsNothing } from "../../decisions/holdings.ts";
 import type { Limiter, Reservation } from "../../limiter.ts";
 import type { Timer } from "../../ports/timer.ts";
-import { holdsNothing } from "../reservations/holdings.ts";
 import { keepAlive } from "../reservations/keep-alive.ts";
 
 export interface ReservationContext {

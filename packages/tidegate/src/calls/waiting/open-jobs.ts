@@ -1,6 +1,7 @@
 // The jobs of schedule() that have not returned yet. This class runs the work of a job that has got its reservation,
 // and lets close() wait for all jobs.
 
+import { holdsPermits } from "../../decisions/holdings.ts";
 import { TidegateError } from "../../errors.ts";
 import type { Held, Requests, Reservation, ScheduleOptions, Work } from "../../limiter.ts";
 import { type Resolvers, withResolvers } from "../../platform/es2024.ts";
@@ -8,7 +9,6 @@ import type { Warning } from "../../ports/telemetry.ts";
 import { waitAtMost } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
 import { onAbort } from "../abort.ts";
-import { holdsPermits } from "../reservations/holdings.ts";
 import { JobReservation, type ReservationContext } from "./job-reservation.ts";
 import { keyOfQueue } from "./queues/queue-name.ts";
 import type { Waiter } from "./queues/wait-queue.ts";

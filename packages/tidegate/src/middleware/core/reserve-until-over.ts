@@ -1,9 +1,9 @@
 // Decides a request for which a plain check is not enough: it may have to wait in a queue, hold a concurrency permit
 // while it runs, or be refunded afterwards. Such a request keeps a reservation until its response is over.
 
-import { holdsNothing, holdsPermits } from "../../calls/reservations/holdings.ts";
 import { scheduleSoon } from "../../calls/waiting/permit-wait.ts";
 import type { Decision } from "../../decisions/decision.ts";
+import { holdsNothing, holdsPermits } from "../../decisions/holdings.ts";
 import type { Limiter, Reservation } from "../../limiter.ts";
 import type { QueueHints } from "../../policy/hints.ts";
 import { type Charge, requestsOf } from "./charge.ts";

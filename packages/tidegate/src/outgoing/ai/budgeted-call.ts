@@ -5,9 +5,9 @@
 // So our callback hands the adapter a Turn, the permission to send. It waits until the adapter ends that turn, and then
 // settles.
 
-import { holdsNothing } from "../../calls/reservations/holdings.ts";
 import { scheduleSoon } from "../../calls/waiting/permit-wait.ts";
 import type { Decision } from "../../decisions/decision.ts";
+import { holdsNothing } from "../../decisions/holdings.ts";
 import type { PolicyDescription, Reservation } from "../../limiter.ts";
 import { withResolvers } from "../../platform/es2024.ts";
 import type { Pauses } from "../pauses/pauses.ts";
