@@ -285,8 +285,12 @@ export class LivePolicies {
 
       const { revision } = this.#options.log;
       this.#running = update;
-      const result = await inSlices(update, this.#options.timers);
-      this.#running = undefined;
+      let result: Result;
+      try {
+        result = await inSlices(update, this.#options.timers);
+      } finally {
+        this.#running = undefined;
+      }
 
       this.revision = revision;
       this.#showProblems();
