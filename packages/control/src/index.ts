@@ -57,11 +57,10 @@ export {
   HISTORY_DEFAULTS,
   PUBLISH_EVERY_MS,
   type Publication,
-  PublicationReader,
-  type PublishedVersion,
   publish,
   type SharedHistorySettings,
 } from "./cluster/applications.ts";
+export { PublicationReader, type PublishedVersion } from "./cluster/publication-reader.ts";
 export {
   type Cluster,
   type LogReplica,

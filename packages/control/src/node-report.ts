@@ -1,6 +1,7 @@
 // The report of a node for the dashboard.
 
-import { inSlices, type Timers } from "./base/timers.ts";
+import { inSlices } from "./base/slices.ts";
+import type { Timers } from "./base/timers.ts";
 import type { Follower } from "./changes/follow-changes.ts";
 import type { ServiceTelemetry } from "./traffic/service-telemetry.ts";
 

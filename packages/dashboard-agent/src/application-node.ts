@@ -1,7 +1,7 @@
 // The limiter of an application as a node without ports. It follows the log of changes, reports its traffic and writes
 // the history, with the same code as the service.
 
-import type { Limiter, Warning } from "tidegate";
+import type { Limiter } from "tidegate";
 import type { DashboardHandle, StoreLink } from "tidegate/internal";
 import type { RedisCommands } from "tidegate/internal/redis";
 import {
@@ -22,7 +22,7 @@ import { type Logger, sleep, systemTimers as timers } from "tidegate-control/bas
 import { ThroughRedis } from "tidegate-control/redis";
 import manifest from "../package.json" with { type: "json" };
 import { runActionIfOurs } from "./action-runner.ts";
-import { CodePolicies } from "./code-policies.ts";
+import { attachToLimiter, createWarningLogger } from "./limiter-hooks.ts";
 import { reserveNodeName } from "./node-name.ts";
 import { Publisher } from "./publisher.ts";
 import { beforeExit } from "./runtime/host.ts";
@@ -60,65 +60,28 @@ export class ApplicationNode {
   constructor(limiter: Limiter, handle: LinkedHandle, application: string) {
     const { context, link, region } = handle;
     const { prefix, hasHashTag } = link;
-    const shed = () => {
-      this.#shedAtMs = timers.now();
-    };
-    const telemetry = new ServiceTelemetry({}, { overload: { shed } });
-    const redis = new WatchedRedis(link.connect() as RedisCommands);
-    const logger = createWarningLogger(context.telemetry!.onWarning!);
     this.#limiter = limiter;
     this.#handle = handle;
-    this.#telemetry = telemetry;
-    this.#redis = redis;
-    this.#logger = logger;
-
-    // Take over the limiter's policies and events.
+    this.#telemetry = new ServiceTelemetry({}, { overload: { shed: () => this.#recordShed() } });
+    this.#redis = new WatchedRedis(link.connect() as RedisCommands);
+    this.#logger = createWarningLogger(context.telemetry!.onWarning!);
     this.#control = this.#createFollower();
-    const { policies, problems, changes } = this.#control;
-    const code = new CodePolicies(context.entries, policies);
-    context.editor = code;
-    countTraffic(handle, telemetry);
 
-    // Create the three writers to Redis: of reports, of the policies, and of the history.
-    const { name, release } = reserveNodeName(
-      application,
-      Object.keys(code.published.policies),
-      logger,
-    );
-    const identity = {
-      name,
-      application,
-      startedAt: timers.timestamp(),
-      version: manifest.version,
-      store: "Redis",
-    };
-    this.#cluster = new ThroughRedis(
-      redis,
+    const code = attachToLimiter(handle, this.#control.policies, this.#telemetry);
+    const { name, release } = reserveNodeName(application, Object.keys(code.published.policies), this.#logger);
+    this.#cluster = this.#createCluster(name, application);
+    const publisher = new Publisher({
+      redis: this.#redis,
       prefix,
-      { name, report: () => this.#report(identity) },
-      timers,
-    );
-    const facts = { application, hasHashTag, region };
-    const publisher = new Publisher({ redis, prefix, code, problems, facts });
-    this.#recorder = new Recorder({
-      node: name,
-      settings: publisher.history,
-      store: this.#cluster.steps,
-      readiness: { check: () => this.#health() },
-      telemetry,
-      timers,
-      logger,
+      code,
+      problems: this.#control.problems,
+      facts: { application, hasHashTag, region },
     });
+    this.#recorder = this.#createRecorder(name, publisher);
 
-    // Start the background work last, because it uses all of the above.
-    this.#cleanups = [
-      release,
-      link.listen({ onWarning: (warning) => telemetry.onWarning(warning) }),
-      timers.every(ROTATE_EVERY_MS, () => telemetry.rotate(), { isAligned: true }),
-      timers.every(PUBLISHER_TICK_MS, publisher.publishIfDue),
-      beforeExit(() => this.close()),
-    ];
-    changes.follow(this.#cluster);
+    // The background work starts last, because it uses all of the above.
+    this.#cleanups = [release, ...this.#startBackgroundWork(publisher)];
+    this.#control.changes.follow(this.#cluster);
     this.ready = keepProcessAliveDuring(this.#catchUp(publisher));
   }
 
@@ -157,6 +120,39 @@ export class ApplicationNode {
       },
     };
     return followChanges(options, NO_RULES);
+  }
+
+  #createCluster(name: string, application: string): ThroughRedis {
+    const identity = { name, application, startedAt: timers.timestamp(), version: manifest.version, store: "Redis" };
+    const node = { name, report: () => this.#report(identity) };
+    return new ThroughRedis(this.#redis, this.#handle.link.prefix, node, timers);
+  }
+
+  #createRecorder(name: string, publisher: Publisher): Recorder {
+    return new Recorder({
+      node: name,
+      settings: publisher.history,
+      store: this.#cluster.steps,
+      readiness: { check: () => this.#health() },
+      telemetry: this.#telemetry,
+      timers,
+      logger: this.#logger,
+    });
+  }
+
+  /** Returns the functions that stop it. */
+  #startBackgroundWork(publisher: Publisher): (() => unknown)[] {
+    const telemetry = this.#telemetry;
+    return [
+      this.#handle.link.listen({ onWarning: (warning) => telemetry.onWarning(warning) }),
+      timers.every(ROTATE_EVERY_MS, () => telemetry.rotate(), { isAligned: true }),
+      timers.every(PUBLISHER_TICK_MS, publisher.publishIfDue),
+      beforeExit(() => this.close()),
+    ];
+  }
+
+  #recordShed(): void {
+    this.#shedAtMs = timers.now();
   }
 
   async #catchUp(publisher: Publisher): Promise<void> {
@@ -218,34 +214,4 @@ export class ApplicationNode {
 function keepProcessAliveDuring(work: Promise<void>): Promise<void> {
   const cancelTimer = timers.after(60 * MINUTE_MS, () => {});
   return work.finally(cancelTimer);
-}
-
-/** An application has no log of ours, so problems become warnings of its limiter, and so does the end of an outage. */
-function createWarningLogger(onWarning: (warning: Warning) => void): Logger {
-  const warn = ({ reason }: { reason?: unknown }, message: string) =>
-    onWarning({
-      code: "TIDEGATE_DASHBOARD",
-      message: `Dashboard: ${message}${reason ? ` (${reason})` : ""}.`,
-    });
-  const info = (fields: { topic?: string }) => {
-    if (fields.topic === "sync") warn({}, "Redis is reachable, and all changes are applied");
-  };
-  return { debug() {}, info, warn, error: warn };
-}
-
-/** Adds the node's counters to the hooks of the application. */
-function countTraffic({ context, events }: LinkedHandle, counts: ServiceTelemetry): void {
-  const { decided, telemetry: hooks } = context;
-  context.decided = (decision, cost, byUnit) => {
-    decided?.(decision, cost, byUnit);
-    counts.onDecision(decision, cost, byUnit);
-  };
-  context.telemetry = {
-    ...hooks,
-    alsoCharged(policy, key, cost) {
-      hooks?.alsoCharged?.(policy, key, cost);
-      counts.alsoCharged(policy, key, cost);
-    },
-  };
-  events.listener = counts;
 }

@@ -1,12 +1,13 @@
 // One token bucket of one Envoy, as the node sees it: the demand that Envoy has reported, and the bucket's share of the
 // limit of its key. Reports update the demand, and DividedLimit chooses the share.
 
-import { type DividedLimit, LIFETIME_MS, type Member, REPORT_MS, WHOLE } from "./divided-limit.ts";
+import type { DividedLimit } from "./divided-limit.ts";
+import { LIFETIME_MS, type Member, REPORT_MS, WHOLE } from "./shares.ts";
 import type { Assignment, Usage } from "./envoy-link.ts";
 import type { Outbox } from "./outbox.ts";
 import type { QuotaLimit } from "./quota-limits.ts";
 
-/** Up to this ratio of requests to allowed ones, a key is within its limit. Beyond it, all its buckets deny. */
+/** A key counts as within its limit if its requests exceed the sustainable ones by at most 2 %. */
 const WITHIN_LIMIT = 1.02;
 /** The demand is rounded up to this many steps for each request per second, so that it is short in the log. */
 const DEMAND_STEPS = 16;
@@ -22,7 +23,7 @@ export interface Report {
   readonly nowMs: number;
 }
 
-/** Member describes the public fields without a comment. */
+/** DividedLimit writes the shares, and EnvoyStream ends its life. Member documents the fields that they share. */
 export class Bucket implements Member {
   /** Its name on the stream. */
   readonly name: string;
@@ -40,7 +41,7 @@ export class Bucket implements Member {
   readonly #outbox: Outbox<Bucket>;
   /** Time of the last report with requests. */
   #usedMs: number;
-  /** Its largest share since the last report. */
+  /** Its largest share since the last report, which bounds the tokens that it can have gained. */
   #peakShare = 0;
 
   constructor(limit: DividedLimit, outbox: Outbox<Bucket>, { usage, seconds, nowMs }: Report) {
@@ -59,15 +60,22 @@ export class Bucket implements Member {
     const requests = usage.allowed + usage.denied;
     if (usage.seconds > 0) {
       this.demand = Math.ceil((DEMAND_STEPS * requests) / seconds) / DEMAND_STEPS;
-      // A large bucket denies nothing for a while, although the demand exceeds its rate.
-      const refilled = (seconds * this.limit.quota.perSecond * this.#peakShare) / WHOLE;
-      this.isWithinLimit = requests <= WITHIN_LIMIT * Math.min(usage.allowed, refilled);
+      this.isWithinLimit = requests <= WITHIN_LIMIT * this.#sustainable(usage, seconds);
       this.#peakShare = this.share;
     }
 
     if (requests > 0) this.#usedMs = nowMs;
     this.reportedMs = nowMs;
     this.isDue = true;
+  }
+
+  /**
+   * Returns how many of the allowed requests the bucket's rate has paid for. The rest came from saved tokens: a full
+   * bucket of 1,000 that refills 10 a second allows 500 requests in 5 seconds, but could keep up only 50.
+   */
+  #sustainable({ allowed }: Usage, seconds: number): number {
+    const refilled = (seconds * this.limit.quota.perSecond * this.#peakShare) / WHOLE;
+    return Math.min(allowed, refilled);
   }
 
   /** A new bucket starts full. So a bucket is idle only after the time in which it has refilled anyway. */

@@ -4,11 +4,11 @@
 import type { Timer } from "tidegate/internal";
 
 /** Work that yields wherever it may pause. */
-export type QuotaJob = Generator<undefined, void, undefined>;
+export type QuotaJob<Result = void> = Generator<undefined, Result, undefined>;
 
 interface QueuedJob {
-  readonly steps: QuotaJob;
-  resolve(): void;
+  readonly steps: QuotaJob<unknown>;
+  resolve(result: unknown): void;
   reject(error: unknown): void;
 }
 
@@ -26,7 +26,7 @@ export class JobQueue {
   }
 
   /** Starts the job at once if no other one waits. */
-  run(steps: QuotaJob): Promise<void> {
+  run<Result>(steps: QuotaJob<Result>): Promise<Result> {
     return new Promise((resolve, reject) => {
       const wasIdle = this.#jobs.size === 0;
       this.#jobs.add({ steps, resolve, reject });
@@ -36,6 +36,7 @@ export class JobQueue {
 
   #runSlice(): void {
     const startMs = this.#timer.now() - this.#usedMs;
+    // The loop also reaches the jobs that are added while it runs.
     for (const job of this.#jobs) {
       if (this.#advance(job, startMs) === "paused") {
         this.#usedMs = 0;
@@ -51,8 +52,9 @@ export class JobQueue {
   #advance(job: QueuedJob, sliceStartMs: number): "settled" | "paused" {
     try {
       while (this.#timer.now() - sliceStartMs < SLICE_MS) {
-        if (job.steps.next().done) {
-          job.resolve();
+        const step = job.steps.next();
+        if (step.done) {
+          job.resolve(step.value);
           return "settled";
         }
       }

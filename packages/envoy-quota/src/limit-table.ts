@@ -2,7 +2,8 @@
 // node computes its claim, appends that to the log, is granted the room that no earlier claim has taken, and assigns
 // it. New assignments may change the claim again.
 
-import { type Claim, DividedLimit, WHOLE } from "./divided-limit.ts";
+import { DividedLimit } from "./divided-limit.ts";
+import { type Claim, WHOLE } from "./shares.ts";
 import type { QuotaKey } from "./envoy-link.ts";
 import type { QuotaJob } from "./job-queue.ts";
 import type { OtherNodes } from "./other-nodes.ts";
@@ -44,10 +45,11 @@ export class LimitTable {
   }
 
   /**
-   * Moves the claims that have changed into `claims`, and deletes the limits without members. While the log is down,
-   * it adds no claims, so that all grants stay.
+   * Returns the claims that have changed, by id, and deletes the limits without members. While the log is down,
+   * it returns no claims, so that all grants stay.
    */
-  *collectClaims(claims: Map<string, Claim>, { isLogDown }: { isLogDown: boolean }): QuotaJob {
+  *takeClaims({ isLogDown }: { isLogDown: boolean }): QuotaJob<Map<string, Claim>> {
+    const claims = new Map<string, Claim>();
     for (const limit of this.#toClaim) {
       if (claims.size === MAX_CLAIMS) break;
       yield;
@@ -65,6 +67,7 @@ export class LimitTable {
         claims.set(limit.id, claim);
       }
     }
+    return claims;
   }
 
   /** Grants as much of a share as the other nodes have left. Call it only with a claim that is in the log. */

@@ -2,7 +2,7 @@
 // states how much of a limit a node wants. The copy outlasts a log that loses its data.
 
 import { type ClaimLog, type ClaimPage, PAGE_ENTRIES } from "./claim-log.ts";
-import { type Claim, COUNTED_MS, emptyClaim } from "./divided-limit.ts";
+import { type Claim, COUNTED_MS, emptyClaim } from "./shares.ts";
 import type { JobQueue, QuotaJob } from "./job-queue.ts";
 
 /** After this long without a message, the demand of a node no longer counts. Its shares count until they expire. */

@@ -1,7 +1,7 @@
 // Collects the assignments for one Envoy into messages, and finds out when Envoy has received them. That matters if a
 // share shrinks: its room may go to another Envoy only once this one has stopped using it.
 
-import type { Member } from "./divided-limit.ts";
+import type { Member } from "./shares.ts";
 import type { Assignment, EnvoyLink } from "./envoy-link.ts";
 import type { QuotaJob } from "./job-queue.ts";
 

@@ -2,11 +2,15 @@
 // node wants. The node appends its claims to a log, reads those of the other nodes, and then assigns shares to its own
 // Envoys. If two nodes claim the same room, the earlier entry of the log wins.
 //
-// Work on streams and limits runs as jobs of one queue, so it can pause without being seen half done.
+// Work on streams and limits runs as jobs of one queue, so it can pause without being seen half done. Two loops add jobs:
+// - The tick runs four times a second. It answers the Envoys, and deletes what has expired.
+// - The exchange starts after each tick, report or change. It sends claims, reads the log and assigns shares, in
+//   rounds, until no claim has changed.
 
 import type { Timer } from "tidegate/internal";
 import type { ClaimLog } from "./claim-log.ts";
-import { type Claim, type DividedLimit, WHOLE } from "./divided-limit.ts";
+import type { DividedLimit } from "./divided-limit.ts";
+import { type Claim, WHOLE } from "./shares.ts";
 import type { EnvoyLink, QuotaKey, QuotaStream, Usage } from "./envoy-link.ts";
 import { JobQueue, type QuotaJob } from "./job-queue.ts";
 import { LimitTable } from "./limit-table.ts";
@@ -25,6 +29,9 @@ export interface QuotaNodeOptions {
   /** Memory for buckets. Further buckets get equal shares. Default: 64 MiB. */
   readonly maxBytes?: number;
 }
+
+/** By the id of their limit. */
+type Claims = Map<string, Claim>;
 
 /** Time between exchanges if nothing changes. */
 const TICK_MS = 250;
@@ -157,9 +164,7 @@ export class QuotaNode {
 
   /** Exchanges claims with the log until this node has no new ones. Even without any, it reads the log once. */
   async #exchange(): Promise<void> {
-    const claims = new Map<string, Claim>();
-    await this.#jobs.run(this.#collectClaims(claims));
-
+    let claims = await this.#jobs.run(this.#takeClaims());
     while (this.#state === "exchanging") {
       let failure: QuotaNode["failure"];
       try {
@@ -167,14 +172,14 @@ export class QuotaNode {
       } catch (cause) {
         failure = { cause };
       }
-      await this.#jobs.run(this.#finishRound(claims, failure));
+      claims = await this.#jobs.run(this.#finishRound(claims, failure));
       if (claims.size === 0) break;
     }
     if (this.#state === "exchanging") this.#state = "idle";
   }
 
-  /** Assigns shares after an exchange, and replaces its claims by the next ones. */
-  *#finishRound(claims: Map<string, Claim>, failure: QuotaNode["failure"]): QuotaJob {
+  /** Assigns shares after an exchange of these claims, and returns the next claims. */
+  *#finishRound(claims: Claims, failure: QuotaNode["failure"]): QuotaJob<Claims> {
     if (failure === undefined) {
       for (const [id, { share }] of claims) this.#limits.grant(id, share);
     } else if (this.failure === undefined) {
@@ -184,12 +189,11 @@ export class QuotaNode {
     this.failure = failure;
 
     yield* this.#assign();
-    claims.clear();
-    yield* this.#collectClaims(claims);
+    return yield* this.#takeClaims();
   }
 
-  *#collectClaims(claims: Map<string, Claim>): QuotaJob {
-    yield* this.#limits.collectClaims(claims, { isLogDown: this.failure !== undefined });
+  *#takeClaims(): QuotaJob<Claims> {
+    return yield* this.#limits.takeClaims({ isLogDown: this.failure !== undefined });
   }
 
   *#assign(): QuotaJob {

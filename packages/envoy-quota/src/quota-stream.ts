@@ -1,9 +1,12 @@
-// The stream of one Envoy, and the life of its buckets. A bucket joins the limit of its key with its first report. It
-// leaves if it is idle, gets another key, or the stream ends. Envoy may still use its share then, so the bucket is
-// deleted only once Envoy has acknowledged that it stopped, or the assignment has expired.
+// The stream of one Envoy, and the life of its buckets:
+// 1. A bucket joins the limit of its key with its first report.
+// 2. It leaves if it is idle, gets another key, or the stream ends. It then asks for nothing, but its share still
+//    counts, because Envoy may still use it. Envoy is told to abandon an idle bucket.
+// 3. It is deleted, which frees its share, once Envoy has acknowledged that, or the assignment has expired.
 
 import { Bucket, buildAssignment, type Report } from "./bucket.ts";
-import { COUNTED_MS, type DividedLimit, LIFETIME_MS, REPORT_MS } from "./divided-limit.ts";
+import type { DividedLimit } from "./divided-limit.ts";
+import { COUNTED_MS, LIFETIME_MS, REPORT_MS } from "./shares.ts";
 import type { EnvoyLink, QuotaKey, Usage } from "./envoy-link.ts";
 import type { QuotaJob } from "./job-queue.ts";
 import { SILENT_MS } from "./other-nodes.ts";
@@ -167,6 +170,7 @@ export class EnvoyStream {
   *#leaveAll(): QuotaJob {
     this.#postponed = undefined;
     for (const bucket of this.#active.values()) {
+      // While a key asks for less than its limit, it does no harm if a share is given out twice. So free it at once.
       if (bucket.isWithinLimit) this.#delete(bucket);
       else this.#leave(bucket);
       yield;

@@ -1,12 +1,15 @@
 // Keeps the overrides of one version of a policy up to date, as changes arrive and expire. If the definition of the
 // policy changes, policy-build.ts creates a new ActivePolicy instead.
+//
+// The policy is written in the file or in an application's code. On top of that, an operator can change two things for
+// a key: its plan, and an exception such as a block or a higher limit.
 
-import type { Steps } from "../base/timers.ts";
+import type { Steps } from "../base/slices.ts";
 import { endOf } from "./change.ts";
 import type { ChangeLog } from "./change-log.ts";
 import type { ChangeProblems } from "./change-problems.ts";
 import { untilOf } from "./definitions.ts";
-import type { FilePolicy } from "./file-policies.ts";
+import { type FilePolicy, isFromApplication } from "./file-policies.ts";
 import { findKeyChanges, type OverrideScope, resolveOverrides } from "./key-overrides.ts";
 import { overriddenKeys } from "./layers.ts";
 import type { LivePolicy } from "./live-policy.ts";
@@ -28,9 +31,9 @@ export class ActivePolicy implements OverrideScope {
     yield* active.#updateChangedKeys();
     yield* active.update(keysInCode(scope.file));
 
-    const isFromApplication = scope.file?.code !== undefined || scope.file?.published !== undefined;
-    if (isFromApplication)
-      scope.policy.compiled.overrides.yields = active.#yieldsToBlock.bind(active);
+    if (isFromApplication(scope.file)) {
+      scope.policy.setYieldRule((pattern, key, nowUs) => active.#yieldsToBlock(pattern, key, nowUs));
+    }
     return active;
   }
 
@@ -65,9 +68,9 @@ export class ActivePolicy implements OverrideScope {
 
       for (const override of overrides) this.#expectEnd(untilOf(override));
       // A rejected change ends too, and so does its problem.
-      const { plan, other } = findKeyChanges(this, key, nowMs);
+      const { plan, exception } = findKeyChanges(this, key, nowMs);
       if (plan !== undefined) this.#expectEnd(endOf(plan));
-      if (other !== undefined) this.#expectEnd(endOf(other));
+      if (exception !== undefined) this.#expectEnd(endOf(exception));
       yield;
     }
   }
@@ -112,7 +115,7 @@ export class ActivePolicy implements OverrideScope {
 
   /**
    * Whether an override from the code must give way to an operator's block of a wider pattern. Normally the most
-   * specific override wins, which would lift that block.
+   * specific override wins, so the code's limit for "user:ada" would beat a block of "user:*".
    */
   #yieldsToBlock(pattern: string, key: string, nowUs: number): boolean {
     const nowMs = nowUs / 1_000;
@@ -121,13 +124,13 @@ export class ActivePolicy implements OverrideScope {
       (match) =>
         match.blocked === true &&
         match.key !== pattern &&
-        findKeyChanges(this, match.key, nowMs).other !== undefined,
+        findKeyChanges(this, match.key, nowMs).exception !== undefined,
     );
     if (!isBlockedByOperator) return false;
 
     // If the operator has changed the specific override too, that is a deliberate exception.
-    const { plan, other } = findKeyChanges(this, pattern, nowMs);
-    return plan === undefined && other === undefined;
+    const { plan, exception } = findKeyChanges(this, pattern, nowMs);
+    return plan === undefined && exception === undefined;
   }
 }
 

@@ -6,7 +6,8 @@ import { canonicalKey } from "tidegate/internal/options";
 import { LargeMap } from "tidegate/internal/platform";
 import { toIso, toMs } from "../base/dates.ts";
 import { drawBytes } from "../base/random.ts";
-import type { Steps, Timers } from "../base/timers.ts";
+import type { Steps } from "../base/slices.ts";
+import type { Timers } from "../base/timers.ts";
 import { DIGEST_RANGE, type LogHead, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
 import { type Change, type ChangeTarget, endOf, inOrder, sizeOf, weightOf } from "./change.ts";
 

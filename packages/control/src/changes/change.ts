@@ -54,7 +54,7 @@ export interface Change {
   readonly replaces?: string | undefined;
   /** Hash of the definition that the file had for the target then. */
   readonly fileDigest?: string | undefined;
-  /** The override's limits and units that its policy did not have at that time. See LivePolicy.lacks(). */
+  /** The override's limits and units that its policy did not have at that time. See LivePolicy.describeUnknown(). */
   readonly adds?: readonly string[] | undefined;
   /** For an override with limits: the ids that its policy had at that time. */
   readonly ids?: PolicyIds | undefined;

@@ -11,10 +11,11 @@ import {
   readPolicyIds,
 } from "tidegate/internal/options";
 import { LargeMap } from "tidegate/internal/platform";
-import type { Steps } from "../base/timers.ts";
+import type { Steps } from "../base/slices.ts";
 import type { Change } from "./change.ts";
 import { defineOverride, definePolicy, type PolicyDefinition } from "./definitions.ts";
 
+/** A policy as it is written, without run-time changes. It has `code`, `published`, or, if it is from a file, neither. */
 export interface FilePolicy {
   readonly definition: PolicyDefinition;
   /** The ids of its limits. Overrides refer to limits by them. */
@@ -40,6 +41,13 @@ export interface PublishedPolicy {
   readonly differs: boolean;
   readonly hasHashTag: boolean;
   readonly setsOverrides: boolean;
+}
+
+/** The parts of a policy that are not written in the file itself. */
+export interface PolicySource {
+  /** Whether the whole policy is from `envoy.files` or `envoy.xds`. */
+  readonly isImported?: true;
+  readonly overridesFile?: string;
 }
 
 export function* indexPolicy(name: string, options: PolicyOptions): Steps<FilePolicy> {
@@ -82,6 +90,11 @@ export function isConfigured(file: FilePolicy | undefined): boolean {
   return file !== undefined && file.published === undefined;
 }
 
+/** Whether a policy is from the code of an application: of this process, or of one that has published it. */
+export function isFromApplication(file: FilePolicy | undefined): boolean {
+  return file?.code !== undefined || file?.published !== undefined;
+}
+
 /** Returns the definition of a policy, or of its override for `key`; null if there is none. */
 export function definitionIn(
   file: FilePolicy | undefined,
@@ -102,7 +115,7 @@ function shortHash(value: unknown): string {
 }
 
 /** Returns the hash of the policies that a node has configured. */
-export function hashOf(
+export function hashConfigured(
   policies: readonly { name: string; file: FilePolicy | undefined }[],
 ): string {
   const configured = policies.filter(({ file }) => isConfigured(file));
@@ -110,11 +123,4 @@ export function hashOf(
 }
 
 /** The hash of a node without policies of its own. */
-export const NO_POLICIES = hashOf([]);
-
-/** The parts of a policy that are not written in the file itself. */
-export interface PolicySource {
-  /** Whether the whole policy is from `envoy.files` or `envoy.xds`. */
-  readonly isImported?: true;
-  readonly overridesFile?: string;
-}
+export const NO_POLICIES = hashConfigured([]);

@@ -1,6 +1,6 @@
 // Computes the overrides of one key. There are up to three sources: the override that is written in the file or the
-// code, a change of the key's plan, and a change of its other override. A change that does not fit the policy is left
-// out, and recorded as a problem.
+// code, a change of the key's plan, and a change that makes an exception, such as a block or a higher limit. A change
+// that does not fit the policy is left out, and recorded as a problem.
 
 import type { OverrideOptions } from "tidegate";
 import { canonicalKey } from "tidegate/internal/options";
@@ -9,7 +9,8 @@ import type { ChangeLog } from "./change-log.ts";
 import type { ChangeProblems } from "./change-problems.ts";
 import { defineOverride, untilOf } from "./definitions.ts";
 import type { FilePolicy } from "./file-policies.ts";
-import { findHidden, isBlockedSince, layered, optionsOf } from "./layers.ts";
+import { isBlockedSince, layered, optionsOf } from "./layers.ts";
+import { findHidden } from "./hidden-edits.ts";
 import type { LivePolicy } from "./live-policy.ts";
 import { findMisfit, type PolicyRules } from "./policy-rules.ts";
 
@@ -24,10 +25,13 @@ export interface OverrideScope {
 
 interface KeyChanges {
   readonly plan: Change | undefined;
-  readonly other: Change | undefined;
+  readonly exception: Change | undefined;
 }
 
-/** Returns a key's override at a time, and those that follow as each one expires, so that no gap loses its plan. */
+/**
+ * Returns a key's override at a time, and those that follow as each one expires, so that no gap loses its plan. Adds
+ * the problems of the key's changes to `scope.problems`.
+ */
 export function resolveOverrides(
   scope: OverrideScope,
   key: string,
@@ -47,7 +51,7 @@ export function findKeyChanges(
 ): KeyChanges {
   return {
     plan: log.inForce({ kind: "plan", policy: policy.name, key }, atMs),
-    other: log.inForce({ kind: "override", policy: policy.name, key }, atMs),
+    exception: log.inForce({ kind: "override", policy: policy.name, key }, atMs),
   };
 }
 
@@ -58,7 +62,7 @@ export function fitsPolicy(
 ): boolean {
   if (policy.change === undefined) return true;
   try {
-    policy.checkOverride(rules, policy.follow(override, file));
+    policy.checkOverride(rules, policy.adaptOverride(override, file));
     return true;
   } catch {
     return false;
@@ -69,11 +73,11 @@ function resolveAt(scope: OverrideScope, key: string, atMs: number): OverrideOpt
   const written = findWritten(scope, key, atMs);
   const changes = findKeyChanges(scope, key, atMs);
   const plan = acceptChange(scope, changes.plan);
-  const other = losesToBlock(scope, changes.other, written)
+  const exception = losesToBlock(scope, changes.exception, written)
     ? undefined
-    : acceptChange(scope, changes.other);
+    : acceptChange(scope, changes.exception);
 
-  const combined = layered(written, plan, other);
+  const combined = layered(written, plan, exception);
   if (changes.plan === undefined || plan === undefined || combined?.limits === undefined)
     return combined;
 
@@ -83,7 +87,7 @@ function resolveAt(scope: OverrideScope, key: string, atMs: number): OverrideOpt
     return combined;
   } catch (error) {
     scope.problems.reject(changes.plan, error);
-    return layered(written, undefined, other);
+    return layered(written, undefined, exception);
   }
 }
 
@@ -92,14 +96,14 @@ function findWritten(scope: OverrideScope, key: string, atMs: number): OverrideO
   const { policy, file } = scope;
   if (file?.code === undefined) {
     const override = file?.overrides.get(canonicalKey(key));
-    return override && untilOf(override) > atMs ? policy.follow(override, file) : undefined;
+    return override && untilOf(override) > atMs ? policy.adaptOverride(override, file) : undefined;
   }
 
   const entry = file.code.getAt(key, 1_000 * atMs);
   if (entry === undefined) return undefined;
   // setOverride() may have been called during this build. LivePolicies.updateCode() then builds the policy again.
   const fits = entry.isOption || fitsPolicy(scope, entry.options);
-  return fits ? policy.follow(entry.options, file) : undefined;
+  return fits ? policy.adaptOverride(entry.options, file) : undefined;
 }
 
 /** Whether the file has blocked the key after a change was made. */
@@ -120,7 +124,7 @@ function acceptChange(
 ): OverrideOptions | undefined {
   if (change === undefined) return undefined;
   const { policy, rules, problems } = scope;
-  const override = policy.follow(optionsOf(change), change);
+  const override = policy.adaptOverride(optionsOf(change), change);
 
   // A reload may remove the plan of 100,000 keys. An error for each would delay all changes for seconds.
   const { plans = {} } = policy.definition;
@@ -147,7 +151,7 @@ function findIneffective(
   const misfit = findMisfit(rules.keyForms.get(policy.name), override.key, true);
   if (misfit !== undefined) return `change #${revision} has no effect on ${misfit}`;
 
-  const gone = policy.lacks(override).find((name) => !adds?.includes(name));
+  const gone = policy.describeUnknown(override).find((name) => !adds?.includes(name));
   if (gone === undefined) return undefined;
   return `change #${revision} overrides the ${gone}, which policy ${policy.name} no longer has; edit or undo it`;
 }

@@ -1,7 +1,6 @@
-// Layers run-time changes over the file: computes a key's override, and finds file edits that a change hides.
-// "Written" means written in the configuration file, or in the code of an application.
+// The rules by which run-time changes take precedence over the file. "Written" means written in the configuration file,
+// or in the code of an application.
 
-import { isDeepStrictEqual } from "node:util";
 import type { OverrideOptions } from "tidegate";
 import type { Change, ChangeTarget } from "./change.ts";
 import {
@@ -10,30 +9,36 @@ import {
   type PolicyDefinition,
   untilOf,
 } from "./definitions.ts";
-import { definitionIn, digestOf, type FilePolicy } from "./file-policies.ts";
-import { applyEdits, type PolicyEdits, summarizeEdits } from "./policy-edits.ts";
+import { digestOf } from "./file-policies.ts";
+import { applyEdits } from "./policy-edits.ts";
 
 /**
- * Returns the override in force for a key. Its plan and its other override each come from a change, or else from the
- * file. So a temporary block or higher limit does not remove the plan, and a new plan does not lift a block.
+ * Returns the override in force for a key. It has two independent parts: the key's plan, and an exception such as a
+ * block or a higher limit. Each comes from a change, or else from the file. So a temporary exception does not remove
+ * the plan, and a new plan does not lift a block.
  */
 export function layered(
   written: OverrideOptions | undefined,
-  plan: OverrideOptions | undefined,
-  other: OverrideOptions | undefined,
+  changedPlan: OverrideOptions | undefined,
+  changedException: OverrideOptions | undefined,
 ): OverrideOptions | undefined {
-  const base = plan ?? written;
-  const writtenOther = written !== undefined && !isPlanOnly(written) ? written : undefined;
-  const top = other ?? writtenOther;
-  if (top === undefined || top === base) return base;
+  if (changedException !== undefined) {
+    const namesPlan = changedException.plan !== undefined;
+    return namesPlan ? changedException : addPlan(changedException, changedPlan ?? written);
+  }
+  if (changedPlan === undefined) return written;
 
-  // Only limits can be combined with a plan, and only if they neither stand alone nor name a plan themselves.
-  const takesPlan = top.limits !== undefined && !top.only && other?.plan === undefined;
-  if (!takesPlan || base?.plan === undefined) return top;
+  const hasWrittenException = written !== undefined && !isPlanOnly(written);
+  return hasWrittenException ? addPlan(written, changedPlan) : changedPlan;
+}
+
+/** Puts an exception on top of a plan. Only limits that do not stand alone can be combined with one. */
+function addPlan(exception: OverrideOptions, base: OverrideOptions | undefined): OverrideOptions {
+  if (base?.plan === undefined || exception.limits === undefined || exception.only) return exception;
 
   // The combination ends with the earlier of the two.
-  const combined = { ...top, plan: base.plan };
-  const { until } = untilOf(base) < untilOf(top) ? base : top;
+  const combined = { ...exception, plan: base.plan };
+  const { until } = untilOf(base) < untilOf(exception) ? base : exception;
   return until === undefined ? combined : { ...combined, until };
 }
 
@@ -69,53 +74,4 @@ export function policyUnder(
   if (value === null) return written;
   if (!("edits" in value)) return value as PolicyDefinition;
   return written === undefined ? undefined : applyEdits(written, value).definition;
-}
-
-/** Describes an edit of the file that has no effect, because an older change replaces it, or the other way round. */
-export function findHidden(change: Change, file: FilePolicy | undefined): string | undefined {
-  const source = file?.code || file?.published ? "code" : "file";
-  if (file !== undefined && isEdits(change.after)) {
-    const { missing, hides } = applyEdits(file.definition, change.after);
-    if (missing.length > 0) return describeMissing(change, { edits: missing }, source);
-    return hides ? describeHidden(change, source) : undefined;
-  }
-  return hidesLaterEdit(change, definitionIn(file, change.key))
-    ? describeHidden(change, source)
-    : undefined;
-}
-
-function isEdits(value: Change["after"]): value is PolicyEdits {
-  return value !== null && "edits" in value;
-}
-
-/** Whether the file was edited after a change, to another value than that of the change. */
-function hidesLaterEdit(
-  { kind, key, after, fileDigest }: Change,
-  written: Change["after"],
-): boolean {
-  if (digestOf(written) === fileDigest || isDeepStrictEqual(written, after)) return false;
-  if (key === undefined || written === null) return true;
-  // A plan replaces only a plan, and another override only another override.
-  return isPlanOnly(written as OverrideDefinition) === (kind === "plan");
-}
-
-function describeMissing(
-  { revision, policy }: Change,
-  missing: PolicyEdits,
-  source: string,
-): string {
-  return (
-    `change #${revision} edits a limit or unit that policy ${policy} no longer has in the ${source}, so this ` +
-    `has no effect: ${summarizeEdits(missing)}; edit the policy again, or revert it`
-  );
-}
-
-function describeHidden({ kind, policy, key, author }: Change, source: string): string {
-  const describe = (subject: string, command: string) =>
-    `${subject} was edited in the ${source}, but a change by ${author} replaces it; ` +
-    `\`tidegate ${command}\` removes that change`;
-
-  if (kind === "policy") return describe(`policy ${policy}`, "policy revert");
-  const command = kind === "plan" ? "override remove --plan" : "override remove";
-  return describe(`the override for ${JSON.stringify(key)} in ${policy}`, command);
 }

@@ -1,41 +1,22 @@
 // The policies in force: those of the file, with the changes made at run time on top. In an application, its code takes
 // the place of the file. A service also shows the policies that applications have published.
 //
-// An override changes in place. A changed policy is built beside the old one, and then replaces it at once. Such
-// updates run one after another, in slices, so that they delay no request. Only edits by the code apply synchronously.
+// This class is the entry point. PolicyUpdater computes each update, UpdateQueue decides when it runs, and PolicyTable
+// holds the result.
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
-import { canonicalKey, validateName } from "tidegate/internal/options";
-import { groupBy, messageOf } from "tidegate/internal/platform";
-import { createQueue } from "../base/queue.ts";
-import { atOnce, inSlices, type Steps, type Timers } from "../base/timers.ts";
-import type { SharedClock } from "../cluster/shared-clock.ts";
+import { canonicalKey } from "tidegate/internal/options";
+import { atOnce, type Steps } from "../base/slices.ts";
+import type { Timers } from "../base/timers.ts";
 import type { Change, ChangeTarget } from "./change.ts";
-import type { ChangeLog } from "./change-log.ts";
-import type { OverrideDefinition } from "./definitions.ts";
-import {
-  definitionIn,
-  type FilePolicy,
-  hashOf,
-  indexPolicy,
-  indexPublished,
-  isConfigured,
-  type PolicySource,
-  type PublishedPolicy,
-} from "./file-policies.ts";
+import { definitionIn, type FilePolicy, indexPolicy, isConfigured, type PolicySource, type PublishedPolicy } from "./file-policies.ts";
 import { findKeyChanges, fitsPolicy } from "./key-overrides.ts";
-import { overriddenKeys, policyUnder } from "./layers.ts";
-import { type CompilerOptions, compilerFor, type LivePolicy } from "./live-policy.ts";
-import {
-  type BuildContext,
-  buildPolicy,
-  checkDefinition,
-  type PolicyBuild,
-} from "./policy-build.ts";
+import type { LivePolicy } from "./live-policy.ts";
 import type { KeyForm, PolicyRules } from "./policy-rules.ts";
 import { type PolicySet, PolicyTable, type PolicyTableOptions } from "./policy-table.ts";
+import { PolicyUpdater, type PolicyUpdaterOptions } from "./policy-updater.ts";
 import type { Problems } from "./problems.ts";
-import { planReload } from "./reload-plan.ts";
+import { UpdateQueue } from "./update-queue.ts";
 
 /** The policies of a node's configuration file. */
 export interface PolicyFile {
@@ -43,61 +24,54 @@ export interface PolicyFile {
   readonly sources?: Readonly<Record<string, PolicySource>>;
 }
 
-export interface LivePoliciesOptions extends PolicyTableOptions, CompilerOptions {
+export interface LivePoliciesOptions extends PolicyTableOptions, PolicyUpdaterOptions {
   /** The configuration that the service has started with. */
-  readonly configuration: PolicyFile & PolicySet & CompilerOptions["configuration"];
-  /** An application ignores the changes of policies that its code does not have. */
-  readonly isApplication?: boolean;
+  readonly configuration: PolicyFile & PolicySet & PolicyUpdaterOptions["configuration"];
   readonly timers: Timers;
-  readonly sharedClock: SharedClock;
   readonly problems: Problems;
-  readonly log: ChangeLog;
 }
 
 type PublishedPolicies = ReadonlyMap<string, PublishedPolicy>;
 
 const MAX_SHOWN_PROBLEMS = 20;
-/** A smaller step of the clock is not worth building all policies again. */
-const STEP_BACK_MS = 1_000;
 
 /** It has no policies until setFile() or setCode() is called. */
 export class LivePolicies {
   readonly byName: ReadonlyMap<string, LivePolicy>;
   /** The revision of the log that the policies reflect. */
   revision = 0;
-  /** Equal on nodes with the same policies in their files. */
-  fileHash = "";
   /** Where the policies of the current file come from. */
   sources: PolicyFile["sources"];
   /** All policies that applications have published, even if this node hides them or its file replaces them. */
   published: PublishedPolicies = new Map();
 
   readonly #options: LivePoliciesOptions;
-  readonly #context: BuildContext;
   readonly #table: PolicyTable;
-  #rules: PolicyRules;
+  readonly #updater: PolicyUpdater;
+  readonly #queue: UpdateQueue;
   #isForeign = (_name: string) => false;
-  /** The highest clock reading so far, to detect a clock that is set back. */
-  #latestMs = 0;
-
-  readonly #queue = createQueue();
-  /** The update that is running in slices. */
-  #running: Steps<unknown> | undefined;
-  #isStopped = false;
 
   constructor(options: LivePoliciesOptions, rules: PolicyRules) {
     this.#options = options;
-    this.#rules = rules;
-    this.#context = {
-      log: options.log,
-      nowMs: () => this.#readClock(),
-      compile: compilerFor(options),
-    };
     this.#table = new PolicyTable(options);
+    this.#updater = new PolicyUpdater(this.#table, options, rules);
+    this.#queue = new UpdateQueue({
+      timers: options.timers,
+      log: options.log,
+      updated: (revision) => {
+        this.revision = revision;
+        this.#showProblems();
+      },
+    });
     this.byName = this.#table.policies;
   }
 
   // Queries
+
+  /** Equal on nodes with the same policies in their files. */
+  get fileHash(): string {
+    return this.#updater.fileHash;
+  }
 
   /** The same object until a policy changes. */
   get inForce(): PolicySet {
@@ -110,25 +84,25 @@ export class LivePolicies {
 
   /** Returns the keys that forward auth and Envoy build for a policy. */
   keyFormsOf(policy: string): readonly KeyForm[] {
-    return this.#rules.keyForms.get(policy) ?? [];
+    return this.#updater.rules.keyForms.get(policy) ?? [];
   }
 
   /** Returns the file's definition of a policy, or of its override for `key`; null if it has none. */
   inFile(policy: string, key: string | undefined): Change["after"] {
-    return definitionIn(this.#fileOf(policy), key);
+    return definitionIn(this.#table.fileOf(policy), key);
   }
 
   /** Returns a published policy, unless the file replaces it. It also `differs` if this node uses other options. */
   codeOf(name: string): PublishedPolicy | undefined {
     const code = this.published.get(name);
-    const file = this.#fileOf(name);
+    const file = this.#table.fileOf(name);
     if (code === undefined || isConfigured(file)) return undefined;
     return file?.published?.options === code.options ? code : { ...code, differs: true };
   }
 
   /** Whether a change is in force for a target. */
   hasChange(target: ChangeTarget): boolean {
-    return this.#options.log.inForce(target, this.#readClock()) !== undefined;
+    return this.#options.log.inForce(target, this.#updater.readClock()) !== undefined;
   }
 
   /** Returns the change that has set the override in force for a key; undefined if it is from the file. */
@@ -138,29 +112,20 @@ export class LivePolicies {
     const written = build.file?.overrides.get(canonicalKey(key));
     if (build.policy.overrides.get(key) === written) return undefined;
 
-    const { plan, other } = findKeyChanges(build, key, this.#readClock());
-    return other ?? plan;
+    const { plan, exception } = findKeyChanges(build, key, this.#updater.readClock());
+    return exception ?? plan;
   }
 
-  /** @throws TidegateError INVALID_OPTION if the policy does not work with `value`. Null restores the file's value. */
-  *validate({ kind, policy: name, key = "" }: ChangeTarget, value: Change["after"]): Steps {
-    const rules = this.#rules;
-    if (kind === "policy") {
-      const current = this.#table.builds.get(name);
-      const file = current?.file;
-      const definition = policyUnder(value, file?.definition);
-      if (definition === undefined) return;
-      yield* checkDefinition(this.#context, { name, file, rules }, definition, current);
-    } else if (kind !== "grant" && value !== null) {
-      this.byName.get(name)?.checkOverride(rules, { key, ...(value as OverrideDefinition) });
-    }
+  /** See PolicyUpdater.validate(). */
+  validate(target: ChangeTarget, value: Change["after"]): Steps {
+    return this.#updater.validate(target, value);
   }
 
   // Updates in slices
 
   /** Brings the policies up to date with the log, for these targets. */
   apply(targets: readonly ChangeTarget[]): Promise<unknown> {
-    return this.#enqueue(this.#applyTargets(targets));
+    return this.#queue.run(this.#updater.applyTargets(targets));
   }
 
   /**
@@ -168,7 +133,7 @@ export class LivePolicies {
    * @throws TidegateError INVALID_OPTION if one does not fit the running service. Nothing is changed then.
    */
   async setFile(configuration: PolicyFile, rules: PolicyRules): Promise<string[]> {
-    const changed = await this.#enqueue(this.#reload(configuration.policies, rules));
+    const changed = await this.#queue.run(this.#updater.reload(configuration.policies, rules));
     this.sources = configuration.sources;
     return changed ?? [];
   }
@@ -183,7 +148,8 @@ export class LivePolicies {
   ): Promise<string[]> {
     this.published = published;
     this.#isForeign = isForeign;
-    const problems = await this.#enqueue(this.#replacePublished(isShown ? published : new Map()));
+    const shown: PublishedPolicies = isShown ? published : new Map();
+    const problems = await this.#queue.run(this.#updater.replacePublished(shown));
     return problems ?? [];
   }
 
@@ -192,114 +158,17 @@ export class LivePolicies {
    * the policies fit the present time.
    */
   expire(): Promise<void> {
-    const nowMs = this.#readClock();
-    if (nowMs < this.#latestMs - STEP_BACK_MS) {
-      // The clock was set back, so overrides that had ended may be in force again.
-      this.#latestMs = nowMs;
+    if (this.#updater.noticeClockSetBack()) {
+      // Overrides that had ended may be in force again.
       this.apply(Array.from(this.#table.builds.keys(), (policy) => ({ kind: "policy", policy })));
     }
-    if (this.#findDueBuilds().length > 0) this.#enqueue(this.#expireDueBuilds());
-    return this.#untilIdle();
+    if (this.#updater.findDueBuilds().length > 0) this.#queue.run(this.#updater.expire());
+    return this.#queue.untilIdle();
   }
 
   /** Resolves when no update is running. Later ones are ignored. */
   stop(): Promise<void> {
-    this.#isStopped = true;
-    return this.#untilIdle();
-  }
-
-  *#applyTargets(targets: readonly ChangeTarget[]): Steps {
-    for (const [name, policyTargets] of groupBy(targets, ({ policy }) => policy)) {
-      const build = this.#table.builds.get(name);
-      if (build === undefined && this.#options.isApplication) continue;
-
-      if (build?.policy === undefined || policyTargets.some(({ kind }) => kind === "policy")) {
-        yield* this.#rebuild(name, build?.file);
-      } else {
-        yield* build.update(overriddenKeys(policyTargets));
-        this.#table.updateTelemetry(build);
-      }
-    }
-  }
-
-  *#reload(policies: PolicyFile["policies"], rules: PolicyRules): Steps<string[]> {
-    const { configuration, defaultCoordination } = this.#options;
-    const current = this.#table.builds;
-    const { builds, changed } = yield* planReload(this.#context, {
-      policies,
-      rules,
-      current,
-      defaultPolicy: configuration.defaultPolicy,
-      defaultCoordination,
-    });
-
-    this.#rules = rules;
-    for (const build of builds) {
-      if (build.policy === undefined) continue;
-      if (build === current.get(build.name)) yield* build.setRules(rules);
-      else this.#table.install(build);
-      yield;
-    }
-    // Removals come last, and without a pause after them: the frontends use these policies until this returns.
-    for (const build of builds) {
-      if (build.policy === undefined) this.#table.install(build);
-    }
-    this.fileHash = hashOf(builds);
-    return changed;
-  }
-
-  *#replacePublished(published: PublishedPolicies): Steps<string[]> {
-    const problems: string[] = [];
-    for (const name of new Set([...published.keys(), ...this.#table.builds.keys()])) {
-      const code = published.get(name);
-      const old = this.#fileOf(name);
-      if (isConfigured(old) || old?.published?.options === code?.options) continue;
-
-      try {
-        validateName("its name", name);
-        const file = code === undefined ? undefined : yield* indexPublished(name, code);
-        yield* this.#rebuild(name, file, { isNewFile: true });
-      } catch (error) {
-        problems.push(`cannot show \`${name}\` of ${code?.applications[0]}: ${messageOf(error)}`);
-      }
-    }
-    return problems;
-  }
-
-  *#expireDueBuilds(): Steps {
-    for (const build of this.#findDueBuilds()) {
-      if (build.policy === undefined) yield* this.#rebuild(build.name, build.file);
-      else yield* build.expire();
-    }
-  }
-
-  #findDueBuilds(): PolicyBuild[] {
-    const nowMs = this.#readClock();
-    return [...this.#table.builds.values()].filter(({ nextEndMs }) => nextEndMs <= nowMs);
-  }
-
-  /** Runs an update after all earlier ones. Resolves to undefined if stop() came first. */
-  #enqueue<Result>(update: Steps<Result>): Promise<Result | undefined> {
-    return this.#queue(async () => {
-      if (this.#isStopped) return undefined;
-
-      const { revision } = this.#options.log;
-      this.#running = update;
-      let result: Result;
-      try {
-        result = await inSlices(update, this.#options.timers);
-      } finally {
-        this.#running = undefined;
-      }
-
-      this.revision = revision;
-      this.#showProblems();
-      return result;
-    });
-  }
-
-  #untilIdle(): Promise<void> {
-    return this.#queue(async () => undefined);
+    return this.#queue.stop();
   }
 
   #showProblems(): void {
@@ -326,42 +195,16 @@ export class LivePolicies {
     if (override !== undefined && !fitsPolicy(build, override)) this.#rebuildCode(name, build.file);
     else atOnce(build.update([key]));
 
-    // A build in progress may have passed this key already, so repeat the update after it.
-    if (this.#running) this.#queue(async () => this.updateCode(name, key));
+    // A build in progress may have passed this key already.
+    this.#queue.repeatIfBusy(() => this.updateCode(name, key));
   }
 
   /** @throws TidegateError as Limiter.deletePolicy(). */
   deleteCode(name: string): void {
-    this.#editCode(() => this.#table.delete(name));
+    this.#queue.runNow(() => this.#updater.deleteCode(name));
   }
 
   #rebuildCode(name: string, file: FilePolicy | undefined): void {
-    this.#editCode(() => atOnce(this.#rebuild(name, file)));
-  }
-
-  #editCode(edit: () => void): void {
-    // Finish the running update first, or it would later restore the old policy.
-    if (this.#running) atOnce(this.#running);
-    edit();
-    this.fileHash = hashOf([...this.#table.builds.values()]);
-    // An empty update shows the new problems.
-    this.apply([]);
-  }
-
-  // Helpers of all three groups
-
-  *#rebuild(name: string, file: FilePolicy | undefined, options?: { isNewFile: boolean }): Steps {
-    const build = yield* buildPolicy(this.#context, { name, file, rules: this.#rules }, options);
-    this.#table.install(build);
-  }
-
-  #fileOf(name: string): FilePolicy | undefined {
-    return this.#table.builds.get(name)?.file;
-  }
-
-  #readClock(): number {
-    const nowMs = this.#options.sharedClock.nowMs();
-    this.#latestMs = Math.max(this.#latestMs, nowMs);
-    return nowMs;
+    this.#queue.runNow(() => this.#updater.replaceCode(name, file));
   }
 }

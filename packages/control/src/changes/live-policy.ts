@@ -6,15 +6,19 @@ import type { PolicyEntries } from "tidegate/internal";
 import {
   type CompiledPolicy,
   compileLimits,
-  compilePolicy,
   followLimits,
-  optionError,
 } from "tidegate/internal/options";
-import type { Steps } from "../base/timers.ts";
+import type { Steps } from "../base/slices.ts";
 import type { Change } from "./change.ts";
 import type { PolicyDefinition } from "./definitions.ts";
 import type { FilePolicy } from "./file-policies.ts";
 import type { PolicyRules } from "./policy-rules.ts";
+
+/** A unit, or the id of a limit, that an override has and its policy does not. */
+interface UnknownName {
+  readonly kind: "unit" | "limit";
+  readonly name: string;
+}
 
 /** All methods throw TidegateError INVALID_OPTION if something does not fit. */
 export class LivePolicy {
@@ -48,12 +52,12 @@ export class LivePolicy {
     // A change must fit the overrides of an application's code. They are only checked here; ActivePolicy sets them.
     if (this.change !== undefined && file.code !== undefined) {
       for (const { options } of file.code.entries()) {
-        this.compiled.overrides.check(options.key, [this.follow(options, file)]);
+        this.compiled.overrides.check(options.key, [this.adaptOverride(options, file)]);
         yield;
       }
     }
     for (const override of file.overrides.values()) {
-      this.setOverride(override.key, [this.follow(override, file)]);
+      this.setOverride(override.key, [this.adaptOverride(override, file)]);
       yield;
     }
   }
@@ -62,7 +66,7 @@ export class LivePolicy {
    * Adapts an override to this version. It refers to limits by the ids that they had in its origin, the file or a
    * change, and an id changes with the period or the name of its limit.
    */
-  follow(override: OverrideOptions, origin: Pick<Change, "ids"> | undefined): OverrideOptions {
+  adaptOverride(override: OverrideOptions, origin: Pick<Change, "ids"> | undefined): OverrideOptions {
     return origin?.ids ? followLimits(override, origin.ids, this.overrides.ids) : override;
   }
 
@@ -71,7 +75,7 @@ export class LivePolicy {
     this.#checkFrontendsWith(rules, []);
     for (const override of file?.overrides.values() ?? []) {
       if (override.limits !== undefined)
-        this.#checkFrontendsWith(rules, [this.follow(override, file)]);
+        this.#checkFrontendsWith(rules, [this.adaptOverride(override, file)]);
       yield;
     }
   }
@@ -82,32 +86,49 @@ export class LivePolicy {
     if (override.limits !== undefined) this.#checkFrontendsWith(rules, [override]);
   }
 
-  /** Names the limits and units of an override that neither the policy nor a plan has: 'unit "token"'. */
-  lacks({ limits, only, plan }: Omit<OverrideOptions, "key">): string[] {
+  /** Names the limits and units that findUnknown() returns, for messages: 'unit "token"'. */
+  describeUnknown(override: Omit<OverrideOptions, "key">): string[] {
+    return this.findUnknown(override).map(({ kind, name }) => `${kind} "${name}"`);
+  }
+
+  /** Returns the units of an override that the policy does not count, and its limits that replace none. */
+  findUnknown({ limits, only, plan }: Omit<OverrideOptions, "key">): UnknownName[] {
     if (limits === undefined) return [];
 
     const { limits: standard, plans } = this.compiled;
     const lists = [standard, ...Array.from(plans.values(), ({ assigned }) => assigned)];
     const allLimits = lists.flatMap((list) => list.limits);
+    // An override that names a plan can replace only the limits of that plan.
     const replaceable = plans.get(plan ?? "")?.assigned.limits ?? allLimits;
 
-    return compileLimits(limits).flatMap(({ id, unit }) => {
-      if (unit && !allLimits.some((limit) => limit.unit === unit)) return `unit "${unit}"`;
-      const isFound = only || replaceable.some((limit) => limit.id === id && limit.unit === unit);
-      return isFound ? [] : `limit "${id}"`;
-    });
+    const unknown: UnknownName[] = [];
+    for (const { id, unit } of compileLimits(limits)) {
+      const replacesLimit = replaceable.some((limit) => limit.id === id && limit.unit === unit);
+      if (unit && !allLimits.some((limit) => limit.unit === unit)) {
+        unknown.push({ kind: "unit", name: unit });
+      } else if (!only && !replacesLimit) {
+        unknown.push({ kind: "limit", name: id });
+      }
+    }
+    return unknown;
   }
 
   /** Replaces the overrides of a key. Each applies when the one before it has ended. */
   setOverride(key: string, overrides: readonly OverrideOptions[]): void {
     // The limiter copies an override that is not frozen, and those of the file are recognised by their identity.
     for (const override of overrides) Object.freeze(override);
+    // Once the policy is in force, the limiter must learn of each change.
     if (this.#entries === undefined) this.compiled.overrides.set(key, overrides);
     else this.#entries.setPinned(this.name, key, overrides);
 
     for (const { limits } of overrides) {
       if (limits?.some((limit) => "soft" in limit && limit.soft)) this.hasSoftOverride = true;
     }
+  }
+
+  /** Sets the test by which the override of a pattern gives way to a less specific one. */
+  setYieldRule(yields: (pattern: string, key: string, nowUs: number) => boolean): void {
+    this.compiled.overrides.yields = yields;
   }
 
   /** Replaces the limiter's policy of this name, with all its overrides at once. */
@@ -121,57 +142,4 @@ export class LivePolicy {
     const otherUnits = Array.from(compiled.overrides.units.values(), ({ unit }) => unit);
     rules.validate({ name, options: { ...definition, overrides }, coordination, otherUnits });
   }
-}
-
-/** The facts about a node that decide which policies it can run. */
-export interface CompilerOptions {
-  readonly configuration: {
-    readonly peers?: object | undefined;
-    readonly region?: string | undefined;
-  };
-  /** Whether its store is shared with other nodes. */
-  readonly isShared: boolean;
-  readonly defaultCoordination: CoordinationName;
-  /** The compiler of the library copy that created the limiter, which may differ from ours. */
-  readonly compilePolicy?: typeof compilePolicy;
-}
-
-/** @throws TidegateError INVALID_OPTION if the definition does not fit the running service. */
-export type CompilePolicy = (
-  source: { readonly name: string; readonly file: FilePolicy | undefined },
-  definition: PolicyDefinition,
-  change?: Change,
-) => LivePolicy;
-
-export function compilerFor(node: CompilerOptions): CompilePolicy {
-  return ({ name, file }, definition, change) => {
-    const { region = "" } = file?.published ?? node.configuration;
-    const { coordination = node.defaultCoordination } = definition;
-    const fields = { name, definition, change, coordination };
-    const options = { coordination, region, hasClients: true };
-
-    // The service does not gossip with applications. So it validates the policy as "gossip", but runs it as "local".
-    if (file?.published && coordination === "gossip") {
-      const compiled = compilePolicy(name, definition, options);
-      return new LivePolicy({ ...fields, compiled: { ...compiled, coordination: "local" } });
-    }
-
-    requireCoordination(node, name, coordination);
-    const compile = node.compilePolicy ?? compilePolicy;
-    return new LivePolicy({ ...fields, compiled: compile(name, definition, options) });
-  };
-}
-
-function requireCoordination(
-  node: CompilerOptions,
-  name: string,
-  coordination: CoordinationName,
-): void {
-  if (coordination === "local") return;
-  const needsPeers = coordination === "gossip";
-  if (needsPeers ? node.configuration.peers : node.isShared) return;
-
-  const field = ["policies", name, "coordination"];
-  const remedy = `restart it with ${needsPeers ? "peers" : "a Redis as its store"}`;
-  throw optionError(field, "one that the service was started with", coordination, remedy);
 }

@@ -2,15 +2,17 @@
 // that does not fit is left out, and recorded as a problem. The functions are generators, so that a policy with very
 // many overrides can be built in slices.
 
-import type { Steps } from "../base/timers.ts";
+import type { Steps } from "../base/slices.ts";
 import { ActivePolicy } from "./active-policy.ts";
 import { type Change, endOf } from "./change.ts";
 import type { ChangeLog } from "./change-log.ts";
 import { ChangeProblems } from "./change-problems.ts";
 import type { PolicyDefinition } from "./definitions.ts";
 import type { FilePolicy } from "./file-policies.ts";
-import { findHidden, isAboutOverride, optionsOf, policyUnder } from "./layers.ts";
-import type { CompilePolicy, LivePolicy } from "./live-policy.ts";
+import { isAboutOverride, optionsOf, policyUnder } from "./layers.ts";
+import type { LivePolicy } from "./live-policy.ts";
+import type { CompilePolicy } from "./policy-compiler.ts";
+import { findHidden } from "./hidden-edits.ts";
 import { removedIds } from "./policy-edits.ts";
 import type { PolicyRules } from "./policy-rules.ts";
 
@@ -50,15 +52,10 @@ export function* buildPolicy(
 
   // A new file must work alone, even if a change replaces its policy for now.
   const fromNewFile =
-    isNewFile && file ? yield* compileChecked(context, input, file.definition) : undefined;
-  const fromChange = yield* compileChanged(context, input, problems);
-  let policy = fromChange ?? fromNewFile;
-  if (policy === undefined) {
-    if (file === undefined) return yield* describeMissing(context, name, problems);
-    // The frontends have already checked an older file.
-    policy = context.compile(input, file.definition);
-    yield* policy.addOverridesOf(file);
-  }
+    isNewFile && file ? yield* compileAndCheck(context, input, file.definition) : undefined;
+  const fromChange = yield* tryPolicyChange(context, input, problems);
+  const policy = fromChange ?? fromNewFile ?? (yield* compileKnownFile(context, input));
+  if (policy === undefined) return yield* describeMissing(context, name, problems);
 
   return yield* ActivePolicy.create(
     { policy, file, log: context.log, rules, problems },
@@ -76,20 +73,20 @@ export function* checkDefinition(
   definition: PolicyDefinition,
   current: PolicyBuild | undefined,
 ): Steps {
-  const policy = yield* compileChecked(context, input, definition);
+  const policy = yield* compileAndCheck(context, input, definition);
   if (current?.policy === undefined) return;
 
   const nowMs = context.nowMs();
   for (const change of context.log.latestIn(input.name)) {
     const isInForce =
       isAboutOverride(change) && endOf(change) > nowMs && !current.problems.isRejected(change);
-    if (isInForce) policy.checkOverride(input.rules, policy.follow(optionsOf(change), change));
+    if (isInForce) policy.checkOverride(input.rules, policy.adaptOverride(optionsOf(change), change));
     yield;
   }
 }
 
 /** Returns a policy with the overrides of the file. Throws unless it fits the running service and its frontends. */
-function* compileChecked(
+function* compileAndCheck(
   { compile }: BuildContext,
   input: BuildInput,
   definition: PolicyDefinition,
@@ -101,8 +98,16 @@ function* compileChecked(
   return policy;
 }
 
+/** Returns the policy of a file that the frontends have checked before; undefined if the file has none. */
+function* compileKnownFile({ compile }: BuildContext, input: BuildInput): Steps<LivePolicy | undefined> {
+  if (input.file === undefined) return undefined;
+  const policy = compile(input, input.file.definition);
+  yield* policy.addOverridesOf(input.file);
+  return policy;
+}
+
 /** Returns the policy that a change has set; undefined if there is none, or if it does not fit. */
-function* compileChanged(
+function* tryPolicyChange(
   context: BuildContext,
   input: BuildInput,
   problems: ChangeProblems,
@@ -114,7 +119,7 @@ function* compileChanged(
   try {
     const definition = policyUnder(change.after, file?.definition);
     if (definition === undefined) throw new Error(`policy ${name} no longer exists`);
-    const policy = yield* compileChecked(context, input, definition, change);
+    const policy = yield* compileAndCheck(context, input, definition, change);
 
     const warning =
       findHidden(change, file) ?? (yield* findUnmatchedOverride(change, policy, file));
@@ -137,9 +142,9 @@ function* findUnmatchedOverride(
   if (removed.length === 0) return undefined;
 
   for (const entry of file.code?.entries() ?? file.overrides.values()) {
-    const override = changed.follow("options" in entry ? entry.options : entry, file);
-    const lacking = changed.lacks(override);
-    const id = removed.find((removedId) => lacking.includes(`limit "${removedId}"`));
+    const override = changed.adaptOverride("options" in entry ? entry.options : entry, file);
+    const unknownLimits = changed.findUnknown(override).filter(({ kind }) => kind === "limit");
+    const id = removed.find((removedId) => unknownLimits.some(({ name }) => name === removedId));
     if (id !== undefined) {
       return (
         `change #${revision} removes the limit "${id}" of policy ${changed.name}, so the override ` +

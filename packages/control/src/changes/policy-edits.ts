@@ -173,17 +173,14 @@ class Draft {
     if (isInFileAlready) return "applied";
     if (written === undefined && !addsPlan) return "missing";
 
+    // An earlier edit may have replaced the target already.
     const limits = this.#limitsByPlan.get(plan) ?? [];
     const target = this.#findTarget(edit, written ?? []);
-    const current = limits.find((limit) => limit === target);
+    const current = target !== undefined && limits.includes(target) ? target : undefined;
     if (from !== undefined && current === undefined) return "missing";
 
-    // If the edit does not rename the limit, a name from a later file stays, because thresholds refer to it.
-    const keepsName = from !== undefined && from.name === to?.name;
-    const name = keepsName ? current?.name : to?.name;
-    const replacement = to === undefined ? [] : [asStored({ ...to, name })];
     const index = current === undefined ? limits.length : limits.indexOf(current);
-    this.#limitsByPlan.set(plan, limits.toSpliced(index, 1, ...replacement));
+    this.#limitsByPlan.set(plan, limits.toSpliced(index, 1, ...replacementOf(edit, current)));
     return areEqual(current, from) ? "applied" : "hides";
   }
 
@@ -194,6 +191,14 @@ class Draft {
     const [id] = followId(readLimitId(from), this.#idsAtEdit, this.#writtenIds, plan);
     return written[indexOfLimit(written, from, id)];
   }
+}
+
+/** Returns the limit that takes the place of `current`, or none if the edit removes it. */
+function replacementOf({ from, to }: LimitEdit, current: Limit | undefined): Limit[] {
+  if (to === undefined) return [];
+  // If the edit does not rename the limit, a name from a later file stays, because thresholds refer to it.
+  const keepsName = from !== undefined && from.name === to.name;
+  return [asStored({ ...to, name: keepsName ? current?.name : to.name })];
 }
 
 /** Returns the ids of the limits that a policy and its plans no longer have, not even under another id. */

@@ -5,6 +5,7 @@ import type { PolicyEntries } from "tidegate/internal";
 import { collectPolicyFacts } from "../traffic/policy-facts.ts";
 import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
 import type { ActivePolicy } from "./active-policy.ts";
+import type { FilePolicy } from "./file-policies.ts";
 import type { LivePolicy } from "./live-policy.ts";
 import type { PolicyBuild } from "./policy-build.ts";
 
@@ -39,6 +40,10 @@ export class PolicyTable {
   /** Also has the names without a policy whose changes have problems. */
   get builds(): ReadonlyMap<string, PolicyBuild> {
     return this.#builds;
+  }
+
+  fileOf(name: string): FilePolicy | undefined {
+    return this.#builds.get(name)?.file;
   }
 
   /** Returns the same object until a build is installed or deleted. */

@@ -1,11 +1,15 @@
 // Keeps this node's copy of the log of changes equal to the other copies. One of them is the primary: that in Redis, or
 // that of a peer, which may be this node. Every new change is stored there first, and all nodes poll it.
-// docs/change-log-model.md has the invariants.
+//
+// Writes are optimistic: a node catches up with the primary, proposes its changes, and sends them with the digest that
+// it has seen. The primary refuses them if its digest differs by then, and the node starts again. So each change was
+// validated against all earlier ones in the primary. docs/change-log-model.md has the full model.
 
 import { messageOf } from "tidegate/internal/platform";
 import { NotStoredError } from "../base/not-stored.ts";
 import { createQueue } from "../base/queue.ts";
-import { inSlices, mapSteps, type Steps, sleep } from "../base/timers.ts";
+import { inSlices, mapSteps, type Steps } from "../base/slices.ts";
+import { sleep } from "../base/timers.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";
 import {
   type Cluster,
@@ -20,18 +24,14 @@ import { Compactor, type CompactorOptions } from "./sync/compactor.ts";
 import { DeploymentGuard } from "./sync/deployment-guard.ts";
 import { LocalLog, type LocalLogOptions } from "./sync/local-log.ts";
 import { ReplicaSync } from "./sync/replica-sync.ts";
+import { SyncAlarm, type SyncAlarmOptions } from "./sync/sync-alarm.ts";
 
-export interface SharedLogOptions extends LocalLogOptions, CompactorOptions {
-  /** Whether Redis is down. Sync failures are not reported then, because the outage has its own warning. */
-  readonly hasOutage?: () => boolean;
-}
+export interface SharedLogOptions extends LocalLogOptions, CompactorOptions, SyncAlarmOptions {}
 
 /** Returns new changes for the current state of the log. */
 type ProposeChanges = (log: ChangeLog) => Steps<Change[]>;
 
 const ANTI_ENTROPY_MS = 1_000;
-/** A sync failure is reported only after this time, so that a peer's restart or a Redis failover raises no alarm. */
-const REPORT_AFTER_MS = 5_000;
 /** The most attempts to store a change. An attempt is repeated only if another node's write got there first. */
 const MAX_ATTEMPTS = 50;
 /** Time for the other nodes to notice a lost log, and to write their changes back. */
@@ -51,13 +51,12 @@ export class SharedLog implements LogReplica {
   readonly #local: LocalLog;
   readonly #replicas: ReplicaSync;
   readonly #compactor: Compactor;
+  readonly #alarm: SyncAlarm;
   /** Runs one exchange with the primary at a time. */
   readonly #withPrimary = createQueue();
   /** Undefined before follow(). */
   #cluster: Cluster | undefined;
   #stopTimers: (() => void)[] = [];
-  /** The last poll that succeeded, or that failed in a known outage. */
-  #healthyAtMs: number;
 
   /** @param saved the log to start with. Default: an empty one. */
   constructor(options: SharedLogOptions, saved?: ChangeLog) {
@@ -68,7 +67,7 @@ export class SharedLog implements LogReplica {
     this.#local = new LocalLog(log, options);
     this.#replicas = new ReplicaSync({ ...options, log, local: this.#local, guard: this.guard });
     this.#compactor = new Compactor(log, this.#local, options);
-    this.#healthyAtMs = options.timers.now();
+    this.#alarm = new SyncAlarm(this.guard, options);
   }
 
   /** Starts to follow the other copies. */
@@ -162,26 +161,10 @@ export class SharedLog implements LogReplica {
     try {
       await this.#withPrimary(async () => this.#compactor.afterPoll(await this.#syncPrimary()));
       this.hasSynced = true;
-      this.#clearSyncProblem();
+      this.#alarm.clear();
     } catch (error) {
-      if (this.#options.hasOutage?.()) this.#clearSyncProblem();
-      else this.#reportSyncProblem(error);
+      this.#alarm.recordFailure(error);
     }
-  }
-
-  #clearSyncProblem(): void {
-    this.#healthyAtMs = this.#options.timers.now();
-    this.#options.problems.set("sync", []);
-  }
-
-  #reportSyncProblem(error: unknown): void {
-    const { timers, problems } = this.#options;
-    if (timers.now() - this.#healthyAtMs < REPORT_AFTER_MS) return;
-    // The first message stays, so that it is logged once. Only that about a foreign Redis replaces it.
-    if (problems.of("sync").length > 0 && !this.guard.isForeign) return;
-
-    const problem = `cannot sync limit changes; the last known ones still apply: ${messageOf(error)}`;
-    problems.set("sync", [problem]);
   }
 
   /** Syncs with one more peer, which may follow a different primary, and retries a failed write of the file. */

@@ -5,7 +5,7 @@ import { createHmac, hash } from "node:crypto";
 import type { PolicyOptions } from "tidegate";
 import type { RedisCommands } from "tidegate/internal/redis";
 import { adminKey, CONNECT_TIMEOUT_MS } from "./admin-keyspace.ts";
-import { LIST_VERSIONS, PUBLISH_VERSION } from "./lua/scripts.ts";
+import { PUBLISH_VERSION } from "./lua/scripts.ts";
 
 /** One version of an application. */
 export interface Publication {
@@ -44,31 +44,45 @@ export function fingerprintOf(secret: string | undefined): string | undefined {
 
 export const PUBLISH_EVERY_MS = 10_000;
 /** Publications are kept as long as the history, which refers to their policies. */
-const KEEP_SECONDS = 7 * 86_400;
-const MAX_VERSIONS = 200;
+export const KEEP_SECONDS = 7 * 86_400;
+export const MAX_VERSIONS = 200;
 const DIGEST_LENGTH = 16;
-/** A version that has missed three heartbeats no longer runs. */
-const STOPPED_AFTER_MS = 3 * PUBLISH_EVERY_MS;
 
-/** The keys of both scripts, in their order. */
-type Keys = readonly [publications: string, heartbeats: string, starts: string, settings: string];
+/** The Redis keys that applications and the dashboard share, and the commands on them. */
+export class PublicationStore {
+  readonly #redis: RedisCommands;
+  readonly #publicationsKey: string;
+  readonly #settingsKey: string;
+  /** In the order that both scripts expect. */
+  readonly #scriptKeys: readonly string[];
 
-function keysOf(prefix: string): Keys {
-  const key = (name: string) => adminKey(prefix, name);
-  return [key("publications"), key("heartbeats"), key("starts"), key("history-settings")];
-}
+  constructor(redis: RedisCommands, prefix: string) {
+    const key = (name: string) => adminKey(prefix, name);
+    this.#redis = redis;
+    this.#publicationsKey = key("publications");
+    this.#settingsKey = key("history-settings");
+    this.#scriptKeys = [this.#publicationsKey, key("heartbeats"), key("starts"), this.#settingsKey];
+  }
 
-function send<Reply>(
-  redis: RedisCommands,
-  [slotKey]: Keys,
-  command: readonly (string | number)[],
-): Promise<Reply> {
-  return redis.send(slotKey, command.map(String), CONNECT_TIMEOUT_MS) as Promise<Reply>;
+  runScript<Reply>(script: string, args: readonly (string | number)[] = []): Promise<Reply> {
+    return this.#send(["EVAL", script, this.#scriptKeys.length, ...this.#scriptKeys, ...args]);
+  }
+
+  /** Returns a Publication as JSON. */
+  getVersion(digest: string): Promise<string | null> {
+    return this.#send(["HGET", this.#publicationsKey, digest]);
+  }
+
+  setSettings(settings: Partial<SharedHistorySettings>): Promise<unknown> {
+    return this.#send(["SET", this.#settingsKey, JSON.stringify(settings)]);
+  }
+
+  #send<Reply>(command: readonly (string | number)[]): Promise<Reply> {
+    return this.#redis.send(this.#publicationsKey, command.map(String), CONNECT_TIMEOUT_MS) as Promise<Reply>;
+  }
 }
 
 type PublishReply = [isStored: number | string, settings: string];
-type ListedVersion = [digest: string, heartbeatSeconds: number, startMs: number];
-type ListReply = [nowSeconds: number, versions: ListedVersion[], settings: string];
 
 /**
  * Sends the heartbeat of a version, and the version itself if Redis lacks it. Returns the dashboard's settings, if any.
@@ -79,136 +93,15 @@ export async function publish(
   prefix: string,
   { json, ageMs }: { json: string; ageMs: number },
 ): Promise<Partial<SharedHistorySettings> | undefined> {
-  const keys = keysOf(prefix);
+  const store = new PublicationStore(redis, prefix);
   const digest = hash("sha256", json).slice(0, DIGEST_LENGTH);
   const sendHeartbeat = (content: string) => {
     const args = [digest, ageMs, content, KEEP_SECONDS, MAX_VERSIONS];
-    return send<PublishReply>(redis, keys, [
-      "EVAL",
-      PUBLISH_VERSION,
-      keys.length,
-      ...keys,
-      ...args,
-    ]);
+    return store.runScript<PublishReply>(PUBLISH_VERSION, args);
   };
 
+  // Redis usually has the version, so the first heartbeat leaves it out.
   const [isStored, settings] = await sendHeartbeat("");
   if (Number(isStored) === 0) await sendHeartbeat(json);
   return settings === "" ? undefined : JSON.parse(settings);
-}
-
-export interface PublishedVersion extends Publication {
-  readonly digest: string;
-  /** The latest start of a process with this version. */
-  readonly startMs: number;
-  /** The time since its last heartbeat. */
-  readonly silentMs: number;
-}
-
-interface CachedVersion {
-  /** Undefined if it is unreadable. */
-  readonly publication: Publication | undefined;
-  readonly heartbeatSeconds: number;
-  readonly startMs: number;
-}
-
-const UNREADABLE =
-  "the policies of an application cannot be read; if it has a newer version of Tidegate, upgrade the dashboard";
-
-/** The dashboard's side. It loads each version once, and keeps it if Redis loses it. */
-export class PublicationReader {
-  readonly #redis: RedisCommands;
-  readonly #keys: Keys;
-  readonly #settings: Partial<SharedHistorySettings>;
-  #hasSharedSettings = false;
-  /** By digest. */
-  readonly #cache = new Map<string, CachedVersion>();
-
-  /** @param history the operator's settings. They are written to Redis once, and again if Redis loses them. */
-  constructor(
-    redis: RedisCommands,
-    prefix: string,
-    {
-      secret,
-      ...history
-    }: Partial<SharedHistorySettings> & { readonly secret?: string | undefined },
-  ) {
-    this.#redis = redis;
-    this.#keys = keysOf(prefix);
-    this.#settings = history.keys ? { ...history, fingerprint: fingerprintOf(secret) } : history;
-  }
-
-  forgetVersions(): void {
-    this.#cache.clear();
-  }
-
-  /** Returns the versions, latest heartbeat first, a problem if a running one is unreadable, and the settings. */
-  async read() {
-    const keys = this.#keys;
-    const command = ["EVAL", LIST_VERSIONS, keys.length, ...keys];
-    const [nowSeconds, listed, storedSettings] = await send<ListReply>(this.#redis, keys, command);
-    const history = await this.#shareSettings(storedSettings);
-    for (const version of listed) await this.#load(version);
-
-    const versions: PublishedVersion[] = [];
-    let hasUnreadable = false;
-    const sorted = [...this.#cache].sort(([, a], [, b]) => b.heartbeatSeconds - a.heartbeatSeconds);
-    for (const [rank, [digest, { publication, heartbeatSeconds, startMs }]] of sorted.entries()) {
-      const silentMs = 1_000 * (nowSeconds - heartbeatSeconds);
-      if (rank >= MAX_VERSIONS || silentMs > 1_000 * KEEP_SECONDS) {
-        this.#cache.delete(digest);
-      } else if (publication !== undefined) {
-        versions.push({ ...publication, digest, startMs, silentMs });
-      } else if (silentMs < STOPPED_AFTER_MS) {
-        hasUnreadable = true;
-      }
-    }
-    return { versions, unreadable: hasUnreadable ? [UNREADABLE] : [], history };
-  }
-
-  /** Writes the operator's settings over the stored ones if that is still to be done. Returns those in force. */
-  async #shareSettings(storedJson: string): Promise<Partial<SharedHistorySettings>> {
-    const stored: Partial<SharedHistorySettings> = JSON.parse(storedJson || "{}");
-    const isShared = storedJson !== "" && this.#hasSharedSettings;
-    if (isShared || Object.keys(this.#settings).length === 0) return stored;
-
-    const [, , , settingsKey] = this.#keys;
-    const merged = { ...stored, ...this.#settings };
-    const written = send(this.#redis, this.#keys, ["SET", settingsKey, JSON.stringify(merged)]);
-    // A full Redis rejects this write, but reads still work.
-    this.#hasSharedSettings = await written.then(Boolean, () => false);
-    return merged;
-  }
-
-  /** Updates a version in the cache. Fetches its publication if it is new. */
-  async #load([digest, heartbeatSeconds, startMs]: ListedVersion): Promise<void> {
-    const cached = this.#cache.get(digest);
-    if (cached !== undefined) {
-      this.#cache.set(digest, { ...cached, heartbeatSeconds, startMs });
-      return;
-    }
-
-    const [publicationsKey] = this.#keys;
-    const json = await send<string | null>(this.#redis, this.#keys, [
-      "HGET",
-      publicationsKey,
-      digest,
-    ]);
-    // The first heartbeat arrives before its version.
-    if (json === null) return;
-    this.#cache.set(digest, { publication: parsePublication(json), heartbeatSeconds, startMs });
-  }
-}
-
-/** Checks only the outer shape. Each policy is validated later, so that an invalid one does not hide the others. */
-function parsePublication(json: string): Publication | undefined {
-  try {
-    const parsed = JSON.parse(json);
-    const { format, application, policies, setsOverrides } = parsed;
-    const isValid =
-      typeof application === "string" && policies instanceof Object && Array.isArray(setsOverrides);
-    return format === 1 && isValid ? parsed : undefined;
-  } catch {
-    return undefined;
-  }
 }

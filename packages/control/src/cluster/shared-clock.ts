@@ -1,5 +1,8 @@
 // The clock by which all nodes end blocks and overrides, even if the clock of one is wrong. It is that of Redis, or
 // else the one that most peers have. Among equally many, the clock that has gone longest without a jump wins.
+//
+// A wall clock can jump, but Timers.now() cannot. So each wall clock is kept as its distance from Timers.now():
+// a clock that shows 12:00:05 when now() is 5,000 has its zero at 12:00:00. A jump of the clock moves its zero.
 
 import { toMs } from "../base/dates.ts";
 import type { Timers } from "../base/timers.ts";
@@ -45,29 +48,19 @@ export class SharedClock {
 
   /** Returns the shared time, in milliseconds since the epoch. */
   nowMs(): number {
-    const { wallMs } = this.own();
-    const nowMs = this.#elected ? Math.round(this.#elected.zeroMs + this.#timers.now()) : wallMs;
-    this.offsetMs = nowMs - wallMs;
-    return nowMs;
+    return this.#refreshOffset();
   }
 
-  /** Reads the wall clock of this machine. If it has jumped since the last reading, the vote is repeated. */
+  /** Returns the wall clock of this machine, and for how long it has run without a jump. */
   own(): Required<ClockReading> {
-    const sample = sampleLocalClock(this.#timers);
-    const { wallMs, readAtMs } = sample;
-    const zeroMs = estimateZero(this.#local.zeroMs, sample);
-    const hasJumped = !agree(this.#local, { zeroMs });
-    const sinceMs = hasJumped ? readAtMs : this.#local.sinceMs;
-
-    this.#local = { zeroMs, sinceMs, readAtMs };
-    if (hasJumped) this.#elect();
-    return { wallMs, clockAgeMs: readAtMs - sinceMs };
+    const { wallMs, readAtMs } = this.#refreshLocal();
+    return { wallMs, clockAgeMs: readAtMs - this.#local.sinceMs };
   }
 
   /** Records the time in a reply of Redis or a peer. Returns how far this node is ahead of it; 0 if both agree. */
   record(name: string, { wallMs, clockAgeMs = Infinity }: ClockReading, askedAtMs: number): number {
     // The local clock may have jumped since its last reading.
-    this.own();
+    this.#refreshLocal();
     const local = this.#local;
 
     const readAtMs = this.#timers.now();
@@ -79,9 +72,29 @@ export class SharedClock {
     }
 
     this.#elect();
-    // This updates offsetMs.
-    this.nowMs();
+    this.#refreshOffset();
     return agree(local, { zeroMs }) ? 0 : local.zeroMs - zeroMs;
+  }
+
+  /** Samples the wall clock of this machine. If it has jumped since the last sample, the vote is repeated. */
+  #refreshLocal(): Sample {
+    const sample = sampleLocalClock(this.#timers);
+    const { readAtMs } = sample;
+    const zeroMs = estimateZero(this.#local.zeroMs, sample);
+    const hasJumped = !agree(this.#local, { zeroMs });
+    const sinceMs = hasJumped ? readAtMs : this.#local.sinceMs;
+
+    this.#local = { zeroMs, sinceMs, readAtMs };
+    if (hasJumped) this.#elect();
+    return sample;
+  }
+
+  /** Updates `offsetMs`, and returns the shared time. */
+  #refreshOffset(): number {
+    const { wallMs } = this.#refreshLocal();
+    const nowMs = this.#elected ? Math.round(this.#elected.zeroMs + this.#timers.now()) : wallMs;
+    this.offsetMs = nowMs - wallMs;
+    return nowMs;
   }
 
   /** Each clock votes for all that agree with it. Redis has an infinite age, so it wins the tie with its one reader. */

@@ -5,7 +5,8 @@
 import { messageOf } from "tidegate/internal/platform";
 import { toMs } from "../base/dates.ts";
 import type { Logger } from "../base/logger.ts";
-import { inSlices, within } from "../base/timers.ts";
+import { inSlices } from "../base/slices.ts";
+import { within } from "../base/timers.ts";
 import { withoutOverlap } from "../base/without-overlap.ts";
 import type { StepPage } from "../cluster/cluster.ts";
 import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
@@ -123,7 +124,7 @@ export class Recorder {
 
   /** Records the last interval and the stop of the node, and tries to write them. */
   async close(timeoutMs = CLOSE_TIMEOUT_MS): Promise<void> {
-    const { telemetry, timers, logger } = this.#options;
+    const { telemetry, timers } = this.#options;
     this.#stopTicks();
     this.#spans.recordLoss(telemetry.loss);
     const sinceMs = this.#sinceMs;
@@ -131,25 +132,30 @@ export class Recorder {
     telemetry.rotated = undefined;
 
     const wasInOutage = this.#spans.isInOutage;
+    // Collecting the tallies takes several ticks. If a rotation fell among them, it has recorded that traffic already.
     const hasRotated = sinceMs !== this.#sinceMs;
     this.#spans.endAll();
     this.#endInterval(hasRotated ? [] : tallies);
 
-    // The first call may join a flush in flight, which may miss the last interval.
+    await this.#flushLast({ timeoutMs, wasInOutage });
+  }
+
+  /** Writes the backlog, but waits only briefly for a store that is down. */
+  async #flushLast({ timeoutMs, wasInOutage }: { timeoutMs: number; wasInOutage: boolean }): Promise<void> {
+    const { timers, logger } = this.#options;
     const repliesBefore = this.#writer.replies;
+    // The first call may join a flush in flight, which may miss the last interval.
     const flushed = this.flush().then(this.flush);
     if (wasInOutage) {
       await within(CLOSE_IN_OUTAGE_MS, timers, flushed);
-      // Keep waiting only if the store has answered meanwhile: a process that is short of CPU may see a false outage.
-      if (this.#writer.replies === repliesBefore) return;
+      // A process that is short of CPU may see a false outage. So keep waiting if the store has answered meanwhile.
+      const isStoreSilent = this.#writer.replies === repliesBefore;
+      if (isStoreSilent) return;
     }
 
     await within(timeoutMs, timers, flushed);
     if (this.#backlog.intervals.length > 0) {
-      logger.warn(
-        { reason: this.failure },
-        "the last requests of this process may be missing from the history",
-      );
+      logger.warn({ reason: this.failure }, "the last requests of this process may be missing from the history");
     }
   }
 

@@ -4,7 +4,8 @@
 import { hash } from "node:crypto";
 import { promisify } from "node:util";
 import { brotliCompress, brotliDecompress, constants } from "node:zlib";
-import { inSlices, mapSteps, type Steps, systemTimers, type Timers } from "../base/timers.ts";
+import { inSlices, mapSteps, type Steps } from "../base/slices.ts";
+import { systemTimers, type Timers } from "../base/timers.ts";
 import { VERSION_LENGTH } from "../cluster/cluster.ts";
 import { MAX_KEYS, sumOf, TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
 import { addSteps, contains, EMPTY, type Span, type Step } from "./step.ts";

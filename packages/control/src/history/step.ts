@@ -1,7 +1,7 @@
 // A step of the history: the traffic of all policies and the events in ten seconds, a minute, ten minutes or an
 // hour. Steps can be added in any order. step-codec.ts has their stored form.
 
-import { mapSteps, type Steps } from "../base/timers.ts";
+import { mapSteps, type Steps } from "../base/slices.ts";
 import { ROTATE_EVERY_MS } from "../traffic/distinct-keys.ts";
 import { addTallies, groupsOf, type PolicyTally } from "../traffic/tally.ts";
 

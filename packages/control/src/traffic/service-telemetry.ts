@@ -7,7 +7,8 @@ import type { GossipMessage, GossipStatus, InternalTelemetry, PeerChange } from 
 import { type CounterName, DEGRADED_MODES, SOURCE_INDEX, SOURCES } from "tidegate/internal/options";
 import { toMs } from "../base/dates.ts";
 import type { Logger } from "../base/logger.ts";
-import { mapSteps, type Steps, systemTimers } from "../base/timers.ts";
+import { mapSteps, type Steps } from "../base/slices.ts";
+import { systemTimers } from "../base/timers.ts";
 import { DistinctKeys, hashOf } from "./distinct-keys.ts";
 import type { GossipCounts } from "./gossip-counts.ts";
 import { isStored, type PolicyFacts } from "./policy-facts.ts";

@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { test, vi } from "vitest";
 import { MetricRegistry } from "../../../server/src/telemetry/metric-registry.ts";
 import { timersWithTicksOf } from "../../../server/test/long-ticks.ts";
-import { inSlices, type Steps, systemTimers } from "../../src/base/timers.ts";
+import { inSlices, type Steps } from "../../src/base/slices.ts";
+import { systemTimers } from "../../src/base/timers.ts";
 
 function* work(timers: { nowMs: number }, ms: number): Steps {
   for (let step = 0; step < ms; step += 1) {

@@ -5,7 +5,7 @@
 // write it back first: after the compaction, the change would count as deleted.
 
 import { toIso } from "../../base/dates.ts";
-import { inSlices, type Steps } from "../../base/timers.ts";
+import { inSlices, type Steps } from "../../base/slices.ts";
 import { type LogReplica, POLL_MS } from "../../cluster/cluster.ts";
 import { sizeOf } from "../change.ts";
 import type { ChangeLog } from "../change-log.ts";

@@ -13,10 +13,13 @@ const FOREIGN =
 /** A new Redis may run beside the one that it replaces for this long, as in a rolling update. */
 const OVERLAP_MS = 300_000;
 
+/** What one reply has shown of a Redis. */
 interface Contact {
   readonly redis: RedisIdentity;
   /** The time by the clock of that Redis. */
   readonly wallMs: number;
+  /** Whether it had no log. */
+  readonly isEmpty: boolean;
 }
 
 export class DeploymentGuard {
@@ -55,8 +58,8 @@ export class DeploymentGuard {
     if (redis === undefined) return;
 
     const log = this.#log;
-    const contact = { redis, wallMs };
-    const isSameDeployment = secret === log.secret || this.#isSuccessor(contact, secret);
+    const contact = { redis, wallMs, isEmpty: secret === "" };
+    const isSameDeployment = secret === log.secret || this.#isSuccessor(contact);
     this.#isForeign = !isSameDeployment && log.changes.length > 0 && !this.#isVouchedFor;
     if (this.#isForeign) throw new Error(FOREIGN);
 
@@ -70,22 +73,35 @@ export class DeploymentGuard {
   }
 
   /** Whether a Redis without our log is still ours, and has only lost it. It may have a newly started log by now. */
-  #isSuccessor({ redis, wallMs }: Contact, secret: string): boolean {
+  #isSuccessor(contact: Contact): boolean {
+    const { redis, isEmpty } = contact;
     const { home, lastAt } = this.#log;
     const last = this.#lastContact;
-    const isEmpty = secret === "";
-    if (home !== redis.address) return home === undefined && isEmpty;
+    // A log that has never followed a Redis may move into any empty one.
+    if (home === undefined) return isEmpty;
+    if (home !== redis.address) return false;
 
-    const isSameCopy = redis.createdMs > 0 && redis.createdMs === last?.redis.createdMs;
-    const isSameProcess = redis.runId !== "" && redis.runId === last?.redis.runId;
-    if (isSameCopy || isSameProcess) return true;
+    if (last !== undefined && isSameServer(redis, last.redis)) return true;
     // The address of a dashboard may be a tunnel, so it trusts only the very same server.
     if (redis.onlyWatches) return false;
 
     // If the server or its log already existed while ours was in use, it belongs to another deployment.
-    const startedMs = wallMs - redis.uptimeMs;
-    if (last?.redis.runId && startedMs < last.wallMs - OVERLAP_MS) return false;
+    if (last !== undefined && ranBeside(contact, last)) return false;
     const lastUsedMs = last?.wallMs ?? toMs(lastAt || 0);
     return isEmpty || redis.createdMs >= Math.floor(lastUsedMs);
   }
+}
+
+/** Whether both have the same copy of a log, or are the same process. Either fact may be unknown: 0 or "". */
+function isSameServer(a: RedisIdentity, b: RedisIdentity): boolean {
+  const isSameCopy = a.createdMs > 0 && a.createdMs === b.createdMs;
+  const isSameProcess = a.runId !== "" && a.runId === b.runId;
+  return isSameCopy || isSameProcess;
+}
+
+/** Whether a server was already running well before our last contact with another one. */
+function ranBeside({ redis, wallMs }: Contact, last: Contact): boolean {
+  const isLastProcessKnown = last.redis.runId !== "";
+  const startedMs = wallMs - redis.uptimeMs;
+  return isLastProcessKnown && startedMs < last.wallMs - OVERLAP_MS;
 }

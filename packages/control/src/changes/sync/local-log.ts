@@ -4,7 +4,8 @@
 import { messageOf } from "tidegate/internal/platform";
 import { toMs } from "../../base/dates.ts";
 import { createQueue } from "../../base/queue.ts";
-import { inSlices, mapSteps, type Steps, type Timers } from "../../base/timers.ts";
+import { inSlices, mapSteps, type Steps } from "../../base/slices.ts";
+import type { Timers } from "../../base/timers.ts";
 import type { LogHead, LogPage, LogWrite } from "../../cluster/cluster.ts";
 import type { SharedClock } from "../../cluster/shared-clock.ts";
 import { type Change, parseChange } from "../change.ts";
@@ -56,7 +57,10 @@ export class LocalLog {
 
       const removedIds = new Set(removed.map(([, text]) => parseChange(text).id));
       if (removedIds.size > 0) await this.#drop(({ id }) => removedIds.has(id));
-      if (head !== undefined) await this.#adopt(head);
+      if (head !== undefined) {
+        this.#adoptSecretAndTime(head);
+        await this.#compactTo(head.compactedAt);
+      }
       return true;
     });
   }
@@ -73,8 +77,10 @@ export class LocalLog {
    */
   adopt(head: LogHead, isDeleted?: (change: Change) => boolean): Promise<void> {
     return this.#queue(async () => {
-      if (isDeleted !== undefined && head.compactedAt !== "") await this.#drop(isDeleted);
-      await this.#adopt(head);
+      const wasCompacted = head.compactedAt !== "";
+      if (isDeleted !== undefined && wasCompacted) await this.#drop(isDeleted);
+      this.#adoptSecretAndTime(head);
+      await this.#compactTo(head.compactedAt);
     });
   }
 
@@ -83,9 +89,10 @@ export class LocalLog {
    * missing here could never be added.
    */
   adoptIfEqual(head: LogHead): Promise<void> {
-    return this.#queue(() =>
-      this.#adopt(head.digest === this.#log.digest ? head : { ...head, compactedAt: "" }),
-    );
+    return this.#queue(async () => {
+      this.#adoptSecretAndTime(head);
+      if (head.digest === this.#log.digest) await this.#compactTo(head.compactedAt);
+    });
   }
 
   /** Writes the file. Reports a failure as a problem of the node, and never rejects. */
@@ -107,12 +114,16 @@ export class LocalLog {
     if (dropped.length > 0) await this.#options.changed([], dropped);
   }
 
-  async #adopt({ secret, compactedAt, lastAt }: LogHead): Promise<void> {
+  #adoptSecretAndTime({ secret, lastAt }: LogHead): void {
     const log = this.#log;
     // A secret starts with its time, and the oldest one wins.
     if (secret !== "" && secret < log.secret) log.secret = secret;
     if (lastAt > log.lastAt && toMs(lastAt) > 0) log.lastAt = lastAt;
+  }
 
+  /** Drops the changes that were over at a time, unless this copy has been compacted that far already. */
+  async #compactTo(compactedAt: string): Promise<void> {
+    const log = this.#log;
     if (compactedAt <= log.compactedAt) return;
     log.compactedAt = compactedAt;
     const cutoffMs = toMs(compactedAt);

@@ -4,7 +4,8 @@
 // Redis, the node compares all changes, and writes back those that the replica lacks. A damaged copy in Redis counts as
 // lost: the node keeps the changes that it can read, and deletes the copy.
 
-import { inSlices, mapSteps } from "../../base/timers.ts";
+import { isDeepStrictEqual } from "node:util";
+import { inSlices, mapSteps } from "../../base/slices.ts";
 import {
   DIGEST_RANGE,
   type LogEntry,
@@ -39,7 +40,7 @@ interface ReplicaSyncOptions extends Pick<LocalLogOptions, "timers" | "sharedClo
 interface Cursor {
   readonly position: number;
   /** Our digest and that of the replica, after the last incremental read. */
-  readonly digests: string;
+  readonly digests: { readonly ours: number; readonly theirs: number };
 }
 
 /** The result of reading a whole replica. */
@@ -68,42 +69,37 @@ export class ReplicaSync {
   }
 
   async sync(replica: LogReplica, role: "primary" | "peer"): Promise<void> {
-    const { log, problems } = this.#options;
+    const { log } = this.#options;
     const cursor = this.#cursors.get(replica.name);
-    let page = await this.#pull(replica, log.digest, cursor?.position ?? 0);
+    const pulled = await this.#pull(replica, log.digest, cursor?.position ?? 0);
+    this.#warnIfWiped(pulled, cursor);
 
-    const isWiped = page.secret === "" && log.changes.length > 0;
-    if (isWiped) {
-      // At the first contact, an empty Redis may simply be new.
-      if (cursor === undefined && page.digest === 0) problems.recur("store", "", EMPTY);
-      else problems.recur("lost", "", LOST);
-    }
-
+    const digests = { ours: log.digest, theirs: pulled.digest };
     // Another peer may only be behind its primary. So wait until the same difference shows twice.
-    const digests = `${log.digest} ${page.digest}`;
-    const isLasting = role === "primary" || digests === cursor?.digests;
-    if (log.digest !== page.digest && isLasting) page = await this.#reconcile(replica);
+    const isLasting = role === "primary" || isDeepStrictEqual(digests, cursor?.digests);
+    const mustReconcile = digests.ours !== digests.theirs && isLasting;
+    const lastPage = mustReconcile ? await this.#reconcile(replica) : pulled;
 
     if (this.#cursors.size >= MAX_CURSORS) this.#cursors.clear();
-    this.#cursors.set(replica.name, { position: page.position, digests });
+    this.#cursors.set(replica.name, { position: lastPage.position, digests });
 
-    if (page.secret !== log.secret || page.compactedAt !== log.compactedAt) {
-      await replica.write({ head: log.head(), added: [], removed: [] });
-    }
+    const hasOtherHead = lastPage.secret !== log.secret || lastPage.compactedAt !== log.compactedAt;
+    if (hasOtherHead) await replica.write({ head: log.head(), added: [], removed: [] });
+  }
+
+  /** Warns if the replica has no log, although this node has changes. */
+  #warnIfWiped(page: LogPage, cursor: Cursor | undefined): void {
+    const { log, problems } = this.#options;
+    if (page.secret !== "" || log.changes.length === 0) return;
+    // At the first contact, an empty Redis may simply be new.
+    if (cursor === undefined && page.digest === 0) problems.recur("store", "", EMPTY);
+    else problems.recur("lost", "", LOST);
   }
 
   /** Makes a replica and our log equal by comparing all their changes. Returns the last page of the replica. */
   async #reconcile(replica: LogReplica): Promise<LogPage> {
-    const { log, local, problems } = this.#options;
-    let inventory = await this.#pullAll(replica);
-    if (inventory.state === "damaged" && replica.discard !== undefined) {
-      await replica.discard(inventory.lastPage.digest);
-      this.#hasDiscarded = true;
-      problems.recur("lost", "", LOST);
-      inventory = await this.#pullAll(replica);
-    }
-
-    const { lastPage, ids, notTaken, state } = inventory;
+    const { log, local } = this.#options;
+    const { lastPage, ids, notTaken, state } = await this.#pullAllOrDiscard(replica);
     // The next sync starts again.
     if (state !== "complete") return lastPage;
 
@@ -114,6 +110,17 @@ export class ReplicaSync {
     const missing = log.changes.filter(({ id }) => !ids.has(id));
     for (const added of splitIntoPages(missing)) await replica.write({ added, removed: [] });
     return lastPage;
+  }
+
+  /** Reads a whole replica. If it is damaged and can be deleted, deletes it, and reads what is there then. */
+  async #pullAllOrDiscard(replica: LogReplica): Promise<Inventory> {
+    const inventory = await this.#pullAll(replica);
+    if (inventory.state !== "damaged" || replica.discard === undefined) return inventory;
+
+    await replica.discard(inventory.lastPage.digest);
+    this.#hasDiscarded = true;
+    this.#options.problems.recur("lost", "", LOST);
+    return this.#pullAll(replica);
   }
 
   async #pullAll(replica: LogReplica): Promise<Inventory> {

@@ -161,7 +161,7 @@ function dropStaleLimits(
   if (override.limits === undefined || override.only) return unchanged;
 
   const kept = override.limits.filter((limit) => {
-    const matchesPolicy = policy.lacks({ ...override, limits: [limit] }).length === 0;
+    const matchesPolicy = policy.describeUnknown({ ...override, limits: [limit] }).length === 0;
     // An unnamed limit has been given the id of the limit that it replaces, and such an id has a "/".
     const hasChosenName = limit.name !== undefined && !limit.name.includes("/");
     return (
@@ -201,7 +201,7 @@ function* listLastingOverrides(
     // Rebuild the key's override from the file and its plan, without the temporary change.
     const fileEntry = policies.inFile(name, key) as OverrideDefinition | null;
     const planChange = changes.log.inForce({ kind: "plan", policy: name, key }, nowMs);
-    const fromFile = fileEntry ? policy.follow({ key, ...fileEntry }, { ids }) : undefined;
+    const fromFile = fileEntry ? policy.adaptOverride({ key, ...fileEntry }, { ids }) : undefined;
     const below = layered(fromFile, planChange ? optionsOf(planChange) : undefined, undefined);
 
     const lastsLonger = below !== undefined && untilOf(below) > endOf(temporary);

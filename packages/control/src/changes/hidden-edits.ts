@@ -1,0 +1,61 @@
+// Warns when the file and a run-time change get in each other's way: the file was edited later, but the change still
+// replaces that part, or the change edits a limit that the file no longer has. "Written" means written in the file, or
+// in the code of an application.
+
+import { isDeepStrictEqual } from "node:util";
+import type { Change } from "./change.ts";
+import { isPlanOnly, type OverrideDefinition } from "./definitions.ts";
+import { definitionIn, digestOf, type FilePolicy, isFromApplication } from "./file-policies.ts";
+import { applyEdits, type PolicyEdits, summarizeEdits } from "./policy-edits.ts";
+
+/** How a warning calls the place where the policy is written. */
+type Source = "code" | "file";
+
+/** Returns the warning for a change, if there is one. */
+export function findHidden(change: Change, file: FilePolicy | undefined): string | undefined {
+  const source = isFromApplication(file) ? "code" : "file";
+  if (file !== undefined && isEdits(change.after)) {
+    const { missing, hides } = applyEdits(file.definition, change.after);
+    if (missing.length > 0) return describeMissing(change, { edits: missing }, source);
+    return hides ? describeHidden(change, source) : undefined;
+  }
+  return hidesLaterEdit(change, definitionIn(file, change.key))
+    ? describeHidden(change, source)
+    : undefined;
+}
+
+function isEdits(value: Change["after"]): value is PolicyEdits {
+  return value !== null && "edits" in value;
+}
+
+/** Whether the file was edited after a change, to another value than that of the change. */
+function hidesLaterEdit(
+  { kind, key, after, fileDigest }: Change,
+  written: Change["after"],
+): boolean {
+  if (digestOf(written) === fileDigest || isDeepStrictEqual(written, after)) return false;
+  if (key === undefined || written === null) return true;
+  // A plan replaces only a plan, and another override only another override.
+  return isPlanOnly(written as OverrideDefinition) === (kind === "plan");
+}
+
+function describeMissing(
+  { revision, policy }: Change,
+  missing: PolicyEdits,
+  source: Source,
+): string {
+  return (
+    `change #${revision} edits a limit or unit that policy ${policy} no longer has in the ${source}, so this ` +
+    `has no effect: ${summarizeEdits(missing)}; edit the policy again, or revert it`
+  );
+}
+
+function describeHidden({ kind, policy, key, author }: Change, source: Source): string {
+  const describe = (subject: string, command: string) =>
+    `${subject} was edited in the ${source}, but a change by ${author} replaces it; ` +
+    `\`tidegate ${command}\` removes that change`;
+
+  if (kind === "policy") return describe(`policy ${policy}`, "policy revert");
+  const command = kind === "plan" ? "override remove --plan" : "override remove";
+  return describe(`the override for ${JSON.stringify(key)} in ${policy}`, command);
+}

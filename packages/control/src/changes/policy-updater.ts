@@ -1,0 +1,177 @@
+// The updates of a table of policies: after changes in the log, a reload of the file, an edit by the code, or expiry.
+// An override changes in place. A changed policy is built beside the old one, and then replaces it at once.
+//
+// The generators may pause between their steps. Updates must not overlap, so run them through an UpdateQueue.
+
+import { validateName } from "tidegate/internal/options";
+import { groupBy, messageOf } from "tidegate/internal/platform";
+import { atOnce, type Steps } from "../base/slices.ts";
+import type { SharedClock } from "../cluster/shared-clock.ts";
+import type { Change, ChangeTarget } from "./change.ts";
+import type { ChangeLog } from "./change-log.ts";
+import type { OverrideDefinition } from "./definitions.ts";
+import { type FilePolicy, hashConfigured, indexPublished, isConfigured, type PublishedPolicy } from "./file-policies.ts";
+import { overriddenKeys, policyUnder } from "./layers.ts";
+import { type BuildContext, buildPolicy, checkDefinition, type PolicyBuild } from "./policy-build.ts";
+import { type CompilerOptions, compilerFor } from "./policy-compiler.ts";
+import type { PolicyRules } from "./policy-rules.ts";
+import type { PolicySet, PolicyTable } from "./policy-table.ts";
+import { planReload } from "./reload-plan.ts";
+
+export interface PolicyUpdaterOptions extends CompilerOptions {
+  readonly configuration: PolicySet & CompilerOptions["configuration"];
+  /** An application ignores the changes of policies that its code does not have. */
+  readonly isApplication?: boolean;
+  readonly sharedClock: SharedClock;
+  readonly log: ChangeLog;
+}
+
+/** A smaller step of the clock is not worth building all policies again. */
+const STEP_BACK_MS = 1_000;
+
+export class PolicyUpdater {
+  readonly #table: PolicyTable;
+  readonly #options: PolicyUpdaterOptions;
+  readonly #context: BuildContext;
+  #rules: PolicyRules;
+  #fileHash = "";
+  /** The highest clock reading so far, to detect a clock that is set back. */
+  #latestMs = 0;
+
+  constructor(table: PolicyTable, options: PolicyUpdaterOptions, rules: PolicyRules) {
+    this.#table = table;
+    this.#options = options;
+    this.#rules = rules;
+    this.#context = { log: options.log, nowMs: () => this.readClock(), compile: compilerFor(options) };
+  }
+
+  /** The demands of the frontends, as of the last reload. */
+  get rules(): PolicyRules {
+    return this.#rules;
+  }
+
+  /** The hash of the policies in the file or the code. */
+  get fileHash(): string {
+    return this.#fileHash;
+  }
+
+  /** @throws TidegateError INVALID_OPTION if the policy does not work with `value`. Null restores the file's value. */
+  *validate({ kind, policy: name, key = "" }: ChangeTarget, value: Change["after"]): Steps {
+    const rules = this.#rules;
+    if (kind === "policy") {
+      const current = this.#table.builds.get(name);
+      const file = current?.file;
+      const definition = policyUnder(value, file?.definition);
+      if (definition === undefined) return;
+      yield* checkDefinition(this.#context, { name, file, rules }, definition, current);
+    } else if (kind !== "grant" && value !== null) {
+      this.byName.get(name)?.checkOverride(rules, { key, ...(value as OverrideDefinition) });
+    }
+  }
+
+  /** Follows the changes that the log has for these targets. */
+  *applyTargets(targets: readonly ChangeTarget[]): Steps {
+    for (const [name, policyTargets] of groupBy(targets, ({ policy }) => policy)) {
+      const build = this.#table.builds.get(name);
+      if (build === undefined && this.#options.isApplication) continue;
+
+      if (build?.policy === undefined || policyTargets.some(({ kind }) => kind === "policy")) {
+        yield* this.#rebuild(name, build?.file);
+      } else {
+        yield* build.update(overriddenKeys(policyTargets));
+        this.#table.updateTelemetry(build);
+      }
+    }
+  }
+
+  /** Replaces the policies of the file, and returns the names of those that differ. */
+  *reload(policies: PolicySet["policies"], rules: PolicyRules): Steps<string[]> {
+    const { configuration, defaultCoordination } = this.#options;
+    const current = this.#table.builds;
+    const { builds, changed } = yield* planReload(this.#context, {
+      policies,
+      rules,
+      current,
+      defaultPolicy: configuration.defaultPolicy,
+      defaultCoordination,
+    });
+
+    this.#rules = rules;
+    for (const build of builds) {
+      if (build.policy === undefined) continue;
+      if (build === current.get(build.name)) yield* build.setRules(rules);
+      else this.#table.install(build);
+      yield;
+    }
+    // Removals come last, and without a pause after them: the frontends use these policies until this returns.
+    for (const build of builds) {
+      if (build.policy === undefined) this.#table.install(build);
+    }
+    this.#fileHash = hashConfigured(builds);
+    return changed;
+  }
+
+  /** Replaces the policies that applications have published. Returns a problem for each that does not fit. */
+  *replacePublished(published: ReadonlyMap<string, PublishedPolicy>): Steps<string[]> {
+    const problems: string[] = [];
+    for (const name of new Set([...published.keys(), ...this.#table.builds.keys()])) {
+      const code = published.get(name);
+      const old = this.#table.fileOf(name);
+      if (isConfigured(old) || old?.published?.options === code?.options) continue;
+
+      try {
+        validateName("its name", name);
+        const file = code === undefined ? undefined : yield* indexPublished(name, code);
+        yield* this.#rebuild(name, file, { isNewFile: true });
+      } catch (error) {
+        problems.push(`cannot show \`${name}\` of ${code?.applications[0]}: ${messageOf(error)}`);
+      }
+    }
+    return problems;
+  }
+
+  /** Removes the overrides and problems that have ended. */
+  *expire(): Steps {
+    for (const build of this.findDueBuilds()) {
+      if (build.policy === undefined) yield* this.#rebuild(build.name, build.file);
+      else yield* build.expire();
+    }
+  }
+
+  /** Returns the builds in which an override or a problem may have ended. */
+  findDueBuilds(): PolicyBuild[] {
+    const nowMs = this.readClock();
+    return [...this.#table.builds.values()].filter(({ nextEndMs }) => nextEndMs <= nowMs);
+  }
+
+  /** Replaces a policy of an application's code, without a pause. */
+  replaceCode(name: string, file: FilePolicy | undefined): void {
+    atOnce(this.#rebuild(name, file));
+    this.#fileHash = hashConfigured([...this.#table.builds.values()]);
+  }
+
+  deleteCode(name: string): void {
+    this.#table.delete(name);
+    this.#fileHash = hashConfigured([...this.#table.builds.values()]);
+  }
+
+  /** Returns the shared time, and remembers the highest reading for noticeClockSetBack(). */
+  readClock(): number {
+    const nowMs = this.#options.sharedClock.nowMs();
+    this.#latestMs = Math.max(this.#latestMs, nowMs);
+    return nowMs;
+  }
+
+  /** Returns true once for each time that the clock was set back. */
+  noticeClockSetBack(): boolean {
+    const nowMs = this.readClock();
+    const isSetBack = nowMs < this.#latestMs - STEP_BACK_MS;
+    if (isSetBack) this.#latestMs = nowMs;
+    return isSetBack;
+  }
+
+  *#rebuild(name: string, file: FilePolicy | undefined, options?: { isNewFile: boolean }): Steps {
+    const build = yield* buildPolicy(this.#context, { name, file, rules: this.#rules }, options);
+    this.#table.install(build);
+  }
+}

@@ -1,0 +1,71 @@
+// The terms in which a limit is divided. A member is one token bucket of one Envoy, and its share is its part of the
+// limit. A claim tells the other nodes how much the members of one node have or want.
+
+/** Shares are whole millionths of a limit, so that their sums are exact. */
+export const WHOLE = 1_000_000;
+/** Envoy reports at this interval, whatever its configuration says. */
+export const REPORT_MS = 5_000;
+/** An assignment lasts for two reports and a reserve, from the last report. */
+export const LIFETIME_MS = 12_000;
+/** A share counts for this long after the last report. */
+export const COUNTED_MS = LIFETIME_MS + 1_000;
+
+/** A node's statement to the others about one limit, or the sum of several such statements. */
+export interface Claim {
+  /** The most that the node may have assigned. */
+  share: number;
+  envoys: number;
+  /** Number of Envoys with a known demand, and its sum in requests per second. */
+  measured: number;
+  demand: number;
+  /** Number of newcomers that wait for room. */
+  waiting: number;
+}
+
+export const emptyClaim = (): Claim => ({
+  share: 0,
+  envoys: 0,
+  measured: 0,
+  demand: 0,
+  waiting: 0,
+});
+
+/** One bucket of one Envoy. */
+export interface Member {
+  /**
+   * "new": waits for its first full share. "returned": has come from a lost stream, and does not grow before its next
+   * report. "left": abandoned or disconnected; it wants nothing, but may still use its share.
+   */
+  state: "new" | "returned" | "settled" | "left";
+  /** Requests per second; undefined until a report covers some time. */
+  demand: number | undefined;
+  /** For "returned": the rate that it was limited to, per second. Infinity if it denied nothing. */
+  readonly earlierRate: number;
+  /** The last share that was sent; 0 before the first. */
+  share: number;
+  /** The largest share that may be in force: a smaller one counts only after its acknowledgement. */
+  counted: number;
+  /** When its share last changed. */
+  changedMs: number;
+  /** Whether it gets a message even if its share stays: after a report, or a change of the limit. */
+  isDue: boolean;
+  /** Returns whether its Envoy may get a message that it has not asked for. */
+  mayPush(nowMs: number): boolean;
+  /** Sends its share. */
+  send(nowMs: number): void;
+}
+
+export function sumMembers(members: Iterable<Member>): Claim {
+  const sum = emptyClaim();
+  for (const { state, counted, demand } of members) {
+    sum.share += counted;
+    if (state === "left") continue;
+    sum.envoys += 1;
+    if (state === "new") sum.waiting += 1;
+    if (demand !== undefined) {
+      sum.measured += 1;
+      sum.demand += demand;
+    }
+  }
+  return sum;
+}
