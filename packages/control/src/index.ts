@@ -33,8 +33,9 @@ export {
 } from "./changes/file-policies.ts";
 export { type Follower, type FollowerOptions, followChanges } from "./changes/follow-changes.ts";
 export { isBlockedSince, layered, optionsOf, policyUnder } from "./changes/layers.ts";
-export { LivePolicies } from "./changes/live-policies.ts";
-export { LivePolicy } from "./changes/live-policy.ts";
+export { LivePolicies } from "./changes/policies/live-policies.ts";
+export { LivePolicy } from "./changes/policies/live-policy.ts";
+export type { PolicySet } from "./changes/policies/policy-table.ts";
 export {
   applyEdits,
   editsBetween,
@@ -48,7 +49,6 @@ export {
   type PolicyRules,
   type ProposedPolicy,
 } from "./changes/policy-rules.ts";
-export type { PolicySet } from "./changes/policy-table.ts";
 export { Problems, TOPICS } from "./changes/problems.ts";
 export { SharedLog } from "./changes/shared-log.ts";
 export { splitIntoPages } from "./changes/sync/replica-sync.ts";
@@ -60,7 +60,6 @@ export {
   publish,
   type SharedHistorySettings,
 } from "./cluster/applications.ts";
-export { PublicationReader, type PublishedVersion } from "./cluster/publication-reader.ts";
 export {
   type Cluster,
   type LogReplica,
@@ -73,6 +72,7 @@ export {
   type StepStore,
   singleNode,
 } from "./cluster/cluster.ts";
+export { PublicationReader, type PublishedVersion } from "./cluster/publication-reader.ts";
 export { SharedClock } from "./cluster/shared-clock.ts";
 export type { RecorderSettings } from "./history/interval.ts";
 export { Recorder, type RecorderOptions } from "./history/recorder.ts";

@@ -68,7 +68,11 @@ export class ApplicationNode {
     this.#control = this.#createFollower();
 
     const code = attachToLimiter(handle, this.#control.policies, this.#telemetry);
-    const { name, release } = reserveNodeName(application, Object.keys(code.published.policies), this.#logger);
+    const { name, release } = reserveNodeName(
+      application,
+      Object.keys(code.published.policies),
+      this.#logger,
+    );
     this.#cluster = this.#createCluster(name, application);
     const publisher = new Publisher({
       redis: this.#redis,
@@ -123,7 +127,13 @@ export class ApplicationNode {
   }
 
   #createCluster(name: string, application: string): ThroughRedis {
-    const identity = { name, application, startedAt: timers.timestamp(), version: manifest.version, store: "Redis" };
+    const identity = {
+      name,
+      application,
+      startedAt: timers.timestamp(),
+      version: manifest.version,
+      store: "Redis",
+    };
     const node = { name, report: () => this.#report(identity) };
     return new ThroughRedis(this.#redis, this.#handle.link.prefix, node, timers);
   }

@@ -8,7 +8,11 @@ import type { Logger } from "tidegate-control/base";
 import { CodePolicies } from "./code-policies.ts";
 
 /** From now on, the code's edits of policies go through the result, and the limiter's events reach `telemetry`. */
-export function attachToLimiter(handle: DashboardHandle, policies: LivePolicies, telemetry: ServiceTelemetry): CodePolicies {
+export function attachToLimiter(
+  handle: DashboardHandle,
+  policies: LivePolicies,
+  telemetry: ServiceTelemetry,
+): CodePolicies {
   const code = new CodePolicies(handle.context.entries, policies);
   handle.context.editor = code;
   countTraffic(handle, telemetry);

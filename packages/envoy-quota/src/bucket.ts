@@ -2,10 +2,10 @@
 // limit of its key. Reports update the demand, and DividedLimit chooses the share.
 
 import type { DividedLimit } from "./divided-limit.ts";
-import { LIFETIME_MS, type Member, REPORT_MS, WHOLE } from "./shares.ts";
 import type { Assignment, Usage } from "./envoy-link.ts";
 import type { Outbox } from "./outbox.ts";
 import type { QuotaLimit } from "./quota-limits.ts";
+import { LIFETIME_MS, type Member, REPORT_MS, WHOLE } from "./shares.ts";
 
 /** A key counts as within its limit if its requests exceed the sustainable ones by at most 2 %. */
 const WITHIN_LIMIT = 1.02;

@@ -6,7 +6,13 @@
 
 import type { QuotaJob } from "./job-queue.ts";
 import type { QuotaLimit } from "./quota-limits.ts";
-import { createTargetRule, firstShare, isNearTarget, judgeChange, type Round } from "./share-rules.ts";
+import {
+  createTargetRule,
+  firstShare,
+  isNearTarget,
+  judgeChange,
+  type Round,
+} from "./share-rules.ts";
 import { type Claim, type Member, sumMembers, WHOLE } from "./shares.ts";
 
 /** The limit of one key, with its members on this node. */

@@ -8,7 +8,7 @@ export {
   PAGE_ENTRIES,
   RETENTION_MS,
 } from "./claim-log.ts";
-export { COUNTED_MS, REPORT_MS } from "./shares.ts";
 export type { Assignment, EnvoyLink, QuotaKey, Usage } from "./envoy-link.ts";
 export { BLOCKED, type QuotaLimit, quotaLimits, UNLIMITED } from "./quota-limits.ts";
 export { QuotaNode, type QuotaNodeOptions } from "./quota-node.ts";
+export { COUNTED_MS, REPORT_MS } from "./shares.ts";

@@ -3,10 +3,10 @@
 // it. New assignments may change the claim again.
 
 import { DividedLimit } from "./divided-limit.ts";
-import { type Claim, WHOLE } from "./shares.ts";
 import type { QuotaKey } from "./envoy-link.ts";
 import type { QuotaJob } from "./job-queue.ts";
 import type { OtherNodes } from "./other-nodes.ts";
+import { type Claim, WHOLE } from "./shares.ts";
 
 /** The most claims in one message. */
 const MAX_CLAIMS = 2_000;

@@ -2,8 +2,8 @@
 // states how much of a limit a node wants. The copy outlasts a log that loses its data.
 
 import { type ClaimLog, type ClaimPage, PAGE_ENTRIES } from "./claim-log.ts";
-import { type Claim, COUNTED_MS, emptyClaim } from "./shares.ts";
 import type { JobQueue, QuotaJob } from "./job-queue.ts";
+import { type Claim, COUNTED_MS, emptyClaim } from "./shares.ts";
 
 /** After this long without a message, the demand of a node no longer counts. Its shares count until they expire. */
 export const SILENT_MS = 1_000;

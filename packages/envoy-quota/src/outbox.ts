@@ -1,9 +1,9 @@
 // Collects the assignments for one Envoy into messages, and finds out when Envoy has received them. That matters if a
 // share shrinks: its room may go to another Envoy only once this one has stopped using it.
 
-import type { Member } from "./shares.ts";
 import type { Assignment, EnvoyLink } from "./envoy-link.ts";
 import type { QuotaJob } from "./job-queue.ts";
+import type { Member } from "./shares.ts";
 
 /** Time between messages that Envoy has not asked for. With reports and replies, that is below one a second. */
 const PUSH_EVERY_MS = 2_000;

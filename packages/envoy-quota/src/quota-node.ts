@@ -2,7 +2,7 @@
 // node wants. The node appends its claims to a log, reads those of the other nodes, and then assigns shares to its own
 // Envoys. If two nodes claim the same room, the earlier entry of the log wins.
 //
-// Work on streams and limits runs as jobs of one queue, so it can pause without being seen half done. Two loops add jobs:
+// Work on streams and limits runs as jobs of one queue, so it can pause and is never seen half done. Two loops run:
 // - The tick runs four times a second. It answers the Envoys, and deletes what has expired.
 // - The exchange starts after each tick, report or change. It sends claims, reads the log and assigns shares, in
 //   rounds, until no claim has changed.
@@ -10,12 +10,12 @@
 import type { Timer } from "tidegate/internal";
 import type { ClaimLog } from "./claim-log.ts";
 import type { DividedLimit } from "./divided-limit.ts";
-import { type Claim, WHOLE } from "./shares.ts";
 import type { EnvoyLink, QuotaKey, QuotaStream, Usage } from "./envoy-link.ts";
 import { JobQueue, type QuotaJob } from "./job-queue.ts";
 import { LimitTable } from "./limit-table.ts";
 import { OtherNodes } from "./other-nodes.ts";
 import { EnvoyStream, type StreamOwner } from "./quota-stream.ts";
+import { type Claim, WHOLE } from "./shares.ts";
 
 export interface QuotaNodeOptions {
   /** Differs from node to node, and after each restart. */

@@ -6,12 +6,12 @@
 
 import { Bucket, buildAssignment, type Report } from "./bucket.ts";
 import type { DividedLimit } from "./divided-limit.ts";
-import { COUNTED_MS, LIFETIME_MS, REPORT_MS } from "./shares.ts";
 import type { EnvoyLink, QuotaKey, Usage } from "./envoy-link.ts";
 import type { QuotaJob } from "./job-queue.ts";
 import { SILENT_MS } from "./other-nodes.ts";
 import { Outbox } from "./outbox.ts";
 import { UNLIMITED } from "./quota-limits.ts";
+import { COUNTED_MS, LIFETIME_MS, REPORT_MS } from "./shares.ts";
 
 /** The node of a stream. */
 export interface StreamOwner {

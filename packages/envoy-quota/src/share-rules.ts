@@ -13,9 +13,14 @@ const EQUAL_FRACTION = 0.01;
  * plus an equal split of the rest. An unknown demand counts as the average. With a rate of 100 per second, demands of
  * 10 and 30 leave 60 to split, so they get 40 % and 60 %.
  */
-export function createTargetRule(local: Claim, others: Claim, perSecond: number): (member: Member) => number {
+export function createTargetRule(
+  local: Claim,
+  others: Claim,
+  perSecond: number,
+): (member: Member) => number {
   const envoys = local.envoys + others.envoys;
-  const averageDemand = (local.demand + others.demand) / Math.max(1, local.measured + others.measured);
+  const averageDemand =
+    (local.demand + others.demand) / Math.max(1, local.measured + others.measured);
   const totalDemand = averageDemand * envoys;
   // The rate that the whole limit stands for. For a blocked key without demand, any number but 0 will do.
   const wholeRate = Math.max(totalDemand / (1 - EQUAL_FRACTION), perSecond) || 1;

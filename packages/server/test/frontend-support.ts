@@ -3,7 +3,7 @@
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { systemTimers } from "../../control/src/base/timers.ts";
-import type { PolicySet } from "../../control/src/changes/policy-table.ts";
+import type { PolicySet } from "../../control/src/changes/policies/policy-table.ts";
 import { Access } from "../src/access/access.ts";
 import { PERMISSIONS } from "../src/access/caller.ts";
 import type { FrontendContext } from "../src/frontends/frontend.ts";

@@ -6,6 +6,13 @@ export { NotStoredError } from "./not-stored.ts";
 export { PlainHistogram } from "./plain-histogram.ts";
 export { createQueue } from "./queue.ts";
 export { drawBytes } from "./random.ts";
-export { createPause, createSlicer, inSlices, mapSteps, type Steps, type TickTimers } from "./slices.ts";
+export {
+  createPause,
+  createSlicer,
+  inSlices,
+  mapSteps,
+  type Steps,
+  type TickTimers,
+} from "./slices.ts";
 export { backgroundTimers, nextTick, sleep, systemTimers, type Timers, within } from "./timers.ts";
 export { withoutOverlap } from "./without-overlap.ts";

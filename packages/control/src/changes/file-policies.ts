@@ -15,7 +15,7 @@ import type { Steps } from "../base/slices.ts";
 import type { Change } from "./change.ts";
 import { defineOverride, definePolicy, type PolicyDefinition } from "./definitions.ts";
 
-/** A policy as it is written, without run-time changes. It has `code`, `published`, or, if it is from a file, neither. */
+/** A policy as it is written, without run-time changes. One from a file has neither `code` nor `published`. */
 export interface FilePolicy {
   readonly definition: PolicyDefinition;
   /** The ids of its limits. Overrides refer to limits by them. */

@@ -5,7 +5,7 @@ import type { Logger } from "../base/logger.ts";
 import { POLL_MS } from "../cluster/cluster.ts";
 import { type Change, isKnown } from "./change.ts";
 import { ChangeLog, drawSecret } from "./change-log.ts";
-import { LivePolicies, type LivePoliciesOptions } from "./live-policies.ts";
+import { LivePolicies, type LivePoliciesOptions } from "./policies/live-policies.ts";
 import type { PolicyRules } from "./policy-rules.ts";
 import { Problems } from "./problems.ts";
 import { SharedLog, type SharedLogOptions } from "./shared-log.ts";

@@ -34,7 +34,8 @@ export function layered(
 
 /** Puts an exception on top of a plan. Only limits that do not stand alone can be combined with one. */
 function addPlan(exception: OverrideOptions, base: OverrideOptions | undefined): OverrideOptions {
-  if (base?.plan === undefined || exception.limits === undefined || exception.only) return exception;
+  if (base?.plan === undefined || exception.limits === undefined || exception.only)
+    return exception;
 
   // The combination ends with the earlier of the two.
   const combined = { ...exception, plan: base.plan };

@@ -78,7 +78,11 @@ export class PublicationStore {
   }
 
   #send<Reply>(command: readonly (string | number)[]): Promise<Reply> {
-    return this.#redis.send(this.#publicationsKey, command.map(String), CONNECT_TIMEOUT_MS) as Promise<Reply>;
+    return this.#redis.send(
+      this.#publicationsKey,
+      command.map(String),
+      CONNECT_TIMEOUT_MS,
+    ) as Promise<Reply>;
   }
 }
 

@@ -2,7 +2,15 @@
 // publishes the operator's settings of the history in return.
 
 import type { RedisCommands } from "tidegate/internal/redis";
-import { fingerprintOf, KEEP_SECONDS, MAX_VERSIONS, PUBLISH_EVERY_MS, type Publication, PublicationStore, type SharedHistorySettings } from "./applications.ts";
+import {
+  fingerprintOf,
+  KEEP_SECONDS,
+  MAX_VERSIONS,
+  PUBLISH_EVERY_MS,
+  type Publication,
+  PublicationStore,
+  type SharedHistorySettings,
+} from "./applications.ts";
 import { LIST_VERSIONS } from "./lua/scripts.ts";
 
 /** A version that has missed three heartbeats no longer runs. */
@@ -59,7 +67,8 @@ export class PublicationReader {
    * settings of the history.
    */
   async read() {
-    const [nowSeconds, listed, storedSettings] = await this.#store.runScript<ListReply>(LIST_VERSIONS);
+    const [nowSeconds, listed, storedSettings] =
+      await this.#store.runScript<ListReply>(LIST_VERSIONS);
     const history = await this.#shareSettings(storedSettings);
     for (const version of listed) await this.#load(version);
     this.#evictOld(nowSeconds);

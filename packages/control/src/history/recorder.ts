@@ -141,7 +141,13 @@ export class Recorder {
   }
 
   /** Writes the backlog, but waits only briefly for a store that is down. */
-  async #flushLast({ timeoutMs, wasInOutage }: { timeoutMs: number; wasInOutage: boolean }): Promise<void> {
+  async #flushLast({
+    timeoutMs,
+    wasInOutage,
+  }: {
+    timeoutMs: number;
+    wasInOutage: boolean;
+  }): Promise<void> {
     const { timers, logger } = this.#options;
     const repliesBefore = this.#writer.replies;
     // The first call may join a flush in flight, which may miss the last interval.
@@ -155,7 +161,10 @@ export class Recorder {
 
     await within(timeoutMs, timers, flushed);
     if (this.#backlog.intervals.length > 0) {
-      logger.warn({ reason: this.failure }, "the last requests of this process may be missing from the history");
+      logger.warn(
+        { reason: this.failure },
+        "the last requests of this process may be missing from the history",
+      );
     }
   }
 

@@ -3,9 +3,9 @@
 
 import type { CoordinationName } from "tidegate";
 import { compilePolicy, optionError } from "tidegate/internal/options";
-import type { Change } from "./change.ts";
-import type { PolicyDefinition } from "./definitions.ts";
-import type { FilePolicy } from "./file-policies.ts";
+import type { Change } from "../change.ts";
+import type { PolicyDefinition } from "../definitions.ts";
+import type { FilePolicy } from "../file-policies.ts";
 import { LivePolicy } from "./live-policy.ts";
 
 /** The facts about a node that decide which policies it can run. */

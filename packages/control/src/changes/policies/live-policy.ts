@@ -3,16 +3,12 @@
 
 import type { CoordinationName, OverrideOptions } from "tidegate";
 import type { PolicyEntries } from "tidegate/internal";
-import {
-  type CompiledPolicy,
-  compileLimits,
-  followLimits,
-} from "tidegate/internal/options";
-import type { Steps } from "../base/slices.ts";
-import type { Change } from "./change.ts";
-import type { PolicyDefinition } from "./definitions.ts";
-import type { FilePolicy } from "./file-policies.ts";
-import type { PolicyRules } from "./policy-rules.ts";
+import { type CompiledPolicy, compileLimits, followLimits } from "tidegate/internal/options";
+import type { Steps } from "../../base/slices.ts";
+import type { Change } from "../change.ts";
+import type { PolicyDefinition } from "../definitions.ts";
+import type { FilePolicy } from "../file-policies.ts";
+import type { PolicyRules } from "../policy-rules.ts";
 
 /** A unit, or the id of a limit, that an override has and its policy does not. */
 interface UnknownName {
@@ -66,7 +62,10 @@ export class LivePolicy {
    * Adapts an override to this version. It refers to limits by the ids that they had in its origin, the file or a
    * change, and an id changes with the period or the name of its limit.
    */
-  adaptOverride(override: OverrideOptions, origin: Pick<Change, "ids"> | undefined): OverrideOptions {
+  adaptOverride(
+    override: OverrideOptions,
+    origin: Pick<Change, "ids"> | undefined,
+  ): OverrideOptions {
     return origin?.ids ? followLimits(override, origin.ids, this.overrides.ids) : override;
   }
 

@@ -6,16 +6,23 @@
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import { canonicalKey } from "tidegate/internal/options";
-import { atOnce, type Steps } from "../base/slices.ts";
-import type { Timers } from "../base/timers.ts";
-import type { Change, ChangeTarget } from "./change.ts";
-import { definitionIn, type FilePolicy, indexPolicy, isConfigured, type PolicySource, type PublishedPolicy } from "./file-policies.ts";
+import { atOnce, type Steps } from "../../base/slices.ts";
+import type { Timers } from "../../base/timers.ts";
+import type { Change, ChangeTarget } from "../change.ts";
+import {
+  definitionIn,
+  type FilePolicy,
+  indexPolicy,
+  isConfigured,
+  type PolicySource,
+  type PublishedPolicy,
+} from "../file-policies.ts";
+import type { KeyForm, PolicyRules } from "../policy-rules.ts";
+import type { Problems } from "../problems.ts";
 import { findKeyChanges, fitsPolicy } from "./key-overrides.ts";
 import type { LivePolicy } from "./live-policy.ts";
-import type { KeyForm, PolicyRules } from "./policy-rules.ts";
 import { type PolicySet, PolicyTable, type PolicyTableOptions } from "./policy-table.ts";
 import { PolicyUpdater, type PolicyUpdaterOptions } from "./policy-updater.ts";
-import type { Problems } from "./problems.ts";
 import { UpdateQueue } from "./update-queue.ts";
 
 /** The policies of a node's configuration file. */

@@ -4,16 +4,16 @@
 // The policy is written in the file or in an application's code. On top of that, an operator can change two things for
 // a key: its plan, and an exception such as a block or a higher limit.
 
-import type { Steps } from "../base/slices.ts";
-import { endOf } from "./change.ts";
-import type { ChangeLog } from "./change-log.ts";
-import type { ChangeProblems } from "./change-problems.ts";
-import { untilOf } from "./definitions.ts";
-import { type FilePolicy, isFromApplication } from "./file-policies.ts";
+import type { Steps } from "../../base/slices.ts";
+import { endOf } from "../change.ts";
+import type { ChangeLog } from "../change-log.ts";
+import type { ChangeProblems } from "../change-problems.ts";
+import { untilOf } from "../definitions.ts";
+import { type FilePolicy, isFromApplication } from "../file-policies.ts";
+import { overriddenKeys } from "../layers.ts";
+import type { PolicyRules } from "../policy-rules.ts";
 import { findKeyChanges, type OverrideScope, resolveOverrides } from "./key-overrides.ts";
-import { overriddenKeys } from "./layers.ts";
 import type { LivePolicy } from "./live-policy.ts";
-import type { PolicyRules } from "./policy-rules.ts";
 
 export class ActivePolicy implements OverrideScope {
   readonly name: string;
@@ -32,7 +32,9 @@ export class ActivePolicy implements OverrideScope {
     yield* active.update(keysInCode(scope.file));
 
     if (isFromApplication(scope.file)) {
-      scope.policy.setYieldRule((pattern, key, nowUs) => active.#yieldsToBlock(pattern, key, nowUs));
+      scope.policy.setYieldRule((pattern, key, nowUs) =>
+        active.#yieldsToBlock(pattern, key, nowUs),
+      );
     }
     return active;
   }

@@ -3,10 +3,10 @@
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import { optionError } from "tidegate/internal/options";
-import type { Steps } from "../base/slices.ts";
-import { type FilePolicy, indexPolicy } from "./file-policies.ts";
+import type { Steps } from "../../base/slices.ts";
+import { type FilePolicy, indexPolicy } from "../file-policies.ts";
+import type { PolicyRules } from "../policy-rules.ts";
 import { type BuildContext, buildPolicy, type PolicyBuild } from "./policy-build.ts";
-import type { PolicyRules } from "./policy-rules.ts";
 
 interface Reload {
   /** The policies of the new file, and the demands of its frontends. */

@@ -4,15 +4,15 @@
 
 import type { OverrideOptions } from "tidegate";
 import { canonicalKey } from "tidegate/internal/options";
-import type { Change } from "./change.ts";
-import type { ChangeLog } from "./change-log.ts";
-import type { ChangeProblems } from "./change-problems.ts";
-import { defineOverride, untilOf } from "./definitions.ts";
-import type { FilePolicy } from "./file-policies.ts";
-import { isBlockedSince, layered, optionsOf } from "./layers.ts";
-import { findHidden } from "./hidden-edits.ts";
+import type { Change } from "../change.ts";
+import type { ChangeLog } from "../change-log.ts";
+import type { ChangeProblems } from "../change-problems.ts";
+import { defineOverride, untilOf } from "../definitions.ts";
+import type { FilePolicy } from "../file-policies.ts";
+import { findHidden } from "../hidden-edits.ts";
+import { isBlockedSince, layered, optionsOf } from "../layers.ts";
+import { findMisfit, type PolicyRules } from "../policy-rules.ts";
 import type { LivePolicy } from "./live-policy.ts";
-import { findMisfit, type PolicyRules } from "./policy-rules.ts";
 
 /** A policy, and the sources of its overrides. */
 export interface OverrideScope {

@@ -4,13 +4,13 @@ import assert from "node:assert/strict";
 import { createLimiter, tokenBucket } from "tidegate";
 import { dashboardHandleOf } from "tidegate/internal";
 import { test, vi } from "vitest";
-import { createLogLines } from "../../../server/test/service-support.ts";
-import { nextTick, systemTimers as timers } from "../../src/base/timers.ts";
-import { ChangeLog } from "../../src/changes/change-log.ts";
-import { LivePolicies } from "../../src/changes/live-policies.ts";
-import { Problems } from "../../src/changes/problems.ts";
-import { SharedClock } from "../../src/cluster/shared-clock.ts";
-import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
+import { createLogLines } from "../../../../server/test/service-support.ts";
+import { nextTick, systemTimers as timers } from "../../../src/base/timers.ts";
+import { ChangeLog } from "../../../src/changes/change-log.ts";
+import { LivePolicies } from "../../../src/changes/policies/live-policies.ts";
+import { Problems } from "../../../src/changes/problems.ts";
+import { SharedClock } from "../../../src/cluster/shared-clock.ts";
+import { ServiceTelemetry } from "../../../src/traffic/service-telemetry.ts";
 
 test("an edit by the code is applied once after an update has failed", async (t) => {
   const api = { limits: [tokenBucket({ capacity: 5, refill: "1/d" })] };

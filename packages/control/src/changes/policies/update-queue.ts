@@ -1,8 +1,8 @@
 // Runs the updates of the policies one after another, and in slices, so that they delay no request. Only the edits by
 // an application's code cannot wait, because calls such as setPolicy() are synchronous.
 
-import { createQueue } from "../base/queue.ts";
-import { atOnce, inSlices, type Steps, type TickTimers } from "../base/slices.ts";
+import { createQueue } from "../../base/queue.ts";
+import { atOnce, inSlices, type Steps, type TickTimers } from "../../base/slices.ts";
 
 interface UpdateQueueOptions {
   readonly timers: TickTimers;

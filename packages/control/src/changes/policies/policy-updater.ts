@@ -5,16 +5,27 @@
 
 import { validateName } from "tidegate/internal/options";
 import { groupBy, messageOf } from "tidegate/internal/platform";
-import { atOnce, type Steps } from "../base/slices.ts";
-import type { SharedClock } from "../cluster/shared-clock.ts";
-import type { Change, ChangeTarget } from "./change.ts";
-import type { ChangeLog } from "./change-log.ts";
-import type { OverrideDefinition } from "./definitions.ts";
-import { type FilePolicy, hashConfigured, indexPublished, isConfigured, type PublishedPolicy } from "./file-policies.ts";
-import { overriddenKeys, policyUnder } from "./layers.ts";
-import { type BuildContext, buildPolicy, checkDefinition, type PolicyBuild } from "./policy-build.ts";
+import { atOnce, type Steps } from "../../base/slices.ts";
+import type { SharedClock } from "../../cluster/shared-clock.ts";
+import type { Change, ChangeTarget } from "../change.ts";
+import type { ChangeLog } from "../change-log.ts";
+import type { OverrideDefinition } from "../definitions.ts";
+import {
+  type FilePolicy,
+  hashConfigured,
+  indexPublished,
+  isConfigured,
+  type PublishedPolicy,
+} from "../file-policies.ts";
+import { overriddenKeys, policyUnder } from "../layers.ts";
+import type { PolicyRules } from "../policy-rules.ts";
+import {
+  type BuildContext,
+  buildPolicy,
+  checkDefinition,
+  type PolicyBuild,
+} from "./policy-build.ts";
 import { type CompilerOptions, compilerFor } from "./policy-compiler.ts";
-import type { PolicyRules } from "./policy-rules.ts";
 import type { PolicySet, PolicyTable } from "./policy-table.ts";
 import { planReload } from "./reload-plan.ts";
 
@@ -42,7 +53,11 @@ export class PolicyUpdater {
     this.#table = table;
     this.#options = options;
     this.#rules = rules;
-    this.#context = { log: options.log, nowMs: () => this.readClock(), compile: compilerFor(options) };
+    this.#context = {
+      log: options.log,
+      nowMs: () => this.readClock(),
+      compile: compilerFor(options),
+    };
   }
 
   /** The demands of the frontends, as of the last reload. */
@@ -65,7 +80,9 @@ export class PolicyUpdater {
       if (definition === undefined) return;
       yield* checkDefinition(this.#context, { name, file, rules }, definition, current);
     } else if (kind !== "grant" && value !== null) {
-      this.byName.get(name)?.checkOverride(rules, { key, ...(value as OverrideDefinition) });
+      this.#table.policies
+        .get(name)
+        ?.checkOverride(rules, { key, ...(value as OverrideDefinition) });
     }
   }
 

@@ -2,10 +2,10 @@
 
 import type { PolicyOptions } from "tidegate";
 import type { PolicyEntries } from "tidegate/internal";
-import { collectPolicyFacts } from "../traffic/policy-facts.ts";
-import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
+import { collectPolicyFacts } from "../../traffic/policy-facts.ts";
+import type { ServiceTelemetry } from "../../traffic/service-telemetry.ts";
+import type { FilePolicy } from "../file-policies.ts";
 import type { ActivePolicy } from "./active-policy.ts";
-import type { FilePolicy } from "./file-policies.ts";
 import type { LivePolicy } from "./live-policy.ts";
 import type { PolicyBuild } from "./policy-build.ts";
 

@@ -2,19 +2,19 @@
 // that does not fit is left out, and recorded as a problem. The functions are generators, so that a policy with very
 // many overrides can be built in slices.
 
-import type { Steps } from "../base/slices.ts";
+import type { Steps } from "../../base/slices.ts";
+import { type Change, endOf } from "../change.ts";
+import type { ChangeLog } from "../change-log.ts";
+import { ChangeProblems } from "../change-problems.ts";
+import type { PolicyDefinition } from "../definitions.ts";
+import type { FilePolicy } from "../file-policies.ts";
+import { findHidden } from "../hidden-edits.ts";
+import { isAboutOverride, optionsOf, policyUnder } from "../layers.ts";
+import { removedIds } from "../policy-edits.ts";
+import type { PolicyRules } from "../policy-rules.ts";
 import { ActivePolicy } from "./active-policy.ts";
-import { type Change, endOf } from "./change.ts";
-import type { ChangeLog } from "./change-log.ts";
-import { ChangeProblems } from "./change-problems.ts";
-import type { PolicyDefinition } from "./definitions.ts";
-import type { FilePolicy } from "./file-policies.ts";
-import { isAboutOverride, optionsOf, policyUnder } from "./layers.ts";
 import type { LivePolicy } from "./live-policy.ts";
 import type { CompilePolicy } from "./policy-compiler.ts";
-import { findHidden } from "./hidden-edits.ts";
-import { removedIds } from "./policy-edits.ts";
-import type { PolicyRules } from "./policy-rules.ts";
 
 export interface BuildContext {
   readonly log: ChangeLog;
@@ -80,7 +80,8 @@ export function* checkDefinition(
   for (const change of context.log.latestIn(input.name)) {
     const isInForce =
       isAboutOverride(change) && endOf(change) > nowMs && !current.problems.isRejected(change);
-    if (isInForce) policy.checkOverride(input.rules, policy.adaptOverride(optionsOf(change), change));
+    if (isInForce)
+      policy.checkOverride(input.rules, policy.adaptOverride(optionsOf(change), change));
     yield;
   }
 }
@@ -99,7 +100,10 @@ function* compileAndCheck(
 }
 
 /** Returns the policy of a file that the frontends have checked before; undefined if the file has none. */
-function* compileKnownFile({ compile }: BuildContext, input: BuildInput): Steps<LivePolicy | undefined> {
+function* compileKnownFile(
+  { compile }: BuildContext,
+  input: BuildInput,
+): Steps<LivePolicy | undefined> {
   if (input.file === undefined) return undefined;
   const policy = compile(input, input.file.definition);
   yield* policy.addOverridesOf(input.file);
