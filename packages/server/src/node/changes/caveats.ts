@@ -45,7 +45,7 @@ export function findAdded(
   value: Value,
 ): string[] {
   if (kind !== "override" || !value) return [];
-  return policies.byName.get(policy)?.lacks(value as OverrideDefinition) ?? [];
+  return policies.byName.get(policy)?.describeUnknown(value as OverrideDefinition) ?? [];
 }
 
 /** A policy from the code of an application changes only in processes that have joined the dashboard. */
@@ -104,7 +104,7 @@ function findPolicyCaveat(policies: LivePolicies, name: string, value: Value): s
 /** Returns a phrase such as `unit "tokens"`, if the new definition has a unit that the policy lacks so far. */
 function findNewUnit(live: LivePolicy, { limits }: PolicyDefinition): string | undefined {
   // With `only`, the limits need not replace existing ones, so only their units can be lacking.
-  return live.lacks({ limits, only: true })[0];
+  return live.describeUnknown({ limits, only: true })[0];
 }
 
 /** Returns the id of a limit that an override replaces, and that the new definition lacks. */
