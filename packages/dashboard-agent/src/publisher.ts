@@ -2,19 +2,10 @@
 
 import { messageOf } from "tidegate/internal/platform";
 import type { RedisCommands } from "tidegate/internal/redis";
-import {
-  fingerprintOf,
-  HISTORY_DEFAULTS,
-  type Problems,
-  PUBLISH_EVERY_MS,
-  type Publication,
-  publish,
-  type RecorderSettings,
-  type SharedHistorySettings,
-} from "tidegate-control";
+import { type Problems, PUBLISH_EVERY_MS, type Publication, publish } from "tidegate-control";
 import { systemTimers as timers, withoutOverlap } from "tidegate-control/base";
 import type { CodePolicies } from "./code-policies.ts";
-import { historySecret } from "./runtime/host.ts";
+import { HistorySettings } from "./history-settings.ts";
 
 interface PublisherOptions {
   readonly redis: RedisCommands;
@@ -23,10 +14,6 @@ interface PublisherOptions {
   readonly problems: Problems;
   readonly facts: Pick<Publication, "application" | "hasHashTag" | "region">;
 }
-
-const NO_SECRET =
-  "this process's keys are left out of the history, because the dashboard requires hashed keys; set " +
-  "TIDEGATE_HISTORY_SECRET to the dashboard's history.secret";
 
 /** One state of the application's policies. */
 interface Version {
@@ -37,19 +24,9 @@ interface Version {
 }
 
 export class Publisher {
-  /** The settings of the Recorder. No key is recorded until Redis has answered, since the dashboard may forbid that. */
-  readonly history: { -readonly [Name in keyof RecorderSettings]: RecorderSettings[Name] } = {
-    keep: HISTORY_DEFAULTS.keep,
-    keys: "off",
-    secret: historySecret(),
-  };
+  readonly history = new HistorySettings();
   readonly #options: PublisherOptions;
   #version: Version | undefined;
-  /** The defaults apply until a dashboard sets others. Those stay if Redis loses them. */
-  #requested: SharedHistorySettings = {
-    ...HISTORY_DEFAULTS,
-    keys: this.history.secret ? "hashed" : "plain",
-  };
 
   constructor(options: PublisherOptions) {
     this.#options = options;
@@ -57,7 +34,7 @@ export class Publisher {
 
   /** Call it every second. Calls Redis if the code has changed, or a heartbeat is due. Never rejects. */
   readonly publishIfDue = withoutOverlap(async () => {
-    const { redis, prefix } = this.#options;
+    const { redis, prefix, problems } = this.#options;
     const nowMs = timers.now();
     try {
       const version = this.#updateVersion(nowMs);
@@ -68,7 +45,8 @@ export class Publisher {
         ageMs: nowMs - version.sinceMs,
       });
       version.heartbeatDueMs = nowMs + PUBLISH_EVERY_MS;
-      this.#applySettings(settings);
+      this.history.update(settings);
+      problems.set("applications", this.history.problems);
     } catch (error) {
       this.#reportFailure(error, nowMs);
     }
@@ -88,22 +66,6 @@ export class Publisher {
       heartbeatDueMs: nowMs,
     };
     return this.#version;
-  }
-
-  #applySettings(fromDashboard: Partial<SharedHistorySettings> | undefined): void {
-    this.#requested = { ...this.#requested, ...fromDashboard };
-    const { enabled, keep, keys, fingerprint } = this.#requested;
-
-    // With another secret than the dashboard's, each key would have two hashes.
-    const ourFingerprint = fingerprintOf(this.history.secret);
-    const hasRightSecret =
-      ourFingerprint !== undefined && ourFingerprint === (fingerprint ?? ourFingerprint);
-    const lacksSecret = keys === "hashed" && !hasRightSecret;
-
-    // The Recorder writes no step that has expired, so this turns the history off.
-    this.history.keep = enabled ? keep : Number.NEGATIVE_INFINITY;
-    this.history.keys = lacksSecret ? "off" : keys;
-    this.#options.problems.set("applications", enabled && lacksSecret ? [NO_SECRET] : []);
   }
 
   /** A short failure is no problem, and an outage is already reported as a failure to sync. */

@@ -102,7 +102,7 @@ export class Bucket implements Member {
   /** Makes Envoy delete the bucket. Envoy then reports its next request at once. */
   abandon(): void {
     this.share = 0;
-    this.#outbox.add(this, undefined);
+    this.#outbox.add(this, "abandon");
   }
 }
 

@@ -8,9 +8,12 @@ import type { Member } from "./shares.ts";
 /** Time between messages that Envoy has not asked for. With reports and replies, that is below one a second. */
 const PUSH_EVERY_MS = 2_000;
 
+/** A new assignment for a bucket, or the order to delete it. */
+type Instruction = Assignment | "abandon";
+
 export class Outbox<Bucket extends Member & { readonly name: string }> {
   readonly #link: EnvoyLink;
-  /** The next message, by the name of the bucket. Undefined abandons the bucket. */
+  /** The next message, by the name of the bucket. For EnvoyLink, undefined means "abandon the bucket". */
   readonly #message = new Map<string, Assignment | undefined>();
   /** Buckets with an assignment after the last request for an acknowledgement. */
   readonly #unconfirmed = new Set<Bucket>();
@@ -22,14 +25,14 @@ export class Outbox<Bucket extends Member & { readonly name: string }> {
     this.#link = link;
   }
 
-  add(bucket: Bucket, assignment: Assignment | undefined): void {
-    this.#message.set(bucket.name, assignment);
+  add(bucket: Bucket, instruction: Instruction): void {
+    this.addUntracked(bucket.name, instruction);
     this.#unconfirmed.add(bucket);
   }
 
   /** For a bucket that the node does not track, and so needs no acknowledgement for. */
-  addUntracked(name: string, assignment: Assignment | undefined): void {
-    this.#message.set(name, assignment);
+  addUntracked(name: string, instruction: Instruction): void {
+    this.#message.set(name, instruction === "abandon" ? undefined : instruction);
   }
 
   forget(bucket: Bucket): void {

@@ -164,7 +164,7 @@ export class EnvoyStream {
       this.#owner.equalShare(),
       LIFETIME_MS,
     );
-    this.#outbox.addUntracked(bucket, allowed + denied === 0 ? undefined : assignment);
+    this.#outbox.addUntracked(bucket, allowed + denied === 0 ? "abandon" : assignment);
   }
 
   *#leaveAll(): QuotaJob {

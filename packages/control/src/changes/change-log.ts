@@ -12,6 +12,8 @@ import { DIGEST_RANGE, type LogHead, type LogPage, PAGE_BYTES } from "../cluster
 import { type Change, type ChangeTarget, endOf, inOrder, sizeOf, weightOf } from "./change.ts";
 
 export class ChangeLog {
+  // The head of the log. add() advances it, and a sync with another copy may overwrite it.
+
   /** The log's creation time plus random characters. It encrypts the ids of denials. The oldest secret wins a merge. */
   secret: string;
   /** The address and prefix of the Redis that this copy has last followed. */
@@ -22,6 +24,9 @@ export class ChangeLog {
   lastAt = "";
   /** The highest revision so far, including those of dropped changes. */
   revision = 0;
+
+  // The changes, with their totals and indexes. Only add() and drop() write these.
+
   #changes: Change[] = [];
   #digest = 0;
   #bytes = 0;
@@ -184,6 +189,7 @@ export function drawSecret(timers: Pick<Timers, "timestamp">): string {
   return `${timers.timestamp()} ${drawBytes(32).toString("base64url")}`;
 }
 
+/** Returns a name that is unique within a policy: "ada" for her plan, "**override ada" for her other override. */
 function nameOfTarget({ kind, key = "", grantId }: ChangeTarget): string {
   if (kind === "grant") return `**grant ${JSON.stringify([key, grantId])}`;
   // Most targets are plans, so a plan uses the key itself as its name, which saves a string. Other names start with

@@ -4,40 +4,28 @@
 import { hash } from "node:crypto";
 import { promisify } from "node:util";
 import { brotliCompress, brotliDecompress, constants } from "node:zlib";
-import { inSlices, mapSteps, type Steps } from "../base/slices.ts";
+import { inSlices } from "../base/slices.ts";
 import { systemTimers, type Timers } from "../base/timers.ts";
 import { VERSION_LENGTH } from "../cluster/cluster.ts";
-import { MAX_KEYS, sumOf, TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
-import { addSteps, contains, EMPTY, type Span, type Step } from "./step.ts";
+import { MAX_KEYS, sumOf } from "../traffic/tally.ts";
+import { addSteps, contains, EMPTY, type Step } from "./step.ts";
+import { trimStep } from "./step-trimming.ts";
 
 /** Just under a size class of Redis's allocator, 20 KiB. */
 export const MAX_STEP_BYTES = 20_000;
-const MAX_SPANS = 200;
-const MAX_POLICIES = 1_000;
 const MAX_JSON_BYTES = 2 ** 24;
 /** Raise it if an earlier version would misread a step, or drop a field when it adds to one. */
 const FORMAT = 1;
 
-/** How many keys each policy keeps at each level. Beyond the last, each level halves the policies and the spans. */
-const KEYS_BY_LEVEL = [
-  TALLY_KEYS,
-  ...[500, 350, 200, 100, 50].map((denied) => ({ ...TALLY_KEYS, denied })),
-  { denied: 20, used: 5 },
-  { denied: 10, used: 3 },
-  { denied: 10, used: 1 },
-  { denied: 5, used: 1 },
-  { denied: 2, used: 1 },
-  { denied: 1, used: 0 },
-];
-
 /**
  * Returns at most MAX_STEP_BYTES of ASCII that start with a version. Compresses on another thread.
- * @param startMs the start of the step. It is left out for a single interval.
+ * @param startMs the start of the step. Omit it for a single interval, in which no process counts as a short job.
  */
 export async function pack(step: Step, timers: Timers, startMs = Infinity): Promise<string> {
   const params = { [constants.BROTLI_PARAM_QUALITY]: 5, [constants.BROTLI_PARAM_LGWIN]: 18 };
+  // The loop ends, because the highest levels keep no policies and no spans.
   for (let level = step.level; ; level += 1) {
-    const trimmed = await inSlices(trim(step, level, startMs), timers);
+    const trimmed = await inSlices(trimStep(step, level, startMs), timers);
     // So many keys would hardly fit, so skip the compression.
     if (sumOf(trimmed.tallies, ({ keys }) => keys.length) > MAX_KEYS) continue;
 
@@ -94,33 +82,4 @@ async function unpackLine(line: string): Promise<Step> {
 /** The version is a hash of the content. It also serves as a checksum, because Brotli has none. */
 function versionOf(bytes: Buffer): string {
   return hash("sha256", bytes).slice(0, VERSION_LENGTH);
-}
-
-function* trim(step: Step, level: number, startMs: number): Steps<Step> {
-  const keyLevel = Math.min(level, KEYS_BY_LEVEL.length - 1);
-  const halvings = level - keyLevel;
-
-  const busiest = step.tallies
-    .toSorted((a, b) => b.denied - a.denied || b.allowed - a.allowed)
-    .slice(0, MAX_POLICIES >> halvings);
-  const { spans, isCut: areSpansCut } = trimSpans(step.spans, MAX_SPANS >> halvings, startMs);
-  const tallies = yield* mapSteps(busiest, (tally) => trimKeys(tally, KEYS_BY_LEVEL[keyLevel]!));
-
-  const isCut = step.isCut || areSpansCut || tallies.length < step.tallies.length;
-  return { ...step, tallies, spans, level, isCut };
-}
-
-/**
- * Keeps faults first, and short jobs last: processes that have started and stopped within the step. To drop those
- * leaves no gap, because their requests stay counted. An older process must keep its stop, or it would seem to have
- * crashed.
- */
-function trimSpans(all: readonly Span[], max: number, startMs: number) {
-  const isShortJob = ({ kind, isOver, atMs }: Span) => kind === "node" && isOver && atMs >= startMs;
-  const isFault = ({ kind }: Span) => kind === "outage" || kind === "loss";
-
-  const others = all.filter((span) => !isFault(span) && !isShortJob(span));
-  const needed = [...all.filter(isFault), ...others];
-  const spans = [...needed, ...all.filter(isShortJob)].slice(0, max);
-  return { spans, isCut: needed.length > max };
 }

@@ -25,6 +25,16 @@ interface Addition {
   readonly packed: string;
 }
 
+/** A stored step. */
+interface Destination {
+  readonly name: string;
+  readonly startMs: number;
+  readonly ttlMs: number;
+}
+
+/** In a conflict, another node has written first: while this one added its interval, or merged the step's lines. */
+type Outcome = "done" | "add-conflict" | "merge-conflict";
+
 export class StepWriter {
   /** The number of replies from the store. It shows whether a slow write makes progress. */
   replies = 0;
@@ -52,33 +62,43 @@ export class StepWriter {
     return contains(stored, [this.#id, interval.sequence]);
   }
 
-  async #addToStep(stepMs: number, { interval, step, packed }: Addition): Promise<void> {
-    const { store, settings, timers } = this.#options;
-    const startMs = startOf(interval.sinceMs, stepMs);
+  async #addToStep(stepMs: number, addition: Addition): Promise<void> {
+    const { settings, timers } = this.#options;
+    const startMs = startOf(addition.interval.sinceMs, stepMs);
     const name = nameOf(stepMs, startMs);
     const ttlMs = expiryOf(name, settings.keep) - toMs(timers.timestamp());
     if (ttlMs <= 0) return;
 
-    let isWritten = false;
-    for (let attempt = 0; attempt < MAX_ATTEMPTS; attempt += 1) {
-      const [before = null] = await store.get([name]);
-      this.replies += 1;
-      const stored = await unpack(before);
-      if (stored.isNewer) return;
-
-      // After a lost swap, the store may have appended the interval as a line. Then only the merge remains to be done.
-      isWritten = this.isWritten(interval, stored);
-      if (isWritten && !hasAppendedLines(before)) return;
-
-      const after = await packSum(isWritten ? [stored] : [stored, step], timers, startMs);
-      const isDone = await store.swap(name, {
-        before,
-        after,
-        part: isWritten ? "" : packed,
-        ttlMs,
-      });
-      if (isDone) return;
+    for (let attempt = 1; attempt <= MAX_ATTEMPTS; attempt += 1) {
+      const outcome = await this.#tryAdd({ name, startMs, ttlMs }, addition);
+      if (outcome === "done") return;
+      // A step whose lines are not merged is still correct, so that conflict is no failure.
+      if (attempt === MAX_ATTEMPTS && outcome === "add-conflict") {
+        throw new Error("other nodes were writing at the same time");
+      }
     }
-    if (!isWritten) throw new Error("other nodes were writing at the same time");
+  }
+
+  async #tryAdd(
+    { name, startMs, ttlMs }: Destination,
+    { interval, step, packed }: Addition,
+  ): Promise<Outcome> {
+    const { store, timers } = this.#options;
+    const [before = null] = await store.get([name]);
+    this.replies += 1;
+    const stored = await unpack(before);
+    if (stored.isNewer) return "done";
+
+    if (!this.isWritten(interval, stored)) {
+      const after = await packSum([stored, step], timers, startMs);
+      const isSwapped = await store.swap(name, { before, after, part: packed, ttlMs });
+      return isSwapped ? "done" : "add-conflict";
+    }
+
+    // After a lost swap, the store may have appended the interval as a line. Then only the merge remains to be done.
+    if (!hasAppendedLines(before)) return "done";
+    const after = await packSum([stored], timers, startMs);
+    const isSwapped = await store.swap(name, { before, after, part: "", ttlMs });
+    return isSwapped ? "done" : "merge-conflict";
   }
 }

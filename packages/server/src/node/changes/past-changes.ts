@@ -78,7 +78,8 @@ export function buildUndoEdit(log: ChangeLog, change: Change, policies: LivePoli
   if (earlier === undefined) return edit;
 
   // The limits of the policy may have changed since the earlier override was written. Adapt it to their present ids.
-  const followed = earlier.ids && policies.byName.get(policy)?.adaptOverride(optionsOf(earlier), earlier);
+  const followed =
+    earlier.ids && policies.byName.get(policy)?.adaptOverride(optionsOf(earlier), earlier);
   return {
     ...edit,
     value: followed ? defineOverride(followed) : value,
