@@ -17,7 +17,8 @@ import type { WindowCount } from "./window-counts.ts";
 const KEY_BYTES = 244;
 const ESTIMATES_BYTES = 300;
 const REGISTER_BYTES = 200;
-const ACTIVE_BYTES = 380;
+/** Includes the state of thinning, which any active key may get. */
+const ACTIVE_BYTES = 410;
 /** Counted even for a window that registers share, because each needs its own when the window ends. */
 const WINDOW_BYTES = 72;
 /** Estimates for the cut of a reset, and for each writer and each total in it. */
