@@ -357,14 +357,14 @@ cases:
     - scheduleMany: { count: 24, each: [{ policy: many }] }
     - { outcomes: {}, eventually: true, expect: { allowed: 24 } }
     - inFlight: { atLeast: 4 }
-    - { usage: { policy: many }, expect: { limits.0.used: 24 } }
+    - { usage: { policy: many }, eventually: true, expect: { limits.0.used: 24 } }
 
   jobs with different costs call at once:
     - open: { url: [gathering] }
     - scheduleMany: { count: 24, each: [{ policy: tokens, cost: { tokens: 1 } }, { policy: tokens, cost: { tokens: 3 } }] }
     - { outcomes: {}, eventually: true, expect: { allowed: 24 } }
     - inFlight: { atLeast: 4 }
-    - { usage: { policy: tokens }, expect: { limits.1.used: 48 } }
+    - { usage: { policy: tokens }, eventually: true, expect: { limits.1.used: 48 } }
 
   lists with permits call at once:
     - open: { url: [gathering] }

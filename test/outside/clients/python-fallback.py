@@ -32,7 +32,9 @@ class FullFallback(unittest.TestCase):
         self.fill()
         self.wait_for(HOURLY)
         self.assertEqual([self.wait_for(FAST | {"name": name}) for name in "abcde"], [0, 0, 0, 1, 1])
-        self.assertEqual((self.wait_for(HOURLY), self.wait_for(), len(self.fallback._counts._buckets._shared_ad_hoc)), (0, 0, 4))
+        self.assertEqual(self.wait_for(HOURLY), 0)
+        self.assertEqual(self.wait_for(), 0)
+        self.assertEqual(len(self.fallback._counts._buckets._shared_ad_hoc), 4)
         with mock.patch("time.monotonic", lambda: 1):
             self.assertEqual((self.wait_for(FAST), self.wait_for(HOURLY)), (0, 3599))
 
