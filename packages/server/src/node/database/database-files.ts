@@ -112,5 +112,10 @@ function listNewestFirst(folder: string): { path: string; owner: Owner }[] {
 
 function readOwner(path: string): Owner {
   const [row] = peek(path, "SELECT value FROM meta WHERE name = 'owner'");
-  return JSON.parse(String(row?.value ?? "{}"));
+  try {
+    return JSON.parse(String(row?.value ?? "{}"));
+  } catch {
+    // A damaged row must not keep the service from its counts. The next owner overwrites it.
+    return {};
+  }
 }

@@ -26,3 +26,16 @@ test("a start takes the database that started last, unless one has its name", ()
     assert.equal(path, pathOf(folder, number));
   }
 });
+
+test("a start takes a database whose owner cannot be read", () => {
+  const folder = temporaryFolder("databases");
+  const database = new DatabaseSync(pathOf(folder, 1));
+  database.exec(`CREATE TABLE meta AS SELECT 'owner' AS name, '{"name":' AS value`);
+  database.close();
+
+  for (const start of [() => lockLatest(folder), () => lockFree(folder, "new")]) {
+    const locked = start();
+    locked?.lock?.close();
+    assert.equal(locked?.path, pathOf(folder, 1));
+  }
+});
