@@ -1,8 +1,8 @@
 """Calls of clients/python that are wrong, interrupted or abandoned. python.test.ts starts the service."""
 
 import asyncio
+import dataclasses
 import decimal
-import gc
 import math
 import multiprocessing
 import os
@@ -158,8 +158,16 @@ class Mishaps(unittest.TestCase):
         (own := Client(URL, timeout=20)).ping()
         ((connection, _),) = own._core.remote._endpoints[0].connections._idle
         del own
-        gc.collect()
         self.assertIsNone(connection.sock)
+
+    def test_a_decision_of_the_fallback_can_become_a_dictionary(self):
+        own = Client(URL, timeout=20, on_service_failure="local")
+        own.ping()
+        own._core.remote._post = mock.Mock(side_effect=OSError("cut"))
+
+        fields = dataclasses.asdict(own.check("api", "copied"))
+
+        self.assertEqual(fields["source"], "fallback")
 
     def test_a_burst_that_hangs_after_its_first_answers_is_denied(self):
         own = AsyncClient(URL, timeout=60)

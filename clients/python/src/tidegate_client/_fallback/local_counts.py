@@ -61,6 +61,10 @@ class LocalHold:
         self._lock = lock
         self._charges_by_request: list[list[Charge]] = []
 
+    def __deepcopy__(self, memo: dict[int, object]) -> "LocalHold":
+        """Let a copy of a decision, as from `dataclasses.asdict()`, refer to the same buckets."""
+        return self
+
     def add(self, charges: list[Charge]) -> None:
         """Record the charges of the next request of the list."""
         self._charges_by_request.append(charges)

@@ -49,15 +49,17 @@ class CallQueue:
     the oldest goes first, because its timeout ends first.
     """
 
-    def __init__(self, is_failing: Callable[[], bool]) -> None:
-        self._is_failing = is_failing
+    def __init__(self) -> None:
         self._lock = threading.RLock()
         self._free_slots = MAX_IN_FLIGHT
         self._waiting: list[_Waiter] = []
 
     @contextmanager
-    def slots(self, count: int, queued_at: float, deadline: float) -> Iterator[None]:
-        """Hold `count` slots during the block. Raise OverloadError if they are not free by the deadline."""
+    def slots(self, count: int, queued_at: float, deadline: float, is_failing: Callable[[], bool]) -> Iterator[None]:
+        """Hold `count` slots during the block. Raise OverloadError if they are not free by the deadline.
+
+        The queue does not keep `is_failing`, because a reference cycle would keep a dropped client's sockets open.
+        """
         if monotonic() >= deadline:
             raise OverloadError
 
@@ -71,7 +73,7 @@ class CallQueue:
                 raise OverloadError
             yield
         finally:
-            self._leave(waiter)
+            self._leave(waiter, next_index=OLDEST if is_failing() else NEWEST)
 
     def is_crowded(self) -> bool:
         """Return whether a further call would have to wait."""
@@ -84,13 +86,13 @@ class CallQueue:
             if len(self._waiting) == 1:
                 self._grant_slots(OLDEST)
 
-    def _leave(self, waiter: _Waiter) -> None:
+    def _leave(self, waiter: _Waiter, *, next_index: int) -> None:
         with self._lock:
             if waiter.has_slots:
                 self._free_slots += waiter.slots
             elif waiter in self._waiting:
                 self._waiting.remove(waiter)
-            self._grant_slots(OLDEST if self._is_failing() else NEWEST)
+            self._grant_slots(next_index)
 
     def _grant_slots(self, index: int) -> None:
         while self._waiting and self._waiting[index].slots <= self._free_slots:

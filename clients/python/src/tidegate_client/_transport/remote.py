@@ -72,8 +72,8 @@ class Remote:
 
         # Busy keys have a queue of their own, so that a flood of one key delays no other key.
         self._busy_keys = BusyKeys()
-        self._quiet_queue = CallQueue(self._is_failing)
-        self._busy_queue = CallQueue(self._is_failing)
+        self._quiet_queue = CallQueue()
+        self._busy_queue = CallQueue()
 
         # When a call was last answered, last failed, and last found its queue crowded.
         self._answered_at = 0.0
@@ -111,7 +111,7 @@ class Remote:
             self._record_crowding(queue, waited=0)
             return self._try_endpoints(sorted(self._endpoints, key=lambda endpoint: endpoint.url != granted_by), batch)
 
-        with queue.slots(max(len(calls), 1), queued_at, batch.give_up_at):
+        with queue.slots(max(len(calls), 1), queued_at, batch.give_up_at, self._is_failing):
             self._record_crowding(queue, waited=monotonic() - queued_at)
             return self._try_endpoints(self._endpoints, batch)
 
