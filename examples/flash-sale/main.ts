@@ -58,7 +58,8 @@ process.exit();
 async function sell(phase: string, { sides }: { sides: number }): Promise<void> {
   await sleep(SETTLE_MS);
 
-  const [bot, shoppers] = await Promise.all([floodAsBot(phase), loadPages(phase), browseAsAnn()]);
+  const [bot, pages, ann] = await Promise.all([floodAsBot(phase), loadPages(phase), browseAsAnn()]);
+  const shoppers = [...pages, ...ann];
   const countsOfAnn = await Promise.all(nodes.map((node) => node.used("ann")));
 
   console.log(`\n${phase}
@@ -84,7 +85,7 @@ async function loadPages(phase: string) {
   return (await Promise.all(pages)).flat();
 }
 
-/** Ann stays far below the limit. Her requests only show how each node counts them. */
-async function browseAsAnn(): Promise<void> {
-  await sendToEach(nodes, { keys: ["ann"], perSecond: 5, seconds: 1 });
+/** Ann is a shopper who visits all nodes, and stays far below the limit. She shows how each node counts. */
+function browseAsAnn() {
+  return sendToEach(nodes, { keys: ["ann"], perSecond: 5, seconds: 1 });
 }
