@@ -175,7 +175,9 @@ async function joinNodes(nodes: readonly RedisServer[]): Promise<void> {
     for (const node of nodes) {
       const info = String(await node.client.call("CLUSTER", "INFO"));
       const known = info.includes(`cluster_known_nodes:${nodes.length}`);
-      if (!info.includes("cluster_state:ok") || !known) throw new Error(info);
+      // If a Cluster requires no full coverage, a node reports "ok" before it has learned the slots of the others.
+      const hasAllSlots = info.includes(`cluster_slots_assigned:${SLOTS}`);
+      if (!info.includes("cluster_state:ok") || !known || !hasAllSlots) throw new Error(info);
     }
   });
 }
