@@ -24,7 +24,9 @@ export interface DropInOptions {
 }
 
 /** The options with their defaults. */
-export type DropInSettings = Required<DropInOptions>;
+export interface DropInSettings extends Required<Omit<DropInOptions, "singleton">> {
+  readonly singleton: string | undefined;
+}
 
 const OPTION_NAMES = ["store", "singleton", "prefix", "timeout", "onStoreFailure"];
 
