@@ -93,7 +93,7 @@ export class ThroughRedis implements Cluster, LogReplica {
     let wasWatched: number;
     try {
       [wasWatched, this.#nodeNames] = await Promise.all([
-        this.#keyspace.runScript<number>(WATCH_NODES, ["watched"], [WATCH_TTL_MS]),
+        this.#keyspace.runScript<number>(WATCH_NODES, ["head", "watched"], [WATCH_TTL_MS]),
         this.#keyspace.send<string[]>("ZRANGE", this.#keyspace.key("nodes"), 0, -1),
       ]);
     } catch (error) {
