@@ -9,12 +9,12 @@
 // Each warning begins with 'Policy api is "hybrid", but saves', and its reason continues that sentence.
 
 import { startsOnRequest } from "../../algorithms/fixed-window/arithmetic.ts";
+import { MINUTE_US } from "../../platform/time-units.ts";
 import { needsEveryUnit, type Policy } from "../../policy/policy.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 import type { StoreContext } from "../../ports/store.ts";
 import { type CreditTerms, USEFUL_CREDIT } from "./credit-terms.ts";
 
-const MINUTE_US = 60_000_000;
 /** A sample lasts this long, so that a burst or the first minutes of a new node cause no warning. */
 const MIN_SAMPLE_US = 30 * MINUTE_US;
 /** With little traffic, a sample goes on until it has this many requests. */

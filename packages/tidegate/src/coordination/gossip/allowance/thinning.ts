@@ -8,6 +8,7 @@
 //
 // Source: Global Random Drop, in B. Raghavan et al., "Cloud Control with Distributed Rate Limiting" (SIGCOMM 2007).
 
+import { SECOND_US } from "../../../platform/time-units.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import { slowestRateOf } from "../../../policy/shares/credit-share.ts";
 import { type Availability, isWindow } from "../counts/availability.ts";
@@ -23,8 +24,6 @@ const MAX_RESERVE_FRACTION = 0.1;
 
 /** A node with units passes at least this fraction of the refill, so that a peer's debt cannot stop the whole key. */
 const MIN_REFILL_FRACTION = 0.5;
-
-const US_PER_SECOND = 1_000_000;
 
 const NO_RETRY = Number.POSITIVE_INFINITY;
 
@@ -62,7 +61,7 @@ export function thinOut(
 
   // At 10 passing units a second, half a turn for a cost of 1 takes 50 ms.
   const passingPerSecond = fraction * ownPerSecond;
-  const untilTurnUs = (US_PER_SECOND * (1 - thinning.turn) * cost) / passingPerSecond;
+  const untilTurnUs = (SECOND_US * (1 - thinning.turn) * cost) / passingPerSecond;
   const waitUs = Math.ceil(Math.min(untilTurnUs, context.overLimitUs));
   thinning.retryAt = now + waitUs;
   return waitUs;
@@ -111,7 +110,7 @@ function findPassingFraction(
     MIN_REFILL_FRACTION * refillPerUs,
     minForWindowsPerUs,
   );
-  return Math.min((US_PER_SECOND * supplyPerUs) / (ownPerSecond + peersPerSecond), 1);
+  return Math.min((SECOND_US * supplyPerUs) / (ownPerSecond + peersPerSecond), 1);
 }
 
 /** Returns the units per second that a peer is asked for; 0 if it is gone, or does not share our count. */

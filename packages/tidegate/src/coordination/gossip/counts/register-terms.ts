@@ -2,6 +2,7 @@
 // They are fixed at its first write. If the key's limits change, its writer starts a new register.
 
 import { memoize } from "../../../platform/memoize.ts";
+import { SECOND_US } from "../../../platform/time-units.ts";
 import type { Policy } from "../../../policy/policy.ts";
 import { type LimitIds, limitIdsOf, NO_IDS } from "./limit-ids.ts";
 
@@ -21,7 +22,6 @@ export const NO_TERMS: RegisterTerms = { ids: NO_IDS, life: 0 };
  */
 const LIFE_IN_WINDOWS = 2.25;
 
-const US_PER_SECOND = 1_000_000;
 const MAX_UINT32 = 2 ** 32 - 1;
 
 const knownTermsOf = memoize((_ids: LimitIds): RegisterTerms[] => []);
@@ -50,11 +50,11 @@ export function areSameTerms(first: RegisterTerms, second: RegisterTerms): boole
 }
 
 export function timeToLiveUs({ life }: RegisterTerms): number {
-  return US_PER_SECOND * 2 ** life;
+  return SECOND_US * 2 ** life;
 }
 
 /** Returns the exponent of the next power of two above a duration in seconds: 8 for 135 s. */
 function encodeLife(us: number): number {
-  const seconds = Math.min(us / US_PER_SECOND, MAX_UINT32);
+  const seconds = Math.min(us / SECOND_US, MAX_UINT32);
   return 32 - Math.clz32(seconds);
 }

@@ -17,6 +17,7 @@
 //
 // Source: C. Baquero, P. S. Almeida, A. Shoker, "Pure Operation-Based Replicated Data Types" (2017), causal stability.
 
+import { MINUTE_US } from "../../../platform/time-units.ts";
 import { IDLE_HORIZONS } from "../counts/demand.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { NodeState } from "../counts/node-state.ts";
@@ -34,7 +35,6 @@ const MAX_FILL = 0.7;
 const MAX_FILL_IF_NEARLY_FULL = 0.25;
 const NEARLY_FULL = 0.9;
 
-const MINUTE_US = 60_000_000;
 /** How long a node is remembered after its last counts. */
 const KEEP_ENDED_US = 10 * MINUTE_US;
 /** A silent node that is no member may still return. After this time, it counts as ended. */
