@@ -10,20 +10,21 @@ import { settled } from "./support/manual-timer.ts";
 
 function createTestLimiter() {
   const clock = createManualClock();
-  const told: Decision[] = [];
+  const reported: Decision[] = [];
   const limiter = createLimiter({
     clock,
-    telemetry: { onDecision: (decision) => told.push(decision) },
+    telemetry: { onDecision: (decision) => reported.push(decision) },
     policies: {
       api: { limits: [tokenBucket({ capacity: 100, refill: "10/s" })] },
       login: { limits: [fixedWindow({ limit: 2, window: "1m" })] },
     },
   });
-  return { clock, told, limiter };
+  return { clock, reported, limiter };
 }
 
 test("a decision has all its fields", async () => {
   const { limiter } = createTestLimiter();
+
   assert.deepEqual(await limiter.check({ policy: "api", key: "user:42" }), {
     allowed: true,
     policy: "api",
@@ -45,6 +46,7 @@ test("a denial is a value with the same fields", async () => {
   const { limiter, clock } = createTestLimiter();
   await limiter.check({ policy: "login", key: "a", cost: 2 });
   clock.advanceMs(20_000);
+
   assert.deepEqual(await limiter.check({ policy: "login", key: "a" }), {
     allowed: false,
     policy: "login",
@@ -78,6 +80,7 @@ test("policies and keys are counted separately", async () => {
     "ü",
     "u\u0308",
   ];
+
   for (const key of keys) {
     assert.equal((await limiter.check({ policy: "login", key })).remaining, 1, JSON.stringify(key));
     assert.equal((await limiter.check({ policy: "api", key })).remaining, 99, JSON.stringify(key));
@@ -85,52 +88,62 @@ test("policies and keys are counted separately", async () => {
 });
 
 test("invalid requests reject with an error that names the field", async () => {
-  const key = "key must be a string of 1 to 65536 characters, got ";
-  const cost = "cost must be a whole number from 0 to 999999999999999, got ";
-  const table: [request: object, field: string, code: string, message: string][] = [
-    [{ policy: "api", key: "" }, "key", "INVALID_REQUEST", `${key}""`],
-    [{ policy: "api", key: undefined }, "key", "INVALID_REQUEST", `${key}nothing`],
-    [{ policy: "api", key: 42 }, "key", "INVALID_REQUEST", `${key}42`],
-    [
-      { policy: "api", key: "x".repeat(65_537) },
-      "key",
-      "INVALID_REQUEST",
-      `${key}65537 characters`,
-    ],
-    [{ policy: "api", key: "x".repeat(1e6) }, "key", "INVALID_REQUEST", `${key}1000000 characters`],
-    [{ policy: "api", key: "a", cost: -1 }, "cost", "INVALID_REQUEST", `${cost}-1`],
-    [{ policy: "api", key: "a", cost: 1.5 }, "cost", "INVALID_REQUEST", `${cost}1.5`],
-    [{ policy: "api", key: "a", cost: Number.NaN }, "cost", "INVALID_REQUEST", `${cost}NaN`],
-    [{ policy: "api", key: "a", cost: "1" }, "cost", "INVALID_REQUEST", `${cost}"1"`],
-    [{ policy: "api", key: "a", cost: 1e15 }, "cost", "INVALID_REQUEST", `${cost}1000000000000000`],
-    [
-      { policy: "apo", key: "a" },
-      "policy",
-      "UNKNOWN_POLICY",
-      'unknown policy "apo" of this limiter; did you mean "api"?',
-    ],
-    [
-      { policy: "toString", key: "a" },
-      "policy",
-      "UNKNOWN_POLICY",
-      'unknown policy "toString" of this limiter; expected one of api, login',
-    ],
-    [
-      { key: "a" },
-      "policy",
-      "INVALID_REQUEST",
-      "policy must be set, because the limiter has no defaultPolicy",
-    ],
+  const keyRule = "key must be a string of 1 to 65536 characters, got ";
+  const costRule = "cost must be a whole number from 0 to 999999999999999, got ";
+  const wrongKey = (key: unknown, got: string) => ({
+    request: { policy: "api", key },
+    field: "key",
+    code: "INVALID_REQUEST",
+    message: keyRule + got,
+  });
+  const wrongCost = (cost: unknown, got: string) => ({
+    request: { policy: "api", key: "a", cost },
+    field: "cost",
+    code: "INVALID_REQUEST",
+    message: costRule + got,
+  });
+  const table = [
+    wrongKey("", '""'),
+    wrongKey(undefined, "nothing"),
+    wrongKey(42, "42"),
+    wrongKey("x".repeat(65_537), "65537 characters"),
+    wrongKey("x".repeat(1e6), "1000000 characters"),
+    wrongCost(-1, "-1"),
+    wrongCost(1.5, "1.5"),
+    wrongCost(Number.NaN, "NaN"),
+    wrongCost("1", '"1"'),
+    wrongCost(1e15, "1000000000000000"),
+    {
+      request: { policy: "apo", key: "a" },
+      field: "policy",
+      code: "UNKNOWN_POLICY",
+      message: 'unknown policy "apo" of this limiter; did you mean "api"?',
+    },
+    {
+      request: { policy: "toString", key: "a" },
+      field: "policy",
+      code: "UNKNOWN_POLICY",
+      message: 'unknown policy "toString" of this limiter; expected one of api, login',
+    },
+    {
+      request: { key: "a" },
+      field: "policy",
+      code: "INVALID_REQUEST",
+      message: "policy must be set, because the limiter has no defaultPolicy",
+    },
   ];
-  for (const [request, field, code, message] of table) {
+
+  for (const { request, field, code, message } of table) {
     const { limiter } = createTestLimiter();
     const expected = { name: "TidegateError", code, field, message };
     await assert.rejects(limiter.check(request as never), expected);
     await assert.rejects(limiter.peek(request as never), expected);
+
+    const fieldPrefix = message.startsWith(field) ? "" : `${field}: `;
     const inBatch = {
       ...expected,
       field: `requests[1].${field}`,
-      message: `requests[1].${message.startsWith(field) ? "" : `${field}: `}${message}`,
+      message: `requests[1].${fieldPrefix}${message}`,
     };
     await assert.rejects(
       limiter.checkEach([{ policy: "api", key: "a" }, request as never]),
@@ -139,12 +152,19 @@ test("invalid requests reject with an error that names the field", async () => {
   }
 });
 
-test("a list with an invalid request takes nothing, and a request must be an object", async () => {
+test("a list with an invalid request takes nothing", async () => {
   const { limiter } = createTestLimiter();
   const request = { policy: "api", key: "a" };
+
   await assert.rejects(limiter.checkEach([request, { policy: "api", key: "" }]));
   assert.equal((await limiter.peek(request)).remaining, 100, "nothing was taken");
+});
+
+test("a batch must be a list, and a request must be an object", async () => {
+  const { limiter } = createTestLimiter();
+
   await assert.rejects(limiter.checkEach({} as never), { field: "requests" });
+
   for (const wrong of [undefined, null, 5, "api"] as never[]) {
     const message = `request must be an object with policy and key, got ${show(wrong)}`;
     const expected = { code: "INVALID_REQUEST", field: "request", message };
@@ -163,12 +183,9 @@ test("a list with an invalid request takes nothing, and a request must be an obj
 test("a long unknown policy name is rejected without a search for similar names", async () => {
   const { limiter } = createTestLimiter();
   const request = { policy: "x".repeat(10_000_000), key: "a" };
-  await assert.rejects(limiter.check(request), (error: Error) => {
-    assert.match(
-      error.message,
-      /^unknown policy "x+\.\.\." of this limiter; expected one of api, login$/,
-    );
-    return true;
+
+  await assert.rejects(limiter.check(request), {
+    message: /^unknown policy "x+\.\.\." of this limiter; expected one of api, login$/,
   });
 });
 
@@ -178,26 +195,34 @@ test("a key can have the maximum length", async () => {
 });
 
 test("checkEach decides each request separately, in order", async () => {
-  const { limiter, told } = createTestLimiter();
+  const { limiter, reported } = createTestLimiter();
   const request = { policy: "login", key: "a" };
+
   const decisions = await limiter.checkEach([request, { ...request, cost: 2 }, request, request]);
+
   assert.deepEqual(
     decisions.map(({ allowed }) => allowed),
     [true, false, true, false],
   );
   assert.deepEqual(await limiter.checkEach([]), []);
-  assert.deepEqual(told, decisions);
+  assert.deepEqual(reported, decisions);
 });
 
 test("peek and reset", async () => {
-  const { limiter, told } = createTestLimiter();
+  const { limiter, reported } = createTestLimiter();
   const request = { policy: "login", key: "a", cost: 2 };
+
   assert.equal((await limiter.peek(request)).allowed, true);
   assert.equal((await limiter.check(request)).allowed, true);
   assert.equal((await limiter.peek(request)).allowed, false);
   await limiter.reset(request);
   assert.equal((await limiter.check(request)).allowed, true);
-  assert.equal(told.length, 2, "peeks are not told");
+  assert.equal(reported.length, 2, "peeks are not reported");
+});
+
+test("reset rejects an invalid key and an unknown policy", async () => {
+  const { limiter } = createTestLimiter();
+
   await assert.rejects(limiter.reset({ policy: "login", key: "" }), { field: "key" });
   await assert.rejects(limiter.reset({ policy: "x" as string, key: "a" }), {
     code: "UNKNOWN_POLICY",
@@ -225,6 +250,7 @@ test("limits are named after their policy by default", async () => {
       },
     },
   });
+
   assert.deepEqual(
     limiter.describe("api").limits.map(({ name }) => name),
     ["api-1s", "hourly"],
@@ -237,6 +263,7 @@ test("an aborted signal rejects with its reason, and takes no units", async () =
   const reason = new Error("gone");
   const options = { signal: AbortSignal.abort(reason) };
   const request = { policy: "api", key: "a" };
+
   await assert.rejects(limiter.check(request, options), reason);
   await assert.rejects(limiter.checkEach([request], options), reason);
   await assert.rejects(limiter.peek(request, options), reason);
@@ -246,8 +273,10 @@ test("an aborted signal rejects with its reason, and takes no units", async () =
 test("after close() every call rejects with LIMITER_CLOSED, and close() can be repeated", async () => {
   const { limiter } = createTestLimiter();
   const request = { policy: "api", key: "a" };
+
   await limiter.close();
   await limiter.close();
+
   const closed = { code: "LIMITER_CLOSED" };
   await assert.rejects(limiter.check(request), closed);
   await assert.rejects(limiter.checkEach([request]), closed);
@@ -260,13 +289,16 @@ test("limiters with the same memory store share its counts", async () => {
   const store = memoryStore();
   const policies = { login: { limits: [fixedWindow({ limit: 2, window: "1d" })] } };
   const nodes = [createLimiter({ store, policies }), createLimiter({ store, policies })];
+
   const decisions = await Promise.all(
     [0, 1, 0, 1].map((node) => nodes[node]!.check({ policy: "login", key: "a" })),
   );
+
   assert.deepEqual(
     decisions.map(({ allowed }) => allowed),
     [true, true, false, false],
   );
+
   await nodes[0]!.close();
   assert.equal((await nodes[1]!.peek({ policy: "login", key: "a" })).allowed, false);
 });
@@ -290,6 +322,7 @@ test("if a policy is rejected, the policies before it leave nothing running", as
       coordination: "gossip",
       gossip: gossip({ transport, secret: false }),
     });
+
   assert.throws(create, { code: "INVALID_OPTION", field: "policies.wrong.limits" });
   await settled();
   assert.equal(closed, 1, "it left, and gossips no more");

@@ -6,8 +6,8 @@ import { type CallOptions, concurrency, fixedWindow, type Limiter } from "tidega
 import { test } from "vitest";
 import { createTestLimiter } from "./support/test-limiter.ts";
 
-const a = { policy: "api", key: "a" };
-const job = { policy: "job", key: "j" };
+const apiRequest = { policy: "api", key: "a" };
+const jobRequest = { policy: "job", key: "j" };
 const hour = (limit: number) => [fixedWindow({ limit, window: "1h" })];
 const policies = {
   api: { limits: hour(10) },
@@ -16,35 +16,36 @@ const policies = {
 
 /** Every call of a limiter, with valid arguments. */
 function callsOf(limiter: Limiter, options?: CallOptions): Record<string, () => Promise<unknown>> {
-  const held = { ...job, id: "1" };
+  const held = { ...jobRequest, id: "1" };
   return {
-    check: () => limiter.check(a, options),
-    "check with an id": () => limiter.check(a, { id: "1", ...options }),
-    checkEach: () => limiter.checkEach([a], options),
-    "check of a list": () => limiter.check([a], options),
-    peek: () => limiter.peek(a, options),
-    schedule: () => limiter.schedule(a, undefined, options),
-    reserve: () => limiter.reserve(a, options),
-    settle: () => limiter.settle({ ...a, id: "1" }, 1, options),
-    refund: () => limiter.refund(a, options),
-    "reserve of a permit": () => limiter.reserve(job, options),
+    check: () => limiter.check(apiRequest, options),
+    "check with an id": () => limiter.check(apiRequest, { id: "1", ...options }),
+    checkEach: () => limiter.checkEach([apiRequest], options),
+    "check of a list": () => limiter.check([apiRequest], options),
+    peek: () => limiter.peek(apiRequest, options),
+    schedule: () => limiter.schedule(apiRequest, undefined, options),
+    reserve: () => limiter.reserve(apiRequest, options),
+    settle: () => limiter.settle({ ...apiRequest, id: "1" }, 1, options),
+    refund: () => limiter.refund(apiRequest, options),
+    "reserve of a permit": () => limiter.reserve(jobRequest, options),
     "settle of a permit": () => limiter.settle(held, undefined, options),
     extend: () => limiter.extend(held, options),
-    "schedule with a permit": () => limiter.schedule(job, async () => 1, options),
+    "schedule with a permit": () => limiter.schedule(jobRequest, async () => 1, options),
   };
 }
 
 test("a closed limiter rejects every call", async () => {
   const { limiter } = createTestLimiter(policies);
   // The limiter caches the last request, and must reject it all the same.
-  await limiter.check(a);
+  await limiter.check(apiRequest);
   await limiter.close();
   const calls = {
     ...callsOf(limiter),
-    reset: () => limiter.reset(a),
+    reset: () => limiter.reset(apiRequest),
     ping: () => limiter.ping(),
     setPolicy: async () => limiter.setPolicy("api", policies.api),
   };
+
   for (const [name, call] of Object.entries(calls)) {
     await assert.rejects(call(), { name: "TidegateError", code: "LIMITER_CLOSED" }, name);
   }
@@ -54,17 +55,20 @@ test("a closed limiter rejects every call", async () => {
 test("a call with an aborted signal rejects with its reason, and does nothing", async () => {
   const { limiter, told } = createTestLimiter(policies);
   const reason = new Error("gone");
-  for (const [name, call] of Object.entries(
-    callsOf(limiter, { signal: AbortSignal.abort(reason) }),
-  )) {
+  const calls = callsOf(limiter, { signal: AbortSignal.abort(reason) });
+
+  for (const [name, call] of Object.entries(calls)) {
     await assert.rejects(call(), reason, name);
   }
-  assert.deepEqual([told.length, (await limiter.peek(a)).remaining], [0, 10]);
-  assert.equal((await limiter.peek(job)).remaining, 1);
+
+  assert.equal(told.length, 0);
+  assert.equal((await limiter.peek(apiRequest)).remaining, 10);
+  assert.equal((await limiter.peek(jobRequest)).remaining, 1);
 });
 
-test("every call rejects an invalid key, and accepts every valid one", async () => {
+test("every call rejects an invalid key", async () => {
   const { limiter } = createTestLimiter(policies);
+
   const table: [key: unknown, got: string][] = [
     ["", '""'],
     [undefined, "nothing"],
@@ -74,11 +78,12 @@ test("every call rejects an invalid key, and accepts every valid one", async () 
     ["x".repeat(1_000_000), "1000000 characters"],
   ];
   for (const [key, got] of table) {
-    const request = { policy: "api", key } as typeof a;
-    const held = { policy: "job", key, id: "1" } as typeof job & { id: string };
+    const request = { policy: "api", key } as typeof apiRequest;
+    const held = { policy: "job", key, id: "1" } as typeof jobRequest & { id: string };
     const message = `key must be a string of 1 to 65536 characters, got ${got}`;
     const rejected = { code: "INVALID_REQUEST", field: "key", message };
     const inList = { ...rejected, field: "requests[0].key", message: `requests[0].${message}` };
+
     await assert.rejects(limiter.check(request), rejected);
     await assert.rejects(limiter.checkEach([request]), inList);
     await assert.rejects(limiter.check([request]), inList);
@@ -92,15 +97,24 @@ test("every call rejects an invalid key, and accepts every valid one", async () 
     await assert.rejects(limiter.extend(held), rejected);
     await assert.rejects(limiter.reset(request), rejected);
   }
+});
+
+test("every call accepts every valid key", async () => {
+  const { limiter } = createTestLimiter(policies);
+
   for (const key of ["\0", "\n", "\r\n", "a\0b", "x".repeat(65_536), "\ud800", "__proto__", " "]) {
     const request = { policy: "api", key, cost: 2 };
     const reservation = await limiter.reserve({ ...request, cost: 5 });
     await limiter.settle(reservation, 3);
     await limiter.check([request]);
     await limiter.refund({ ...request, cost: 1 });
-    assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 6, JSON.stringify(key));
+    const afterRefund = await limiter.peek({ ...request, cost: 0 });
+    assert.equal(afterRefund.remaining, 10 - 3 - 2 + 1, JSON.stringify(key));
+
     const permit = await limiter.reserve({ policy: "job", key });
-    assert.deepEqual([permit.allowed, (await limiter.settle(permit)).settled], [true, true]);
+    assert.equal(permit.allowed, true);
+    assert.equal((await limiter.settle(permit)).settled, true);
+
     await limiter.reset(request);
     assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 10);
   }
@@ -108,7 +122,8 @@ test("every call rejects an invalid key, and accepts every valid one", async () 
 
 test("costs, refunds and settlements are whole numbers of units", async () => {
   const { limiter } = createTestLimiter(policies);
-  const reservation = await limiter.reserve({ ...a, cost: 5 });
+  const reservation = await limiter.reserve({ ...apiRequest, cost: 5 });
+
   for (const actual of [-1, 1.5, Number.NaN, 1e15, "3", null] as never[]) {
     await assert.rejects(limiter.settle(reservation, actual), {
       code: "INVALID_REQUEST",
@@ -116,15 +131,17 @@ test("costs, refunds and settlements are whole numbers of units", async () => {
       message: /^used must be a whole number from 0 to /,
     });
   }
+
   for (const cost of [-1, 1.5, Number.NaN, 1e15, "3", null] as never[]) {
     const rejected = { code: "INVALID_REQUEST", field: "cost" };
-    await assert.rejects(limiter.check({ ...a, cost }), rejected);
-    await assert.rejects(limiter.check({ ...a, cost }, { id: "1" }), rejected);
-    await assert.rejects(limiter.peek({ ...a, cost }), rejected);
-    await assert.rejects(limiter.schedule({ ...a, cost }), rejected);
-    await assert.rejects(limiter.reserve({ ...a, cost }), rejected);
-    await assert.rejects(limiter.refund({ ...a, cost }), rejected);
-    await assert.rejects(limiter.reserve({ ...job, cost }), rejected);
+    await assert.rejects(limiter.check({ ...apiRequest, cost }), rejected);
+    await assert.rejects(limiter.check({ ...apiRequest, cost }, { id: "1" }), rejected);
+    await assert.rejects(limiter.peek({ ...apiRequest, cost }), rejected);
+    await assert.rejects(limiter.schedule({ ...apiRequest, cost }), rejected);
+    await assert.rejects(limiter.reserve({ ...apiRequest, cost }), rejected);
+    await assert.rejects(limiter.refund({ ...apiRequest, cost }), rejected);
+    await assert.rejects(limiter.reserve({ ...jobRequest, cost }), rejected);
   }
+
   assert.equal((await limiter.settle(reservation, 0)).remaining, 10);
 });

@@ -5,8 +5,8 @@ import { concurrency, type Decision, fixedWindow, leakyBucket } from "tidegate";
 import { test } from "vitest";
 import { createTestLimiter } from "./support/test-limiter.ts";
 
-const a = { policy: "api", key: "a" };
-const job = { policy: "job", key: "j" };
+const apiRequest = { policy: "api", key: "a" };
+const jobRequest = { policy: "job", key: "j" };
 const hour = (limit: number) => [fixedWindow({ limit, window: "1h" })];
 const policies = {
   api: {
@@ -22,60 +22,76 @@ const policies = {
 
 test("every decision is reported once, as it was returned", async () => {
   const { limiter, told, timer } = createTestLimiter(policies);
-  const same = async (call: () => Promise<Decision>) => {
+  const assertReportedOnce = async (call: () => Promise<Decision>) => {
     const before = told.length;
     const { policy, key, allowed } = await call();
     assert.equal(told.length, before + 1);
     const last = told.at(-1)!;
-    assert.deepEqual([last.policy, last.key, last.allowed], [policy, key, allowed]);
+    assert.partialDeepStrictEqual(last, { policy, key, allowed });
   };
-  await same(() => limiter.check(a));
-  await same(() => limiter.check({ ...a, cost: 11 }));
-  await same(() => limiter.check({ ...a, cost: 0 }));
-  await same(() => limiter.check(a, { id: "1" }));
-  await same(() => limiter.check(a, { id: "1" }));
-  await same(() => limiter.check({ ...a, key: "free" }));
-  await same(() => limiter.check({ ...a, key: "bad" }));
-  await same(() => limiter.check([a, { ...a, key: "b" }]));
-  await same(() => limiter.check([a, { ...a, key: "bad" }]));
-  await same(() => limiter.check([{ ...a, key: "free" }]));
-  await same(() => limiter.reserve(a));
-  await same(() => limiter.reserve({ ...a, cost: 11 }));
-  await same(() => limiter.reserve({ ...a, key: "bad" }));
-  await same(() => limiter.schedule(a));
-  await same(() => limiter.reserve(job));
-  await same(() => limiter.reserve(job));
-  await same(() => limiter.reserve({ ...job, key: "other" }));
-  const before = told.length;
-  await limiter.schedule({ ...job, key: "third" }, async () => timer.advanceMs(30_000));
-  assert.equal(told.length, before + 1);
-  const list = await limiter.checkEach([a, { ...a, id: "1" }, { ...a, key: "bad" }]);
-  assert.deepEqual(told.slice(before + 1), list);
-  const waits = limiter.schedule({ policy: "queue", key: "q", cost: 2 });
-  const next = limiter.schedule({ policy: "queue", key: "q" });
-  await waits;
+
+  await assertReportedOnce(() => limiter.check(apiRequest));
+  await assertReportedOnce(() => limiter.check({ ...apiRequest, cost: 11 }));
+  await assertReportedOnce(() => limiter.check({ ...apiRequest, cost: 0 }));
+  await assertReportedOnce(() => limiter.check(apiRequest, { id: "1" }));
+  await assertReportedOnce(() => limiter.check(apiRequest, { id: "1" }));
+  await assertReportedOnce(() => limiter.check({ ...apiRequest, key: "free" }));
+  await assertReportedOnce(() => limiter.check({ ...apiRequest, key: "bad" }));
+
+  await assertReportedOnce(() => limiter.check([apiRequest, { ...apiRequest, key: "b" }]));
+  await assertReportedOnce(() => limiter.check([apiRequest, { ...apiRequest, key: "bad" }]));
+  await assertReportedOnce(() => limiter.check([{ ...apiRequest, key: "free" }]));
+
+  await assertReportedOnce(() => limiter.reserve(apiRequest));
+  await assertReportedOnce(() => limiter.reserve({ ...apiRequest, cost: 11 }));
+  await assertReportedOnce(() => limiter.reserve({ ...apiRequest, key: "bad" }));
+  await assertReportedOnce(() => limiter.schedule(apiRequest));
+
+  await assertReportedOnce(() => limiter.reserve(jobRequest));
+  await assertReportedOnce(() => limiter.reserve(jobRequest));
+  await assertReportedOnce(() => limiter.reserve({ ...jobRequest, key: "other" }));
+
+  const beforeJob = told.length;
+  await limiter.schedule({ ...jobRequest, key: "third" }, async () => timer.advanceMs(30_000));
+  assert.equal(told.length, beforeJob + 1, "the extensions of its permit are not reported");
+
+  const beforeBatch = told.length;
+  const batch = await limiter.checkEach([
+    apiRequest,
+    { ...apiRequest, id: "1" },
+    { ...apiRequest, key: "bad" },
+  ]);
+  assert.deepEqual(told.slice(beforeBatch), batch);
+  assert.equal(batch.length, 3);
+
+  const beforeQueue = told.length;
+  const first = limiter.schedule({ policy: "queue", key: "q", cost: 2 });
+  const second = limiter.schedule({ policy: "queue", key: "q" });
+  await first;
   await timer.advanceMs(2_000);
-  await next;
-  assert.equal(told.length, before + 6);
+  await second;
+  assert.equal(told.length, beforeQueue + 2);
 });
 
 test("peeks, settlements, refunds, resets and changes of permits are not reported", async () => {
   const { limiter, told } = createTestLimiter(policies);
-  const reservation = await limiter.reserve({ ...a, cost: 3 });
-  const permit = await limiter.reserve(job);
+  const reservation = await limiter.reserve({ ...apiRequest, cost: 3 });
+  const permit = await limiter.reserve(jobRequest);
   const before = told.length;
-  await limiter.peek(a);
-  await limiter.peek({ ...a, key: "bad" });
+
+  await limiter.peek(apiRequest);
+  await limiter.peek({ ...apiRequest, key: "bad" });
   await limiter.settle(reservation, 1);
   await limiter.settle(reservation, 1);
-  await limiter.refund(a);
-  await limiter.refund(a, { id: "1" });
+  await limiter.refund(apiRequest);
+  await limiter.refund(apiRequest, { id: "1" });
   await limiter.extend(permit);
   await limiter.settle(permit);
-  await limiter.reset(a);
+  await limiter.reset(apiRequest);
   limiter.describe("api", "a");
-  await assert.rejects(limiter.check({ ...a, cost: -1 }));
-  await assert.rejects(limiter.checkEach([a, { ...a, cost: -1 }]));
-  await assert.rejects(limiter.check(a, { signal: AbortSignal.abort() }));
+  await assert.rejects(limiter.check({ ...apiRequest, cost: -1 }));
+  await assert.rejects(limiter.checkEach([apiRequest, { ...apiRequest, cost: -1 }]));
+  await assert.rejects(limiter.check(apiRequest, { signal: AbortSignal.abort() }));
+
   assert.equal(told.length, before);
 });

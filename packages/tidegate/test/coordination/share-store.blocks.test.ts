@@ -1,4 +1,4 @@
-// Blocks, peeks and changed limits through the stores around a shared store: guarded, credit, and the fallback.
+// Blocks and changed limits through the stores around a shared store: guarded, credit, and the fallback.
 
 import assert from "node:assert/strict";
 import { type Decision, fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
@@ -13,7 +13,8 @@ import { withChoice } from "../support/with-choice.ts";
 const month = fixedWindow({ name: "month", limit: 100, window: "30d" });
 const burst = tokenBucket({ name: "burst", capacity: 1_000, refill: "1000/s" });
 
-async function createNodes(
+/** Opens two nodes on one store, and returns the first. `api` and `quota` are two versions of one policy. */
+async function createNode(
   coordination: "central" | "hybrid",
   options: Partial<PolicyOptions> = {},
 ) {
@@ -23,6 +24,7 @@ async function createNodes(
   shared.nodes = 2;
   const api = createPolicy("api", { limits: [burst], ...options });
   const quota = createPolicy("api", { limits: [month], ...options });
+
   const open = () => {
     const store = shared.open!({
       clock: withSteady(clock),
@@ -34,11 +36,10 @@ async function createNodes(
     })(coordination);
     store.attach(undefined);
     store.use!(api);
+
     return {
-      async check(policy = api, consume = true): Promise<Decision> {
-        const answer = Promise.resolve(
-          store[consume ? "check" : "peek"]({ policy, key: "k", cost: 1 }) as Decision,
-        );
+      async check(policy = api): Promise<Decision> {
+        const answer = Promise.resolve(store.check({ policy, key: "k", cost: 1 }) as Decision);
         await settled();
         await timer.advanceMs(5);
         return answer;
@@ -53,35 +54,42 @@ async function createNodes(
       },
     };
   };
-  const [a, b] = [open(), open()];
+
+  const node = open();
+  open();
   // The nodes count each other.
   await timer.advanceMs(10_000);
-  return { a, b, api, quota, shared, timer };
+  return { node, api, quota, shared };
 }
 
 for (const coordination of ["central", "hybrid"] as const) {
   test(`${coordination}: usage names the choice of the last charge`, async () => {
-    const { a, api } = await createNodes(coordination);
-    for (let time = 0; time < 5; time += 1) await a.check(withChoice(api, "pro"));
-    assert.equal((await a.usage()).usage!.chosen, "pro");
+    const { node, api } = await createNode(coordination);
+
+    for (let time = 0; time < 5; time += 1) await node.check(withChoice(api, "pro"));
+
+    assert.equal((await node.usage()).usage!.chosen, "pro");
   });
 }
 
 test("a block replaces a cached denial", async () => {
-  const { a, quota } = await createNodes("central");
-  for (let time = 0; time < 101; time += 1) await a.check(quota);
-  assert.equal((await a.check(quota)).source, "cache");
-  await a.block(40 * 86_400_000);
-  assert.equal((await a.check(quota)).limitName, "blocked");
+  const { node, quota } = await createNode("central");
+  for (let time = 0; time < 101; time += 1) await node.check(quota);
+  assert.equal((await node.check(quota)).source, "cache");
+
+  await node.block(40 * 86_400_000);
+  assert.equal((await node.check(quota)).limitName, "blocked");
 });
 
 test("the fallback keeps inactive counts, and a block that the store did not get", async () => {
-  const { a, quota, shared } = await createNodes("central", { onStoreFailure: "share" });
+  const { node, quota, shared } = await createNode("central", { onStoreFailure: "share" });
   shared.set("down");
-  await a.check(quota);
-  await a.check();
-  assert.equal((await a.check(quota)).remaining, 48);
-  await assert.rejects(a.block(4_000), { code: "STORE_UNAVAILABLE" });
-  const { limitName, source } = await a.check();
-  assert.deepEqual([limitName, source], ["blocked", "fallback"]);
+
+  await node.check(quota);
+  await node.check();
+  // This node's share is half of the 100 units, and two of them are taken.
+  assert.equal((await node.check(quota)).remaining, 48);
+
+  await assert.rejects(node.block(4_000), { code: "STORE_UNAVAILABLE" });
+  assert.partialDeepStrictEqual(await node.check(), { limitName: "blocked", source: "fallback" });
 });

@@ -24,6 +24,7 @@ export async function listen(
   const server = typeof application === "function" ? createServer(application) : application;
   await once(server.listen(0, "127.0.0.1"), "listening");
   const { port } = server.address() as AddressInfo;
+
   let closing: Promise<void> | undefined;
   let closed = 0;
   const changes = watchChanges();
@@ -33,6 +34,7 @@ export async function listen(
       changes.tell();
     });
   });
+
   return {
     url: `http://127.0.0.1:${port}`,
     untilClosed: (count) => changes.until(() => closed >= count),
@@ -52,32 +54,49 @@ type RefundArguments<Options extends FrameworkOptions> = Parameters<
   Extract<Options["refundWhen"], Callback>
 >;
 
-/** The callbacks of one framework. */
+/** How one framework shows a request and a response to its callbacks, and how its onDenied is written. */
 interface Translation<Options extends FrameworkOptions> {
   request(request: RefundArguments<Options>[0]): SeenRequest;
   response(...args: RefundArguments<Options>): SeenResponse;
+  /** An onDenied that answers 418. */
   readonly answer: Options["onDenied"];
+  /** An onDenied that lets the request go on. */
   readonly pass: Options["onDenied"];
 }
 
 /** Returns a function that translates the options of a test. */
 export function translator<Options extends FrameworkOptions>(translation: Translation<Options>) {
-  const translate = (value: unknown): unknown => {
+  /** Adapts a function of the request, or an object with one for each policy. Fixed values stay as they are. */
+  function translateCallbacks(value: unknown): unknown {
     if (typeof value === "function") return (request: never) => value(translation.request(request));
     if (typeof value !== "object" || Array.isArray(value)) return value;
-    return Object.fromEntries(Object.entries(value!).map(([name, one]) => [name, translate(one)]));
-  };
-  const refunds = (value: GuardOptions["refundWhen"]): unknown =>
-    typeof value === "function"
-      ? (...args: RefundArguments<Options>) => value(translation.response(...args))
-      : value &&
-        Object.fromEntries(Object.entries(value).map(([name, one]) => [name, refunds(one)]));
+    return Object.fromEntries(
+      Object.entries(value!).map(([name, one]) => [name, translateCallbacks(one)]),
+    );
+  }
+
+  function translateRefundWhen(value: GuardOptions["refundWhen"]): unknown {
+    if (typeof value === "function") {
+      return (...args: RefundArguments<Options>) => value(translation.response(...args));
+    }
+    if (!value) return value;
+    return Object.fromEntries(
+      Object.entries(value).map(([name, one]) => [name, translateRefundWhen(one)]),
+    );
+  }
+
+  function translateOnDenied(behaviour: GuardOptions["onDenied"]): unknown {
+    if (behaviour === undefined) return undefined;
+    if (behaviour === "throw") return async () => fail();
+    return translation[behaviour];
+  }
+
   return ({ policy, key, cost, plan, limits, skip, onDenied, refundWhen, ...rest }: GuardOptions) =>
     ({
       ...rest,
-      ...(translate({ policy, key, cost, plan, limits, skip }) as object),
-      onDenied: onDenied === "throw" ? async () => fail() : onDenied && translation[onDenied],
-      refundWhen: refunds(refundWhen),
+      ...(translateCallbacks({ policy, key, cost, plan, limits, skip }) as object),
+      onDenied: translateOnDenied(onDenied),
+      refundWhen: translateRefundWhen(refundWhen),
     }) as unknown as Options;
 }
 

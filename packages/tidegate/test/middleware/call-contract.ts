@@ -37,6 +37,7 @@ export type ServeCalls = (
   handle: () => Promise<unknown>,
 ) => Promise<Call>;
 
+/** Runs the contract on the servers that `serve` starts. */
 export function testCalls(name: string, serve: ServeCalls): void {
   async function start(
     t: TestContext,
@@ -57,11 +58,17 @@ export function testCalls(name: string, serve: ServeCalls): void {
   describe(`middleware contract, ${name}`, () => {
     it("allows exactly the limit, and sends the reason and the time to retry", async (t) => {
       const { call, status, handled, clock } = await start(t, {});
-      assert.deepEqual((await Promise.all([status(), status(), status()])).sort(), [200, 200, 429]);
+
+      const statuses = await Promise.all([status(), status(), status()]);
+      assert.deepEqual(statuses.sort(), [200, 200, 429]);
+
       const { retryAfterMs, detail } = await call().reply;
-      assert.deepEqual([retryAfterMs, handled()], [60_000, 2]);
+      assert.equal(retryAfterMs, 60_000);
+      assert.equal(handled(), 2);
       assert.match(detail!, /^Too many requests\. Try again in 60 seconds\.$/);
+
       assert.equal(await status({ "x-user": "ada" }), 200);
+
       clock.advanceMs(60_000);
       assert.equal(await status(), 200);
     });
@@ -73,6 +80,7 @@ export function testCalls(name: string, serve: ServeCalls): void {
         trustProxy: 1,
         ipv6Prefix: 48,
       });
+
       for (const expected of [200, 200, 429]) {
         assert.equal(await status({ "x-forwarded-for": "192.0.2.1, 2001:db8:1:2::3" }), expected);
       }
@@ -84,6 +92,7 @@ export function testCalls(name: string, serve: ServeCalls): void {
         key: {},
         trustProxy: ["127.0.0.1", "10.0.0.0/8"],
       });
+
       for (const hops of ["203.0.113.9, 192.0.2.1", "192.0.2.1, 10.0.0.1"])
         await status({ "x-forwarded-for": hops });
       assert.equal(await remaining(limiter, "login", "192.0.2.1"), 0);
@@ -95,6 +104,7 @@ export function testCalls(name: string, serve: ServeCalls): void {
         key: {},
         onWarning: ({ code }) => codes.push(code),
       });
+
       await status({ "x-forwarded-for": "192.0.2.1" });
       assert.equal(await remaining(limiter, "login", "127.0.0.1"), 1);
       assert.deepEqual(codes, ["TIDEGATE_FORWARDED_FOR_IGNORED"]);
@@ -108,11 +118,13 @@ export function testCalls(name: string, serve: ServeCalls): void {
         trustProxy: 1,
         onWarning: ({ code }) => codes.push(code),
       });
-      assert.deepEqual([await status({ "x-forwarded-for": "192.0.2.1" }), codes], [429, []]);
-      assert.deepEqual(
-        [await status(), await status(), codes],
-        [429, 429, ["TIDEGATE_PROXY_DENIED"]],
-      );
+
+      assert.equal(await status({ "x-forwarded-for": "192.0.2.1" }), 429);
+      assert.deepEqual(codes, []);
+
+      assert.equal(await status(), 429);
+      assert.equal(await status(), 429);
+      assert.deepEqual(codes, ["TIDEGATE_PROXY_DENIED"]);
     });
 
     const strict = {
@@ -139,11 +151,12 @@ export function testCalls(name: string, serve: ServeCalls): void {
       it(`replies ${expected} if ${condition}`, async (t) => {
         const onError = vi.fn();
         const { call, handled } = await start(t, { cost: () => 3, onError, ...options });
+
         const reply = await call().reply;
-        assert.deepEqual(
-          [reply.status, handled(), onError.mock.calls.length],
-          [expected, Number(expected === 200), Number(expected === 500)],
-        );
+
+        assert.equal(reply.status, expected);
+        assert.equal(handled(), expected === 200 ? 1 : 0);
+        assert.equal(onError.mock.calls.length, expected === 500 ? 1 : 0);
         assert.doesNotMatch(JSON.stringify(reply), /on purpose/);
       });
     }
@@ -151,26 +164,34 @@ export function testCalls(name: string, serve: ServeCalls): void {
     it("replies 500 and writes to the console if onError throws", async (t) => {
       const warn = vi.spyOn(console, "warn").mockImplementation(() => {});
       const { status } = await start(t, { key: fail, onError: fail });
-      assert.deepEqual([await status(), warn.mock.calls.length], [500, 1]);
+
+      assert.equal(await status(), 500);
+      assert.equal(warn.mock.calls.length, 1);
     });
 
     it("waits in a queue, and leaves it if the client disconnects", async (t) => {
       const { call, status, timer, handled } = await start(t, { policy: "mail" });
+
       await status();
       const leaving = call();
       await timer.untilWaiting(1);
       const staying = status();
       await timer.untilWaiting(2);
+
       leaving.disconnect();
       await timer.untilWaiting(1);
+
       await timer.advanceMs(2_000);
-      assert.deepEqual([await staying, handled()], [200, 2]);
+      assert.equal(await staying, 200);
+      assert.equal(handled(), 2);
     });
 
     it("lets a check queue for half a second, unless it is for a message", async (t) => {
       const { status, store } = await start(t, { policy: ["api", "login"], key: {} });
+
       const run = vi.spyOn(store, "run");
       await status();
+
       const [part] = partsOf(run.mock.calls[0]![0]);
       assert.equal(part!.maxQueueMs, name.endsWith("messages") ? undefined : 500);
     });
@@ -178,14 +199,17 @@ export function testCalls(name: string, serve: ServeCalls): void {
     it("holds a permit until the call ends or the client disconnects", async (t) => {
       const gate = createGate();
       const { call, status, store, limiter } = await start(t, { policy: "exports" }, gate.answer);
+
       const leaving = call();
       await gate.untilBegun(1);
       call();
       await gate.untilBegun(2);
       assert.equal(await status(), 429);
+
       leaving.disconnect();
       await store.untilAsked("settle", 1);
       assert.equal(await remaining(limiter, "exports"), 1);
+
       gate.open(1);
       await store.untilAsked("settle", 2);
     });
@@ -194,8 +218,10 @@ export function testCalls(name: string, serve: ServeCalls): void {
       const gate = createGate();
       const { call, store, limiter } = await start(t, { policy: "exports" }, gate.answer);
       const held = await limiter.reserve({ policy: "exports", key: "nobody", cost: 2 });
+
       call();
       await store.untilAsked("take", 2);
+
       await limiter.settle(held);
       await gate.untilBegun(1);
       gate.open(0);
@@ -208,9 +234,11 @@ export function testCalls(name: string, serve: ServeCalls): void {
         { refundWhen: ({ sent }) => sent },
         gate.answer,
       );
+
       call();
       await gate.untilBegun(1);
       assert.equal(await remaining(limiter, "login"), 1);
+
       gate.open(0);
       await store.untilAsked("settle", 1);
       assert.equal(await remaining(limiter, "login"), 2);

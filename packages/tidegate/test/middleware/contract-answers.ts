@@ -2,25 +2,34 @@
 
 import assert from "node:assert/strict";
 import { parseList } from "structured-headers";
-import type { Decision } from "tidegate";
 import { it } from "vitest";
-import { byUser, createSetup, get, type Serve } from "./contract-setup.ts";
+import {
+  byUser,
+  createSetup,
+  createWarningLog,
+  get,
+  readDecision,
+  readFailure,
+  type Serve,
+} from "./contract-setup.ts";
 
 export function describeAnswers(serve: Serve, problemType: string): void {
   it("passes requests with headers and the decision, up to the limit", async () => {
     const { limiter } = createSetup();
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser }] });
+
     for (const remaining of [2, 1, 0]) {
       const response = await get(server, { "x-user": "ada" });
       assert.equal(response.status, 200);
       assert.equal(response.headers.get("ratelimit-policy"), '"api";q=3;w=30');
       assert.equal(response.headers.get("ratelimit"), `"api";r=${remaining};t=10`);
       assert.equal(response.headers.get("retry-after"), null);
-      const decision = (await response.json()) as Decision;
+      const decision = await readDecision(response);
       assert.equal(decision.remaining, remaining);
       assert.equal(decision.key, "ada");
       assert.equal(decision.policy, "api");
     }
+
     const denied = await get(server, { "x-user": "ada" });
     assert.equal(denied.status, 429);
     assert.equal((await get(server, { "x-user": "bob" })).status, 200);
@@ -32,7 +41,9 @@ export function describeAnswers(serve: Serve, problemType: string): void {
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser, cost: 3 }] });
     await get(server);
     clock.advanceMs(1_500);
+
     const response = await get(server);
+
     assert.equal(response.status, 429);
     assert.equal(response.headers.get("content-type"), problemType);
     assert.equal(response.headers.get("cache-control"), "no-store");
@@ -54,13 +65,14 @@ export function describeAnswers(serve: Serve, problemType: string): void {
     const server = await serve({ guards: [{ limiter, policy: "login", key: byUser, cost: 2 }] });
     await get(server);
     clock.advanceMs(23_000);
+
     const page = await get(server, { accept: "text/html,application/xml;q=0.9,*/*;q=0.8" });
     assert.equal(page.status, 429);
-    assert.deepEqual(
-      ["content-type", "cache-control", "retry-after"].map((name) => page.headers.get(name)),
-      ["text/html; charset=utf-8", "no-store", "37"],
-    );
+    assert.equal(page.headers.get("content-type"), "text/html; charset=utf-8");
+    assert.equal(page.headers.get("cache-control"), "no-store");
+    assert.equal(page.headers.get("retry-after"), "37");
     assert.match(await page.text(), /<h1>Too many requests\. Try again in 37 seconds\.<\/h1>/);
+
     const json = await get(server, { accept: "application/json, text/html" });
     assert.equal(json.headers.get("content-type"), problemType);
   });
@@ -71,8 +83,10 @@ export function describeAnswers(serve: Serve, problemType: string): void {
     clock.advanceMs(12_345);
     await get(server);
     await get(server);
+
     const seconds = Number((await get(server)).headers.get("retry-after"));
     assert.equal(seconds, 48);
+
     clock.advanceMs((seconds - 1) * 1_000);
     assert.equal((await get(server)).status, 429);
     clock.advanceMs(1_000);
@@ -82,40 +96,44 @@ export function describeAnswers(serve: Serve, problemType: string): void {
   it("names the limit that denied, if the policy has several", async () => {
     const { limiter } = createSetup();
     const server = await serve({ guards: [{ limiter, policy: "both", key: byUser }] });
+
     await get(server);
     await get(server);
     const response = await get(server);
+
     assert.equal(response.status, 429);
     assert.equal(response.headers.get("ratelimit-policy"), '"burst";q=5;w=5, "daily";q=2;w=86400');
     assert.match(response.headers.get("ratelimit")!, /^"daily";r=0;t=\d+$/);
-    const problem = (await response.json()) as Record<string, unknown>;
+    const problem = await readFailure(response);
     assert.deepEqual(problem["violated-policies"], ["daily"]);
   });
 
   it("sends no Retry-After if the cost exceeds the limit", async () => {
     const { limiter } = createSetup();
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser, cost: 4 }] });
+
     const response = await get(server);
+
     assert.equal(response.status, 429);
     assert.equal(response.headers.get("retry-after"), null);
     assert.equal(response.headers.get("ratelimit"), '"api";r=3');
-    assert.match(
-      ((await response.json()) as { detail: string }).detail,
-      /larger than the rate limit allows. Retrying will not help/,
-    );
+    const { detail } = await readFailure(response);
+    assert.match(detail, /larger than the rate limit allows. Retrying will not help/);
   });
 
   it("counts HEAD and OPTIONS, and answers them without a body", async () => {
     const { limiter } = createSetup();
     const server = await serve({ guards: [{ limiter, policy: "login", key: byUser }] });
-    for (const [method, remaining] of [
-      ["HEAD", 1],
-      ["OPTIONS", 0],
+
+    for (const { method, remaining } of [
+      { method: "HEAD", remaining: 1 },
+      { method: "OPTIONS", remaining: 0 },
     ]) {
-      const response = await fetch(server.url, { method: String(method) });
+      const response = await fetch(server.url, { method });
       assert.equal(response.status, 200);
       assert.match(response.headers.get("ratelimit")!, new RegExp(`^"login";r=${remaining};`));
     }
+
     const head = await fetch(server.url, { method: "HEAD" });
     assert.equal(head.status, 429);
     assert.equal(head.headers.get("content-type"), problemType);
@@ -126,7 +144,9 @@ export function describeAnswers(serve: Serve, problemType: string): void {
   it("allows exactly the limit if many requests arrive at once", async () => {
     const { limiter } = createSetup();
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser }] });
+
     const responses = await Promise.all(Array.from({ length: 25 }, () => get(server)));
+
     const allowed = responses.filter((response) => response.status === 200);
     assert.equal(allowed.length, 3);
     assert.equal(responses.filter((response) => response.status === 429).length, 22);
@@ -135,14 +155,14 @@ export function describeAnswers(serve: Serve, problemType: string): void {
 
   it("lists both policies of stacked middlewares, and stops at the first denial", async () => {
     const { limiter } = createSetup();
-    const warnings: string[] = [];
-    const onWarning = ({ code }: { code: string }) => warnings.push(code);
+    const { codes, onWarning } = createWarningLog();
     const server = await serve({
       guards: [
         { limiter, policy: "login", key: byUser, onWarning },
         { limiter, policy: "api", key: byUser, onWarning },
       ],
     });
+
     const response = await get(server);
     assert.equal(response.status, 200);
     const policies = parseList(response.headers.get("ratelimit-policy")!);
@@ -152,18 +172,19 @@ export function describeAnswers(serve: Serve, problemType: string): void {
     );
     const limits = parseList(response.headers.get("ratelimit")!);
     assert.deepEqual(
-      limits.map(([name, parameters]) => [name, parameters.get("r")]),
+      limits.map(([name, parameters]) => ({ name, remaining: parameters.get("r") })),
       [
-        ["login", 1],
-        ["api", 2],
+        { name: "login", remaining: 1 },
+        { name: "api", remaining: 2 },
       ],
     );
+
     await get(server);
     const denied = await get(server);
     assert.equal(denied.status, 429);
     assert.match(denied.headers.get("ratelimit")!, /^"login";r=0;t=60$/);
     const api = await limiter.peek({ policy: "api", key: "nobody" });
     assert.equal(api.remaining, 1, "the second policy was not asked");
-    assert.deepEqual(warnings, []);
+    assert.deepEqual(codes, []);
   });
 }

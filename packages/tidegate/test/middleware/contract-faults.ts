@@ -5,7 +5,17 @@ import { TidegateError, tokenBucket } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { asShared, type SharedTestStore } from "tidegate-test-support/stores";
 import { it } from "vitest";
-import { byUser, createSetup, fail, type GuardOptions, get, type Serve } from "./contract-setup.ts";
+import {
+  byUser,
+  createSetup,
+  createWarningLog,
+  fail,
+  type GuardOptions,
+  get,
+  readDecision,
+  readFailure,
+  type Serve,
+} from "./contract-setup.ts";
 
 export const DOWN = new TidegateError("STORE_UNAVAILABLE", "the store is down");
 
@@ -26,19 +36,23 @@ export function describeFaults(
   problemType: string,
   losesHeadersOfErrors = false,
 ): void {
-  const failing: [string, Partial<GuardOptions>, Record<string, unknown>][] = [
-    ["undefined", { key: () => undefined }, { code: "INVALID_REQUEST", field: "key" }],
-    ["NaN", { key: () => Number.NaN }, { code: "INVALID_REQUEST", field: "key" }],
-    ["an empty string", { key: async () => "" }, { code: "INVALID_REQUEST", field: "key" }],
+  const invalidKeys: [answer: string, options: Partial<GuardOptions>][] = [
+    ["undefined", { key: () => undefined }],
+    ["NaN", { key: () => Number.NaN }],
+    ["an empty string", { key: async () => "" }],
   ];
-  for (const [answer, options, expected] of failing) {
+  for (const [answer, options] of invalidKeys) {
     it(`passes on an error if the key function returns ${answer}`, async () => {
       const { limiter } = createSetup();
       const server = await serve({ guards: [{ limiter, policy: "api", ...options }] });
+
       const response = await get(server);
+
       assert.equal(response.status, 500);
-      const { code, field } = (await response.json()) as Record<string, unknown>;
-      assert.deepEqual({ code, field }, expected);
+      assert.partialDeepStrictEqual(await readFailure(response), {
+        code: "INVALID_REQUEST",
+        field: "key",
+      });
       assert.equal(server.handled(), 0);
     });
   }
@@ -48,25 +62,41 @@ export function describeFaults(
     const server = await serve({
       guards: [{ limiter, policy: "api", key: () => "k".repeat(8_000) }],
     });
+
     assert.equal((await get(server)).status, 200);
   });
 
   it("counts a numeric id as its digits", async () => {
     const { limiter } = createSetup();
+
     for (const key of [() => 0, async () => 0n, () => "0"])
       await get(await serve({ guards: [{ limiter, policy: "api", key }] }));
+
     assert.equal((await limiter.peek({ policy: "api", key: "0" })).allowed, false);
   });
 
   it("names the remedy in the error for an invalid key", async () => {
     const { limiter } = createSetup();
     const server = await serve({ guards: [{ limiter, policy: "api", key: () => undefined }] });
-    const { message } = (await (await get(server)).json()) as { message: string };
+
+    const { message } = await readFailure(await get(server));
+
     assert.match(message, /key function returned nothing; return a key for every request/);
     assert.match(message, /clientIp|skip/);
   });
 
-  const throwing: [string, Partial<GuardOptions>][] = [
+  it("passes on an error if the cost function returns nothing", async () => {
+    const { limiter } = createSetup();
+    const cost = () => undefined as never;
+    const server = await serve({ guards: [{ limiter, policy: "api", key: byUser, cost }] });
+
+    const { message } = await readFailure(await get(server));
+
+    assert.equal(message, "cost must be a whole number from 0 to 999999999999999, got nothing");
+    assert.equal(server.handled(), 0);
+  });
+
+  const throwing: [what: string, options: Partial<GuardOptions>][] = [
     ["a key function that throws", { key: fail }],
     ["a key function that rejects", { key: async () => fail() }],
     ["a policy function that throws", { policy: fail }],
@@ -74,22 +104,15 @@ export function describeFaults(
     ["a skip function that throws", { skip: fail }],
     ["a skip function that rejects", { skip: async () => fail() }],
   ];
-  it("passes on an error if the cost function returns nothing", async () => {
-    const { limiter } = createSetup();
-    const cost = () => undefined as never;
-    const server = await serve({ guards: [{ limiter, policy: "api", key: byUser, cost }] });
-    const { message } = (await (await get(server)).json()) as { message: string };
-    assert.equal(message, "cost must be a whole number from 0 to 999999999999999, got nothing");
-    assert.equal(server.handled(), 0);
-  });
-
   for (const [what, options] of throwing) {
     it(`passes on the error of ${what}`, async () => {
       const { limiter } = createSetup();
       const server = await serve({ guards: [{ limiter, policy: "api", key: byUser, ...options }] });
+
       const response = await get(server);
+
       assert.equal(response.status, 500);
-      assert.equal(((await response.json()) as { message: string }).message, "broken on purpose");
+      assert.equal((await readFailure(response)).message, "broken on purpose");
       assert.equal(server.handled(), 0);
     });
   }
@@ -99,9 +122,11 @@ export function describeFaults(
       const { limiter } = createSetup();
       const key = () => Promise.reject<string>(reason);
       const server = await serve({ guards: [{ limiter, policy: "api", key }] });
+
       const response = await get(server);
+
       assert.equal(response.status, 500);
-      assert.match(((await response.json()) as { message: string }).message, /not an error/);
+      assert.match((await readFailure(response)).message, /not an error/);
       assert.equal(server.handled(), 0);
     });
   }
@@ -110,9 +135,11 @@ export function describeFaults(
     const { limiter } = createSetup();
     const guard = { limiter, policy: "api", key: byUser, cost: 4 };
     const server = await serve({ guards: [{ ...guard, onDenied: "throw" }] });
+
     const response = await get(server);
+
     assert.equal(response.status, 500);
-    assert.equal(((await response.json()) as { message: string }).message, "broken on purpose");
+    assert.equal((await readFailure(response)).message, "broken on purpose");
     if (!losesHeadersOfErrors) assert.equal(response.headers.get("x-should-retry"), "false");
   });
 
@@ -122,36 +149,38 @@ export function describeFaults(
       guards: [{ limiter, policy: "api", key: byUser, cost: () => 1.5 }],
     });
     const unknown = await serve({ guards: [{ limiter, policy: () => "apy", key: byUser }] });
-    const first = (await (await get(wrongCost)).json()) as Record<string, unknown>;
-    assert.deepEqual([first.code, first.field], ["INVALID_REQUEST", "cost"]);
-    const second = (await (await get(unknown)).json()) as Record<string, unknown>;
-    assert.deepEqual([second.code, second.field], ["UNKNOWN_POLICY", "policy"]);
-    assert.match(String(second.message), /did you mean "api"/);
+
+    const costError = await readFailure(await get(wrongCost));
+    assert.partialDeepStrictEqual(costError, { code: "INVALID_REQUEST", field: "cost" });
+
+    const policyError = await readFailure(await get(unknown));
+    assert.partialDeepStrictEqual(policyError, { code: "UNKNOWN_POLICY", field: "policy" });
+    assert.match(policyError.message, /did you mean "api"/);
   });
 
   it("passes on errors that are not store failures, and never denies because of them", async () => {
     const { limiter } = createSetup(wrapStore(failingStore(new Error("a bug"))));
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser }] });
+
     const response = await get(server);
+
     assert.equal(response.status, 500);
     assert.equal(response.headers.get("ratelimit"), null);
     assert.equal(response.headers.get("retry-after"), null);
     // The service keeps the cause from its clients.
-    assert.match(
-      ((await response.json()) as { message: string }).message,
-      /^a bug$|^Internal error/,
-    );
+    assert.match((await readFailure(response)).message, /^a bug$|^Internal error/);
     assert.equal(server.handled(), 0);
   });
 
   it("allows requests if the store fails and the policy fails open", async () => {
     const { limiter } = createSetup(wrapStore(failingStore(DOWN)));
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser }] });
+
     for (let times = 0; times < 10; times += 1) {
       const response = await get(server);
       assert.equal(response.status, 200);
       assert.equal(response.headers.get("ratelimit"), '"api";r=3');
-      assert.equal(((await response.json()) as { source: string }).source, "fail-open");
+      assert.equal((await readDecision(response)).source, "fail-open");
     }
   });
 
@@ -161,6 +190,7 @@ export function describeFaults(
     const { limiter } = createSetup(wrapStore(failingStore(DOWN)), policies);
     const guard = { limiter, policy: "strict", key: byUser };
     const server = await serve({ guards: [guard] });
+
     const response = await get(server);
     assert.equal(response.status, 503);
     assert.equal(response.headers.get("retry-after"), "1");
@@ -172,37 +202,36 @@ export function describeFaults(
       status: 503,
       detail: "The rate limiter is temporarily unavailable. Try again in 1 second.",
     });
-    const dear = await serve({ guards: [{ ...guard, cost: 4 }] });
-    const never = await get(dear);
-    assert.equal(never.status, 429, "no store would allow it");
-    assert.equal(never.headers.get("retry-after"), null);
-    const own = await serve({ guards: [{ ...guard, onDenied: "answer" }] });
-    assert.equal((await get(own)).status, 418);
-    assert.equal(server.handled() + dear.handled() + own.handled(), 0);
+
+    const tooCostly = await serve({ guards: [{ ...guard, cost: 4 }] });
+    const denied = await get(tooCostly);
+    assert.equal(denied.status, 429, "no store would allow it");
+    assert.equal(denied.headers.get("retry-after"), null);
+
+    const withOnDenied = await serve({ guards: [{ ...guard, onDenied: "answer" }] });
+    assert.equal((await get(withOnDenied)).status, 418);
+    for (const one of [server, tooCostly, withOnDenied]) assert.equal(one.handled(), 0);
   });
 
   it("warns once if a request is counted twice under one key", async () => {
     const { limiter } = createSetup();
-    const warnings: { code: string; message: string }[] = [];
-    const onWarning = (warning: { code: string; message: string }) => warnings.push(warning);
+    const { codes, messages, onWarning } = createWarningLog();
     const guard = { limiter, policy: "api", key: byUser, onWarning };
     const server = await serve({ guards: [guard, guard] });
+
     const response = await get(server);
     assert.equal(response.status, 200);
     assert.equal(response.headers.get("ratelimit-policy"), '"api";q=3;w=30');
     assert.equal(response.headers.get("ratelimit"), '"api";r=1;t=10');
+
     await get(server);
-    assert.deepEqual(
-      warnings.map(({ code }) => code),
-      ["TIDEGATE_COUNTED_TWICE"],
-    );
-    assert.match(warnings[0]!.message, /"api".*mounted twice.*remove one/s);
+    assert.deepEqual(codes, ["TIDEGATE_COUNTED_TWICE"]);
+    assert.match(messages[0]!, /"api".*mounted twice.*remove one/s);
   });
 
   it("does not warn about different keys, different policies or peeks", async () => {
     const { limiter } = createSetup();
-    const warnings: string[] = [];
-    const onWarning = ({ code }: { code: string }) => warnings.push(code);
+    const { codes, onWarning } = createWarningLog();
     const guard = { limiter, policy: "api", key: byUser, onWarning };
     const other = createSetup().limiter;
     const server = await serve({
@@ -214,7 +243,8 @@ export function describeFaults(
         { ...guard, limiter: other },
       ],
     });
+
     assert.equal((await get(server)).status, 200);
-    assert.deepEqual(warnings, []);
+    assert.deepEqual(codes, []);
   });
 }

@@ -1,10 +1,10 @@
 // The middleware contract: each option works as documented.
 
 import assert from "node:assert/strict";
-import type { Decision } from "tidegate";
 import { it } from "vitest";
-import { byUser, createSetup, get, type Serve } from "./contract-setup.ts";
+import { byUser, createSetup, get, readDecision, type Serve } from "./contract-setup.ts";
 
+/** Returns the header fields about rate limits and retries. */
 function fieldsOf({ headers }: Response): Record<string, string> {
   return Object.fromEntries([...headers].filter(([name]) => /ratelimit|retry/.test(name)));
 }
@@ -22,22 +22,25 @@ export function describeOptions(serve: Serve): void {
         },
       ],
     });
-    const login = (await (await get(server, { "x-user": "ada" }, "/login")).json()) as Decision;
-    assert.deepEqual([login.policy, login.key, login.remaining], ["login", "user:ada", 1]);
-    const api = (await (await get(server, { "x-user": "ada", "x-cost": "2" })).json()) as Decision;
-    assert.deepEqual([api.policy, api.key, api.remaining], ["api", "user:ada", 1]);
-    const peeked = (await (
-      await get(server, { "x-user": "ada", "x-cost": "0" })
-    ).json()) as Decision;
-    assert.deepEqual([peeked.allowed, peeked.remaining], [true, 1]);
+
+    const login = await readDecision(await get(server, { "x-user": "ada" }, "/login"));
+    assert.partialDeepStrictEqual(login, { policy: "login", key: "user:ada", remaining: 1 });
+
+    const api = await readDecision(await get(server, { "x-user": "ada", "x-cost": "2" }));
+    assert.partialDeepStrictEqual(api, { policy: "api", key: "user:ada", remaining: 1 });
+
+    const peeked = await readDecision(await get(server, { "x-user": "ada", "x-cost": "0" }));
+    assert.partialDeepStrictEqual(peeked, { allowed: true, remaining: 1 });
   });
 
   it("if a function returns an unknown policy, the default policy decides", async () => {
     const { limiter } = createSetup(undefined, {}, "login");
     const server = await serve({ guards: [{ limiter, policy: () => "gold", key: byUser }] });
+
     const response = await get(server);
+
     assert.match(response.headers.get("ratelimit-policy")!, /^"login";q=2;/);
-    assert.equal(((await response.json()) as Decision).policy, "login");
+    assert.equal((await readDecision(response)).policy, "login");
   });
 
   it("skipped requests are not counted and get no headers", async () => {
@@ -52,6 +55,7 @@ export function describeOptions(serve: Serve): void {
         },
       ],
     });
+
     for (let count = 0; count < 5; count += 1) {
       const response = await get(server, {}, "/health");
       assert.equal(response.status, 200);
@@ -59,6 +63,7 @@ export function describeOptions(serve: Serve): void {
       assert.equal(response.headers.get("ratelimit-policy"), null);
       assert.equal(await response.json(), null);
     }
+
     assert.match((await get(server)).headers.get("ratelimit")!, /^"login";r=1;/);
   });
 
@@ -67,7 +72,9 @@ export function describeOptions(serve: Serve): void {
     const server = await serve({
       guards: [{ limiter, policy: "login", key: byUser, cost: 2, onDenied: "answer" }],
     });
+
     assert.equal((await get(server)).status, 200);
+
     const response = await get(server);
     assert.equal(response.status, 418);
     assert.equal(response.headers.get("cache-control"), "no-store");
@@ -81,9 +88,11 @@ export function describeOptions(serve: Serve): void {
     const server = await serve({
       guards: [{ limiter, policy: "login", key: byUser, cost: 3, onDenied: "pass" }],
     });
+
     const response = await get(server);
+
     assert.equal(response.status, 200);
-    assert.equal(((await response.json()) as Decision).allowed, false);
+    assert.equal((await readDecision(response)).allowed, false);
   });
 
   it("sends only Retry-After if the headers are turned off", async () => {
@@ -91,6 +100,7 @@ export function describeOptions(serve: Serve): void {
     const server = await serve({
       guards: [{ limiter, policy: "login", key: byUser, cost: 2, headers: false }],
     });
+
     for (const status of [200, 429]) {
       const response = await get(server);
       assert.equal(response.status, status);
@@ -101,9 +111,10 @@ export function describeOptions(serve: Serve): void {
   it("trap 40: names no time if no wait helps, and tells the client not to retry", async () => {
     const guard = { limiter: createSetup().limiter, policy: "api", key: byUser };
     await guard.limiter.check({ policy: "api", key: "nobody" });
-    const newest = { "ratelimit-policy": '"api";q=3;w=30', ratelimit: '"api";r=2' };
+    const newestDraft = { "ratelimit-policy": '"api";q=3;w=30', ratelimit: '"api";r=2' };
+
     for (const [options, expected] of [
-      [{ legacyHeaders: true }, newest],
+      [{ legacyHeaders: true }, newestDraft],
       [{ headers: "draft-6" }, {}],
       [{ headers: "draft-7" }, {}],
       [{ headers: false }, {}],
@@ -116,30 +127,32 @@ export function describeOptions(serve: Serve): void {
   it("sends X-RateLimit-Reset as a Unix time on request", async () => {
     const guard = { limiter: createSetup().limiter, policy: "login", key: byUser, cost: 2 };
     const server = await serve({ guards: [{ ...guard, legacyHeaders: "unix-time" }] });
+
     for (const status of [200, 429]) {
       const beforeMs = Date.now();
       const response = await get(server);
+      // The window ends 60 s after the response was sent.
       const sentMs = 1_000 * (Number(response.headers.get("x-ratelimit-reset")) - 60);
       assert.equal(response.status, status);
       assert.ok(sentMs >= beforeMs && sentMs < Date.now() + 1_000, `${sentMs}`);
     }
   });
 
-  const three = (prefix: string) => ({
+  const separateFields = (prefix: string) => ({
     [`${prefix}-limit`]: "2",
     [`${prefix}-remaining`]: "0",
     [`${prefix}-reset`]: "60",
   });
-  const newest = { "ratelimit-policy": '"login";q=2;w=60', ratelimit: '"login";r=0;t=60' };
+  const newestDraft = { "ratelimit-policy": '"login";q=2;w=60', ratelimit: '"login";r=0;t=60' };
   for (const [options, expected] of [
-    [{ headers: "draft-11" }, newest],
+    [{ headers: "draft-11" }, newestDraft],
     [
       { headers: "draft-7" },
       { "ratelimit-policy": "2;w=60", ratelimit: "limit=2, remaining=0, reset=60" },
     ],
-    [{ headers: "draft-6" }, { "ratelimit-policy": "2;w=60", ...three("ratelimit") }],
-    [{ legacyHeaders: true }, { ...newest, ...three("x-ratelimit") }],
-    [{ headers: false, legacyHeaders: true }, three("x-ratelimit")],
+    [{ headers: "draft-6" }, { "ratelimit-policy": "2;w=60", ...separateFields("ratelimit") }],
+    [{ legacyHeaders: true }, { ...newestDraft, ...separateFields("x-ratelimit") }],
+    [{ headers: false, legacyHeaders: true }, separateFields("x-ratelimit")],
   ] as const) {
     it(`sends the headers of ${JSON.stringify(options)}`, async () => {
       const { limiter } = createSetup();
@@ -147,6 +160,7 @@ export function describeOptions(serve: Serve): void {
         guards: [{ limiter, policy: "login", key: byUser, cost: 2, ...options }],
       });
       const fields = async () => fieldsOf(await get(server));
+
       assert.deepEqual(await fields(), expected);
       assert.deepEqual(await fields(), { ...expected, "retry-after": "60" });
     });
@@ -160,6 +174,7 @@ export function describeOptions(serve: Serve): void {
         { ...guard, policy: "api" },
       ],
     });
+
     assert.equal((await get(server)).headers.get("x-ratelimit-limit"), "2");
   });
 }

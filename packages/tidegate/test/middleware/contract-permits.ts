@@ -11,6 +11,7 @@ import {
   fail,
   get,
   pipeline,
+  readFailure,
   type Serve,
 } from "./contract-setup.ts";
 
@@ -25,41 +26,48 @@ export function describePermits(serve: Serve): void {
   it("allows as many concurrent requests as there are permits, and the next one after a release", async () => {
     const gate = createGate();
     const { server, limiter, store } = await serveExports(gate);
+
     const first = get(server);
     await store.untilAsked("take", 1);
     const second = get(server);
     await gate.untilBegun(2);
-    assert.equal(await heldBy(limiter), 2);
+    assert.equal(await permitsInUse(limiter), 2);
+
     const denied = await get(server);
     assert.equal(denied.status, 429);
     assert.equal(denied.headers.get("ratelimit-policy"), '"exports";q=2;qu="concurrent-requests"');
     assert.equal(denied.headers.get("ratelimit"), '"exports";r=0');
     assert.equal(denied.headers.get("retry-after"), "1", "trap 40: not the end of a ttl");
-    const problem = (await denied.json()) as Record<string, unknown>;
+    const problem = await readFailure(denied);
     assert.deepEqual(problem["violated-policies"], ["exports"]);
-    assert.match(String(problem.detail), /^Too many requests\. Try again in 1 second/);
+    assert.match(problem.detail, /^Too many requests\. Try again in 1 second/);
+
     gate.open(0);
     const response = await first;
     assert.equal(response.status, 200);
     assert.equal(response.headers.get("ratelimit"), '"exports";r=1');
     await response.text();
     await store.untilAsked("settle", 1);
+
     const third = get(server);
     await gate.untilBegun(3);
     gate.open(1);
     gate.open(2);
-    assert.deepEqual([(await second).status, (await third).status], [200, 200]);
+    assert.equal((await second).status, 200);
+    assert.equal((await third).status, 200);
     await store.untilAsked("settle", 3);
-    assert.equal(await heldBy(limiter), 0);
+    assert.equal(await permitsInUse(limiter), 0);
   });
 
   it("allows a caller who keeps the limit, although the permit of its last response is not back yet", async () => {
     const limits = [concurrency({ limit: 1, ttl: "30s" })];
     const { limiter, store } = createSetup(undefined, { one: { limits, blockFor: "1h" } });
     const server = await serve({ guards: [{ limiter, policy: "one", key: byUser }] });
+
     const release = store.hold("settle");
     await (await get(server)).text();
     await store.untilAsked("settle", 1);
+
     const next = get(server);
     await store.untilAsked("take", 2);
     release();
@@ -69,14 +77,17 @@ export function describePermits(serve: Serve): void {
   it("releases the permit once if the client disconnects", async () => {
     const gate = createGate();
     const { server, limiter, store } = await serveExports(gate);
+
     const abort = new AbortController();
     const leaving = get(server, {}, "/", abort.signal);
     await gate.untilBegun(1);
-    assert.equal(await heldBy(limiter), 1);
+    assert.equal(await permitsInUse(limiter), 1);
+
     abort.abort();
     await assert.rejects(leaving, { name: "AbortError" });
     await store.untilAsked("settle", 1);
-    assert.equal(await heldBy(limiter), 0);
+    assert.equal(await permitsInUse(limiter), 0);
+
     // Let the handler of the disconnected client end.
     gate.open(0);
     const staying = get(server);
@@ -90,40 +101,47 @@ export function describePermits(serve: Serve): void {
   it("releases the permits of all requests of a closed connection", async () => {
     const gate = createGate();
     const { server, limiter, store } = await serveExports(gate);
+
     const connection = await pipeline(server, 3);
     await store.untilAsked("take", 3);
     await gate.untilBegun(2);
+
     connection.destroy();
     await store.untilAsked("settle", 2);
-    assert.equal(await heldBy(limiter), 0);
+    assert.equal(await permitsInUse(limiter), 0);
   });
 
   it("keeps the permit during a long response, for many ttls", async () => {
     const gate = createGate();
     const { server, limiter, store, timer } = await serveExports(gate);
+
     const long = get(server);
     await gate.untilBegun(1);
+
     for (let step = 0; step < 30; step += 1) {
       await timer.advanceMs(10_000);
       // The next extension is planned when this one has its answer.
       await timer.untilDueIn(10_000);
     }
-    assert.equal(await heldBy(limiter), 1);
+    assert.equal(await permitsInUse(limiter), 1);
     assert.equal(store.count("extend"), 30, "three times a ttl");
+
     gate.open(0);
     await (await long).text();
     await store.untilAsked("settle", 1);
     await timer.untilWaiting(0);
-    assert.equal(await heldBy(limiter), 0);
+    assert.equal(await permitsInUse(limiter), 0);
   });
 
   it("releases the permit if the handler fails", async () => {
     const { server, limiter, store } = await serveExports({ answer: fail });
+
     const response = await get(server);
     assert.equal(response.status, 500);
-    assert.equal(((await response.json()) as { message: string }).message, "broken on purpose");
+    assert.equal((await readFailure(response)).message, "broken on purpose");
+
     await store.untilAsked("settle", 1);
-    assert.equal(await heldBy(limiter), 0);
+    assert.equal(await permitsInUse(limiter), 0);
   });
 
   it("releases the permit if a later middleware denies", async () => {
@@ -134,20 +152,24 @@ export function describePermits(serve: Serve): void {
         { limiter, policy: "api", key: byUser, cost: 4 },
       ],
     });
+
     assert.equal((await get(server)).status, 429);
     await store.untilAsked("settle", 1);
-    assert.equal(await heldBy(limiter), 0);
+    assert.equal(await permitsInUse(limiter), 0);
   });
 
   it("a request continues if its permit is lost, and others are allowed", async () => {
     const gate = createGate();
     const { server, limiter, store, timer } = await serveExports(gate);
+
     const long = get(server);
     await gate.untilBegun(1);
+
     await limiter.reset({ policy: "exports", key: "nobody" });
     await timer.advanceMs(30_000);
-    assert.equal(await heldBy(limiter), 0);
+    assert.equal(await permitsInUse(limiter), 0);
     await timer.untilWaiting(0);
+
     gate.open(0);
     assert.equal((await long).status, 200);
     await store.untilAsked("settle", 1);
@@ -155,16 +177,20 @@ export function describePermits(serve: Serve): void {
 
   it("neither calls the handler nor keeps the permit if the client disconnects before the permit arrives", async () => {
     const { server, limiter, store } = await serveExports();
-    const goOn = store.hold("take");
+
+    const release = store.hold("take");
     const abort = new AbortController();
     const leaving = get(server, {}, "/", abort.signal);
     await store.untilAsked("take", 1);
+
     abort.abort();
     await assert.rejects(leaving, { name: "AbortError" });
     await server.untilClosed(1);
-    goOn();
+
+    release();
     await store.untilAsked("settle", 1);
-    assert.equal(await heldBy(limiter), 0);
+    assert.equal(await permitsInUse(limiter), 0);
+
     assert.equal((await get(server)).status, 200);
     assert.equal(server.handled(), 1);
   });
@@ -174,12 +200,15 @@ export function describePermits(serve: Serve): void {
     const { limiter, store } = createSetup();
     const guard = { limiter, policy: "exports", key: byUser };
     const server = await serve({ guards: [{ ...guard, cost: 2 }], answer: gate.answer });
-    const looking = await serve({ guards: [{ ...guard, cost: 0 }] });
+    const peeking = await serve({ guards: [{ ...guard, cost: 0 }] });
+
     const both = get(server);
     await gate.untilBegun(1);
-    const peeked = await get(looking);
-    assert.deepEqual([peeked.status, peeked.headers.get("ratelimit")], [200, '"exports";r=0']);
+    const peeked = await get(peeking);
+    assert.equal(peeked.status, 200);
+    assert.equal(peeked.headers.get("ratelimit"), '"exports";r=0');
     assert.equal(store.count("take"), 1);
+
     gate.open(0);
     await (await both).text();
     await store.untilAsked("settle", 1);
@@ -196,8 +225,10 @@ export function describePermits(serve: Serve): void {
       },
     });
     const server = await serve({ guards: [{ limiter, policy: "reports", key: byUser }] });
+
     await (await get(server)).text();
     await store.untilAsked("settle", 1);
+
     const denied = await get(server);
     assert.equal(denied.status, 429);
     assert.equal(
@@ -209,7 +240,7 @@ export function describePermits(serve: Serve): void {
   });
 }
 
-async function heldBy(limiter: Limiter): Promise<number> {
+async function permitsInUse(limiter: Limiter): Promise<number> {
   const { limit, remaining } = await limiter.peek({ policy: "exports", key: "nobody", cost: 0 });
   return limit - remaining;
 }

@@ -1,4 +1,4 @@
-// Shared by all parts of the middleware contract: its types, and a limiter on a manual clock.
+// Shared by all parts of the middleware contract: its types, a limiter on a manual clock, and helpers for requests.
 
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
@@ -6,6 +6,7 @@ import {
   type Cost,
   concurrency,
   createLimiter,
+  type Decision,
   fixedWindow,
   type HeaderVersion,
   type Limit,
@@ -38,14 +39,14 @@ export interface SeenResponse {
   readonly sent: boolean;
 }
 
-type Later<Value> = Value | Promise<Value>;
-type Of<Value> = (request: SeenRequest) => Later<Value>;
-type ByPolicy<Value> = Of<Value> | Record<string, Of<Value>>;
+type MaybePromise<Value> = Value | Promise<Value>;
+type FromRequest<Value> = (request: SeenRequest) => MaybePromise<Value>;
+type ByPolicy<Value> = FromRequest<Value> | Record<string, FromRequest<Value>>;
 
 /** Options of one middleware, in the terms of the tests. */
 export interface GuardOptions {
   readonly limiter: Limiter;
-  readonly policy: string | string[] | ((request: SeenRequest) => Later<string | string[]>);
+  readonly policy: string | string[] | ((request: SeenRequest) => MaybePromise<string | string[]>);
   readonly key?: ByPolicy<string | number | bigint | undefined>;
   readonly cost?: Cost | ByPolicy<Cost>;
   readonly plan?: string | ByPolicy<string | undefined>;
@@ -156,6 +157,17 @@ export function createGate() {
   };
 }
 
+/** Collects the warnings that are passed to `onWarning`. */
+export function createWarningLog() {
+  const codes: string[] = [];
+  const messages: string[] = [];
+  const onWarning = ({ code, message }: { code: string; message: string }) => {
+    codes.push(code);
+    messages.push(message);
+  };
+  return { codes, messages, onWarning };
+}
+
 /** A broken function of the application. */
 export function fail(): never {
   throw new Error("broken on purpose");
@@ -169,6 +181,25 @@ export function get(
   signal?: AbortSignal,
 ): Promise<Response> {
   return fetch(`${server.url}${path}`, { headers, ...(signal === undefined ? {} : { signal }) });
+}
+
+/** Reads the decision with which a handler has answered. */
+export async function readDecision(response: Response): Promise<Decision> {
+  return (await response.json()) as Decision;
+}
+
+/** The fields that tests read. An error handler sends the first three, and a denial the others. */
+interface FailureBody {
+  readonly code: string;
+  readonly field: string;
+  readonly message: string;
+  readonly detail: string;
+  readonly "violated-policies": string[];
+}
+
+/** Reads the body of an error or of a denial. */
+export async function readFailure(response: Response): Promise<FailureBody> {
+  return (await response.json()) as FailureBody;
 }
 
 /** Sends several requests at once over one connection, without waiting for responses. */

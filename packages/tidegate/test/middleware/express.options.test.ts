@@ -6,9 +6,15 @@ import { type RateLimitOptions, rateLimit } from "tidegate/express";
 import { describe, it } from "vitest";
 import { createTestLimiter } from "./express-setup.ts";
 
+type Case = [
+  what: string,
+  options: unknown,
+  error: { code: string; field: string; message: RegExp },
+];
+
 describe("rateLimit options", () => {
   const limiter = createTestLimiter();
-  const table: [string, unknown, { code: string; field: string; message: RegExp }][] = [
+  const table: Case[] = [
     ["none", undefined, { code: "INVALID_OPTION", field: "rateLimit", message: /an object with/ }],
     [
       "an unknown option",
@@ -111,7 +117,7 @@ describe("rateLimit options", () => {
       { code: "INVALID_OPTION", field: "headers", message: /"draft-11", got "draft-5"/ },
     ],
     ...[0, 31, 129, 64.5, "64"].map(
-      (ipv6Prefix): [string, unknown, { code: string; field: string; message: RegExp }] => [
+      (ipv6Prefix): Case => [
         `an IPv6 prefix of ${JSON.stringify(ipv6Prefix)}`,
         { limiter, policy: "api", ipv6Prefix },
         { code: "INVALID_OPTION", field: "ipv6Prefix", message: /from 32 to 128/ },

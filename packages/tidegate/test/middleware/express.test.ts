@@ -34,11 +34,12 @@ describe("rateLimit on Express", () => {
     application.use((req, res) => void res.send(req.rateLimit?.key));
     const url = await serve(application);
     const headers = { "x-forwarded-for": "2001:db8:1:2::3" };
-    assert.equal(await (await fetch(url, { headers })).text(), "2001:db8:1::/48");
-    assert.equal(
-      await (await fetch(url, { headers: { ...headers, "x-user": "ada" } })).text(),
-      "ada",
-    );
+
+    const anonymous = await fetch(url, { headers });
+    assert.equal(await anonymous.text(), "2001:db8:1::/48");
+
+    const signedIn = await fetch(url, { headers: { ...headers, "x-user": "ada" } });
+    assert.equal(await signedIn.text(), "ada");
   });
 
   it("clientIp uses /64 outside a middleware", async () => {
@@ -47,6 +48,7 @@ describe("rateLimit on Express", () => {
     application.use((req, res) => void res.send(clientIp(req)));
     const url = await serve(application);
     const headers = { "x-forwarded-for": "2001:db8:1:2::3" };
+
     assert.equal(await (await fetch(url, { headers })).text(), "2001:db8:1:2::/64");
   });
 
@@ -56,9 +58,11 @@ describe("rateLimit on Express", () => {
     application.use(rateLimit({ limiter: createTestLimiter(), policy: "api" }));
     application.use((_req, res) => void res.send("ok"));
     const url = await serve(application);
+
     const warned = once(process, "warning");
     await fetch(url);
     const [warning] = (await warned) as [Error & { code?: string }];
+
     assert.equal(warning.name, "TidegateWarning");
     assert.equal(warning.code, "TIDEGATE_TRUST_PROXY_TRUE");
   });
@@ -78,11 +82,13 @@ describe("rateLimit on Express", () => {
       handled += 1;
     });
     const url = await serve(application);
+
     for (let count = 0; count < 4; count += 1) {
       const response = await fetch(url);
       assert.equal(response.status, 200);
       assert.ok((await response.text()) === early);
     }
+
     const { remaining } = await limiter.peek({ policy: "login", key: "k" });
     assert.equal(remaining, 0);
     assert.equal(handled, 2);
@@ -104,12 +110,14 @@ describe("rateLimit on Express", () => {
       begun.tell();
     });
     const url = await serve(application);
+
     await (await fetch(url)).text();
     await begun.until(() => handled === 1);
     await (await fetch(url)).text();
     await timer.untilWaiting(1);
     await timer.advanceMs(1_000);
     await begun.until(() => handled === 2);
+
     const { remaining } = await limiter.peek({ policy: "exports", key: "k" });
     assert.equal(
       remaining,
@@ -129,6 +137,7 @@ describe("rateLimit on Express", () => {
     );
     application.use((_req, res) => void res.end(" and half"));
     const url = await serve(application);
+
     await assert.rejects(async () => (await fetch(url)).text());
   });
 
@@ -137,15 +146,12 @@ describe("rateLimit on Express", () => {
     const errors: unknown[] = [];
     let handled = 0;
     const application = express();
-    let passed: () => void = () => {};
-    const done = new Promise<void>((resolve) => {
-      passed = resolve;
-    });
+    const passedOn = Promise.withResolvers<void>();
     application.use((req, _res, next) => {
       // Like an earlier middleware that waits, for example for a session, while the client disconnects.
       req.socket.once("close", () => {
         next();
-        setImmediate(passed);
+        setImmediate(() => passedOn.resolve());
       });
     });
     application.use(rateLimit({ limiter, policy: "api" }));
@@ -158,32 +164,28 @@ describe("rateLimit on Express", () => {
     };
     application.use(watch);
     const url = new URL(await serve(application));
+
     const socket = connect(Number(url.port), url.hostname);
     await once(socket, "connect");
     socket.write("GET / HTTP/1.1\r\nHost: x\r\n\r\n");
     await once(socket.end(), "close");
-    await done;
+    await passedOn.promise;
+
     assert.equal(handled, 0);
     assert.deepEqual(errors, []);
   });
 
   it("does not crash if the client disconnects while the store decides", async () => {
     const memory = new InMemory({ clock: createManualClock() });
-    let release: () => void = () => {};
-    const released = new Promise<void>((resolve) => {
-      release = resolve;
-    });
-    let arrived: () => void = () => {};
-    const arrival = new Promise<void>((resolve) => {
-      arrived = resolve;
-    });
+    const checkArrived = Promise.withResolvers<void>();
+    const mayAnswer = Promise.withResolvers<void>();
     const limiter = createLimiter({
       store: wrapStore(
         asShared({
           peek: (part) => memory.peek(part),
           async check(part) {
-            arrived();
-            await released;
+            checkArrived.resolve();
+            await mayAnswer.promise;
             return memory.check(part);
           },
           ping() {},
@@ -199,12 +201,14 @@ describe("rateLimit on Express", () => {
     application.use(() => assert.fail("a denied request was handled"));
     application.use(answerError);
     const url = await serve(application);
+
     const abort = new AbortController();
     const asked = fetch(url, { signal: abort.signal });
-    await arrival;
+    await checkArrived.promise;
     abort.abort();
     await assert.rejects(asked, { name: "AbortError" });
-    release();
+    mayAnswer.resolve();
+
     assert.equal((await fetch(url)).status, 429);
   });
 });

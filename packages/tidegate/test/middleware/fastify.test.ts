@@ -6,7 +6,7 @@ import { createLimiter, fixedWindow } from "tidegate";
 import { clientIp, type RateLimitOptions, rateLimit, rateLimitHook } from "tidegate/fastify";
 import { describe, it } from "vitest";
 import { errorBody, listen, seenInNode, translator } from "./adapter.ts";
-import { createSetup, remaining } from "./contract-setup.ts";
+import { createSetup, createWarningLog, remaining } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
 
 const optionsOf = translator<RateLimitOptions>({
@@ -40,6 +40,7 @@ describe("rateLimit on Fastify", () => {
     app.register(rateLimit({ limiter: createSetup().limiter, policy: "api" }));
     app.get("/login", { config: { tidegate: { policy: "login" } } }, ok);
     app.get("/health", { config: { tidegate: false } }, ok);
+
     assert.equal((await app.inject("/login")).headers.ratelimit, '"login";r=1;t=60');
     assert.equal(
       (await app.inject({ method: "HEAD", url: "/login" })).headers.ratelimit,
@@ -53,6 +54,7 @@ describe("rateLimit on Fastify", () => {
     const app = Fastify();
     await app.register(rateLimit({ limiter: createSetup().limiter, cost: 3 }));
     app.get("/", ok).get("/login", { config: { tidegate: { policy: "login" } } }, ok);
+
     assert.throws(
       () => app.get("/a", { config: { tidegate: { policy: "logni" } } }, ok),
       /did you mean "login"/,
@@ -60,6 +62,7 @@ describe("rateLimit on Fastify", () => {
     assert.throws(() => app.get("/b", { config: { tidegate: { cost: 2 } } }, ok), {
       field: "policy",
     });
+
     assert.equal((await app.inject("/")).statusCode, 200);
     assert.equal((await app.inject("/login")).statusCode, 429);
   });
@@ -70,7 +73,9 @@ describe("rateLimit on Fastify", () => {
     const app = Fastify();
     await app.register(rateLimit({ limiter, policy: "api", key, hook: "preHandler" }));
     app.post("/", { preHandler: rateLimitHook({ limiter, policy: "login", key }) }, ok);
+
     const { headers } = await app.inject({ method: "POST", url: "/", payload: { name: "ada" } });
+
     assert.equal(headers.ratelimit, '"login";r=1;t=60, "api";r=2;t=10');
   });
 
@@ -80,8 +85,7 @@ describe("rateLimit on Fastify", () => {
       const authenticate = async (request: FastifyRequest) => void users.set(request, "ada");
       const key = (request: FastifyRequest) => users.get(request) ?? clientIp(request);
       const { limiter } = createSetup();
-      const codes: string[] = [];
-      const onWarning = ({ code }: { code: string }) => codes.push(code);
+      const { codes, onWarning } = createWarningLog();
       const app = Fastify();
       await app.register(rateLimit({ limiter, policy: "api", key, hook, onWarning }));
       const sharedOptions = { [hook]: [authenticate] };
@@ -126,8 +130,7 @@ describe("rateLimit on Fastify", () => {
   });
 
   it("in a later hook, limits a route that was added before the plugin loaded, and warns", async () => {
-    const codes: string[] = [];
-    const onWarning = ({ code }: { code: string }) => codes.push(code);
+    const { codes, onWarning } = createWarningLog();
     const { limiter } = createSetup();
     const app = Fastify();
     app.register(rateLimit({ limiter, policy: "login", hook: "preHandler", onWarning }));
@@ -144,6 +147,7 @@ describe("rateLimit on Fastify", () => {
       async (request) => void Object.defineProperty(request, "ip", { value: "unknown" }),
     );
     app.register(rateLimit({ limiter: createSetup().limiter, policy: "api" }));
+
     assert.match((await app.get("/", ok).inject("/")).body, /IPv4 or IPv6 address/);
   });
 
@@ -151,6 +155,7 @@ describe("rateLimit on Fastify", () => {
     const { limiter, store } = createSetup();
     const app = Fastify();
     app.register(rateLimit({ limiter, policy: "exports" }));
+
     await app.get("/", ok).inject("/");
     await store.untilAsked("settle", 1);
   });
@@ -160,6 +165,7 @@ describe("rateLimit on Fastify", () => {
       () => rateLimit(Fastify() as never),
       /write app.register\(rateLimit\(options\)\)/,
     );
+
     const limiter = createLimiter({
       policies: { api: { limits: [fixedWindow({ limit: 1, window: "1m" })] } },
     });

@@ -24,6 +24,7 @@ describe("withRateLimit", () => {
   const key = () => "nobody";
   const request = (init: RequestInit = {}) => new Request("http://shop.example/", init);
 
+  /** Sends a request that takes a permit. The test writes the body of its response. */
   async function stream(method = "GET") {
     const setup = createSetup();
     const { readable, writable } = new TransformStream();
@@ -38,19 +39,28 @@ describe("withRateLimit", () => {
   it("holds a permit until a streamed body has ended", async () => {
     const { limiter, store, writer, response } = await stream();
     const text = response.text();
+
     await writer.write(Buffer.from("report"));
     assert.equal(await remaining(limiter, "exports"), 1);
+
     await writer.close();
     assert.equal(await text, "report");
     await store.untilAsked("settle", 1);
   });
 
   it("releases the permit if the body is cancelled, fails, or is never read", async () => {
-    const all = await Promise.all([stream(), stream(), stream(), stream("HEAD")]);
-    await all[0].response.body!.getReader().cancel();
-    await all[1].writer.abort(new Error("broken on purpose"));
-    await assert.rejects(all[1].response.text(), /on purpose/);
-    for (const { store } of all) await store.untilAsked("settle", 1);
+    const [cancelled, failed, unread, head] = await Promise.all([
+      stream(),
+      stream(),
+      stream(),
+      stream("HEAD"),
+    ]);
+
+    await cancelled.response.body!.getReader().cancel();
+    await failed.writer.abort(new Error("broken on purpose"));
+    await assert.rejects(failed.response.text(), /on purpose/);
+
+    for (const { store } of [cancelled, failed, unread, head]) await store.untilAsked("settle", 1);
   });
 
   it("adds headers to an immutable response, also if one Request is sent twice", async () => {
@@ -61,10 +71,13 @@ describe("withRateLimit", () => {
       key,
       onWarning: fail,
     });
+
     const same = request();
     await handler(same);
     const { status, headers } = await handler(same);
-    assert.deepEqual([status, headers.get("ratelimit")], [302, '"api";r=1;t=10']);
+
+    assert.equal(status, 302);
+    assert.equal(headers.get("ratelimit"), '"api";r=1;t=10');
   });
 
   it("reads the address from Bun, Deno or the option, and Cloudflare's header only on Cloudflare", async () => {
@@ -72,16 +85,18 @@ describe("withRateLimit", () => {
     const echo = (one: Request, _server?: unknown) => new Response(decisionOf(one)!.key);
     const keyOf = async (server: unknown, more = {}) => {
       const headers = { "cf-connecting-ip": "192.0.2.9" };
-      return (
-        await withRateLimit(echo, { ...options, ...more })(request({ headers }), server)
-      ).text();
+      const handler = withRateLimit(echo, { ...options, ...more });
+      const response = await handler(request({ headers }), server);
+      return response.text();
     };
+
     assert.equal(await keyOf({ requestIP: () => ({ address: "::ffff:192.0.2.1" }) }), "192.0.2.1");
     assert.equal(await keyOf({ remoteAddr: { hostname: "192.0.2.2" } }), "192.0.2.2");
     assert.equal(
       await keyOf("2001:db8::1", { ip: (_: Request, given: string) => given }),
       "2001:db8::/64",
     );
+
     await assert.rejects(keyOf(undefined), { field: "key" });
     assert.throws(() => withRateLimit(echo, { ...options, trustProxy: true as never }), {
       field: "trustProxy",
@@ -99,7 +114,9 @@ describe("withRateLimit", () => {
     const headers = { "x-forwarded-for": "203.0.113.7, 198.51.100.1" };
     const keyOf = async (ip: string) => (await handler(request({ headers }), ip)).text();
 
-    assert.deepEqual([await keyOf("203.0.113.7"), codes], ["203.0.113.7", []]);
+    assert.equal(await keyOf("203.0.113.7"), "203.0.113.7");
+    assert.deepEqual(codes, []);
+
     assert.equal(await keyOf("10.0.0.7"), "10.0.0.7");
     assert.deepEqual(codes, ["TIDEGATE_FORWARDED_FOR_IGNORED"]);
   });

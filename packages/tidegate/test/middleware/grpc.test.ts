@@ -28,6 +28,7 @@ import { CALLBACKS, testCalls } from "./call-contract.ts";
 import { createSetup } from "./contract-setup.ts";
 
 const encode = (text: string) => Buffer.from(text);
+/** The HTTP statuses in which the contract speaks, by the codes of gRPC. */
 const STATUSES: Record<number, number> = {
   [status.OK]: 200,
   [status.ABORTED]: 418,
@@ -36,6 +37,7 @@ const STATUSES: Record<number, number> = {
   [status.UNAVAILABLE]: 503,
 };
 
+/** Starts a server with an interceptor for each of the options, and a client. A unary call ends with `handle`. */
 async function start(
   t: TestContext,
   options: RateLimitOptions[],
@@ -49,6 +51,7 @@ async function start(
   for (const path of ["/Shop/Get", "/Shop/Health"])
     server.register(path, unary, encode, String, "unary");
   server.register("/Shop/Watch", stream, encode, String, "serverStream");
+
   const port = await promisify(server.bindAsync).call(
     server,
     "127.0.0.1:0",
@@ -61,6 +64,7 @@ async function start(
     client.close();
     server.forceShutdown();
   });
+
   function call(path: string, headers = {}, options: CallOptions = {}) {
     const running = client.makeUnaryRequest(
       path,
@@ -76,6 +80,7 @@ async function start(
       ended: new Promise<StatusObject>((resolve) => running.on("status", resolve)),
     };
   }
+
   return { client, call };
 }
 
@@ -109,27 +114,31 @@ describe("rateLimit on gRPC", () => {
     ]);
     const trailer = async (path: string, name: string) =>
       (await call(path).ended).metadata.get(name).join(", ");
+
     assert.equal(await trailer("/Shop/Get", "ratelimit"), '"api";r=2;t=10, "login";r=0;t=60');
     assert.equal(await trailer("/Shop/Get", "retry-after"), "60");
     assert.equal((await call("/Shop/Health").ended).code, status.OK);
+
     assert.throws(() => rateLimit({ ...common, methods: { Get: false } }), { field: "methods" });
   });
 
   it("trap 40: stops the retries of a client that cannot wait long enough", async (t) => {
     const upTo = (refill: string) => ({ limits: [tokenBucket({ capacity: 1, refill })] });
     const { limiter } = createSetup(undefined, { hourly: upTo("1/h"), monthly: upTo("1/30d") });
-    for (const [policy, deadline, pushback] of [
-      ["hourly", Date.now() + 7_200_000, "3600000"],
-      ["hourly", Date.now() + 1_800_000, "-1"],
-      ["monthly", Number.POSITIVE_INFINITY, "-1"],
-    ] as const) {
+
+    // A pushback of -1 tells the client not to retry.
+    for (const { policy, deadline, pushback } of [
+      { policy: "hourly", deadline: Date.now() + 7_200_000, pushback: "3600000" },
+      { policy: "hourly", deadline: Date.now() + 1_800_000, pushback: "-1" },
+      { policy: "monthly", deadline: Number.POSITIVE_INFINITY, pushback: "-1" },
+    ]) {
       await limiter.check({ policy, key: "k" });
       const { call } = await start(t, [{ limiter, policy, key: () => "k" }]);
+
       const { code, metadata } = await call("/Shop/Get", {}, { deadline }).ended;
-      assert.deepEqual(
-        [code, metadata.get("grpc-retry-pushback-ms")],
-        [status.RESOURCE_EXHAUSTED, [pushback]],
-      );
+
+      assert.equal(code, status.RESOURCE_EXHAUSTED);
+      assert.deepEqual(metadata.get("grpc-retry-pushback-ms"), [pushback]);
       assert.equal(metadata.get("grpc-status-details-bin").length, policy === "hourly" ? 1 : 0);
     }
   });
@@ -140,9 +149,11 @@ describe("rateLimit on gRPC", () => {
       { limiter, methods: { "/Shop/Watch": { policy: "exports", cost: 2 } } },
     ]);
     const watch = () => client.makeServerStreamRequest("/Shop/Watch", encode, String, "hello");
+
     const first = watch().on("error", () => {});
     assert.equal(await new Promise((resolve) => first.once("data", resolve)), "exports");
     await assert.rejects(watch().toArray(), { code: status.RESOURCE_EXHAUSTED });
+
     first.cancel();
     await store.untilAsked("settle", 1);
   });

@@ -24,13 +24,8 @@ testMiddleware({
   countsProxies: true,
   serve({ guards, answer, trustProxy }) {
     const app = new Hono().onError((error, c) => c.json(errorBody(error), 500));
-    for (const guard of guards)
-      app.use(
-        rateLimit({
-          ...optionsOf(guard),
-          trustProxy: Array.isArray(trustProxy) ? trustProxy : Number(trustProxy),
-        }),
-      );
+    const proxies = Array.isArray(trustProxy) ? trustProxy : Number(trustProxy);
+    for (const guard of guards) app.use(rateLimit({ ...optionsOf(guard), trustProxy: proxies }));
     app.all("*", async (c) =>
       Response.json(c.var.rateLimit ?? null, { status: await answer(seenInWeb(c.req.raw)) }),
     );
@@ -45,11 +40,12 @@ describe("rateLimit on Hono", () => {
       return next();
     });
     app.use(rateLimit({ limiter: createSetup().limiter, policy: "api", cost: 4, ip: () => "::1" }));
+
     const { status, headers } = await app.request("/");
-    assert.deepEqual(
-      [status, headers.get("access-control-allow-origin"), headers.get("x-trace")],
-      [429, "*", "7"],
-    );
+
+    assert.equal(status, 429);
+    assert.equal(headers.get("access-control-allow-origin"), "*");
+    assert.equal(headers.get("x-trace"), "7");
   });
 
   it("keeps Content-Length with a permit, and adds none to a stream", async (t) => {
@@ -59,18 +55,21 @@ describe("rateLimit on Hono", () => {
       .get("/stream", (c) => streamText(c, async (stream) => void stream.write("tide")));
     const server = await listen(getRequestListener(app.fetch));
     t.onTestFinished(() => server.close());
-    const see = async (path: string) => {
+    const read = async (path: string) => {
       const response = await fetch(server.url + path);
-      return [await response.text(), response.headers.get("content-length")];
+      return { body: await response.text(), contentLength: response.headers.get("content-length") };
     };
-    assert.deepEqual(await see("/text"), ["tide", "4"]);
-    assert.deepEqual(await see("/stream"), ["tide", null]);
+
+    assert.deepEqual(await read("/text"), { body: "tide", contentLength: "4" });
+    assert.deepEqual(await read("/stream"), { body: "tide", contentLength: null });
   });
 
   it("takes the address of a test from the third argument of app.request()", async () => {
     const app = new Hono().use(rateLimit({ limiter: createSetup().limiter, policy: "api" }));
     app.get("/", (c) => c.text(c.var.rateLimit!.key));
+
     const response = await app.request("/", {}, { remoteAddr: { hostname: "192.0.2.1" } });
+
     assert.equal(await response.text(), "192.0.2.1");
   });
 });

@@ -40,11 +40,14 @@ test("Koa's own error handler keeps the headers", async (t) => {
   app.use((ctx) => ctx.throw(401));
   const server = await listen(app.callback());
   t.onTestFinished(server.close);
+
   for (const expected of [
-    [401, '"login";r=0;t=60', null],
-    [429, '"login";r=0;t=60', "60"],
+    { status: 401, retryAfter: null },
+    { status: 429, retryAfter: "60" },
   ]) {
     const { status, headers } = await get(server);
-    assert.deepEqual([status, headers.get("ratelimit"), headers.get("retry-after")], expected);
+    assert.equal(status, expected.status);
+    assert.equal(headers.get("ratelimit"), '"login";r=0;t=60');
+    assert.equal(headers.get("retry-after"), expected.retryAfter);
   }
 });

@@ -4,9 +4,12 @@ import type { Timer } from "tidegate/internal";
 import type { ManualClock } from "../support/manual-clock.ts";
 import { watchChanges } from "./until.ts";
 
+/** A turn in a queue comes sooner than this. Other timers, such as the extension of a permit, are due later. */
+const MAX_TURN_US = 5_000_000;
+
 /** A timer that stands still until it is advanced. */
 export interface ManualTimer extends Timer {
-  /** Resolves when this many timers wait for a turn in a queue, which takes less than 5 s; for 0, when none is left. */
+  /** Resolves when this many timers wait for a turn in a queue; for 0, when no timer of any kind is left. */
   untilWaiting(count: number): Promise<void>;
   /** Resolves when a timer is due within this time. */
   untilDueIn(milliseconds: number): Promise<void>;
@@ -18,43 +21,42 @@ export interface ManualTimer extends Timer {
 export function createManualTimer(clock: ManualClock): ManualTimer {
   const waiting = new Set<{ readonly atUs: number; readonly work: () => void }>();
   const changes = watchChanges();
-  const nextBy = (endUs: number) => {
+  const findNextDue = (endUs: number) => {
     const due = [...waiting].filter(({ atUs }) => atUs <= endUs);
     return due.toSorted((a, b) => a.atUs - b.atUs)[0];
   };
+  const countTurns = () =>
+    [...waiting].filter(({ atUs }) => atUs < clock.now() + MAX_TURN_US).length;
+
   return {
     after(delayMs, work) {
-      const one = { atUs: clock.now() + delayMs * 1_000, work };
-      waiting.add(one);
+      const timeout = { atUs: clock.now() + delayMs * 1_000, work };
+      waiting.add(timeout);
       changes.tell();
       return () => {
-        waiting.delete(one);
+        waiting.delete(timeout);
         changes.tell();
       };
     },
     untilWaiting: (count) =>
-      changes.until(
-        () =>
-          [...waiting].filter(({ atUs }) => count === 0 || atUs < clock.now() + 5e6).length ===
-          count,
-      ),
+      changes.until(() => (count === 0 ? waiting.size === 0 : countTurns() === count)),
     untilDueIn: (milliseconds) =>
-      changes.until(() => nextBy(clock.now() + milliseconds * 1_000) !== undefined),
+      changes.until(() => findNextDue(clock.now() + milliseconds * 1_000) !== undefined),
     async advanceMs(milliseconds) {
       const endUs = clock.now() + milliseconds * 1_000;
-      for (let one = nextBy(endUs); one !== undefined; one = nextBy(endUs)) {
-        clock.setUs(one.atUs);
-        waiting.delete(one);
-        one.work();
-        await turn();
+      for (let timeout = findNextDue(endUs); timeout !== undefined; timeout = findNextDue(endUs)) {
+        clock.setUs(timeout.atUs);
+        waiting.delete(timeout);
+        timeout.work();
+        await settled();
       }
       clock.setUs(endUs);
-      await turn();
+      await settled();
     },
   };
 }
 
 /** Waits until started work has settled. */
-function turn(): Promise<void> {
+function settled(): Promise<void> {
   return new Promise((resolve) => setImmediate(resolve));
 }

@@ -22,6 +22,7 @@ export function createController(
   return Routes;
 }
 
+/** Creates a silent application from one module. */
 export function createApplication(
   metadata: ModuleMetadata,
   platform: AbstractHttpAdapter = new ExpressAdapter(),

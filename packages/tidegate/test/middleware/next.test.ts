@@ -19,6 +19,7 @@ test("clientIp returns the key of a route handler from the headers alone", async
     key: clientIp,
     ...options,
   });
+
   assert.equal(clientIp(headers, options), await (await route(request)).text());
   assert.equal(clientIp(request, { trustProxy: 2 }), "192.0.2.1");
 });
@@ -32,9 +33,12 @@ test("IP ranges trust a hidden peer, but not one that has disconnected", async (
     onWarning() {},
   });
   const request = new Request("http://shop.example", { headers });
+
   assert.equal(clientIp(headers, { trustProxy }), "192.0.2.1");
   assert.equal(await (await route(request, { params: {} })).text(), "192.0.2.1");
+
   await assert.rejects(route(request, { incoming: { socket: {} } }), { field: "key" });
+
   for (const wrong of [[], ["loopback"], ["10.0.0.1/8"], [1], "10.0.0.0/8", 17])
     assert.throws(
       () => clientIp(headers, { trustProxy: wrong as never }),
@@ -50,7 +54,9 @@ test("an IP range that contains everybody causes a warning", async () => {
     trustProxy: ["0.0.0.0/0"],
     onWarning: ({ code }) => codes.push(code),
   });
+
   await route(new Request("http://shop.example", { headers }));
+
   assert.deepEqual(codes, ["TIDEGATE_TRUST_PROXY_TRUE"]);
 });
 
@@ -69,18 +75,21 @@ test("a wrong call names the right one", () => {
 });
 
 test("denialMessage rounds the wait up, and does not blame the caller for an outage", () => {
-  const waits = {
+  const millisecondsByWords = {
     "1 second": 1,
     "119 seconds": 119_000,
     "3 minutes": 120_001,
     "2 hours": 7_200_000,
     "30 days": 2_591_000_000,
   };
-  for (const [wait, retryAfterMs] of Object.entries(waits))
+
+  for (const [wait, retryAfterMs] of Object.entries(millisecondsByWords)) {
     assert.equal(
       denialMessage({ ...denied, retryAfterMs }),
       `Too many requests. Try again in ${wait}.`,
     );
+  }
+
   assert.match(denialMessage(denied), /Retrying will not help/);
   assert.match(
     denialMessage({ ...denied, source: "overload", retryAfterMs: 1 }),

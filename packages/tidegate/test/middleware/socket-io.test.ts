@@ -19,6 +19,7 @@ import { listen, seenInNode, translator } from "./adapter.ts";
 import { CALLBACKS, type Reply, testCalls } from "./call-contract.ts";
 import { createSetup } from "./contract-setup.ts";
 
+/** Starts a server for one test. `open` connects a client. */
 async function start(t: TestContext) {
   const server = createServer();
   const io = new Server(server);
@@ -99,15 +100,16 @@ describe("Socket.IO", () => {
         socket.on(event, (reply) => reply(decisionOf(socket)?.policy));
     });
     const client = open();
-    assert.deepEqual(
-      [await client.emitWithAck("typing"), await client.emitWithAck("say")],
-      ["login", "login"],
-    );
+
+    assert.equal(await client.emitWithAck("typing"), "login");
+    assert.equal(await client.emitWithAck("say"), "login");
+
     const { event, error } = await received<{ event: string; error: Denial }>(
       client.emit<string>("constructor"),
       "rate-limited",
     );
-    assert.deepEqual([event, error.status, error.retryAfterMs], ["constructor", 429, null]);
+    assert.equal(event, "constructor");
+    assert.partialDeepStrictEqual(error, { status: 429, retryAfterMs: null });
   });
 
   for (const [result, onDenied] of [
@@ -122,6 +124,7 @@ describe("Socket.IO", () => {
         limitMessages({ limiter, policy: "api", cost: 4, onDenied: onDenied as never }),
       );
       io.on("connection", (socket) => socket.on("say", (reply) => reply({})));
+
       assert.equal((await open().emitWithAck("say")).error?.status, 429);
     });
   }
@@ -131,8 +134,11 @@ describe("Socket.IO", () => {
     const { limiter } = createSetup();
     io.on("connection", limitMessages({ limiter, policy: "api", cost: 4, onDenied: () => null }));
     const onEvent = vi.fn();
+
     const { error } = await open().onAny(onEvent).emit("typing").emitWithAck("say");
-    assert.deepEqual([error.status, onEvent.mock.calls.length], [429, 0]);
+
+    assert.equal(error.status, 429);
+    assert.equal(onEvent.mock.calls.length, 0);
   });
 
   it("reports an answer of onDenied that cannot be serialized, and denies the event", async (t) => {
@@ -143,6 +149,7 @@ describe("Socket.IO", () => {
       "connection",
       limitMessages({ limiter: createSetup().limiter, policy: "api", cost: 4, onDenied, onError }),
     );
+
     assert.equal((await open().emitWithAck("say")).error.status, 500);
     assert.match(onError.mock.calls[0]![0].message, /no JSON/);
   });
@@ -152,8 +159,10 @@ describe("Socket.IO", () => {
     const key = () => new Promise<string>(() => {});
     io.on("connection", limitMessages({ limiter: createSetup().limiter, policy: "api", key }));
     const client = open();
-    const part = { text: "x".repeat(2 ** 19), files: [Buffer.alloc(2 ** 19)] };
-    for (let sent = 0; sent < 34; sent += 1) client.emit("upload", part);
+
+    const oneMiB = { text: "x".repeat(2 ** 19), files: [Buffer.alloc(2 ** 19)] };
+    for (let sent = 0; sent < 34; sent += 1) client.emit("upload", oneMiB);
+
     assert.equal(await received(client, "disconnect"), "io server disconnect");
   });
 
@@ -163,8 +172,12 @@ describe("Socket.IO", () => {
     const handler = Promise.withResolvers<() => void>();
     io.on("connection", limitMessages({ limiter, policy: "exports", cost: 2 }));
     io.on("connection", (socket) => socket.on("export", handler.resolve));
+
+    // The first event takes both permits, so the second is denied.
     await received(open().emit("export").emit("export"), "rate-limited");
-    (await handler.promise)();
+    const acknowledge = await handler.promise;
+    acknowledge();
+
     await store.untilAsked("settle", 1);
   });
 
@@ -174,6 +187,7 @@ describe("Socket.IO", () => {
     io.use(limitConnections({ limiter, policy: "exports" })).use((_socket, next) =>
       next(new Error("no login")),
     );
+
     open();
     await store.untilAsked("settle", 1);
   });
@@ -182,6 +196,7 @@ describe("Socket.IO", () => {
     const { io, open } = await start(t);
     // @ts-expect-error The compiler rejects it too.
     io.use(limitMessages({ limiter: createSetup().limiter, policy: "api" }));
+
     assert.match((await received<Error>(open(), "connect_error")).message, /io.on\("connection"\)/);
   });
 });

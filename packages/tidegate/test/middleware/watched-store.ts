@@ -26,6 +26,7 @@ export function watchStore(store: TestStore): WatchedStore {
   const gates = new Map<Asked, Promise<void>>();
   const changes = watchChanges();
 
+  /** Counts a call, and answers it at once unless such calls are held. */
   function pass<Answer>(asked: Asked, answer: () => Answer | Promise<Answer>) {
     counts.set(asked, (counts.get(asked) ?? 0) + 1);
     changes.tell();

@@ -13,19 +13,19 @@ const optionsOf = translator<RateLimitOptions>({
   pass: (_request, _decision, next) => next(),
 });
 
+/** Wraps a handler in all guards, the first one outermost. Errors are answered as the contract expects. */
 export function createHandler(
   wrap: typeof withRateLimit,
   { guards, answer, trustProxy }: Required<ServerOptions>,
 ): Handler {
-  const handler = guards.reduceRight<Handler>(
-    (inner, guard) =>
-      wrap(inner, {
-        ...optionsOf(guard),
-        trustProxy: Array.isArray(trustProxy) ? trustProxy : Number(trustProxy),
-      }),
-    async (request) =>
-      Response.json(decisionOf(request) ?? null, { status: await answer(seenInWeb(request)) }),
+  const proxies = Array.isArray(trustProxy) ? trustProxy : Number(trustProxy);
+  const respond: Handler = async (request) =>
+    Response.json(decisionOf(request) ?? null, { status: await answer(seenInWeb(request)) });
+  const guarded = guards.reduceRight<Handler>(
+    (inner, guard) => wrap(inner, { ...optionsOf(guard), trustProxy: proxies }),
+    respond,
   );
+
   return (...args) =>
-    handler(...args).catch((error) => Response.json(errorBody(error), { status: 500 }));
+    guarded(...args).catch((error) => Response.json(errorBody(error), { status: 500 }));
 }

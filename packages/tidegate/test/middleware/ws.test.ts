@@ -18,6 +18,10 @@ import { listen, seenInNode, translator } from "./adapter.ts";
 import { CALLBACKS, type Reply, testCalls } from "./call-contract.ts";
 import { createSetup, fail } from "./contract-setup.ts";
 
+const NORMAL_CLOSURE = 1000;
+const TRY_AGAIN_LATER = 1013;
+
+/** Starts a server for one test. `open` connects a client, which then sends these messages. */
 async function start(t: TestContext, options: ServerOptions = {}) {
   const server = createServer();
   const sockets = new WebSocketServer({ server, ...options });
@@ -40,11 +44,11 @@ testCalls("ws connections", async (t, options, handle) => {
     answer: () => ({ status: 418, body: {} }),
   });
   const { sockets, open } = await start(t, { verifyClient: limitConnections(optionsOf(options)) });
-  sockets.on("connection", (socket) => handle().then(() => socket.close(1000)));
+  sockets.on("connection", (socket) => handle().then(() => socket.close(NORMAL_CLOSURE)));
   return (headers) => {
     const client = open(headers);
     const reply = new Promise<Reply>((resolve) => {
-      client.once("close", (code) => resolve({ status: code === 1000 ? 200 : code }));
+      client.once("close", (code) => resolve({ status: code === NORMAL_CLOSURE ? 200 : code }));
       client.once("unexpected-response", async (_request, response) =>
         resolve({ ...((await json(response)) as Reply), status: response.statusCode! }),
       );
@@ -81,9 +85,12 @@ describe("ws", () => {
     const { open } = await start(t, {
       verifyClient: limitConnections({ limiter: createSetup().limiter, policy: "login", cost: 2 }),
     });
+
     await once(open(), "open");
     const [, { headers }] = await once(open(), "unexpected-response");
-    assert.deepEqual([headers.ratelimit, headers["retry-after"]], ['"login";r=0;t=60', "60"]);
+
+    assert.equal(headers.ratelimit, '"login";r=0;t=60');
+    assert.equal(headers["retry-after"], "60");
   });
 
   it("delivers messages in order, even if a later one is decided first", async (t) => {
@@ -97,8 +104,10 @@ describe("ws", () => {
       "connection",
       limitMessages(echo, { limiter: createSetup().limiter, policy: "api", key, cost }),
     );
+
     const client = open({}, "a", "b", "too long");
     assert.match(String(await once(client, "message")), /429/, "a denial does not wait");
+
     slow.resolve("k");
     assert.equal(String((await once(client, "message"))[0]), "aapi");
   });
@@ -116,8 +125,10 @@ describe("ws", () => {
         refundWhen: (_message, { failed }) => failed,
       }),
     );
+
     open({}, "hello");
     await store.untilAsked("settle", 1);
+
     assert.equal(onError.mock.calls.length, 1);
   });
 
@@ -126,6 +137,7 @@ describe("ws", () => {
     const { limiter } = createSetup();
     const onDenied = () => false as never;
     sockets.on("connection", limitMessages(fail, { limiter, policy: "api", cost: 4, onDenied }));
+
     assert.match(String(await once(open({}, "hello"), "message")), /429/);
   });
 
@@ -137,6 +149,7 @@ describe("ws", () => {
       return null;
     };
     sockets.on("connection", limitMessages(fail, { limiter, policy: "api", cost: 4, onDenied }));
+
     assert.equal(String((await once(open({}, "typing"), "message"))[0]), "later");
   });
 
@@ -145,20 +158,20 @@ describe("ws", () => {
     const sizes: number[] = [];
     const { limiter } = createSetup();
     const handler = ({ data }: WsMessage) => sizes.push((data as Buffer).length);
-    limitMessages(handler, { limiter, policy: "api", skip: () => true })(
-      socket as never,
-      {} as never,
-    );
-    const large = 2 ** 25;
-    for (const [burst, closes] of [
-      [[large, 1], false],
-      [[2, large, 3], true],
-      [[4], true],
-    ] as const) {
+    const onConnection = limitMessages(handler, { limiter, policy: "api", skip: () => true });
+    onConnection(socket as never, {} as never);
+    const large = 32 * 2 ** 20;
+
+    for (const { burst, isClosed } of [
+      { burst: [large, 1], isClosed: false },
+      { burst: [2, large, 3], isClosed: true },
+      { burst: [4], isClosed: true },
+    ]) {
       for (const size of burst) socket.emit("message", Buffer.alloc(size), true);
       await new Promise(setImmediate);
-      assert.equal(socket.close.mock.calls.length > 0, closes);
+      assert.equal(socket.close.mock.calls.length > 0, isClosed);
     }
+
     assert.deepEqual(sizes, [large, 1, 2, large]);
   });
 
@@ -169,6 +182,9 @@ describe("ws", () => {
       "connection",
       limitMessages(fail, { limiter: createSetup().limiter, policy: "api", key }),
     );
-    assert.equal((await once(open({}, ..."x".repeat(10_001)), "close"))[0], 1013);
+
+    const [code] = await once(open({}, ..."x".repeat(10_001)), "close");
+
+    assert.equal(code, TRY_AGAIN_LATER);
   });
 });

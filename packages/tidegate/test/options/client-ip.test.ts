@@ -8,8 +8,7 @@ import { describe, it } from "vitest";
 import { addressKey, validateIpv6Prefix } from "../../src/options/client-ip.ts";
 
 describe("addressKey", () => {
-  // [address, prefix, key]
-  const table: readonly [string, number, string | undefined][] = [
+  const table: readonly [address: string, prefix: number, key: string | undefined][] = [
     ["192.0.2.1", 64, "192.0.2.1"],
     ["192.0.2.1:54321", 64, "192.0.2.1"],
     [" 192.0.2.1 ", 64, "192.0.2.1"],
@@ -121,8 +120,10 @@ describe("addressKey", () => {
         fc.nat(127),
         (address, prefix, bit) => {
           const full = address.map((group) => group.toString(16).padStart(4, "0")).join(":");
+          // Leave out the ranges that carry an IPv4 address.
           fc.pre(!/^(0000:0000|0064:ff9b|2002:|2001:0000)/.test(full));
           const key = addressKey(full, prefix)!;
+
           // Canonical: Node's own parser writes the same text, and the key's own address has the same key.
           const [text = "", length] = key.split("/");
           assert.equal(length, prefix === 128 ? undefined : String(prefix));
@@ -130,8 +131,11 @@ describe("addressKey", () => {
           assert.equal(new URL(`http://[${text}]/`).hostname, `[${text}]`);
           assert.equal(addressKey(text, prefix), key);
           assert.equal(addressKey(`[${full.toUpperCase()}]:443`, prefix), key);
+
+          // Another bit changes the key exactly if it lies within the prefix.
           const flipped = [...address];
           flipped[bit >> 4]! ^= 0x8000 >> (bit & 15);
+          // The flipped bit must not lead into those ranges either.
           fc.pre(flipped[0] !== 0 && flipped[0] !== 0x64 && (flipped[0]! & ~3) !== 0x2000);
           const other = addressKey(flipped.map((group) => group.toString(16)).join(":"), prefix);
           assert.equal(other === key, bit >= prefix);

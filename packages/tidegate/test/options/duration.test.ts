@@ -16,7 +16,7 @@ const ORDER = "units go from the largest to the smallest, each once";
 const COMMA = 'the decimal mark is a point, thousands are written "1000" or "1_000"';
 const ISO = 'ISO 8601 is not supported: for "PT1H30M" write "1h30m"';
 
-const right: [value: unknown, milliseconds: number][] = [
+const VALID: [value: unknown, milliseconds: number][] = [
   ["1ms", 1],
   ["500ms", 500],
   ["10s", 10_000],
@@ -71,13 +71,13 @@ const right: [value: unknown, milliseconds: number][] = [
   ["1_000_000s", 1_000_000_000],
 ];
 
-for (const [value, milliseconds] of right) {
+for (const [value, milliseconds] of VALID) {
   test(`parses ${JSON.stringify(value)}`, () => {
     assert.equal(parseDuration("window", value), milliseconds);
   });
 }
 
-const wrong: [value: unknown, message: string][] = [
+const INVALID: [value: unknown, message: string][] = [
   ["", `${EXPECTED}, got ""`],
   ["1", `${EXPECTED}, got "1"`],
   ["s", `${EXPECTED}, got "s"`],
@@ -138,7 +138,7 @@ const wrong: [value: unknown, message: string][] = [
   [`${"1".repeat(90)}s`, `${EXPECTED}, got "${"1".repeat(77)}..."`],
 ];
 
-for (const [value, message] of wrong) {
+for (const [value, message] of INVALID) {
   test(`rejects ${typeof value === "bigint" ? "5n" : (JSON.stringify(value) ?? "undefined")}: ${message}`, () => {
     assertRejected(() => parseDuration("window", value), "window", `window must be ${message}`);
   });

@@ -5,7 +5,7 @@ import { optionError, show, validateWord } from "tidegate/internal/options";
 import { test } from "vitest";
 
 const WORDS = ["memory", "central", "for", "error"];
-const suggestions: readonly (readonly [string, string | undefined])[] = [
+const suggestions: readonly (readonly [written: string, meant: string | undefined])[] = [
   ["memroy", "memory"],
   ["centrall", "central"],
   ["fro", "for"],

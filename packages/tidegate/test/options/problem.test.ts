@@ -1,10 +1,12 @@
+// A problem describes a wrong field, and the message of its error is built from it.
+
 import assert from "node:assert/strict";
 import { createLimiter, type FieldProblem, fixedWindow, TidegateError } from "tidegate";
 import { describeProblem, invalid, parseRedisUrl, withPath } from "tidegate/internal/options";
 import { test } from "vitest";
 import { within } from "../../src/options/problem.ts";
 
-const TEXTS: readonly (readonly [FieldProblem, string])[] = [
+const TEXTS: readonly (readonly [problem: FieldProblem, text: string])[] = [
   [{ path: ["cost"], expected: "a number", got: '"x"' }, 'cost must be a number, got "x"'],
   [
     { path: ["a", 0, "b c"], wrong: "is missing", remark: "why", remedy: "write it" },
@@ -25,12 +27,14 @@ test("a problem moves to another path, with its code and its cause", () => {
   const rename = () => {
     throw withPath(error, ["ttl_ms"]);
   };
+
   assert.throws(() => within(["requests", 3], rename), {
     code: "INVALID_REQUEST",
     cause: "cause",
     field: "requests[3].ttl_ms",
     message: "requests[3].ttl_ms must be short",
   });
+
   const other = new TidegateError("LIMITER_CLOSED", "closed");
   assert.equal(withPath(other, ["ttl"]), other);
 });

@@ -13,7 +13,7 @@ const RANGE =
   'a rate over 1ms to 36500d in whole milliseconds, such as "10/s", "100/15m" or "1/30d"';
 const THOUSANDS = 'thousands are written "1000", "1,000" or "1_000"';
 
-const right: [text: string, units: number, periodMs: number][] = [
+const VALID: [text: string, units: number, periodMs: number][] = [
   ["10/s", 10, 1_000],
   ["100/15m", 100, 900_000],
   ["100 / 15m", 100, 900_000],
@@ -42,13 +42,13 @@ const right: [text: string, units: number, periodMs: number][] = [
   ["  10/s\n", 10, 1_000],
 ];
 
-for (const [text, units, periodMs] of right) {
+for (const [text, units, periodMs] of VALID) {
   test(`parses ${JSON.stringify(text)}`, () => {
     assert.deepEqual(parseRate("refill", text), { units, periodUs: periodMs * 1_000 });
   });
 }
 
-const wrong: [value: unknown, message: string][] = [
+const INVALID: [value: unknown, message: string][] = [
   ["", `${EXPECTED}, got ""`],
   ["10", `${EXPECTED}, got "10"`],
   ["/s", `${EXPECTED}, got "/s"`],
@@ -119,7 +119,7 @@ const wrong: [value: unknown, message: string][] = [
   ],
 ];
 
-for (const [value, message] of wrong) {
+for (const [value, message] of INVALID) {
   test(`rejects ${JSON.stringify(value) ?? "undefined"}: ${message}`, () => {
     assertRejected(() => parseRate("refill", value), "refill", `refill must be ${message}`);
   });
@@ -159,6 +159,7 @@ test("the suggestion in an error is the same rate", async () => {
       } catch (error) {
         hint = /write "(.*)"\)$/.exec((error as Error).message)?.[1];
       }
+
       const { units, periodUs } = parseRate("refill", hint);
       const scale = 10n ** BigInt(fraction.length);
       // units / period = digits / scale / milliseconds, without a division.

@@ -5,6 +5,7 @@ import { parseRedisUrl, redactUrl } from "tidegate/internal/options";
 import { redisStore } from "tidegate/redis";
 import { test } from "vitest";
 
+/** The result for "redis://localhost". */
 const plain = {
   kind: "single",
   tls: false,
@@ -75,6 +76,7 @@ test("parses addresses of one server, a Cluster and Sentinels", () => {
       },
     ],
   ];
+
   for (const [url, differs] of table) {
     assert.deepEqual(parseRedisUrl(url), { ...plain, ...differs }, url);
   }
@@ -117,6 +119,7 @@ test("rejects invalid addresses without showing a password", () => {
     "redis+sentinel://:s3cret@a",
     undefined as never,
   ];
+
   for (const url of bad) {
     assert.throws(
       () => parseRedisUrl(url),
@@ -141,7 +144,7 @@ test("an address of PostgreSQL points to its store, without the password", () =>
 });
 
 test("redacts only the user, the password and the parameters", () => {
-  const table = [
+  const table: [url: string, redacted: string][] = [
     ["memory", "memory"],
     ["redis://127.0.0.1:6379", "redis://127.0.0.1:6379"],
     ["redis://[::1]:6379/2", "redis://[::1]:6379/2"],
@@ -162,5 +165,6 @@ test("redacts only the user, the password and the parameters", () => {
     ["redis://:secret", "redis://:***"],
     ["redis://:s3\ncret@host", "redis://***@host"],
   ];
-  for (const [url, expected] of table) assert.equal(redactUrl(url!), expected);
+
+  for (const [url, redacted] of table) assert.equal(redactUrl(url), redacted);
 });

@@ -24,14 +24,20 @@ const spellings = fc.array(spelling, { minLength: UNITS.length, maxLength: UNITS
 
 function wordOf(words: readonly string[], { word, capitals }: { word: number; capitals: boolean }) {
   const chosen = words[word % words.length]!;
+  // A capital "M" is rejected, because it may mean months.
   return capitals && chosen !== "m" ? chosen.toUpperCase() : chosen;
 }
 
-/** A length in its largest units, "1d 2 hours 3ms". `skip` leaves out units; the next smaller one takes their part. */
+/**
+ * A length in its largest units, "1d 2 hours 3ms". Each bit of `skip` leaves out a unit, and the next smaller one takes
+ * its part.
+ */
 const compound = fc.tuple(lengthMs, spellings, fc.nat(31)).map(([milliseconds, ways, skip]) => {
   let rest = milliseconds;
   const parts = UNITS.map(({ unitMs, words }, index) => {
-    if (unitMs > 1 && (skip >> index) & 1) return "";
+    const isSkipped = unitMs > 1 && ((skip >> index) & 1) === 1;
+    if (isSkipped) return "";
+
     const count = Math.floor(rest / unitMs);
     rest -= count * unitMs;
     const way = ways[index]!;
@@ -40,11 +46,13 @@ const compound = fc.tuple(lengthMs, spellings, fc.nat(31)).map(([milliseconds, w
   return { milliseconds, text: parts.join("") };
 });
 
+/** A length in decimal seconds, "1.500s". */
 const inSeconds = lengthMs.map((milliseconds) => {
   const digits = String(milliseconds).padStart(4, "0");
   return { milliseconds, text: `${digits.slice(0, -3)}.${digits.slice(-3)}s` };
 });
 
+/** A length with groups of digits, "1_500 ms". */
 const grouped = lengthMs.map((milliseconds) => ({
   milliseconds,
   text: `${String(milliseconds).replace(/\B(?=(\d{3})+$)/g, "_")} ms`,

@@ -20,16 +20,18 @@ import { nodeStateOf, type RegisterFields, setFields } from "./messages.ts";
 /** Difference between steady time and wall time. */
 export const STEADY_AT_START = 1_000_000_000;
 
-/** Creates the parts. */
+/** Creates the parts for the policy "api" with these limits, and its key "k". The node has joined its cluster. */
 export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions, "limits"> = {}) {
   const clock = createManualClock();
   const began = clock.now();
   const random = createSeededRandom(1);
+
   const store = new CountingStore({ clock, random });
   const policy: Policy = createPolicy("api", { ...options, limits });
   const keys = new CountedKeys();
   const key = keys.activate("api", "k");
   key.counted.policy = policy;
+
   const cluster = createClusterView();
   cluster.hasJoined = true;
   const steady = () => clock.now() - began + STEADY_AT_START;
@@ -49,6 +51,7 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
     retentionUs: 30_000_000,
   };
   let others = 0;
+
   return {
     clock,
     random,
@@ -64,6 +67,7 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
       const node: NodeState = nodeStateOf(`${others}`.padStart(16, "0"));
       node.liveness.isUnreachable = false;
       const register = keys.addRegister(node, 1, key.counted, limits.length);
+
       register.terms = { ids: limitIdsOf(policy.limits), life: 0 };
       setFields(register, { demand: encodeDemand(demand), ...fields });
       register.updatedAt = steady();

@@ -3,18 +3,21 @@
 import assert from "node:assert/strict";
 import { type Decision, fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
 import { test } from "vitest";
-import { createHybridNodes } from "./hybrid-nodes.ts";
+import { COUNT_NODES_MS, createHybridNodes } from "./hybrid-nodes.ts";
 
 const limits = [tokenBucket({ capacity: 40, refill: "10/s" })];
 const STEP_MS = 20;
 const ROUND_TRIP_MS = 240;
 
+const countAllowed = (decisions: Decision[]) => decisions.filter(({ allowed }) => allowed).length;
+
 /** For ten seconds, one key sends five times its rate, and another one half of it. */
 async function send(settings: Partial<PolicyOptions>, asList: boolean) {
   const nodes = createHybridNodes(limits, settings);
   const { limiter, store, timer } = nodes;
-  await timer.advanceMs(3_500);
+  await timer.advanceMs(COUNT_NODES_MS);
   store.delay = (answer) => timer.after(ROUND_TRIP_MS, answer);
+
   const answers = { flood: [] as Decision[], polite: [] as Decision[] };
   const check = async (key: keyof typeof answers) => {
     const request = { policy: "api", key };
@@ -22,11 +25,13 @@ async function send(settings: Partial<PolicyOptions>, asList: boolean) {
       await limiter.check(asList ? [request, { ...request, key: `${key}-2` }] : request),
     );
   };
+
   for (let ms = 0; ms < 10_000; ms += STEP_MS) {
     void check("flood");
     if (ms % 200 === 0) void check("polite");
     await timer.advanceMs(STEP_MS);
   }
+
   store.delay = undefined;
   await timer.advanceMs(1_000);
   await nodes.close();
@@ -37,12 +42,15 @@ for (const asList of [false, true]) {
   for (const settings of [{}, { timeout: 50 }]) {
     test(`a distant store limits only the flood: ${JSON.stringify({ ...settings, asList })}`, async () => {
       const { flood, polite } = await send(settings, asList);
-      const ratio = flood.filter(({ allowed }) => allowed).length / (40 + 10 * 10);
-      assert.ok(ratio >= 0.8 && ratio <= 1.25, `${ratio}`);
-      assert.equal(polite.filter(({ allowed }) => allowed).length, 50);
+
+      // In ten seconds, an exact limiter allows the capacity and 10 units a second.
+      const ratioToExact = countAllowed(flood) / (40 + 10 * 10);
+      assert.ok(ratioToExact >= 0.8 && ratioToExact <= 1.25, `${ratioToExact}`);
+      assert.equal(countAllowed(polite), 50);
+
       // Until its first late answer, the store seems to be down. The nodes must then be counted again.
-      const exact = settings.timeout ? polite.slice(25) : [...polite, ...flood];
-      assert.ok(exact.every(({ source }) => source !== "fail-open"));
+      const withStoreUp = settings.timeout ? polite.slice(25) : [...polite, ...flood];
+      assert.ok(withStoreUp.every(({ source }) => source !== "fail-open"));
     });
   }
 }
@@ -57,6 +65,8 @@ async function exhaustFromAfar({ asList = false, shadow = false }) {
     { count: 2 },
   );
   const { limiter, store, timer } = nodes;
+
+  /** Sends a request to the distant node every 100 ms. Returns the number of allowed ones. */
   const sendFor = async (durationMs: number, cost = 1) => {
     store.delay = (answer) => timer.after(ROUND_TRIP_MS, answer);
     const request = { ...KEY, cost };
@@ -66,12 +76,13 @@ async function exhaustFromAfar({ asList = false, shadow = false }) {
       await timer.advanceMs(100);
     }
     store.delay = undefined;
-    return (await Promise.all(answers)).filter(({ allowed }) => allowed).length;
+    return countAllowed(await Promise.all(answers));
   };
   const close = async () => {
     await timer.advanceMs(1_000);
     await nodes.close();
   };
+
   await sendFor(4_000);
   return { store, near: nodes.limiters[1]!, sendFor, close };
 }
@@ -79,10 +90,12 @@ async function exhaustFromAfar({ asList = false, shadow = false }) {
 for (const asList of [false, true])
   test(`a reset on another node ends a distant node's denial${asList ? " of a list" : ""}`, async () => {
     const { store, near, sendFor, close } = await exhaustFromAfar({ asList });
+
     store.calls.length = 0;
     assert.equal(await sendFor(2_000, 5), 0);
     assert.equal(await sendFor(700), 0, "a larger cost does not replace the denial");
     assert.equal(store.calls.filter((call) => call.startsWith("peek")).length, 3);
+
     await near.reset(KEY);
     await sendFor(1_200);
     assert.equal(await sendFor(500), 5);
@@ -91,6 +104,7 @@ for (const asList of [false, true])
 
 test("in shadow mode, a distant node puts no key into debt", async () => {
   const { near, close } = await exhaustFromAfar({ shadow: true });
+
   await near.refund({ ...KEY, cost: 5 });
   assert.equal((await near.peek({ ...KEY, cost: 0 })).remaining, 5);
   await close();

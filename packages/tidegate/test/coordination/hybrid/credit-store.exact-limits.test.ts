@@ -3,50 +3,69 @@
 import assert from "node:assert/strict";
 import { calendarWindow, fixedWindow, type PolicyOptions, slidingWindow } from "tidegate";
 import { test } from "vitest";
-import { BUCKET, createHybridNodes } from "./hybrid-nodes.ts";
+import { BUCKET, COUNT_NODES_MS, createHybridNodes } from "./hybrid-nodes.ts";
 
 const KEY = { policy: "api", key: "k" };
 const month = calendarWindow({ limit: 40, per: "month" });
 
 async function createNodes(policy: PolicyOptions) {
   const nodes = createHybridNodes(policy.limits, policy, { count: 2 });
-  await nodes.timer.advanceMs(3_500);
+  await nodes.timer.advanceMs(COUNT_NODES_MS);
   return nodes;
 }
 
-const CASES: [string, PolicyOptions, number][] = [
-  ["a calendar window", { limits: [month] }, 40],
-  ["a quota beside a bucket", { limits: [month, BUCKET], maxOvershoot: 1, minCredit: 5 }, 40],
-  ["a quota in another unit", { limits: [BUCKET, { ...month, unit: "tokens" }] }, 40],
-  [
-    "thresholds",
-    { limits: [fixedWindow({ name: "m", limit: 40, window: "1m" })], thresholds: { m: [0.5] } },
-    40,
-  ],
-  ["a limit of 3", { limits: [fixedWindow({ limit: 3, window: "1m" })] }, 3],
+const CASES: { name: string; policy: PolicyOptions; limit: number }[] = [
+  { name: "a calendar window", policy: { limits: [month] }, limit: 40 },
+  {
+    name: "a quota beside a bucket",
+    policy: { limits: [month, BUCKET], maxOvershoot: 1, minCredit: 5 },
+    limit: 40,
+  },
+  {
+    name: "a quota in another unit",
+    policy: { limits: [BUCKET, { ...month, unit: "tokens" }] },
+    limit: 40,
+  },
+  {
+    name: "thresholds",
+    policy: {
+      limits: [fixedWindow({ name: "m", limit: 40, window: "1m" })],
+      thresholds: { m: [0.5] },
+    },
+    limit: 40,
+  },
+  { name: "a limit of 3", policy: { limits: [fixedWindow({ limit: 3, window: "1m" })] }, limit: 3 },
 ];
 
-for (const [name, policy, limit] of CASES)
+for (const { name, policy, limit } of CASES) {
   test(`the limit and its usage are exact: ${name}`, async () => {
     const nodes = await createNodes(policy);
-    assert.equal((await nodes.allowed(2)) + (await nodes.allowed(50, "k", 1)), limit);
+
+    const onFirstNode = await nodes.allowed(2);
+    const onSecondNode = await nodes.allowed(50, "k", 1);
+
+    assert.equal(onFirstNode + onSecondNode, limit);
     assert.equal(await nodes.allowed(5), 0);
     for (const { used } of (await nodes.limiter.usage(KEY)).limits) assert.equal(used, limit);
     assert.equal((await nodes.limiter.peek(KEY)).estimated, undefined);
     await nodes.close();
   });
+}
 
 test("a small sliding window is counted as a log", async () => {
   const nodes = await createNodes({ limits: [slidingWindow({ limit: 20, window: "1m" })] });
   await nodes.allowed(20);
+
   assert.equal((await nodes.check("k")).retryAfterMs, 60_000);
   await nodes.close();
 });
 
 test("on credit, peek says that it estimates, and usage is rejected, by the key's plan", async () => {
   const { limiter, close } = await createNodes({ limits: [BUCKET], plans: { pro: [month] } });
+
   assert.equal((await limiter.peek(KEY)).estimated, true);
   await assert.rejects(limiter.usage(KEY), /use peek for an estimate, or coordination "central"/);
+
   await limiter.check({ ...KEY, plan: "pro" });
   assert.partialDeepStrictEqual(await limiter.usage(KEY), { plan: "pro", limits: [{ used: 1 }] });
   await close();

@@ -12,14 +12,19 @@ import {
 import { wrapStore } from "tidegate/internal";
 import { test } from "vitest";
 import { createManualTimer } from "../../support/manual-timer.ts";
-import { createHybridNodes, type HybridNodes, type HybridNodesOptions } from "./hybrid-nodes.ts";
+import {
+  COUNT_NODES_MS,
+  createHybridNodes,
+  type HybridNodes,
+  type HybridNodesOptions,
+} from "./hybrid-nodes.ts";
 
 const KEY = { policy: "api", key: "k" };
 const DAY = fixedWindow({ limit: 1_000, window: "1d" });
 
 async function createNodes(limits: Limit[], options: HybridNodesOptions = {}) {
   const nodes = createHybridNodes(limits, { maxOvershoot: 0.25 }, { count: 2, ...options });
-  await nodes.timer.advanceMs(3_500);
+  await nodes.timer.advanceMs(COUNT_NODES_MS);
   return nodes;
 }
 
@@ -36,10 +41,13 @@ async function runJob(
     internal: { timer },
     policies: { api: { limits, coordination: "hybrid", maxOvershoot: 0.25, minCredit } },
   });
-  await timer.advanceMs(3_500);
+  await timer.advanceMs(COUNT_NODES_MS);
+
   let allowed = 0;
-  for (let sent = 0; sent < 140; sent += 1)
-    allowed += Number((await job.check({ ...KEY, policy: "api" })).allowed);
+  for (let sent = 0; sent < 140; sent += 1) {
+    const decision = await job.check({ ...KEY, policy: "api" });
+    if (decision.allowed) allowed += 1;
+  }
   return allowed;
 }
 
@@ -54,8 +62,10 @@ for (const limits of [
   for (const minCredit of [0, 200])
     test(`killed jobs in a row stay within the overshoot: ${name}, minCredit ${minCredit}`, async () => {
       const nodes = await createNodes(limits, { count: 1 });
+
       let allowed = 0;
       for (let job = 0; job < 10; job += 1) allowed += await runJob(nodes, limits, minCredit);
+
       assert.ok(allowed > 1_000 && allowed <= 1_250, `${allowed}`);
       assert.equal(await runJob(nodes, limits, minCredit), 0);
       await nodes.close();
@@ -64,15 +74,18 @@ for (const limits of [
   for (const asList of [false, true])
     test(`the store and all nodes agree that a key is exhausted: ${name}${asList ? ", a list" : ""}`, async () => {
       const nodes = await createNodes(limits, { count: 3, asList });
+
       for (const node of [0, 1]) await nodes.check("k", 450, node);
       for (const node of [0, 1]) assert.equal((await nodes.check("k", 70, node)).source, "credit");
       await nodes.timer.advanceMs(1_000);
       assert.equal(await nodes.left(), 0, "the second debt exceeds the 30 units that were left");
+
       for (const node of [1, 2]) {
-        const { allowed, remaining, retryAfterMs } = await nodes.check("k", 1, node);
-        const peeked = await nodes.limiters[2]!.peek(KEY);
-        assert.deepEqual([allowed, remaining, retryAfterMs], [false, 0, peeked.retryAfterMs]);
+        const decision = await nodes.check("k", 1, node);
+        const { retryAfterMs } = await nodes.limiters[2]!.peek(KEY);
+        assert.partialDeepStrictEqual(decision, { allowed: false, remaining: 0, retryAfterMs });
       }
+
       await nodes.timer.advanceMs(10_000);
       assert.equal(await nodes.allowed(5), 0, "the first node's answer is too old");
       await nodes.close();
@@ -83,6 +96,8 @@ test("under a short limit, a new process has only the credit that its time has e
   const limits = [fixedWindow({ limit: 1_000, window: "1m" })];
   const nodes = await createNodes(limits, { count: 1 });
   await nodes.check("k", 1_000);
+
+  // The job has run for 3.5 of the 60 seconds in which it would earn a quarter of the limit.
   assert.equal(await runJob(nodes, limits), Math.floor((250 * 3.5) / 60));
   await nodes.close();
 });
@@ -90,6 +105,7 @@ test("under a short limit, a new process has only the credit that its time has e
 test("a busy key on one node gets exactly its limit, mostly from memory", async () => {
   const nodes = await createNodes([DAY]);
   nodes.store.calls.length = 0;
+
   assert.equal(await nodes.allowed(1_200), 1_000);
   assert.ok(nodes.store.calls.length < 60, `${nodes.store.calls.length} calls`);
   await nodes.close();
@@ -97,10 +113,12 @@ test("a busy key on one node gets exactly its limit, mostly from memory", async 
 
 test("the smallest debt is paid within a second, or after an outage", async () => {
   const nodes = await createNodes([DAY]);
+
   await nodes.check("k", 100);
   nodes.limiter.checkNow(KEY);
   await nodes.timer.advanceMs(1_000);
   assert.equal(await nodes.left(), 899);
+
   nodes.limiter.checkNow(KEY);
   nodes.store.set("down");
   await nodes.allowed(6, "other");
@@ -116,6 +134,7 @@ test("units beyond the limit free no credit, so minCredit does not raise each wi
   const nodes = createHybridNodes(limits, { maxOvershoot: 0.1, minCredit: 50 }, { count: 2 });
   // Time forgives nothing during a node's warm-up, which takes one window here.
   await nodes.timer.advanceMs(123_500);
+
   const onCredit = [];
   for (let window = 0; window < 4; window += 1) {
     await nodes.check("k", 90);
@@ -123,6 +142,7 @@ test("units beyond the limit free no credit, so minCredit does not raise each wi
     onCredit.push(await nodes.allowed(60));
     await nodes.timer.advanceMs(121_000);
   }
+
   // The first window earns nine of the ten units that seem left. Then each window forgives five.
   assert.deepEqual(onCredit, [9, 6, 5, 5]);
   await nodes.close();
@@ -131,11 +151,13 @@ test("units beyond the limit free no credit, so minCredit does not raise each wi
 test("a key that has exceeded its limit gets credit again after an upgrade", async () => {
   const daily = (limit: number) => [fixedWindow({ limit, window: "1d" })];
   const nodes = createHybridNodes(daily(100), {}, { count: 2 });
-  await nodes.timer.advanceMs(3_500);
+  await nodes.timer.advanceMs(COUNT_NODES_MS);
+
   await nodes.check("k", 40);
   await nodes.check("k", 60, 1);
   assert.equal((await nodes.check("k", 5)).source, "credit");
   await nodes.timer.advanceMs(1_000);
+
   nodes.limiter.setOverride("api", "k", { limits: daily(10_000) });
   await nodes.check("k", 100);
   assert.equal((await nodes.check("k")).source, "credit");

@@ -7,6 +7,10 @@ import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
 import { createHybridNodes } from "./hybrid-nodes.ts";
 
+const MAX_OVERSHOOT = 0.25;
+/** That share of the limits below, which all have 100 units. */
+const SAFE_MARGIN = 25;
+
 const KEY = { policy: "api", key: "k" };
 const bursts = fc.array(
   fc.record({
@@ -20,22 +24,27 @@ const bursts = fc.array(
 type Bursts = typeof bursts extends fc.Arbitrary<infer Value> ? Value : never;
 
 /** Sends only the requests after which an exact limiter has `margin` units left. Returns the number of denials. */
-async function denials(limit: Limit, steps: Bursts, margin: number): Promise<number> {
-  const nodes = createHybridNodes([limit], { maxOvershoot: 0.25 }, { count: 5 });
+async function countDenials(limit: Limit, steps: Bursts, margin: number): Promise<number> {
+  const nodes = createHybridNodes([limit], { maxOvershoot: MAX_OVERSHOOT }, { count: 5 });
   const exact = createLimiter<string>({
     clock: nodes.clock,
     policies: { api: { limits: [limit] } },
   });
   await nodes.timer.advanceMs(9_000);
+
   let denied = 0;
   for (const { node, cost, times, pauseMs } of steps) {
     for (let sent = 0; sent < times; sent += 1) {
-      if (exact.checkNow({ ...KEY, cost: 0 })!.remaining - cost < margin) break;
+      const { remaining } = exact.checkNow({ ...KEY, cost: 0 })!;
+      if (remaining - cost < margin) break;
+
       exact.checkNow({ ...KEY, cost });
-      if (!(await nodes.limiters[node]!.check({ ...KEY, cost })).allowed) denied += 1;
+      const { allowed } = await nodes.limiters[node]!.check({ ...KEY, cost });
+      if (!allowed) denied += 1;
     }
     await nodes.timer.advanceMs(pauseMs);
   }
+
   await nodes.close();
   return denied;
 }
@@ -49,7 +58,7 @@ for (const limit of [
 ]) {
   test(`a caller who leaves maxOvershoot of the limit unused is never denied: ${limit.algorithm}`, () =>
     fc.assert(
-      fc.property(bursts, async (steps) => (await denials(limit, steps, 25)) === 0),
+      fc.property(bursts, async (steps) => (await countDenials(limit, steps, SAFE_MARGIN)) === 0),
       { numRuns: sized(50) },
     ));
 }
@@ -62,6 +71,7 @@ test("debts that are paid in the next window deny only a caller who is closer th
     ...onAllNodes(1, 0),
     { node: 0, cost: 1, times: 100, pauseMs: 0 },
   ] as Bursts;
-  assert.equal(await denials(FIXED, steps, 25), 0);
-  assert.ok((await denials(FIXED, steps, 15)) > 0);
+
+  assert.equal(await countDenials(FIXED, steps, SAFE_MARGIN), 0);
+  assert.ok((await countDenials(FIXED, steps, 15)) > 0);
 });

@@ -1,3 +1,5 @@
+// Nodes allow requests on credit, and pay their debts to the store later: docs/design/credit.md.
+
 import assert from "node:assert/strict";
 import {
   calendarWindow,
@@ -7,7 +9,12 @@ import {
   tokenBucket,
 } from "tidegate";
 import { test } from "vitest";
-import { createHybridNodes, type HybridNodes, type HybridNodesOptions } from "./hybrid-nodes.ts";
+import {
+  COUNT_NODES_MS,
+  createHybridNodes,
+  type HybridNodes,
+  type HybridNodesOptions,
+} from "./hybrid-nodes.ts";
 
 const limits = [fixedWindow({ limit: 100, window: "1m" })];
 const KEY = { policy: "api", key: "k" };
@@ -40,13 +47,19 @@ for (const asList of [false, true]) {
 
   test(`a node pays in the background, before the credit runs out: ${kind}`, async () => {
     const nodes = await createNodes({}, { asList });
+
+    // A payment is due only when the debt exceeds 60 % of the credit.
     await nodes.allowed(6);
     await nodes.timer.advanceMs(100);
-    assert.deepEqual([(await nodes.check("k")).remaining, await nodes.left()], [93, 100]);
+    assert.equal((await nodes.check("k")).remaining, 93);
+    assert.equal(await nodes.left(), 100);
+
     await nodes.timer.advanceMs(100);
-    const { remaining, source } = await nodes.check("k", 10);
-    assert.deepEqual([remaining, source, await nodes.left()], [83, "credit", 93]);
-    assert.deepEqual([(await nodes.check("k")).source, await nodes.left()], ["store", 82]);
+    assert.partialDeepStrictEqual(await nodes.check("k", 10), { remaining: 83, source: "credit" });
+    assert.equal(await nodes.left(), 93);
+
+    assert.equal((await nodes.check("k")).source, "store");
+    assert.equal(await nodes.left(), 82);
     await nodes.close();
   });
 
@@ -54,11 +67,16 @@ for (const asList of [false, true]) {
     const nodes = await createNodes({}, { asList });
     await exhaust(nodes);
     nodes.store.calls.length = 0;
-    assert.deepEqual([await nodes.allowed(50), nodes.store.calls], [0, []]);
+
+    assert.equal(await nodes.allowed(50), 0);
+    assert.deepEqual(nodes.store.calls, []);
+
+    // The second window began 1.1 s ago.
     const { retryAfterMs } = await nodes.check("k");
     assert.equal(retryAfterMs, 58_900);
     await nodes.timer.advanceMs(500);
     assert.equal((await nodes.limiter.peek(KEY)).retryAfterMs, retryAfterMs - 500);
+
     assert.equal(await nodes.allowed(20, "k", 1), 10, "the credit of the other node");
     await nodes.close();
   });
@@ -66,11 +84,15 @@ for (const asList of [false, true]) {
   test(`in shadow mode, a denial is only reported, and takes nothing: ${kind}`, async () => {
     const nodes = await createNodes({ shadow: true }, { asList });
     await exhaust(nodes);
-    const { allowed, shadow, retryAfterMs, source } = await nodes.check("k", 2);
-    assert.deepEqual(
-      { allowed, shadow, retryAfterMs, source },
-      { allowed: true, shadow: true, retryAfterMs: 0, source: "credit" },
-    );
+
+    const decision = await nodes.check("k", 2);
+    assert.partialDeepStrictEqual(decision, {
+      allowed: true,
+      shadow: true,
+      retryAfterMs: 0,
+      source: "credit",
+    });
+
     await nodes.limiters[1]!.reset(KEY);
     await nodes.close();
     assert.equal(await nodes.left(), 93);
@@ -86,11 +108,13 @@ for (const asList of [false, true]) {
         { limits: [limit], maxOvershoot: 0.25 },
         { asList, count: 5 },
       );
+
       for (const cost of [1, 3, 1, 5]) {
         for (const node of [4, 3, 2, 1]) await nodes.allowed(40, "k", node);
         let decision = await nodes.check("k", cost);
         while (decision.allowed) decision = await nodes.check("k", cost);
         assert.ok(decision.retryAfterMs! <= decision.resetAfterMs);
+
         await nodes.timer.advanceMs(decision.retryAfterMs!);
         assert.ok((await nodes.check("k", cost)).allowed, `a cost of ${cost}`);
       }
@@ -104,6 +128,7 @@ for (const cluster of [false, true]) {
     const nodes = await createNodes({}, { cluster });
     nodes.limiter.setPolicy("exact", { limits: [calendarWindow({ limit: 25, per: "day" })] });
     const list = [KEY, { policy: "exact", key: "all" }];
+
     let allowed = 0;
     for (let round = 0; round < 4; round += 1) {
       const burst = Promise.all(Array.from({ length: 15 }, () => nodes.limiter.check(list)));
@@ -111,15 +136,20 @@ for (const cluster of [false, true]) {
       allowed += (await burst).filter((decision) => decision.allowed).length;
     }
     await nodes.close();
-    assert.deepEqual([allowed, await nodes.left()], [25, 75]);
+
+    assert.equal(allowed, 25);
+    assert.equal(await nodes.left(), 75);
   });
 }
 
 test("a list across slots is decided on credit", async () => {
   const nodes = await createNodes({}, { cluster: true });
   nodes.store.calls.length = 0;
+
   const { source } = await nodes.limiter.check([KEY, { ...KEY, key: "other" }]);
-  assert.deepEqual([source, nodes.store.calls], ["credit", []]);
+
+  assert.equal(source, "credit");
+  assert.deepEqual(nodes.store.calls, []);
   await nodes.close();
 });
 
@@ -128,9 +158,14 @@ test("a slow payment does not free the units that were allowed after it", async 
   const nodes = await createNodes({ limits: [tokenBucket({ capacity: 100, refill: "100/s" })] });
   const { limiter, store, timer } = nodes;
   store.delay = (answer) => timer.after(400, answer);
-  assert.ok(limiter.checkNow({ ...KEY, cost: 4 }) && limiter.checkNow({ ...KEY, cost: 4 }));
+
+  assert.ok(limiter.checkNow({ ...KEY, cost: 4 }));
+  assert.ok(limiter.checkNow({ ...KEY, cost: 4 }));
+
+  // The payment leaves after 100 ms, so its answer is now 1 ms away.
   await timer.advanceMs(499);
   assert.ok(limiter.checkNow({ ...KEY, cost: 6 }));
+
   store.delay = undefined;
   await timer.advanceMs(1);
   assert.equal(limiter.checkNow({ ...KEY, cost: 5 }), undefined);
@@ -141,7 +176,9 @@ test("a slow payment does not free the units that were allowed after it", async 
 test("a clock that is set back by an hour neither frees the credit nor takes it", async () => {
   const { limiter, clock, close } = await createNodes();
   limiter.checkNow({ ...KEY, cost: 6 });
+
   clock.setUs(clock.now() - 3_600_000_000);
+
   assert.equal(limiter.checkNow({ ...KEY, cost: 5 }), undefined);
   assert.ok(limiter.checkNow({ ...KEY, cost: 4 })?.allowed);
   await close();
@@ -150,6 +187,7 @@ test("a clock that is set back by an hour neither frees the credit nor takes it"
 test("close() ends even if the store hangs", async () => {
   const nodes = await createNodes();
   await nodes.allowed(3);
+
   nodes.store.set("hung");
   const closed = nodes.close();
   await nodes.timer.advanceMs(3_000);
@@ -161,6 +199,7 @@ test("a request that needs the store takes the due payments of other keys along"
   await nodes.allowed(8, "other");
   await nodes.timer.advanceMs(50);
   assert.equal(await nodes.left("other"), 100);
+
   await nodes.allowed(11);
   assert.equal(await nodes.left("other"), 92);
   await nodes.close();
@@ -170,17 +209,22 @@ test("close() pays all debts", async () => {
   const nodes = await createNodes();
   for (let key = 0; key < 1_000; key += 1)
     nodes.limiter.checkNow({ ...KEY, key: `${key}`, cost: 2 });
+
   await nodes.close();
-  assert.deepEqual([await nodes.left("0"), await nodes.left("999")], [98, 98]);
+
+  assert.equal(await nodes.left("0"), 98);
+  assert.equal(await nodes.left("999"), 98);
 });
 
 test("a payment without an answer is not sent again, and frees no credit", async () => {
   const nodes = await createNodes();
   await nodes.allowed(8);
+
   nodes.store.set("hung");
   await nodes.timer.advanceMs(200);
   nodes.store.set("up");
   nodes.store.thaw();
+
   assert.equal(nodes.limiter.checkNow({ ...KEY, cost: 3 }), undefined);
   await nodes.close();
   assert.equal(await nodes.left(), 92);
@@ -192,10 +236,13 @@ test("in an outage onStoreFailure decides, a denied key stays denied, and debts 
   await nodes.allowed(3, "quiet");
   nodes.store.set("down");
   await nodes.timer.advanceMs(2_000);
+
   await nodes.allowed(6, "other");
-  assert.deepEqual([(await nodes.check("quiet")).source, await nodes.allowed(5)], ["fail-open", 0]);
+  assert.equal((await nodes.check("quiet")).source, "fail-open");
+  assert.equal(await nodes.allowed(5), 0);
   await assert.rejects(nodes.limiter.refund(KEY), { code: "STORE_UNAVAILABLE" });
   assert.equal(await nodes.allowed(5), 0, "a refund that was not sent ends no denial");
+
   nodes.store.set("up");
   await nodes.timer.advanceMs(10_000);
   assert.equal((await nodes.check("quiet")).source, "credit");
@@ -214,6 +261,7 @@ test("a reset, a refund or a higher limit ends a denial", async () => {
   for (const change of changes) {
     const nodes = await createNodes();
     await exhaust(nodes);
+
     await change(nodes);
     assert.equal(await nodes.allowed(20), 20, String(change));
     await nodes.close();
@@ -223,10 +271,14 @@ test("a reset, a refund or a higher limit ends a denial", async () => {
 test("neither a reload nor another plan frees the credit", async () => {
   const nodes = await createNodes();
   await exhaust(nodes);
+
   nodes.limiter.setPolicy("api", { limits, plans: { a: limits, b: limits }, maxOvershoot: 0.2 });
   let allowed = 0;
-  for (const plan of "abababababababab")
-    allowed += Number((await nodes.limiter.check({ ...KEY, plan })).allowed);
+  for (const plan of "ab".repeat(8)) {
+    const decision = await nodes.limiter.check({ ...KEY, plan });
+    if (decision.allowed) allowed += 1;
+  }
+
   assert.equal(allowed, 0);
   await nodes.close();
 });
@@ -237,29 +289,32 @@ test("a faster plan neither pays nor forgives the debt of a slower one", async (
     limits: [tokenBucket({ capacity: 100, refill: "100/m" })],
     plans: { fast },
   });
+
   let allowed = 0;
   for (let round = 0; round < 60; round += 1) {
     allowed += await nodes.allowed(3);
     await nodes.limiter.check({ ...KEY, plan: "fast" });
     await nodes.timer.advanceMs(200);
   }
+
   // 100, a refill of 20, the credit, and two forgiven units.
   assert.ok(allowed >= 120 && allowed <= 132, `${allowed}`);
   await nodes.close();
 });
 
-for (const [cost, reached] of [
-  [1, 5],
-  [3, 5],
-  [5, 5],
-  [3, 1],
-  [10, 1],
-] as const) {
+for (const { cost, reached } of [
+  { cost: 1, reached: 5 },
+  { cost: 3, reached: 5 },
+  { cost: 5, reached: 5 },
+  { cost: 3, reached: 1 },
+  { cost: 10, reached: 1 },
+]) {
   test(`a polite caller's retries are allowed: a cost of ${cost}, on ${reached} of 5 nodes in turn`, async () => {
     const bucket = tokenBucket({ capacity: 100, refill: "10/s" });
     const nodes = await createNodes({ limits: [bucket], maxOvershoot: 0.25 }, { count: 5 });
     await nodes.check("k", 100);
     await nodes.allowed(5);
+
     let wasDenied = false;
     for (let sent = 0; sent < 100; sent += 1) {
       const { allowed, retryAfterMs } = await nodes.check("k", cost, sent % reached);
@@ -275,8 +330,8 @@ test("a debt that only reservations keep from being paid has a short wait", asyn
   const nodes = await createNodes();
   await nodes.limiters[1]!.reserve({ ...KEY, cost: 100 });
   await nodes.allowed(10);
-  const { onlyHeld, retryAfterMs } = await nodes.check("k");
-  assert.deepEqual([onlyHeld, retryAfterMs], [true, 1_100]);
+
+  assert.partialDeepStrictEqual(await nodes.check("k"), { onlyHeld: true, retryAfterMs: 1_100 });
   await nodes.close();
 });
 
@@ -290,7 +345,9 @@ test("remaining includes a request that the store has decided", async () => {
 test("block() is rejected, and names the override that holds", async () => {
   const nodes = await createNodes();
   const error = { code: "INVALID_REQUEST", message: /is "hybrid".*with an override.*"central"/ };
+
   await assert.rejects(nodes.limiter.block(KEY, "1h"), error);
+
   nodes.limiter.setOverride("api", "k", { blocked: true });
   assert.equal(await nodes.allowed(1), 0);
   await nodes.close();
@@ -300,9 +357,12 @@ test("a refund finds the debt, and an override with a quota is exact", async () 
   const nodes = await createNodes();
   await nodes.allowed(5);
   assert.equal((await nodes.limiter.refund({ ...KEY, cost: 2 })).remaining, 97);
-  for (const limiter of nodes.limiters)
+
+  for (const limiter of nodes.limiters) {
     limiter.setOverride("api", "w", { limits: [calendarWindow({ limit: 50, per: "day" })] });
-  assert.deepEqual([await nodes.allowed(60, "w"), await nodes.allowed(5, "w", 1)], [50, 0]);
+  }
+  assert.equal(await nodes.allowed(60, "w"), 50);
+  assert.equal(await nodes.allowed(5, "w", 1), 0);
   await nodes.close();
 });
 
@@ -310,8 +370,12 @@ test("if memory is full, new keys go to the store, and no debt is forgotten", as
   const nodes = await createNodes({}, { maxBytes: 100_000 });
   const checkNow = (key: string) => nodes.limiter.checkNow({ ...KEY, key });
   await nodes.allowed(10);
+
   for (let index = 0; index < 1_000; index += 1) checkNow(`${index}`);
-  assert.deepEqual([checkNow("new"), checkNow("k")], [undefined, undefined]);
+  assert.equal(checkNow("new"), undefined);
+  assert.equal(checkNow("k"), undefined);
+
+  // Time forgives the debts of one unit, which makes room.
   await nodes.timer.advanceMs(6_100);
   assert.equal(checkNow("new")?.allowed, true);
   await nodes.close();
@@ -323,6 +387,7 @@ test("a credit below one unit is reported once, and the limit is exact", async (
     onWarning: ({ message }: { message: string }) => void warnings.push(message),
   };
   const nodes = await createNodes({ maxOvershoot: 0.03 }, { count: 4, telemetry });
+
   assert.equal(await nodes.allowed(120), 100);
   assert.equal(warnings.length, 1);
   assert.match(warnings[0]!, /Policy api .* saves nothing.* 0.03 × 100 ÷ 4 is less than one unit/);
@@ -332,11 +397,15 @@ test("a credit below one unit is reported once, and the limit is exact", async (
 test("a decision on credit has the reset and the nearLimit of the limit that it names", async () => {
   const second = tokenBucket({ capacity: 20, refill: "20/s" });
   const nodes = createHybridNodes([...limits, second], { maxOvershoot: 0.5, nearLimit: 0.5 });
-  await nodes.timer.advanceMs(3_500);
-  const { limit, remaining, resetAfterMs, nearLimit } = await nodes.check("k", 10);
-  assert.deepEqual(
-    { limit, remaining, resetAfterMs, nearLimit },
-    { limit: 20, remaining: 10, resetAfterMs: 500, nearLimit: true },
-  );
+  await nodes.timer.advanceMs(COUNT_NODES_MS);
+
+  const decision = await nodes.check("k", 10);
+
+  assert.partialDeepStrictEqual(decision, {
+    limit: 20,
+    remaining: 10,
+    resetAfterMs: 500,
+    nearLimit: true,
+  });
   await nodes.close();
 });

@@ -1,16 +1,19 @@
+// How much credit a node gives, how often it pays, and how fast time forgives a debt.
+
 import assert from "node:assert/strict";
 import { fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
 import { test } from "vitest";
-import { createHybridNodes } from "./hybrid-nodes.ts";
+import { COUNT_NODES_MS, createHybridNodes } from "./hybrid-nodes.ts";
 
 const KEY = { policy: "api", key: "k" };
 const perMinute = (limit: number) => [fixedWindow({ limit, window: "1m" })];
 
-/** Creates one of `count` nodes. */
+/** Creates one of `count` nodes, and lets a window pass, so that it has its whole credit. */
 async function createNode(count: number, settings: Partial<PolicyOptions>) {
   const nodes = createHybridNodes(perMinute(100), { maxOvershoot: 0.25, ...settings });
   nodes.store.nodes = count;
   await nodes.timer.advanceMs(61_000);
+
   /** Returns the number of requests that memory allows at once. */
   const useCredit = (request = {}) => {
     let allowed = 0;
@@ -24,21 +27,25 @@ test("minCredit is the smallest credit under plans and overrides, but no more th
   const overrides = [{ key: "small", limits: perMinute(3) }];
   const plans = { large: perMinute(4_000) };
   const node = await createNode(100, { minCredit: 5, plans, overrides });
-  const requests = [{}, { key: "small" }, { key: "other", plan: "large" }];
-  assert.deepEqual(requests.map(node.useCredit), [5, 3, 10]);
+
+  assert.equal(node.useCredit(), 5);
+  assert.equal(node.useCredit({ key: "small" }), 3);
+  assert.equal(node.useCredit({ key: "other", plan: "large" }), 10);
   await node.close();
 });
 
 test("with minCredit, the default interval grows beyond five nodes", async () => {
-  for (const [count, settings, intervalMs] of [
-    [2, { minCredit: 5 }, 100],
-    [100, { minCredit: 5 }, 2_000],
-    [20, { maxOvershoot: 1 }, 100],
-  ] as const) {
+  for (const { count, settings, intervalMs } of [
+    { count: 2, settings: { minCredit: 5 }, intervalMs: 100 },
+    { count: 100, settings: { minCredit: 5 }, intervalMs: 2_000 },
+    { count: 20, settings: { maxOvershoot: 1 }, intervalMs: 100 },
+  ]) {
     const node = await createNode(count, settings);
     const debt = node.useCredit();
+
     await node.timer.advanceMs(intervalMs - 1);
     assert.equal(await node.left(), 100);
+
     await node.timer.advanceMs(1);
     assert.equal(await node.left(), 100 - debt);
     await node.close();
@@ -51,22 +58,26 @@ test("the default credit is a quarter of the limit, divided by the nodes", async
     {},
     { count: 5 },
   );
-  await nodes.timer.advanceMs(3_500);
-  const check = (cost: number) => nodes.limiter.checkNow({ policy: "api", key: "k", cost })?.source;
-  assert.deepEqual([check(11), check(10)], [undefined, "credit"]);
+  await nodes.timer.advanceMs(COUNT_NODES_MS);
+  const sourceFor = (cost: number) => nodes.limiter.checkNow({ ...KEY, cost })?.source;
+
+  assert.equal(sourceFor(11), undefined);
+  assert.equal(sourceFor(10), "credit");
   await nodes.close();
 });
 
 test("wrong settings are rejected", () => {
-  const wrong: [Partial<PolicyOptions>, RegExp][] = [
+  const wrong: [settings: Partial<PolicyOptions>, message: RegExp][] = [
     [{ maxOvershoot: 0 }, /api.maxOvershoot must be a number above 0.*"central"/],
     [{ maxOvershoot: 1.5 }, /at most 1/],
     [{ minCredit: 1.5 }, /minCredit must be a whole number/],
     [{ blockFor: "1m" }, /applies to coordination "central"/],
     [{ coordination: "central", maxOvershoot: 0.25 }, /applies to coordination "hybrid"/],
   ];
+
   for (const [settings, message] of wrong)
     assert.throws(() => createHybridNodes(undefined, settings), message);
+
   assert.throws(
     () => createHybridNodes(undefined, {}, { store: undefined, clock: undefined }),
     /store/,
@@ -76,8 +87,11 @@ test("wrong settings are rejected", () => {
 test("time forgives a debt at the rate of the slowest limit", async () => {
   const limits = [tokenBucket({ capacity: 100, refill: "100/s" }), ...perMinute(100)];
   const node = await createNode(5, { limits });
+
   await node.allowed(3);
   await node.timer.advanceMs(12_100);
+
+  // A credit of 5, less the debt, plus the unit that a fifth of a minute has forgiven.
   assert.equal(node.useCredit(), 5 - 3 + 1);
   await node.close();
 });
@@ -85,14 +99,18 @@ test("time forgives a debt at the rate of the slowest limit", async () => {
 test("a key that was just denied does not send its requests past its next payment", async () => {
   const limits = [tokenBucket({ capacity: 100, refill: "10/s" })];
   const node = await createNode(5, { limits, timeout: "1s" });
+
   await node.check("k", 100);
   assert.equal(await node.allowed(10), 5);
+
   await node.timer.advanceMs(1_000);
   assert.equal(node.useCredit(), 5, "the second payment was accepted");
+
   node.store.set("hung");
   await node.timer.advanceMs(100);
   const { allowed, retryAfterMs } = node.limiter.checkNow(KEY)!;
   assert.equal(allowed, false);
+
   node.store.set("up");
   node.store.thaw();
   await node.timer.advanceMs(retryAfterMs!);

@@ -34,11 +34,16 @@ export interface HybridNodes {
 
 /** Options of the nodes. */
 export interface HybridNodesOptions extends Partial<LimiterOptions> {
+  /** The number of nodes. */
   readonly count?: number;
+  /** Whether the store behaves like a Redis Cluster. */
   readonly cluster?: boolean;
   /** Whether `check` sends a list: its key and a second one, at the same cost. */
   readonly asList?: boolean;
 }
+
+/** After this time, new nodes are certain of their number. They give no credit before. */
+export const COUNT_NODES_MS = 3_500;
 
 /** A thousand units. A hundred of them return every second. */
 export const BUCKET = tokenBucket({ capacity: 1_000, refill: "100/s" });
@@ -54,6 +59,7 @@ export function createHybridNodes(
   const timer = createManualTimer(clock);
   const store = createFaultyStore(clock, { cluster });
   store.nodes = count;
+
   const limiters = Array.from({ length: count }, () => {
     return createLimiter({
       store: wrapStore(store),
@@ -70,6 +76,7 @@ export function createHybridNodes(
     });
   });
   const limiter = limiters[0]!;
+
   const check = async (key: string, cost = 1, node = 0) => {
     const request = { policy: "api", key, cost };
     const answer = limiters[node]!.check(
@@ -78,12 +85,15 @@ export function createHybridNodes(
     await settled();
     return answer;
   };
+
+  // Reads the store directly, so it sees only what the nodes have paid.
   const central = createLimiter({
     store: wrapStore(store),
     clock,
     internal: { timer },
     policies: { api: { limits } },
   });
+
   return {
     limiters,
     limiter,

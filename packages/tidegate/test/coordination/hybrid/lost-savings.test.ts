@@ -1,3 +1,5 @@
+// The warnings for policies and traffic for which "hybrid" saves few calls of the store, or none.
+
 import assert from "node:assert/strict";
 import {
   calendarWindow,
@@ -10,6 +12,7 @@ import {
 import { test } from "vitest";
 import {
   BUCKET,
+  COUNT_NODES_MS,
   createHybridNodes,
   type HybridNodes,
   type HybridNodesOptions,
@@ -22,19 +25,21 @@ const month = [calendarWindow({ limit: 9, per: "month" })];
 type Call = (limiter: Limiter) => Promise<unknown>;
 const check: Call = (limiter) => limiter.check(KEY);
 
+/** Makes the call three times on one of five nodes. Returns the warnings, each as its code and message. */
 async function warningsOf(settings: Partial<PolicyOptions>, call: Call): Promise<string[]> {
   const warnings: string[] = [];
   const nodes = createHybridNodes([BUCKET], settings, {
     telemetry: { onWarning: ({ code, message }) => void warnings.push(`${code} ${message}`) },
   });
   nodes.store.nodes = 5;
-  await nodes.timer.advanceMs(3_500);
+  await nodes.timer.advanceMs(COUNT_NODES_MS);
+
   for (let sent = 0; sent < 3; sent += 1) await call(nodes.limiter);
   await nodes.close();
   return warnings;
 }
 
-const CASES: [string, Partial<PolicyOptions>, Call, RegExp][] = [
+const CASES: [name: string, settings: Partial<PolicyOptions>, call: Call, warning: RegExp][] = [
   ["a quota", { limits: month }, check, /NO_SAVING Policy api .* calendar-window limit of 9/],
   [
     "such a plan in a list",
@@ -52,6 +57,7 @@ const CASES: [string, Partial<PolicyOptions>, Call, RegExp][] = [
 for (const [name, settings, call, expected] of CASES)
   test(`a lost saving is reported once: ${name}`, async () => {
     const warnings = await warningsOf(settings, call);
+
     assert.equal(warnings.length, 1);
     assert.match(warnings[0]!, expected);
   });
@@ -83,7 +89,7 @@ const quietUsers: Traffic = async (nodes, minute) => {
 /** Each minute, a new user sends ten requests in a row. */
 const bursts: Traffic = (nodes, minute) => nodes.allowed(10, `${minute}`);
 
-/** Runs the traffic on one of five new nodes, for a little longer than one sample. */
+/** Runs the traffic on one of five new nodes, for a little longer than the 30 minutes of a sample. */
 async function measureWarnings(
   settings: Partial<PolicyOptions>,
   traffic: Traffic,
@@ -99,7 +105,7 @@ async function measureWarnings(
     },
   });
   nodes.store.nodes = 5;
-  await nodes.timer.advanceMs(3_500);
+  await nodes.timer.advanceMs(COUNT_NODES_MS);
 
   for (let minute = 0; minute < 32; minute += 1) {
     await traffic(nodes, minute);
@@ -117,7 +123,12 @@ const MINUTE_AND_DAY = [
 ];
 const QUARTER_HOUR = [fixedWindow({ limit: 100, window: "15m" })];
 
-const LOW_SAVINGS: [string, Partial<PolicyOptions>, Traffic, RegExp][] = [
+const LOW_SAVINGS: [
+  name: string,
+  settings: Partial<PolicyOptions>,
+  traffic: Traffic,
+  warning: RegExp,
+][] = [
   ["bursts on a credit of one unit", { limits: BUCKET_OF_20 }, bursts, /credit of 1 .* minCredit/],
   [
     "60 a minute and 1,000 a day",
@@ -165,7 +176,7 @@ const withOutage: Traffic = async (nodes, minute) => {
   await bursts(nodes, minute);
 };
 
-const GOOD_SAVINGS: [string, Partial<PolicyOptions>, Traffic][] = [
+const GOOD_SAVINGS: [name: string, settings: Partial<PolicyOptions>, traffic: Traffic][] = [
   ["quiet users on a credit of one unit", { limits: BUCKET_OF_20 }, quietUsers],
   ["bursts with the advised minCredit", { limits: BUCKET_OF_20, minCredit: 5 }, bursts],
   ["the warm-up of 100 in 15 minutes", { limits: QUARTER_HOUR }, quietUsers],

@@ -3,8 +3,16 @@
 import assert from "node:assert/strict";
 import { limitLanguageModel, limitModelFetch } from "tidegate/ai";
 import { describe, it } from "vitest";
-
-import { CHAT, MESSAGES, said, setUp, sse, streamed, usage } from "./support.ts";
+import {
+  CHAT,
+  DEFAULT_OUTPUT_TOKENS,
+  MESSAGES,
+  said,
+  setUp,
+  sse,
+  streamed,
+  usage,
+} from "./support.ts";
 
 const START = {
   type: "message_start",
@@ -19,30 +27,35 @@ const image = {
   image_url: { url: `data:image/png;base64,${"A".repeat(100_000)}` },
 };
 
-/** The path, the request, the response, and then the input, uncached input, output and money. */
-const CHARGES: Record<string, [string, object, string | object, number[]]> = {
-  "OpenAI's cache, inside its input": [
-    CHAT,
-    {},
-    {
+interface Charge {
+  readonly path?: string;
+  readonly request?: object;
+  /** A string is sent as a stream, and an object as JSON. */
+  readonly response: string | object;
+  readonly charged: { input: number; uncachedInput: number; output: number; microdollars: number };
+}
+
+// Estimates are 7 tokens for a text, 1,600 for an image, and 10 for an answer without a maximum.
+// A token costs 1 microdollar as input and 10 as output. support.ts has the prices of the cache.
+const CHARGES: Record<string, Charge> = {
+  "OpenAI's cache, inside its input": {
+    response: {
       usage: {
         prompt_tokens: 100,
         completion_tokens: 2,
         prompt_tokens_details: { cached_tokens: 30, cache_write_tokens: 10 },
       },
     },
-    [100, 70, 2, 103],
-  ],
-  "Anthropic's cache, beside its input, and cumulative deltas": [
-    MESSAGES,
-    {},
-    sse(START, delta(4), delta(9, "end_turn")),
-    [50, 20, 9, 113],
-  ],
-  "long writes to the cache, and iterations outside the totals": [
-    MESSAGES,
-    {},
-    {
+    charged: { input: 100, uncachedInput: 70, output: 2, microdollars: 103 },
+  },
+  "Anthropic's cache, beside its input, and cumulative deltas": {
+    path: MESSAGES,
+    response: sse(START, delta(4), delta(9, "end_turn")),
+    charged: { input: 50, uncachedInput: 20, output: 9, microdollars: 113 },
+  },
+  "long writes to the cache, and iterations outside the totals": {
+    path: MESSAGES,
+    response: {
       type: "message",
       usage: {
         input_tokens: 1,
@@ -56,50 +69,50 @@ const CHARGES: Record<string, [string, object, string | object, number[]]> = {
         })),
       },
     },
-    [26, 26, 3, 65],
-  ],
-  "an embedding": ["/v1/embeddings?version=1", {}, { usage: { prompt_tokens: 9 } }, [9, 9, 0, 9]],
-  "the reported input of a cut stream": [
-    MESSAGES,
-    { max_tokens: 60 },
-    sse(START),
-    [50, 20, 60, 623],
-  ],
-  "the maximum times n, without usage": [
-    CHAT,
-    { max_tokens: 20, n: 3 },
-    sse(said("a")),
-    [7, 7, 60, 607],
-  ],
-  "the estimate, for a usage of zeros": [CHAT, { max_tokens: 20 }, usage(0, 0), [7, 7, 20, 207]],
-  "the estimate, for a usage so far": [
-    CHAT,
-    { max_tokens: 20 },
-    sse({ ...usage(5, 1), ...said("a") }),
-    [5, 5, 20, 205],
-  ],
-  "the default, for a maximum that is invalid or of another API": [
-    CHAT,
-    { max_tokens: -1, n: 0, max_output_tokens: 1 },
-    "",
-    [7, 7, 10, 107],
-  ],
-  "the text that arrived, if it exceeds the default": [
-    CHAT,
-    {},
-    sse(said("a"), said("b")),
-    [7, 7, 14, 147],
-  ],
-  "the text that arrived, if the server ignores the maximum": [
-    CHAT,
-    { max_completion_tokens: 1 },
-    sse(said("a"), said("b")),
-    [7, 7, 14, 147],
-  ],
-  "text in any field of a delta, but not its role": [
-    CHAT,
-    {},
-    sse(
+    charged: { input: 26, uncachedInput: 26, output: 3, microdollars: 65 },
+  },
+  "an embedding": {
+    path: "/v1/embeddings?version=1",
+    response: { usage: { prompt_tokens: 9 } },
+    charged: { input: 9, uncachedInput: 9, output: 0, microdollars: 9 },
+  },
+  "the reported input of a cut stream": {
+    path: MESSAGES,
+    request: { max_tokens: 60 },
+    response: sse(START),
+    charged: { input: 50, uncachedInput: 20, output: 60, microdollars: 623 },
+  },
+  "the maximum times n, without usage": {
+    request: { max_tokens: 20, n: 3 },
+    response: sse(said("a")),
+    charged: { input: 7, uncachedInput: 7, output: 60, microdollars: 607 },
+  },
+  "the estimate, for a usage of zeros": {
+    request: { max_tokens: 20 },
+    response: usage(0, 0),
+    charged: { input: 7, uncachedInput: 7, output: 20, microdollars: 207 },
+  },
+  "the estimate, for a usage so far": {
+    request: { max_tokens: 20 },
+    response: sse({ ...usage(5, 1), ...said("a") }),
+    charged: { input: 5, uncachedInput: 5, output: 20, microdollars: 205 },
+  },
+  "the default, for a maximum that is invalid or of another API": {
+    request: { max_tokens: -1, n: 0, max_output_tokens: 1 },
+    response: "",
+    charged: { input: 7, uncachedInput: 7, output: 10, microdollars: 107 },
+  },
+  "the text that arrived, if it exceeds the default": {
+    response: sse(said("a"), said("b")),
+    charged: { input: 7, uncachedInput: 7, output: 14, microdollars: 147 },
+  },
+  "the text that arrived, if the server ignores the maximum": {
+    request: { max_completion_tokens: 1 },
+    response: sse(said("a"), said("b")),
+    charged: { input: 7, uncachedInput: 7, output: 14, microdollars: 147 },
+  },
+  "text in any field of a delta, but not its role": {
+    response: sse(
       ...[
         { role: "assistant" },
         { reasoning: "a" },
@@ -107,50 +120,59 @@ const CHARGES: Record<string, [string, object, string | object, number[]]> = {
         { tool_calls: [{}, { function: { arguments: "a" } }] },
       ].map((delta) => ({ choices: [{ delta }] })),
     ),
-    [7, 7, 21, 217],
-  ],
-  "a final usage beside an empty delta": [
-    CHAT,
-    {},
-    sse({ choices: [{ delta: {}, finish_reason: "stop" }] }, { ...usage(5, 2), ...said("") }),
-    [5, 5, 2, 25],
-  ],
-  "the maximum for each prompt of a list": [
-    "/v1/completions",
-    { prompt: ["a", "b", "c"], max_tokens: 20 },
-    "",
-    [7, 7, 60, 607],
-  ],
-  "a path that fetch shortens": [`${CHAT}/x/..`, {}, usage(5, 2), [5, 5, 2, 25]],
-  "a fixed amount for an image": [
-    CHAT,
-    { messages: [{ content: [image] }] },
-    "",
-    [1_607, 1_607, 10, 1_707],
-  ],
+    charged: { input: 7, uncachedInput: 7, output: 21, microdollars: 217 },
+  },
+  "a final usage beside an empty delta": {
+    response: sse(
+      { choices: [{ delta: {}, finish_reason: "stop" }] },
+      { ...usage(5, 2), ...said("") },
+    ),
+    charged: { input: 5, uncachedInput: 5, output: 2, microdollars: 25 },
+  },
+  "the maximum for each prompt of a list": {
+    path: "/v1/completions",
+    request: { prompt: ["a", "b", "c"], max_tokens: 20 },
+    response: "",
+    charged: { input: 7, uncachedInput: 7, output: 60, microdollars: 607 },
+  },
+  "a path that fetch shortens": {
+    path: `${CHAT}/x/..`,
+    response: usage(5, 2),
+    charged: { input: 5, uncachedInput: 5, output: 2, microdollars: 25 },
+  },
+  "a fixed amount for an image": {
+    request: { messages: [{ content: [image] }] },
+    response: "",
+    charged: { input: 1_607, uncachedInput: 1_607, output: 10, microdollars: 1_707 },
+  },
 };
 
 describe("charges", () => {
-  for (const [name, [path, body, answer, expected]] of Object.entries(CHARGES))
+  for (const [name, { path, request, response, charged }] of Object.entries(CHARGES)) {
     it(name, async (t) => {
       const { call, inUse } = setUp(t, { defaultOutputTokens: 10 });
-      const text = typeof answer === "string" ? answer : JSON.stringify(answer);
-      const bytes = ReadableStream.from([...Buffer.from(text)].map((byte) => Uint8Array.of(byte)));
-      const response = await call(
-        () => (text === answer ? streamed(bytes) : new Response(bytes)),
-        body,
-        path,
+      const isStream = typeof response === "string";
+      const text = isStream ? response : JSON.stringify(response);
+      const byteByByte = ReadableStream.from(
+        [...Buffer.from(text)].map((byte) => Uint8Array.of(byte)),
       );
-      assert.equal(await response.text(), text);
-      assert.deepEqual(Object.values(await inUse()), [...expected, 0]);
+      const respond = () => (isStream ? streamed(byteByByte) : new Response(byteByByte));
+
+      const received = await call(respond, request, path);
+
+      assert.equal(await received.text(), text);
+      assert.deepEqual(await inUse(), { ...charged, streams: 0 });
     });
+  }
 
   it("East Asian characters at about three times the others", async (t) => {
     const { budget, inUse } = setUp(t);
     const { countTokens: _, ...rest } = budget;
     const send = limitModelFetch({ ...rest, fetch: async () => streamed("") });
     const body = JSON.stringify({ model: "m", input: `${"人".repeat(1_000)}${"a".repeat(1_000)}` });
+
     await (await send("http://model.test/v1/responses", { method: "POST", body })).text();
+
     assert.equal((await inUse()).input, 1_056);
   });
 
@@ -167,21 +189,26 @@ describe("charges", () => {
   ] as const)
     it(`a file's type in ${name} as ${isText ? "text" : "a file"}`, async (t) => {
       const { call, inUse } = setUp(t, { countTokens: ({ length }) => length });
+
       await (await call(() => streamed(""), body)).text();
+
       const { input = 0 } = await inUse();
-      assert.ok(isText ? input > 10_000 : input > 1_600 && input < 1_700, `${input}`);
+      if (isText) assert.ok(input > text.length, `${input}`);
+      else assert.ok(input > 1_600 && input < 1_700, `${input}`);
     });
 
   it("no tokens if the provider is not reached, and the estimate after a timeout", async (t) => {
     const { call, inUse } = setUp(t);
     const failure = new TypeError("fetch failed", { cause: { code: "ECONNREFUSED" } });
+
     await assert.rejects(
       call(() => assert.fail(failure)),
       failure,
     );
     assert.equal((await inUse()).output, 0);
+
     await call(() => new Response("", { status: 504 }));
-    assert.equal((await inUse()).output, 4_096);
+    assert.equal((await inUse()).output, DEFAULT_OUTPUT_TOKENS);
   });
 
   it("an advisor's tokens, which the AI SDK has only in its raw usage", async (t) => {
@@ -194,11 +221,13 @@ describe("charges", () => {
     const doGenerate = async () => ({
       usage: { inputTokens: { total: 1 }, outputTokens: { total: 2 }, raw },
     });
+
     await limitLanguageModel(budget).wrapGenerate({
       doGenerate,
       params: {},
       model: { modelId: "m" },
     });
+
     assert.equal((await inUse()).output, 42);
   });
 });
@@ -208,6 +237,9 @@ it("an estimate is not lowered to a limit of 0", async (t) => {
   limiter.setPolicy("user", {
     limits: [{ algorithm: "calendar-window", unit: "output", limit: 0, per: "month" }],
   });
+
   const { status, headers } = await call(() => Response.json({}));
-  assert.deepEqual([status, headers.get("x-should-retry")], [429, "false"]);
+
+  assert.equal(status, 429);
+  assert.equal(headers.get("x-should-retry"), "false");
 });

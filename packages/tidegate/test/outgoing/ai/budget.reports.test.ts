@@ -8,7 +8,16 @@ import {
   type TokenUsage,
 } from "tidegate/ai";
 import { describe, it } from "vitest";
-import { CHAT, MESSAGES, said, setUp, sse, streamed, usage } from "./support.ts";
+import {
+  CHAT,
+  DEFAULT_OUTPUT_TOKENS,
+  MESSAGES,
+  said,
+  setUp,
+  sse,
+  streamed,
+  usage,
+} from "./support.ts";
 
 /** Each word of the answers is one token, and each prompt is estimated at 10. */
 const countTokens = (text: string) => (text.startsWith("{") ? 10 : text.split("sea").length - 1);
@@ -22,6 +31,7 @@ const reported = (fields: object) => ({
   usage: { prompt_tokens: 100, completion_tokens: 10, ...fields },
 });
 const timings = (prompt_n: number, predicted_n: number) => ({ cache_n: 0, prompt_n, predicted_n });
+/** A whole stream of four tokens. */
 const PLAIN = [...spoken(4), ended()];
 
 interface Row {
@@ -29,10 +39,11 @@ interface Row {
   readonly body?: object;
   /** A list is a stream. */
   readonly answer: object;
-  readonly charged: [input: number, output: number, microdollars?: number];
+  readonly charged: { input: number; output: number; microdollars?: number };
   readonly warnings?: string[];
 }
 
+/** A row whose answer reports no usage. If it is whole, it pays 1.5 times the counted tokens: 15 for the prompt. */
 const withoutUsage = (body: object, answer: object, charged: Row["charged"]): Row => ({
   body,
   answer,
@@ -41,85 +52,125 @@ const withoutUsage = (body: object, answer: object, charged: Row["charged"]): Ro
 });
 
 const ROWS: Record<string, Row> = {
-  "a whole stream without usage pays its text and a half": withoutUsage({}, PLAIN, [15, 6]),
+  "a whole stream without usage pays its text and a half": withoutUsage({}, PLAIN, {
+    input: 15,
+    output: 6,
+  }),
   "so does a body with a usage of zeros and no finish reason": withoutUsage(
     {},
     { ...usage(0, 0), choices: [{ message: { content: words(4) }, finish_reason: null }] },
-    [15, 6],
+    { input: 15, output: 6 },
   ),
-  "so does a whole body": withoutUsage({}, { choices: [answer({ content: words(4) })] }, [15, 6]),
-  "the margin ends at the maximum": withoutUsage({ max_tokens: 5 }, PLAIN, [15, 5]),
-  "each event is a token at least": withoutUsage({}, [said("1"), said("2"), ended()], [15, 2]),
+  "so does a whole body": withoutUsage(
+    {},
+    { choices: [answer({ content: words(4) })] },
+    { input: 15, output: 6 },
+  ),
+  "the margin ends at the maximum": withoutUsage({ max_tokens: 5 }, PLAIN, {
+    input: 15,
+    output: 5,
+  }),
+  "each event is a token at least": withoutUsage({}, [said("1"), said("2"), ended()], {
+    input: 15,
+    output: 2,
+  }),
   "an answer that its maximum ended has used it": withoutUsage(
     { max_tokens: 50 },
     [...spoken(4), ended("length")],
-    [15, 50],
+    { input: 15, output: 50 },
   ),
-  "but not the default of the estimate": withoutUsage({}, [...spoken(4), ended("length")], [15, 6]),
-  "a cut stream keeps the estimate": withoutUsage({}, spoken(4), [10, 4_096]),
-  "also with an empty list of prompts": withoutUsage({ prompt: [] }, spoken(4), [10, 4_096]),
-  "or with a fraction of an answer": withoutUsage({ n: 0.001 }, spoken(4), [10, 4_096]),
-  "so does an error after the end": withoutUsage({}, [...PLAIN, { error: {} }], [10, 4_096]),
-  "so does a request for reasoning": withoutUsage({ reasoning_effort: "low" }, PLAIN, [15, 4_096]),
-  "but not one against it": withoutUsage({ thinking: { type: "disabled" } }, PLAIN, [15, 6]),
+  "but not the default of the estimate": withoutUsage({}, [...spoken(4), ended("length")], {
+    input: 15,
+    output: 6,
+  }),
+  "a cut stream keeps the estimate": withoutUsage({}, spoken(4), {
+    input: 10,
+    output: DEFAULT_OUTPUT_TOKENS,
+  }),
+  "also with an empty list of prompts": withoutUsage({ prompt: [] }, spoken(4), {
+    input: 10,
+    output: DEFAULT_OUTPUT_TOKENS,
+  }),
+  "or with a fraction of an answer": withoutUsage({ n: 0.001 }, spoken(4), {
+    input: 10,
+    output: DEFAULT_OUTPUT_TOKENS,
+  }),
+  "so does an error after the end": withoutUsage({}, [...PLAIN, { error: {} }], {
+    input: 10,
+    output: DEFAULT_OUTPUT_TOKENS,
+  }),
+  "so does a request for reasoning": withoutUsage({ reasoning_effort: "low" }, PLAIN, {
+    input: 15,
+    output: DEFAULT_OUTPUT_TOKENS,
+  }),
+  "but not one against it": withoutUsage({ thinking: { type: "disabled" } }, PLAIN, {
+    input: 15,
+    output: 6,
+  }),
   "a model that hides its reasoning keeps the estimate": withoutUsage(
     {},
     [{ model: "gpt-5.2" }, ...PLAIN],
-    [15, 4_096],
+    { input: 15, output: DEFAULT_OUTPUT_TOKENS },
   ),
-  "an older one of its family does not": withoutUsage({}, [{ model: "gpt-4o" }, ...PLAIN], [15, 6]),
-  "a report without the input": withoutUsage({}, usage(0, 8), [15, 8]),
+  "an older one of its family does not": withoutUsage({}, [{ model: "gpt-4o" }, ...PLAIN], {
+    input: 15,
+    output: 6,
+  }),
+  "a report without the input": withoutUsage({}, usage(0, 8), { input: 15, output: 8 }),
   "reasoning beside the completion": {
     answer: reported({ completion_tokens_details: { reasoning_tokens: 2_000 } }),
-    charged: [100, 2_010, 20_200],
+    charged: { input: 100, output: 2_010, microdollars: 20_200 },
   },
   "reasoning only in the total": {
     answer: reported({ total_tokens: 2_110 }),
-    charged: [100, 2_010],
+    charged: { input: 100, output: 2_010 },
   },
   "short reasoning beside the completion": {
     answer: reported({ total_tokens: 115, reasoning_tokens: 5 }),
-    charged: [100, 15],
+    charged: { input: 100, output: 15 },
   },
   "reasoning inside the completion": {
     answer: reported({ total_tokens: 110, completion_tokens_details: { reasoning_tokens: 10 } }),
-    charged: [100, 10],
+    charged: { input: 100, output: 10 },
   },
   "a cache outside the prompt is no reasoning": {
     answer: reported({ total_tokens: 160, cache_read_input_tokens: 50 }),
-    charged: [150, 10, 205],
+    charged: { input: 150, output: 10, microdollars: 205 },
   },
   ...Object.fromEntries(
     ["cached_tokens", "prompt_cache_hit_tokens", "num_cached_tokens"].map((name) => [
       `a cache under the name ${name}`,
-      { answer: reported({ [name]: 50 }), charged: [100, 10, 155] },
+      { answer: reported({ [name]: 50 }), charged: { input: 100, output: 10, microdollars: 155 } },
     ]),
   ),
   "a usage inside the last choice": {
     answer: [...spoken(4), ended("stop", usage(5, 4))],
-    charged: [5, 4],
+    charged: { input: 5, output: 4 },
   },
   "a usage inside the last choice of each answer": {
     answer: [0, 1].map((index) => ended("stop", { index, ...usage(5, 4) })),
-    charged: [5, 8],
+    charged: { input: 5, output: 8 },
   },
-  "a usage inside x_groq": { answer: [{ ...ended(), x_groq: usage(5, 4) }], charged: [5, 4] },
+  "a usage inside x_groq": {
+    answer: [{ ...ended(), x_groq: usage(5, 4) }],
+    charged: { input: 5, output: 4 },
+  },
   "an embedding with only a total": {
     path: "/v1/embeddings",
     answer: { usage: { total_tokens: 9 } },
-    charged: [9, 0],
+    charged: { input: 9, output: 0 },
   },
   "timings so far are not added up": {
     answer: [
       { ...said("sea "), timings: timings(5, 1) },
       { ...ended(), timings: timings(5, 2) },
     ],
-    charged: [5, 2],
+    charged: { input: 5, output: 2 },
   },
   "a stream that is cut after the first of its answers": withoutUsage(
     { n: 2, max_tokens: 50 },
     [{ choices: [{ index: 1, delta: {} }] }, { error: {} }, { ...ended(), timings: timings(5, 1) }],
-    [5, 100],
+    { input: 5, output: 100 },
   ),
   "the usage of one of four answers": {
     body: { n: 4, max_tokens: 100 },
@@ -127,13 +178,13 @@ const ROWS: Record<string, Row> = {
       ...usage(5, 100),
       choices: [0, 1, 2, 3].map((index) => answer({ content: words(100) }, index)),
     },
-    charged: [5, 400],
+    charged: { input: 5, output: 400 },
     warnings: ["WRONG_USAGE"],
   },
   "a usage that exceeds the timings of one answer": {
     body: { n: 2 },
     answer: { ...usage(5, 8), timings: timings(5, 4), choices: [answer({}), answer({}, 1)] },
-    charged: [5, 8],
+    charged: { input: 5, output: 8 },
   },
   "too few tokens in a message": {
     path: MESSAGES,
@@ -142,60 +193,64 @@ const ROWS: Record<string, Row> = {
       content: [{ text: words(8) }],
       usage: { input_tokens: 5, output_tokens: 1 },
     },
-    charged: [5, 12],
+    charged: { input: 5, output: 12 },
     warnings: ["WRONG_USAGE"],
   },
   "too few tokens in a response": {
     path: "/v1/responses",
     answer: { ...usage(5, 1), output: [{ content: [{ text: words(8) }] }] },
-    charged: [5, 12],
+    charged: { input: 5, output: 12 },
     warnings: ["WRONG_USAGE"],
   },
   "search results in a message prove no output": {
     answer: { ...usage(5, 2), choices: [answer({ content: words(2), context: words(99) })] },
-    charged: [5, 2],
+    charged: { input: 5, output: 2 },
   },
   "nor does an echo": {
     body: { echo: true },
     answer: { ...usage(5, 2), choices: [{ text: words(7) }] },
-    charged: [5, 2],
+    charged: { input: 5, output: 2 },
   },
   "nor does the start of the answer that the request has supplied": {
     body: { max_tokens: 2, messages: [{ role: "assistant", content: words(20) }] },
     answer: { ...usage(25, 2), choices: [answer({ content: words(22) })] },
-    charged: [25, 2],
+    charged: { input: 25, output: 2 },
   },
   "nor do the user's messages in a compaction": {
     path: "/v1/responses/compact",
     answer: { ...usage(5, 2), output: [{ role: "user", content: [{ text: words(99) }] }] },
-    charged: [5, 2],
+    charged: { input: 5, output: 2 },
   },
   "nor do events of one letter each": {
     answer: [...[...words(2)].map(said), ended(), usage(5, 2)],
-    charged: [5, 2],
+    charged: { input: 5, output: 2 },
   },
   "an ignored maximum": {
     body: { max_completion_tokens: 100 },
     answer: usage(5, 5_120),
-    charged: [5, 5_120],
+    charged: { input: 5, output: 5_120 },
     warnings: ["MAXIMUM_IGNORED"],
   },
   "an ignored maximum, without usage": {
-    ...withoutUsage({ max_completion_tokens: 2 }, PLAIN, [15, 6]),
+    ...withoutUsage({ max_completion_tokens: 2 }, PLAIN, { input: 15, output: 6 }),
     warnings: ["NO_USAGE", "MAXIMUM_IGNORED"],
   },
   "Ollama's own API": {
     path: "/api/chat",
     answer: { message: { content: words(2) }, done: true, prompt_eval_count: 5, eval_count: 3 },
-    charged: [5, 3],
+    charged: { input: 5, output: 3 },
   },
   "Ollama's own maximum and images, without an answer": {
-    ...withoutUsage({ options: { num_predict: 20 }, images: ["A".repeat(99)] }, {}, [1_610, 20]),
+    ...withoutUsage(
+      { options: { num_predict: 20 }, images: ["A".repeat(99)] },
+      {},
+      { input: 1_610, output: 20 },
+    ),
     path: "/api/generate",
   },
   "sound without a price of its own": {
     answer: reported({ completion_tokens_details: { audio_tokens: 8 } }),
-    charged: [100, 10, 200],
+    charged: { input: 100, output: 10, microdollars: 200 },
     warnings: ["NO_PRICE"],
   },
 };
@@ -206,9 +261,10 @@ describe("reports", () => {
       const { call, inUse, reports } = setUp(t, { countTokens });
       const respond = () =>
         Array.isArray(answer) ? streamed(sse(...answer)) : Response.json(answer);
+
       await (await call(respond, body, path)).text();
-      const { input, output, microdollars } = await inUse();
-      assert.deepEqual([input, output, microdollars].slice(0, charged.length), charged);
+
+      assert.partialDeepStrictEqual(await inUse(), charged);
       assert.deepEqual(
         reports,
         warnings.map((code) => `TIDEGATE_${code}`),
@@ -218,25 +274,37 @@ describe("reports", () => {
 
 describe("a call that ends before its response begins", () => {
   const timeout = new DOMException("too late", "TimeoutError");
-  const rows: [string, object, BudgetOptions["unansweredCost"], number][] = [
+  const rows: [
+    name: string,
+    body: object,
+    unansweredCost: BudgetOptions["unansweredCost"],
+    output: number,
+  ][] = [
     ["a stream pays its input", { stream: true }, undefined, 0],
     [
       "but not if reasoning may come first",
       { stream: true, reasoning_effort: "high" },
       undefined,
-      4_096,
+      DEFAULT_OUTPUT_TOKENS,
     ],
-    ["another call pays its estimate", {}, undefined, 4_096],
+    ["another call pays its estimate", {}, undefined, DEFAULT_OUTPUT_TOKENS],
     ["or its input, by the option", {}, "input", 0],
-    ["a stream pays its estimate, by the option", { stream: true }, "estimate", 4_096],
+    [
+      "a stream pays its estimate, by the option",
+      { stream: true },
+      "estimate",
+      DEFAULT_OUTPUT_TOKENS,
+    ],
   ];
   for (const [name, body, unansweredCost, output] of rows)
     it(name, async (t) => {
       const { call, inUse } = setUp(t, unansweredCost && { unansweredCost });
+
       await assert.rejects(call(() => assert.fail(timeout), body));
       await call(() => new Response("", { status: 504 }), body);
-      const used = await inUse();
-      assert.deepEqual([used.input, used.output], [14, 2 * output]);
+
+      // Both calls pay: 7 tokens of input each.
+      assert.partialDeepStrictEqual(await inUse(), { input: 14, output: 2 * output });
     });
 });
 
@@ -248,10 +316,10 @@ describe("an error that quotes the model's output keeps the estimate", () => {
   ] as const)
     it(server, async (t) => {
       const { call, inUse } = setUp(t, { unansweredCost: "input" });
+
       const response = await call(() => Response.json({ error }, { status }));
       assert.deepEqual(await response.json(), { error });
-      const { input, output } = await inUse();
-      assert.deepEqual([input, output], [7, 4_096]);
+      assert.partialDeepStrictEqual(await inUse(), { input: 7, output: DEFAULT_OUTPUT_TOKENS });
     });
 });
 
@@ -259,6 +327,7 @@ it("a call that has not reached the model costs no tokens", async (t) => {
   const { call, inUse } = setUp(t);
   const fail = (cause: object) =>
     assert.rejects(call(() => assert.fail(new TypeError("fetch failed", { cause }))));
+
   for (const code of ["UND_ERR_CONNECT_TIMEOUT", "CERT_HAS_EXPIRED", "DEPTH_ZERO_SELF_SIGNED_CERT"])
     await fail({ code });
   await fail({ code: "EHOSTUNREACH", syscall: "connect" });
@@ -266,8 +335,10 @@ it("a call that has not reached the model costs no tokens", async (t) => {
   const message = 'Invalid role: "error parsing tool call", "failed_generation":';
   await call(() => Response.json({ error: { message } }, { status: 400 }));
   assert.equal((await inUse()).output, 0);
+
+  // A failure while reading may come after the model has worked.
   await fail({ code: "EHOSTUNREACH", syscall: "read" });
-  assert.equal((await inUse()).output, 4_096);
+  assert.equal((await inUse()).output, DEFAULT_OUTPUT_TOKENS);
 });
 
 describe("a function for the prices", () => {
@@ -297,9 +368,11 @@ describe("a function for the prices", () => {
       prices: (call, used) =>
         used.input > 200 ? assert.fail(new Error("no tier")) : prices(call, used),
     });
+
     await (await call(() => Response.json(usage(300, 1)))).text();
-    const { microdollars, streams } = await inUse();
-    assert.deepEqual([microdollars, streams, reports], [310, 0, ["Error: no tier"]]);
+
+    assert.partialDeepStrictEqual(await inUse(), { microdollars: 310, streams: 0 });
+    assert.deepEqual(reports, ["Error: no tier"]);
   });
 
   for (const [name, raw, microdollars] of [
@@ -328,6 +401,7 @@ it("otherPaths rejects a POST that no budget counts, but none that is free", asy
   });
   const statusOf = async (path: string, method = "POST") =>
     (await send(`http://model.test${path}`, { method })).status;
+
   for (const path of ["/v1/images/generations", "/completion", "/api/pull", `${CHAT}/x_tokens`])
     assert.equal(await statusOf(path), 400, path);
   for (const path of [`${MESSAGES}/count_tokens`, "/v1/responses/input_tokens", "/api/show"])

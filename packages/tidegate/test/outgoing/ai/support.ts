@@ -1,7 +1,12 @@
+// Shared by the tests of tidegate/ai: budgets on a manual clock, and responses as providers write them.
+
 import { concurrency, createLimiter, manualClock, type PolicyOptions, tokenBucket } from "tidegate";
 import { type BudgetOptions, limitModelFetch } from "tidegate/ai";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { createManualTimer } from "../../middleware/manual-timer.ts";
+
+/** The library's estimate for an answer without a maximum. */
+export const DEFAULT_OUTPUT_TOKENS = 4_096;
 
 const bucket = (unit: string, capacity = 500_000) =>
   tokenBucket({ name: unit, unit, capacity, refill: "1/1h" });
@@ -10,6 +15,7 @@ const limits = [
   ...["input", "uncachedInput", "output", "microdollars"].map((unit) => bucket(unit)),
   streams,
 ];
+
 export const policies: Record<string, PolicyOptions> = {
   user: {
     limits,
@@ -25,26 +31,36 @@ export const policies: Record<string, PolicyOptions> = {
   },
   trial: { limits: [bucket("microdollars", 1)], shadow: true },
 };
+
 export const USER = { policy: "user", key: "ada" };
+/** Microdollars per token of the model "m". */
 const prices = { m: { input: 1, output: 10, cacheRead: 0.1, cacheWrite: 2, cacheWriteLong: 4 } };
 export const CHAT = "/v1/chat/completions";
 export const MESSAGES = "/v1/messages";
 
+/** Writes server-sent events. */
 export const sse = (...events: object[]) =>
   events.map((event) => `data: ${JSON.stringify(event)}\r\n\r\n`).join("");
+
 export const streamed = (body: string | ReadableStream) =>
   new Response(body, { headers: { "content-type": "text/event-stream" } });
+
+/** OpenAI's report of the usage. */
 export const usage = (prompt_tokens: number, completion_tokens: number) => ({
   choices: [],
   usage: { prompt_tokens, completion_tokens },
 });
+
+/** An event of OpenAI's stream with a piece of text. */
 export const said = (content: string) => ({ choices: [{ delta: { content } }] });
 
+/** Creates a budget for USER that estimates each text at 7 tokens. `reports` collects its warnings and errors. */
 export function setUp(t: Scope, options: Partial<BudgetOptions> = {}) {
   const clock = manualClock();
   const timer = createManualTimer(clock);
   const { limiter = createLimiter({ policies, clock, internal: { timer } }) } = options;
   t.onTestFinished(() => limiter.close());
+
   const reports: string[] = [];
   const onWarning = ({ code }: { code: string }) => void reports.push(code);
   const onError = (error: unknown) => void reports.push(String(error));
@@ -57,6 +73,8 @@ export function setUp(t: Scope, options: Partial<BudgetOptions> = {}) {
     onError,
     ...options,
   };
+
+  /** Sends a request through the budget to a provider that responds with `answer()`. */
   const call = (
     answer: () => Response,
     body: object = {},
@@ -68,12 +86,15 @@ export function setUp(t: Scope, options: Partial<BudgetOptions> = {}) {
       body: JSON.stringify({ model: "m", ...body }),
       signal,
     });
+
+  /** Returns the units that a key has used, by the name of the limit. */
   const inUse = async (key = "ada") => {
     const peeked = await limiter.peek({ ...USER, key, cost: 0 });
     return Object.fromEntries(
       peeked.limits.map(({ name, limit, remaining }) => [name, limit - remaining]),
     );
   };
+
   return { limiter, timer, budget, reports, call, inUse };
 }
 

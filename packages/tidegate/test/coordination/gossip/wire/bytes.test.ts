@@ -9,7 +9,19 @@ import {
   MalformedMessage,
 } from "../../../../src/coordination/gossip/wire/bytes.ts";
 
-const malformed = (work: () => unknown) => assert.throws(work, MalformedMessage);
+const assertMalformed = (read: () => unknown) => assert.throws(read, MalformedMessage);
+
+function encodeNumber(value: number): Uint8Array {
+  const writer = new ByteWriter();
+  writer.number(value);
+  return writer.written;
+}
+
+function encodeString(text: string): Uint8Array {
+  const writer = new ByteWriter();
+  writer.string(text);
+  return writer.written;
+}
 
 const field = fc.oneof(
   fc.record({ kind: fc.constant("byte" as const), value: fc.integer({ min: 0, max: 255 }) }),
@@ -38,6 +50,7 @@ test("values survive encoding in order, without remaining bytes", async () => {
         if (kind === "text") writer.string(value);
         else writer[kind](value);
       }
+
       const reader = new ByteReader(writer.written.slice());
       for (const { kind, value } of fields) {
         assert.equal(kind === "text" ? reader.string(1_000) : reader[kind](), value);
@@ -48,60 +61,44 @@ test("values survive encoding in order, without remaining bytes", async () => {
 });
 
 test("numbers take a byte for each seven bits, and a string one byte more than its length", () => {
-  const lengthOf = (write: (writer: ByteWriter) => void) => {
-    const writer = new ByteWriter();
-    write(writer);
-    return writer.length;
-  };
-  assert.equal(
-    lengthOf((writer) => writer.number(127)),
-    1,
-  );
-  assert.equal(
-    lengthOf((writer) => writer.number(128)),
-    2,
-  );
-  assert.equal(
-    lengthOf((writer) => writer.number(Number.MAX_SAFE_INTEGER)),
-    8,
-  );
-  assert.equal(
-    lengthOf((writer) => writer.string("user:42")),
-    8,
-  );
+  assert.equal(encodeNumber(127).length, 1);
+  assert.equal(encodeNumber(128).length, 2);
+  assert.equal(encodeNumber(Number.MAX_SAFE_INTEGER).length, 8);
+  assert.equal(encodeString("user:42").length, 8);
 });
 
 test("a number that is not a safe integer or has no end is rejected", () => {
-  malformed(() => new ByteReader(new Uint8Array(8).fill(0xff)).number());
-  malformed(() => new ByteReader(new Uint8Array(20).fill(0x80)).number());
-  malformed(() => new ByteReader(new Uint8Array([0x80])).number());
-  const writer = new ByteWriter();
-  writer.number(Number.MAX_SAFE_INTEGER);
-  assert.equal(new ByteReader(writer.written).number(), Number.MAX_SAFE_INTEGER);
+  // The highest bit of a byte says that another byte follows.
+  assertMalformed(() => new ByteReader(new Uint8Array(8).fill(0xff)).number());
+  assertMalformed(() => new ByteReader(new Uint8Array(20).fill(0x80)).number());
+  assertMalformed(() => new ByteReader(new Uint8Array([0x80])).number());
+
+  const largest = encodeNumber(Number.MAX_SAFE_INTEGER);
+  assert.equal(new ByteReader(largest).number(), Number.MAX_SAFE_INTEGER);
 });
 
 test("a count that exceeds the remaining bytes is rejected before memory is allocated", () => {
-  const writer = new ByteWriter();
-  writer.number(1_000_000);
-  for (const byte of new Uint8Array(100)) writer.byte(byte);
-  malformed(() => new ByteReader(writer.written).count(2_000_000, 1));
-  malformed(() => new ByteReader(writer.written).count(999_999, 0));
-  const few = new ByteWriter();
-  few.number(10);
-  for (const byte of new Uint8Array(100)) few.byte(byte);
-  assert.equal(new ByteReader(few.written).count(10, 10), 10);
+  const readCount = (count: number, limits: { max: number; bytesEach: number }) => {
+    const writer = new ByteWriter();
+    writer.number(count);
+    const remainingBytes = new Uint8Array(100);
+    for (const byte of remainingBytes) writer.byte(byte);
+    return new ByteReader(writer.written).count(limits.max, limits.bytesEach);
+  };
+
+  assertMalformed(() => readCount(1_000_000, { max: 2_000_000, bytesEach: 1 }));
+  assertMalformed(() => readCount(1_000_000, { max: 999_999, bytesEach: 0 }));
+  assert.equal(readCount(10, { max: 10, bytesEach: 10 }), 10);
 });
 
 test("a string that is too long, truncated or not UTF-8 is rejected", () => {
-  const write = (text: string) => {
-    const writer = new ByteWriter();
-    writer.string(text);
-    return writer.written;
-  };
-  assert.equal(new ByteReader(write("é".repeat(64))).string(64), "é".repeat(64));
-  malformed(() => new ByteReader(write("é".repeat(65))).string(64));
-  malformed(() => new ByteReader(write("a".repeat(65))).string(64));
-  malformed(() => new ByteReader(write("\ud800".repeat(65))).string(64));
-  malformed(() => new ByteReader(write("abc").subarray(0, 3)).string(64));
-  malformed(() => new ByteReader(new Uint8Array([4, 0xff, 0xfe])).string(64));
+  const maxLength = 64;
+  const read = (bytes: Uint8Array) => new ByteReader(bytes).string(maxLength);
+
+  assert.equal(read(encodeString("é".repeat(maxLength))), "é".repeat(maxLength));
+  for (const character of ["é", "a", "\ud800"]) {
+    assertMalformed(() => read(encodeString(character.repeat(maxLength + 1))));
+  }
+  assertMalformed(() => read(encodeString("abc").subarray(0, 3)));
+  assertMalformed(() => read(new Uint8Array([4, 0xff, 0xfe])));
 });

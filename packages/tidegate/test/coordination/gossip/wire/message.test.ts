@@ -15,8 +15,10 @@ import { MessageWriter } from "../../../../src/coordination/gossip/wire/message-
 import { readMessage, versionOf } from "../../../../src/coordination/gossip/wire/read-message.ts";
 import { headerOf, messageOf, nodeStateOf, updateRegister, writeRegister } from "../messages.ts";
 
-const one = "0000000000000001";
-const two = "ffffffffffffffff";
+const INSTANCE_A = "0000000000000001";
+const INSTANCE_B = "ffffffffffffffff";
+/** The age that stands for a node that was never heard of. */
+const MAX_AGE_US = 4e15;
 
 test("a header and a digest survive encoding", () => {
   const header = headerOf({
@@ -27,32 +29,41 @@ test("a header and a digest survive encoding", () => {
     wanted: { from: 0, listing: 3 },
   });
   const writer = new MessageWriter(new ByteWriter(), header, 5_000_000, 1_024);
-  const node = nodeStateOf(two);
+  const node = nodeStateOf(INSTANCE_B);
   node.version = MAX_VERSION;
   node.asOf = 3_498_499;
   node.knownAsOf = 3_000_000;
   node.lowWatermark = 9;
-  const never = nodeStateOf(one);
+  const never = nodeStateOf(INSTANCE_A);
   never.asOf = Number.NEGATIVE_INFINITY;
+
   writer.digest([node, never]);
   writer.end({ isTruncated: true });
   const read = readMessage(writer.bytes);
+
   assert.deepEqual(read.header, header);
   assert.equal(read.isTruncated, true);
+  // Ages count back from the writer's time, and are rounded up to milliseconds.
   assert.deepEqual(read.digest, [
     {
-      instance: two,
+      instance: INSTANCE_B,
       version: MAX_VERSION,
       lowWatermark: 9,
       ageUs: 1_502_000,
       knownAgeUs: 2_000_000,
     },
-    { instance: one, version: 1, lowWatermark: 0, ageUs: 4e15, knownAgeUs: 4e15 },
+    {
+      instance: INSTANCE_A,
+      version: 1,
+      lowWatermark: 0,
+      ageUs: MAX_AGE_US,
+      knownAgeUs: MAX_AGE_US,
+    },
   ]);
 });
 
 test("registers survive encoding, with names only for receivers that need them", () => {
-  const node = nodeStateOf(one, "a:1", "us");
+  const node = nodeStateOf(INSTANCE_A, "a:1", "us");
   const now = 10_000_000;
   const windows = [
     { startedAt: now - 3_000_000, present: 7, before: 1_000_000_000 },
@@ -62,7 +73,7 @@ test("registers survive encoding, with names only for receivers that need them",
   const levels = new Uint8Array([0, 100, 255]);
   const reset = {
     version: 3,
-    cut: new Map([[two, { version: 9, totals: [{ id: 4, version: 7, units: -2 }] }]]),
+    cut: new Map([[INSTANCE_B, { version: 9, totals: [{ id: 4, version: 7, units: -2 }] }]]),
   };
   const plain = writeRegister(
     node,
@@ -77,18 +88,26 @@ test("registers survive encoding, with names only for receivers that need them",
     now,
   );
   writeRegister(node, { policy: "api", name: "k2" }, { units: 1 });
+
   const [delta] = readMessage(messageOf([[node, 0]], now)).deltas;
-  const { registers: _, ...ends } = delta!;
+
+  const { registers, ...deltaFields } = delta!;
   const start = {
-    instance: one,
+    instance: INSTANCE_A,
     hasLeft: false,
     address: "a:1",
     region: "us",
     from: 0,
     loggedAfter: 0,
   };
-  assert.deepEqual(ends, { ...start, to: 4, consistentFrom: 4, isComplete: true, ageUs: now });
-  assert.deepEqual(delta!.registers[0], {
+  assert.deepEqual(deltaFields, {
+    ...start,
+    to: 4,
+    consistentFrom: 4,
+    isComplete: true,
+    ageUs: now,
+  });
+  assert.deepEqual(registers[0], {
     version: 2,
     id: 2,
     names: { policy: "api", key: "k", version: 2, life: 0 },
@@ -99,60 +118,69 @@ test("registers survive encoding, with names only for receivers that need them",
     reset: undefined,
     windows: [],
   });
-  const {
-    names,
-    version,
-    reset: readReset,
-    windows: read,
-    levels: readLevels,
-  } = delta!.registers[1]!;
-  assert.deepEqual(names, { policy: "other", key: "\ud800é", version: 3, life: 0 });
-  assert.deepEqual([version, readReset, [...readLevels]], [3, reset, [0, 100, 255]]);
-  assert.deepEqual(read, [
+
+  const full = registers[1]!;
+  assert.deepEqual(full.names, { policy: "other", key: "\ud800é", version: 3, life: 0 });
+  assert.equal(full.version, 3);
+  assert.deepEqual(full.reset, reset);
+  assert.deepEqual([...full.levels], [0, 100, 255]);
+  assert.deepEqual(full.windows, [
     { ageUs: 3_000_000, present: 7, before: 1_000_000_000 },
     { ageUs: 61_000_000, present: 0, before: 0 },
     { ageUs: 0, present: Number.POSITIVE_INFINITY, before: 0 },
   ]);
-  assert.equal(
-    delta!.registers[2]!.names?.policy,
-    "api",
-    "a policy is named once and then by number",
-  );
+  assert.equal(registers[2]!.names?.policy, "api", "a policy is named once and then by number");
+
+  // A receiver that has version 4 already knows the names.
   updateRegister(plain, { units: 5 });
   const [later] = readMessage(messageOf([[node, 4]], now)).deltas;
+
   assert.deepEqual(
-    later!.registers.map(({ id, units, names }) => [id, units, names]),
-    [[plain.id, 5, undefined]],
+    later!.registers.map(({ id, units, names }) => ({ id, units, names })),
+    [{ id: plain.id, units: 5, names: undefined }],
   );
 });
 
 test("an old write has its age, and the first entry of a register has its last values", () => {
-  const node = nodeStateOf(one);
+  const node = nodeStateOf(INSTANCE_A);
   updateRegister(writeRegister(node, { policy: "api", name: "k" }), { units: 20 });
+
   const [late] = readMessage(messageOf([[node, 2]], 60_000_000)).deltas;
   assert.equal(late!.registers[0]!.ageUs, 60_000_000);
+
   const [first] = readMessage(messageOf([[node, 0]])).deltas[0]!.registers;
-  assert.deepEqual([first!.version, first!.names!.version, first!.units], [2, 3, 20]);
+  assert.equal(first!.version, 2);
+  assert.equal(first!.names!.version, 3);
+  assert.equal(first!.units, 20);
 });
 
 test("a message with several nodes is read as one, with independent deltas", () => {
-  const nodes = [one, two, "1234567890abcdef"].map((instance) => nodeStateOf(instance));
+  const nodes = [INSTANCE_A, INSTANCE_B, "1234567890abcdef"].map((instance) =>
+    nodeStateOf(instance),
+  );
   nodes[1]!.hasLeft = true;
   for (const node of nodes)
     writeRegister(node, { policy: "api", name: node.instance }, { units: 1 });
+
   const { deltas } = readMessage(messageOf(nodes.map((node) => [node, 0] as const)));
+
   assert.deepEqual(
-    deltas.map(({ instance, hasLeft, registers }) => [instance, hasLeft, registers[0]!.names!.key]),
-    nodes.map(({ instance, hasLeft }) => [instance, hasLeft, instance]),
+    deltas.map(({ instance, hasLeft, registers }) => ({
+      instance,
+      hasLeft,
+      key: registers[0]!.names!.key,
+    })),
+    nodes.map(({ instance, hasLeft }) => ({ instance, hasLeft, key: instance })),
   );
   assert.equal(deltas[1]!.registers[0]!.names!.policy, "api", "the first delta has its name");
 });
 
 test("registers that do not fit are sent in the next message", () => {
-  const node = nodeStateOf(one);
+  const node = nodeStateOf(INSTANCE_A);
   for (let key = 0; key < 500; key += 1) {
     writeRegister(node, { policy: "api", name: `key-${key}` }, { units: key });
   }
+
   const seen: number[] = [];
   let messages = 0;
   for (let from = 0; from < node.version; messages += 1) {
@@ -162,12 +190,14 @@ test("registers that do not fit are sent in the next message", () => {
     const isComplete = writer.delta(node, from, () => true) === node.version;
     writer.end();
     assert.ok(writer.bytes.length - before < 1_024 + 100, "the digest takes nothing from the rest");
+
     const [delta] = readMessage(writer.bytes).deltas;
     assert.equal(delta!.isComplete, isComplete);
     assert.ok(delta!.to > from, "each message goes on");
     seen.push(...delta!.registers.map(({ units }) => units));
     from = delta!.to;
   }
+
   assert.ok(messages > 5);
   assert.deepEqual(
     seen,
@@ -176,37 +206,42 @@ test("registers that do not fit are sent in the next message", () => {
 });
 
 test("units above the maximum are sent as the maximum", () => {
-  const node = nodeStateOf(one);
+  const node = nodeStateOf(INSTANCE_A);
   const windows = [{ startedAt: 0, present: 2 ** 60, before: -5 }];
   writeRegister(node, { policy: "api", name: "k" }, { units: -(2 ** 60), windows });
+
   const [register] = readMessage(messageOf([[node, 0]])).deltas[0]!.registers;
+
   assert.equal(register!.units, -MAX_SENT_UNITS);
   assert.deepEqual(register!.windows, [{ ageUs: 0, present: MAX_SENT_UNITS, before: 0 }]);
 });
 
 test("invalid versions, addresses, regions and names are rejected", () => {
-  const rejected = (make: () => Uint8Array) => {
+  const assertRejected = (make: () => Uint8Array) => {
     assert.throws(() => readMessage(make()), MalformedMessage);
   };
   const named = (policy: string, name: string) => () => {
-    const node = nodeStateOf(one);
+    const node = nodeStateOf(INSTANCE_A);
     writeRegister(node, { policy, name });
     return messageOf([[node, 0]]);
   };
+
+  // The longest valid names.
   readMessage(named("p".repeat(64), "k".repeat(200))());
   readMessage(named(`${"p".repeat(64)}/${"u".repeat(64)}`, "k")());
-  rejected(named(`${"p".repeat(65)}/${"u".repeat(64)}`, "k"));
-  rejected(named("api", "k".repeat(201)));
-  rejected(() => messageOf([[nodeStateOf(one, "a".repeat(513)), 0]]));
-  rejected(() => messageOf([[nodeStateOf(one, "a", "r".repeat(65)), 0]]));
-  rejected(() => messageOf([], 0, headerOf({ to: "a".repeat(513) })));
-  rejected(() => {
-    const node = nodeStateOf(one);
+
+  assertRejected(named(`${"p".repeat(65)}/${"u".repeat(64)}`, "k"));
+  assertRejected(named("api", "k".repeat(201)));
+  assertRejected(() => messageOf([[nodeStateOf(INSTANCE_A, "a".repeat(513)), 0]]));
+  assertRejected(() => messageOf([[nodeStateOf(INSTANCE_A, "a", "r".repeat(65)), 0]]));
+  assertRejected(() => messageOf([], 0, headerOf({ to: "a".repeat(513) })));
+  assertRejected(() => {
+    const node = nodeStateOf(INSTANCE_A);
     node.version = 2 * MAX_VERSION + 1;
     return messageOf([[node, 0]]);
   });
-  rejected(() => {
-    const node = nodeStateOf(one);
+  assertRejected(() => {
+    const node = nodeStateOf(INSTANCE_A);
     node.version = 2 * MAX_VERSION;
     writeRegister(node, { policy: "api", name: "k" });
     return messageOf([[node, 1]]);
@@ -218,14 +253,17 @@ test("other versions, unknown kinds and data after the end are rejected", () => 
   assert.equal(versionOf(message), 5);
   assert.equal(versionOf(new Uint8Array(4)), undefined);
   assert.equal(versionOf(new TextEncoder().encode("TH....")), undefined);
-  const changed = (at: number, to: number) => {
+
+  const offsets = { version: 2, kind: 3, endMarker: message.length - 1 };
+  const readWithByte = (offset: number, value: number) => {
     const bytes = message.slice();
-    bytes[at] = to;
-    return () => readMessage(bytes);
+    bytes[offset] = value;
+    return readMessage(bytes);
   };
-  assert.throws(changed(2, 1), /unsupported version/);
-  assert.throws(changed(3, 3), /unknown kind/);
-  assert.throws(changed(message.length - 1, 3), /no end/);
+  assert.throws(() => readWithByte(offsets.version, 1), /unsupported version/);
+  assert.throws(() => readWithByte(offsets.kind, 3), /unknown kind/);
+  assert.throws(() => readWithByte(offsets.endMarker, 3), /no end/);
+
   const emptyPage = [0, 0, 0, 0, 0, 0, 0];
   assert.throws(
     () => readMessage(new Uint8Array([...message, ...emptyPage, 0])),
@@ -234,10 +272,11 @@ test("other versions, unknown kinds and data after the end are rejected", () => 
 });
 
 test("a truncated message is rejected at every length", () => {
-  const node = nodeStateOf(one);
+  const node = nodeStateOf(INSTANCE_A);
   const windows = [{ startedAt: 0, present: 1, before: 2 }];
   writeRegister(node, { policy: "api", name: "key" }, { units: 300, windows });
   const message = messageOf([[node, 0]]);
+
   for (let length = 0; length < message.length; length += 1) {
     assert.throws(() => readMessage(message.subarray(0, length)), MalformedMessage, `${length}`);
   }
@@ -257,20 +296,28 @@ test("random registers survive encoding", async () => {
   });
   await fc.assert(
     fc.property(fc.array(register, { maxLength: 20 }), fc.nat(20), (registers, from) => {
-      const node = nodeStateOf(one);
+      const node = nodeStateOf(INSTANCE_A);
       for (const { policy, name, ...rest } of registers) {
         writeRegister(node, new CountedKey(policy, name), rest);
       }
       const { deltas } = readMessage(messageOf([[node, Math.min(from, node.version)]], 10 ** 9));
+
       const read = deltas[0]!.registers.map(({ names, units, demand, levels, windows }) => {
-        return [names!.policy, names!.key, units, demand, [...levels], windows];
+        return {
+          policy: names!.policy,
+          name: names!.key,
+          units,
+          demand,
+          levels: [...levels],
+          windows,
+        };
       });
       const written = registers.slice(Math.max(from - 1, 0)).map((sent) => {
         const { policy, name, units, demand, levels, windows } = sent;
         const readWindows = windows.map(({ startedAt, present, before }) => {
           return { ageUs: Math.ceil((10 ** 9 - startedAt) / 1_000) * 1_000, present, before };
         });
-        return [policy, name, units, demand, [...levels], readWindows];
+        return { policy, name, units, demand, levels: [...levels], windows: readWindows };
       });
       assert.deepEqual(read, written);
     }),

@@ -9,7 +9,7 @@ import { createCluster, MINUTE_MS, remaining, stop, take } from "../quota-cluste
 const INSTANCE = [0, 0, 0, 0, 0, 0, 0, 1];
 const string = (text: string) => [2 * text.length, ...Buffer.from(text)];
 
-/** Writes a message with every kind of record, from the tables of that page alone. */
+/** Writes a message with every kind of record, from the tables of that page alone. `added` extends each record. */
 function writeByHand(kind: number, added: readonly number[]): Uint8Array {
   const extension = [added.length, ...added];
   const isLater = added.length > 0;
@@ -37,11 +37,11 @@ for (const [index, kind] of ["syn", "ack", "push"].entries()) {
   test(`${kind}: unknown flags and fields change nothing in any record`, () => {
     const later = writeByHand(index, [255, 1, 0, 2]);
     const read = readMessage(later);
+
     assert.deepEqual(read, readMessage(writeByHand(index, [])));
-    assert.deepEqual(
-      [read.header.kind, read.deltas[0]!.registers[0]!.units, read.page!.states[0]!.policy],
-      [kind, 7, "api"],
-    );
+    assert.equal(read.header.kind, kind);
+    assert.equal(read.deltas[0]!.registers[0]!.units, 7);
+    assert.equal(read.page!.states[0]!.policy, "api");
     assert.throws(() => readMessage(later.subarray(0, -3)), MalformedMessage);
   });
 }
@@ -52,13 +52,17 @@ test("counts, state transfers and files work if their writer adds fields", async
     for (let byte = 0; byte < 200; byte += 1) this.byte(byte);
   });
   const cluster = await createCluster();
+
   await take(cluster, 0, 30);
   await cluster.pass(MINUTE_MS);
+
+  // All nodes restart, and only the first one has a file.
   const file = await stop(cluster, 0);
   for (const node of [1, 2]) cluster.kill(node);
   for (const node of [0, 1, 2]) cluster.start(node, node === 0 ? file : []);
   await take(cluster, 1, 5);
   await cluster.pass(10_000);
+
   assert.deepEqual(await remaining(cluster), [965, 965, 965]);
   assert.deepEqual(
     cluster.nodes.flatMap(({ warnings }) => warnings),

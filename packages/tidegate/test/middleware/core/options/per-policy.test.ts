@@ -25,7 +25,9 @@ test("a function with a second parameter is called for each policy", async () =>
     key: (_request, policy) => policy.toUpperCase(),
     cost: (_request, policy) => (policy === "api" ? 3 : 1),
   });
+
   await handler(new Request("http://shop.example"));
+
   assert.equal(await remaining(limiter, "api", "API"), 0);
   assert.equal(await remaining(limiter, "login", "LOGIN"), 1);
 });
@@ -39,6 +41,7 @@ test("a route with its own policy does not inherit the limits for the default po
     { config: { tidegate: { policy: "login" } } },
     async (request) => request.rateLimit,
   );
+
   assert.equal((await app.inject("/report")).json().limit, 100);
   assert.equal((await app.inject("/login")).json().limit, 2);
 });
@@ -49,11 +52,13 @@ test("nor does it inherit the cost, the plan or the refunds, but it keeps the ke
     plans: { pro: limits() },
   };
   const limiter = createLimiter({ policies: { api: policy, login: policy } });
+
   for (const option of [{ cost: 0 }, { plan: "pro" }, { refundWhen: () => true }]) {
     const [key] = Object.keys(option);
     const app = Fastify();
     await app.register(rateLimit({ limiter, policy: "api", key: () => key, ...option }));
     app.get("/", { config: { tidegate: { policy: "login" } } }, async () => "");
+
     for (const status of [200, 200, 429])
       assert.equal((await app.inject("/")).statusCode, status, key);
   }

@@ -71,7 +71,8 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
     it("takes the other options of the middleware", async (t) => {
       let user = "ada";
       const send = await start(t, { limit: 2, window: "1.5h", cost: 2, key: () => user });
-      assert.deepEqual([(await send()).status, (await send()).status], [200, 429]);
+      assert.equal((await send()).status, 200);
+      assert.equal((await send()).status, 429);
 
       user = "bob";
       assert.equal((await send()).status, 200);
@@ -79,13 +80,14 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
 
     it("shares a count only between limits with the same store and name", async (t) => {
       const store = memoryStore();
-      for (const [options, expected] of [
-        [{}, 200],
-        [{}, 200],
-        [{ store, name: "login" }, 200],
-        [{ store, name: "login" }, 429],
-        [{ store, name: "signup" }, 200],
-        [{ store: memoryStore(), name: "login" }, 200],
+
+      for (const { options, expected } of [
+        { options: {}, expected: 200 },
+        { options: {}, expected: 200 },
+        { options: { store, name: "login" }, expected: 200 },
+        { options: { store, name: "login" }, expected: 429 },
+        { options: { store, name: "signup" }, expected: 200 },
+        { options: { store: memoryStore(), name: "login" }, expected: 200 },
       ] as const) {
         const send = await start(t, { limit: 1, window: "1h", ...options });
         assert.equal((await send()).status, expected);
@@ -106,7 +108,7 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
     });
 
     it("rejects wrong options at start, by their name", async () => {
-      for (const [options, field, message] of [
+      const wrongOptions: [options: object, field: string, message: RegExp][] = [
         [{ store: memoryStore() }, "name", /keep the counts of different limits apart/],
         [{ store: undefined }, "name", /a name such as "login"/],
         [{ name: "log in" }, "name", /"log in"/],
@@ -117,7 +119,9 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
         [{ plan: "pro" }, "plan", /rateLimit\(\)/],
         [{ limits: [slidingWindow({ limit: 9, window: "1d" })] }, "limits", /a function/],
         [{ onWarning: "log" }, "onWarning", /a function/],
-      ] as [object, string, RegExp][]) {
+      ];
+
+      for (const [options, field, message] of wrongOptions) {
         const created = createApplication({ limit: 1, window: "1h", ...options });
         await assert.rejects(created, { code: "INVALID_OPTION", field, message });
       }

@@ -5,6 +5,7 @@ import type { Decision } from "tidegate";
 import { it } from "vitest";
 import { combineHeaders } from "../../../../src/middleware/core/response/combined-headers.ts";
 
+/** Returns the decision and the headers of one middleware. */
 function answer(limitName: string, remaining: number, allowed = true) {
   const decision: Decision = {
     allowed,
@@ -41,17 +42,17 @@ it("keeps the earlier values if a policy has none", () => {
   assert.deepEqual(combineHeaders([first, { ...answer("b", 0), headers: {} }]), first.headers);
 });
 
-// [remaining of the first, remaining of the second, second allowed, value in the header]
-const table: readonly [number, number, boolean, number][] = [
-  [5, 4, true, 4],
-  [4, 5, true, 4],
-  [4, 4, true, 4],
-  [0, 3, false, 3],
+const SAME_NAME = [
+  { first: 5, second: 4, isSecondAllowed: true, sent: 4 },
+  { first: 4, second: 5, isSecondAllowed: true, sent: 4 },
+  { first: 4, second: 4, isSecondAllowed: true, sent: 4 },
+  { first: 0, second: 3, isSecondAllowed: false, sent: 3 },
 ];
-for (const [first, second, allowed, told] of table) {
-  it(`sends r=${told} for ${first} and then ${second}, ${allowed ? "allowed" : "denied"}`, () => {
-    const combined = combineHeaders([answer("a", first), answer("a", second, allowed)]);
+for (const { first, second, isSecondAllowed, sent } of SAME_NAME) {
+  it(`sends r=${sent} for ${first} and then ${second}, ${isSecondAllowed ? "allowed" : "denied"}`, () => {
+    const combined = combineHeaders([answer("a", first), answer("a", second, isSecondAllowed)]);
+
     assert.equal(combined["RateLimit-Policy"], '"a";q=9;w=1');
-    assert.equal(combined.RateLimit, `"a";r=${told};t=1`);
+    assert.equal(combined.RateLimit, `"a";r=${sent};t=1`);
   });
 }

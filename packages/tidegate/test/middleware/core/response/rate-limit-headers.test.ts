@@ -34,19 +34,25 @@ function decisionOf(overrides: Partial<Decision> = {}): Decision {
   };
 }
 
-function only(field: string | undefined): [string, Record<string, unknown>] {
-  const items = parseList(field ?? "");
-  assert.equal(items.length, 1);
-  return itemOf(items[0]);
-}
-
-function described(limit: Partial<LimitDescription>): PolicyDescription {
+/** Describes the policy API with changes to its limit. */
+function policyWith(limit: Partial<LimitDescription>): PolicyDescription {
   return { ...API, limits: [{ ...API.limits[0]!, ...limit }] };
 }
 
-function itemOf(item: unknown): [string, Record<string, unknown>] {
-  assert.ok(Array.isArray(item) && typeof item[0] === "string" && item[1] instanceof Map);
-  return [item[0], Object.fromEntries(item[1])];
+/** Parses a field into its items, each with its name and its parameters. */
+function parseItems(field: string | undefined): Record<string, unknown>[] {
+  return parseList(field ?? "").map(([name, parameters]) => {
+    assert.equal(typeof name, "string");
+    assert.ok(!parameters.has("name"));
+    return { name, ...Object.fromEntries(parameters) };
+  });
+}
+
+/** Parses a field that must have exactly one item. */
+function parseItem(field: string | undefined): Record<string, unknown> {
+  const items = parseItems(field);
+  assert.equal(items.length, 1);
+  return items[0]!;
 }
 
 describe("rateLimitHeaders", () => {
@@ -66,6 +72,9 @@ describe("rateLimitHeaders", () => {
         "Retry-After": "2",
       },
     );
+  });
+
+  it("knows three versions, and writes the newest by default", () => {
     assert.deepEqual(HEADER_VERSIONS, ["draft-6", "draft-7", "draft-11"]);
     assert.deepEqual(
       rateLimitHeaders(decisionOf(), API, "draft-11"),
@@ -92,22 +101,23 @@ describe("rateLimitHeaders", () => {
       decisionOf({ limitName: "daily", limit: 1_000, remaining: 3, resetAfterMs: 5_000 }),
       description,
     );
-    assert.deepEqual(parseList(headers["RateLimit-Policy"] ?? "").map(itemOf), [
-      ["burst", { q: 100, w: 60 }],
-      ["daily", { q: 1_000, w: 86_400 }],
+
+    assert.deepEqual(parseItems(headers["RateLimit-Policy"]), [
+      { name: "burst", q: 100, w: 60 },
+      { name: "daily", q: 1_000, w: 86_400 },
     ]);
-    assert.deepEqual(only(headers.RateLimit), ["daily", { r: 3, t: 5 }]);
+    assert.deepEqual(parseItem(headers.RateLimit), { name: "daily", r: 3, t: 5 });
   });
 
-  // [algorithm, limit, window in ms, remaining, resetAfterMs, w, t]
+  // w is the window in RateLimit-Policy, and t the time in RateLimit. Both are in seconds.
   const table: readonly [
-    AlgorithmName,
-    number,
-    number,
-    number,
-    number,
-    number | undefined,
-    number | undefined,
+    algorithm: AlgorithmName,
+    limit: number,
+    windowMs: number,
+    remaining: number,
+    resetAfterMs: number,
+    w: number | undefined,
+    t: number | undefined,
   ][] = [
     ["token-bucket", 100, 100_000, 99, 1_000, 100, 1],
     ["token-bucket", 100, 100_000, 50, 50_000, 100, 1],
@@ -149,21 +159,23 @@ describe("rateLimitHeaders", () => {
     it(`${algorithm} ${limit} per ${windowMs} ms, ${remaining} left, reset in ${resetAfterMs} ms`, () => {
       const headers = rateLimitHeaders(
         decisionOf({ limit, remaining, resetAfterMs }),
-        described({ algorithm, limit, windowMs }),
+        policyWith({ algorithm, limit, windowMs }),
       );
-      assert.deepEqual(only(headers["RateLimit-Policy"]), ["api", { q: limit, w }]);
+
+      assert.deepEqual(parseItem(headers["RateLimit-Policy"]), { name: "api", q: limit, w });
       const expected = t === undefined ? { r: remaining } : { r: remaining, t };
-      assert.deepEqual(only(headers.RateLimit), ["api", expected]);
+      assert.deepEqual(parseItem(headers.RateLimit), { name: "api", ...expected });
     });
   }
 
   it("counts permits in concurrent requests, without a window, and gives only the end of a ttl as a time", () => {
-    const permits = described({ algorithm: "concurrency", limit: 3, windowMs: 30_000 });
+    const permits = policyWith({ algorithm: "concurrency", limit: 3, windowMs: 30_000 });
     const numbers = { limit: 3, remaining: 0, resetAfterMs: 29_000 };
     assert.deepEqual(rateLimitHeaders(decisionOf(numbers), permits), {
       "RateLimit-Policy": '"api";q=3;qu="concurrent-requests"',
       RateLimit: '"api";r=0',
     });
+
     const denied = decisionOf({ ...numbers, allowed: false, retryAfterMs: 4_100 });
     assert.deepEqual(rateLimitHeaders(denied, permits), {
       "RateLimit-Policy": '"api";q=3;qu="concurrent-requests"',
@@ -175,14 +187,17 @@ describe("rateLimitHeaders", () => {
   it("lists a soft limit like the others, and marks it", () => {
     const headers = rateLimitHeaders(
       decisionOf({ remaining: 0, resetAfterMs: 10_000, soft: true }),
-      described({ soft: true }),
+      policyWith({ soft: true }),
     );
+
     assert.equal(headers["RateLimit-Policy"], '"api";q=100;w=10;tidegate-soft');
-    assert.deepEqual(only(headers["RateLimit-Policy"]), [
-      "api",
-      { q: 100, w: 10, "tidegate-soft": true },
-    ]);
-    assert.deepEqual(only(headers.RateLimit), ["api", { r: 0, t: 1 }]);
+    assert.deepEqual(parseItem(headers["RateLimit-Policy"]), {
+      name: "api",
+      q: 100,
+      w: 10,
+      "tidegate-soft": true,
+    });
+    assert.deepEqual(parseItem(headers.RateLimit), { name: "api", r: 0, t: 1 });
     assert.equal("Retry-After" in headers, false);
   });
 
@@ -212,6 +227,7 @@ describe("rateLimitHeaders", () => {
       resetAfterMs: 0,
     });
     assert.deepEqual(rateLimitHeaders(unlimited, without), {});
+
     const blocked = { allowed: false, limitName: "blocked", limit: 0, remaining: 0 };
     assert.deepEqual(
       rateLimitHeaders(decisionOf({ ...blocked, retryAfterMs: null, resetAfterMs: 0 }), without),
@@ -234,8 +250,15 @@ describe("rateLimitHeaders", () => {
     );
   });
 
-  // [algorithm, soft, remaining, resetAfterMs, retryAfterMs, t]: the wait of a denial limits the unknown time.
-  const bounded: readonly [AlgorithmName, boolean, number, number, number, number][] = [
+  // The wait of a denial limits a time t that is otherwise unknown.
+  const bounded: readonly [
+    algorithm: AlgorithmName,
+    soft: boolean,
+    remaining: number,
+    resetAfterMs: number,
+    retryAfterMs: number,
+    t: number,
+  ][] = [
     ["sliding-log", false, 0, 60_000, 7_000, 7],
     ["sliding-log", false, 0, 60_000, 90_000, 90],
     ["sliding-window", false, 0, 80_000, 77_000, 77],
@@ -247,24 +270,26 @@ describe("rateLimitHeaders", () => {
     it(`${algorithm}, ${remaining} left, reset in ${resetAfterMs} ms, retry in ${retryAfterMs} ms: t=${t}`, () => {
       const allowed = retryAfterMs === 0;
       const numbers = { limit: 5, remaining, resetAfterMs, allowed, retryAfterMs };
-      const description = described({ algorithm, soft, limit: 5, windowMs: 60_000 });
+      const description = policyWith({ algorithm, soft, limit: 5, windowMs: 60_000 });
       const headers = rateLimitHeaders(decisionOf(numbers), description);
-      assert.deepEqual(only(headers.RateLimit), ["api", { r: remaining, t }]);
+      assert.deepEqual(parseItem(headers.RateLimit), { name: "api", r: remaining, t });
     });
   }
 
   it("omits the time to retry if no wait helps", () => {
     const headers = rateLimitHeaders(decisionOf({ allowed: false, retryAfterMs: null }), API);
     assert.equal("Retry-After" in headers, false);
-    assert.deepEqual(only(headers.RateLimit), ["api", { r: 99 }]);
+    assert.deepEqual(parseItem(headers.RateLimit), { name: "api", r: 99 });
   });
 
   it("trap 40: no wait of a denial overflows a JavaScript timer, even with a fifth more", () => {
-    const monthly = described({ algorithm: "calendar-window", windowMs: 28 * 86_400_000 });
-    for (const [days, seconds, shouldRetry] of [
-      [20, "1728000", undefined],
-      [31, "1728000", "false"],
-    ] as const) {
+    const monthly = policyWith({ algorithm: "calendar-window", windowMs: 28 * 86_400_000 });
+    const maxWaitSeconds = String(20 * 86_400);
+
+    for (const { days, shouldRetry } of [
+      { days: 20, shouldRetry: undefined },
+      { days: 31, shouldRetry: "false" },
+    ]) {
       const waitMs = days * 86_400_000;
       const denial = decisionOf({
         allowed: false,
@@ -276,16 +301,13 @@ describe("rateLimitHeaders", () => {
         ...rateLimitHeaders(denial, monthly),
         ...rateLimitHeaders(denial, monthly, "legacy"),
       };
-      assert.deepEqual(
-        [
-          headers["Retry-After"],
-          headers["X-RateLimit-Reset"],
-          headers.RateLimit,
-          headers["X-Should-Retry"],
-        ],
-        [seconds, seconds, `"api";r=0;t=${seconds}`, shouldRetry],
-      );
-      assert.ok(1_200 * Number(headers["Retry-After"]) < 2 ** 31);
+
+      assert.equal(headers["Retry-After"], maxWaitSeconds);
+      assert.equal(headers["X-RateLimit-Reset"], maxWaitSeconds);
+      assert.equal(headers.RateLimit, `"api";r=0;t=${maxWaitSeconds}`);
+      assert.equal(headers["X-Should-Retry"], shouldRetry);
+      const withJitterMs = 1_200 * Number(headers["Retry-After"]);
+      assert.ok(withJitterMs < 2 ** 31);
     }
   });
 
@@ -294,16 +316,17 @@ describe("rateLimitHeaders", () => {
       decisionOf({ limitName: "old", remaining: 0, resetAfterMs: 4_200 }),
       API,
     );
-    assert.deepEqual(only(headers.RateLimit), ["old", { r: 0, t: 5 }]);
+
+    assert.deepEqual(parseItem(headers.RateLimit), { name: "old", r: 0, t: 5 });
   });
 
   it("escapes names, and rejects names that a header cannot contain", () => {
-    const named = (name: string) => described({ name, algorithm: "fixed-window" });
+    const named = (name: string) => policyWith({ name, algorithm: "fixed-window" });
     const name = 'a "quoted" \\ name';
-    assert.equal(
-      only(rateLimitHeaders(decisionOf({ limitName: name }), named(name)).RateLimit)[0],
-      name,
-    );
+
+    const headers = rateLimitHeaders(decisionOf({ limitName: name }), named(name));
+    assert.equal(parseItem(headers.RateLimit).name, name);
+
     for (const bad of ["café", "line\nfeed", "nul\0"]) {
       assert.throws(() => rateLimitHeaders(decisionOf({ limitName: bad }), named(bad)), {
         code: "INVALID_OPTION",
@@ -320,10 +343,11 @@ describe("rateLimitHeaders", () => {
         remaining: -3,
         resetAfterMs: 1e21,
       }),
-      described({ algorithm: "fixed-window", limit: 1e18, windowMs: 1e21 }),
+      policyWith({ algorithm: "fixed-window", limit: 1e18, windowMs: 1e21 }),
     );
+
     const max = 999_999_999_999_999;
-    assert.deepEqual(only(headers["RateLimit-Policy"]), ["api", { q: max, w: max }]);
-    assert.deepEqual(only(headers.RateLimit), ["api", { r: 0, t: max }]);
+    assert.deepEqual(parseItem(headers["RateLimit-Policy"]), { name: "api", q: max, w: max });
+    assert.deepEqual(parseItem(headers.RateLimit), { name: "api", r: 0, t: max });
   });
 });
