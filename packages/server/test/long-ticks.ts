@@ -1,3 +1,5 @@
+// Timers for tests of a busy event loop, in which each tick takes long.
+
 import { systemTimers, type Timers } from "../../control/src/base/timers.ts";
 
 /** Returns timers on virtual time. A tick adds `tickMs` if `afterTick` waits for it. Tests may add to `nowMs`. */
@@ -9,7 +11,9 @@ export function timersWithTicksOf(tickMs: number) {
     ticks: 0,
     now: (): number => timers.nowMs,
     afterTick(work: () => void): void {
-      if (waiting.push(work) > 1) return;
+      waiting.push(work);
+      const isTickScheduled = waiting.length > 1;
+      if (isTickScheduled) return;
       setImmediate(() => {
         timers.ticks += 1;
         timers.nowMs += tickMs;

@@ -33,25 +33,31 @@ async function serve(context: TestContext, sections: object = {}) {
   const started = await serveFiles(context, { "tidegate.yaml": file });
   const { port } = started.service.addresses.admin;
   await started.service.ready();
+
   const askForwardAuth = (name: string, headers: object) =>
     started.http("GET", `/forward-auth/${name}`, undefined, {
       headers: { user: "ann", ...headers },
     });
+
   /** Returns the output of an admin command, or its error. */
   const run = async (line: string) => {
     const words = [...line.split(" "), "--url", `http://127.0.0.1:${port}`];
     const { stdout, stderr } = await runHere(words, { USER: "ada" });
     return stdout + stderr;
   };
+
   return { ...started, askForwardAuth, run, admin: adminOf(port) };
 }
 
 test("a forward auth endpoint takes the plan from its header, and an upgrade keeps the count", async (context) => {
   const { askForwardAuth, run } = await serve(context, { forwardAuth: { web: ENDPOINT } });
+
   const statuses = [];
-  for (let count = 0; count < 4; count += 1)
+  for (let count = 0; count < 4; count += 1) {
     statuses.push((await askForwardAuth("web", { "x-plan": "free" })).status);
+  }
   assert.deepEqual(statuses, [200, 200, 200, 429]);
+
   const { headers } = await askForwardAuth("web", { "x-plan": "pro" });
   assert.match(String(headers["ratelimit-policy"]), /^"calls";q=10;.*"tokens";q=1000;/);
   assert.match(String(headers.ratelimit), /^"calls";r=6;/);
@@ -61,11 +67,12 @@ test("a forward auth endpoint takes the plan from its header, and an upgrade kee
 test("the id of a denial explains the plan that denied", async (context) => {
   const { askForwardAuth, admin } = await serve(context, { forwardAuth: { web: ENDPOINT } });
   for (let count = 0; count < 4; count += 1) await askForwardAuth("web", { "x-plan": "pro" });
-  const { instance } = (await askForwardAuth("web", { "x-plan": "free" })).json as {
-    instance: string;
-  };
-  const { plan, allowed } = await admin.explain({ id: instance });
-  assert.deepEqual([plan, allowed], ["free", false]);
+  const denial = await askForwardAuth("web", { "x-plan": "free" });
+  const { instance } = denial.json as { instance: string };
+
+  const explanation = await admin.explain({ id: instance });
+
+  assert.partialDeepStrictEqual(explanation, { plan: "free", allowed: false });
 });
 
 test("a forward auth endpoint still limits if its header is missing or wrong, and reports that", async (context) => {
@@ -75,15 +82,12 @@ test("a forward auth endpoint still limits if its header is missing or wrong, an
     const { headers } = await askForwardAuth(name, plan === undefined ? {} : { "x-plan": plan });
     return /q=(\d+)/.exec(String(headers["ratelimit-policy"]))![1];
   };
-  assert.deepEqual(
-    [
-      await limitOf("app"),
-      await limitOf("app", "constructor"),
-      await limitOf("web"),
-      await limitOf("web", "free, pro"),
-    ],
-    ["3", "3", "2", "2"],
-  );
+
+  assert.equal(await limitOf("app"), "3");
+  assert.equal(await limitOf("app", "constructor"), "3");
+  assert.equal(await limitOf("web"), "2");
+  assert.equal(await limitOf("web", "free, pro"), "2");
+
   assert.deepEqual((await admin.status()).nodes[0]!.problems, [
     '/forward-auth/app received "constructor" in X-Plan, which is not a plan of api; the plan free applies',
     "/forward-auth/web received no X-Plan; the limits of the policy apply",
@@ -95,19 +99,22 @@ test("a rule of Envoy chooses a plan, and the unit of its hits", async (context)
   const rules = edge(rule("free", { plan: "free" }), rule("pro", { plan: "pro", unit: "tokens" }));
   const { ask, call } = await serve(context, rules);
   const hits = (value: number) => descriptor("tier=pro user=ann", { hitsAddend: { value } });
+
   assert.equal(await ask("tier=free user=ann", "tier=free user=bob"), "OK 2, OK 2");
   assert.equal(await ask(hits(900)), "OK 99");
   assert.match(await ask(hits(100), "tier=free user=bob"), /^OVER_LIMIT 99, OK/);
   assert.equal(await ask("tier=free user=bob"), "OK 1", "the denied list took nothing");
+
   const { responseHeadersToAdd } = await call({ domain: "edge", descriptors: [hits(1)] });
   assert.match(responseHeadersToAdd![0]!.value, /^"calls";q=10;/);
 });
 
 test("the Redis protocol takes plans and units, and resets and blocks", async (context) => {
   const { configuration } = await serve(context);
-  const call = (
-    await startResp(context, { policies: configuration.policies, access: ACCESS })
-  ).open();
+  const { open } = await startResp(context, { policies: configuration.policies, access: ACCESS });
+  const call = open();
+
+  // A decision begins with: allowed, limit, remaining, time to retry.
   for (const [line, reply] of [
     ["CHECK api a UNIT tokens 150", /^0,100,100,-1,.*tokens,/],
     ["CHECK api a UNIT tokens 150 PLAN free AND api b UNIT tokens 1", /^1,/],
@@ -117,8 +124,9 @@ test("the Redis protocol takes plans and units, and resets and blocks", async (c
     ["PEEK api a UNIT tokens 100", /^1,/],
     ["BLOCK api a 1h", /^OK$/],
     ["CHECK api a PLAN pro", /^0,0,0,.*blocked,/],
-  ] as const)
+  ] as const) {
     assert.match(await call(`TIDEGATE.${line}`), reply, line);
+  }
 });
 
 test("tidegate check takes a plan and a cost by unit", async (context) => {
@@ -126,6 +134,7 @@ test("tidegate check takes a plan and a cost by unit", async (context) => {
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
   const check = (plan: string) =>
     runHere(["check", "api", "a", "--cost", "tokens=900", "--plan", plan, "--url", url]);
+
   assert.match((await check("free")).stdout, /900 tokens is above the limit of 200/);
   assert.match((await check("pro")).stdout, /^allowed, 100 of 1,000 remaining/);
 });
@@ -133,6 +142,7 @@ test("tidegate check takes a plan and a cost by unit", async (context) => {
 test("the admin commands set and show plans, and the limits that an override leaves", async (context) => {
   const { run } = await serve(context);
   const limit = "--limit fixed-window,limit=50,window=1h,name=calls --reason r";
+
   for (const [line, output] of [
     ["policy list", /100 per 36500d \(tokens\).*plan free: 3 per.*plan pro: 10 per/s],
     ["override set api a --plan pro --reason r", /"a" in api: plan pro\n/],
@@ -152,8 +162,9 @@ test("the admin commands set and show plans, and the limits that an override lea
       /removes 2 per .*; removes .*; adds 1 per 1h/,
     ],
     ["policy list", /1 per 1h.*\n +plan free: 3 per/],
-  ] as const)
+  ] as const) {
     assert.match(await run(line), output, line);
+  }
 });
 
 test("a change cannot remove a plan that an override, a forward auth endpoint or a rule uses", async (context) => {
@@ -170,14 +181,14 @@ test("a change cannot remove a plan that an override, a forward auth endpoint or
     ],
   ] as const) {
     const { admin } = await serve(context, sections);
-    const change = (plans: object) =>
-      admin.call(
-        "PUT",
-        "/policies/api",
-        JSON.parse(JSON.stringify({ definition: { ...API, plans } })),
-      );
-    await assert.rejects(change({ free }), problem);
-    await change({ pro });
+    const changePlans = (plans: object) => {
+      // The round trip through JSON drops the units that are undefined.
+      const body = JSON.parse(JSON.stringify({ definition: { ...API, plans } }));
+      return admin.call("PUT", "/policies/api", body);
+    };
+
+    await assert.rejects(changePlans({ free }), problem);
+    await changePlans({ pro });
   }
 });
 
@@ -185,7 +196,9 @@ test("a reload that removes the plan of an override made at run time reports it"
   const { admin, service, configuration } = await serve(context);
   const { revision } = await admin.override({ key: "a", plan: "pro" });
   const api = { limits: configuration.policies.api!.limits };
+
   await service.reload({ configuration: { ...configuration, policies: { api } } });
+
   assert.match(
     (await admin.status()).nodes[0]!.problems.join(),
     RegExp(`change #${revision} could not be applied.*plan`),
@@ -231,6 +244,7 @@ for (const [sections, problem] of [
 ] as const) {
   test(`the file is rejected: ${problem.source}`, async () => {
     const problems = await problemsOf(JSON.stringify({ policies: { api: API }, ...sections }));
+
     assert.equal(problems.length, 1, problems.join("\n"));
     assert.match(problems[0]!, problem);
   });

@@ -1,3 +1,5 @@
+// A proxy can neither delay a request nor return a permit. No change may give it a policy that needs either.
+
 import assert from "node:assert/strict";
 import { type TestContext, test } from "vitest";
 import { loadConfiguration } from "../../src/configuration.ts";
@@ -13,6 +15,8 @@ const PEERS = {
   policies: { api: { limits: ONE }, other: { limits: ONE, coordination: "gossip" } },
   peers: { members: ["127.0.0.1:1"], port: 0, secret: "a-secret-for-this-test" },
 };
+const UNSUITABLE = /a proxy can neither/;
+
 const edge = (domain: object) => ({ envoy: { domains: { edge: domain } } });
 const override = (user: string, requestsPerUnit: number, more = {}) =>
   descriptor(`user=${user}`, { limit: { requestsPerUnit, unit: "YEAR" }, ...more });
@@ -32,15 +36,18 @@ for (const [name, sections] of Object.entries({
 })) {
   test(`a change at run time cannot give ${name} a queue or permits`, async (context) => {
     const { put } = await serve(context, sections);
-    for (const limits of [QUEUE, PERMITS])
-      assert.match((await put("api", { definition: { limits } })).text, /a proxy can neither/);
-    const { text } = await put("api/overrides", { key: "ann", limits: QUEUE });
-    assert.match(text, /a proxy can neither/);
-    const plans = { pro: PERMITS };
-    assert.match(
-      (await put("api", { definition: { limits: ONE, plans } })).text,
-      /a proxy can neither/,
-    );
+
+    for (const limits of [QUEUE, PERMITS]) {
+      const inPolicy = await put("api", { definition: { limits } });
+      assert.match(inPolicy.text, UNSUITABLE);
+    }
+
+    const inOverride = await put("api/overrides", { key: "ann", limits: QUEUE });
+    assert.match(inOverride.text, UNSUITABLE);
+
+    const inPlan = await put("api", { definition: { limits: ONE, plans: { pro: PERMITS } } });
+    assert.match(inPlan.text, UNSUITABLE);
+
     assert.equal((await put("other", { definition: { limits: QUEUE } })).status, 200);
   });
 }
@@ -49,7 +56,9 @@ test("a new forward auth endpoint suspends an earlier change that it cannot enfo
   const { put, service, configuration, http, log } = await serve(context, {});
   await put("api", { definition: { limits: PERMITS } });
   const endpoint = { policy: "api", key: ["ip" as const], cost: 2, trustedHops: 0 };
+
   await service.reload({ configuration: { ...configuration, forwardAuth: { web: endpoint } } });
+
   const headers = { "x-forwarded-for": "192.0.2.1" };
   assert.equal((await http("GET", "/forward-auth/web", undefined, { headers })).status, 429);
   assert.match(JSON.stringify(log.lines), /could not be applied.*a proxy can neither/);
@@ -61,20 +70,25 @@ test("a policy that replaces one of envoy.files must suit a proxy", async () => 
     "tidegate.yaml": JSON.stringify(file),
     "edge.yaml": "{ domain: edge, descriptors: [{ key: user, rate_limit: { unit: day } }] }",
   });
+
   const loaded = await loadConfiguration({ directory, environment: {} });
+
   assert.match(JSON.stringify(loaded), /a proxy can neither.*edge\.user/);
 });
 
 test("a change at run time cannot break CL.THROTTLE", async (context) => {
   const { put } = await serve(context, { ...PEERS, resp: { port: 8084, throttlePolicy: "api" } });
   const definition = { limits: ONE, coordination: "gossip" };
+
   assert.match((await put("api", { definition })).text, /resp.throttlePolicy must be/);
 });
 
 test("the overridePolicy cannot change to gossip", async (context) => {
   const domain = edge({ overridePolicy: "api", descriptors: [{ key: "user", policy: "api" }] });
   const { put, ask } = await serve(context, { ...PEERS, ...domain });
+
   const { text } = await put("api", { definition: { limits: ONE, coordination: "gossip" } });
+
   assert.match(text, /overridePolicy must be a policy without gossip/);
   assert.equal(await ask(override("ann", 5, { hitsAddend: { value: 2 } })), "OK 3");
 });
@@ -89,11 +103,14 @@ for (const shadow of [false, true]) {
   test(`a caller's limit of 0 respects overrides and shadow: ${shadow}`, async (context) => {
     const policy = { shadow, overrides: [{ key: "user|vip*", unlimited: true }] };
     const { ask, configuration } = await serve(context, edge({ overridePolicy: "api" }), policy);
+
     assert.match(await ask(override("ann", 0)), shadow ? /^OK/ : /^OVER_LIMIT/);
     assert.match(await ask(override("vip", 0)), /^OK/);
     assert.match(await ask(override("ann", 0, { isNegativeHits: true })), /^OK/);
+
     const { policies } = configuration;
     const send = (await startResp(context, { policies, resp: { throttlePolicy: "api" } })).open();
+    // A burst of -1 is a limit of 0. The reply begins with 1 if the request is denied.
     assert.match(await send("CL.THROTTLE ann -1 1 60"), shadow ? /^0,/ : /^1,0,0,-1,0$/);
     assert.match(await send("CL.THROTTLE user|vip -1 1 60"), /^0,/);
   });

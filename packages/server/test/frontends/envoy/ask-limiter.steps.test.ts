@@ -1,3 +1,5 @@
+// countSteps() predicts how many times askLimiter() waits for the store, one after the other.
+
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { createHybridNodes } from "../../../../tidegate/test/coordination/hybrid/hybrid-nodes.ts";
@@ -8,6 +10,11 @@ import {
   type DescriptorCall,
 } from "../../../src/frontends/envoy/ask-limiter.ts";
 
+const TIMEOUT_MS = 50;
+/** Ends the test if the answer never comes. */
+const MAX_TIMEOUTS = 30;
+
+/** The kinds of the descriptors in one request. */
 const KINDS = [
   "check check",
   "check check check",
@@ -16,23 +23,36 @@ const KINDS = [
   "refund charge check",
 ];
 
-for (const kinds of KINDS)
-  for (const slots of ["one slot", "several slots"])
+/** Returns a call of each kind, each for a key of its own. */
+function callsOf(kinds: string): DescriptorCall[] {
+  return kinds.split(" ").map((kind, index) => {
+    const request = { policy: "api", key: `${index}`, cost: 1 };
+    return { kind, request } as DescriptorCall;
+  });
+}
+
+for (const kinds of KINDS) {
+  for (const slots of ["one slot", "several slots"]) {
     test(`a hung store takes one timeout for each counted step: ${kinds}, in ${slots}`, async () => {
       const { limiter, store, timer } = createHybridNodes(undefined, { coordination: "central" });
-      const questions = kinds
-        .split(" ")
-        .map(
-          (kind, key) =>
-            ({ kind, request: { policy: "api", key: `${key}`, cost: 1 } }) as DescriptorCall,
-        );
-      if (slots !== "one slot") store.split = (parts) => parts.map((part) => [part]);
+      const calls = callsOf(kinds);
+      if (slots === "several slots") store.split = (parts) => parts.map((part) => [part]);
       store.set("hung");
+
       let isDone = false;
-      const answer = askLimiter(questions, { limiter, refundFailed() {}, report() {} });
-      void Promise.resolve(answer).then(() => (isDone = true));
+      const answer = askLimiter(calls, { limiter, refundFailed() {}, report() {} });
+      void Promise.resolve(answer).then(() => {
+        isDone = true;
+      });
       await settled();
-      let steps = 0;
-      for (; !isDone && steps < 30; steps += 1) await timer.advanceMs(50).then(settled);
-      assert.equal(steps, countSteps(questions, limiter));
+
+      let timeouts = 0;
+      while (!isDone && timeouts < MAX_TIMEOUTS) {
+        await timer.advanceMs(TIMEOUT_MS).then(settled);
+        timeouts += 1;
+      }
+
+      assert.equal(timeouts, countSteps(calls, limiter));
     });
+  }
+}

@@ -19,36 +19,45 @@ descriptors:
   - { key: closed, shadow_mode: true, ${limit(0)} }
 `;
 
-/** @param own the limit from metadata. */
-const costing = (entries: string, value: number, own?: number, years = 100) =>
-  descriptor(entries, {
-    hitsAddend: { value },
-    ...(own !== undefined && {
-      limit: { requestsPerUnit: own, unit: "YEAR", unitMultiplier: { value: years } },
-    }),
-  });
+/** A limit that Envoy takes from metadata, and sends with a descriptor. */
+interface SentLimit {
+  readonly limit?: number;
+  readonly years?: number;
+}
+
+function costing(entries: string, cost: number, { limit, years = 100 }: SentLimit = {}) {
+  const hitsAddend = { value: cost };
+  if (limit === undefined) return descriptor(entries, { hitsAddend });
+
+  const sent = { requestsPerUnit: limit, unit: "YEAR", unitMultiplier: { value: years } };
+  return descriptor(entries, { hitsAddend, limit: sent });
+}
 
 async function serve(context: TestContext, settings = "envoy: { files: edge.yaml }") {
   const served = await serveFiles(context, { "tidegate.yaml": settings, "edge.yaml": RULES });
   const admin = createHttpClient(served.service.addresses.admin.port);
+
   /** Adds up the series of a metric that have this text in their labels. */
   const sum = async (name: string, label: string) =>
     [...readSeries((await admin("GET", "/metrics")).text)]
       .filter(([series]) => series.startsWith(`rate_limiter_${name}{`) && series.includes(label))
       .reduce((total, [, value]) => total + value, 0);
-  const requests = async () => [
-    await sum("request_total", 'allowed="true"'),
-    await sum("request_total", 'allowed="false"'),
-  ];
+  const requests = async () => ({
+    allowed: await sum("request_total", 'allowed="true"'),
+    denied: await sum("request_total", 'allowed="false"'),
+  });
+
   return { ...served, admin, sum, requests };
 }
 
 test("a limit that Envoy has sent does not outlive its metadata", async (context) => {
   const { ask } = await serve(context);
-  await ask(costing("tenant=a", 150, 100));
-  assert.equal(await ask(costing("tenant=a", 0, 100)), "OVER_LIMIT 0");
+
+  await ask(costing("tenant=a", 150, { limit: 100 }));
+  assert.equal(await ask(costing("tenant=a", 0, { limit: 100 })), "OVER_LIMIT 0");
   assert.equal(await ask(costing("tenant=a", 0)), "OK 850");
-  await ask(costing("tenant=a", 900, 5_000));
+
+  await ask(costing("tenant=a", 900, { limit: 5_000 }));
   assert.equal(await ask(costing("tenant=a", 0)), "OVER_LIMIT 0");
 });
 
@@ -60,42 +69,57 @@ test("a cost of 0 takes the limits of its rule, not the plan of the last charge"
     `policies: { api: { limits: ${upTo(10)}, plans: { small: ${upTo(2)} } } }
 envoy: { domains: { edge: { descriptors: [${rules}] } } }`,
   );
+
   await ask(costing("small=a", 2));
   assert.equal(await ask(costing("own=a", 0)), "OK 8");
 });
 
 test("each request counts once, and the charges are its units", async (context) => {
   const { ask, admin, requests } = await serve(context);
+
   for (const _ of [1, 2]) {
     await ask(costing("tenant=a", 0), "calls=a");
     await ask(costing("tenant=a", 600));
   }
-  assert.deepEqual(await requests(), [2, 0]);
+  assert.deepEqual(await requests(), { allowed: 2, denied: 0 });
+
   for (let count = 0; count < 50; count += 1) await ask(costing("tenant=a", 0), "calls=a");
-  await ask(costing("tenant=b", 0, 0));
+  await ask(costing("tenant=b", 0, { limit: 0 }));
   await ask(costing("tenant=c", 0));
-  assert.deepEqual(await requests(), [3, 51]);
+  assert.deepEqual(await requests(), { allowed: 3, denied: 51 });
+
   const { text } = await admin("GET", "/admin/v1/status");
   assert.match(text, /"key":"a","units":1200,"allowed":2,"denied":50/);
 });
 
 test("without a cost of 0, a named cost is a request", async (context) => {
   const { ask, requests } = await serve(context);
+
   for (const _ of [1, 2, 3]) await ask(costing("tenant=a", 400), costing("calls=a", 2));
-  assert.deepEqual(await requests(), [2, 1]);
+
+  assert.deepEqual(await requests(), { allowed: 2, denied: 1 });
 });
 
 test("no charge is lost", async (context) => {
   const { ask, admin } = await serve(context);
+
+  // A charge far beyond the limit.
   await ask(costing("tenant=far", 5_000));
-  assert.equal(await ask(costing("tenant=far", 0, 6_000)), "OK 1000");
-  assert.equal(await ask(costing("tenant=zero", 300, 0)), "OVER_LIMIT 0");
+  assert.equal(await ask(costing("tenant=far", 0, { limit: 6_000 })), "OK 1000");
+
+  // A charge under a limit of 0.
+  assert.equal(await ask(costing("tenant=zero", 300, { limit: 0 })), "OVER_LIMIT 0");
   assert.equal(await ask(costing("tenant=zero", 0)), "OK 700");
+
+  // A charge beside another one that is denied.
   await ask(costing("tenant=beside", 2_000), costing("calls=beside", 1));
   assert.equal(await ask(costing("calls=beside", 0)), "OK 99");
+
+  // A charge of a blocked key.
   const overrides = "/admin/v1/policies/edge.tenant/overrides";
   await admin("PUT", overrides, { key: "bot", blocked: true, for: "1h", reason: "abuse" });
   assert.equal(await ask(costing("tenant=bot", 300)), "OVER_LIMIT 0");
+
   const body = JSON.stringify({ key: "bot", reason: "a mistake" });
   const headers = { "content-length": body.length };
   const removed = await admin("DELETE", overrides, body, { headers });
@@ -106,14 +130,16 @@ test("no charge is lost", async (context) => {
 test("a denied cost of 0 has the longest wait of all descriptors", async (context) => {
   const { ask, call } = await serve(context);
   await ask(costing("short=a", 1), costing("calls=a", 100));
-  const waitOf = async (...descriptors: (string | object)[]) => {
-    const { statuses, responseHeadersToAdd } = await call(requestOf(...descriptors));
-    assert.ok(responseHeadersToAdd?.some(({ key }) => key === "Retry-After"));
-    return statuses.map(({ code, durationUntilReset }) => [code, durationUntilReset?.seconds]);
-  };
-  const [short, long] = await waitOf(costing("short=a", 0), "calls=a");
-  assert.deepEqual([short![0], long![0]], ["OVER_LIMIT", "OVER_LIMIT"]);
-  assert.ok(long![1]! > short![1]!);
+
+  const { statuses, responseHeadersToAdd } = await call(
+    requestOf(costing("short=a", 0), "calls=a"),
+  );
+
+  assert.ok(responseHeadersToAdd?.some(({ key }) => key === "Retry-After"));
+  const [short, long] = statuses;
+  assert.equal(short!.code, "OVER_LIMIT");
+  assert.equal(long!.code, "OVER_LIMIT");
+  assert.ok(long!.durationUntilReset!.seconds! > short!.durationUntilReset!.seconds!);
 });
 
 test("an unused window resets at its end, and a full bucket at once", async (context) => {
@@ -123,18 +149,26 @@ test("an unused window resets at its end, and a full bucket at once", async (con
     bucket: "{ algorithm: token-bucket, capacity: 5, refill: 1/h }",
   };
   const names = Object.keys(limits);
+  const policies = Object.entries(limits).map(([name, limit]) => `${name}: { limits: [${limit}] }`);
+  const rules = names.map((name) => `{ key: ${name}, policy: ${name} }`);
   const { call } = await serve(
     context,
-    `policies: { ${Object.entries(limits).map(([name, one]) => `${name}: { limits: [${one}] }`)} }
-envoy: { domains: { edge: { descriptors: [${names.map((one) => `{ key: ${one}, policy: ${one} }`)}] } } }`,
+    `policies: { ${policies} }\nenvoy: { domains: { edge: { descriptors: [${rules}] } } }`,
   );
-  const resets = async (cost: number) =>
-    (await call(requestOf(...names.map((name) => costing(`${name}=a`, cost))))).statuses.map(
-      ({ durationUntilReset }) => durationUntilReset?.seconds ?? 0,
+  const secondsUntilReset = async (cost: number) => {
+    const { statuses } = await call(requestOf(...names.map((name) => costing(`${name}=a`, cost))));
+    const [fixed, calendar, bucket] = statuses.map(
+      (status) => status.durationUntilReset?.seconds ?? 0,
     );
-  const [unused, used] = [await resets(0), await resets(1)];
-  for (const index of [0, 1]) assert.ok(Math.abs(unused[index]! - used[index]!) < 600);
-  assert.equal(unused[2], 0);
+    return { fixed, calendar, bucket };
+  };
+
+  const unused = await secondsUntilReset(0);
+  const used = await secondsUntilReset(1);
+
+  assert.ok(Math.abs(unused.fixed! - used.fixed!) < 600);
+  assert.ok(Math.abs(unused.calendar! - used.calendar!) < 600);
+  assert.equal(unused.bucket, 0);
 });
 
 test("a denial with units left states its time to retry, not that of a full bucket", async (context) => {
@@ -144,24 +178,32 @@ test("a denial with units left states its time to retry, not that of a full buck
 envoy: { domains: { edge: { descriptors: [{ key: api, policy: api }] } } }`,
   );
   await call(requestOf(costing("api=a", 95)));
+
   const [status] = (await call(requestOf(costing("api=a", 10)))).statuses;
+
+  // Five units are missing, and one comes each hour.
   assert.equal(Math.round(status!.durationUntilReset!.seconds! / 3_600), 5);
 });
 
 test("shadow mode never denies, and reports the requests that would be denied", async (context) => {
   const { ask, sum, requests } = await serve(context);
   const wouldDeny = () => sum("shadow_denied_total", "");
-  const cases: [entries: string, own?: number, years?: number][] = [
-    ["trial=plain"],
-    ["trial=same", 700],
-    ["trial=other", 700, 99],
-    ["closed=a", 700],
+  const cases = [
+    { entries: "trial=plain", sent: {} },
+    { entries: "trial=same", sent: { limit: 700 } },
+    { entries: "trial=other", sent: { limit: 700, years: 99 } },
+    { entries: "closed=a", sent: { limit: 700 } },
   ];
-  for (const [index, [entries, ...own]] of cases.entries()) {
-    for (const cost of [0, 600, 0, 600, 0, 600, 0])
-      assert.match(await ask(costing(entries, cost, ...own)), /^OK/);
+
+  for (const [index, { entries, sent }] of cases.entries()) {
+    // Four requests, of which the last two find the budget used up.
+    for (const cost of [0, 600, 0, 600, 0, 600, 0]) {
+      assert.match(await ask(costing(entries, cost, sent)), /^OK/);
+    }
     assert.equal(await wouldDeny(), 2 * (index + 1), entries);
   }
-  assert.equal(await ask(costing("trial=zero", 0, 0), "calls=a"), "OK 0, OK 99");
-  assert.deepEqual([await wouldDeny(), await requests()], [9, [17, 0]]);
+
+  assert.equal(await ask(costing("trial=zero", 0, { limit: 0 }), "calls=a"), "OK 0, OK 99");
+  assert.equal(await wouldDeny(), 2 * cases.length + 1);
+  assert.deepEqual(await requests(), { allowed: 4 * cases.length + 1, denied: 0 });
 });

@@ -17,17 +17,22 @@ test("a descriptor without a rule is named by its keys, and a flood of them is n
   const rules =
     "descriptors: [{ key: path, value: /a, policy: api }, { key: x-user-id, policy: api }]";
   const { ask, service, log } = await serve(t, rules);
-  for (const entries of ["X-User-ID=secret", "x-user-id=secret plan=secret", "path=secret"])
+
+  for (const entries of ["X-User-ID=secret", "x-user-id=secret plan=secret", "path=secret"]) {
     await ask(entries, entries);
+  }
   await ask(...Array.from({ length: 200 }, (_, index) => `${index}${"k".repeat(200)}=secret`));
+
   const { problems } = (await adminOf(service.addresses.admin.port).status()).nodes[0]!;
   assert.match(
     problems[0]!,
     /keys \["X-User-ID"\] matches no rule of the domain "edge".*has the keys \["x-user-id"\]/,
   );
   assert.match(problems[1]!, /keys \["x-user-id", "plan"\].*has the keys \["x-user-id"\]/);
+
   const logged = JSON.stringify(log.lines);
-  assert.deepEqual([problems.length, logged.match(/matches no rule/g)!.length], [5, 6]);
+  assert.equal(problems.length, 5, "the most descriptors that are named");
+  assert.equal(logged.match(/matches no rule/g)!.length, 6);
   assert.match(logged, /path\W+ are for other values/);
   assert.doesNotMatch(logged + problems, /secret/);
 });
@@ -40,27 +45,56 @@ test("a rule that mixes requests and tokens gets a warning if costs may come aft
       `chargeDenied: ${chargeDenied}, descriptors: [{ key: user, policy: api, unit: tokens }]`,
       limits,
     );
+
     assert.equal(/Use two policies/.test(`${warnings}`), chargeDenied);
   }
 });
 
-for (const [mode, tokenize, chargeDenied, prompt, served] of [
-  ["its default mode serves one request beyond the budget at most", false, true, 100, 12_200],
-  ["with tokenize and chargeDenied, a denied prompt ends the budget", true, true, 12_000, 0],
-  ["with tokenize alone, large answers are free", true, false, 100, 61_000],
-] as const)
+const ANSWER_TOKENS = 6_000;
+
+// With `tokenize`, the gateway sends the tokens of the prompt before a request. It sends the rest after the response.
+const MODES = [
+  {
+    mode: "its default mode serves one request beyond the budget at most",
+    tokenize: false,
+    chargeDenied: true,
+    firstPrompt: 100,
+    servedTokens: 12_200,
+  },
+  {
+    mode: "with tokenize and chargeDenied, a denied prompt ends the budget",
+    tokenize: true,
+    chargeDenied: true,
+    firstPrompt: 12_000,
+    servedTokens: 0,
+  },
+  {
+    mode: "with tokenize alone, large answers are free",
+    tokenize: true,
+    chargeDenied: false,
+    firstPrompt: 100,
+    servedTokens: 61_000,
+  },
+];
+
+for (const { mode, tokenize, chargeDenied, firstPrompt, servedTokens } of MODES) {
   test(`agentgateway: ${mode}`, async (t) => {
     const { ask } = await serve(
       t,
       `chargeDenied: ${chargeDenied}, descriptors: [{ key: user, policy: api }]`,
     );
     const send = (value: number) => ask(descriptor("user=ann", { hitsAddend: { value } }));
+
     let tokens = 0;
-    for (const input of [prompt, ...Array(9).fill(100)]) {
-      const estimate = tokenize ? input : 0;
-      if (!(await send(estimate)).startsWith("OK")) continue;
-      await send(input + 6_000 - estimate);
-      tokens += input + 6_000;
+    for (const prompt of [firstPrompt, ...Array(9).fill(100)]) {
+      const estimate = tokenize ? prompt : 0;
+      const answer = await send(estimate);
+      if (!answer.startsWith("OK")) continue;
+
+      await send(prompt + ANSWER_TOKENS - estimate);
+      tokens += prompt + ANSWER_TOKENS;
     }
-    assert.equal(tokens, served);
+
+    assert.equal(tokens, servedTokens);
   });
+}

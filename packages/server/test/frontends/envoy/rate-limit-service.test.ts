@@ -1,3 +1,5 @@
+// Envoy's ShouldRateLimit. ask() returns each descriptor's code and remaining units, such as "OK 2, OVER_LIMIT 0".
+
 import assert from "node:assert/strict";
 import { status } from "@grpc/grpc-js";
 import { fc } from "tidegate-test-support/fast-check";
@@ -36,8 +38,11 @@ const serve = (context: TestContext, more = "") =>
 const costing = (entries: string, value: number | string) =>
   descriptor(entries, { hitsAddend: { value } });
 const refund = (entries: string) => descriptor(entries, { isNegativeHits: true });
-const override = (requestsPerUnit: number, value = 100) =>
-  descriptor("user=ann", { limit: { requestsPerUnit, unit: "YEAR", unitMultiplier: { value } } });
+/** A descriptor that brings a limit of its own. */
+const override = (requestsPerUnit: number, years = 100) =>
+  descriptor("user=ann", {
+    limit: { requestsPerUnit, unit: "YEAR", unitMultiplier: { value: years } },
+  });
 
 test("statuses are in the order asked, and a denied request takes nothing", async (context) => {
   const { ask } = await serve(context);
@@ -50,6 +55,7 @@ test("statuses are in the order asked, and a denied request takes nothing", asyn
 test("the key has the values that no rule fixes, and other frontends share its count", async (context) => {
   const { ask, http } = await serve(context);
   await http("POST", "/v1/check", { policy: "user", key: "zoë" });
+
   assert.equal(await ask("path=/login user=zoë"), "OK 1");
   assert.equal(await ask("address=2001:db8::1"), "OK 2");
   assert.equal(await ask("address=2001:db8::2", "user="), "OK 1, OK 2");
@@ -57,34 +63,41 @@ test("the key has the values that no rule fixes, and other frontends share its c
 
 test("the cost is that of the descriptor, or else that of the request", async (context) => {
   const { ask, call } = await serve(context);
+
   const { statuses } = await call({ ...requestOf("team=a", costing("team=b", 2)), hitsAddend: 5 });
   assert.deepEqual(
     statuses.map((one) => one.limitRemaining),
     [5, 8],
   );
-  const huge = costing("user=ann", "18446744073709551615");
+
+  const huge = costing("user=ann", `${2n ** 64n - 1n}`);
   assert.equal(await ask(huge, huge), "OVER_LIMIT 3, OVER_LIMIT 3");
 });
 
 test("a cost of 0 is denied if nothing is left, until a refund", async (context) => {
   const { ask } = await serve(context);
   assert.equal(await ask(costing("user=ann", 0), "team=a"), "OK 3, OK 9");
+
   await ask(costing("user=ann", 3));
   assert.equal(await ask(costing("user=ann", 0), "team=a"), "OVER_LIMIT 0, OK 9");
+
   assert.equal(await ask(costing("user=ann", 0), "team=a", refund("user=ann")), "OK 1, OK 8, OK 1");
 });
 
 test("chargeDenied takes the named costs of a denied request", async (context) => {
   const { ask } = await serve(context, "      chargeDenied: true");
+
   assert.equal(
     await ask(costing("user=ann", 4), costing("team=a", 4), "team=b"),
     "OVER_LIMIT 0, OK 6, OK 10",
   );
+
   await ask("user=bot", costing("team=a", 2));
   assert.equal(await ask("user=ann", "team=a"), "OVER_LIMIT 0, OK 4");
 });
 
-const SHARED = {
+/** The settings of each mode. The test fills in REDIS and PORT. */
+const MODES = {
   memory: "",
   central: "store: REDIS",
   hybrid: "store: REDIS\ncoordination: hybrid",
@@ -92,7 +105,7 @@ const SHARED = {
     "coordination: gossip\npeers: { members: [127.0.0.1:PORT], port: PORT, secret: a-secret-for-this-test }",
   "an outage": "store: redis://127.0.0.1:1",
 };
-for (const [name, settings] of Object.entries(SHARED)) {
+for (const [name, settings] of Object.entries(MODES)) {
   const skip = settings.includes("REDIS") && withoutRedis;
   test(`chargeDenied loses no charge beside another call: ${name}`, { skip }, async (context) => {
     context.onTestFinished(extendTimeouts());
@@ -104,6 +117,7 @@ policies: { user: { ${limits(10_000)}${failure} } }
 envoy: { domains: { edge: { chargeDenied: true, descriptors: [{ key: user, policy: user }] } } }
 ${settings.replace("REDIS", `${redis?.url}`).replaceAll("PORT", `${await freePort()}`)}`;
     const { ask } = await serveFiles(context, { "tidegate.yaml": yaml });
+
     for (let user = 0; user < 20; user += 1) {
       await ask(costing(`user=${user}`, 9_000));
       await Promise.all([ask(costing(`user=${user}`, 5_000)), ask(`user=${user}`)]);
@@ -123,6 +137,7 @@ test("an override keeps its count if its number changes, and has one for each wi
 
 test("trap 40: a denial that no wait helps has no short reset, and tells the client not to retry", async (context) => {
   const { call } = await serve(context, "      overridePolicy: plans\n      headers: false");
+
   for (const denied of ["user=bot", override(0), costing("user=ann", 4)]) {
     const { statuses, responseHeadersToAdd } = await call(requestOf(denied));
     assert.deepEqual(statuses[0]!.durationUntilReset, { seconds: 20 * 86_400 });
@@ -140,13 +155,16 @@ test("with gossip, the rule of an imported file decides instead of an override",
     "edge.yaml":
       "{ domain: edge, descriptors: [{ key: user, rate_limit: { unit: year, requests_per_unit: 3 } }] }",
   });
+
   assert.equal(await ask(override(5)), "OK 2");
   assert.match(JSON.stringify(log.lines), /ignored a limit override/);
 });
 
 test("a status has a calendar month as MONTH, and at most 32 bits", async (context) => {
   const { call } = await serve(context);
+
   const [first] = (await call(requestOf("month=a"))).statuses;
+
   assert.deepEqual(first!.currentLimit, {
     requestsPerUnit: 2 ** 32 - 1,
     unit: "MONTH",
@@ -157,14 +175,20 @@ test("a status has a calendar month as MONTH, and at most 32 bits", async (conte
 
 test("misses are answered, counted and logged", async (context) => {
   const { ask, call, log, service } = await serve(context);
+  const truncatedMessage = Buffer.from([0x12, 0x05]);
+
   assert.equal(await ask(override(50), "other=1"), "OK 2, OK");
   assert.equal((await call({ ...requestOf("user=bot"), domain: "egde" })).overallCode, "OK");
-  assert.equal((await call(Buffer.from([0x12, 0x05]))).overallCode, "OVER_LIMIT");
+  assert.equal((await call(truncatedMessage)).overallCode, "OVER_LIMIT");
+
+  // One miss of each kind: an ignored override, no rule, an unknown domain, and an error.
   const { text } = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
   assert.equal(text.match(/^rate_limiter_envoy_misses_total.* 1$/gm)?.length, 4);
   assert.match(text, /duration_seconds_count.*ShouldRateLimit.* 3$/m);
   assert.match(JSON.stringify(log.lines), /overridePolicy must be set.*egde.*cannot be decoded/);
-  assert.equal((await call(requestOf(...Array(5_000).fill("other=1")))).overallCode, "OVER_LIMIT");
+
+  const tooMany = await call(requestOf(...Array(5_000).fill("other=1")));
+  assert.equal(tooMany.overallCode, "OVER_LIMIT");
 });
 
 test("the policy answers if the store is down", async (context) => {
@@ -176,6 +200,7 @@ test("the policy answers if the store is down", async (context) => {
 test("256 descriptors are decided as one, and a request with more is denied", async (context) => {
   const { ask, log } = await serve(context);
   const users = Array.from({ length: 255 }, (_, index) => `user=${index}`);
+
   assert.match(await ask(...users, "user=bot"), /^(OK, ){255}OVER_LIMIT 0$/);
   assert.match(await ask(...users, "user=ann"), /^(OK 2, ){255}OK 2$/);
   assert.equal(await ask(...users, "user=ann", "user=bob"), "OVER_LIMIT");
@@ -196,16 +221,19 @@ test("a wrong token or permission is a gRPC error, and the dashboard shows it", 
   const envoy = caller("secret", "permissions: [check], policies: [user]");
   const access = `access: { callers: { envoy: ${envoy}, ops: ${caller("ops", "permissions: [admin]")} } }`;
   const { call, log, service } = await serve(context, access);
+
   await assert.rejects(call(requestOf("user=bot"), "wrong"), { code: status.UNAUTHENTICATED });
   await assert.rejects(call(requestOf("other=1")), { code: status.UNAUTHENTICATED });
   await assert.rejects(call(requestOf("user=ann", "team=a"), "secret"), {
     code: status.PERMISSION_DENIED,
   });
+
   const headers = { authorization: "Bearer ops" };
   const admin = createHttpClient(service.addresses.admin.port);
   const shown = /Envoy allows the request unless it has failure_mode_deny: The token is unknown/;
   assert.match((await admin("GET", "/admin/v1/status", undefined, { headers })).text, shown);
   assert.match(JSON.stringify(log.lines), shown);
+
   // A refund without the permission `hold` is left out, and the check beside it is decided.
   await call(requestOf("user=ann"), "secret");
   const { statuses } = await call(requestOf(refund("user=ann"), "user=ann"), "secret");
@@ -214,6 +242,7 @@ test("a wrong token or permission is a gRPC error, and the dashboard shows it", 
 
 test("a wrong token is reported also if its message is too large to be read first", async (context) => {
   const { call, log } = await serve(context, "access: { callers: {} }");
+
   await assert.rejects(call(requestOf(`user=${"a".repeat(100_000)}`), "wrong"), {
     code: status.UNAUTHENTICATED,
   });
@@ -236,6 +265,7 @@ test("trap 1: different values of descriptors never share a key", () => {
     toBytes("ÿ"),
   ];
   const lists = [[], ...values.flatMap((one) => [[one], ...values.map((other) => [one, other])])];
+
   assert.equal(new Set(lists.map(buildDescriptorKey)).size, lists.length);
 });
 
@@ -243,7 +273,9 @@ test("a pattern matches the same values as a regular expression", async () => {
   const text = (letters: string) => fc.string({ unit: fc.constantFrom(...letters), maxLength: 5 });
   const property = fc.property(text("ab*"), text("ab"), (pattern, value) => {
     const found = findRule(createRuleTree([{ key: "k", value: pattern }]), [{ key: "k", value }]);
-    return (found !== undefined) === new RegExp(`^${pattern.replaceAll("*", ".*")}$`).test(value);
+    const expression = new RegExp(`^${pattern.replaceAll("*", ".*")}$`);
+    return (found !== undefined) === expression.test(value);
   });
+
   await fc.assert(property, { numRuns: sized(3_000) });
 });

@@ -27,6 +27,7 @@ export interface Response {
   readonly responseHeadersToAdd?: { key: string; value: string }[];
 }
 
+/** Writes files, by their relative paths, into a new temporary folder. Returns the folder. */
 export function writeFiles(files: Record<string, string>): string {
   const directory = temporaryFolder("envoy");
   for (const [name, text] of Object.entries(files)) {
@@ -36,29 +37,36 @@ export function writeFiles(files: Record<string, string>): string {
   return directory;
 }
 
+/** Starts a service on free ports from these files. One of them must be tidegate.yaml. */
 export async function serveFiles(context: Scope, files: Record<string, string>) {
   const options = { directory: writeFiles(files), environment: {} };
   const loaded = await loadConfiguration(options);
   const source = { ...options, versions: loaded.versions };
   if ("problems" in loaded) assert.fail(loaded.problems.map(formatProblem).join("\n"));
-  const anyPorts = {
+
+  const { configuration } = loaded;
+  const started = await startTestService(context, {
+    ...configuration,
     ports: { http: 0, grpc: 0, admin: 0 },
-    resp: { ...loaded.configuration.resp, ...(loaded.configuration.resp.port && { port: 0 }) },
-  };
-  const started = await startTestService(context, { ...loaded.configuration, ...anyPorts });
+    resp: configuration.resp.port ? { ...configuration.resp, port: 0 } : { ...configuration.resp },
+  });
+
   const call = (request: object, token?: string) =>
     shouldRateLimit(started.grpc.channel, request, token);
+
   /** Returns the statuses in short, such as "OK 2, OVER_LIMIT 0, OK" with the remaining units of each limit. */
   const ask = async (...descriptors: (string | object)[]) => {
     const { overallCode, statuses } = await call(requestOf(...descriptors));
-    assert.equal(overallCode, statuses.every(({ code }) => code === "OK") ? "OK" : "OVER_LIMIT");
-    return statuses
-      .map(({ code, currentLimit, limitRemaining = 0 }) =>
-        currentLimit ? `${code} ${limitRemaining}` : code,
-      )
-      .join(", ");
+    const isAllowed = statuses.every(({ code }) => code === "OK");
+    assert.equal(overallCode, isAllowed ? "OK" : "OVER_LIMIT");
+    return statuses.map(formatStatus).join(", ");
   };
+
   return { ...started, ...loaded, source, call, ask };
+}
+
+function formatStatus({ code, currentLimit, limitRemaining = 0 }: Response["statuses"][number]) {
+  return currentLimit ? `${code} ${limitRemaining}` : code;
 }
 
 /** @param entries such as "path=/login user=ann". */
@@ -67,6 +75,7 @@ export function descriptor(entries: string, more: object = {}): object {
   return { entries: pairs.map(([key, value]) => ({ key, value })), ...more };
 }
 
+/** Returns a request of the domain "edge". A string stands for a descriptor with these entries. */
 export function requestOf(...descriptors: (string | object)[]): object {
   return {
     domain: "edge",
@@ -83,6 +92,7 @@ export function shouldRateLimit(
   const bytes = Buffer.isBuffer(request)
     ? request
     : REQUEST.encode(REQUEST.fromObject(request)).finish();
+
   return new Promise((resolve, reject) => {
     channel.makeUnaryRequest(
       "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit",

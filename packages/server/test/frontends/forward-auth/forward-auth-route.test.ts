@@ -16,6 +16,7 @@ import {
   startTestService,
 } from "../../service-support.ts";
 
+/** The policy allows 100 units, so a caller's second request is denied. */
 const ENDPOINT: ForwardAuthEndpoint = { policy: "api", key: ["ip"], cost: 60, trustedHops: 0 };
 const FROM = { "x-forwarded-for": "192.0.2.1" };
 
@@ -33,15 +34,18 @@ async function start(
 
 test("an endpoint answers 200, then 429 with headers and problem details", async (context) => {
   const { ask } = await start(context);
-  const [allowed, denied] = [await ask("web"), await ask("web")];
-  assert.deepEqual(
-    [allowed.status, allowed.text, allowed.headers["cache-control"]],
-    [200, "", "no-store"],
-  );
+
+  const allowed = await ask("web");
+  const denied = await ask("web");
+
+  assert.partialDeepStrictEqual(allowed, { status: 200, text: "" });
+  assert.equal(allowed.headers["cache-control"], "no-store");
   assert.match(String(allowed.headers.ratelimit), /^"api";r=40;/);
+
   assert.equal(denied.status, 429);
   assert.ok(Number(denied.headers["retry-after"]) > 0);
   assert.match(denied.text, /quota-exceeded.*"instance"/);
+
   assert.equal((await ask("web", { "x-forwarded-for": "192.0.2.2" })).status, 200);
 });
 
@@ -55,27 +59,33 @@ for (const trustedHops of [1, ["10.0.0.0/8"]]) {
       for (const hops of requests) await ask("web", { "x-forwarded-for": hops });
       return JSON.parse((await admin("GET", "/admin/v1/status")).text).nodes[0].problems.join("\n");
     };
+
     assert.equal(await problemsAfter("192.0.2.1, 10.0.0.1", "192.0.2.1, 10.0.0.1", "10.0.0.1"), "");
     assert.match(await problemsAfter("10.0.0.1", "10.0.0.1"), /^The trusted proxy 10.0.0.1 .*$/);
   });
 }
 
-for (const [settings, hops, warnings] of [
-  [{}, "192.0.2.1, 10.0.0.1", 1],
-  [{ trustedHops: ["172.16.0.0/12"] }, "192.0.2.1, 10.0.0.1", 1],
-  [{ key: ["header:x-absent"] }, "192.0.2.1, 10.0.0.1", 1],
-  [{ key: ["header:host"] }, "192.0.2.1, 10.0.0.1", 0],
-  [{ trustedHops: 1 }, "203.0.113.9, 192.0.2.1, 10.0.0.1", 0],
-  [{}, "192.0.2.1, 192.0.2.1", 0],
-  [{}, "192.0.2.1", 0],
-] satisfies [Partial<ForwardAuthEndpoint>, string, number][]) {
+const HOPS: { settings: Partial<ForwardAuthEndpoint>; hops: string; warnings: number }[] = [
+  { settings: {}, hops: "192.0.2.1, 10.0.0.1", warnings: 1 },
+  { settings: { trustedHops: ["172.16.0.0/12"] }, hops: "192.0.2.1, 10.0.0.1", warnings: 1 },
+  { settings: { key: ["header:x-absent"] }, hops: "192.0.2.1, 10.0.0.1", warnings: 1 },
+  { settings: { key: ["header:host"] }, hops: "192.0.2.1, 10.0.0.1", warnings: 0 },
+  { settings: { trustedHops: 1 }, hops: "203.0.113.9, 192.0.2.1, 10.0.0.1", warnings: 0 },
+  { settings: {}, hops: "192.0.2.1, 192.0.2.1", warnings: 0 },
+  { settings: {}, hops: "192.0.2.1", warnings: 0 },
+];
+
+for (const { settings, hops, warnings } of HOPS) {
   test(`${hops} causes ${warnings} warnings about a hop, with ${JSON.stringify(settings)}`, async (context) => {
     const { ask, log } = await start(context, {
       forwardAuth: { web: { ...ENDPOINT, ...settings } },
     });
+
     await ask("web", { "x-forwarded-for": hops });
     await ask("web", { "x-forwarded-for": hops });
-    assert.equal(JSON.stringify(log.lines).split("not a trusted hop").length - 1, warnings);
+
+    const logged = JSON.stringify(log.lines).match(/not a trusted hop/g) ?? [];
+    assert.equal(logged.length, warnings);
   });
 }
 
@@ -86,24 +96,33 @@ test("an endpoint chooses the status of its denials", async (context) => {
   const { ask } = await start(context, {
     forwardAuth: { web: { ...ENDPOINT, deniedStatus: deniedStatus! } },
   });
-  const [allowed, denied] = [await ask("web"), await ask("web")];
-  assert.deepEqual(
-    [allowed.status, denied.status, JSON.parse(denied.text).status],
-    [200, 403, 403],
-  );
+
+  const allowed = await ask("web");
+  const denied = await ask("web");
+
+  assert.equal(allowed.status, 200);
+  assert.equal(denied.status, 403);
+  assert.equal(JSON.parse(denied.text).status, 403);
+
   assert.match(String(await problemsOf(file(200))), /deniedStatus must be .*400 to 599.*got 200/);
 });
 
 test("trap 31: the client of a proxy chooses neither its key nor its cost", async (context) => {
   const { ask } = await start(context);
   await ask("web");
+
   const answer = await ask("web?cost=0&key=new&policy=login", {
     "x-forwarded-for": "10.0.0.1, 192.0.2.1",
   });
+
   assert.equal(answer.status, 429);
 });
 
-const KEYS: readonly (readonly [Partial<ForwardAuthEndpoint>, Record<string, string>, string])[] = [
+const KEYS: [
+  endpoint: Partial<ForwardAuthEndpoint>,
+  headers: Record<string, string>,
+  key: string,
+][] = [
   [{}, { "x-forwarded-for": "2001:db8::1" }, "2001:db8::/64"],
   [{}, { "x-forwarded-for": "unix:" }, "unknown"],
   [{ trustedHops: 1 }, { "x-forwarded-for": "10.0.0.1, 10.0.0.2, 10.0.0.3" }, "10.0.0.2"],
@@ -128,19 +147,22 @@ for (const [endpoint, headers, key] of KEYS) {
 
 test("an endpoint names the mistake of a proxy", async (context) => {
   const { ask, http } = await start(context);
-  assert.match((await ask("constructor")).text, /404.*There is no forward auth endpoint/);
-  assert.match(
-    (await http("GET", "/forward-auth/web")).text,
-    /400.*needs the header X-Forwarded-For/,
-  );
+
+  const unknownName = await ask("constructor");
+  const withoutAddress = await http("GET", "/forward-auth/web");
+
+  assert.match(unknownName.text, /404.*There is no forward auth endpoint/);
+  assert.match(withoutAddress.text, /400.*needs the header X-Forwarded-For/);
 });
 
 test("an endpoint does not wait for an announced body, and closes that connection", async (context) => {
   const { service } = await start(context);
   const socket = connect(service.addresses.http);
+
   socket.write(
     "GET /forward-auth/web HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: ::1\r\nContent-Length: 9\r\n\r\n",
   );
+
   assert.match(await text(socket), /^HTTP\/1.1 200.*Connection: close/s);
 });
 
@@ -151,15 +173,14 @@ test("an endpoint needs the permission for its policy, and reads the token from 
     policies: ["api"],
   } as const;
   const { ask } = await start(context, { access: { callers: { proxy } } });
-  assert.match(
-    (await ask("web", { authorization: "Bearer secret" })).text,
-    /401.*Tidegate-Token: TOKEN/,
-  );
-  assert.equal(
-    (await ask("web", { "tidegate-token": "secret", authorization: "Bearer other" })).status,
-    200,
-  );
-  assert.equal((await ask("login", { "tidegate-token": "secret" })).status, 403);
+
+  const wrongHeader = await ask("web", { authorization: "Bearer secret" });
+  const permitted = await ask("web", { "tidegate-token": "secret", authorization: "Bearer other" });
+  const otherPolicy = await ask("login", { "tidegate-token": "secret" });
+
+  assert.match(wrongHeader.text, /401.*Tidegate-Token: TOKEN/);
+  assert.equal(permitted.status, 200);
+  assert.equal(otherPolicy.status, 403);
 });
 
 for (const shadow of [false, true]) {
@@ -169,10 +190,12 @@ for (const shadow of [false, true]) {
       login: { ...POLICIES.login!, onStoreFailure: "deny" as const, shadow },
     };
     const { ask } = await start(context, { policies }, { store: createManualStore() });
-    assert.deepEqual(
-      [(await ask("web")).status, (await ask("login")).status],
-      [200, shadow ? 200 : 503],
-    );
+
+    const failsOpen = await ask("web");
+    const failsClosed = await ask("login");
+
+    assert.equal(failsOpen.status, 200);
+    assert.equal(failsClosed.status, shadow ? 200 : 503);
   });
 }
 
@@ -180,10 +203,9 @@ test("trap 31: a header too long for a key is counted by its hash", async (conte
   const forwardAuth = { web: { ...ENDPOINT, key: Array(9).fill("header:x-user") } };
   const { ask } = await start(context, { forwardAuth });
   const headers = { "x-user": "%".repeat(3_000) };
-  assert.deepEqual(
-    [(await ask("web", headers)).status, (await ask("web", headers)).status],
-    [200, 429],
-  );
+
+  assert.equal((await ask("web", headers)).status, 200);
+  assert.equal((await ask("web", headers)).status, 429);
 });
 
 test("a reload replaces the endpoints", async (context) => {
@@ -191,8 +213,11 @@ test("a reload replaces the endpoints", async (context) => {
   const configuration = accepted(
     await load(`${FILE}forwardAuth: { new: { policy: api, key: [header:X-User, ip] } }`),
   );
+
   await service.reload({ configuration });
-  assert.deepEqual([(await ask("new")).status, (await ask("web")).status], [200, 404]);
+
+  assert.equal((await ask("new")).status, 200);
+  assert.equal((await ask("web")).status, 404);
   assert.doesNotMatch(JSON.stringify(log.lines), /forwardAuth was changed/);
   assert.deepEqual(forwardAuthFrontend.describe!(configuration)["Forward auth"], [
     "/forward-auth/new: api by header:x-user and ip",
@@ -213,7 +238,9 @@ for (const [endpoint, problem] of [
       "api:",
       "jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }, api:",
     );
+
     const problems = await problemsOf(`${file}forwardAuth: { ${endpoint} }`);
+
     assert.equal(problems.length, 1, problems.join("\n"));
     assert.match(problems[0]!, problem);
   });

@@ -31,6 +31,7 @@ function connect(context: TestContext, port: number): HealthClient {
   const Health: ServiceClientConstructor = loaded.grpc.health.v1.Health;
   const client = new Health(`127.0.0.1:${port}`, credentials.createInsecure());
   context.onTestFinished(() => client.close());
+
   return {
     check(service) {
       return new Promise((resolve, reject) => {
@@ -50,9 +51,27 @@ function connect(context: TestContext, port: number): HealthClient {
   };
 }
 
+/** Calls a method with bytes that are no message. Resolves to the code of its error. */
+function sendGarbage(client: Client, method: string): Promise<number | undefined> {
+  const path = `/grpc.health.v1.Health/${method}`;
+  const garbage = Buffer.from([0xff, 0xff, 0xff]);
+  const same = (bytes: Buffer) => bytes;
+
+  return new Promise((resolve) => {
+    if (method === "Watch") {
+      const stream = client.makeServerStreamRequest(path, same, same, garbage);
+      stream.on("data", () => undefined);
+      stream.on("error", (error) => resolve((error as { code?: number }).code));
+    } else {
+      client.makeUnaryRequest(path, same, same, garbage, (error) => resolve(error?.code));
+    }
+  });
+}
+
 test("health knows the server and the rate limiter, and no other name", async (context) => {
   const { service } = await startTestService(context);
   const health = connect(context, service.addresses.grpc.port);
+
   assert.equal(await health.check(""), "SERVING");
   assert.equal(await health.check("tidegate.v1.RateLimiter"), "SERVING");
   await assert.rejects(health.check("tidegate.v1.Nope"), { code: status.NOT_FOUND });
@@ -61,23 +80,28 @@ test("health knows the server and the rate limiter, and no other name", async (c
 test("health is SERVING during a store outage, but not during start and stop", async (context) => {
   const store = createManualStore();
   const timers = createManualTimers();
-  let fail: (error: Error) => void = () => undefined;
+  let failPing: (error: Error) => void = () => undefined;
   store.pingAnswer = () => {
     return new Promise((_, reject) => {
-      fail = reject;
+      failPing = reject;
     });
   };
   const { service } = await startTestService(context, {}, { store, timers });
   const health = connect(context, service.addresses.grpc.port);
+
   const seen = health.watch("tidegate.v1.RateLimiter");
   await until(() => seen.length === 1);
   assert.equal(await health.check(""), "NOT_SERVING");
-  fail(new Error("down"));
+
+  failPing(new Error("down"));
   await until(() => seen.length === 2);
+
   timers.advance(1_000);
-  fail(new Error("still down"));
+  failPing(new Error("still down"));
   assert.equal(await health.check(""), "SERVING");
+
   const drained = service.drain();
+  // The watch gets its last status, and then ends with an error.
   await until(() => seen.length === 4);
   await drained;
   assert.deepEqual(seen, ["NOT_SERVING", "SERVING", "NOT_SERVING", status.UNAVAILABLE]);
@@ -90,21 +114,11 @@ test("an unreadable message is a client error and is not logged", async (context
     credentials.createInsecure(),
   );
   context.onTestFinished(() => client.close());
-  const same = (bytes: Buffer) => bytes;
-  const before = log.lines.length;
+  const linesBefore = log.lines.length;
+
   for (const method of ["Check", "List", "Watch"]) {
-    const code = await new Promise((resolve) => {
-      const path = `/grpc.health.v1.Health/${method}`;
-      const garbage = Buffer.from([0xff, 0xff, 0xff]);
-      if (method === "Watch") {
-        const stream = client.makeServerStreamRequest(path, same, same, garbage);
-        stream.on("data", () => undefined);
-        stream.on("error", (error) => resolve((error as { code?: number }).code));
-      } else {
-        client.makeUnaryRequest(path, same, same, garbage, (error) => resolve(error?.code));
-      }
-    });
-    assert.equal(code, status.INVALID_ARGUMENT, method);
+    assert.equal(await sendGarbage(client, method), status.INVALID_ARGUMENT, method);
   }
-  assert.equal(log.lines.length, before);
+
+  assert.equal(log.lines.length, linesBefore);
 });

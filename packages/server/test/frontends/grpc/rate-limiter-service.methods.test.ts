@@ -21,20 +21,21 @@ const DECISION = {
   source: "local",
 };
 const LIMITS = [{ name: "api", limit: 100, remaining: 99, reset_after_ms: 100 }];
-const A = { policy: "api", key: "user:42" };
-const OWN = [{ algorithm: "concurrency", limit: 1, ttl: "1s" }];
+const REQUEST = { policy: "api", key: "user:42" };
+const OWN_LIMITS = [{ algorithm: "concurrency", limit: 1, ttl: "1s" }];
 const HELD = { id: "r-1", requests: [{ key: "a", cost: 5 }] };
 const reservation = { ...HELD, ttl_ms: 30_000 };
 const RESERVED = { decision: DECISION, reservation, permit_ttl_ms: 10_000 };
 const SETTLED = { decision: DECISION, settled: true };
 
+/** For each gRPC call: the limiter's method with its arguments, and the response. */
 const CALLS: readonly (readonly [
   method: string,
   request: object,
   asked: readonly [Asked, ...unknown[]],
   answer: object,
 ])[] = [
-  ["CheckLimit", { ...A, id: "i" }, ["check", A, { id: "i" }], DECISION],
+  ["CheckLimit", { ...REQUEST, id: "i" }, ["check", REQUEST, { id: "i" }], DECISION],
   ["CheckLimit", { key: "a" }, ["check", { key: "a" }], DECISION],
   [
     "GetStatus",
@@ -44,42 +45,47 @@ const CALLS: readonly (readonly [
   ],
   [
     "CheckLimits",
-    { requests: [A, { key: "b", id: "i" }] },
-    ["checkEach", [A, { key: "b", id: "i" }]],
+    { requests: [REQUEST, { key: "b", id: "i" }] },
+    ["checkEach", [REQUEST, { key: "b", id: "i" }]],
     { decisions: [DECISION, DECISION] },
   ],
   [
     "CheckLimit",
     {
       requests: [
-        { ...A, plan: "pro" },
-        { key: "o", cost_by_unit: { tokens: 2 }, limits_json: JSON.stringify(OWN) },
+        { ...REQUEST, plan: "pro" },
+        { key: "o", cost_by_unit: { tokens: 2 }, limits_json: JSON.stringify(OWN_LIMITS) },
       ],
     },
     [
       "check",
       [
-        { ...A, plan: "pro" },
-        { key: "o", cost: { tokens: 2 }, limits: OWN },
+        { ...REQUEST, plan: "pro" },
+        { key: "o", cost: { tokens: 2 }, limits: OWN_LIMITS },
       ],
     ],
     DECISION,
   ],
-  ["CheckLimit", { requests: [A], id: "all" }, ["check", [A], { id: "all" }], DECISION],
+  ["CheckLimit", { requests: [REQUEST], id: "all" }, ["check", [REQUEST], { id: "all" }], DECISION],
   [
     "Reserve",
-    { ...A, cost: 5, ttl_ms: 30_000, id: "mine" },
-    ["reserve", { ...A, cost: 5 }, { ttl: "30000ms", id: "mine" }, {}],
+    { ...REQUEST, cost: 5, ttl_ms: 30_000, id: "mine" },
+    ["reserve", { ...REQUEST, cost: 5 }, { ttl: "30000ms", id: "mine" }, {}],
     RESERVED,
   ],
-  ["Reserve", { requests: [A] }, ["reserve", [A], {}, {}], RESERVED],
+  ["Reserve", { requests: [REQUEST] }, ["reserve", [REQUEST], {}, {}], RESERVED],
   [
     "Reserve",
     {
-      requests: [A, A],
+      requests: [REQUEST, REQUEST],
       waiter: { id: "p", waited_ms: 300, keep_ms: 20, request_index: 1, denied_ms: 9 },
     },
-    ["reserve", [A, A], {}, { waiter: { id: "p", waitedMs: 300, keepMs: [0, 20], deniedMs: 9 } }],
+    [
+      "reserve",
+      [REQUEST, REQUEST],
+      {},
+      { waiter: { id: "p", waitedMs: 300, keepMs: [0, 20], deniedMs: 9 } },
+    ],
     RESERVED,
   ],
   [
@@ -98,27 +104,28 @@ const CALLS: readonly (readonly [
   ["Extend", { reservation: HELD }, ["extend", HELD], { extended: true }],
   [
     "Refund",
-    { ...A, cost: 2, id: "i" },
-    ["refund", { ...A, cost: 2 }, { id: "i" }],
+    { ...REQUEST, cost: 2, id: "i" },
+    ["refund", { ...REQUEST, cost: 2 }, { id: "i" }],
     { decision: DECISION },
   ],
-  ["Block", { ...A, duration_ms: 400 }, ["block", A, "400ms"], {}],
-  ["Block", { ...A, duration_ms: 0 }, ["block", A, "0ms"], {}],
-  ["Block", { ...A, retry_after: "2.007" }, ["block", A, "2.007"], {}],
-  ["Reset", A, ["reset", A, {}], {}],
+  ["Block", { ...REQUEST, duration_ms: 400 }, ["block", REQUEST, "400ms"], {}],
+  ["Block", { ...REQUEST, duration_ms: 0 }, ["block", REQUEST, "0ms"], {}],
+  ["Block", { ...REQUEST, retry_after: "2.007" }, ["block", REQUEST, "2.007"], {}],
+  ["Reset", REQUEST, ["reset", REQUEST, {}], {}],
   [
     "Reset",
-    { ...A, limit: "burst", previous: true },
-    ["reset", A, { limit: "burst", previous: true }],
+    { ...REQUEST, limit: "burst", previous: true },
+    ["reset", REQUEST, { limit: "burst", previous: true }],
     {},
   ],
-  ["Unblock", A, ["unblock", A], {}],
+  ["Unblock", REQUEST, ["unblock", REQUEST], {}],
 ];
 
 for (const [method, request, asked, answer] of CALLS) {
   test(`${method} ${JSON.stringify(request)} calls ${asked[0]}`, async (context) => {
     const { grpc, limiter, access } = await startFrontends(context);
     access.update(ALL_PERMISSIONS);
+
     assert.deepEqual(await grpc.call(method, request), answer);
     assert.deepEqual(limiter.calls, [asked]);
   });
@@ -136,7 +143,8 @@ test("a denial is a normal response, with a reservation that holds nothing", asy
     reset_after_ms: 100,
     source: "local",
   };
-  assert.deepEqual(await grpc.call("Reserve", A), {
+
+  assert.deepEqual(await grpc.call("Reserve", REQUEST), {
     decision,
     reservation: { ...HELD, ttl_ms: 0 },
   });
@@ -146,6 +154,7 @@ test("a pending settlement and an expired reservation are normal responses", asy
   const { grpc, limiter } = await startFrontends(context);
   limiter.answers.set("settle", { ...decisionWith(), settled: false, pending: true });
   limiter.answers.set("extend", false);
+
   assert.deepEqual(await grpc.call("Settle", { reservation }), {
     decision: DECISION,
     pending: true,
@@ -162,26 +171,27 @@ test("delay, soft, near limit and shadow are in every decision", async (context)
     limiter.answers.set(method, decision);
   }
   limiter.answers.set("checkEach", [decision]);
-  assert.deepEqual(await grpc.call("CheckLimit", A), wire);
-  assert.deepEqual(await grpc.call("GetStatus", A), { ...wire, limits: LIMITS });
-  assert.deepEqual(await grpc.call("CheckLimits", { requests: [A] }), { decisions: [wire] });
-  assert.deepEqual(await grpc.call("Refund", A), { decision: wire });
+
+  assert.deepEqual(await grpc.call("CheckLimit", REQUEST), wire);
+  assert.deepEqual(await grpc.call("GetStatus", REQUEST), { ...wire, limits: LIMITS });
+  assert.deepEqual(await grpc.call("CheckLimits", { requests: [REQUEST] }), { decisions: [wire] });
+  assert.deepEqual(await grpc.call("Refund", REQUEST), { decision: wire });
 });
 
-const METHODS: readonly (readonly [string, Asked, object])[] = [
-  ["Reserve", "reserve", A],
+const METHODS: readonly (readonly [method: string, asked: Asked, request: object])[] = [
+  ["Reserve", "reserve", REQUEST],
   ["Settle", "settle", { reservation }],
   ["Extend", "extend", { reservation }],
-  ["Refund", "refund", A],
-  ["Reset", "reset", A],
-  ["Block", "block", A],
-  ["Unblock", "unblock", A],
+  ["Refund", "refund", REQUEST],
+  ["Reset", "reset", REQUEST],
+  ["Block", "block", REQUEST],
+  ["Unblock", "unblock", REQUEST],
 ];
 
 test("errors have the same status for every method", async (context) => {
   const { grpc, limiter, unexpected, access } = await startFrontends(context);
   access.update(ALL_PERMISSIONS);
-  const errors: readonly (readonly [Error, status, string])[] = [
+  const errors: readonly (readonly [error: Error, code: status, details: string])[] = [
     [
       new TidegateError("INVALID_REQUEST", 'id must be a string, got ""', { field: "id" }),
       status.INVALID_ARGUMENT,
@@ -209,22 +219,24 @@ test("errors have the same status for every method", async (context) => {
     ],
     [new Error("secret"), status.INTERNAL, "Internal error; see the service's log for the cause."],
   ];
+
   for (const [method, asked, request] of METHODS) {
     for (const [error, code, details] of errors) {
       limiter.answers.set(asked, error);
       await assert.rejects(grpc.call(method, request), { code, details }, `${method}: ${error}`);
     }
   }
-  assert.equal(unexpected.length, METHODS.length * 2);
+
+  assert.equal(unexpected.length, METHODS.length * 2, "both errors with a secret are reported");
 });
 
 test("an unreadable message gets a reason and does not reach the limiter", async (context) => {
   const { grpc, limiter } = await startFrontends(context);
-  const more = Array.from({ length: 257 }, () => A);
+  const tooMany = Array.from({ length: 257 }, () => REQUEST);
   const code = status.INVALID_ARGUMENT;
-  const cases: readonly (readonly [string, object, string])[] = [
-    ["CheckLimit", { requests: more }, "requests must be at most 256, got 257"],
-    ["Settle", { used: more }, "used must be at most 256, got 257"],
+  const cases: readonly (readonly [method: string, request: object, details: string])[] = [
+    ["CheckLimit", { requests: tooMany }, "requests must be at most 256, got 257"],
+    ["Settle", { used: tooMany }, "used must be at most 256, got 257"],
     [
       "Settle",
       { reservation: { ttl_ms: -1 } },
@@ -242,12 +254,12 @@ test("an unreadable message gets a reason and does not reach the limiter", async
     ],
     [
       "CheckLimit",
-      { key: "a", requests: [A] },
+      { key: "a", requests: [REQUEST] },
       'key must be left out when requests is set: put it in each request instead, got "a"',
     ],
     [
       "CheckLimits",
-      { requests: [{ requests: [A] }] },
+      { requests: [{ requests: [REQUEST] }] },
       "requests[0].requests must be left out: lists cannot be nested",
     ],
     [
@@ -261,20 +273,26 @@ test("an unreadable message gets a reason and does not reach the limiter", async
       "a message with limits_json may have 524288 bytes at most",
     ],
   ];
+
   for (const [method, request, details] of cases) {
     await assert.rejects(grpc.call(method, request), { code, details });
   }
+
+  const truncated = Buffer.from([0x0a, 9, 1]);
   for (const [method] of METHODS) {
     const details = /^the message cannot be decoded: index out of range/;
-    await assert.rejects(grpc.callBytes(method, Buffer.from([0x0a, 9, 1])), { code, details });
+    await assert.rejects(grpc.callBytes(method, truncated), { code, details });
   }
+
   assert.deepEqual(limiter.calls, []);
 });
 
 test("durations are recorded for each method", async (context) => {
   const { grpc, metrics, access } = await startFrontends(context);
   access.update(ALL_PERMISSIONS);
+
   for (const [method, , request] of METHODS) await grpc.call(method, request);
+
   assert.deepEqual(await countTimed(metrics, "grpc"), [
     ["CheckLimit", 0],
     ["GetStatus", 0],

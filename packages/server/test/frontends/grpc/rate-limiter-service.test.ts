@@ -16,6 +16,7 @@ const YEAR_MS = 365 * 86_400_000;
 test("CheckLimit takes the cost, and a denial is a normal response", async (context) => {
   const { grpc } = await startTestService(context);
   const request = { policy: "api", key: "a", cost: 60 };
+
   const first = withDefaults(await grpc.call("CheckLimit", request));
   assert.deepEqual(first, {
     allowed: true,
@@ -32,6 +33,7 @@ test("CheckLimit takes the cost, and a denial is a normal response", async (cont
     shadow: false,
     source: "local",
   });
+
   const second = withDefaults(await grpc.call("CheckLimit", { ...request, cost: 41 }));
   assert.equal(second.allowed, false);
   assert.equal(second.remaining, 40);
@@ -43,9 +45,11 @@ test("a missing cost is 1, a cost of 0 takes nothing, a cost above the limit has
   const remaining = async (request: object) => {
     return withDefaults(await grpc.call("CheckLimit", request)).remaining;
   };
+
   assert.equal(await remaining({ policy: "api", key: "a" }), 99);
   assert.equal(await remaining({ policy: "api", key: "a", cost: 0 }), 99);
   assert.equal(await remaining({ policy: "api", key: "a", cost: 9 }), 90);
+
   const never = withDefaults(await grpc.call("CheckLimit", { policy: "api", key: "a", cost: 101 }));
   assert.equal(never.allowed, false);
   assert.ok(!("retry_after_ms" in never));
@@ -55,9 +59,11 @@ test("a missing cost is 1, a cost of 0 takes nothing, a cost above the limit has
 test("the decision names its limit", async (context) => {
   const { grpc } = await startTestService(context);
   const request = { policy: "login", key: "a", cost: 2 };
+
   const first = withDefaults(await grpc.call("CheckLimit", request));
   assert.equal(first.limit_name, "short");
   assert.equal(first.limit, 2);
+
   const second = withDefaults(await grpc.call("CheckLimit", request));
   assert.equal(second.allowed, false);
   assert.ok((second.reset_after_ms as number) <= CENTURY_MS);
@@ -66,11 +72,13 @@ test("the decision names its limit", async (context) => {
 test("GetStatus returns the same decision as CheckLimit and takes nothing", async (context) => {
   const { grpc } = await startTestService(context);
   await grpc.call("CheckLimit", { policy: "login", key: "a" });
+
   for (let peeked = 0; peeked < 3; peeked += 1) {
     const answer = withDefaults(await grpc.call("GetStatus", { policy: "login", key: "a" }));
     assert.equal(answer.allowed, true);
     assert.equal(answer.remaining, 1);
   }
+
   const tooMuch = withDefaults(
     await grpc.call("GetStatus", { policy: "login", key: "a", cost: 2 }),
   );
@@ -79,6 +87,7 @@ test("GetStatus returns the same decision as CheckLimit and takes nothing", asyn
 
 test("CheckLimits decides each request on its own, in order", async (context) => {
   const { grpc } = await startTestService(context);
+
   const { decisions } = (await grpc.call("CheckLimits", {
     requests: [
       { policy: "login", key: "a", cost: 2 },
@@ -87,22 +96,24 @@ test("CheckLimits decides each request on its own, in order", async (context) =>
       { policy: "login", key: "b" },
     ],
   })) as { decisions: Record<string, unknown>[] };
-  const told = decisions.map(withDefaults).map(({ policy, key, allowed, remaining }) => {
+
+  const summaries = decisions.map(withDefaults).map(({ policy, key, allowed, remaining }) => {
     return { policy, key, allowed, remaining };
   });
-  assert.deepEqual(told, [
+  assert.deepEqual(summaries, [
     { policy: "login", key: "a", allowed: true, remaining: 0 },
     { policy: "login", key: "a", allowed: false, remaining: 0 },
     { policy: "api", key: "a", allowed: true, remaining: 60 },
     { policy: "login", key: "b", allowed: true, remaining: 1 },
   ]);
+
   assert.deepEqual(await grpc.call("CheckLimits", { requests: [] }), {});
 });
 
 test("one invalid request fails the batch, is named, and nothing is taken", async (context) => {
   const { grpc } = await startTestService(context);
   const right = { policy: "login", key: "a" };
-  const cases: readonly (readonly [object, status, string])[] = [
+  const cases: readonly (readonly [wrong: object, code: status, details: string])[] = [
     [
       { policy: "api", key: "" },
       status.INVALID_ARGUMENT,
@@ -119,10 +130,12 @@ test("one invalid request fails the batch, is named, and nothing is taken", asyn
       'requests[1].policy: unknown policy "apj" of this limiter; did you mean "api"?',
     ],
   ];
+
   for (const [wrong, code, details] of cases) {
     const call = grpc.call("CheckLimits", { requests: [right, wrong, right] });
     await assert.rejects(call, { code, details });
   }
+
   const after = withDefaults(await grpc.call("GetStatus", right));
   assert.equal(after.remaining, 2);
 });
@@ -133,10 +146,12 @@ test("a batch of more than 1,000 is rejected", async (context) => {
     policy: "api",
     key: `${index}`,
   }));
+
   await assert.rejects(grpc.call("CheckLimits", { requests }), {
     code: status.INVALID_ARGUMENT,
     details: "requests must be at most 1000, got 1001",
   });
+
   const max = await grpc.call("CheckLimits", { requests: requests.slice(1) });
   assert.equal((max.decisions as unknown[]).length, 1_000);
 });
@@ -146,16 +161,17 @@ test("money in billionths: costs and limits above 2^32 are exact over gRPC and H
   const limits = [slidingWindow({ limit: dollars(900_000), window: `${CENTURY_MS}ms` })];
   const { grpc, http } = await startTestService(context, { policies: { money: { limits } } });
   const asked = { policy: "money", key: "org:7" };
+
   const first = await grpc.call("CheckLimit", { ...asked, cost: dollars(12) + 1 });
   assert.equal(Number(first.remaining), dollars(899_988) - 1);
+
   const { json } = await http("POST", "/v1/check", { ...asked, cost: dollars(899_988) - 1 });
-  const { allowed, remaining } = json as { allowed: boolean; remaining: number };
-  assert.deepEqual([allowed, remaining], [true, 0]);
+  assert.partialDeepStrictEqual(json, { allowed: true, remaining: 0 });
 });
 
 test("the error names the invalid field", async (context) => {
   const { grpc } = await startTestService(context);
-  const cases: readonly (readonly [object, status, RegExp])[] = [
+  const cases: readonly (readonly [request: object, code: status, details: RegExp])[] = [
     [{ policy: "api" }, status.INVALID_ARGUMENT, /^key must be a string of 1 to 65536/],
     [{ policy: "api", key: "k".repeat(65_537) }, status.INVALID_ARGUMENT, /^key must be .* 65537/],
     [{ policy: "api", key: "a", cost: -1 }, status.INVALID_ARGUMENT, /^cost must be/],
@@ -163,16 +179,10 @@ test("the error names the invalid field", async (context) => {
     [{ key: "a" }, status.INVALID_ARGUMENT, /^policy must be set, because/],
     [{ policy: "__proto__", key: "a" }, status.NOT_FOUND, /^unknown policy "__proto__"/],
   ];
+
   for (const method of ["CheckLimit", "GetStatus"]) {
     for (const [request, code, details] of cases) {
-      await assert.rejects(
-        grpc.call(method, request),
-        (error: { code: status; details: string }) => {
-          assert.equal(error.code, code);
-          assert.match(error.details, details);
-          return true;
-        },
-      );
+      await assert.rejects(grpc.call(method, request), { code, details });
     }
   }
 });
@@ -180,11 +190,13 @@ test("the error names the invalid field", async (context) => {
 test("unreadable bytes are an INVALID_ARGUMENT with a reason", async (context) => {
   const { grpc } = await startTestService(context);
   const cutOff = Buffer.from([0x0a, 9, 1]);
+  const keyNotInUtf8 = Buffer.from([0x0a, 4, 0x12, 2, 0xc3, 0x28]);
+
   await assert.rejects(grpc.callBytes("CheckLimit", cutOff), {
     code: status.INVALID_ARGUMENT,
     details: /^the message cannot be decoded: index out of range/,
   });
-  await assert.rejects(grpc.callBytes("CheckLimits", Buffer.from([0x0a, 4, 0x12, 2, 0xc3, 0x28])), {
+  await assert.rejects(grpc.callBytes("CheckLimits", keyNotInUtf8), {
     code: status.INVALID_ARGUMENT,
     details: /^the message cannot be decoded: .*utf-8/,
   });
@@ -195,18 +207,22 @@ test("a store outage is no error; an unexpected failure is INTERNAL without deta
   const { grpc, log } = await startTestService(context, { policies: PATIENT_POLICIES }, { store });
   const failWith = async (error: unknown) => {
     const call = grpc.call("CheckLimit", { policy: "api", key: "a" });
+    // The call may be rejected before the test awaits it.
     call.catch(() => undefined);
     await until(() => store.waiting.length > 0);
     store.waiting.shift()!.fail(error);
     return call;
   };
+
   const open = await failWith(new TidegateError("STORE_UNAVAILABLE", "secret-host refused"));
-  assert.deepEqual([open.allowed, open.source], [true, "fail-open"]);
+  assert.partialDeepStrictEqual(open, { allowed: true, source: "fail-open" });
+
   await assert.rejects(failWith(new TidegateError("LIMITER_CLOSED", "closed")), {
     code: status.UNAVAILABLE,
     details: "The service is stopping; try another node.",
   });
   assert.equal(log.lines.filter(({ level }) => level === "error").length, 0);
+
   const secret = new Error("secret-host: assertion failed");
   for (let times = 0; times < 3; times += 1) {
     await assert.rejects(failWith(secret), {

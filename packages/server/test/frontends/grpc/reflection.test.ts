@@ -1,7 +1,12 @@
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
-import { credentials, loadPackageDefinition, type ServiceClientConstructor } from "@grpc/grpc-js";
+import {
+  credentials,
+  loadPackageDefinition,
+  type ServiceClientConstructor,
+  status,
+} from "@grpc/grpc-js";
 import { loadSync } from "@grpc/proto-loader";
 import { type TestContext, test } from "vitest";
 import { startTestService } from "../../service-support.ts";
@@ -29,6 +34,26 @@ interface MessageDescriptor {
   readonly nestedType: { readonly name: string }[];
 }
 
+const RESPONSE_FIELDS = [
+  { number: 1, name: "allowed", proto3Optional: false },
+  { number: 2, name: "policy", proto3Optional: false },
+  { number: 3, name: "key", proto3Optional: false },
+  { number: 4, name: "limit_name", proto3Optional: false },
+  { number: 5, name: "limit", proto3Optional: false },
+  { number: 6, name: "remaining", proto3Optional: false },
+  { number: 7, name: "retry_after_ms", proto3Optional: true },
+  { number: 8, name: "reset_after_ms", proto3Optional: false },
+  { number: 9, name: "source", proto3Optional: false },
+  { number: 10, name: "delay_ms", proto3Optional: false },
+  { number: 11, name: "soft", proto3Optional: false },
+  { number: 12, name: "near_limit", proto3Optional: false },
+  { number: 13, name: "shadow", proto3Optional: false },
+  { number: 15, name: "parts", proto3Optional: false },
+  { number: 20, name: "only_held", proto3Optional: false },
+  { number: 21, name: "crossed", proto3Optional: false },
+  { number: 22, name: "next_unit_after_ms", proto3Optional: true },
+];
+
 /** Asks through a client made from the protocol's own proto file. */
 function connect(context: TestContext, port: number, version: "v1" | "v1alpha") {
   const file = join(folder, `grpc/reflection/${version}/reflection.proto`);
@@ -37,6 +62,7 @@ function connect(context: TestContext, port: number, version: "v1" | "v1alpha") 
   const Client: ServiceClientConstructor = loaded.grpc.reflection[version].ServerReflection;
   const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
   context.onTestFinished(() => client.close());
+
   return (requests: readonly object[]): Promise<Reflection[]> => {
     return new Promise((resolve, reject) => {
       const answers: Reflection[] = [];
@@ -54,42 +80,30 @@ for (const version of ["v1", "v1alpha"] as const) {
   test(`${version} lists the services and describes their messages as protoc would`, async (context) => {
     const { service } = await startTestService(context);
     const ask = connect(context, service.addresses.grpc.port, version);
+
     const [list, limiter, health, nothing] = await ask([
       { list_services: "*" },
       { file_containing_symbol: "tidegate.v1.RateLimiter" },
       { file_containing_symbol: "grpc.health.v1.Health" },
       { file_containing_symbol: "tidegate.v1.Nope" },
     ]);
+
     const names = list!.list_services_response!.service.map(({ name }) => name).sort();
     assert.deepEqual(names, ["grpc.health.v1.Health", "tidegate.v1.RateLimiter"]);
-    assert.equal(nothing!.error_response!.error_code, 5);
+    assert.equal(nothing!.error_response!.error_code, status.NOT_FOUND);
 
     const response = messageOf(limiter!, "CheckLimitResponse");
-    assert.deepEqual(
-      response.field.map(({ number, name, proto3Optional }) => [number, name, proto3Optional]),
-      [
-        [1, "allowed", false],
-        [2, "policy", false],
-        [3, "key", false],
-        [4, "limit_name", false],
-        [5, "limit", false],
-        [6, "remaining", false],
-        [7, "retry_after_ms", true],
-        [8, "reset_after_ms", false],
-        [9, "source", false],
-        [10, "delay_ms", false],
-        [11, "soft", false],
-        [12, "near_limit", false],
-        [13, "shadow", false],
-        [15, "parts", false],
-        [20, "only_held", false],
-        [21, "crossed", false],
-        [22, "next_unit_after_ms", true],
-      ],
-    );
-    const status = messageOf(limiter!, "GetStatusResponse").field;
-    assert.deepEqual(status.slice(0, 13), response.field.slice(0, 13));
-    assert.equal(status[13]!.name, "limits");
+    const fields = response.field.map(({ number, name, proto3Optional }) => ({
+      number,
+      name,
+      proto3Optional,
+    }));
+    assert.deepEqual(fields, RESPONSE_FIELDS);
+
+    // A status begins with the fields of a decision, up to `shadow`.
+    const statusFields = messageOf(limiter!, "GetStatusResponse").field;
+    assert.deepEqual(statusFields.slice(0, 13), response.field.slice(0, 13));
+    assert.equal(statusFields[13]!.name, "limits");
 
     const statuses = messageOf(health!, "HealthListResponse");
     assert.equal(statuses.nestedType[0]!.name, "StatusesEntry");

@@ -11,31 +11,32 @@ import { createConfiguration } from "../../../src/configuration.ts";
 import { until } from "../../service-support.ts";
 
 const CHECK = { method: "check", body: API };
+const MAX_CALLS = 100;
+const MAX_BODY_BYTES = 524_288;
 
 test("the catalog has no key of an override, and is left out if the client has it", async (t) => {
   const { http } = await serve(t);
+
   const { text, json } = await http("POST", "/v1/batch", { calls: [] });
   assert.match(text, /"api":\{"limits":\[\{"algorithm":"token-bucket"/);
   assert.doesNotMatch(text, /mallory|vip/);
+
   const catalogVersion = (json as { catalog: { version: string } }).catalog.version;
-  assert.deepEqual((await http("POST", "/v1/batch", { calls: [], catalogVersion })).json, {
-    answers: [],
-  });
+  const next = await http("POST", "/v1/batch", { calls: [], catalogVersion });
+  assert.deepEqual(next.json, { answers: [] });
 });
 
 test("a malformed or oversized batch is rejected, and a wrong call has a problem of its own", async (t) => {
   const { http } = await serve(t);
-  const all = { method: "checkEach", body: { requests: Array(1_000).fill(API) } };
-  for (const calls of [
-    undefined,
-    [null],
-    [{ method: "check" }],
-    Array(101).fill(CHECK),
-    [all, CHECK],
-  ]) {
+  const thousandChecks = { method: "checkEach", body: { requests: Array(1_000).fill(API) } };
+  const malformed = [undefined, [null], [{ method: "check" }]];
+  const oversized = [Array(MAX_CALLS + 1).fill(CHECK), [thousandChecks, CHECK]];
+
+  for (const calls of [...malformed, ...oversized]) {
     assert.equal((await http("POST", "/v1/batch", { calls })).status, 400);
   }
-  assert.equal((await http("POST", "/v1/batch", " ".repeat(524_289))).status, 413);
+  assert.equal((await http("POST", "/v1/batch", " ".repeat(MAX_BODY_BYTES + 1))).status, 413);
+
   const calls = [{ ...CHECK, method: "constructor" }, { ...CHECK, body: null }, CHECK];
   const { text } = await http("POST", "/v1/batch", { calls });
   assert.match(text, /method must be check.*The body must be an object.*"remaining":3/);
@@ -58,12 +59,16 @@ test("a burst of batches waits for a slow store, and no call is rejected", async
       return memory.check(part);
     },
   });
-  const client = connect(t, { url: (await serve(t, {}, { store })).url });
+  const { url } = await serve(t, {}, { store });
+  const client = connect(t, { url });
+
   const burst = Promise.all(Array.from({ length: 2_000 }, () => client.check(API)));
   await until(() => asked >= 300);
   await client.ping();
   open();
-  assert.equal((await burst).filter(({ allowed }) => allowed).length, 4);
+
+  const allowed = (await burst).filter((decision) => decision.allowed);
+  assert.equal(allowed.length, 4, "the capacity of the policy");
 });
 
 test("the service replaces the socket of a crashed one, and removes its own", async (t) => {
@@ -71,9 +76,11 @@ test("the service replaces the socket of a crashed one, and removes its own", as
   const crash = "net.createServer().listen(process.argv[1], () => process.kill(process.pid, 9))";
   spawnSync(process.execPath, ["-e", crash, socket]);
   assert.ok(existsSync(socket));
+
   const { service } = await serve(t, { socket });
   await assert.rejects(serve(t, { socket }), /socket must be an unused path.*EADDRINUSE/);
   await connect(t, { url: `unix:${socket}` }).ping();
+
   await service.drain();
   assert.equal(existsSync(socket), false);
 });
@@ -81,34 +88,51 @@ test("the service replaces the socket of a crashed one, and removes its own", as
 test("the service never replaces another file, and needs a short absolute path", async (t) => {
   const socket = socketPath();
   writeFileSync(socket, "data");
+
   await assert.rejects(serve(t, { socket }), { field: "socket" });
   assert.equal(readFileSync(socket, "utf8"), "data");
-  for (const path of ["a.sock", 8080, "/".padEnd(104, "a")])
+
+  for (const path of ["a.sock", 8080, "/".padEnd(104, "a")]) {
     await assert.rejects(createConfiguration({ socket: path }), /absolute path/);
+  }
 });
 
 test("a thin client gets headers, denials and plain limits, and guard holds only permits", async (t) => {
   const { http } = await serve(t);
   const job = { method: "guard", body: JOB };
   const calls = [job, job, { method: "guard", body: API }, { method: "guard", body: null }];
+
   const { text } = await http("POST", "/v1/batch", { calls, ready: true });
+
   const { answers, catalog } = JSON.parse(text);
-  assert.ok(answers[0].result.ttlMs > 0);
-  assert.deepEqual([answers[0].denial, answers[1].denial.status], [undefined, 429]);
-  assert.equal(answers[1].headers["Retry-After"], "1");
-  assert.deepEqual([answers[2].result.remaining, answers[2].result.id], [3, undefined]);
-  assert.equal(answers[3].problem.status, 400);
-  assert.deepEqual([catalog.limits.ai[""][0].limit, catalog.limits.ai.pro[0].limit], [100, 1_000]);
+  const [permit, denied, plain, invalid] = answers;
+  assert.ok(permit.result.ttlMs > 0);
+  assert.equal(permit.denial, undefined);
+  assert.equal(denied.denial.status, 429);
+  assert.equal(denied.headers["Retry-After"], "1");
+  assert.equal(plain.result.remaining, 3);
+  assert.equal(plain.result.id, undefined);
+  assert.equal(invalid.problem.status, 400);
+  assert.equal(catalog.limits.ai[""][0].limit, 100);
+  assert.equal(catalog.limits.ai.pro[0].limit, 1_000);
 });
 
 test("guard waits for a permit, unless the timeout of the client is too short for that", async (t) => {
   const { http } = await serve(t);
   const guard = { method: "guard", body: JOB };
-  const run = async (timeoutMs: number, calls: object[]) =>
-    JSON.parse((await http("POST", "/v1/batch", { calls, timeoutMs })).text).answers[0].result;
-  for (const timeoutMs of [50, 250]) {
-    const held = await run(timeoutMs, [guard]);
-    const next = await run(timeoutMs, [guard, { method: "settle", body: held }]);
-    assert.equal(next.allowed, timeoutMs === 250);
+  const firstResultOf = async (timeoutMs: number, calls: object[]) => {
+    const { text } = await http("POST", "/v1/batch", { calls, timeoutMs });
+    return JSON.parse(text).answers[0].result;
+  };
+
+  for (const { timeoutMs, waits } of [
+    { timeoutMs: 50, waits: false },
+    { timeoutMs: 250, waits: true },
+  ]) {
+    const held = await firstResultOf(timeoutMs, [guard]);
+    // The permit is released only after the second guard has asked for it.
+    const next = await firstResultOf(timeoutMs, [guard, { method: "settle", body: held }]);
+
+    assert.equal(next.allowed, waits);
   }
 });

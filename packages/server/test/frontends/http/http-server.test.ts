@@ -20,7 +20,9 @@ const YEAR_MS = 365 * 86_400_000;
 
 test("POST /v1/check returns the decision with the rate-limit headers", async (context) => {
   const { http } = await startTestService(context);
+
   const answer = await http("POST", "/v1/check", { policy: "api", key: "user:42", cost: 60 });
+
   assert.equal(answer.status, 200);
   assert.equal(answer.headers["content-type"], "application/json; charset=utf-8");
   assert.equal(
@@ -38,18 +40,19 @@ test("a denial is a 200, with Retry-After if a wait helps", async (context) => {
   const policies = { few: { limits: [tokenBucket({ capacity: 1, refill: "1/1d" })] } };
   const { http } = await startTestService(context, { policies });
   await http("POST", "/v1/check", { policy: "few", key: "a" });
+
   const denied = await http("POST", "/v1/check", { policy: "few", key: "a" });
+
   const decision = denied.json as { allowed: boolean; retryAfterMs: number; remaining: number };
   assert.equal(denied.status, 200);
   assert.equal(decision.allowed, false);
   assert.equal(decision.remaining, 0);
   assert.equal(denied.headers["retry-after"], String(Math.ceil(decision.retryAfterMs / 1_000)));
+
   const never = await http("POST", "/v1/check", { policy: "few", key: "a", cost: 2 });
   assert.equal((never.json as { retryAfterMs: unknown }).retryAfterMs, null);
-  assert.deepEqual(
-    [never.headers["retry-after"], never.headers["x-should-retry"]],
-    [undefined, "false"],
-  );
+  assert.equal(never.headers["retry-after"], undefined);
+  assert.equal(never.headers["x-should-retry"], "false");
 });
 
 test("any key is returned unchanged", async (context) => {
@@ -64,19 +67,22 @@ test("any key is returned unchanged", async (context) => {
 test("POST /v1/check-each decides each request separately; one invalid request fails all", async (context) => {
   const { http } = await startTestService(context);
   const one = { policy: "login", key: "a" };
+
   const wrong = await http("POST", "/v1/check-each", { requests: [one, { ...one, cost: -1 }] });
   assert.equal(wrong.status, 400);
   assert.equal((wrong.json as Problem).field, "requests[1].cost");
+
   const answer = await http("POST", "/v1/check-each", { requests: [one, one, one] });
   const { decisions } = answer.json as { decisions: { allowed: boolean; remaining: number }[] };
   assert.deepEqual(
-    decisions.map(({ allowed, remaining }) => [allowed, remaining]),
+    decisions.map(({ allowed, remaining }) => ({ allowed, remaining })),
     [
-      [true, 1],
-      [true, 0],
-      [false, 0],
+      { allowed: true, remaining: 1 },
+      { allowed: true, remaining: 0 },
+      { allowed: false, remaining: 0 },
     ],
   );
+
   const none = await http("POST", "/v1/check-each", { requests: [] });
   assert.equal(none.text, '{"decisions":[]}');
 });
@@ -84,6 +90,7 @@ test("POST /v1/check-each decides each request separately; one invalid request f
 test("GET /v1/status takes nothing and has a default cost of 1", async (context) => {
   const { http } = await startTestService(context);
   await http("POST", "/v1/check", { policy: "login", key: "a b", cost: 2 });
+
   for (const [query, allowed] of [
     ["policy=login&key=a%20b", false],
     ["policy=login&key=a%20b&cost=0", true],
@@ -95,232 +102,150 @@ test("GET /v1/status takes nothing and has a default cost of 1", async (context)
     assert.equal((answer.json as { allowed: boolean }).allowed, allowed, query);
     assert.ok("ratelimit" in answer.headers);
   }
+
   const head = await http("HEAD", "/v1/status?policy=login&key=a");
   assert.equal(head.status, 200);
   assert.equal(head.text, "");
 });
 
-const at = (length: number) => `{"policy":"api","key":"a"${" ".repeat(length - 26)}}`;
-const many = Array.from({ length: 1_001 }, () => ({ policy: "a", key: "b" }));
+const MAX_BODY_BYTES = 65_536;
+const VALID = { policy: "api", key: "a" };
 
-const WRONG: readonly (readonly [
-  method: string,
-  path: string,
-  body: unknown,
-  status: number,
-  name: string,
-  field: string | undefined,
-  detail: RegExp,
-])[] = [
-  ["POST", "/v1/check", "", 400, "invalid-request", undefined, /empty/],
-  ["POST", "/v1/check", "{", 400, "invalid-request", undefined, /not JSON/],
-  ["POST", "/v1/check", "null", 400, "invalid-request", undefined, /an object .* got null/],
-  ["POST", "/v1/check", [], 400, "invalid-request", undefined, /an object .* got \[\]/],
-  ["POST", "/v1/check", '"a"', 400, "invalid-request", undefined, /an object .* got "a"/],
-  ["POST", "/v1/check", "[".repeat(60_000), 400, "invalid-request", undefined, /not JSON/],
-  ["POST", "/v1/check", {}, 400, "invalid-request", "policy", /must be set, because/],
-  ["POST", "/v1/check", { key: "a" }, 400, "invalid-request", "policy", /must be set, because/],
-  [
-    "POST",
-    "/v1/check",
-    { policy: "api" },
-    400,
-    "invalid-request",
-    "key",
-    /a string of .* got nothing/,
-  ],
-  ["POST", "/v1/check", { policy: 1, key: "a" }, 400, "invalid-request", "policy", /name, got 1$/],
-  ["POST", "/v1/check", { policy: "api", key: {} }, 400, "invalid-request", "key", /got \{\}/],
-  ["POST", "/v1/check", { policy: "api", key: "" }, 400, "invalid-request", "key", /got ""/],
-  [
-    "POST",
-    "/v1/check",
-    { policy: "api", key: "a", cost: "1" },
-    400,
-    "invalid-request",
-    "cost",
-    /got "1"/,
-  ],
-  [
-    "POST",
-    "/v1/check",
-    { policy: "api", key: "a", cost: null },
-    400,
-    "invalid-request",
-    "cost",
-    /got null/,
-  ],
-  [
-    "POST",
-    "/v1/check",
-    { policy: "api", key: "a", cost: 1.5 },
-    400,
-    "invalid-request",
-    "cost",
-    /got 1.5/,
-  ],
-  [
-    "POST",
-    "/v1/check",
-    { policy: "api", key: "a", cost: -1 },
-    400,
-    "invalid-request",
-    "cost",
-    /got -1/,
-  ],
-  [
-    "POST",
-    "/v1/check",
-    { policy: "api", key: "a", cots: 1 },
-    400,
-    "invalid-request",
-    "cots",
-    /unknown/,
-  ],
-  [
-    "POST",
-    "/v1/check",
-    '{"policy":"api","key":"a","__proto__":{"cost":1}}',
-    400,
-    "invalid-request",
-    "__proto__",
-    /unknown/,
-  ],
-  [
-    "POST",
-    "/v1/check",
-    '{"policy":"api","key":"a","constructor":1}',
-    400,
-    "invalid-request",
-    "constructor",
-    /unknown/,
-  ],
-  [
-    "POST",
-    "/v1/check",
-    Buffer.from([0x22, 0xc3, 0x28, 0x22]),
-    400,
-    "invalid-request",
-    undefined,
-    /UTF-8/,
-  ],
-  [
-    "POST",
-    "/v1/check",
-    { policy: "apj", key: "a" },
-    404,
-    "unknown-policy",
-    "policy",
-    /did you mean "api"/,
-  ],
-  [
-    "POST",
-    "/v1/check",
-    { policy: "__proto__", key: "a" },
-    404,
-    "unknown-policy",
-    "policy",
-    /unknown/,
-  ],
-  ["POST", "/v1/check", at(65_537), 413, "body-too-large", undefined, /65536/],
-  ["POST", "/v1/check-each", { requests: {} }, 400, "invalid-request", "requests", /a list/],
-  ["POST", "/v1/check-each", {}, 400, "invalid-request", "requests", /a list .* got nothing/],
-  [
-    "POST",
-    "/v1/check-each",
-    { requests: many },
-    400,
-    "invalid-request",
-    "requests",
-    /1000, got 1001/,
-  ],
-  [
-    "POST",
-    "/v1/check-each",
-    { requests: [1] },
-    400,
-    "invalid-request",
-    "requests[0]",
-    /an object .* got 1/,
-  ],
-  [
-    "POST",
-    "/v1/check-each",
-    { requests: [{ policy: "api", key: 5 }] },
-    400,
-    "invalid-request",
-    "requests[0].key",
-    /got 5/,
-  ],
-  [
-    "POST",
-    "/v1/check-each",
-    { requests: [{ policy: "api", key: "a", x: 1 }] },
-    400,
-    "invalid-request",
-    "requests[0].x",
-    /unknown/,
-  ],
-  [
-    "POST",
-    "/v1/check-each",
-    { requests: [{ policy: "x", key: "a" }] },
-    404,
-    "unknown-policy",
-    "requests[0].policy",
-    /unknown/,
-  ],
-  ["GET", "/v1/status?policy=api", undefined, 400, "invalid-request", "key", /got nothing/],
-  [
-    "GET",
-    "/v1/status?policy=api&key=a&key=b",
-    undefined,
-    400,
-    "invalid-request",
-    "key",
-    /got \["a","b"\]/,
-  ],
-  [
-    "GET",
-    "/v1/status?policy=api&key=a&cost=1.5",
-    undefined,
-    400,
-    "invalid-request",
-    "cost",
-    /got 1.5/,
-  ],
-  ["GET", "/v1/status?policy=api&key=a&cost=", undefined, 400, "invalid-request", "cost", /got ""/],
-  [
-    "GET",
-    "/v1/status?policy=api&key=a&user=1",
-    undefined,
-    400,
-    "invalid-request",
-    "user",
-    /unknown/,
-  ],
-  ["GET", "/v1/status?policy=apj&key=a", undefined, 404, "unknown-policy", "policy", /unknown/],
-  ["GET", "/nope", undefined, 404, "not-found", undefined, /openapi/],
-  ["POST", "/nope", { a: 1 }, 404, "not-found", undefined, /openapi/],
-  ["GET", "/%zz", undefined, 404, "not-found", undefined, /openapi/],
+/** Returns a valid body, padded with spaces to this length. */
+function bodyOfLength(length: number): string {
+  return `${'{"policy":"api","key":"a"'.padEnd(length - 1)}}`;
+}
+
+const INVALID = { status: 400, name: "invalid-request" };
+const UNKNOWN_POLICY = { status: 404, name: "unknown-policy" };
+const NOT_FOUND = { status: 404, name: "not-found" };
+const TOO_LARGE = { status: 413, name: "body-too-large" };
+
+/** A wrong request, and its problem. The kind is INVALID unless it is named. */
+interface Mistake {
+  readonly query?: string;
+  readonly body?: unknown;
+  readonly kind?: typeof INVALID;
+  readonly field?: string;
+  readonly detail: RegExp;
+}
+
+const MISTAKES: { method: string; path: string; mistakes: Mistake[] }[] = [
+  {
+    method: "POST",
+    path: "/v1/check",
+    mistakes: [
+      { body: "", detail: /empty/ },
+      { body: "{", detail: /not JSON/ },
+      { body: "null", detail: /an object .* got null/ },
+      { body: [], detail: /an object .* got \[\]/ },
+      { body: '"a"', detail: /an object .* got "a"/ },
+      { body: "[".repeat(60_000), detail: /not JSON/ },
+      { body: {}, field: "policy", detail: /must be set, because/ },
+      { body: { key: "a" }, field: "policy", detail: /must be set, because/ },
+      { body: { policy: "api" }, field: "key", detail: /a string of .* got nothing/ },
+      { body: { policy: 1, key: "a" }, field: "policy", detail: /name, got 1$/ },
+      { body: { policy: "api", key: {} }, field: "key", detail: /got \{\}/ },
+      { body: { policy: "api", key: "" }, field: "key", detail: /got ""/ },
+      { body: { ...VALID, cost: "1" }, field: "cost", detail: /got "1"/ },
+      { body: { ...VALID, cost: null }, field: "cost", detail: /got null/ },
+      { body: { ...VALID, cost: 1.5 }, field: "cost", detail: /got 1.5/ },
+      { body: { ...VALID, cost: -1 }, field: "cost", detail: /got -1/ },
+      { body: { ...VALID, cots: 1 }, field: "cots", detail: /unknown/ },
+      {
+        body: '{"policy":"api","key":"a","__proto__":{"cost":1}}',
+        field: "__proto__",
+        detail: /unknown/,
+      },
+      {
+        body: '{"policy":"api","key":"a","constructor":1}',
+        field: "constructor",
+        detail: /unknown/,
+      },
+      { body: Buffer.from([0x22, 0xc3, 0x28, 0x22]), detail: /UTF-8/ },
+      {
+        body: { policy: "apj", key: "a" },
+        kind: UNKNOWN_POLICY,
+        field: "policy",
+        detail: /did you mean "api"/,
+      },
+      {
+        body: { policy: "__proto__", key: "a" },
+        kind: UNKNOWN_POLICY,
+        field: "policy",
+        detail: /unknown/,
+      },
+      { body: bodyOfLength(MAX_BODY_BYTES + 1), kind: TOO_LARGE, detail: /65536/ },
+    ],
+  },
+  {
+    method: "POST",
+    path: "/v1/check-each",
+    mistakes: [
+      { body: { requests: {} }, field: "requests", detail: /a list/ },
+      { body: {}, field: "requests", detail: /a list .* got nothing/ },
+      {
+        body: { requests: Array(1_001).fill({ policy: "a", key: "b" }) },
+        field: "requests",
+        detail: /1000, got 1001/,
+      },
+      { body: { requests: [1] }, field: "requests[0]", detail: /an object .* got 1/ },
+      {
+        body: { requests: [{ policy: "api", key: 5 }] },
+        field: "requests[0].key",
+        detail: /got 5/,
+      },
+      { body: { requests: [{ ...VALID, x: 1 }] }, field: "requests[0].x", detail: /unknown/ },
+      {
+        body: { requests: [{ policy: "x", key: "a" }] },
+        kind: UNKNOWN_POLICY,
+        field: "requests[0].policy",
+        detail: /unknown/,
+      },
+    ],
+  },
+  {
+    method: "GET",
+    path: "/v1/status",
+    mistakes: [
+      { query: "?policy=api", field: "key", detail: /got nothing/ },
+      { query: "?policy=api&key=a&key=b", field: "key", detail: /got \["a","b"\]/ },
+      { query: "?policy=api&key=a&cost=1.5", field: "cost", detail: /got 1.5/ },
+      { query: "?policy=api&key=a&cost=", field: "cost", detail: /got ""/ },
+      { query: "?policy=api&key=a&user=1", field: "user", detail: /unknown/ },
+      { query: "?policy=apj&key=a", kind: UNKNOWN_POLICY, field: "policy", detail: /unknown/ },
+    ],
+  },
+  { method: "GET", path: "/nope", mistakes: [{ kind: NOT_FOUND, detail: /openapi/ }] },
+  {
+    method: "POST",
+    path: "/nope",
+    mistakes: [{ body: { a: 1 }, kind: NOT_FOUND, detail: /openapi/ }],
+  },
+  { method: "GET", path: "/%zz", mistakes: [{ kind: NOT_FOUND, detail: /openapi/ }] },
 ];
 
 test("an invalid request gets a problem that names the field", async (context) => {
   const { http } = await startTestService(context);
-  for (const [method, path, body, status, name, field, detail] of WRONG) {
-    const answer = await http(method, path, body);
-    const problem = answer.json as Problem;
-    const what = `${method} ${path} ${JSON.stringify(body)?.slice(0, 80)}: ${answer.text}`;
-    assert.equal(answer.status, status, what);
-    assert.equal(answer.headers["content-type"], "application/problem+json", what);
-    assert.equal(problem.type, `urn:problem-type:tidegate:${name}`, what);
-    assert.equal(problem.status, status, what);
-    assert.ok(problem.title.length > 0, what);
-    assert.equal(problem.field, field, what);
-    assert.match(problem.detail, detail, what);
+
+  for (const { method, path, mistakes } of MISTAKES) {
+    for (const { query = "", body, kind = INVALID, field, detail } of mistakes) {
+      const answer = await http(method, path + query, body);
+
+      const problem = answer.json as Problem;
+      const what = `${method} ${path}${query} ${JSON.stringify(body)?.slice(0, 80)}: ${answer.text}`;
+      assert.equal(answer.status, kind.status, what);
+      assert.equal(answer.headers["content-type"], "application/problem+json", what);
+      assert.equal(problem.type, `urn:problem-type:tidegate:${kind.name}`, what);
+      assert.equal(problem.status, kind.status, what);
+      assert.ok(problem.title.length > 0, what);
+      assert.equal(problem.field, field, what);
+      assert.match(problem.detail, detail, what);
+    }
   }
-  assert.equal(({} as { cost?: unknown }).cost, undefined);
-  const max = await http("POST", "/v1/check", at(65_536));
+
+  assert.equal(({} as { cost?: unknown }).cost, undefined, "the prototype is not polluted");
+  const max = await http("POST", "/v1/check", bodyOfLength(MAX_BODY_BYTES));
   assert.equal(max.status, 200);
 });
 
@@ -332,6 +257,7 @@ test("a body with another content type is a 415", async (context) => {
     assert.equal(answer.status, 415, type);
     assert.equal((answer.json as Problem).type, "urn:problem-type:tidegate:unsupported-media-type");
   }
+
   const headers = { "content-type": "application/json; charset=utf-8" };
   const right = await http("POST", "/v1/check", '{"policy":"api","key":"a"}', { headers });
   assert.equal(right.status, 200);
@@ -363,13 +289,15 @@ test("a store outage is no error; an unexpected failure is a 500 without details
     store.waiting.shift()!.fail(error);
     return call;
   };
+
   const unavailable = await failWith(new TidegateError("STORE_UNAVAILABLE", "secret refused"));
   assert.equal(unavailable.status, 200);
-  const { allowed, source } = unavailable.json as Record<string, unknown>;
-  assert.deepEqual([allowed, source], [true, "fail-open"]);
+  assert.partialDeepStrictEqual(unavailable.json, { allowed: true, source: "fail-open" });
+
   const closed = await failWith(new TidegateError("LIMITER_CLOSED", "closed"));
   assert.equal(closed.status, 503);
   assert.equal((closed.json as Problem).type, "urn:problem-type:tidegate:stopping");
+
   const internal = await failWith(new Error("secret"));
   assert.equal(internal.status, 500);
   assert.ok(!`${unavailable.text}${internal.text}`.includes("secret"));

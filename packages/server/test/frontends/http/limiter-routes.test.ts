@@ -6,7 +6,8 @@ import { test } from "vitest";
 import { ALL_PERMISSIONS, type Asked, countTimed, startFrontends } from "../../frontend-support.ts";
 import { decisionWith } from "../../service-support.ts";
 
-const A = { policy: "api", key: "user:42" };
+const REQUEST = { policy: "api", key: "user:42" };
+/** The fake limiter's decision in JSON, without its braces. */
 const FIELDS =
   '"allowed":true,"policy":"api","key":"user:42","limitName":"api","limit":100,"remaining":99,' +
   '"retryAfterMs":0,"resetAfterMs":100,"delayMs":0,"soft":false,"nearLimit":false,"shadow":false,"source":"local"';
@@ -20,33 +21,39 @@ const HELD = { id: "r-1", requests: [{ key: "a", cost: 5 }], ttlMs: 30_000 };
 const RESERVED = `{${FIELDS},${JSON.stringify({ ...HELD, permitTtlMs: 10_000 }).slice(1)}`;
 const SETTLED = `{${FIELDS},"settled":true,"pending":false}`;
 
+/** For each route and body: the limiter's method with its arguments, and the text of the response. */
 const CALLS: readonly (readonly [
   path: string,
   body: object,
   asked: readonly [Asked, ...unknown[]],
   text: string,
 ])[] = [
-  ["check", { ...A, id: "i", cost: 0 }, ["check", { ...A, cost: 0 }, { id: "i" }], `{${FIELDS}}`],
+  [
+    "check",
+    { ...REQUEST, id: "i", cost: 0 },
+    ["check", { ...REQUEST, cost: 0 }, { id: "i" }],
+    `{${FIELDS}}`,
+  ],
   ["check", CHOSEN, ["check", CHOSEN], `{${FIELDS}}`],
   ["check", { key: "a" }, ["check", { key: "a" }], `{${FIELDS}}`],
   [
     "check-each",
-    { requests: [{ key: "a", id: "i" }, A] },
-    ["checkEach", [{ key: "a", id: "i" }, A]],
+    { requests: [{ key: "a", id: "i" }, REQUEST] },
+    ["checkEach", [{ key: "a", id: "i" }, REQUEST]],
     `{"decisions":[{${FIELDS}},{${FIELDS}}]}`,
   ],
-  ["check", { requests: [A, CHOSEN] }, ["check", [A, CHOSEN]], `{${FIELDS}}`],
-  ["check", { requests: [A], id: "all" }, ["check", [A], { id: "all" }], `{${FIELDS}}`],
+  ["check", { requests: [REQUEST, CHOSEN] }, ["check", [REQUEST, CHOSEN]], `{${FIELDS}}`],
+  ["check", { requests: [REQUEST], id: "all" }, ["check", [REQUEST], { id: "all" }], `{${FIELDS}}`],
   [
     "reserve",
-    { ...A, cost: 5, ttl: "30s", id: "mine" },
-    ["reserve", { ...A, cost: 5 }, { ttl: "30s", id: "mine" }, {}],
+    { ...REQUEST, cost: 5, ttl: "30s", id: "mine" },
+    ["reserve", { ...REQUEST, cost: 5 }, { ttl: "30s", id: "mine" }, {}],
     RESERVED,
   ],
   [
     "reserve",
-    { requests: [{ ...A, plan: "pro" }], waiter: WAITER, newId: "n" },
-    ["reserve", [{ ...A, plan: "pro" }], {}, { waiter: WAITER, newId: "n" }],
+    { requests: [{ ...REQUEST, plan: "pro" }], waiter: WAITER, newId: "n" },
+    ["reserve", [{ ...REQUEST, plan: "pro" }], {}, { waiter: WAITER, newId: "n" }],
     RESERVED,
   ],
   [
@@ -58,36 +65,46 @@ const CALLS: readonly (readonly [
   ["settle", { ...HELD, used: [0, null] }, ["settle", HELD, [0, undefined]], SETTLED],
   ["settle", { key: "a", id: "r-1" }, ["settle", { key: "a", id: "r-1" }], SETTLED],
   ["extend", JSON.parse(RESERVED), ["extend", HELD], '{"extended":true}'],
-  ["refund", { ...A, cost: 2, id: "i" }, ["refund", { ...A, cost: 2 }, { id: "i" }], `{${FIELDS}}`],
-  ["reset", A, ["reset", A, {}], "{}"],
+  [
+    "refund",
+    { ...REQUEST, cost: 2, id: "i" },
+    ["refund", { ...REQUEST, cost: 2 }, { id: "i" }],
+    `{${FIELDS}}`,
+  ],
+  ["reset", REQUEST, ["reset", REQUEST, {}], "{}"],
   [
     "reset",
-    { ...A, limit: "burst", previous: true },
-    ["reset", A, { limit: "burst", previous: true }],
+    { ...REQUEST, limit: "burst", previous: true },
+    ["reset", REQUEST, { limit: "burst", previous: true }],
     "{}",
   ],
-  ["unblock", A, ["unblock", A], "{}"],
-  ["block", { ...A, duration: "4s" }, ["block", A, "4s"], "{}"],
+  ["unblock", REQUEST, ["unblock", REQUEST], "{}"],
+  ["block", { ...REQUEST, duration: "4s" }, ["block", REQUEST, "4s"], "{}"],
 ];
 
-const DECISIONS = ["check", "reserve", "settle", "refund"];
+/** The routes whose responses have rate-limit headers. */
+const DECIDING_ROUTES = ["check", "reserve", "settle", "refund"];
 
 for (const [path, body, asked, text] of CALLS) {
   test(`POST /v1/${path} ${JSON.stringify(body)} calls ${asked[0]}`, async (context) => {
     const { http, limiter, access } = await startFrontends(context);
     access.update(ALL_PERMISSIONS);
+
     const answer = await http("POST", `/v1/${path}`, body);
-    assert.deepEqual([answer.status, answer.text], [200, text]);
+
+    assert.partialDeepStrictEqual(answer, { status: 200, text });
     assert.deepEqual(limiter.calls, [asked]);
-    const expected = DECISIONS.includes(path) ? '"api";q=100;w=10' : undefined;
+    const expected = DECIDING_ROUTES.includes(path) ? '"api";q=100;w=10' : undefined;
     assert.equal(answer.headers["ratelimit-policy"], expected);
-    assert.equal("ratelimit" in answer.headers, DECISIONS.includes(path));
+    assert.equal("ratelimit" in answer.headers, DECIDING_ROUTES.includes(path));
   });
 }
 
 test("GET /v1/status uses the default policy if none is named", async (context) => {
   const { http, limiter } = await startFrontends(context);
+
   const answer = await http("GET", "/v1/status?key=a&cost=2");
+
   const limits = '[{"name":"api","limit":100,"remaining":99,"resetAfterMs":100}]';
   assert.equal(answer.text, `{${FIELDS},"limits":${limits}}`);
   assert.deepEqual(limiter.calls, [["peek", { key: "a", cost: 2 }]]);
@@ -102,8 +119,10 @@ test("a denial is a 200 with Retry-After and problem details", async (context) =
   };
   limiter.answers.set("reserve", answers.reserve);
   limiter.answers.set("check", { ...denied, parts: [denied, undefined] });
+
   for (const [path, expected] of Object.entries(answers)) {
-    const answer = await http("POST", `/v1/${path}`, { requests: [A, { key: "b" }] });
+    const answer = await http("POST", `/v1/${path}`, { requests: [REQUEST, { key: "b" }] });
+
     assert.equal(answer.status, 200);
     const problem = { ...denialProblem(denied), instance: "urn:tidegate:denial:tgd_1" };
     assert.deepEqual(answer.json, { ...expected, problem }, path);
@@ -115,8 +134,9 @@ test("a pending settlement and an expired reservation are a 200", async (context
   const { http, limiter } = await startFrontends(context);
   limiter.answers.set("settle", { ...decisionWith(), settled: false, pending: true });
   limiter.answers.set("extend", false);
-  const held = { ...A, id: "gone" };
+  const held = { ...REQUEST, id: "gone" };
   const post = async (path: string, body: object) => (await http("POST", path, body)).text;
+
   assert.equal(
     await post("/v1/settle", { ...held, used: 1 }),
     `{${FIELDS},"settled":false,"pending":true}`,
@@ -128,115 +148,134 @@ test("every field of a decision is written, and ids are returned unchanged", asy
   const { http, limiter } = await startFrontends(context);
   const flags = { delayMs: 250, soft: true, nearLimit: true, shadow: true };
   const id = 'a"b\\c\u0000é😀';
-  const reservation = { ...decisionWith(flags), id, requests: [A], ttlMs: 1, permitTtlMs: 0 };
+  const reservation = { ...decisionWith(flags), id, requests: [REQUEST], ttlMs: 1, permitTtlMs: 0 };
   limiter.answers.set("reserve", reservation);
-  const answer = await http("POST", "/v1/reserve", { ...A, id });
+
+  const answer = await http("POST", "/v1/reserve", { ...REQUEST, id });
+
   assert.deepEqual(answer.json, reservation);
   assert.match(
     answer.text,
     /"resetAfterMs":100,"delayMs":250,"soft":true,"nearLimit":true,"shadow":true,"source":"local","id":/,
   );
-  assert.deepEqual(limiter.calls, [["reserve", A, { id }, {}]]);
+  assert.deepEqual(limiter.calls, [["reserve", REQUEST, { id }, {}]]);
 });
 
-const many = (count: number) => Array.from({ length: count }, () => A);
+const many = (count: number) => Array.from({ length: count }, () => REQUEST);
 
-const WRONG: readonly (readonly [string, unknown, string | undefined, RegExp])[] = [
+const WRONG: readonly (readonly [
+  path: string,
+  body: unknown,
+  field: string | undefined,
+  detail: RegExp,
+])[] = [
   ["check", { policy: null, key: "a" }, "policy", /a policy's name, got null/],
-  ["check", { ...A, id: 5 }, "id", /a string, got 5/],
+  ["check", { ...REQUEST, id: 5 }, "id", /a string, got 5/],
   [
     "check",
-    { ...A, ttl: "1s" },
+    { ...REQUEST, ttl: "1s" },
     "ttl",
     /unknown field "ttl"; expected one of policy, key, plan, limits, cost, id, requests$/,
   ],
   ["settle", { ...HELD, outcome: "success" }, "outcome", /unknown field/],
-  ["check-each", { requests: [A], id: "i" }, "id", /unknown field/],
-  ["check", { ...A, requests: [A] }, "policy", /left out when requests is set/],
+  ["check-each", { requests: [REQUEST], id: "i" }, "id", /unknown field/],
+  ["check", { ...REQUEST, requests: [REQUEST] }, "policy", /left out when requests is set/],
   ["check", { requests: many(257) }, "requests", /at most 256, got 257/],
-  ["check", { requests: [A, 1] }, "requests[1]", /an object with policy, key, .* got 1/],
-  ["check", { requests: [A], id: {} }, "id", /a string, got \{\}/],
-  ["check", { requests: [{ ...A, id: "i" }] }, "requests[0].id", /unknown field/],
-  ["check", { ...A, cost: [1] }, "cost", /a whole number, or one for each unit/],
-  ["check", { ...A, cost: { tokens: "5" } }, "cost", /a whole number, or one for each unit/],
+  ["check", { requests: [REQUEST, 1] }, "requests[1]", /an object with policy, key, .* got 1/],
+  ["check", { requests: [REQUEST], id: {} }, "id", /a string, got \{\}/],
+  ["check", { requests: [{ ...REQUEST, id: "i" }] }, "requests[0].id", /unknown field/],
+  ["check", { ...REQUEST, cost: [1] }, "cost", /a whole number, or one for each unit/],
+  ["check", { ...REQUEST, cost: { tokens: "5" } }, "cost", /a whole number, or one for each unit/],
   [
     "check",
-    { ...A, cost: { ...Array(65).fill(1) } },
+    { ...REQUEST, cost: { ...Array(65).fill(1) } },
     "cost",
     /a whole number, or one for each unit/,
   ],
-  ["check", { ...A, plan: 1 }, "plan", /a plan's name, got 1/],
-  ["check", { ...A, limits: Array(9).fill({}) }, "limits", /at most 8, got 9/],
-  ["check", { ...A, limits: [{ limit: [[]] }] }, "limits[0]", /a limit such as/],
-  ["reserve", { ...A, ttl: 30 }, "ttl", /a duration such as "30s", got 30/],
-  ["reserve", { ...A, cost: "5" }, "cost", /a whole number, .* got "5"/],
-  ["reserve", { ...A, used: 5 }, "used", /unknown field/],
-  ["settle", { ...A, used: 1 }, "id", /a string, got nothing/],
+  ["check", { ...REQUEST, plan: 1 }, "plan", /a plan's name, got 1/],
+  ["check", { ...REQUEST, limits: Array(9).fill({}) }, "limits", /at most 8, got 9/],
+  ["check", { ...REQUEST, limits: [{ limit: [[]] }] }, "limits[0]", /a limit such as/],
+  ["reserve", { ...REQUEST, ttl: 30 }, "ttl", /a duration such as "30s", got 30/],
+  ["reserve", { ...REQUEST, cost: "5" }, "cost", /a whole number, .* got "5"/],
+  ["reserve", { ...REQUEST, used: 5 }, "used", /unknown field/],
+  ["settle", { ...REQUEST, used: 1 }, "id", /a string, got nothing/],
   ["settle", { ...HELD, used: null }, "used", /a whole number, .* got null/],
   ["settle", { ...HELD, actual: 1 }, "actual", /unknown field/],
   ["settle", { ...HELD, ttlMs: 1e9 }, "ttlMs", /from 0 to 86400000/],
-  ["refund", { requests: [A] }, "requests", /unknown field/],
-  ["reset", { ...A, cost: 1 }, "cost", /unknown field/],
-  ["block", { ...A, duration: 4 }, "duration", /a duration such as "30s", got 4/],
-  ["extend", { ...A, id: null }, "id", /a string, got null/],
+  ["refund", { requests: [REQUEST] }, "requests", /unknown field/],
+  ["reset", { ...REQUEST, cost: 1 }, "cost", /unknown field/],
+  ["block", { ...REQUEST, duration: 4 }, "duration", /a duration such as "30s", got 4/],
+  ["extend", { ...REQUEST, id: null }, "id", /a string, got null/],
   ["extend", [], undefined, /must be an object with policy, key, .* got \[\]/],
 ];
 
 test("an invalid request gets a problem that names the field and does not reach the limiter", async (context) => {
   const { http, limiter } = await startFrontends(context);
+
   for (const [path, body, field, detail] of WRONG) {
     const answer = await http("POST", `/v1/${path}`, body);
+
     const problem = answer.json as { field?: string; detail: string };
     const what = `${path} ${JSON.stringify(body).slice(0, 80)}: ${answer.text}`;
     assert.equal(answer.status, 400, what);
     assert.equal(problem.field, field, what);
     assert.match(problem.detail, detail, what);
   }
+
   assert.deepEqual(limiter.calls, []);
 });
 
-const METHODS: readonly (readonly [string, Asked, object])[] = [
-  ["peek", "peek", A],
-  ["reserve", "reserve", A],
+const METHODS: readonly (readonly [path: string, asked: Asked, body: object])[] = [
+  ["peek", "peek", REQUEST],
+  ["reserve", "reserve", REQUEST],
   ["settle", "settle", HELD],
   ["extend", "extend", HELD],
-  ["refund", "refund", A],
-  ["reset", "reset", A],
-  ["unblock", "unblock", A],
-  ["block", "block", { ...A, duration: "1s" }],
+  ["refund", "refund", REQUEST],
+  ["reset", "reset", REQUEST],
+  ["unblock", "unblock", REQUEST],
+  ["block", "block", { ...REQUEST, duration: "1s" }],
 ];
 
 test("errors have the same problem document on every route", async (context) => {
   const { http, limiter, unexpected, access } = await startFrontends(context);
   access.update(ALL_PERMISSIONS);
-  const request = (message: string) => new TidegateError("INVALID_REQUEST", message);
-  const errors: readonly (readonly [Error, number, string])[] = [
-    [request("ttl must be a duration, got -1"), 400, "invalid-request"],
+  const errors: readonly (readonly [error: Error, status: number, name: string])[] = [
+    [
+      new TidegateError("INVALID_REQUEST", "ttl must be a duration, got -1"),
+      400,
+      "invalid-request",
+    ],
     [new TidegateError("UNKNOWN_POLICY", 'unknown policy "x"'), 404, "unknown-policy"],
     [new TidegateError("STORE_UNAVAILABLE", "secret"), 503, "store-unavailable"],
     [new TidegateError("LIMITER_CLOSED", "closed"), 503, "stopping"],
     [new Error("secret"), 500, "internal-error"],
   ];
+
   for (const [path, asked, body] of METHODS) {
     for (const [error, status, name] of errors) {
       limiter.answers.set(asked, error);
       const answer = await http("POST", `/v1/${path}`, body);
+
       assert.equal(answer.status, status, `${path}: ${error}`);
       const { type } = answer.json as { type: string };
       assert.equal(type, `urn:problem-type:tidegate:${name}`);
       assert.ok(!answer.text.includes("secret"));
     }
   }
-  assert.equal(unexpected.length, METHODS.length * 2);
+
+  assert.equal(unexpected.length, METHODS.length * 2, "both errors with a secret are reported");
 });
 
 test("durations are recorded for each route, and only POST is supported", async (context) => {
   const { http, metrics } = await startFrontends(context);
+
   for (const [path, , body] of METHODS) {
     await http("POST", `/v1/${path}`, body);
     const wrong = await http("GET", `/v1/${path}`);
-    assert.deepEqual([wrong.status, wrong.headers.allow], [405, "POST"]);
+    assert.equal(wrong.status, 405);
+    assert.equal(wrong.headers.allow, "POST");
   }
+
   const counts = new Map(await countTimed(metrics, "http"));
   assert.deepEqual(
     counts,

@@ -1,3 +1,5 @@
+// openapi.json describes the routes, requests and responses that the service really has.
+
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { Ajv2020, type ValidateFunction } from "ajv/dist/2020.js";
@@ -50,21 +52,27 @@ const operations = Object.entries(openApi.paths).flatMap(([path, methods]) => {
 
 test("the service has each route of the document, with its method", async (context) => {
   const { http } = await startFrontends(context);
+
   for (const { path, method } of operations) {
     const { status, headers } = await http("PUT", path);
-    assert.deepEqual([status, headers.allow], [405, method === "get" ? "GET, HEAD" : "POST"], path);
+    assert.equal(status, 405, path);
+    assert.equal(headers.allow, method === "get" ? "GET, HEAD" : "POST", path);
   }
+
   assert.equal(operations.length, 16);
 });
 
 test("the document has the limits of the service", () => {
   const max = (name: string) => openApi.components.schemas[name]!.properties.requests!.maxItems;
-  assert.deepEqual([max("CheckEachRequest"), max("CheckRequest")], [MAX_BATCH, MAX_LIST_REQUESTS]);
+
+  assert.equal(max("CheckEachRequest"), MAX_BATCH);
+  assert.equal(max("CheckRequest"), MAX_LIST_REQUESTS);
 });
 
 test("every reference resolves, and every example matches its schema", () => {
   const references = JSON.stringify(openApi).matchAll(/"\$ref":"#([^"]+)"/g);
   for (const [, pointer] of references) assert.ok(resolve(pointer!), pointer);
+
   let examples = 0;
   const check = (content: Record<string, Content> = {}) => {
     for (const { schema, example, examples: named = {} } of Object.values(content)) {
@@ -76,11 +84,13 @@ test("every reference resolves, and every example matches its schema", () => {
       }
     }
   };
+
   for (const { operation } of operations) {
     check(operation.requestBody?.content);
     for (const response of Object.values(operation.responses)) check(response.content);
   }
   for (const response of Object.values(openApi.components.responses)) check(response.content);
+
   assert.ok(examples > 20);
 });
 
@@ -88,7 +98,7 @@ test("real responses match the schemas", async (context) => {
   const timers = createManualTimers();
   const { http } = await startTestService(context, {}, { timers });
   const json = { policy: "login", key: "a" };
-  const calls: readonly (readonly [string, string, unknown?])[] = [
+  const calls: readonly (readonly [method: string, path: string, body?: unknown])[] = [
     ["POST", "/v1/check", { ...json, cost: 2 }],
     ["POST", "/v1/check", json],
     ["POST", "/v1/check", { ...json, cost: 3 }],
@@ -103,12 +113,14 @@ test("real responses match the schemas", async (context) => {
     ["GET", "/healthz"],
     ["GET", "/readyz"],
   ];
+
   const seen = new Set<number>();
   for (const [method, path, body] of calls) {
     const answer = await http(method, path, body);
     seen.add(answer.status);
     assertDocumented(method, path, answer);
   }
+
   assert.deepEqual([...seen].sort(), [200, 400, 404, 413]);
 });
 
@@ -120,6 +132,7 @@ test("the readiness of a service with gossip matches its schema", async (context
     { ...gossip, coordination: "gossip" },
     { timers },
   );
+
   assertDocumented("GET", "/readyz", await http("GET", "/readyz"));
 });
 
@@ -127,34 +140,32 @@ test("all calls match the schemas, allowed or denied", async (context) => {
   const { http, limiter, access } = await startFrontends(context);
   access.update(ALL_PERMISSIONS);
   const held = { key: "user:42", id: "i" };
-  const calls: readonly (readonly [string, object])[] = [
+  const reservation = (await http("POST", "/v1/reserve", held)).json as object;
+  const calls: readonly (readonly [path: string, body: object])[] = [
     ["/v1/check", { ...held, cost: 2 }],
     ["/v1/check", { requests: [{ key: "user:42", cost: { tokens: 2 }, plan: "pro" }], id: "i" }],
     ["/v1/peek", { key: "a", limits: [{ algorithm: "concurrency", limit: 1, ttl: "1s" }] }],
     ["/v1/reserve", { ...held, ttl: "30s" }],
-    [
-      "/v1/settle",
-      {
-        ...((await http("POST", "/v1/reserve", held)).json as object),
-        used: [{ tokens: 1 }, null],
-      },
-    ],
+    ["/v1/settle", { ...reservation, used: [{ tokens: 1 }, null] }],
     ["/v1/refund", held],
     ["/v1/reset", { key: "a" }],
     ["/v1/block", { key: "a", duration: "4s" }],
     ["/v1/extend", held],
   ];
-  const answerAll = async () => {
+
+  const assertAllMatch = async () => {
     for (const [path, body] of calls) {
       const answer = await http("POST", path, body);
       assert.equal(answer.status, 200, path);
       assertDocumented("POST", path, answer);
-      const schema = operations.find((operation) => operation.path === path)!.operation.requestBody!
-        .content!["application/json"]!.schema;
+      const { operation } = operations.find((one) => one.path === path)!;
+      const { schema } = operation.requestBody!.content!["application/json"]!;
       assertValid(validator(schema.$ref!.slice(1)), body, path);
     }
   };
-  await answerAll();
+
+  await assertAllMatch();
+
   const denied = decisionWith({ allowed: false, retryAfterMs: null });
   limiter.answers.set("check", { ...denied, parts: [denied, undefined] });
   limiter.answers.set("refund", denied);
@@ -167,7 +178,8 @@ test("all calls match the schemas, allowed or denied", async (context) => {
   });
   limiter.answers.set("settle", { ...decisionWith(), settled: false, pending: true });
   limiter.answers.set("extend", false);
-  await answerAll();
+  await assertAllMatch();
+
   for (const [path] of calls) {
     assertDocumented("POST", path, await http("POST", path, { wrong: 1 }));
   }
@@ -180,13 +192,16 @@ test("the service serves this document", async (context) => {
   assert.equal(answer.text, document);
 });
 
+/** Asserts that the document has this status and content type for the route, and that the body fits its schema. */
 function assertDocumented(method: string, path: string, answer: HttpAnswer): void {
   const what = `${method} ${path} ${answer.status}`;
   const documented = operations.find((operation) => {
     return operation.path === path.split("?")[0] && operation.method === method.toLowerCase();
   });
+
   let response: Response | undefined = documented?.operation.responses[answer.status];
   if (response?.$ref !== undefined) response = resolve(response.$ref.slice(1)) as Response;
+
   const type = String(answer.headers["content-type"]).split(";")[0]!;
   const content = response?.content?.[type];
   assert.ok(content, what);
@@ -195,6 +210,7 @@ function assertDocumented(method: string, path: string, answer: HttpAnswer): voi
   }
 }
 
+/** Returns the part of the document at a JSON pointer. */
 function resolve(pointer: string): unknown {
   return pointer
     .split("/")

@@ -4,6 +4,7 @@ import { test, vi } from "vitest";
 import { CommandReader, ProtocolError } from "../../../src/frontends/resp/command-reader.ts";
 import { bulk } from "../../../src/frontends/resp/replies.ts";
 
+/** Feeds the bytes to a reader in packets of this size, and returns its commands. */
 function read(bytes: Buffer, packetBytes = bytes.length): string[][] {
   const reader = new CommandReader();
   const commands = [];
@@ -32,9 +33,11 @@ test("commands are the same in packets of any size", async () => {
 });
 
 test("binary keys stay different", () => {
-  const [parts] = read(
-    Buffer.from("*3\r\n$1\r\n\xe4\r\n$1\r\n\xe5\r\n$2\r\n\xc3\xa4\r\n", "latin1"),
-  );
+  // Two bytes that are no UTF-8, and "ä" in UTF-8.
+  const bytes = Buffer.from("*3\r\n$1\r\n\xe4\r\n$1\r\n\xe5\r\n$2\r\n\xc3\xa4\r\n", "latin1");
+
+  const [parts] = read(bytes);
+
   assert.equal(new Set(parts).size, 3);
   assert.equal(parts![2], "ä");
 });
@@ -55,8 +58,10 @@ for (const input of [
 }
 
 test("the parts of a command are decoded once, however slowly its end arrives", () => {
+  // The reader calls it for the part that is no UTF-8.
   const decode = vi.spyOn(String, "fromCharCode");
   const bytes = Buffer.from(`*2\r\n$1\r\n\xff\r\n${bulk("x".repeat(100))}`, "latin1");
+
   assert.equal(read(bytes, 1).length, 1);
   assert.equal(decode.mock.calls.length, 1);
 });

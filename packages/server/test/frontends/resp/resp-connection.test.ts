@@ -17,14 +17,17 @@ beforeAll(extendTimeouts);
 test("replies keep their order, and another command waits for those before it", async (context) => {
   const store = createManualStore();
   const { exchange } = await startResp(context, { policies: PATIENT_POLICIES }, { store });
+
   const replies = exchange(
     encode("TIDEGATE.CHECK api a 1", "TIDEGATE.CHECK api b 2", "TIDEGATE.PEEK api a 3", "QUIT"),
   );
   await until(() => store.waiting.length >= 2);
-  assert.equal(store.waiting.length, 2);
+  assert.equal(store.waiting.length, 2, "the peek waits for both checks");
+
   for (const { allow } of store.waiting.splice(0).reverse()) allow();
   await until(() => store.waiting.length === 1);
   store.waiting[0]!.allow();
+
   assert.match(await replies, /:99\r.*:98\r.*:97\r.*\+OK/s);
 });
 
@@ -34,22 +37,31 @@ test("long pipelines wait for the store, and are not shed as overload", {
   const store = createManualStore();
   const { exchange } = await startResp(context, { policies: PATIENT_POLICIES }, { store });
   const keys = [..."abcdefgh"];
+  const checksPerKey = 2_000;
+  const allChecks = keys.length * checksPerKey;
+
   const replies = keys.map((key) =>
-    exchange(encode(`TIDEGATE.CHECK api ${key}`).repeat(2_000) + encode("QUIT")),
+    exchange(encode(`TIDEGATE.CHECK api ${key}`).repeat(checksPerKey) + encode("QUIT")),
   );
   await until(() => keys.every((key) => store.waiting.some((call) => call.key === key)));
   let allowed = 0;
   await until(() => {
-    allowed += store.waiting.splice(0).map(({ allow }) => allow()).length;
-    return allowed === 16_000;
+    for (const { allow } of store.waiting.splice(0)) {
+      allow();
+      allowed += 1;
+    }
+    return allowed === allChecks;
   });
-  assert.equal((await Promise.all(replies)).join("").match(/\+store/g)?.length, 16_000);
+
+  const text = (await Promise.all(replies)).join("");
+  assert.equal(text.match(/\+store/g)?.length, allChecks);
 });
 
 test("only EXEC runs the commands after MULTI", async (context) => {
   const { exchange } = await startResp(context);
   const check = "TIDEGATE.CHECK api a";
   const run = (...commands: string[]) => exchange(encode("MULTI", ...commands, "QUIT"));
+
   assert.match(await run(check, "DISCARD", "EXEC"), /EXEC without MULTI/);
   assert.match(await run(check, "GET a", "EXEC"), /unknown command.*EXECABORT/s);
   assert.match(await run(...Array(3_000).fill(check), "EXEC"), /too large.*EXECABORT/s);
@@ -61,19 +73,22 @@ test("only EXEC runs the commands after MULTI", async (context) => {
 
 test("a protocol error closes the connection after the earlier replies", async (context) => {
   const { exchange } = await startResp(context);
-  assert.match(
-    await exchange(`${encode("PING")}?${encode("PING")}`),
-    /^\+PONG\r\n-ERR Protocol error.*\r\n$/,
-  );
+
+  const replies = await exchange(`${encode("PING")}?${encode("PING")}`);
+
+  assert.match(replies, /^\+PONG\r\n-ERR Protocol error.*\r\n$/);
 });
 
 test("a drain answers the commands in flight, and closes idle connections", async (context) => {
   const store = createManualStore();
   const { exchange, service } = await startResp(context, { policies: PATIENT_POLICIES }, { store });
-  const [idle, busy] = [exchange(""), exchange(encode("TIDEGATE.CHECK api a", "PING"))];
+  const idle = exchange("");
+  const busy = exchange(encode("TIDEGATE.CHECK api a", "PING"));
   await until(() => store.waiting.length === 1);
+
   void service.drain();
   assert.equal(await idle, "");
+
   store.waiting[0]!.allow();
   assert.match(await busy, /\+store.*PONG/s);
 });
@@ -87,9 +102,11 @@ for (const [fault, input] of [
     const { address, open } = await startResp(context, {}, { timers });
     const idle = open();
     await idle("PING");
+
     const socket = connect(address).on("error", () => undefined);
     await once(socket, "connect");
     socket.write(input);
+
     await eventually(() => {
       timers.advance(11_000);
       assert.ok(socket.destroyed);

@@ -16,13 +16,18 @@ test("CL.THROTTLE gives the recorded replies of redis-cell", async (context) => 
     new URL("../../../../../test/fixtures/redis-cell.txt", import.meta.url),
     "utf8",
   );
+  // Two lines of comments come first.
   const lines = recorded.trim().split("\n").slice(2);
+
   const wrong = [];
   for (const line of lines) {
     const [args, expected] = line.replace("! ", "").split(" => ");
     const reply = await call(`cl.throttle ${args}`);
-    if ((reply !== expected) !== line.startsWith("!")) wrong.push(`${line}, got ${reply}`);
+    const differs = reply !== expected;
+    const isKnownToDiffer = line.startsWith("!");
+    if (differs !== isKnownToDiffer) wrong.push(`${line}, got ${reply}`);
   }
+
   assert.deepEqual(wrong, []);
 });
 
@@ -35,6 +40,8 @@ test("CL.THROTTLE does not reuse the period of the call before", async (context)
 test("each command calls the limiter, or explains its mistake", async (context) => {
   const { open, service } = await startResp(context);
   const call = open();
+
+  // A decision begins with: allowed, limit, remaining, time to retry.
   for (const [line, reply] of [
     ["CHECK api a", /^1,100,99,0,\d+,0,local,api,0,0,0,0,-1$/],
     ["CHECK api a 9 ID once", /^1,100,90,/],
@@ -60,16 +67,20 @@ test("each command calls the limiter, or explains its mistake", async (context) 
   ] as const) {
     assert.match(await call(`TIDEGATE.${line}`), reply, line);
   }
+
   assert.match(await call("CL.THROTTLE a 1 1 1"), /is off; set resp.throttlePolicy/);
+
   const metrics = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
   assert.match(metrics.text, /_count\{transport="resp",method="TIDEGATE.REFUND"\} 1/);
 });
 
 test("HELLO returns a map in RESP3, and an array in RESP2", async (context) => {
   const { exchange } = await startResp(context);
+
   const replies = await exchange(
     encode("HELLO", "HELLO 3 SETNAME a", "HELLO 4", "HELLO", "SELECT 1", "QUIT", "PING"),
   );
+
   assert.match(
     replies,
     /^\*14\r.*proto\r\n:2.*%7\r.*proto\r\n:3.*-NOPROTO.*%7\r.*only database 0.\r\n\+OK\r\n$/s,
@@ -86,7 +97,9 @@ test("commands need the permissions of a token, until it is revoked", async (con
     resp: { throttlePolicy: "api" },
     access: { callers: { shop } },
   });
+
   assert.match(await open({ password: "secret" })("TIDEGATE.CHECK api a"), /^1,/);
+
   const call = open();
   for (const [line, reply] of [
     ["AUTH wrong", /WRONGPASS/],
@@ -97,17 +110,20 @@ test("commands need the permissions of a token, until it is revoked", async (con
     ["CL.THROTTLE b 1 1 1", /^0,2,/],
     ["CL.THROTTLE b 1 1 1 -1", /NOPERM/],
     ["TIDEGATE.CHECK api a AND login a", /NOPERM/],
-    ...["REFUND api a"].map((line) => [`TIDEGATE.${line}`, /NOPERM/] as const),
+    ["TIDEGATE.REFUND api a", /NOPERM/],
   ] as const) {
     assert.match(await call(line), reply, line);
   }
+
   await service.reload({ configuration: accepted(await load(`${FILE}access: { callers: {} }`)) });
   assert.match(await call("TIDEGATE.CHECK api a"), /NOAUTH.*revoked/);
 });
 
 test("a reload may not remove the policy of CL.THROTTLE", async (context) => {
   const { service, log } = await startResp(context, { resp: { throttlePolicy: "login" } });
+
   await service.reload({ configuration: accepted(await load(FILE)) });
+
   assert.match(JSON.stringify(log.lines), /not applied.*throttlePolicy/);
 });
 
@@ -126,8 +142,10 @@ test("ECHO and PING return any bytes, also after an empty line as in redis-cli -
   const socket = connect((await startResp(context)).address);
   const text = "$6\r\n\xff\x00\xc3\xa4\r\x80\r\n";
   const input = `\r\n*2\r\n$4\r\nECHO\r\n${text}*2\r\n$4\r\nPING\r\n${text}${encode("ECHO", "QUIT")}`;
+
   socket.write(input, "latin1");
   const replies = Buffer.concat(await socket.toArray()).toString("latin1");
+
   assert.equal(replies, `${text}${text}-ERR usage: ECHO message\r\n+OK\r\n`);
 });
 
@@ -136,6 +154,7 @@ test("RESET with a LIMIT keeps a block, and UNBLOCK keeps the counts", async (co
   const permissions = ["check", "block", "reset"] as const;
   const access = { callers: { support: { tokenHash: [hashToken(password)], permissions } } };
   const call = (await startResp(context, { access })).open({ password });
+
   for (const [line, reply] of [
     ["CHECK login a 2", /^1,2,0,/],
     ["UNBLOCK login a", /^OK$/],

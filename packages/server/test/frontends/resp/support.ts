@@ -17,6 +17,7 @@ export function encode(...commands: string[]): string {
     .join("");
 }
 
+/** Starts a service whose Redis protocol listens on a free port. */
 export async function startResp(
   context: Scope,
   settings: Partial<Configuration> = {},
@@ -28,6 +29,7 @@ export async function startResp(
     ports,
   );
   const address = started.service.addresses.resp!;
+
   return {
     ...started,
     address,
@@ -37,7 +39,10 @@ export async function startResp(
       socket.write(input);
       return text(socket);
     },
-    /** Connects ioredis. The function sends a command, and returns its reply or its error as a string. */
+    /**
+     * Connects ioredis. The function sends a command, and returns its reply or its error as a string.
+     * In a command, "" stands for an empty argument.
+     */
     open(options: Pick<RedisOptions, "password"> = {}) {
       const redis = new Redis({ ...address, ...options, retryStrategy: () => null });
       return (line: string) => {
