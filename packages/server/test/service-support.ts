@@ -96,12 +96,13 @@ export type HttpClient = (
 /** Sends over loopback. A body that is neither string nor bytes goes as JSON. */
 export function createHttpClient(port: number): HttpClient {
   return (method, path, body, options = {}) => {
-    const raw = body === undefined || typeof body === "string" || Buffer.isBuffer(body);
-    const payload = raw ? body : JSON.stringify(body);
+    const isRaw = body === undefined || typeof body === "string" || Buffer.isBuffer(body);
+    const payload = isRaw ? body : JSON.stringify(body);
     const headers = {
       ...(payload === undefined ? {} : { "content-type": "application/json" }),
       ...options.headers,
     };
+
     return new Promise((resolve, reject) => {
       const target = { host: "127.0.0.1", port, method, path, agent: false as const };
       const request = httpRequest({ ...target, ...options, headers }, (response) => {
@@ -110,19 +111,26 @@ export function createHttpClient(port: number): HttpClient {
         response.on("error", reject);
         response.on("end", () => {
           const text = Buffer.concat(chunks).toString("utf8");
-          let json: unknown;
-          try {
-            json = JSON.parse(text);
-          } catch {
-            json = undefined;
-          }
-          resolve({ status: response.statusCode!, headers: response.headers, text, json });
+          resolve({
+            status: response.statusCode!,
+            headers: response.headers,
+            text,
+            json: parseJsonOrUndefined(text),
+          });
         });
       });
       request.on("error", reject);
       request.end(payload);
     });
   };
+}
+
+function parseJsonOrUndefined(text: string): unknown {
+  try {
+    return JSON.parse(text);
+  } catch {
+    return undefined;
+  }
 }
 
 /** A client that is made from the proto file alone. */
@@ -165,6 +173,7 @@ export function createGrpcClient(
       );
     });
   };
+
   return {
     channel,
     callBytes,
@@ -218,6 +227,7 @@ interface Controls {
   }[];
   /** Result of pings: resolve with undefined, reject with an error, or wait. */
   pingAnswer: (() => Promise<void>) | undefined;
+  /** How often the limiter has detached from the store. */
   released: number;
 }
 
@@ -267,17 +277,28 @@ export interface ManualTimers extends Timers {
   advance(ms: number): void;
 }
 
+interface Job {
+  atMs: number;
+  /** Undefined for a job that runs once. */
+  readonly everyMs: number | undefined;
+  readonly work: () => void;
+}
+
 export function createManualTimers(): ManualTimers {
   let nowMs = 0;
-  let jobs: { atMs: number; readonly everyMs: number | undefined; readonly work: () => void }[] =
-    [];
+  let jobs: Job[] = [];
+
+  const remove = (job: Job) => {
+    jobs = jobs.filter((other) => other !== job);
+  };
   const add = (ms: number, everyMs: number | undefined, work: () => void) => {
     const job = { atMs: nowMs + ms, everyMs, work };
     jobs.push(job);
-    return () => {
-      jobs = jobs.filter((other) => other !== job);
-    };
+    return () => remove(job);
   };
+  const firstDue = (untilMs: number): Job | undefined =>
+    jobs.filter(({ atMs }) => atMs <= untilMs).sort((a, b) => a.atMs - b.atMs)[0];
+
   return {
     now: () => nowMs,
     timestamp(agoMs = 0) {
@@ -288,14 +309,11 @@ export function createManualTimers(): ManualTimers {
     afterTick: systemTimers.afterTick,
     advance(ms) {
       const untilMs = nowMs + ms;
-      for (;;) {
-        const due = jobs.filter(({ atMs }) => atMs <= untilMs);
-        const next = due.sort((a, b) => a.atMs - b.atMs)[0];
-        if (next === undefined) break;
-        nowMs = next.atMs;
-        if (next.everyMs === undefined) jobs = jobs.filter((job) => job !== next);
-        else next.atMs += next.everyMs;
-        next.work();
+      for (let job = firstDue(untilMs); job !== undefined; job = firstDue(untilMs)) {
+        nowMs = job.atMs;
+        if (job.everyMs === undefined) remove(job);
+        else job.atMs += job.everyMs;
+        job.work();
       }
       nowMs = untilMs;
     },

@@ -1,6 +1,7 @@
 // A service started from a file, tested through HTTP, gRPC and its metrics: behaviour that only the whole service has.
 
 import assert from "node:assert/strict";
+import { status } from "@grpc/grpc-js";
 import { extendTimeouts } from "tidegate-test-support/patient";
 import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { afterAll, beforeAll, describe, type TestContext, test } from "vitest";
@@ -45,6 +46,9 @@ policies:
       - { algorithm: concurrency, limit: 2, ttl: 1h }
 `;
 
+/** A body with the headers of its response. */
+type Answer = Record<string, unknown> & Pick<HttpAnswer, "headers">;
+
 async function startFromFile(context: TestContext, store: string) {
   const { policies, defaultPolicy } = accepted(await load(FILE));
   // A busy machine may be late, and the policies would then allow without counting.
@@ -57,7 +61,7 @@ async function startFromFile(context: TestContext, store: string) {
     store,
   };
   const started = await startTestService(context, settings);
-  type Answer = Record<string, unknown> & Pick<HttpAnswer, "headers">;
+
   const post = async (path: string, body: object): Promise<Answer> => {
     const answer = await started.http("POST", `/v1/${path}`, body);
     assert.equal(answer.status, 200, answer.text);
@@ -69,6 +73,7 @@ async function startFromFile(context: TestContext, store: string) {
     const line = text.split("\n").find((one) => one.startsWith(`${series} `));
     return line === undefined ? undefined : Number(line.slice(series.length + 1));
   };
+
   return { ...started, post, metric };
 }
 
@@ -87,23 +92,30 @@ for (const source of ["local", "store"] as const) {
 
     test("the default policy decides if the policy is missing or unknown", async (context) => {
       const { post, grpc, metric } = await start(context);
+
       const unnamed = await post("check", { key: "a" });
-      assert.deepEqual([unnamed.policy, unnamed.remaining], ["api", 9]);
+      assert.partialDeepStrictEqual(unnamed, { policy: "api", remaining: 9 });
+
       const unknown = await post("check", { policy: "nope", key: "a" });
-      assert.deepEqual([unknown.policy, unknown.remaining], ["api", 8]);
+      assert.partialDeepStrictEqual(unknown, { policy: "api", remaining: 8 });
+
       const overGrpc = withDefaults(await grpc.call("CheckLimit", { key: "a" }));
-      assert.deepEqual([overGrpc.policy, overGrpc.remaining], ["api", 7]);
+      assert.partialDeepStrictEqual(overGrpc, { policy: "api", remaining: 7 });
+
       const series = `rate_limiter_request_total{policy="api",allowed="true",source="${source}"}`;
       assert.equal(await metric(series), 3);
     });
 
     test("an override applies its own limits and sends them in the headers", async (context) => {
       const { post, metric } = await start(context);
+
       const vip = await post("check", { key: "vip:1" });
-      assert.deepEqual([vip.limitName, vip.limit, vip.remaining], ["vip", 100, 99]);
+      assert.partialDeepStrictEqual(vip, { limitName: "vip", limit: 100, remaining: 99 });
       assert.equal(vip.headers["ratelimit-policy"], '"vip";q=100;w=3600');
+
       const root = await post("check", { key: "root", cost: 1_000 });
-      assert.deepEqual([root.allowed, root.limitName], [true, "unlimited"]);
+      assert.partialDeepStrictEqual(root, { allowed: true, limitName: "unlimited" });
+
       const mallory = await post("check", { key: "mallory" });
       assert.partialDeepStrictEqual(mallory, {
         allowed: false,
@@ -111,6 +123,7 @@ for (const source of ["local", "store"] as const) {
         retryAfterMs: null,
       });
       assert.equal(mallory.headers["retry-after"], undefined);
+
       const eve = await post("check", { key: "eve" });
       assert.equal(eve.allowed, true, "her block has ended");
       assert.equal(await metric('rate_limiter_hits_total{policy="api"}'), 1);
@@ -119,21 +132,24 @@ for (const source of ["local", "store"] as const) {
     test("soft limits and shadow policies allow, and the metrics count both", async (context) => {
       const { post, grpc, metric } = await start(context);
       const softly = { policy: "softly", key: "a" };
+
       const flags: unknown[] = [];
       for (let times = 0; times < 4; times += 1) {
         const { allowed, soft } = await post("check", softly);
-        flags.push([allowed, soft]);
+        flags.push({ allowed, soft });
       }
       assert.deepEqual(flags, [
-        [true, false],
-        [true, true],
-        [true, true],
-        [false, false],
+        { allowed: true, soft: false },
+        { allowed: true, soft: true },
+        { allowed: true, soft: true },
+        { allowed: false, soft: false },
       ]);
+
       const trial = { policy: "trial", key: "a", cost: 2 };
       assert.equal((await post("check", trial)).nearLimit, true);
       const denied = withDefaults(await grpc.call("CheckLimit", trial));
       assert.partialDeepStrictEqual(denied, { allowed: true, shadow: true, near_limit: true });
+
       const counts = {
         'rate_limiter_soft_limited_total{policy="softly"}': 2,
         'rate_limiter_soft_limited_total{policy="api"}': undefined,
@@ -153,19 +169,23 @@ for (const source of ["local", "store"] as const) {
     test("a queued request gets its delay", async (context) => {
       const { post } = await start(context);
       const mail = { policy: "mail", key: "a" };
+
       assert.equal((await post("check", mail)).delayMs, 0);
+
       for (const hours of [1, 2]) {
         const { allowed, delayMs } = await post("check", mail);
         assert.equal(allowed, true);
         assert.ok(Math.abs((delayMs as number) - hours * 3_600_000) < 60_000, `${delayMs}`);
       }
+
       const full = await post("check", mail);
-      assert.deepEqual([full.allowed, full.delayMs], [false, 0]);
+      assert.partialDeepStrictEqual(full, { allowed: false, delayMs: 0 });
     });
 
     test("a retry with the same id is charged once, also over the other protocol", async (context) => {
       const { post, grpc } = await start(context);
       const request = { policy: "api", key: "a", cost: 3, id: "request-1" };
+
       assert.equal((await post("check", request)).remaining, 7);
       assert.equal((await post("check", request)).remaining, 7);
       assert.equal(withDefaults(await grpc.call("CheckLimit", request)).remaining, 7);
@@ -175,27 +195,33 @@ for (const source of ["local", "store"] as const) {
     test("reservations and permits work across HTTP and gRPC", async (context) => {
       const { post, grpc } = await start(context);
       const api = { policy: "api", key: "a" };
+
       const { headers: _, ...reservation } = await post("reserve", { ...api, cost: 8, ttl: "30s" });
-      assert.deepEqual([reservation.requests, reservation.ttlMs], [[{ ...api, cost: 8 }], 30_000]);
+      assert.deepEqual(reservation.requests, [{ ...api, cost: 8 }]);
+      assert.equal(reservation.ttlMs, 30_000);
+
       const settled = await grpc.call("Settle", { reservation, used: [{ cost: 3 }] });
       assert.equal(settled.settled, true);
       assert.equal((settled.decision as { remaining: number }).remaining, 7);
+
       const again = await post("settle", { ...reservation, used: 1 });
       assert.equal(again.remaining, 7, "settling again changes nothing");
+
       const refunded = await post("refund", { ...api, cost: 100 });
       assert.equal(refunded.remaining, 10, "never more than were taken");
+
       const denied = await grpc.call("Reserve", { ...api, cost: 11 });
-      assert.equal(
-        (await grpc.call("Settle", { ...denied, used: [{ cost: 5 }] })).settled,
-        undefined,
-      );
+      const settledDenial = await grpc.call("Settle", { ...denied, used: [{ cost: 5 }] });
+      assert.equal(settledDenial.settled, undefined, "protobuf leaves out false");
 
       const jobs = { policy: "jobs", key: "a" };
       const permit = await grpc.call("Reserve", { requests: [jobs, api] });
       assert.equal(permit.permit_ttl_ms, 3_600_000);
+
       await grpc.call("Reserve", jobs);
       const full = await post("reserve", jobs);
-      assert.deepEqual([full.allowed, full.ttlMs], [false, 0]);
+      assert.partialDeepStrictEqual(full, { allowed: false, ttlMs: 0 });
+
       const held = { requests: [jobs, api], id: (permit.reservation as { id: string }).id };
       assert.equal((await post("extend", held)).extended, true);
       assert.equal((await grpc.call("Settle", permit)).settled, true);
@@ -208,13 +234,13 @@ for (const source of ["local", "store"] as const) {
         { policy: "api", key: "a", cost: 4 },
         { policy: "softly", key: "b", cost: 2 },
       ];
+
       assert.equal((await post("check", { requests })).allowed, true);
+
       const decision = await grpc.call("CheckLimit", { requests });
       assert.equal((decision.parts as { limit_name: string }[])[1]!.limit_name, "hard");
-      assert.deepEqual(
-        [decision.policy, decision.key, decision.limit_name],
-        ["softly", "b", "hard"],
-      );
+      assert.partialDeepStrictEqual(decision, { policy: "softly", key: "b", limit_name: "hard" });
+
       const left = await post("check", { policy: "api", key: "a", cost: 0 });
       assert.equal(left.remaining, 6, "the denial took nothing");
     });
@@ -222,7 +248,7 @@ for (const source of ["local", "store"] as const) {
     test("an invalid request is a client error that names the field", async (context) => {
       const { http, grpc } = await start(context);
       const api = { policy: "api", key: "a" };
-      const cases: readonly (readonly [string, object, string])[] = [
+      const cases: readonly (readonly [path: string, body: object, field: string])[] = [
         ["check", { policy: "api" }, "key"],
         ["check", { ...api, id: "" }, "id"],
         ["check", { ...api, id: "i".repeat(129) }, "id"],
@@ -237,20 +263,26 @@ for (const source of ["local", "store"] as const) {
         ["check", { requests: [] }, "requests"],
         ["check", { requests: [api, { ...api, cost: -1 }] }, "requests[1].cost"],
       ];
+
       for (const [path, body, field] of cases) {
         const answer = await http("POST", `/v1/${path}`, body);
         const problem = answer.json as { field: string; detail: string };
         const what = `${path} ${JSON.stringify(body).slice(0, 80)}: ${answer.text}`;
-        assert.deepEqual([answer.status, problem.field], [400, field], what);
+        assert.equal(answer.status, 400, what);
+        assert.equal(problem.field, field, what);
         assert.ok(problem.detail.startsWith(field), what);
       }
+
       await assert.rejects(grpc.call("Reserve", { ...api, ttl_ms: -1 }), {
-        code: 3,
+        code: status.INVALID_ARGUMENT,
         details: /^ttl_ms must be a duration/,
       });
-      await assert.rejects(grpc.call("Extend", api), { code: 3, details: /^id must be/ });
+      await assert.rejects(grpc.call("Extend", api), {
+        code: status.INVALID_ARGUMENT,
+        details: /^id must be/,
+      });
       await assert.rejects(grpc.call("Settle", { reservation: { id: "i" } }), {
-        code: 3,
+        code: status.INVALID_ARGUMENT,
         details: /^requests must be/,
       });
     });

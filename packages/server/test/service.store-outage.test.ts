@@ -42,6 +42,7 @@ async function serve(context: TestContext, store: string, timeout = "1s") {
   );
   const started = await startTestService(context, { policies, store, access: access! });
   const admin = createHttpClient(started.service.addresses.admin.port);
+
   const ask = async (policy: string, key = "a") => {
     const answer = await started.http("POST", "/v1/check", { policy, key });
     assert.equal(answer.status, 200, answer.text);
@@ -64,15 +65,17 @@ async function serve(context: TestContext, store: string, timeout = "1s") {
     const { status, json } = await started.http("GET", "/readyz");
     return { status, ...(json as Readyz) };
   };
-  /** Lines about circuits, those for the curious left out. */
+  /** The lines about circuits, without those at the level debug. */
   const circuitLines = () => {
     const lines = started.log.lines.filter(({ message }) => message.startsWith("circuit "));
     return lines.filter(({ level }) => level !== "debug");
   };
+
   return { ...started, ask, askAll, metric, readyz, circuitLines };
 }
 
 const STATE = 'rate_limiter_store_circuit_state{node=""}';
+// The source and `allowed` of a decision, for each of POLICIES.
 const DEGRADED = ["fail-open true", "fail-closed false", "fallback true"];
 const HEALTHY = ["store true", "store true", "store true"];
 
@@ -86,6 +89,7 @@ describe("store outage", { skip: withoutRedis }, () => {
     assert.equal(await metric(STATE), 0);
     const linesBefore = circuitLines().length;
 
+    // The outage.
     await redis.stop();
     assert.deepEqual(await eventuallyLike(askAll, DEGRADED), DEGRADED);
     const down = await eventually(async () => {
@@ -93,24 +97,22 @@ describe("store outage", { skip: withoutRedis }, () => {
       assert.notEqual(answer.circuits[0]!.state, "closed");
       return answer;
     });
-    assert.deepEqual([down.status, down.ready, down.store], [200, true, "unavailable"]);
+    assert.partialDeepStrictEqual(down, { status: 200, ready: true, store: "unavailable" });
     assert.equal(down.circuits.length, 1);
+
     const settle = { policy: "api", key: "a", id: "i", used: 1 };
     assert.match((await http("POST", "/v1/settle", settle)).text, /"settled":false,"pending":true/);
     assert.equal((await http("POST", "/v1/refund", { policy: "api", key: "a" })).status, 503);
     const own = { policy: "search", key: "b" };
     assert.match((await http("POST", "/v1/refund", own)).text, /"source":"fallback"/);
     assert.equal((await http("POST", "/v1/reset", own)).text, "{}");
-    const degraded: (number | undefined)[] = [];
-    for (const [index, mode] of ["allow", "deny", "local"].entries()) {
-      const series = `rate_limiter_degraded_total{policy="${POLICIES[index]}",mode="${mode}"}`;
-      degraded.push(await metric(series));
+
+    for (const [policy, mode] of Object.entries({ api: "allow", login: "deny", search: "local" })) {
+      const count = await metric(`rate_limiter_degraded_total{policy="${policy}",mode="${mode}"}`);
+      assert.ok(count !== undefined && count >= 2, `${policy}: ${count}`);
     }
-    assert.ok(
-      degraded.every((count) => count !== undefined && count >= 2),
-      `${degraded}`,
-    );
-    // A thousand requests more are no line more.
+
+    // A thousand more requests, 18 in each round, add no line to the log.
     const before = log.lines.length;
     for (let times = 0; times < 56; times += 1) await askAll();
     const added = log.lines.slice(before).filter(({ level }) => level !== "debug");
@@ -120,20 +122,23 @@ describe("store outage", { skip: withoutRedis }, () => {
       /^((the store is unavailable|cannot sync limit changes).*\n){0,2}$/,
     );
 
+    // The recovery.
     const again = await startRedis({ port: redis.port });
     context.onTestFinished(() => again.stop());
     assert.deepEqual(await eventuallyLike(askAll, HEALTHY), HEALTHY);
     await eventually(async () => {
       assert.deepEqual(await metric(STATE), 0);
       const { store, circuits } = await readyz();
-      assert.deepEqual([store, circuits[0]!.state], ["reachable", "closed"]);
+      assert.equal(store, "reachable");
+      assert.equal(circuits[0]!.state, "closed");
     });
+
     const lines = circuitLines().slice(linesBefore);
     assert.deepEqual(
-      lines.map(({ level, fields }) => [level, (fields as { state: string }).state]),
+      lines.map(({ level, fields }) => ({ level, state: (fields as { state: string }).state })),
       [
-        ["warn", "open"],
-        ["info", "closed"],
+        { level: "warn", state: "open" },
+        { level: "info", state: "closed" },
       ],
     );
     const { node, reason } = lines[0]!.fields as { node: string; reason: string };
@@ -145,14 +150,15 @@ describe("store outage", { skip: withoutRedis }, () => {
     const redis = await startRedis();
     context.onTestFinished(() => redis.stop());
     const { ask, metric } = await serve(context, redis.url, "50ms");
-    const decided = () => {
+    const remainingInRedis = () => {
       return eventually(async () => {
         const answer = await ask("api");
         assert.equal(answer.source, "store");
         return answer.remaining;
       });
     };
-    const before = await decided();
+    const before = await remainingInRedis();
+
     process.kill(redis.pid, "SIGSTOP");
     let source: string;
     try {
@@ -161,9 +167,10 @@ describe("store outage", { skip: withoutRedis }, () => {
       process.kill(redis.pid, "SIGCONT");
     }
     assert.equal(source, "fail-open");
+
     const late = 'rate_limiter_late_answers_total{policy="api"}';
     await eventually(async () => assert.ok((await metric(late))! >= 1));
-    assert.ok((await decided()) <= before - 2, "what it took stays taken");
+    assert.ok((await remainingInRedis()) <= before - 2, "what it took stays taken");
   });
 
   test("a service starts without Redis, answers by onStoreFailure, and recovers", async (context) => {
@@ -179,13 +186,16 @@ describe("store outage", { skip: withoutRedis }, () => {
       }
       return answers;
     };
+
     assert.deepEqual(await sources(), ["fail-open", "fail-closed", "fallback"]);
+
     const redis = await startRedis({ port });
     context.onTestFinished(() => redis.stop());
     await eventually(async () => assert.deepEqual(await sources(), ["store", "store", "store"]));
     await eventually(async () => {
       const { status, json } = await http("GET", "/readyz");
-      assert.deepEqual([status, (json as Readyz).store], [200, "reachable"]);
+      assert.equal(status, 200);
+      assert.equal((json as Readyz).store, "reachable");
     });
   });
 
@@ -193,6 +203,7 @@ describe("store outage", { skip: withoutRedis }, () => {
     const redis = await startRedis();
     context.onTestFinished(() => redis.stop());
     const { log, readyz } = await serve(context, redis.url.replace("//", "//tidegate:wrong@"));
+
     await eventually(async () => {
       const { store, reason } = await readyz();
       assert.equal(store, "unavailable");
@@ -209,11 +220,11 @@ describe("store outage", { skip: withoutRedis }, () => {
     const { log } = await serve(context, redis.url);
     const lines = () =>
       log.lines.filter(({ message }) => message.startsWith("Redis has maxmemory"));
+
     await eventually(() => assert.equal(lines().length, 1));
-    assert.deepEqual(
-      [lines()[0]!.level, lines()[0]!.fields],
-      ["warn", { code: "TIDEGATE_REDIS_EVICTS" }],
-    );
+    const { level, fields } = lines()[0]!;
+    assert.equal(level, "warn");
+    assert.deepEqual(fields, { code: "TIDEGATE_REDIS_EVICTS" });
   });
 
   test("each master of a Redis Cluster has its own circuit", {
@@ -225,14 +236,17 @@ describe("store outage", { skip: withoutRedis }, () => {
       await client.config("SET", "cluster-require-full-coverage", "no");
     }
     const { ask, metric, readyz, circuitLines } = await serve(context, cluster.url);
+
     const keys = Array.from({ length: 24 }, (_, index) => `user:${index}`);
     const sources = async () => {
       const answers = await Promise.all(keys.map((key) => ask("login", key)));
       return new Set(answers.map(({ source }) => source));
     };
+
     await eventually(async () => assert.deepEqual(await sources(), new Set(["store"])));
     // On a busy machine, the first connection may have failed.
     const before = circuitLines().length;
+
     const [down] = cluster.nodes;
     await down!.stop();
     const node = `127.0.0.1:${down!.port}`;
@@ -258,7 +272,7 @@ describe("store outage", { skip: withoutRedis }, () => {
   });
 });
 
-/** Asks until the answer is that one. */
+/** Asks until the answer is the expected one, and returns it. */
 function eventuallyLike<T>(ask: () => Promise<T>, expected: T): Promise<T> {
   const attempt = async () => {
     const answer = await ask();

@@ -1,3 +1,5 @@
+// The start, the readiness and the drain of a service.
+
 import assert from "node:assert/strict";
 import { Agent } from "node:http";
 import { connect, createServer } from "node:net";
@@ -22,11 +24,13 @@ const messages = (log: ReturnType<typeof createLogLines>) =>
 test("start and stop write one log line each, requests none", async (context) => {
   const { service, http, log } = await startTestService(context);
   assert.equal(await service.ready(), true);
+
   for (let times = 0; times < 5; times += 1) {
     await http("POST", "/v1/check", { policy: "login", key: "a" });
     await http("POST", "/v1/check", { policy: "nope", key: "a" });
   }
   await service.drain();
+
   assert.deepEqual(messages(log), ["the store is available", "started", "draining", "stopped"]);
   assert.deepEqual(log.lines[1]!.fields, {
     addresses: service.addresses,
@@ -44,18 +48,22 @@ test("the service starts and is ready without its store, and reports the outage"
     throw new TidegateError("STORE_UNAVAILABLE", "refused");
   };
   const { service, http, log } = await startTestService(context, {}, { store, timers });
-  assert.deepEqual([await service.ready(), await service.storeAnswers()], [true, false]);
+
+  assert.equal(await service.ready(), true);
+  assert.equal(await service.storeAnswers(), false);
   const down = await http("GET", "/readyz");
   assert.equal(down.status, 200);
   const body = { ready: true, draining: false, circuits: CIRCUITS };
   assert.deepEqual(down.json, { ...body, store: "unavailable", reason: "refused" });
   assert.equal((await http("GET", "/healthz")).status, 200);
+
   store.pingAnswer = undefined;
   timers.advance(1_000);
   await until(() => messages(log).includes("the store is available"));
   const back = await http("GET", "/readyz");
   assert.equal(back.status, 200);
   assert.deepEqual(back.json, { ...body, store: "reachable" });
+
   for (let second = 0; second < 5; second += 1) {
     timers.advance(1_000);
     assert.equal(await service.storeAnswers(), true);
@@ -72,11 +80,13 @@ test("the service is starting until the first ping ends, and /readyz does not wa
   const timers = createManualTimers();
   store.pingAnswer = () => new Promise(() => undefined);
   const { http, service } = await startTestService(context, {}, { store, timers });
+
   const starting = await http("GET", "/readyz");
   assert.equal(starting.status, 503);
   const body = { draining: false, circuits: CIRCUITS };
   const reason = "no answer within 1000 ms";
   assert.deepEqual(starting.json, { ...body, ready: false, store: "unknown" });
+
   const ready = service.ready();
   timers.advance(1_001);
   assert.equal(await ready, true);
@@ -107,8 +117,11 @@ test("a drain finishes the calls in flight and accepts no new ones", async (cont
   assert.equal(await service.ready(), false);
   const readiness = await admin("GET", "/readyz");
   assert.equal(readiness.status, 503);
-  const { ready, store: state, draining } = readiness.json as Record<string, unknown>;
-  assert.deepEqual([ready, state, draining], [false, "reachable", true]);
+  assert.partialDeepStrictEqual(readiness.json, {
+    ready: false,
+    store: "reachable",
+    draining: true,
+  });
   await assert.rejects(http("GET", "/healthz"), { code: "ECONNREFUSED" });
   await assert.rejects(grpc.call("CheckLimit", request), { code: status.UNAVAILABLE });
   assert.equal(store.waiting.length, 2, "no new call reached the store");
@@ -139,10 +152,12 @@ test("during a drain, a request on an open connection is answered, then the conn
   await until(() => store.waiting.length === 1);
   const slow = slowRequest(service.addresses.http.port, request);
   await slow.connected;
+
   const drain = service.drain();
   slow.finish();
   await until(() => store.waiting.length === 2);
   for (const { allow } of store.waiting) allow();
+
   const answer = await slow.answer;
   assert.match(answer, /^HTTP\/1.1 200 /);
   assert.match(answer, /connection: close/i);
@@ -155,12 +170,14 @@ test("during drain.delay, the service is not ready but still accepts calls", asy
   const settings = { drain: { delay: 5_000, timeout: 10_000 } };
   const { service, http, grpc } = await startTestService(context, settings, { timers });
   await service.ready();
+
   const drain = service.drain();
   timers.advance(4_999);
   assert.equal((await http("GET", "/readyz")).status, 503);
   assert.equal((await http("POST", "/v1/check", { policy: "api", key: "a" })).status, 200);
   await grpc.call("CheckLimit", { policy: "api", key: "a" });
   grpc.close();
+
   timers.advance(1);
   await drain;
   await assert.rejects(http("GET", "/healthz"), { code: "ECONNREFUSED" });
@@ -171,7 +188,9 @@ test("an idle connection does not delay a drain", async (context) => {
   const agent = new Agent({ keepAlive: true });
   context.onTestFinished(() => agent.destroy());
   await http("GET", "/healthz", undefined, { agent });
+
   await service.drain();
+
   assert.deepEqual(log.lines.at(-1)!.fields, { clean: true });
 });
 
@@ -182,20 +201,24 @@ test("busy connections see no reset when the service stops", async (context) => 
   const request = { policy: "api", key: "a", cost: 0 };
   const statuses = new Set<number>();
   let answered = 0;
-  const ends = Array.from({ length: 10 }, async () => {
-    for (;;) {
-      try {
+  /** Sends checks until one fails, and returns the code of its error. */
+  const checkUntilError = async () => {
+    try {
+      for (;;) {
         const { status } = await http("POST", "/v1/check", request, { agent });
         statuses.add(status);
         answered += 1;
-      } catch (error) {
-        return (error as { code?: string }).code;
       }
+    } catch (error) {
+      return (error as { code?: string }).code;
     }
-  });
+  };
+
+  const errorCodes = Array.from({ length: 10 }, checkUntilError);
   await until(() => answered > 100);
   await service.drain();
-  assert.deepEqual([...new Set(await Promise.all(ends))], ["ECONNREFUSED"]);
+
+  assert.deepEqual([...new Set(await Promise.all(errorCodes))], ["ECONNREFUSED"]);
   assert.deepEqual([...statuses], [200]);
   assert.deepEqual(log.lines.at(-1)!.fields, { clean: true });
 });
@@ -208,11 +231,13 @@ test("a drain cuts off the calls after its timeout", async (context) => {
   const calls = [http("POST", "/v1/check", request), grpc.call("CheckLimit", request)];
   const ends = Promise.allSettled(calls);
   await until(() => store.waiting.length === 2);
+
   const drain = service.drain();
   assert.deepEqual(
     (await ends).map((end) => end.status),
     ["rejected", "rejected"],
   );
+
   // The limiter still waits for its calls before it closes the store.
   for (const { allow } of store.waiting) allow();
   await drain;
@@ -232,6 +257,7 @@ test("the error names a port in use, and the other ports are closed again", asyn
     taken.close();
   });
   const { port } = taken.address() as { port: number };
+
   for (const field of ["http", "grpc", "admin"] as const) {
     const store = createManualStore();
     const ports = { ...TEST_CONFIGURATION.ports, [field]: port };
@@ -253,6 +279,7 @@ test("the service rejects policies that the limiter rejects", async () => {
     policies: { api: { limits: [tokenBucket({ capacity: 1, refill: "1/s" })] } },
     log: { level: "silent" as const },
   };
+
   await assert.rejects(startService(configuration), {
     code: "INVALID_OPTION",
     field: "coordination",
@@ -295,8 +322,10 @@ test("a client that disconnects within its body causes no error log", async (con
   const { service, http, log } = await startTestService(context);
   const slow = slowRequest(service.addresses.http.port, { policy: "api", key: "a" });
   await slow.connected;
+
   slow.leave();
   await slow.answer;
+
   assert.equal((await http("POST", "/v1/check", { policy: "api", key: "a" })).status, 200);
   await service.drain();
   assert.deepEqual(

@@ -11,7 +11,7 @@ import { httpTransport } from "tidegate/gossip";
 import { eventually } from "tidegate-test-support/eventually";
 import { afterAll, type TestContext, test } from "vitest";
 import { hashToken } from "../src/access/token.ts";
-import { FRAME } from "../src/net/http2/frames.ts";
+import { ERROR, FRAME } from "../src/net/http2/frames.ts";
 import { literal } from "../src/net/http2/hpack.ts";
 import { STATUS } from "../src/net/http2/status.ts";
 import { accepted, load, POLICIES } from "./config/support.ts";
@@ -48,6 +48,7 @@ const WATCH = "/grpc.health.v1.Health/Watch";
 const GZIP = literal("grpc-encoding", "gzip");
 const TOKEN = literal("authorization", "Bearer shop");
 const NOTHING = Buffer.alloc(0);
+const COMPRESSED = 1;
 
 /**
  * The timeouts of node:http ignore the manual timers, and could close a connection before the service does. For
@@ -64,11 +65,14 @@ async function start(context: TestContext, access = ACCESS, more = "") {
   const timers = createManualTimers();
   const configuration = accepted(await load(POLICIES + PORTS + access + more));
   const { service } = await startTestService(context, configuration, { timers });
+
   // The connections end first. With manual timers, the service would wait for them for ever.
   const ends: (() => void)[] = [];
   context.onTestFinished(() => {
     for (const end of ends) end();
   });
+
+  /** Connects to a port. `ask()` resolves to the first bytes that come back, or to "closed". */
   const open = async (name: keyof typeof service.addresses) => {
     const socket = connect(service.addresses[name]!).on("error", () => undefined);
     ends.push(() => socket.destroy());
@@ -83,6 +87,7 @@ async function start(context: TestContext, access = ACCESS, more = "") {
     };
     return { socket: socket.resume(), closed, ask };
   };
+
   const openGrpc = async () => {
     const client = await connectRaw(context, service.addresses.grpc.port);
     ends.push(() => client.socket.destroy());
@@ -92,6 +97,7 @@ async function start(context: TestContext, access = ACCESS, more = "") {
     };
     return Object.assign(client, { statusOf });
   };
+
   return { service, timers, open, openGrpc };
 }
 
@@ -103,8 +109,12 @@ test("a connection without a token ends after 20 s, and one with a token stays",
     open("peers"),
     open("resp"),
   ]);
-  for (const [index, { ask }] of unauthenticated.entries())
-    assert.notEqual(await ask(index === 3 ? encode("PING") : PROBE), "closed");
+  const greetings = [PROBE, PROBE, PROBE, encode("PING")];
+  for (const [index, { ask }] of unauthenticated.entries()) {
+    assert.notEqual(await ask(greetings[index]!), "closed");
+  }
+
+  // All but the watcher send a token.
   const [http, resp, grpc, watcher] = await Promise.all([
     open("http"),
     open("resp"),
@@ -115,13 +125,16 @@ test("a connection without a token ends after 20 s, and one with a token stays",
   grpc.call(1, WATCH, NOTHING, TOKEN);
   watcher.call(1, WATCH, NOTHING);
   await until(() => [grpc, watcher].every((one) => answerOf(one, 1).body.length > 0));
+
   timers.advance(22_000);
   await Promise.all(unauthenticated.map(({ closed }) => closed));
   await until(() => watcher.isClosed);
+
   assert.match(await http.ask(PROBE), /Connection: keep-alive/);
   assert.equal(await resp.ask(encode("PING")), "+PONG\r\n");
   grpc.call(3, HEALTH, NOTHING);
-  assert.deepEqual([await grpc.statusOf(3), goAwayCode(grpc)], [STATUS.ok, undefined]);
+  assert.equal(await grpc.statusOf(3), STATUS.ok);
+  assert.equal(goAwayCode(grpc), undefined);
 });
 
 test("after 10 s, probes are answered and asked to connect again", async (context) => {
@@ -130,22 +143,27 @@ test("after 10 s, probes are answered and asked to connect again", async (contex
   assert.match(await admin.ask(PROBE), /Connection: keep-alive/);
   grpc.call(1, HEALTH, NOTHING);
   await grpc.statusOf(1);
+
   timers.advance(11_000);
   assert.match(await admin.ask(PROBE), /^HTTP\/1.1 200.*Connection: close/s);
   grpc.call(3, HEALTH, NOTHING);
-  assert.deepEqual([await grpc.statusOf(3), goAwayCode(grpc)], [STATUS.ok, 0]);
+  assert.equal(await grpc.statusOf(3), STATUS.ok);
+  assert.equal(goAwayCode(grpc), ERROR.none);
 });
 
 test("if no token is needed, a pool's connection may wait long for its first call", async (context) => {
   const { timers, open } = await start(context, "");
   const { ask } = await open("resp");
   await ask(encode("PING"));
+
   timers.advance(60_000);
   assert.equal(await ask(encode("PING")), "+PONG\r\n");
 });
 
 test("a signed message lets the connection of a peer stay, and an unsigned one does not", async (context) => {
   const first = await start(context);
+
+  // A second service gossips to a recorder, which so gets a message with a valid signature.
   const kept: Uint8Array[] = [];
   const recorder = await httpTransport({ listen: "127.0.0.1:0", members: ["sender:1"] });
   context.onTestFinished(() => recorder.close());
@@ -154,6 +172,7 @@ test("a signed message lets the connection of a peer stay, and an unsigned one d
     POLICIES + PORTS.replace('"127.0.0.1:1"]', `"${recorder.address}"], advertise: "sender:1"`);
   await startTestService(context, accepted(await load(yaml)));
   const signed = Buffer.from(await eventually(() => kept[0] ?? assert.fail()));
+
   const post = (body: Buffer) =>
     Buffer.concat([
       Buffer.from(`POST /gossip HTTP/1.1\r\nHost: a\r\nContent-Length: ${body.length}\r\n\r\n`),
@@ -161,6 +180,7 @@ test("a signed message lets the connection of a peer stay, and an unsigned one d
     ]);
   const [peer, unsigned] = await Promise.all([first.open("peers"), first.open("peers")]);
   await Promise.all([peer.ask(post(signed)), unsigned.ask(post(signed.subarray(0, -1)))]);
+
   first.timers.advance(22_000);
   await unsigned.closed;
   assert.match(await peer.ask(post(signed)), /^HTTP\/1.1 204.*keep-alive/s);
@@ -173,42 +193,57 @@ test("trap 39: an unauthenticated client that costs much is disconnected, and a 
     `POST /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: ${bytes + 1}\r\n\r\n${" ".repeat(bytes)}`;
   // The first request of a peer may be large.
   const inputs = { http: body(3e6), admin: body(3e6), peers: body(4e7), resp: pings };
+
   for (const port of ["http", "admin", "peers", "resp"] as const) {
     const { socket, closed } = await open(port);
     socket.write(inputs[port]);
     await closed;
   }
+
   const grpc = await openGrpc();
   grpc.socket.write(Buffer.concat([head(1, WATCH), frame(FRAME.data, 0, 1, Buffer.alloc(15_000))]));
   await until(() => grpc.isClosed);
   const metrics = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
   assert.match(metrics.text, /shed_total\{kind="connections"\} 5$/m);
+
   const caller = await open("resp");
   let replies = "";
-  caller.socket.on("data", (bytes) => (replies += bytes)).write(encode("AUTH shop") + pings);
+  caller.socket.on("data", (bytes) => {
+    replies += bytes;
+  });
+  caller.socket.write(encode("AUTH shop") + pings);
   await until(() => replies === `+OK\r\n${"+PONG\r\n".repeat(3_000)}`);
 });
 
 test("trap 39: gRPC authenticates before it collects or decompresses a message", async (context) => {
-  const grpc = await (await start(context)).openGrpc();
+  const { openGrpc } = await start(context);
+  const grpc = await openGrpc();
   const notGzip = Buffer.from("not gzip");
   const start100kB = prefixedWith(0, Buffer.alloc(100_000)).subarray(0, 100);
-  grpc.socket.write(Buffer.concat([head(1, CHECK, GZIP), data(1, notGzip, 1)]));
+
+  grpc.socket.write(Buffer.concat([head(1, CHECK, GZIP), data(1, notGzip, COMPRESSED)]));
   grpc.socket.write(Buffer.concat([head(3, CHECK), frame(FRAME.data, 0, 3, start100kB)]));
-  grpc.socket.write(Buffer.concat([head(5, CHECK, GZIP, TOKEN), data(5, notGzip, 1)]));
+  grpc.socket.write(Buffer.concat([head(5, CHECK, GZIP, TOKEN), data(5, notGzip, COMPRESSED)]));
+
   assert.equal(await grpc.statusOf(1), STATUS.unauthenticated);
   assert.equal(await grpc.statusOf(3), STATUS.unauthenticated);
   assert.equal(await grpc.statusOf(5), STATUS.invalidArgument);
 });
 
 test("trap 39: a health check may be compressed, but not large, and is not echoed whole", async (context) => {
-  const grpc = await (await start(context, "")).openGrpc();
+  const { openGrpc } = await start(context, "");
+  const grpc = await openGrpc();
+  /** A request for a service whose name has this length: the field's tag, the length as a varint, and the name. */
   const named = (bytes: number) =>
     Buffer.concat([Buffer.from([10, 0x80 | (bytes & 0x7f), bytes >> 7]), Buffer.alloc(bytes, "x")]);
+
   for (const [index, message] of [NOTHING, named(5_000), named(3_000)].entries()) {
     const id = 2 * index + 1;
-    grpc.socket.write(Buffer.concat([head(id, HEALTH, GZIP), data(id, gzipSync(message), 1)]));
+    grpc.socket.write(
+      Buffer.concat([head(id, HEALTH, GZIP), data(id, gzipSync(message), COMPRESSED)]),
+    );
   }
+
   const statuses = await Promise.all([1, 3, 5].map(grpc.statusOf));
   assert.deepEqual(statuses, [STATUS.ok, STATUS.invalidArgument, STATUS.notFound]);
   assert.ok(grpc.frames.every(({ payload }) => payload.length < 300));
@@ -218,15 +253,21 @@ test("a forward auth endpoint accepts 60 kB of cookies", async (context) => {
   const { open } = await start(context, "", "forwardAuth: { site: { policy: api, key: ip } }");
   const cookies = `Cookie: a=${"x".repeat(7_490)}\r\n`.repeat(8);
   const request = `GET /forward-auth/site HTTP/1.1\r\nHost: a\r\n${cookies}X-Forwarded-For: 192.0.2.1\r\n\r\n`;
-  assert.match(await (await open("http")).ask(request), /^HTTP\/1.1 200/);
+  const proxy = await open("http");
+
+  assert.match(await proxy.ask(request), /^HTTP\/1.1 200/);
 });
 
 test("large headers of a proxy's clients end its connection in order, and never cut it", async (context) => {
   const { open } = await start(context, "", "forwardAuth: { site: { policy: api, key: ip } }");
   let proxy = await open("http");
-  for (let place = 0; place < 180; place += 1) {
-    const large = "x".repeat(58_000);
-    const fields = `${"A: b\r\n".repeat(place >> 1)}${place % 2 ? `A: ${large}` : `${large}: b`}`;
+  const large = "x".repeat(58_000);
+
+  // The large field comes after 0 to 89 small ones: first as a name, then as a value.
+  for (let round = 0; round < 180; round += 1) {
+    const smallFields = "A: b\r\n".repeat(Math.floor(round / 2));
+    const largeField = round % 2 === 0 ? `${large}: b` : `A: ${large}`;
+    const fields = smallFields + largeField;
     const answer = await proxy.ask(
       `GET /forward-auth/site HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 192.0.2.1\r\n${fields}\r\n\r\n`,
     );
@@ -240,6 +281,7 @@ test('with the host "::", every port accepts IPv6 and IPv4', async (context) => 
   const hasIpv6 = Object.values(networkInterfaces())
     .flat()
     .some((one) => one?.address === "::1");
+
   for (const { port } of Object.values(service.addresses)) {
     for (const host of hasIpv6 ? ["::1", "127.0.0.1"] : ["127.0.0.1"]) {
       const socket = connect(port, host);

@@ -16,9 +16,12 @@ function createBudget(maxBytes = 16 * MIB) {
   const budget = new ConnectionBudget(timers, maxBytes);
   const servers = [new Server(), new Server()];
   const connections: Connection[] = [];
-  for (const server of servers)
+  for (const server of servers) {
     budget.watch(server, { needsNoToken: () => true }, (one) => connections.push(one));
+  }
+
   const cut: string[] = [];
+  /** Opens a connection that holds these bytes. The ports take turns. */
   const open = (name: string, rank: number, heldBytes = 0) => {
     const parts = {
       readableLength: 0,
@@ -34,14 +37,18 @@ function createBudget(maxBytes = 16 * MIB) {
     connection.measureMemory();
     return connection;
   };
+
   return { timers, budget, cut, open };
 }
 
 test("the oldest unauthenticated connections are cut first, however large a caller is", () => {
   const { budget, cut, open } = createBudget();
   open("caller", RANK.named, 8 * MIB);
-  for (let index = 0; index < 9; index += 1)
+
+  for (let index = 0; index < 9; index += 1) {
     open(`unauthenticated ${index}`, RANK.unauthenticated, MIB);
+  }
+
   assert.deepEqual(cut, ["unauthenticated 0", "unauthenticated 1"]);
   assert.equal(budget.shedCounts.connections, 2);
 });
@@ -52,8 +59,10 @@ test("if callers fill the budget, a newcomer replaces the largest, anonymous one
   open("large", RANK.named, 10 * MIB);
   open("anonymous", RANK.anonymous, 2 * MIB);
   assert.deepEqual(cut, []);
+
   open("newcomer", RANK.unauthenticated, MIB);
   assert.deepEqual(cut, ["anonymous"]);
+
   open("next", RANK.unauthenticated, 2 * MIB);
   assert.deepEqual(cut, ["anonymous", "large"]);
 });
@@ -64,7 +73,9 @@ test("an idle caller is cut before a larger one that is active", () => {
   open("idle", RANK.named, 5 * MIB);
   timers.advance(5_000);
   active.afterRead(1);
+
   open("newcomer", RANK.unauthenticated, MIB);
+
   assert.deepEqual(cut, ["idle"]);
 });
 
@@ -73,11 +84,13 @@ test("until cut connections have closed, only named callers may send large chunk
   const large = open("large", RANK.anonymous, 10 * MIB);
   large.cut();
   const chunk = Buffer.alloc(10_000);
+
   open("named", RANK.named).beforeRead(chunk);
   open("small", RANK.unauthenticated).beforeRead(chunk.subarray(0, 500));
   open("early", RANK.anonymous).beforeRead(chunk);
   large.socket.emit("close");
   open("late", RANK.anonymous).beforeRead(chunk);
+
   assert.deepEqual(cut, ["large", "early"]);
 });
 
@@ -88,11 +101,14 @@ test("a closed connection returns its bytes", () => {
     connection.socket.emit("close");
     connection.measureMemory();
   }
+
   assert.deepEqual(cut, []);
 });
 
 test("all ports together have 16,000 connections, however large the budget is", () => {
   const { cut, open } = createBudget(1_024 * MIB);
+
   for (let index = 0; index < 16_002; index += 1) open(`${index}`, RANK.unauthenticated);
+
   assert.deepEqual(cut, ["0", "1"]);
 });

@@ -32,11 +32,12 @@ function createLog(perSecond: number) {
   return {
     log,
     disk,
+    /** Adds a denial for each letter, which is its key. */
     deny(keys: string) {
       for (const key of keys) log.add({ policy: "api", key } as Decision, 1);
     },
-    /** Returns the keys that the next second writes, and the number of skipped denials. */
-    async second() {
+    /** Returns the keys that the next second writes, and then the number of skipped denials, as in "aabc7". */
+    async nextSecond() {
       timers.advance(1_000);
       await nextTick(timers);
       return parse(disk.writes.splice(0).join(""))
@@ -47,35 +48,42 @@ function createLog(perSecond: number) {
 }
 
 test("a flood from one key hides no other key, and the rest is counted", async () => {
-  const { log, deny, second } = createLog(4);
+  const { log, deny, nextSecond } = createLog(4);
+
   deny("aaaaaaabaac");
-  assert.equal(await second(), "aabc7");
+  assert.equal(await nextSecond(), "aabc7");
+
   deny("abcdef");
-  assert.equal(await second(), "abcd2");
-  assert.equal(await second(), "");
+  assert.equal(await nextSecond(), "abcd2");
+  assert.equal(await nextSecond(), "");
+
   for (let report = 0; report < 5; report += 1) log.addQuota("api", "q", 10);
   deny("a");
-  assert.equal(await second(), "qqqa20");
+  assert.equal(await nextSecond(), "qqqa20");
 });
 
 test("a disk that hangs gets one write, and every lost denial is counted afterwards", async () => {
-  const { disk, deny, second } = createLog(2);
+  const { disk, deny, nextSecond } = createLog(2);
   const hanging = Promise.withResolvers<void>();
   disk.outcome = () => hanging.promise;
+
   deny("a");
-  assert.equal(await second(), "a");
+  assert.equal(await nextSecond(), "a");
+
   for (const keys of ["bbb", "ccc"]) {
     deny(keys);
-    assert.equal(await second(), "");
+    assert.equal(await nextSecond(), "");
   }
+
   disk.outcome = async () => undefined;
   hanging.reject(Object.assign(new Error("full"), { syscall: "write" }));
   await nextTick(createManualTimers());
-  assert.equal(await second(), "bc5");
+  assert.equal(await nextSecond(), "bc5");
 });
 
 test("a variable alone switches the log on", async () => {
   const { log } = accepted(await load(undefined, { TIDEGATE_LOG_DENIALS_FILE: "stdout" }));
+
   assert.deepEqual(log.denials, { file: "stdout", perSecond: 100 });
 });
 
@@ -88,10 +96,12 @@ test("each line has the id that its client got, or one that explain accepts", as
   await eventually(async () => {
     assert.match((await node.status()).nodes[0]!.problems.join(), /log.denials.file: ENOENT/);
   });
+
   mkdirSync(directory);
   await node.check("allowed");
   const checks = await Promise.all([101, 102].map((cost) => node.check("a", cost)));
   await node.grpc.call("CheckLimit", { policy: "api", key: "b", cost: 103 });
+
   const lines = await eventually(() => {
     const written = parse(readFileSync(file, "utf8")).sort((a, b) => a.cost - b.cost);
     assert.equal(written.length, 3);
@@ -104,6 +114,7 @@ test("each line has the id that its client got, or one that explain accepts", as
     { ...denial, cost: 103, key: "b" },
   ]);
   assert.partialDeepStrictEqual(await node.explain({ id: lines[2].id }), { key: "b", cost: 103 });
+
   await node.check("last", 101);
   await node.service.drain();
   assert.equal(parse(readFileSync(file, "utf8")).at(-1).key, "last");
@@ -117,9 +128,11 @@ test("a line has the cost by unit, also if its client got no id", async (context
     },
     log: { level: "info", denials: { file, perSecond: 9 } },
   });
+
   await node.http("POST", "/v1/check-each", {
     requests: [{ policy: "api", key: "a", cost: { tokens: 500 } }],
   });
   await node.service.drain();
+
   assert.partialDeepStrictEqual(parse(readFileSync(file, "utf8")), [{ cost: { tokens: 500 } }]);
 });

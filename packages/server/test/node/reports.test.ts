@@ -1,3 +1,5 @@
+// What a node reports about its traffic: the lists of keys, and the explanation of a decision.
+
 import assert from "node:assert/strict";
 import { tokenBucket } from "tidegate";
 import { test } from "vitest";
@@ -10,11 +12,14 @@ import { createHttpClient, createManualTimers, POLICIES } from "../service-suppo
 test("heavy keys are found among 200,000 others, and never counted too high", () => {
   const top = new TopKeys();
   const add = (key: string) => top.add(key, hashOf(key), 1);
+
   for (let index = 0; index < 200_000; index += 1) {
     add(`rare:${index}`);
     if (index % 10 === 0) add(`heavy:${(index / 10) % 20}`);
   }
-  assert.equal(top.highest(1_000).length, 512);
+
+  assert.equal(top.highest(1_000).length, 512, "the most keys that are kept");
+  // Each of the 20 heavy keys was added 1,000 times.
   for (const key of top.highest(20)) {
     const { count } = top.find(key, hashOf(key));
     assert.ok(key.startsWith("heavy:") && count > 950 && count <= 1_000, `${key} ${count}`);
@@ -22,24 +27,21 @@ test("heavy keys are found among 200,000 others, and never counted too high", ()
 });
 
 test("a key has the limit of most of its denials, over all intervals and nodes", () => {
-  const parts = [3, 4, 2].map((count) => {
-    const denials = { limitName: count === 4 ? "daily" : "burst", lead: count, cost: 1 };
-    return {
-      key: "a",
-      units: 0,
-      allowed: 0,
-      denied: count,
-      useScore: 0,
-      denialScore: count,
-      denials,
-    };
-  });
-  assert.partialDeepStrictEqual(addKeys(addKeys(parts[0]!, parts[1]!), parts[2]!), {
+  const deniedBy = (limitName: string, count: number) => ({
     key: "a",
-    denied: 9,
-    denials: { limitName: "burst" },
+    units: 0,
+    allowed: 0,
+    denied: count,
+    useScore: 0,
+    denialScore: count,
+    denials: { limitName, lead: count, cost: 1 },
   });
-  assert.equal(addKeys(parts[0]!, parts[1]!).denials!.limitName, "daily");
+
+  const firstTwo = addKeys(deniedBy("burst", 3), deniedBy("daily", 4));
+  assert.equal(firstTwo.denials!.limitName, "daily");
+
+  const allThree = addKeys(firstTwo, deniedBy("burst", 2));
+  assert.partialDeepStrictEqual(allThree, { key: "a", denied: 9, denials: { limitName: "burst" } });
 });
 
 test("keys leave the lists after a minute", async (context) => {
@@ -52,10 +54,12 @@ test("keys leave the lists after a minute", async (context) => {
       { policy: "login", key: "c" },
     ],
   });
+
   const after = async (ms: number) => {
     timers.advance(ms);
     return (await node.status()).traffic[0]!;
   };
+
   const recent = await after(60_000);
   assert.deepEqual(recent.mostUsed, [
     {
@@ -70,32 +74,41 @@ test("keys leave the lists after a minute", async (context) => {
     },
     { key: "b", count: 5, units: 5, allowed: 1, denied: 0, shadowDenied: 0 },
   ]);
-  assert.deepEqual([recent.allowed, recent.denied], [2, 1]);
+  assert.partialDeepStrictEqual(recent, { allowed: 2, denied: 1 });
+
   const { mostDenied, denied, distinctKeys } = await after(10_000);
-  assert.deepEqual([mostDenied, denied, distinctKeys], [[], 0, 0]);
+  assert.deepEqual(
+    { mostDenied, denied, distinctKeys },
+    { mostDenied: [], denied: 0, distinctKeys: 0 },
+  );
 });
 
 test("explain has every limit and the author of the override, and takes nothing", async (context) => {
   const node = await startNode(context);
   await node.check("user:1", 1, "login");
   const query = { policy: "login", key: "user:1" };
+
   await node.explain(query);
   const { limits, summary } = await node.explain({ ...query, cost: "2" });
+
   assert.deepEqual(
-    limits.map(({ name, remaining }) => [name, remaining]),
+    limits.map(({ name, remaining }) => ({ name, remaining })),
     [
-      ["short", 1],
-      ["long", 4],
+      { name: "short", remaining: 1 },
+      { name: "long", remaining: 4 },
     ],
   );
   assert.match(
     summary,
     /^Denied: the limit "short" has 1 of 2 left, and the request costs 2. Allowed again in/,
   );
+
   await node.override({ key: "user:*", blocked: true, author: "ada" }, "login");
   assert.partialDeepStrictEqual(await node.explain(query), {
     summary: "Denied: an override blocks the key. Retrying will not help.",
-    ...{ allowedAt: null, revision: 1, override: { key: "user:*", origin: { author: "ada" } } },
+    allowedAt: null,
+    revision: 1,
+    override: { key: "user:*", origin: { author: "ada" } },
   });
 });
 
@@ -104,7 +117,9 @@ test("explain has the limits of a key that a denial has blocked", async (context
     policies: { api: { ...POLICIES.api!, blockFor: "1h" } },
   });
   for (const cost of [70, 70]) await node.check("a", cost);
+
   const { summary, limits } = await node.explain({ policy: "api", key: "a" });
+
   assert.match(summary, /^Denied: the key is blocked, .* by an earlier denial/);
   assert.equal(limits[0]!.remaining, 30);
 });
@@ -112,11 +127,13 @@ test("explain has the limits of a key that a denial has blocked", async (context
 test("the id of a denial finds it an hour later, and does not show the key", async (context) => {
   const timers = createManualTimers();
   const node = await startNode(context, {}, { timers });
+
   assert.equal((await node.check("customer", 99)).problem, undefined);
   const { instance, status } = (await node.check("customer", 5)).problem;
   const id = instance.split(":").at(-1)!;
   assert.equal(status, 429);
-  assert.ok(!Buffer.from(id.slice(4), "base64url").includes("customer"));
+  assert.ok(!Buffer.from(id.slice("tgd_".length), "base64url").includes("customer"));
+
   timers.advance(3_600_000);
   await node.call("POST", "/policies/api/reset", { key: "customer" });
   const denial = { at: timers.timestamp(3_600_000), remaining: 1, revision: 0 };
@@ -126,8 +143,10 @@ test("the id of a denial finds it an hour later, and does not show the key", asy
     allowed: true,
     denial,
   });
+
   await assert.rejects(node.explain({ id: id.slice(0, -3) }), /404 This id is incomplete/);
-  await assert.rejects((await startNode(context)).explain({ id }), /404/);
+  const otherNode = await startNode(context);
+  await assert.rejects(otherNode.explain({ id }), /404/);
 });
 
 test("metrics, explain and the status show the requests that a shadow policy in a list would deny", async (context) => {
@@ -135,8 +154,11 @@ test("metrics, explain and the status show the requests that a shadow policy in 
   const node = await startNode(context, { policies: { api: POLICIES.api!, trial } });
   const http = createHttpClient(node.service.addresses.http.port);
   const requests = ["api", "trial"].map((policy) => ({ policy, key: "a" }));
-  for (let count = 0; count < 5; count += 1)
+
+  for (let count = 0; count < 5; count += 1) {
     assert.equal((await http("POST", "/v1/check", { requests })).status, 200);
+  }
+
   const { text } = await createHttpClient(node.service.addresses.admin.port)("GET", "/metrics");
   assert.match(text, /^rate_limiter_shadow_denied_total\{policy="trial"\} 3$/m);
   assert.match(
@@ -156,7 +178,9 @@ test("explain promises no time if the missing units are only held", async (conte
     ...query,
     cost: 2,
   });
+
   const { summary, onlyHeld } = await node.explain(query);
+
   assert.match(
     summary,
     /0 of 2 left. The units it needs are reserved, and may be released at any time.$/,

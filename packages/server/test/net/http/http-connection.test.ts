@@ -20,6 +20,7 @@ const post = (path: string, key: string, more = "") => {
 const statuses = ({ output }: MemorySocket) =>
   Array.from(output.matchAll(/HTTP\/1.1 (\d+)/g), ([, status]) => Number(status));
 
+/** Sends the pieces one by one, and lets the server work after each. */
 async function send(socket: MemorySocket, ...pieces: string[]): Promise<MemorySocket> {
   for (const piece of pieces) {
     socket.receive(piece);
@@ -41,16 +42,20 @@ function openSlowPort(context: TestContext, overrides: Partial<FrontendContext> 
 
 test("each request of a connection is timed", async (context) => {
   const { connect, metrics } = openMemoryPort(context);
+
   await send(connect(), authRequest(), authRequest());
+
   assert.equal(new Map(await countTimed(metrics, "http")).get("forward-auth"), 2);
 });
 
 test("each request needs its own token, and a revoked token fails at once", async (context) => {
   const { connect, access } = openMemoryPort(context);
   const reset = post("/v1/reset", "k", "Authorization: Bearer shop\r\n");
+
   const socket = await send(connect(), reset, post("/v1/reset", "k"), reset);
   access.update({ access: { callers: {} } });
   await send(socket, reset, authRequest());
+
   assert.deepEqual(statuses(socket), [200, 401, 200, 401, 401]);
 });
 
@@ -58,41 +63,54 @@ test("an unauthenticated client is asked to leave after 10 s", async (context) =
   const { connect, access, timers } = openMemoryPort(context);
   access.update({ access: { callers: {} } });
   const socket = await send(connect(), authRequest());
+
   timers.advance(11_000);
   await send(socket, authRequest());
+
   assert.match(socket.output, /401.*keep-alive.*401.*Connection: close/s);
   assert.ok(socket.destroyed);
 });
 
 test("the budget counts unfinished requests, and those that wait for the store", async (context) => {
   const large = authRequest(`Cookie: ${"x".repeat(15_000)}\r\n`);
-  for (const [input, isCut] of [
-    [authRequest(), false],
-    [large.slice(0, -2), true],
-    [large, true],
-  ] as const) {
+  const unfinished = large.slice(0, -"\r\n".length);
+
+  for (const { input, isCut } of [
+    { input: authRequest(), isCut: false },
+    { input: unfinished, isCut: true },
+    { input: large, isCut: true },
+  ]) {
     const budget = new ConnectionBudget(createManualTimers(), 200_000);
     const { connect } = openSlowPort(context, { budget });
+
     for (let count = 0; count < 10; count += 1) await send(connect(), input);
+
     assert.equal(budget.shedCounts.connections > 0, isCut);
   }
 });
 
 test("a connection ends 73 s after its last answer, or after 20 s without one", async (context) => {
   const { connect, waiting } = openSlowPort(context);
-  const [idle, busy] = [await send(connect(), authRequest()), await send(connect(), authRequest())];
+  const idle = await send(connect(), authRequest());
+  const busy = await send(connect(), authRequest());
+
   waiting[0]!();
   await settle();
-  assert.deepEqual([idle.timeoutMs, busy.timeoutMs], [73_000, 20_000]);
+
+  assert.equal(idle.timeoutMs, 73_000);
+  assert.equal(busy.timeoutMs, 20_000);
 });
 
 test("requests behind one that waits for the store are answered after it", async (context) => {
   const { connect, waiting } = openSlowPort(context);
   const socket = await send(connect(), ...["a", "b", "c"].map((key) => post("/v1/check", key)));
+
+  // The store answers the latest check first.
   while (waiting.length > 0) {
     waiting.pop()!();
     await settle();
   }
+
   assert.deepEqual(socket.output.match(/(?<="key":")\w/g), ["a", "b", "c"]);
 });
 
@@ -100,14 +118,14 @@ test("a span has the status of the answer, or 499 if the client has left", async
   const ended: number[] = [];
   const tracing = { http: () => (status: number) => ended.push(status) } as unknown as Tracing;
   const { connect, waiting } = openSlowPort(context, { tracing });
-  const [, leaver] = [
-    await send(connect(), authRequest()),
-    await send(connect(), post("/v1/check", "k")),
-  ];
+  await send(connect(), authRequest());
+  const leaver = await send(connect(), post("/v1/check", "k"));
   await send(connect(), post("/v1/reset", "k"));
+
   leaver.destroy();
   for (const answer of waiting) answer();
   await settle();
+
   assert.deepEqual(ended, [401, 200, 499]);
 });
 
@@ -115,28 +133,32 @@ test("a client that does not read is no longer read", async (context) => {
   const { connect, metrics } = openMemoryPort(context);
   const socket = connect();
   socket.isReading = false;
+
   await send(socket, ...Array.from({ length: 30 }, () => authRequest()));
+
   const answered = new Map(await countTimed(metrics, "http")).get("forward-auth")!;
-  assert.ok(answered < 10 && socket.isPaused());
+  assert.ok(answered < 10, `${answered} answers`);
+  assert.ok(socket.isPaused());
 });
 
 test("a drain answers the request in flight and closes all connections", async (context) => {
   const readiness = { draining: false } as { draining: boolean } & FrontendContext["readiness"];
   const { connect, drain, waiting, timers } = openSlowPort(context, { readiness });
-  const [idle, busy, stuck] = [
-    connect(),
-    await send(connect(), authRequest()),
-    await send(connect(), authRequest()),
-  ];
+  const idle = connect();
+  const busy = await send(connect(), authRequest());
+  const stuck = await send(connect(), authRequest());
+
   readiness.draining = true;
   const drained = drain(10_000);
   timers.advance(200);
   await drained;
-  assert.deepEqual([idle.destroyed, busy.destroyed], [true, false]);
+  assert.deepEqual({ idle: idle.destroyed, busy: busy.destroyed }, { idle: true, busy: false });
+
   waiting[0]!();
   await settle();
   assert.match(busy.output, /^HTTP\/1.1 200.*Connection: close/s);
-  assert.deepEqual([busy.destroyed, stuck.destroyed], [true, false]);
+  assert.deepEqual({ busy: busy.destroyed, stuck: stuck.destroyed }, { busy: true, stuck: false });
+
   await drain(0);
   assert.ok(stuck.destroyed);
 });
@@ -144,14 +166,19 @@ test("a drain answers the request in flight and closes all connections", async (
 test("after a minute, the next answer closes a connection, unless its client pipelines", async (context) => {
   const { connect, timers } = openMemoryPort(context);
   const request = post("/v1/check", "k");
-  const firsts = [request, request + request];
-  const sockets = await Promise.all(firsts.map((first) => send(connect(), first)));
+  const [plain, pipelining] = await Promise.all([
+    send(connect(), request),
+    send(connect(), request + request),
+  ]);
+
   for (const ms of [60_000, 1_000]) {
     timers.advance(ms);
-    for (const socket of sockets) await send(socket, request);
+    await send(plain, request);
+    await send(pipelining, request);
   }
-  assert.deepEqual(
-    sockets.map(({ output }) => output.match(/(?<=Connection: )\w+/g)!.join(" ")),
-    ["keep keep close", "keep keep keep keep"],
-  );
+
+  const connectionHeaders = ({ output }: MemorySocket) =>
+    output.match(/(?<=Connection: )\w+/g)!.join(" ");
+  assert.equal(connectionHeaders(plain), "keep keep close");
+  assert.equal(connectionHeaders(pipelining), "keep keep keep keep");
 });

@@ -15,6 +15,7 @@ import { createManualTimers } from "../../service-support.ts";
 export class MemorySocket extends Duplex {
   /** All bytes that the client has received, in latin1. */
   output = "";
+  /** If false, the client has stopped reading, and no write finishes. */
   isReading = true;
   timeoutMs = 0;
 
@@ -26,6 +27,7 @@ export class MemorySocket extends Duplex {
     return this.output.length;
   }
 
+  /** Delivers bytes from the client, in latin1. */
   receive(text: string): void {
     if (!this.destroyed) this.push(Buffer.from(text, "latin1"));
   }
@@ -54,12 +56,15 @@ const ENDPOINT = { policy: "api", cost: 1, trustedHops: 0, key: ["ip"] } as Forw
 export function openMemoryPort(context: Scope, overrides: Partial<FrontendContext> = {}) {
   const timers = createManualTimers();
   const { options } = createFrontendContext(context, { timers, ...overrides });
+
   const shop = { tokenHash: [hashToken("shop")], permissions: ["reset"] } as const;
   options.access.update({ access: { anonymous: { permissions: ["check"] }, callers: { shop } } });
   options.httpRoutes["/forward-auth/*"] = createForwardAuthRoute(options, () => ENDPOINT);
+
   const { server, drain } = createServer(options, createHttpRouter(options));
   // node:http tracks its connections from then on.
   server.emit("listening");
+
   const connect = () => {
     const socket = new MemorySocket();
     server.emit("connection", socket);

@@ -1,3 +1,5 @@
+// One gRPC call on the HTTP/2 server: its frames, compression, deadline and errors.
+
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
 import { test } from "vitest";
@@ -16,15 +18,18 @@ import {
 } from "./raw-client.ts";
 
 const GZIP = literal("grpc-encoding", "gzip");
+const COMPRESSED = 1;
 
 test("a request may come byte by byte", async (context) => {
   const { port } = await startTestServer(context);
   const client = await connectRaw(context, port);
   client.socket.setNoDelay(true);
+
   for (const byte of Buffer.concat([head(1, "/test/Echo"), data(1, Buffer.from("hello"))])) {
     client.socket.write(Buffer.from([byte]));
     await new Promise((resolve) => setImmediate(resolve));
   }
+
   await until(() => answerOf(client, 1).status === STATUS.ok);
   assert.equal(answerOf(client, 1).body.toString(), "hello");
 });
@@ -35,12 +40,14 @@ test("a message may come in many frames, and with padding", async (context) => {
   client.socket.write(head(1, "/test/Echo"));
   const message = Buffer.alloc(60_000, "long ");
   const bytes = prefixedWith(0, message);
+
   for (let at = 0; at < bytes.length; at += 1_000) {
     const part = bytes.subarray(at, at + 1_000);
     const padded = Buffer.concat([Buffer.from([3]), part, Buffer.alloc(3)]);
     client.socket.write(frame(FRAME.data, FLAG.padded, 1, padded));
   }
   client.socket.write(frame(FRAME.data, FLAG.endStream, 1));
+
   await until(() => answerOf(client, 1).status === STATUS.ok);
   assert.ok(answerOf(client, 1).body.equals(message));
 });
@@ -48,12 +55,16 @@ test("a message may come in many frames, and with padding", async (context) => {
 test("a compressed message is read, and a bomb is rejected", async (context) => {
   const server = await startTestServer(context);
   const client = await connectRaw(context, server.port);
+
   client.socket.write(head(1, "/test/Echo", GZIP));
-  client.socket.write(data(1, gzipSync("hello"), 1));
+  client.socket.write(data(1, gzipSync("hello"), COMPRESSED));
   client.socket.write(head(3, "/test/Echo", GZIP));
-  client.socket.write(data(3, gzipSync(Buffer.alloc(4_000_000)), 1));
-  client.socket.write(Buffer.concat([head(5, "/test/Echo"), data(5, gzipSync("no header"), 1)]));
+  client.socket.write(data(3, gzipSync(Buffer.alloc(4_000_000)), COMPRESSED));
+  client.socket.write(
+    Buffer.concat([head(5, "/test/Echo"), data(5, gzipSync("no header"), COMPRESSED)]),
+  );
   await until(() => answerOf(client, 5).status !== undefined);
+
   assert.equal(answerOf(client, 1).body.toString(), "hello");
   assert.equal(answerOf(client, 3).status, STATUS.invalidArgument);
   assert.equal(answerOf(client, 5).status, STATUS.internal);
@@ -63,32 +74,62 @@ test("a compressed message is read, and a bomb is rejected", async (context) => 
 test("a call that breaks a rule of gRPC fails alone, with a status", async (context) => {
   const { port } = await startTestServer(context);
   const client = await connectRaw(context, port);
-  const two = Buffer.concat([prefixedWith(0, Buffer.from("a")), prefixedWith(0, Buffer.from("b"))]);
-  const huge = Buffer.from([0, 0x7f, 0xff, 0xff, 0xff]);
-  const cases: readonly (readonly [number, Buffer])[] = [
-    [STATUS.unimplemented, Buffer.concat([head(1, "/test/Nope"), data(1, Buffer.alloc(0))])],
-    [STATUS.unimplemented, Buffer.concat([head(3, "/test/Echo"), frame(0, 1, 3)])],
-    [STATUS.unimplemented, Buffer.concat([head(5, "/test/Echo"), frame(0, 1, 5, two)])],
-    [STATUS.resourceExhausted, Buffer.concat([head(7, "/test/Echo"), frame(0, 0, 7, huge)])],
-    [STATUS.unimplemented, head(9, "/test/Echo", literal("grpc-encoding", "zstd"))],
-    [STATUS.invalidArgument, head(11, "/test/Echo", literal("grpc-timeout", "soon"))],
-    [STATUS.resourceExhausted, head(13, "/test/Echo", literal("x", "y".repeat(16_200)))],
+  const twoMessages = Buffer.concat([
+    prefixedWith(0, Buffer.from("a")),
+    prefixedWith(0, Buffer.from("b")),
+  ]);
+  const prefixOf2GiB = Buffer.from([0, 0x7f, 0xff, 0xff, 0xff]);
+  const echo = (id: number, flags: number, payload?: Buffer) =>
+    Buffer.concat([head(id, "/test/Echo"), frame(FRAME.data, flags, id, payload)]);
+  // The streams have the ids 1, 3, 5 and so on.
+  const cases = [
+    {
+      fault: "an unknown method",
+      status: STATUS.unimplemented,
+      bytes: Buffer.concat([head(1, "/test/Nope"), data(1, Buffer.alloc(0))]),
+    },
+    { fault: "no message", status: STATUS.unimplemented, bytes: echo(3, FLAG.endStream) },
+    {
+      fault: "two messages",
+      status: STATUS.unimplemented,
+      bytes: echo(5, FLAG.endStream, twoMessages),
+    },
+    { fault: "a huge message", status: STATUS.resourceExhausted, bytes: echo(7, 0, prefixOf2GiB) },
+    {
+      fault: "an unknown encoding",
+      status: STATUS.unimplemented,
+      bytes: head(9, "/test/Echo", literal("grpc-encoding", "zstd")),
+    },
+    {
+      fault: "an invalid timeout",
+      status: STATUS.invalidArgument,
+      bytes: head(11, "/test/Echo", literal("grpc-timeout", "soon")),
+    },
+    {
+      fault: "a huge header",
+      status: STATUS.resourceExhausted,
+      bytes: head(13, "/test/Echo", literal("x", "y".repeat(16_200))),
+    },
   ];
-  for (const [, bytes] of cases) client.socket.write(bytes);
+
+  for (const { bytes } of cases) client.socket.write(bytes);
   client.call(15, "/test/Echo");
   await until(() => answerOf(client, 15).status === STATUS.ok);
-  cases.forEach(([status], index) => {
-    assert.equal(answerOf(client, 2 * index + 1).status, status, `case ${index}`);
-  });
+
+  for (const [index, { fault, status }] of cases.entries()) {
+    assert.equal(answerOf(client, 2 * index + 1).status, status, fault);
+  }
 });
 
 test("a stream answers each message, and ends with the client", async (context) => {
   const { port } = await startTestServer(context);
   const client = await connectRaw(context, port);
+
   client.socket.write(head(1, "/test/Stream"));
   client.socket.write(frame(FRAME.data, 0, 1, prefixedWith(0, Buffer.from("one"))));
   await until(() => answerOf(client, 1).body.toString() === "one");
   assert.equal(answerOf(client, 1).status, undefined);
+
   client.socket.write(frame(FRAME.data, FLAG.endStream, 1));
   await until(() => answerOf(client, 1).status === STATUS.ok);
 });
@@ -96,15 +137,19 @@ test("a stream answers each message, and ends with the client", async (context) 
 test("a stream can wait until the client has received a message", async (context) => {
   const server = await startTestServer(context);
   const client = await connectRaw(context, server.port, [[SETTING.initialWindow, 10]]);
-  const pings = () => client.frames.flatMap(({ type }, at) => (type === FRAME.ping ? [at] : []));
+  const pings = () => client.frames.filter(({ type }) => type === FRAME.ping);
+
   client.socket.write(head(1, "/test/Stream"));
   client.socket.write(frame(FRAME.data, 0, 1, prefixedWith(0, Buffer.from("a long message"))));
+  // The prefix of the message takes five of the window's ten bytes.
   await until(() => answerOf(client, 1).body.length === 5);
   assert.deepEqual(pings(), [], "a part of the message waits for the window");
+
   client.socket.write(frame(FRAME.windowUpdate, 0, 1, Buffer.from([0, 0, 0, 100])));
   await until(() => pings().length === 1);
   assert.equal(answerOf(client, 1).body.toString(), "a long message");
   assert.equal(server.confirmed, 0);
+
   client.socket.write(frame(FRAME.ping, FLAG.ack, 0, Buffer.alloc(8)));
   await until(() => server.confirmed === 1);
 });
@@ -115,10 +160,13 @@ test("a call ends after its deadline, though its handler still works", async (co
   const client = await connectRaw(context, server.port);
   client.call(1, "/test/Hang", undefined, literal("grpc-timeout", "3S"));
   await until(() => server.hanging.length === 1);
+
   timers.advance(2_000);
   assert.equal(answerOf(client, 1).status, undefined);
+
   timers.advance(2_000);
   await until(() => answerOf(client, 1).status === STATUS.deadlineExceeded);
+
   server.hanging[0]!();
   client.call(3, "/test/Echo");
   await until(() => answerOf(client, 3).status === STATUS.ok);
@@ -130,11 +178,14 @@ test("a call that starts just before the check of deadlines keeps its time", asy
   const client = await connectRaw(context, server.port);
   client.call(1, "/test/Echo");
   await until(() => answerOf(client, 1).status === STATUS.ok);
+
+  // Deadlines are checked once a second.
   timers.advance(990);
   client.call(3, "/test/Hang", undefined, literal("grpc-timeout", "250m"));
   await until(() => server.hanging.length === 1);
   timers.advance(20);
   server.hanging[0]!();
+
   await until(() => answerOf(client, 3).status !== undefined);
   assert.equal(answerOf(client, 3).status, STATUS.ok);
 });
@@ -146,6 +197,7 @@ test("a request that does not arrive in 10 s is cancelled", async (context) => {
   client.socket.write(head(1, "/test/Echo"));
   client.call(3, "/test/Echo");
   await until(() => answerOf(client, 3).status === STATUS.ok);
+
   timers.advance(12_000);
   await until(() => answerOf(client, 1).reset === ERROR.cancel);
 });
@@ -153,9 +205,11 @@ test("a request that does not arrive in 10 s is cancelled", async (context) => {
 test("a handler that throws ends only its call, and reports its error", async (context) => {
   const server = await startTestServer(context);
   const client = await connectRaw(context, server.port);
+
   client.call(1, "/test/Throw");
   client.call(3, "/test/Echo");
   await until(() => answerOf(client, 3).status === STATUS.ok);
+
   assert.equal(answerOf(client, 1).status, STATUS.internal);
   assert.match(String(server.errors), /a defect/);
 });

@@ -2,9 +2,10 @@
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
+import { createConnection } from "node:net";
 import { Client, credentials } from "@grpc/grpc-js";
 import { type TestContext, test } from "vitest";
-import { FLAG, FRAME } from "../../../src/net/http2/frames.ts";
+import { ERROR, FLAG, FRAME } from "../../../src/net/http2/frames.ts";
 import type { Method } from "../../../src/net/http2/method.ts";
 import { STATUS } from "../../../src/net/http2/status.ts";
 import { createManualTimers, until } from "../../service-support.ts";
@@ -30,12 +31,14 @@ test("grpc-js calls the server over TLS", async (context) => {
     "grpc.ssl_target_name_override": "localhost",
   });
   context.onTestFinished(() => client.close());
+
   const answer = await new Promise((resolve, reject) => {
     client.makeUnaryRequest("/test/Echo", same, same, Buffer.from("hi"), (error, value) => {
       if (error) reject(error);
       else resolve(value);
     });
   });
+
   assert.equal(String(answer), "hi");
 });
 
@@ -44,15 +47,19 @@ test("a drain answers the calls that are on their way, and then ends the connect
   const client = await connectRaw(context, server.port);
   client.call(1, "/test/Hang");
   await until(() => server.hanging.length === 1);
+
   const drained = server.drain(60_000);
-  await until(() => goAwayCode(client) === 0);
+  await until(() => goAwayCode(client) === ERROR.none);
   const ping = client.frames.find(({ type, flags }) => type === FRAME.ping && flags === 0);
+
   // The client sent this call before it received GOAWAY.
   client.call(3, "/test/Echo");
   client.socket.write(frame(FRAME.ping, FLAG.ack, 0, ping!.payload));
-  await until(() => client.frames.filter(({ type }) => type === FRAME.goAway).length === 2);
+  const goAways = () => client.frames.filter(({ type }) => type === FRAME.goAway);
+  await until(() => goAways().length === 2);
   assert.equal(answerOf(client, 3).status, STATUS.ok);
-  assert.equal(client.frames.findLast(({ type }) => type === FRAME.goAway)!.payload[3], 3);
+  assert.equal(goAways().at(-1)!.payload.readUInt32BE(0), 3, "the last stream that is served");
+
   server.hanging[0]!();
   await drained;
   await until(() => client.isClosed);
@@ -68,14 +75,17 @@ test("a connection ends after about a minute, when its last call is answered", a
   await until(() => server.hanging.length === 1);
   idle.call(1, "/test/Echo");
   await until(() => answerOf(idle, 1).status === STATUS.ok);
+
   timers.advance(60_000);
   idle.call(3, "/test/Echo");
   await until(() => answerOf(idle, 3).status === STATUS.ok);
   assert.equal(goAwayCode(idle), undefined);
+
   timers.advance(30_000);
   await until(() => idle.isClosed);
-  await until(() => goAwayCode(busy) === 0);
+  await until(() => goAwayCode(busy) === ERROR.none);
   assert.equal(busy.isClosed, false);
+
   server.hanging[0]!();
   await until(() => busy.isClosed);
   assert.equal(answerOf(busy, 1).status, STATUS.ok);
@@ -85,13 +95,15 @@ test("a client that ignores GOAWAY is served for ten more seconds", async (conte
   const timers = createManualTimers();
   const server = await startTestServer(context, { timers });
   const client = await connectRaw(context, server.port);
+
   let secondsAfter = 0;
   for (let id = 1; !client.isClosed && id < 200; id += 2) {
     client.call(id, "/test/Echo");
     await until(() => client.isClosed || answerOf(client, id).status === STATUS.ok);
-    if (!client.isClosed && goAwayCode(client) === 0) secondsAfter += 1;
+    if (!client.isClosed && goAwayCode(client) === ERROR.none) secondsAfter += 1;
     timers.advance(1_000);
   }
+
   // The ten seconds begin with the tick after GOAWAY.
   assert.equal(secondsAfter, 11);
   assert.ok(client.isClosed);
@@ -108,9 +120,11 @@ for (const end of ["an hour", "a drain"]) {
     };
     client.socket.write(head(1, "/test/Stream"));
     await echo("first");
+
     timers.advance(59 * 60_000);
-    await until(() => goAwayCode(client) === 0);
+    await until(() => goAwayCode(client) === ERROR.none);
     await echo("second");
+
     if (end === "a drain") await server.drain(60_000);
     else timers.advance(14 * 60_000);
     await until(() => client.isClosed);
@@ -125,6 +139,7 @@ test("a drain does not wait for a request that does not arrive", async (context)
   client.socket.write(head(1, "/test/Echo"));
   client.call(3, "/test/Echo");
   await until(() => answerOf(client, 3).status === STATUS.ok);
+
   const drained = server.drain(60_000);
   timers.advance(3_000);
   await drained;
@@ -134,17 +149,19 @@ test("a drain does not wait for a request that does not arrive", async (context)
 test("a connection that sends nothing, or does not speak HTTP/2, ends", async (context) => {
   const timers = createManualTimers();
   const server = await startTestServer(context, { timers });
-  const { createConnection } = await import("node:net");
   const ends: string[] = [];
+
   for (const text of ["GET / HTTP/1.1\r\n\r\n", "PRI", ""]) {
     const socket = createConnection(server.port, "127.0.0.1", () => socket.write(text));
     socket.resume().on("close", () => ends.push(text));
   }
   await until(() => ends.length === 1);
+
   timers.advance(12_000);
   await until(() => ends.length === 3);
 });
 
+/** Opens a stream whose handler works until `finish()`. `send()` sends a number of messages of 16 kB. */
 async function openSlowStream(context: TestContext) {
   const work = Promise.withResolvers<void>();
   const open = () => ({ message: () => work.promise });
@@ -160,16 +177,20 @@ test("a stream gets no more window while its handler works", async (context) => 
   const { client, send, finish } = await openSlowStream(context);
   const has = (type: number, id: number) =>
     client.frames.some((one) => one.type === type && one.id === id);
+
   send(16);
   client.socket.write(frame(FRAME.ping, 0, 0, Buffer.alloc(8)));
   await until(() => has(FRAME.ping, 0));
   assert.equal(has(FRAME.windowUpdate, 1), false);
+
   finish();
   await until(() => has(FRAME.windowUpdate, 1));
 });
 
 test("messages that wait for their handler count as memory of the connection", async (context) => {
   const { client, send } = await openSlowStream(context);
+
+  // Together they exceed the 16 MiB that a connection may hold.
   send(1_100);
   await until(() => client.isClosed);
 });

@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "vitest";
 import { HeaderDecoder, literal } from "../../../src/net/http2/hpack.ts";
 
+/** Decodes header blocks in hex, all with one decoder. Returns the fields of each as "name: value". */
 const decodeAll = (blocks: readonly string[], maxBytes = 10_000) => {
   const decoder = new HeaderDecoder();
   return blocks.map((hex) => {
@@ -9,6 +10,10 @@ const decodeAll = (blocks: readonly string[], maxBytes = 10_000) => {
     return decoder.decode(block, 0, block.length, maxBytes)?.map((field) => field.join(": "));
   });
 };
+
+/** The indexes of the newest entry of the dynamic table, and of the one before it. */
+const NEWEST_ENTRY = "be";
+const OLDER_ENTRY = "bf";
 
 const FIRST = [":method: GET", ":scheme: http", ":path: /", ":authority: www.example.com"];
 const EXPECTED = [
@@ -42,17 +47,18 @@ test("reads the same requests with Huffman's code, C.4", () => {
 });
 
 test("an old entry leaves the full table", () => {
-  // A table of 40 bytes has room for one of these entries.
-  const [, second] = decodeAll(["3f09 4001 6101 62 4001 6301 64", "be"]);
-  assert.deepEqual(second, ["c: d"]);
-  assert.throws(
-    () => decodeAll(["3f09 4001 6101 62 4001 6301 64", "bf"]),
-    /no field has the index/,
-  );
+  // Shrinks the table to 40 bytes, which is room for one entry, and then stores "a: b" and "c: d".
+  const storeTwo = "3f09 4001 6101 62 4001 6301 64";
+
+  const [, newest] = decodeAll([storeTwo, NEWEST_ENTRY]);
+
+  assert.deepEqual(newest, ["c: d"]);
+  assert.throws(() => decodeAll([storeTwo, OLDER_ENTRY]), /no field has the index/);
 });
 
 test("headers that are too large are left out, and the table stays right", () => {
-  const [large, next] = decodeAll(["4001 6101 62 8282 8282", "be"], 60);
+  // Stores "a: b", and then has ":method: GET" four times.
+  const [large, next] = decodeAll(["4001 6101 62 8282 8282", NEWEST_ENTRY], 60);
   assert.equal(large, undefined);
   assert.deepEqual(next, ["a: b"]);
 });

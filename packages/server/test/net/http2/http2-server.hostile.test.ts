@@ -4,7 +4,14 @@ import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
 import { test } from "vitest";
 import { MAX_CONNECTION_BYTES } from "../../../src/net/connection.ts";
-import { ERROR, FRAME, MAX_FRAME, SETTING } from "../../../src/net/http2/frames.ts";
+import {
+  DEFAULT_WINDOW,
+  ERROR,
+  FRAME,
+  MAX_FRAME,
+  MAX_WINDOW,
+  SETTING,
+} from "../../../src/net/http2/frames.ts";
 import { literal } from "../../../src/net/http2/hpack.ts";
 import { MAX_STREAMS } from "../../../src/net/http2/settings.ts";
 import { STATUS } from "../../../src/net/http2/status.ts";
@@ -19,9 +26,13 @@ import {
   startTestServer,
 } from "./raw-client.ts";
 
-const LARGEST_WINDOW = 0x7fff_ffff;
+/** The size of an answer of /test/Big. */
+const BIG_BYTES = 100_000;
 const UNKNOWN_TYPE = 0xff;
-const code = (value: number) => {
+/** The flood protection ends a connection after more such frames in a second. */
+const MAX_OVERHEAD_FRAMES = 10_000;
+
+const uint32 = (value: number) => {
   const payload = Buffer.alloc(4);
   payload.writeUInt32BE(value);
   return payload;
@@ -30,23 +41,29 @@ const code = (value: number) => {
 test("a client that reads no answers is read no further, and disconnected after 10 s", async (context) => {
   const timers = createManualTimers();
   const server = await startTestServer(context, { timers });
-  const client = await connectRaw(context, server.port, [[SETTING.initialWindow, LARGEST_WINDOW]]);
-  client.socket.write(frame(FRAME.windowUpdate, 0, 0, code(LARGEST_WINDOW - 65_535)));
+  const client = await connectRaw(context, server.port, [[SETTING.initialWindow, MAX_WINDOW]]);
+  client.socket.write(frame(FRAME.windowUpdate, 0, 0, uint32(MAX_WINDOW - DEFAULT_WINDOW)));
   client.socket.pause();
+
   let id = 1;
   let before = -1;
   // Each answer has 100 KB. The system buffers some megabytes, then the server must stop.
   await eventually(() => {
     const { received } = server;
-    for (let more = 0; more < 100; more += 1, id += 2) client.call(id, "/test/Big");
+    for (let calls = 0; calls < 100; calls += 1) {
+      client.call(id, "/test/Big");
+      id += 2;
+    }
     const hasStopped = received === before;
     before = received;
     assert.ok(hasStopped);
   });
   assert.ok(server.received < 1_000, `${server.received} answers`);
+
   const other = await connectRaw(context, server.port);
   other.call(1, "/test/Echo");
   await until(() => answerOf(other, 1).status === STATUS.ok);
+
   timers.advance(12_000);
   client.socket.resume();
   await until(() => client.isClosed);
@@ -55,13 +72,17 @@ test("a client that reads no answers is read no further, and disconnected after 
 test("answers wait for the window of the client, up to a limit", async (context) => {
   const server = await startTestServer(context);
   const client = await connectRaw(context, server.port, [[SETTING.initialWindow, 10]]);
+
   client.call(1, "/test/Big");
+  // The prefix of the message takes five of the window's ten bytes.
   await until(() => answerOf(client, 1).body.length === 5);
-  client.socket.write(frame(FRAME.windowUpdate, 0, 1, code(10_000)));
+
+  client.socket.write(frame(FRAME.windowUpdate, 0, 1, uint32(10_000)));
   await until(() => answerOf(client, 1).body.length === 10_005);
+
   for (let id = 3; id < 2 * MAX_STREAMS; id += 2) client.call(id, "/test/Big");
   await until(() => client.isClosed);
-  assert.ok(server.received * 100_000 < MAX_CONNECTION_BYTES * 1.1);
+  assert.ok(server.received * BIG_BYTES < MAX_CONNECTION_BYTES * 1.1);
 });
 
 test("small answers use up the window of the connection", async (context) => {
@@ -69,40 +90,46 @@ test("small answers use up the window of the connection", async (context) => {
   const client = await connectRaw(context, server.port);
   client.call(1, "/test/Echo");
   await until(() => answerOf(client, 1).status === STATUS.ok);
+
   client.call(3, "/test/Big");
   const received = () =>
     client.frames
       .filter(({ type }) => type === FRAME.data)
       .reduce((sum, { payload }) => sum + payload.length, 0);
-  await until(() => received() >= 65_535);
-  assert.equal(received(), 65_535);
+  await until(() => received() >= DEFAULT_WINDOW);
+
+  assert.equal(received(), DEFAULT_WINDOW);
 });
 
 test("unfinished messages are kept up to a limit", async (context) => {
   const server = await startTestServer(context);
   const client = await connectRaw(context, server.port);
   const start = prefixedWith(0, Buffer.alloc(4_000_000)).subarray(0, 16_000);
+
   let sent = 0;
   for (let id = 1; id < 2 * MAX_STREAMS; id += 2) {
     client.socket.write(head(id, "/test/Echo"));
-    for (let part = 0; part < 4; part += 1, sent += start.length) {
+    for (let part = 0; part < 4; part += 1) {
       client.socket.write(frame(FRAME.data, 0, id, start));
+      sent += start.length;
     }
   }
+
   assert.ok(sent > 2 * MAX_CONNECTION_BYTES);
   await until(() => client.isClosed);
 });
 
 const AFTER_EACH_CALL = {
   "leaves every call open": () => Buffer.alloc(0),
-  "resets every call": (id: number) => frame(FRAME.reset, 0, id, code(ERROR.cancel)),
-  "makes the server reset every call": (id: number) => frame(FRAME.windowUpdate, 0, id, code(0)),
+  "resets every call": (id: number) => frame(FRAME.reset, 0, id, uint32(ERROR.cancel)),
+  "makes the server reset every call": (id: number) => frame(FRAME.windowUpdate, 0, id, uint32(0)),
 };
 
 for (const [behaviour, nextFrame] of Object.entries(AFTER_EACH_CALL)) {
   test(`a client that ${behaviour} cannot start more than the limit`, async (context) => {
     const server = await startTestServer(context);
     const client = await connectRaw(context, server.port);
+
     let id = 1;
     for (; id < 2 * MAX_STREAMS + 200; id += 2) {
       client.call(id, "/test/Hang");
@@ -110,6 +137,7 @@ for (const [behaviour, nextFrame] of Object.entries(AFTER_EACH_CALL)) {
     }
     await until(() => answerOf(client, id - 2).reset === ERROR.refusedStream);
     assert.equal(server.hanging.length, MAX_STREAMS);
+
     for (const finish of server.hanging) finish();
     client.call(id, "/test/Echo");
     await until(() => answerOf(client, id).status === STATUS.ok);
@@ -122,15 +150,19 @@ test("a call whose window stays closed is cancelled after 10 s", async (context)
   const client = await connectRaw(context, server.port, [[SETTING.initialWindow, 0]]);
   client.call(1, "/test/Big");
   await until(() => server.received === 1);
+
   timers.advance(11_000);
   await until(() => answerOf(client, 1).reset === ERROR.cancel);
 });
 
 test("a client that opens its window byte by byte is disconnected", async (context) => {
   const { port } = await startTestServer(context, { timers: createManualTimers() });
-  const client = await connectRaw(context, port, [[SETTING.initialWindow, LARGEST_WINDOW]]);
+  const client = await connectRaw(context, port, [[SETTING.initialWindow, MAX_WINDOW]]);
   client.call(1, "/test/Big");
-  client.socket.write(Buffer.concat(Array(10_001).fill(frame(FRAME.windowUpdate, 0, 0, code(1)))));
+
+  const oneByte = frame(FRAME.windowUpdate, 0, 0, uint32(1));
+  client.socket.write(Buffer.concat(Array(MAX_OVERHEAD_FRAMES + 1).fill(oneByte)));
+
   await until(() => client.isClosed);
   assert.equal(goAwayCode(client), ERROR.enhanceYourCalm);
 });
@@ -139,16 +171,20 @@ test("headers that expand, or many empty ones, fail their call alone", async (co
   const client = await connectRaw(context, (await startTestServer(context)).port);
   // 0x40 stores a field in the table, and each 0xbe repeats it.
   const stored = literal("a", "x".repeat(4_000)).fill(0x40, 0, 1);
+
   client.call(1, "/test/Echo", undefined, stored, Buffer.alloc(10_000, 0xbe));
   client.call(3, "/test/Echo", undefined, ...Array(1_000).fill(literal("", "")));
   client.call(5, "/test/Echo");
+
   await until(() => answerOf(client, 5).status === STATUS.ok);
   for (const id of [1, 3]) assert.equal(answerOf(client, id).status, STATUS.resourceExhausted);
 });
 
 test("a frame that is too large ends the connection before it has arrived", async (context) => {
   const client = await connectRaw(context, (await startTestServer(context)).port);
+
   client.socket.write(frame(FRAME.data, 0, 1, Buffer.alloc(MAX_FRAME + 1)).subarray(0, 20));
+
   await until(() => client.isClosed);
   assert.equal(goAwayCode(client), ERROR.frameSize);
 });
@@ -160,13 +196,14 @@ test("floods of frames that cost nothing end the connection", async (context) =>
     frame(FRAME.settings, 0, 0),
     frame(FRAME.priority, 0, 1, Buffer.alloc(5)),
     frame(FRAME.data, 0, 1),
-    frame(FRAME.reset, 0, 1, code(ERROR.cancel)),
+    frame(FRAME.reset, 0, 1, uint32(ERROR.cancel)),
     frame(UNKNOWN_TYPE, 0, 0),
   ];
+
   for (const flood of floods) {
     const client = await connectRaw(context, port);
     client.socket.write(head(1, "/test/Echo"));
-    client.socket.write(Buffer.concat(Array.from({ length: 20_000 }, () => flood)));
+    client.socket.write(Buffer.concat(Array(2 * MAX_OVERHEAD_FRAMES).fill(flood)));
     await until(() => client.isClosed);
     assert.equal(goAwayCode(client), ERROR.enhanceYourCalm);
   }
@@ -175,10 +212,12 @@ test("floods of frames that cost nothing end the connection", async (context) =>
 test("an endless header block ends the connection", async (context) => {
   const { port } = await startTestServer(context);
   const client = await connectRaw(context, port);
+
   client.socket.write(frame(FRAME.headers, 0, 1, Buffer.alloc(1)));
   for (let part = 0; part < 10; part += 1) {
     client.socket.write(frame(FRAME.continuation, 0, 1, Buffer.alloc(16_000)));
   }
+
   await until(() => client.isClosed);
   assert.equal(goAwayCode(client), ERROR.enhanceYourCalm);
 });
@@ -187,7 +226,9 @@ test("a header block in tiny frames ends the connection", async (context) => {
   const { port } = await startTestServer(context);
   const client = await connectRaw(context, port);
   const tiny = Array.from({ length: 40 }, () => frame(FRAME.continuation, 0, 1, Buffer.alloc(1)));
+
   client.socket.write(Buffer.concat([frame(FRAME.headers, 0, 1, Buffer.alloc(1)), ...tiny]));
+
   await until(() => client.isClosed);
   assert.equal(goAwayCode(client), ERROR.enhanceYourCalm);
 });

@@ -5,13 +5,19 @@ import { connect, type Socket } from "node:net";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { systemTimers } from "../../../../control/src/base/timers.ts";
 import { ConnectionBudget } from "../../../src/net/connection-budget.ts";
-import { FLAG, FRAME, HEAD_BYTES, PREFACE } from "../../../src/net/http2/frames.ts";
+import { FLAG, FRAME, HEAD_BYTES, HEAD_OFFSET, PREFACE } from "../../../src/net/http2/frames.ts";
 import { literal } from "../../../src/net/http2/hpack.ts";
 import { type Http2ServerOptions, startHttp2Server } from "../../../src/net/http2/http2-server.ts";
 import type { Method } from "../../../src/net/http2/method.ts";
 import type { TcpServer } from "../../../src/net/tcp-server.ts";
 
 const NOTHING = Buffer.alloc(0);
+/** The header of a gRPC message: its compression flag and its length. */
+const PREFIX_BYTES = 5;
+/** A setting is two bytes for its id, and four for its value. */
+const SETTING_BYTES = 6;
+
+type Setting = readonly [id: number, value: number];
 
 export interface TestServer extends TcpServer {
   readonly port: number;
@@ -34,6 +40,7 @@ export async function startTestServer(
   const done = Buffer.from("done");
   const big = Buffer.alloc(100_000, "x");
   const state = { hanging, errors, received: 0, confirmed: 0 };
+
   const unary = (answer: (message: Buffer) => Buffer): Method => ({
     kind: "unary",
     handle(message, call) {
@@ -70,6 +77,7 @@ export async function startTestServer(
       },
     ],
   ]);
+
   const budget = new ConnectionBudget(options.timers ?? systemTimers);
   context.onTestFinished(budget.stop);
   const server = await startHttp2Server(
@@ -103,16 +111,17 @@ export interface RawClient {
   call(id: number, path: string, message?: Buffer, ...more: Buffer[]): void;
 }
 
-/** Connects and sends the preface, with these settings as [number, value]. */
+/** Connects, and sends the preface with these settings. */
 export async function connectRaw(
   context: Scope,
   port: number,
-  settings: readonly (readonly [number, number])[] = [],
+  settings: readonly Setting[] = [],
 ): Promise<RawClient> {
   const socket = connect(port, "127.0.0.1");
   context.onTestFinished(() => {
     socket.destroy();
   });
+
   const frames: Frame[] = [];
   const client = {
     socket,
@@ -122,36 +131,52 @@ export async function connectRaw(
       socket.write(Buffer.concat([head(id, path, ...more), data(id, message)]));
     },
   };
-  let rest = Buffer.alloc(0);
-  socket.on("data", (chunk) => {
-    rest = Buffer.concat([rest, chunk]);
-    while (rest.length >= HEAD_BYTES && rest.length >= HEAD_BYTES + rest.readUIntBE(0, 3)) {
-      const end = HEAD_BYTES + rest.readUIntBE(0, 3);
-      const payload = rest.subarray(HEAD_BYTES, end);
-      frames.push({ type: rest[3]!, flags: rest[4]!, id: rest.readUInt32BE(5), payload });
-      rest = rest.subarray(end);
-    }
-  });
+  onFrame(socket, (received) => frames.push(received));
   socket.on("error", () => undefined);
   socket.on("close", () => {
     client.isClosed = true;
   });
+
   await once(socket, "connect");
-  const payload = Buffer.alloc(settings.length * 6);
-  settings.forEach(([name, value], index) => {
-    payload.writeUInt16BE(name, index * 6);
-    payload.writeUInt32BE(value, index * 6 + 2);
-  });
-  socket.write(Buffer.concat([PREFACE, frame(FRAME.settings, 0, 0, payload)]));
+  socket.write(Buffer.concat([PREFACE, settingsFrame(settings)]));
   return client;
+}
+
+/** Calls the listener with each frame, as soon as all of it has arrived. */
+function onFrame(socket: Socket, listener: (received: Frame) => void): void {
+  let rest = Buffer.alloc(0);
+  socket.on("data", (chunk) => {
+    rest = Buffer.concat([rest, chunk]);
+    while (rest.length >= HEAD_BYTES) {
+      const end = HEAD_BYTES + rest.readUIntBE(0, 3);
+      if (rest.length < end) return;
+
+      listener({
+        type: rest.readUInt8(HEAD_OFFSET.type),
+        flags: rest.readUInt8(HEAD_OFFSET.flags),
+        id: rest.readUInt32BE(HEAD_OFFSET.streamId),
+        payload: rest.subarray(HEAD_BYTES, end),
+      });
+      rest = rest.subarray(end);
+    }
+  });
+}
+
+function settingsFrame(settings: readonly Setting[]): Buffer {
+  const payload = Buffer.alloc(settings.length * SETTING_BYTES);
+  for (const [index, [id, value]] of settings.entries()) {
+    payload.writeUInt16BE(id, index * SETTING_BYTES);
+    payload.writeUInt32BE(value, index * SETTING_BYTES + 2);
+  }
+  return frame(FRAME.settings, 0, 0, payload);
 }
 
 export function frame(type: number, flags: number, id: number, payload: Buffer = NOTHING): Buffer {
   const bytes = Buffer.alloc(HEAD_BYTES);
   bytes.writeUIntBE(payload.length, 0, 3);
-  bytes.writeUInt8(type, 3);
-  bytes.writeUInt8(flags, 4);
-  bytes.writeUInt32BE(id, 5);
+  bytes.writeUInt8(type, HEAD_OFFSET.type);
+  bytes.writeUInt8(flags, HEAD_OFFSET.flags);
+  bytes.writeUInt32BE(id, HEAD_OFFSET.streamId);
   return Buffer.concat([bytes, payload]);
 }
 
@@ -168,21 +193,24 @@ export function data(id: number, message: Buffer, compressed = 0): Buffer {
   return frame(FRAME.data, FLAG.endStream, id, prefixedWith(compressed, message));
 }
 
+/** A gRPC message with its prefix. `compressed` is 0 or 1. */
 export function prefixedWith(compressed: number, message: Buffer): Buffer {
-  const prefix = Buffer.alloc(5, compressed);
+  const prefix = Buffer.alloc(PREFIX_BYTES, compressed);
   prefix.writeUInt32BE(message.length, 1);
   return Buffer.concat([prefix, message]);
 }
 
-/** The messages and the trailers of a response, as text. */
+/** The response on a stream so far: its bytes after the first prefix, its gRPC status, and the code of a reset. */
 export function answerOf({ frames }: RawClient, id: number) {
   const own = frames.filter((each) => each.id === id);
   const body = Buffer.concat(own.filter(({ type }) => type === FRAME.data).map((f) => f.payload));
+
   const last = own.findLast(({ type }) => type === FRAME.headers);
   const isEnded = last !== undefined && (last.flags & FLAG.endStream) !== 0;
   const status = /grpc-status.(\d+)/s.exec(last?.payload.toString("latin1") ?? "")?.[1];
+
   const reset = own.find(({ type }) => type === FRAME.reset)?.payload.readUInt32BE(0);
-  return { body: body.subarray(5), status: isEnded ? Number(status) : undefined, reset };
+  return { body: body.subarray(PREFIX_BYTES), status: isEnded ? Number(status) : undefined, reset };
 }
 
 /** The error code of GOAWAY. */

@@ -10,14 +10,20 @@ import { SavedCounts } from "../../../src/node/counts/saved-counts.ts";
 import { Database } from "../../../src/node/database/database.ts";
 import { createLogLines } from "../../service-support.ts";
 
-/** Nothing is saved unless the test asks for it. */
+const LIMIT = 1_000;
+
+/** Opens the counts in a directory, with a limiter on them. Nothing is saved unless the test asks for it. */
 export async function open(directory: string, name = "", base = systemTimers) {
-  const [clock, logger] = [manualClock(), createLogLines()];
-  let tick = (): unknown => undefined;
+  const clock = manualClock();
+  const logger = createLogLines();
+
+  // The periodic save is not scheduled. The test runs it through `save()`.
+  let periodicSave = (): unknown => undefined;
   const every = (_: number, work: () => unknown) => {
-    tick = work;
+    periodicSave = work;
     return () => undefined;
   };
+
   const database = await new Database(logger).open(directory, name);
   const counts = new SavedCounts({
     database,
@@ -27,22 +33,24 @@ export async function open(directory: string, name = "", base = systemTimers) {
     logger,
   });
   await counts.load();
-  const limits = [fixedWindow({ limit: 1_000, window: "1d" })];
+
+  const limits = [fixedWindow({ limit: LIMIT, window: "1d" })];
   const limiter = createLimiter({
     policies: { api: { limits } },
     store: wrapStore(counts.store),
     clock,
   });
+
   const node = {
     database,
     counts,
     problems: [] as readonly string[],
     isStopping: false,
     log: logger.lines,
-    save: async () => tick(),
+    save: async () => periodicSave(),
     close: () => counts.close().then(() => database.close()),
     take: (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!,
-    used: (key: string) => 1_000 - node.take(key, 0).remaining,
+    used: (key: string) => LIMIT - node.take(key, 0).remaining,
   };
   counts.start({
     isStopping: () => node.isStopping,

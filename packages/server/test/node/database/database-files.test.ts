@@ -5,25 +5,29 @@ import { test } from "vitest";
 import { lockFree, lockLatest } from "../../../src/node/database/database-files.ts";
 import { pathOf } from "../../../src/node/database/database-paths.ts";
 
+/** Creates a database whose last owner was "node-NUMBER". */
+function createDatabase(folder: string, number: number, startDay: string): void {
+  const database = new DatabaseSync(pathOf(folder, number));
+  const owner = JSON.stringify({ name: `node-${number}`, startedAt: `${startDay}T00:00:00.000Z` });
+  database.exec(`CREATE TABLE meta AS SELECT 'owner' AS name, '${owner}' AS value`);
+  database.close();
+}
+
 test("a start takes the database that started last, unless one has its name", () => {
   const folder = temporaryFolder("databases");
-  for (const [index, day] of ["02", "03", "01"].entries()) {
-    const database = new DatabaseSync(pathOf(folder, index + 1));
-    const owner = JSON.stringify({
-      name: `node-${index + 1}`,
-      startedAt: `2027-01-${day}T00:00:00.000Z`,
-    });
-    database.exec(`CREATE TABLE meta AS SELECT 'owner' AS name, '${owner}' AS value`);
-    database.close();
-  }
-  for (const [start, number] of [
-    [() => lockLatest(folder)!, 2],
-    [() => lockFree(folder, "new"), 2],
-    [() => lockFree(folder, "node-3"), 3],
-  ] as const) {
+  createDatabase(folder, 1, "2027-01-02");
+  createDatabase(folder, 2, "2027-01-03");
+  createDatabase(folder, 3, "2027-01-01");
+
+  for (const { start, expected } of [
+    { start: () => lockLatest(folder)!, expected: 2 },
+    { start: () => lockFree(folder, "new"), expected: 2 },
+    { start: () => lockFree(folder, "node-3"), expected: 3 },
+  ]) {
     const { path, lock } = start();
     lock!.close();
-    assert.equal(path, pathOf(folder, number));
+
+    assert.equal(path, pathOf(folder, expected));
   }
 });
 

@@ -10,6 +10,9 @@ import { inDirectory } from "../../config/support.ts";
 import { createHttpClient, type HttpAnswer, type HttpClient } from "../../service-support.ts";
 
 export const SECRET = "the secret of this cluster";
+/** Each node listens for HTTP, gRPC, the admin API and its peers, in this order. */
+const PORTS_PER_NODE = 4;
+const MAX_NODES = 5;
 
 /** A line of the log. */
 export type Line = Readonly<Record<string, unknown>> & {
@@ -31,16 +34,16 @@ export class ClusterNode {
     file: string,
     environment: Readonly<Record<string, string>>,
   ) {
-    const [http, grpc, admin, peers] = ports.map(String);
+    const [http, grpc, admin, peers] = ports;
     this.address = `127.0.0.1:${environment.TIDEGATE_PEERS_PORT ?? peers}`;
-    this.http = createHttpClient(ports[0]!);
-    this.#admin = createHttpClient(ports[2]!);
+    this.http = createHttpClient(http!);
+    this.#admin = createHttpClient(admin!);
     this.#arguments = ["serve", "--config", file];
     this.#environment = {
-      TIDEGATE_HTTP_PORT: http!,
-      TIDEGATE_GRPC_PORT: grpc!,
-      TIDEGATE_ADMIN_PORT: admin!,
-      TIDEGATE_PEERS_PORT: peers!,
+      TIDEGATE_HTTP_PORT: String(http),
+      TIDEGATE_GRPC_PORT: String(grpc),
+      TIDEGATE_ADMIN_PORT: String(admin),
+      TIDEGATE_PEERS_PORT: String(peers),
       TIDEGATE_PEERS_SECRET: SECRET,
       ...environment,
     };
@@ -66,6 +69,7 @@ export class ClusterNode {
     this.#running.child.kill("SIGCONT");
   }
 
+  /** Returns the lines of the log that have this message. */
   log(message: string): Line[] {
     return this.#lines().filter(({ msg }) => msg === message);
   }
@@ -96,7 +100,7 @@ export class ClusterNode {
   async waitForReachable(reachable: number): Promise<void> {
     await eventually(async () => {
       const { status, gossip } = await this.ready();
-      assert.deepEqual([status, gossip.reachable], [200, reachable]);
+      assert.deepEqual({ status, reachable: gossip.reachable }, { status: 200, reachable });
     });
   }
 
@@ -152,10 +156,12 @@ export async function withCluster(
   work: (nodes: readonly ClusterNode[], add: AddNode) => Promise<void>,
 ): Promise<void> {
   const ports = new Set<number>();
-  while (ports.size < 20) ports.add(await freePort());
-  const all = [...ports];
-  const portsOf = (position: number) => all.slice(4 * position, 4 * position + 4);
-  const members = [0, 1, 2].map((position) => `127.0.0.1:${portsOf(position)[3]}`).join(",");
+  while (ports.size < MAX_NODES * PORTS_PER_NODE) ports.add(await freePort());
+  const portsOf = (position: number) =>
+    [...ports].slice(position * PORTS_PER_NODE, (position + 1) * PORTS_PER_NODE);
+  const peerPorts = [0, 1, 2].map((position) => portsOf(position).at(-1));
+  const members = peerPorts.map((port) => `127.0.0.1:${port}`).join(",");
+
   await inDirectory({ "tidegate.yaml": text }, async (directory) => {
     const nodes: ClusterNode[] = [];
     const add: AddNode = (environment = {}) => {
@@ -170,6 +176,7 @@ export async function withCluster(
     context.onTestFinished(async () => {
       await Promise.all(nodes.map((node) => node.kill("SIGKILL")));
     });
+
     const three = [add(), add(), add()];
     for (const node of three) await node.waitForReachable(3);
     await work(three, add);

@@ -11,13 +11,18 @@ policies:
   api: { ${setting}, limits: [{ algorithm: token-bucket, capacity: 100, refill: 10/s }] }
 `;
 
+test("with gossip, minCredit needs a maxOvershoot", async () => {
+  const problems = await problemsOf(fileOf("minCredit: 5"));
+
+  assert.match(String(problems), /api.minCredit .*add maxOvershoot/);
+});
+
 test("a file can give gossip a maxOvershoot, and explain then marks its numbers as estimates", async (t) => {
-  assert.match(
-    String(await problemsOf(fileOf("minCredit: 5"))),
-    /api.minCredit .*add maxOvershoot/,
-  );
   const { policies } = accepted(await load(fileOf("maxOvershoot: 0.25, minCredit: 5")));
-  const { explain } = await startNode(t, { ...(await gossipOf(1))[0], policies });
+  const [gossip] = await gossipOf(1);
+  const { explain } = await startNode(t, { ...gossip, policies });
+
   const explanation = await explain({ policy: "api", key: "a" });
+
   assert.match(JSON.stringify(explanation), /of 1 nodes.*numbers are estimates/);
 });

@@ -5,7 +5,10 @@ import { StoreCircuits } from "../../../../control/src/traffic/store-circuits.ts
 import { createCircuitLog } from "../../../src/node/store/circuit-log.ts";
 import { createLogLines, createManualTimers } from "../../service-support.ts";
 
-function logOf() {
+/** The lines that a circuit may write in a minute. */
+const LINES_AT_ONCE = 6;
+
+function createLog() {
   const log = createLogLines();
   const timers = createManualTimers();
   const circuitLog = createCircuitLog(log, timers, "redis://redis:6379");
@@ -18,7 +21,8 @@ function logOf() {
 }
 
 test("opening and closing write one line each, probes none", () => {
-  const { log, timers, change, lines } = logOf();
+  const { log, timers, change, lines } = createLog();
+
   change("open", "connect ECONNREFUSED");
   for (let probe = 0; probe < 100; probe += 1) {
     timers.advance(500);
@@ -27,6 +31,7 @@ test("opening and closing write one line each, probes none", () => {
   }
   change("half-open");
   change("closed");
+
   assert.deepEqual(lines(), [
     {
       level: "warn",
@@ -44,13 +49,15 @@ test("opening and closing write one line each, probes none", () => {
       fields: { node: "redis://redis:6379", state: "closed" },
     },
   ]);
-  assert.ok(log.lines.length > 100, "who wants to see the probes can");
+  assert.ok(log.lines.length > 100, "the probes are logged at the level debug");
 });
 
 test("each node of a Cluster has its own lines", () => {
-  const { change, lines } = logOf();
+  const { change, lines } = createLog();
+
   change("open", "a", "10.0.0.1:7000");
   change("open", "b", "10.0.0.2:7000");
+
   assert.deepEqual(
     lines().map(({ fields }) => (fields as { node: string }).node),
     ["10.0.0.1:7000", "10.0.0.2:7000"],
@@ -58,43 +65,48 @@ test("each node of a Cluster has its own lines", () => {
 });
 
 test("a flapping circuit writes a few lines per minute, the last with its final state", () => {
-  const { timers, change, lines } = logOf();
+  const { timers, change, lines } = createLog();
+
   for (let time = 0; time < 50; time += 1) {
     change("open", "slow");
     change("closed");
   }
   change("open", "slower");
-  assert.equal(lines().length, 6);
+  assert.equal(lines().length, LINES_AT_ONCE);
   assert.equal(lines().at(-1)!.level, "info");
+
   timers.advance(60_000);
-  assert.equal(lines().length, 7);
+  assert.equal(lines().length, LINES_AT_ONCE + 1);
   const { level, fields } = lines().at(-1)!;
-  assert.deepEqual(
-    [level, fields],
-    [
-      "warn",
-      {
-        node: "redis://redis:6379",
-        state: "open",
-        leftOut: 95,
-        reason: "slower",
-        since: "2027-01-31T12:00:00.000Z",
-      },
-    ],
-  );
+  assert.equal(level, "warn");
+  assert.deepEqual(fields, {
+    node: "redis://redis:6379",
+    state: "open",
+    leftOut: 101 - LINES_AT_ONCE,
+    reason: "slower",
+    since: "2027-01-31T12:00:00.000Z",
+  });
+
   timers.advance(60_000);
-  assert.equal(lines().length, 7);
+  assert.equal(lines().length, LINES_AT_ONCE + 1);
+
   change("closed");
-  assert.equal(lines().length, 8, "and then each change is again");
+  assert.equal(
+    lines().length,
+    LINES_AT_ONCE + 2,
+    "after a quiet minute, a change is logged at once",
+  );
 });
 
 test("a stopped log writes nothing", () => {
-  const { timers, circuitLog, change, lines } = logOf();
+  const { timers, circuitLog, change, lines } = createLog();
   for (let time = 0; time < 10; time += 1) {
     change("open", "slow");
     change("closed");
   }
+
   circuitLog.stop();
   timers.advance(120_000);
-  assert.equal(lines().length, 6);
+
+  assert.equal(lines().length, LINES_AT_ONCE);
 });

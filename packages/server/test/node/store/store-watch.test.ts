@@ -7,49 +7,56 @@ import { createManualTimers } from "../../service-support.ts";
 function createWatch() {
   const timers = createManualTimers();
   const pings: { readonly resolve: () => void; readonly reject: (error: unknown) => void }[] = [];
-  const changes: (readonly [string, unknown])[] = [];
+  const changes: { readonly state: string; readonly cause: unknown }[] = [];
   const watch = new StoreWatch(timers);
   watch.start({
     ping: () => new Promise((resolve, reject) => pings.push({ resolve, reject })),
-    changed: (state, cause) => changes.push([state, cause]),
+    changed: (state, cause) => changes.push({ state, cause }),
   });
   return { timers, pings, changes, watch };
 }
 
-const turn = () => new Promise((resolve) => setImmediate(resolve));
+/** Lets the watch see the result of a ping. */
+const nextTurn = () => new Promise((resolve) => setImmediate(resolve));
 
 test("the first ping is sent at once, and only changes are reported", async () => {
   const { timers, pings, changes, watch } = createWatch();
   assert.equal(watch.state, "unknown");
   assert.equal(pings.length, 1);
+
   for (let second = 0; second < 3; second += 1) {
     pings.at(-1)!.resolve();
-    await turn();
+    await nextTurn();
     timers.advance(1_000);
   }
   assert.equal(pings.length, 4);
+
   const down = new Error("down");
   pings.at(-1)!.reject(down);
-  await turn();
+  await nextTurn();
   assert.deepEqual(changes, [
-    ["reachable", undefined],
-    ["unavailable", down],
+    { state: "reachable", cause: undefined },
+    { state: "unavailable", cause: down },
   ]);
 });
 
 test("a ping times out after a second; a late answer still counts", async () => {
   const { timers, pings, changes, watch } = createWatch();
   const asked = watch.check();
+
   timers.advance(1_000);
   assert.equal(watch.state, "unknown");
+
   timers.advance(1);
   assert.equal(await asked, false);
   assert.equal(watch.state, "unavailable");
+
   timers.advance(2_500);
   assert.equal(pings.length, 1, "one at a time");
   assert.equal(await watch.check(), false);
+
   pings[0]!.resolve();
-  await turn();
+  await nextTurn();
   assert.equal(watch.state, "reachable");
   assert.equal(changes.length, 2);
 });
@@ -58,17 +65,20 @@ test("each reason of an outage is reported once, whatever details change", async
   const { timers, pings, changes } = createWatch();
   const fail = async (reason: string) => {
     pings.at(-1)!.reject(new Error(reason));
-    await turn();
+    await nextTurn();
     timers.advance(1_000);
   };
-  const reasons = () => changes.map(([, cause]) => (cause as Error | undefined)?.message);
+  const reasons = () => changes.map(({ cause }) => (cause as Error | undefined)?.message);
+
   timers.advance(1_001);
   for (const reason of ["WRONGPASS", "WRONGPASS", "OOM", "WRONGPASS"]) await fail(reason);
   assert.deepEqual(reasons(), ["no answer within 1000 ms", "WRONGPASS", "OOM"]);
+
   for (let ms = 0; ms < 20; ms += 1) await fail(`ECONNREFUSED; next probe in at most ${ms} ms`);
   assert.equal(changes.length, 3);
+
   pings.at(-1)!.resolve();
-  await turn();
+  await nextTurn();
   timers.advance(1_000);
   await fail("WRONGPASS");
   assert.deepEqual(reasons().slice(3), [undefined, "WRONGPASS"]);
@@ -76,21 +86,25 @@ test("each reason of an outage is reported once, whatever details change", async
 
 test("an answer that arrives together with the timeout counts", async () => {
   const { timers, pings, changes } = createWatch();
+
   timers.advance(1_000);
   pings[0]!.resolve();
-  await turn();
+  await nextTurn();
   timers.advance(1);
-  assert.deepEqual(changes, [["reachable", undefined]]);
+
+  assert.deepEqual(changes, [{ state: "reachable", cause: undefined }]);
 });
 
 test("a ping is abandoned after five seconds, and its answer ignored", async () => {
   const { timers, pings, watch } = createWatch();
+
   timers.advance(5_000);
   assert.equal(pings.length, 2);
+
   pings[1]!.reject(new Error("still down"));
-  await turn();
+  await nextTurn();
   pings[0]!.resolve();
-  await turn();
+  await nextTurn();
   assert.equal(watch.state, "unavailable");
 });
 
@@ -103,16 +117,19 @@ test("a ping that throws counts as a failure", async () => {
     },
     changed: () => undefined,
   });
+
   assert.equal(await watch.check(), false);
   assert.equal(watch.state, "unavailable");
 });
 
 test("after stop, no ping is sent and no change reported", async () => {
   const { timers, pings, changes, watch } = createWatch();
+
   watch.stop();
   pings[0]!.resolve();
-  await turn();
+  await nextTurn();
   timers.advance(10_000);
+
   assert.equal(pings.length, 1);
   assert.deepEqual(changes, []);
 });
@@ -121,13 +138,15 @@ test("answered polls replace nine of ten pings, until they stop", async () => {
   const { timers, pings, watch } = createWatch();
   const poller = { answeredAtMs: 0 };
   watch.relyOn(poller);
+
   for (let second = 0; second < 21; second += 1) {
     pings.at(-1)!.resolve();
-    await turn();
+    await nextTurn();
     poller.answeredAtMs = timers.now() + 500;
     timers.advance(1_000);
   }
-  assert.equal(pings.length, 3);
+  assert.equal(pings.length, 3, "at 0, 10 and 20 s");
+
   timers.advance(1_000);
   assert.equal(pings.length, 4);
 });

@@ -9,14 +9,17 @@ test("full memory is logged once, and once when there is room again", () => {
   const policy = { ...facts, onStoreFailure: "allow" } as const;
   const telemetry = new ServiceTelemetry({ api: policy, login: policy });
   const log = createLogLines();
-  const peek = createMemoryLog(log, telemetry);
-  peek();
+  const poll = createMemoryLog(log, telemetry);
+
+  // The log looks at the counters whenever it is polled. Memory overflows before three of these polls.
+  poll();
   for (let turn = 0; turn < 3; turn += 1) {
     telemetry.count("memory_overflow", "login");
-    peek();
+    poll();
   }
-  peek();
-  peek();
+  poll();
+  poll();
+
   assert.deepEqual(log.lines, [
     {
       level: "warn",

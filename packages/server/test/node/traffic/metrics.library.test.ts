@@ -24,26 +24,35 @@ type Callback = Parameters<
 >[0];
 
 /** Creates the telemetry, with a meter that writes the text format of Prometheus. */
-function watch() {
+function createTelemetry() {
   const instruments: { name: string; type: "counter" | "gauge"; read: Callback }[] = [];
   const creator = (type: "counter" | "gauge") => (name: string) => ({
-    addCallback: (read: Callback) => void instruments.push({ name, type, read }),
+    addCallback(read: Callback) {
+      instruments.push({ name, type, read });
+    },
   });
   const meter = {
     createObservableCounter: creator("counter"),
     createObservableGauge: creator("gauge"),
   };
+
   const warnings: Warning[] = [];
   const telemetry = openTelemetry({ meter, onWarning: (warning) => warnings.push(warning) });
+
   async function scrape(): Promise<string> {
     let text = "";
     for (const { name, type, read } of instruments) {
       const samples: Sample[] = [];
-      await read({ observe: (value, labels = {}) => void samples.push({ value, labels }) });
+      await read({
+        observe(value, labels = {}) {
+          samples.push({ value, labels });
+        },
+      });
       text += writeMetric({ name, type, help: "", samples });
     }
     return text;
   }
+
   return { meter, telemetry: telemetry as Required<InternalTelemetry>, warnings, scrape };
 }
 
@@ -51,6 +60,7 @@ const change = (node: string, state: CircuitState, timeoutMs = 50) => {
   return { node, timeoutMs, state, reason: "no answer" };
 };
 
+/** Sends events of every kind, so that each metric has values. */
 function sendEvents(telemetry: InternalTelemetry): void {
   for (const [index, source] of SOURCES.entries()) {
     for (const remaining of REMAINING_BOUNDS.flatMap((bound) => [bound, bound + 1]).slice(index)) {
@@ -61,16 +71,19 @@ function sendEvents(telemetry: InternalTelemetry): void {
   const trial = decisionWith({ policy: "trial", shadow: true });
   telemetry.onDecision!(trial, 1);
   telemetry.onDecision!(decisionWith({ shadow: true, parts: [decisionWith(), trial] }), 1);
+
   for (const status of ["ok", "ok", "error"] as const) telemetry.storeCalled!("evalsha", status);
   telemetry.count!("memory_evictions", "api");
   telemetry.count!("memory_overflow", "trial");
   telemetry.answeredLate!(decisionWith());
+
   telemetry.onCircuitChange!(change("a:1", "open"));
   telemetry.onCircuitChange!(change("a:1", "closed", 100));
   telemetry.onCircuitChange!(change("b:1", "half-open"));
   telemetry.onCircuitChange!(change("c:1", "open"));
   telemetry.onCircuitChange!(change("c:1", "closed"));
   telemetry.shed!();
+
   const status = {
     joined: true,
     rounds: 0,
@@ -92,76 +105,91 @@ async function scrapeService(): Promise<string> {
   const gossip = { counts: new GossipCounts(), changed() {} };
   const overload = new Overload(createLogLines(), metrics);
   const service = new ServiceTelemetry({ api: facts, trial: facts }, { gossip, overload });
+
   metrics.add(() => trafficMetrics(service));
   metrics.add(() => gossipMetrics(gossip.counts, systemTimers));
+
   sendEvents(service);
   return await metrics.write(systemTimers);
 }
 
 test("the same events give the same names, types, labels and values as in the service", async () => {
-  const { telemetry, scrape } = watch();
+  const { telemetry, scrape } = createTelemetry();
+
   sendEvents(telemetry);
-  const [own, service] = [await scrape(), await scrapeService()];
-  const [ownSeries, serviceSeries] = [readSeries(own), readSeries(service)];
+  const own = await scrape();
+  const service = await scrapeService();
+  const ownSeries = readSeries(own);
+  const serviceSeries = readSeries(service);
+
   // A series that only one of them has must be 0.
   for (const [name, value] of ownSeries) assert.equal(value, serviceSeries.get(name) ?? 0, name);
+
   const types = [...own.matchAll(/^# TYPE (\w+) \w+$/gm)];
   assert.equal(types.length, 19);
   for (const [line, name] of types) {
+    // The library reports a histogram of the service as three gauges.
     assert.ok(service.includes(line.replace(/_(bucket|sum|count) gauge/, " histogram")), line);
-    for (const [series, value] of serviceSeries)
+    for (const [series, value] of serviceSeries) {
       if (series.split("{")[0] === name) assert.equal(ownSeries.get(series) ?? 0, value, series);
+    }
   }
 });
 
 test("policies and nodes beyond the first hundred share a label", async () => {
-  const { telemetry, scrape } = watch();
+  const { telemetry, scrape } = createTelemetry();
+
   for (let index = 0; index < 300; index += 1) {
     telemetry.onDecision(decisionWith({ policy: `p${index % 150}`, allowed: false }), 1);
     telemetry.onCircuitChange(change(`n${index % 150}:1`, index === 299 ? "open" : "closed"));
   }
+
   const series = readSeries(await scrape());
-  assert.equal([...series.keys()].filter((name) => /_(hits_total|state)\{/.test(name)).length, 202);
+  const labelled = [...series.keys()].filter((name) => /_(hits_total|state)\{/.test(name));
+  assert.equal(labelled.length, 2 * 101, "each of two metrics has a hundred labels, and (other)");
   assert.equal(series.get('rate_limiter_hits_total{policy="p99"}'), 2);
   assert.equal(series.get('rate_limiter_hits_total{policy="(other)"}'), 100);
-  assert.equal(series.get('rate_limiter_store_circuit_state{node="(other)"}'), 2);
+  assert.equal(series.get('rate_limiter_store_circuit_state{node="(other)"}'), 2, "open");
 });
 
 test("the series of a policy begin at 0, also if it is added later", async () => {
-  const { telemetry, scrape } = watch();
+  const { telemetry, scrape } = createTelemetry();
   const policy = { limits: [fixedWindow({ limit: 1, window: "1m" })] };
   const limiter = createLimiter<string>({ telemetry, policies: { api: policy } });
+
   for (let index = 0; index < 200; index += 1) limiter.setPolicy(`p${index}`, policy);
   await limiter.check({ policy: "p199", key: "k" });
+
   const series = readSeries(await scrape());
   for (const name of ["api", "p0", "p199"]) {
-    for (const source of SOURCES)
-      assert.equal(
-        series.get(
-          `rate_limiter_request_total{policy="${name}",allowed="false",source="${source}"}`,
-        ),
-        0,
-      );
+    for (const source of SOURCES) {
+      const denials = `rate_limiter_request_total{policy="${name}",allowed="false",source="${source}"}`;
+      assert.equal(series.get(denials), 0);
+    }
     assert.equal(series.get(`rate_limiter_degraded_total{policy="${name}",mode="allow"}`), 0);
   }
 });
 
 test("a single ping starts no count, which the alert TidegateStoreDown would see stand still", async () => {
-  const { telemetry, scrape } = watch();
+  const { telemetry, scrape } = createTelemetry();
   telemetry.storeCalled("ping", "ok");
   assert.doesNotMatch(await scrape(), /ping/);
 });
 
 test("each warning arrives once, and names Redis or the address of the service", () => {
-  const { telemetry, warnings } = watch();
-  for (const node of ["", "http://a:1", "unix:/b"])
-    for (const state of ["open", "half-open", "open", "closed"] as const)
+  const { telemetry, warnings } = createTelemetry();
+
+  for (const node of ["", "http://a:1", "unix:/b"]) {
+    for (const state of ["open", "half-open", "open", "closed"] as const) {
       telemetry.onCircuitChange(change(node, state));
+    }
+  }
   for (const policy of ["api", "login"]) {
     telemetry.shed();
     telemetry.count("memory_overflow", policy);
   }
   telemetry.onWarning({ code: "TIDEGATE_STORE_SLOW", message: "slow" });
+
   const expected = [
     /STORE_UNAVAILABLE .*Check that the store is running/,
     /STORE_BACK The shared store/,
@@ -174,18 +202,21 @@ test("each warning arrives once, and names Redis or the address of the service",
     /STORE_SLOW/,
   ];
   assert.equal(warnings.length, expected.length);
-  for (const [index, { code, message }] of warnings.entries())
+  for (const [index, { code, message }] of warnings.entries()) {
     assert.match(`${code} ${message}`, expected[index]!);
+  }
 });
 
 test("warnings go to the process by default", () => {
   const emitWarning = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
-  openTelemetry({ meter: watch().meter }).onCircuitChange!(change("", "open"));
+
+  openTelemetry({ meter: createTelemetry().meter }).onCircuitChange!(change("", "open"));
+
   assert.match(String(emitWarning.mock.calls[0]?.[0]), /Limits are not enforced/);
 });
 
 test("wrong options are rejected by name", () => {
-  const { meter } = watch();
+  const { meter } = createTelemetry();
   assert.throws(() => openTelemetry({ meter: {} as never }), /meter must be a Meter/);
   assert.throws(
     () => openTelemetry({ meter, onWarning: 1 as never }),

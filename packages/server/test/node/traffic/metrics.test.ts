@@ -19,6 +19,9 @@ const LOCAL: PolicyFacts = {
   onStoreFailure: "allow",
 };
 
+/** The values of the gauge rate_limiter_store_circuit_state. */
+const CIRCUIT = { closed: 0, halfOpen: 1, open: 2 };
+
 const CERTIFICATE = new URL("../../../../../test/fixtures/tls/certificate.pem", import.meta.url);
 
 /** Returns the metrics of the service as text, without those of the process. */
@@ -39,11 +42,13 @@ test("a name with quotes, backslashes and line breaks stays one label", async ()
 test("the expiry of a certificate is a metric", async () => {
   const tls = { cert: fileURLToPath(CERTIFICATE) };
   const around = { metrics: new MetricRegistry(), timers: systemTimers, logger: createLogLines() };
+
   watchCertificates(
     { tls: { clientCertificate: "required" }, peers: { tls } },
     undefined,
     around as never,
   ).stop();
+
   const series = readSeries(await around.metrics.write(systemTimers));
   const end = series.get('rate_limiter_certificate_expiry_timestamp_seconds{port="peers"}')!;
   assert.equal(new Date(1_000 * end).toISOString(), "2126-10-28T04:44:52.000Z");
@@ -51,10 +56,12 @@ test("the expiry of a certificate is a metric", async () => {
 
 test("calls to Redis are counted by operation and status", async () => {
   const telemetry = new ServiceTelemetry({ api: LOCAL });
+
   telemetry.storeCalled("evalsha", "ok");
   telemetry.storeCalled("evalsha", "ok");
   telemetry.storeCalled("evalsha", "error");
   telemetry.storeCalled("ping", "ok");
+
   const series = readSeries(await metricsOf(telemetry));
   assert.deepEqual(
     [...series].filter(([name]) => name.startsWith("rate_limiter_redis")),
@@ -91,6 +98,7 @@ test("flags that a policy can set have a series from the start", async () => {
     'rate_limiter_shadow_denied_total{policy="trial"}': 0,
   };
   assert.deepEqual(await flagSeries(telemetry), start);
+
   telemetry.onDecision(decisionWith({ soft: true, nearLimit: true }));
   telemetry.onDecision(decisionWith({ allowed: false, nearLimit: true }));
   telemetry.onDecision(decisionWith({ shadow: true, nearLimit: true, policy: "trial" }));
@@ -103,51 +111,59 @@ test("flags that a policy can set have a series from the start", async () => {
     'rate_limiter_near_limit_total{policy="trial"}': 1,
     'rate_limiter_shadow_denied_total{policy="trial"}': 1,
   });
+
   const series = readSeries(await metricsOf(telemetry));
   const count = (allowed: boolean) => {
     return series.get(
       `rate_limiter_request_total{policy="trial",allowed="${allowed}",source="local"}`,
     );
   };
-  assert.deepEqual([count(true), count(false)], [2, 0], "what a shadow denied was allowed");
+  assert.equal(count(true), 2, "what a shadow denied was allowed");
+  assert.equal(count(false), 0);
 });
 
 test("a hybrid policy has the series of all sources from the start", async () => {
   const telemetry = new ServiceTelemetry({ hot: { ...LOCAL, source: "credit" } });
+
   const series = readSeries(await metricsOf(telemetry));
-  for (const source of ["credit", "store", "cache", "fail-open", "overload", "local"])
-    assert.equal(
-      series.get(`rate_limiter_request_total{policy="hot",allowed="true",source="${source}"}`),
-      0,
-    );
+  for (const source of ["credit", "store", "cache", "fail-open", "overload", "local"]) {
+    const name = `rate_limiter_request_total{policy="hot",allowed="true",source="${source}"}`;
+    assert.equal(series.get(name), 0);
+  }
   assert.ok(telemetry.storeCalls.has("announce"), "its nodes count each other");
 });
 
 test("a policy that is added later has its series at once, also under the label of all others", async () => {
   const telemetry = new ServiceTelemetry({});
-  for (let index = 0; index <= 150; index += 1)
+
+  // Only the first and the last policy use the store. The last one is beyond those that get a label.
+  for (let index = 0; index <= 150; index += 1) {
     telemetry.setPolicy(`p${index}`, { ...LOCAL, source: index % 150 === 0 ? "store" : "local" });
-  const found = (await metricsOf(telemetry)).match(
-    /[^"]+(?=",allowed="false",source="cache"\} 0)/g,
-  );
-  assert.deepEqual(found, ["p0", "(other)"]);
+  }
+
+  const text = await metricsOf(telemetry);
+  const policiesWithCache = text.match(/[^"]+(?=",allowed="false",source="cache"\} 0)/g);
+  assert.deepEqual(policiesWithCache, ["p0", "(other)"]);
 });
 
 test("an unknown policy creates no series", async () => {
   const telemetry = new ServiceTelemetry({ api: LOCAL });
   const before = Object.keys(await flagSeries(telemetry));
+
   for (let index = 0; index < 100; index += 1) {
     telemetry.onDecision(decisionWith({ policy: `unknown-${index}`, allowed: false, soft: true }));
     telemetry.count("memory_evictions", `unknown-${index}`);
     telemetry.count("memory_overflow", "__proto__");
   }
   telemetry.onDecision(decisionWith({ allowed: false }));
+
   assert.deepEqual(Object.keys(await flagSeries(telemetry)), before);
   assert.equal((await flagSeries(telemetry))['rate_limiter_hits_total{policy="api"}'], 1);
 });
 
 test("the possible sources have a series before the first request", async () => {
   const telemetry = new ServiceTelemetry({ api: { ...LOCAL, source: "store" }, login: LOCAL });
+
   const series = readSeries(await metricsOf(telemetry));
   const names = /^rate_limiter_(request|redis_operations)_total/;
   const zeros = [...series].filter(([name]) => names.test(name));
@@ -192,7 +208,7 @@ test("store failures have a series from the start, only for possible modes", asy
     { circuits },
   );
   const start = {
-    'rate_limiter_store_circuit_state{node=""}': 0,
+    'rate_limiter_store_circuit_state{node=""}': CIRCUIT.closed,
     'rate_limiter_degraded_total{policy="api",mode="allow"}': 0,
     'rate_limiter_degraded_total{policy="login",mode="deny"}': 0,
     'rate_limiter_degraded_total{policy="search",mode="local"}': 0,
@@ -202,6 +218,7 @@ test("store failures have a series from the start, only for possible modes", asy
   };
   assert.deepEqual(await failureSeries(telemetry), start);
   assert.ok(telemetry.storeCalls.has("announce"), "nodes that share are counted");
+
   telemetry.onDecision(decisionWith({ source: "fail-open" }));
   telemetry.onDecision(decisionWith({ source: "fail-open", allowed: false }));
   telemetry.onDecision(decisionWith({ source: "fail-closed", allowed: false, policy: "login" }));
@@ -214,13 +231,14 @@ test("store failures have a series from the start, only for possible modes", asy
   telemetry.onCircuitChange({ node: "", timeoutMs: 50, state: "open", reason: "refused" });
   assert.deepEqual(await failureSeries(telemetry), {
     ...start,
-    'rate_limiter_store_circuit_state{node=""}': 2,
+    'rate_limiter_store_circuit_state{node=""}': CIRCUIT.open,
     'rate_limiter_degraded_total{policy="api",mode="allow"}': 2,
     'rate_limiter_degraded_total{policy="login",mode="deny"}': 1,
     'rate_limiter_degraded_total{policy="search",mode="local"}': 1,
     'rate_limiter_late_answers_total{policy="login"}': 1,
   });
+
   telemetry.onCircuitChange({ node: "", timeoutMs: 50, state: "half-open", reason: undefined });
   const state = 'rate_limiter_store_circuit_state{node=""}';
-  assert.equal((await failureSeries(telemetry))[state], 1);
+  assert.equal((await failureSeries(telemetry))[state], CIRCUIT.halfOpen);
 });
