@@ -21,7 +21,9 @@ export interface GuardedLimiter {
   readonly store: FaultyStore;
   readonly clock: ManualClock;
   readonly timer: ManualTimer;
+  /** The changes of the circuits' states. */
   readonly changes: CircuitChange[];
+  /** The store's decisions that arrived after their timeout. */
   readonly late: Decision[];
   readonly warnings: Warning[];
   /** Lets the timeout of the calls in flight pass. */
@@ -49,6 +51,7 @@ export const ANSWERS = ["allow", "deny", "share"] as const;
 
 /** Options of the limiter. */
 export interface GuardedLimiterOptions extends Partial<LimiterOptions> {
+  /** Whether the store has several nodes. The first letter of a key names its node. */
   readonly cluster?: boolean;
   /** Number of nodes that the store reports. */
   readonly nodes?: number;
@@ -58,7 +61,12 @@ export interface GuardedLimiterOptions extends Partial<LimiterOptions> {
   readonly connecting?: () => Promise<void> | undefined;
 }
 
-/** Creates the limiter; two nodes share the store. */
+const TIMEOUT_MS = 50;
+const FAILURES_TO_OPEN = 5;
+/** The longest wait between two probes of an open circuit. */
+const MAX_PROBE_WAIT_MS = 500;
+
+/** Creates the limiter. By default, the store reports that two nodes share it. */
 export function createGuardedLimiter(
   policies: Readonly<Record<string, PolicyOptions>> = POLICIES,
   options: GuardedLimiterOptions = {},
@@ -70,6 +78,7 @@ export function createGuardedLimiter(
   store.nodes = nodes;
   store.set(mode);
   if (connecting !== undefined) store.connecting = connecting;
+
   const changes: CircuitChange[] = [];
   const late: Decision[] = [];
   const warnings: Warning[] = [];
@@ -89,6 +98,7 @@ export function createGuardedLimiter(
     policies,
     ...rest,
   });
+
   return {
     limiter,
     store,
@@ -97,19 +107,19 @@ export function createGuardedLimiter(
     changes,
     late,
     warnings,
-    expire: () => timer.advanceMs(50),
+    expire: () => timer.advanceMs(TIMEOUT_MS),
     async goDown(policy = "opener", key = "opener") {
       // A failure in the tick of a success does not count.
       await settled();
       store.set("down", cluster ? key[0] : undefined);
-      for (let time = 0; time < 5; time += 1) {
+      for (let time = 0; time < FAILURES_TO_OPEN; time += 1) {
         await limiter.check({ policy, key });
         await settled();
       }
     },
     async comeBack() {
       store.set("up");
-      await timer.advanceMs(500);
+      await timer.advanceMs(MAX_PROBE_WAIT_MS);
     },
   };
 }

@@ -17,6 +17,7 @@ const EXPECTED = {
 test("the store decides while it answers", async () => {
   const { limiter, store, timer } = createGuardedLimiter();
   await settled();
+
   for (const policy of ANSWERS) {
     const request = { policy, key: "k" };
     assert.deepEqual(brief(await limiter.check(request)), {
@@ -32,6 +33,7 @@ test("the store decides while it answers", async () => {
       source: "store",
     });
   }
+
   assert.deepEqual(store.calls.slice(1, 3), ["check", "peek"]);
   assert.equal(timer.size, 1, "the next announcement");
 });
@@ -43,11 +45,14 @@ for (const policy of ANSWERS) {
     const { limiter, store, timer, expire } = createGuardedLimiter();
     await settled();
     store.set("hung");
+
     let answered = 0;
     const calls = [limiter.check(request), limiter.check([{ ...request, key: "l" }])];
     for (const call of calls) void call.then(() => (answered += 1));
+
     await timer.advanceMs(49);
     assert.equal(answered, 0);
+
     await expire();
     for (const call of calls) assert.deepEqual(brief(await call), EXPECTED[policy]);
   });
@@ -56,6 +61,7 @@ for (const policy of ANSWERS) {
     const { limiter, store } = createGuardedLimiter();
     await settled();
     store.set("down");
+
     const peeked =
       policy === "share"
         ? { allowed: true, remaining: 5, retryAfterMs: 0, source: "fallback" }
@@ -64,6 +70,7 @@ for (const policy of ANSWERS) {
     assert.deepEqual(brief(status), peeked);
     assert.deepEqual(status.limits, []);
     await assert.rejects(limiter.usage(request), { code: "STORE_UNAVAILABLE" });
+
     assert.deepEqual(brief(await limiter.check(request)), EXPECTED[policy]);
     const [all] = await limiter.checkEach([{ ...request, key: "a" }]);
     assert.deepEqual(brief(all!), EXPECTED[policy]);
@@ -78,22 +85,23 @@ for (const policy of ANSWERS) {
   });
 
   test(`${policy}: an unavailable store is not called until a probe succeeds`, async () => {
-    const one = createGuardedLimiter();
+    const { limiter, store, timer, goDown } = createGuardedLimiter();
     await settled();
-    await one.goDown();
-    const asked = one.store.calls.length;
-    const expected =
-      policy === "deny"
-        ? { allowed: false, remaining: 0, retryAfterMs: 50, source: "fail-closed" }
-        : EXPECTED[policy];
-    assert.deepEqual(brief(await one.limiter.check(request)), expected);
-    assert.equal(one.store.calls.length, asked);
-    one.store.set("up");
-    await one.timer.advanceMs(49);
-    assert.equal(one.store.calls.length, asked);
-    await one.timer.advanceMs(1);
-    assert.equal(one.store.calls.at(-1), "ping");
-    assert.deepEqual(brief(await one.limiter.check(request)), {
+    await goDown();
+    const callsBefore = store.calls.length;
+
+    // A denial lasts until the first probe.
+    const expected = policy === "deny" ? { ...EXPECTED.deny, retryAfterMs: 50 } : EXPECTED[policy];
+    assert.deepEqual(brief(await limiter.check(request)), expected);
+    assert.equal(store.calls.length, callsBefore);
+
+    store.set("up");
+    await timer.advanceMs(49);
+    assert.equal(store.calls.length, callsBefore);
+
+    await timer.advanceMs(1);
+    assert.equal(store.calls.at(-1), "ping");
+    assert.deepEqual(brief(await limiter.check(request)), {
       allowed: true,
       remaining: 9,
       retryAfterMs: 0,
@@ -105,10 +113,12 @@ for (const policy of ANSWERS) {
     const { limiter, store } = createGuardedLimiter();
     await settled();
     store.set("down");
+
     const never = await limiter.check({ ...request, cost: 11 });
-    assert.deepEqual([never.allowed, never.retryAfterMs], [false, null]);
+    assert.partialDeepStrictEqual(never, { allowed: false, retryAfterMs: null });
+
     const nothing = await limiter.check({ ...request, cost: 0 });
-    assert.deepEqual([nothing.allowed, nothing.retryAfterMs], [true, 0]);
+    assert.partialDeepStrictEqual(nothing, { allowed: true, retryAfterMs: 0 });
   });
 
   test(`${policy}: unlimited and blocked keys, shadow policies and soft limits work without the store`, async () => {
@@ -130,14 +140,14 @@ for (const policy of ANSWERS) {
     const check = async (name: string, key: string, cost = 1) => {
       return limiter.check({ policy: name, key, cost });
     };
-    assert.deepEqual(
-      [(await check("api", "vip")).source, (await check("api", "bad")).source],
-      ["local", "local"],
-    );
+
+    assert.equal((await check("api", "vip")).source, "local");
+    assert.equal((await check("api", "bad")).source, "local");
     assert.equal((await check("api", "bad")).allowed, false);
     assert.equal((await check("api", "more", 11)).allowed, policy !== "deny");
+
     const shadow = await check("shadow", "k", 11);
-    assert.deepEqual([shadow.allowed, shadow.shadow], [true, true]);
+    assert.partialDeepStrictEqual(shadow, { allowed: true, shadow: true });
     assert.equal((await check("soft", "k", 5)).allowed, policy !== "deny");
   });
 }
@@ -145,6 +155,7 @@ for (const policy of ANSWERS) {
 test("deny returns the time of the next probe, for each step of the backoff", async () => {
   const { limiter, timer, goDown } = createGuardedLimiter();
   await goDown();
+
   for (const wait of [50, 100, 200, 250, 250]) {
     const { retryAfterMs } = await limiter.check({ policy: "deny", key: "k" });
     assert.equal(retryAfterMs, wait);
@@ -155,8 +166,10 @@ test("deny returns the time of the next probe, for each step of the backoff", as
 test("requests that the failure policy allows are not counted in the store afterwards", async () => {
   const { limiter, goDown, comeBack } = createGuardedLimiter();
   await goDown();
+
   for (let time = 0; time < 20; time += 1) await limiter.check({ policy: "allow", key: "k" });
   await comeBack();
+
   const { remaining } = await limiter.check({ policy: "allow", key: "k" });
   assert.equal(remaining, 9);
 });
@@ -164,34 +177,39 @@ test("requests that the failure policy allows are not counted in the store after
 test("in an outage, memory still counts allowed requests of the previous one, within the window", async () => {
   const { limiter, clock, goDown, comeBack } = createGuardedLimiter();
   await settled();
-  const allow = async () => {
+  const takeAll = async () => {
     let allowed = 0;
     while ((await limiter.check({ policy: "share", key: "k" })).allowed) allowed += 1;
     return allowed;
   };
+
   await goDown();
-  assert.equal(await allow(), 5);
+  assert.equal(await takeAll(), 5);
+
   await comeBack();
   await goDown();
-  assert.equal(await allow(), 0);
+  assert.equal(await takeAll(), 0);
+
   clock.advanceMs(3_600_000);
-  assert.equal(await allow(), 5);
+  assert.equal(await takeAll(), 5);
 });
 
 test("the circuit reports each change with node, timeout, state and reason", async () => {
   const { changes, goDown, timer, comeBack } = createGuardedLimiter();
+
   await goDown();
   await timer.advanceMs(50);
   await comeBack();
+
   const reason = "Redis gave no answer: test";
   assert.deepEqual(
-    changes.map(({ state, reason: why }) => [state, why]),
+    changes.map(({ state, reason }) => ({ state, reason })),
     [
-      ["open", reason],
-      ["half-open", undefined],
-      ["open", reason],
-      ["half-open", undefined],
-      ["closed", undefined],
+      { state: "open", reason },
+      { state: "half-open", reason: undefined },
+      { state: "open", reason },
+      { state: "half-open", reason: undefined },
+      { state: "closed", reason: undefined },
     ],
   );
   assert.ok(changes.every(({ node, timeoutMs }) => node === "" && timeoutMs === 50));
@@ -205,6 +223,7 @@ test("a request that is allowed late is reported once; late denials and peeks ar
   await limiter.check({ policy: "allow", key: "full", cost: 10 });
   await limiter.check({ policy: "shadow", key: "full", cost: 10 });
   await settled();
+
   store.set("hung");
   const asked = [
     limiter.check({ policy: "allow", key: "k", cost: 2 }),
@@ -218,13 +237,15 @@ test("a request that is allowed late is reported once; late denials and peeks ar
   ];
   await expire();
   await Promise.all(asked);
+
   store.thaw();
   await settled();
+
   assert.deepEqual(
-    late.map(({ key, remaining, source }) => [key, remaining, source]),
+    late.map(({ key, remaining, source }) => ({ key, remaining, source })),
     [
-      ["k", 8, "store"],
-      ["k", 7, "store"],
+      { key: "k", remaining: 8, source: "store" },
+      { key: "k", remaining: 7, source: "store" },
     ],
   );
 });
@@ -234,9 +255,11 @@ test("an id that the failure policy answered is charged once when the request is
   await settled();
   store.set("hung");
   const request = { policy: "allow", key: "k", id: "i", cost: 4 };
+
   const first = limiter.check(...splitId(request));
   await expire();
   assert.equal((await first).source, "fail-open");
+
   store.set("up");
   store.thaw();
   for (let time = 0; time < 3; time += 1) {
@@ -254,12 +277,14 @@ test("a policy that changes during an outage uses its new settings", async () =>
   await settled();
   await goDown();
   const check = async () => brief(await limiter.check({ policy: "allow", key: "k" }));
+
   assert.deepEqual(await check(), {
     allowed: true,
     remaining: 10,
     retryAfterMs: 0,
     source: "fail-open",
   });
+
   limiter.setPolicy("allow", { limits, onStoreFailure: "deny" });
   assert.deepEqual(await check(), {
     allowed: false,
@@ -267,6 +292,7 @@ test("a policy that changes during an outage uses its new settings", async () =>
     retryAfterMs: 50,
     source: "fail-closed",
   });
+
   limiter.setPolicy("allow", { limits, onStoreFailure: "share" });
   assert.deepEqual(await check(), {
     allowed: true,
@@ -274,6 +300,7 @@ test("a policy that changes during an outage uses its new settings", async () =>
     retryAfterMs: 0,
     source: "fallback",
   });
+
   const raised = [fixedWindow({ limit: 20, window: "1h" })];
   limiter.setPolicy("allow", { limits: raised, onStoreFailure: "share" });
   assert.deepEqual(
@@ -289,15 +316,17 @@ test("a policy with another timeout has its own circuit", async () => {
     slow: { limits, timeout: "1s" },
   });
   store.set("hung");
+
   for (let time = 0; time < 5; time += 1) {
     const asked = limiter.check({ policy: "quick", key: "k" });
     await timer.advanceMs(10);
     assert.equal((await asked).source, "fail-open");
   }
   assert.deepEqual(
-    changes.map(({ timeoutMs, state }) => [timeoutMs, state]),
-    [[10, "open"]],
+    changes.map(({ timeoutMs, state }) => ({ timeoutMs, state })),
+    [{ timeoutMs: 10, state: "open" }],
   );
+
   const slow = limiter.check({ policy: "slow", key: "k" });
   store.thaw();
   assert.equal((await slow).source, "store");
@@ -306,6 +335,7 @@ test("a policy with another timeout has its own circuit", async () => {
 test("an invalid request that the store detects rejects, and opens no circuit", async () => {
   const { limiter, changes } = createGuardedLimiter();
   await limiter.check({ policy: "deny", key: "k" }, { id: "i" });
+
   for (let time = 0; time < 30; time += 1) {
     await assert.rejects(limiter.check({ policy: "deny", key: "k", cost: 2 }, { id: "i" }), {
       code: "INVALID_REQUEST",
@@ -313,5 +343,6 @@ test("an invalid request that the store detects rejects, and opens no circuit", 
     });
     await settled();
   }
+
   assert.deepEqual(changes, []);
 });

@@ -13,7 +13,7 @@ const policies = {
 } as const;
 
 /** Makes every kind of call, and counts the settled ones. */
-function askAll({ limiter }: GuardedLimiter) {
+function makeEveryCall({ limiter }: GuardedLimiter) {
   const state = { settled: 0, asked: 0 };
   const count = (call: Promise<unknown>) => {
     state.asked += 1;
@@ -22,6 +22,7 @@ function askAll({ limiter }: GuardedLimiter) {
     };
     call.then(done, done);
   };
+
   count(limiter.ping());
   for (const policy of ["allow", "deny", "local"]) {
     const request = { policy, key: "k" };
@@ -46,129 +47,151 @@ function askAll({ limiter }: GuardedLimiter) {
 }
 
 test("all calls to a hanging store settle within their timeout, and close() leaves no timer", async () => {
-  const one = createGuardedLimiter(policies);
+  const guarded = createGuardedLimiter(policies);
   await settled();
-  one.store.set("hung");
-  const state = askAll(one);
-  const closing = one.limiter.close();
-  await one.expire();
+  guarded.store.set("hung");
+  const state = makeEveryCall(guarded);
+
+  const closing = guarded.limiter.close();
+  await guarded.expire();
   await closing;
   // Follow-up calls, such as the release of a permit, have their own timeout.
-  await one.expire();
-  assert.deepEqual([state.settled, one.timer.size], [state.asked, 0]);
+  await guarded.expire();
+
+  assert.equal(state.settled, state.asked);
+  assert.equal(guarded.timer.size, 0);
 });
 
 for (const end of ["thaw", "lose"] as const) {
   test(`answers after close() are ignored: ${end}`, async () => {
-    const one = createGuardedLimiter(policies);
+    const guarded = createGuardedLimiter(policies);
     await settled();
-    one.store.set("hung");
-    const state = askAll(one);
-    await Promise.all([one.limiter.close(), one.expire()]);
-    one.store[end]();
-    await one.expire();
-    one.store[end]();
-    await one.timer.advanceMs(60_000);
-    assert.deepEqual([state.settled, one.timer.size], [state.asked, 0]);
+    guarded.store.set("hung");
+    const state = makeEveryCall(guarded);
+
+    await Promise.all([guarded.limiter.close(), guarded.expire()]);
+    guarded.store[end]();
+    await guarded.expire();
+    guarded.store[end]();
+    await guarded.timer.advanceMs(60_000);
+
+    assert.equal(state.settled, state.asked);
+    assert.equal(guarded.timer.size, 0);
   });
 }
 
 test("close() ends an open circuit, and a probe in flight", async () => {
+  // The first probe is sent after 50 ms.
   for (const waitMs of [0, 50, 60]) {
-    const one = createGuardedLimiter(policies);
+    const guarded = createGuardedLimiter(policies);
     await settled();
-    await one.goDown();
-    one.store.set("hung");
-    await one.timer.advanceMs(waitMs);
-    await one.limiter.close();
+    await guarded.goDown();
+    guarded.store.set("hung");
+    await guarded.timer.advanceMs(waitMs);
+
+    await guarded.limiter.close();
     await settled();
-    assert.equal(one.timer.size, 0, `${waitMs} ms`);
-    const told = one.changes.length;
-    one.store.thaw();
-    await one.timer.advanceMs(60_000);
-    assert.deepEqual([one.timer.size, one.changes.length], [0, told]);
+    assert.equal(guarded.timer.size, 0, `${waitMs} ms`);
+
+    const changesBefore = guarded.changes.length;
+    guarded.store.thaw();
+    await guarded.timer.advanceMs(60_000);
+    assert.equal(guarded.timer.size, 0);
+    assert.equal(guarded.changes.length, changesBefore);
   }
 });
 
 test("a limiter that closes during a registration stops registering", async () => {
   for (const end of ["thaw", "lose", undefined] as const) {
-    const one = createGuardedLimiter(policies);
+    const guarded = createGuardedLimiter(policies);
     await settled();
-    one.store.set("hung");
-    await one.timer.advanceMs(1_000);
-    assert.equal(one.store.hanging, 1);
-    await one.limiter.close();
-    if (end !== undefined) one.store[end]();
-    await one.timer.advanceMs(60_000);
-    assert.equal(one.timer.size, 0);
+    guarded.store.set("hung");
+    await guarded.timer.advanceMs(1_000);
+    assert.equal(guarded.store.hanging, 1);
+
+    await guarded.limiter.close();
+    if (end !== undefined) guarded.store[end]();
+    await guarded.timer.advanceMs(60_000);
+
+    assert.equal(guarded.timer.size, 0);
   }
 });
 
 test("close() waits for ten seconds at most, and calls that fail later start no probes", async () => {
-  const one = createGuardedLimiter(policies);
+  const guarded = createGuardedLimiter(policies);
   await settled();
-  one.store.set("hung");
+  guarded.store.set("hung");
   for (let time = 0; time < 10; time += 1) {
-    void one.limiter.check({ policy: "allow", key: "k" });
+    void guarded.limiter.check({ policy: "allow", key: "k" });
     await settled();
   }
-  const timers = vi.spyOn(one.timer, "after");
-  const closing = one.limiter.close();
+
+  const timers = vi.spyOn(guarded.timer, "after");
+  const closing = guarded.limiter.close();
   // Only this timer fires, as if an edge runtime had cancelled those of the calls.
   const [ms, giveUp] = timers.mock.calls[0]!;
   assert.equal(ms, 10_000);
+
   giveUp();
   await closing;
-  await one.expire();
-  assert.deepEqual([one.timer.size, one.changes.length], [0, 0]);
+  await guarded.expire();
+
+  assert.equal(guarded.timer.size, 0);
+  assert.equal(guarded.changes.length, 0);
 });
 
 test("a list that refunds during close() settles, and leaves nothing behind", async () => {
-  const one = createGuardedLimiter(policies, { cluster: true });
+  const guarded = createGuardedLimiter(policies, { cluster: true });
   await settled();
-  await one.limiter.check({ policy: "allow", key: "b", cost: 10 });
-  one.store.set("hung", "a");
-  const asked = one.limiter.check([
+  await guarded.limiter.check({ policy: "allow", key: "b", cost: 10 });
+  guarded.store.set("hung", "a");
+  const asked = guarded.limiter.check([
     { policy: "local", key: "a" },
     { policy: "allow", key: "b" },
   ]);
-  await Promise.all([one.limiter.close(), one.expire()]);
+
+  await Promise.all([guarded.limiter.close(), guarded.expire()]);
   assert.equal((await asked).allowed, false);
-  one.store.thaw();
+
+  guarded.store.thaw();
   await settled();
-  assert.equal(one.timer.size, 0);
+  assert.equal(guarded.timer.size, 0);
 });
 
 test("after close() every call is rejected, in any state of the circuit", async () => {
-  const one = createGuardedLimiter(policies);
-  await one.goDown();
-  await one.limiter.close();
+  const guarded = createGuardedLimiter(policies);
+  await guarded.goDown();
+
+  await guarded.limiter.close();
+
   const closed = { code: "LIMITER_CLOSED" };
-  await assert.rejects(one.limiter.check({ policy: "allow", key: "k" }), closed);
-  await assert.rejects(one.limiter.refund({ policy: "local", key: "k" }), closed);
-  await assert.rejects(one.limiter.ping(), closed);
+  await assert.rejects(guarded.limiter.check({ policy: "allow", key: "k" }), closed);
+  await assert.rejects(guarded.limiter.refund({ policy: "local", key: "k" }), closed);
+  await assert.rejects(guarded.limiter.ping(), closed);
 });
 
 test("an outage of an hour under load has a bounded number of timers, and one probe per step", {
   tags: "long",
 }, async () => {
-  const one = createGuardedLimiter(policies);
+  const guarded = createGuardedLimiter(policies);
   await settled();
-  await one.goDown();
-  one.store.calls.length = 0;
+  await guarded.goDown();
+  guarded.store.calls.length = 0;
+
   const minutes = 60;
   for (let minute = 0; minute < minutes; minute += 1) {
     await Promise.all(
       Array.from({ length: 100 }, (_, index) => {
         const policy = ["allow", "deny", "local"][index % 3]!;
-        return one.limiter.check({ policy, key: `k${minute}-${index}` });
+        return guarded.limiter.check({ policy, key: `k${minute}-${index}` });
       }),
     );
-    await one.timer.advanceMs(60_000);
-    assert.equal(one.timer.size, 2, "the next probe and the next announcement");
+    await guarded.timer.advanceMs(60_000);
+    assert.equal(guarded.timer.size, 2, "the next probe and the next announcement");
   }
-  // 50, 100 and 200 ms, and then one every 250.
-  assert.deepEqual(new Set(one.store.calls), new Set(["ping"]));
+
+  assert.deepEqual(new Set(guarded.store.calls), new Set(["ping"]));
+  // The first three probes take 50 + 100 + 200 ms, and then there is one every 250 ms.
   const probes = 3 + Math.floor((minutes * 60_000 - 350) / 250);
-  assert.equal(one.store.calls.length, probes);
+  assert.equal(guarded.store.calls.length, probes);
 });

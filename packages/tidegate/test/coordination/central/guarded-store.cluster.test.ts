@@ -1,4 +1,5 @@
-// A store of several nodes, one of which is down. Calls to the others continue, and calls that span them are one.
+// A store of several nodes, one of which is down. Calls to the others continue, and a call that spans nodes takes all
+// its units or none. The first letter of a key names its node.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -11,6 +12,7 @@ test("keys of available nodes are decided there, and only the unavailable node i
   const { limiter, store, timer, goDown, changes } = createGuardedLimiter(undefined, {
     cluster: true,
   });
+
   await goDown("opener", "a");
   assert.deepEqual(brief(await limiter.check(part("allow", "a1"))), {
     allowed: true,
@@ -24,12 +26,14 @@ test("keys of available nodes are decided there, and only the unavailable node i
     retryAfterMs: 0,
     source: "store",
   });
+
   store.calls.length = 0;
   await timer.advanceMs(2_000);
   const pings = store.calls.filter((call) => call.startsWith("ping"));
   assert.ok(pings.length > 0);
   assert.deepEqual(new Set(pings), new Set(["ping:a"]));
   assert.deepEqual(new Set(changes.map(({ node }) => node)), new Set(["a"]));
+
   store.set("up", "a");
   await timer.advanceMs(500);
   assert.deepEqual(brief(await limiter.check(part("allow", "a1"))), {
@@ -44,6 +48,7 @@ test("each request of a batch is answered by its node or the failure policy, in 
   const { limiter, goDown } = createGuardedLimiter(undefined, { cluster: true });
   await settled();
   await goDown("opener", "a");
+
   const decisions = await limiter.checkEach([
     part("allow", "a"),
     part("allow", "b"),
@@ -51,6 +56,7 @@ test("each request of a batch is answered by its node or the failure policy, in 
     part("deny", "a"),
     part("deny", "b"),
   ]);
+
   assert.deepEqual(
     decisions.map(({ source }) => source),
     ["fail-open", "store", "fallback", "fail-closed", "store"],
@@ -64,29 +70,35 @@ test("several keys on several nodes: units of one are refunded if another one de
   const left = async (policy: string, key: string) => {
     return (await limiter.peek(part(policy, key, 0))).remaining;
   };
+
   const denied = await limiter.check([part("allow", "b", 4), part("deny", "a")]);
-  assert.deepEqual([denied.allowed, denied.source], [false, "fail-closed"]);
+  assert.partialDeepStrictEqual(denied, { allowed: false, source: "fail-closed" });
   assert.equal(await left("allow", "b"), 10);
+
   await limiter.check(part("allow", "c", 10));
   const full = await limiter.check([part("share", "a", 4), part("allow", "c")]);
-  assert.deepEqual([full.allowed, full.policy], [false, "allow"]);
+  assert.partialDeepStrictEqual(full, { allowed: false, policy: "allow" });
   assert.equal(await left("share", "a"), 5, "given back in memory");
+
   const both = await limiter.check([part("share", "a", 4), part("allow", "b", 4)]);
   assert.equal(both.allowed, true);
-  assert.deepEqual([await left("share", "a"), await left("allow", "b")], [1, 6]);
+  assert.equal(await left("share", "a"), 1);
+  assert.equal(await left("allow", "b"), 6);
 });
 
 test("a hanging node delays no caller beyond the timeout, even with keys of other nodes", async () => {
   const { limiter, store, expire } = createGuardedLimiter(undefined, { cluster: true });
   await settled();
   store.set("hung", "a");
-  const every = limiter.check([part("allow", "a"), part("deny", "b")]);
-  const all = limiter.checkEach([part("share", "a"), part("allow", "b")]);
+
+  const together = limiter.check([part("allow", "a"), part("deny", "b")]);
+  const each = limiter.checkEach([part("share", "a"), part("allow", "b")]);
   assert.equal((await limiter.check(part("deny", "b"))).source, "store");
+
   await expire();
-  assert.equal((await every).allowed, true);
+  assert.equal((await together).allowed, true);
   assert.deepEqual(
-    (await all).map(({ source }) => source),
+    (await each).map(({ source }) => source),
     ["fallback", "store"],
   );
 });

@@ -25,12 +25,13 @@ test("if a shared store does not answer, the failure policy of the limiter's pol
   });
   const ask = async (policy: string) => {
     store.endings.push("lost");
-    return brief(await limiter.check({ policy, key: "k" }, { id: `${policy}` }));
+    return brief(await limiter.check({ policy, key: "k" }, { id: policy }));
   };
+
   assert.deepEqual(
     await ask("standard"),
     { allowed: true, remaining: 10, retryAfterMs: 0, source: "fail-open" },
-    "allow, left out",
+    "the default is allow",
   );
   assert.deepEqual(await ask("deny"), {
     allowed: false,
@@ -41,11 +42,13 @@ test("if a shared store does not answer, the failure policy of the limiter's pol
   assert.deepEqual(
     await ask("local"),
     { allowed: true, remaining: 9, retryAfterMs: 0, source: "fallback" },
-    "one node, left out",
+    "the default is one node",
   );
+
   store.endings.push("late");
   const reserved = await limiter.reserve({ policy: "deny", key: "l" });
-  assert.deepEqual([reserved.allowed, reserved.source], [false, "fail-closed"]);
+  assert.partialDeepStrictEqual(reserved, { allowed: false, source: "fail-closed" });
+
   store.endings.push("lost");
   await assert.rejects(limiter.refund({ policy: "deny", key: "k" }), {
     code: "STORE_UNAVAILABLE",
@@ -60,6 +63,7 @@ test("an error that is not the store's failure is passed to the caller", async (
   const store = createSharedStore(clock, { fail });
   const limiter = createLimiter({ store: wrapStore(store), clock, policies: { api: { limits } } });
   store.endings.push("lost");
+
   await assert.rejects(limiter.check({ policy: "api", key: "k" }, { id: "i" }), /id must be new/);
   await limiter.close();
 });
@@ -70,21 +74,24 @@ test("the timeout is the policy's, 50 ms by default; several policies use the sh
     quick: { limits, timeout: "10ms" },
     slow: { limits, timeout: 1_000 },
   };
-  const table: [asked: readonly string[], timeoutMs: number][] = [
-    [["standard"], 50],
-    [["quick"], 10],
-    [["slow"], 1_000],
-    [["slow", "standard"], 50],
-    [["standard", "quick", "slow"], 10],
+  const table = [
+    { asked: ["standard"], timeoutMs: 50 },
+    { asked: ["quick"], timeoutMs: 10 },
+    { asked: ["slow"], timeoutMs: 1_000 },
+    { asked: ["slow", "standard"], timeoutMs: 50 },
+    { asked: ["standard", "quick", "slow"], timeoutMs: 10 },
   ];
-  for (const [asked, timeoutMs] of table) {
+  for (const { asked, timeoutMs } of table) {
     const { limiter, store, timer } = createGuardedLimiter(policies);
     store.set("hung");
+
     let answered = false;
     const every = limiter.check(asked.map((policy) => ({ policy, key: "k" })));
     void every.then(() => (answered = true));
+
     await timer.advanceMs(timeoutMs - 1);
     assert.equal(answered, false, asked.join());
+
     await timer.advanceMs(1);
     assert.equal(answered, true, asked.join());
     assert.equal(timer.size, 1, "only the report of the failure waits");
@@ -92,22 +99,26 @@ test("the timeout is the policy's, 50 ms by default; several policies use the sh
 });
 
 test("expectedNodes divides the limits until the store has reported the number of nodes", async () => {
-  for (const [expectedNodes, remaining] of [
-    [undefined, 9],
-    [1, 9],
-    [5, 1],
-    [10_000, 0],
-  ] as const) {
+  for (const { expectedNodes, remaining } of [
+    { expectedNodes: undefined, remaining: 9 },
+    { expectedNodes: 1, remaining: 9 },
+    { expectedNodes: 5, remaining: 1 },
+    { expectedNodes: 10_000, remaining: 0 },
+  ]) {
     const { limiter } = createGuardedLimiter(
       { api: { limits, onStoreFailure: "share" } },
       { mode: "down", ...(expectedNodes === undefined ? {} : { expectedNodes }) },
     );
+
     assert.equal((await limiter.check({ policy: "api", key: "k" })).remaining, remaining);
   }
-  for (const [nodes, remaining] of [
-    [10, 0],
-    [2, 4],
-  ] as const) {
+});
+
+test("the number of nodes that the store reports replaces expectedNodes", async () => {
+  for (const { nodes, remaining } of [
+    { nodes: 10, remaining: 0 },
+    { nodes: 2, remaining: 4 },
+  ]) {
     const counted = createGuardedLimiter(
       { api: { limits, onStoreFailure: "share" } },
       { nodes, expectedNodes: 5 },
@@ -115,6 +126,7 @@ test("expectedNodes divides the limits until the store has reported the number o
     // A lower count is accepted only after missing nodes had time to return.
     await counted.timer.advanceMs(10_000);
     await counted.goDown("api", "other");
+
     const decision = await counted.limiter.check({ policy: "api", key: "k" });
     assert.equal(decision.remaining, remaining, `${nodes} nodes`);
   }
@@ -123,14 +135,18 @@ test("expectedNodes divides the limits until the store has reported the number o
 test("a limiter registers as a node only if a policy is local on failure, even if set later", async () => {
   const { limiter, store, timer } = createGuardedLimiter({ api: { limits } });
   await timer.advanceMs(10_000);
-  assert.deepEqual([store.announced.length, timer.size], [0, 0]);
+  assert.equal(store.announced.length, 0);
+  assert.equal(timer.size, 0);
+
   limiter.setPolicy("api", { limits, onStoreFailure: "share" });
   await settled();
   assert.equal(store.announced.length, 1);
+
   const other = createGuardedLimiter({ api: { limits, onStoreFailure: "share" } });
   await settled();
-  const [[one], [two]] = [store.announced[0]!, other.store.announced[0]!];
-  assert.notEqual(one, two, "each limiter has a name of its own");
+  const [name] = store.announced[0]!;
+  const [otherName] = other.store.announced[0]!;
+  assert.notEqual(name, otherName, "each limiter has a name of its own");
 });
 
 test("a store in memory has no circuit breaker: it cannot fail, and is always called", async () => {
@@ -140,6 +156,7 @@ test("a store in memory has no circuit breaker: it cannot fail, and is always ca
   const policies = { api: { limits, onStoreFailure: "deny", timeout: "1ms" } } as const;
   const limiter = createLimiter({ store, clock, internal: { timer }, policies });
   await limiter.check({ policy: "api", key: "k", cost: 10 });
+
   for (let time = 0; time < 2; time += 1) {
     assert.equal((await limiter.check({ policy: "api", key: "k" })).source, "local");
   }
@@ -148,30 +165,46 @@ test("a store in memory has no circuit breaker: it cannot fail, and is always ca
 });
 
 test("invalid options are rejected by name", () => {
-  const own = { coordination: "local" };
-  const table: [options: object, field: string][] = [
-    [{ policies: { api: { limits, timeout: "0ms" } } }, "policies.api.timeout"],
-    [{ policies: { api: { limits, timeout: "1001ms" } } }, "policies.api.timeout"],
-    [{ policies: { api: { limits, timeout: "soon" } } }, "policies.api.timeout"],
-    [{ policies: { api: { limits, onStoreFailure: "open" } } }, "policies.api.onStoreFailure"],
-    [{ policies: { api: { limits, onStoreFailure: null } } }, "policies.api.onStoreFailure"],
-    [{ policies: { api: { limits, ...own, timeout: "1ms" } } }, "policies.api.timeout"],
-    [
-      { policies: { api: { limits, ...own, onStoreFailure: "deny" } } },
-      "policies.api.onStoreFailure",
-    ],
-    [{ policies: { api: { limits } }, expectedNodes: 0 }, "expectedNodes"],
-    [{ policies: { api: { limits } }, expectedNodes: 1.5 }, "expectedNodes"],
-    [{ policies: { api: { limits } }, expectedNodes: 10_001 }, "expectedNodes"],
-    [{ policies: { api: { limits } }, expectedNodes: "2" }, "expectedNodes"],
-    [{ policies: { api: { limits } }, expectedNodes: 2 }, "expectedNodes"],
-    [{ policies: { api: { limits } }, store: memoryStore(), expectedNodes: 2 }, "expectedNodes"],
+  const local = { coordination: "local" };
+  const table = [
+    { options: { timeout: "0ms" }, field: "timeout" },
+    { options: { timeout: "1001ms" }, field: "timeout" },
+    { options: { timeout: "soon" }, field: "timeout" },
+    { options: { onStoreFailure: "open" }, field: "onStoreFailure" },
+    { options: { onStoreFailure: null }, field: "onStoreFailure" },
+    { options: { ...local, timeout: "1ms" }, field: "timeout" },
+    { options: { ...local, onStoreFailure: "deny" }, field: "onStoreFailure" },
   ];
-  for (const [options, field] of table) {
-    assert.throws(() => createLimiter(options as never), { code: "INVALID_OPTION", field });
+  for (const { options, field } of table) {
+    const policies = { api: { limits, ...options } };
+    assert.throws(() => createLimiter({ policies } as never), {
+      code: "INVALID_OPTION",
+      field: `policies.api.${field}`,
+    });
   }
+});
+
+test("expectedNodes is rejected if it is invalid, or if no store is shared", () => {
+  const policies = { api: { limits } };
+  for (const options of [
+    { expectedNodes: 0 },
+    { expectedNodes: 1.5 },
+    { expectedNodes: 10_001 },
+    { expectedNodes: "2" },
+    { expectedNodes: 2 },
+    { store: memoryStore(), expectedNodes: 2 },
+  ]) {
+    assert.throws(() => createLimiter({ policies, ...options } as never), {
+      code: "INVALID_OPTION",
+      field: "expectedNodes",
+    });
+  }
+});
+
+test("setPolicy() rejects an invalid timeout, and keeps the policy", () => {
   const limiter = createLimiter({ policies: { api: { limits } } });
   const wrong = { limits: [fixedWindow({ limit: 1, window: "1s" })], timeout: "2s" };
+
   assert.throws(() => limiter.setPolicy("api", wrong), { field: "policies.api.timeout" });
   assert.equal(limiter.describe("api").limits[0]?.limit, 10);
 });

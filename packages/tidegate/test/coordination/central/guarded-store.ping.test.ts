@@ -12,11 +12,13 @@ test("ping() does not call an unavailable store: it rejects with the reason from
   await settled();
   await goDown();
   const calls = store.calls.length;
+
   await assert.rejects(limiter.ping(), {
     ...DOWN,
     message: "the store is unavailable (Redis gave no answer: test); next probe in at most 50 ms",
   });
   assert.equal(store.calls.length, calls);
+
   await comeBack();
   await limiter.ping();
   assert.equal(store.calls.at(-1), "ping");
@@ -26,7 +28,9 @@ test("if a part of the store is unavailable, ping() calls the rest", async () =>
   const { limiter, store, goDown } = createGuardedLimiter(undefined, { cluster: true });
   await limiter.check({ policy: "allow", key: "b" });
   await goDown("allow", "a");
+
   await limiter.ping();
+
   assert.equal(store.calls.at(-1), "ping:");
 });
 
@@ -42,8 +46,10 @@ test("ping() also calls the rest if only the failed part has had checks", async 
 test("a hanging store has a second to answer, and concurrent pings share one call", async () => {
   const { limiter, store, timer } = createGuardedLimiter();
   await settled();
-  const before = store.calls.filter((call) => call === "ping").length;
+  const countPings = () => store.calls.filter((call) => call === "ping").length;
+  const pingsBefore = countPings();
   store.set("hung");
+
   const asked = [limiter.ping(), limiter.ping()].map((ping) => {
     return assert.rejects(ping, {
       ...DOWN,
@@ -52,12 +58,15 @@ test("a hanging store has a second to answer, and concurrent pings share one cal
   });
   let rejected = false;
   void asked[0]!.then(() => (rejected = true));
+
   await timer.advanceMs(999);
   assert.equal(rejected, false);
+
   await timer.advanceMs(1);
   await settled();
   await Promise.all(asked);
-  assert.equal(store.calls.filter((call) => call === "ping").length - before, 1);
+  assert.equal(countPings() - pingsBefore, 1);
+
   store.set("up");
   await limiter.ping();
   store.thaw();
@@ -70,12 +79,14 @@ test("an answer that arrived within the timeout counts, even after a pause of th
   });
   await settled();
   store.set("hung");
+
   const asked = limiter.ping();
   await timer.advanceMs(1_000);
   store.thaw();
   await settled();
   for (const work of ticks) work();
-  await asked;
+
+  await assert.doesNotReject(asked);
 });
 
 test("close() ends a pending ping", async () => {
@@ -83,7 +94,9 @@ test("close() ends a pending ping", async () => {
   await settled();
   store.set("hung");
   const asked = assert.rejects(limiter.ping(), DOWN);
+
   await limiter.close();
+
   await asked;
   assert.equal(timer.size, 0);
 });

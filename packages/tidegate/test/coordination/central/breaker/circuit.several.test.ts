@@ -16,9 +16,13 @@ const policyOf = (timeout: string) => {
 };
 const policy = policyOf("50ms");
 
-const ofTicks: Scheduler = { afterTick: (work) => void setImmediate(work) };
+const realTicks: Scheduler = { afterTick: (work) => void setImmediate(work) };
 
-function createTestCircuits({ cluster = false, scheduler = ofTicks } = {}) {
+const FAILURES_TO_OPEN = 5;
+const MAX_CIRCUITS = 10_000;
+const MAX_UNANSWERED_PROBES = 8;
+
+function createTestCircuits({ cluster = false, scheduler = realTicks } = {}) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const store = createFaultyStore(clock, { cluster });
@@ -31,75 +35,95 @@ function createTestCircuits({ cluster = false, scheduler = ofTicks } = {}) {
     random: { next: () => 0 },
     telemetry: { onCircuitChange: (change) => void changes.push(change) },
   });
+
   /** Opens the circuit of a key. */
-  const open = (key: string, one = policy) => {
-    const circuit = circuits.route(one, key);
-    for (let time = 0; time < 5; time += 1) circuit.countFailure(circuit.generation, "gone");
+  const open = (key: string) => {
+    const circuit = circuits.route(policy, key);
+    for (let time = 0; time < FAILURES_TO_OPEN; time += 1)
+      circuit.countFailure(circuit.generation, "gone");
     return circuit;
   };
+
   return { circuits, clock, timer, store, changes, open };
 }
 
 test("a store with one node has one circuit for each timeout", () => {
   const { circuits, open } = createTestCircuits();
   const circuit = circuits.route(policy, "a");
+
   assert.equal(circuits.route(policy, "b"), circuit);
   assert.equal(
     circuits.route(policyOf("50ms"), "a"),
     circuit,
     "the timeout counts, not the policy",
   );
+
   const slow = circuits.route(policyOf("1s"), "a");
   assert.notEqual(slow, circuit);
   assert.equal(circuits.route(policy, "a", 1_000), slow, "by the timeout that is given");
   assert.equal(circuits.route(policy, "a"), circuit);
+
   open("a");
-  assert.deepEqual([circuit.state, slow.state], ["open", "closed"]);
+  assert.equal(circuit.state, "open");
+  assert.equal(slow.state, "closed");
 });
 
 test("an unavailable node leaves the circuits of the others closed", () => {
   const { circuits, open, changes } = createTestCircuits({ cluster: true });
   const stateOf = (key: string) => circuits.route(policy, key).state;
-  assert.deepEqual([stateOf("a1"), stateOf("b1")], ["closed", "closed"]);
+  assert.equal(stateOf("a1"), "closed");
+  assert.equal(stateOf("b1"), "closed");
+
   open("a1");
-  assert.deepEqual([stateOf("a2"), stateOf("b2")], ["open", "closed"]);
+  assert.equal(stateOf("a2"), "open");
+  assert.equal(stateOf("b2"), "closed");
   assert.deepEqual(changes, [{ node: "a", timeoutMs: 50, state: "open", reason: "gone" }]);
 });
 
 test("all circuits are open only if there is at least one and none is closed", async () => {
   const { circuits, open, timer, store } = createTestCircuits({ cluster: true });
-  assert.equal(circuits.down !== undefined, false, "there are none");
+  const areAllOpen = () => circuits.down !== undefined;
+  assert.equal(areAllOpen(), false, "there are none");
+
   circuits.route(policy, "b");
   open("a");
-  assert.equal(circuits.down !== undefined, false);
+  assert.equal(areAllOpen(), false);
+
   open("b");
-  assert.equal(circuits.down !== undefined, true);
+  assert.equal(areAllOpen(), true);
+
   store.set("hung");
   await timer.advanceMs(50);
-  assert.equal(circuits.down !== undefined, true, "half-open is not closed");
+  assert.equal(areAllOpen(), true, "half-open is not closed");
+
   store.thaw();
   await settled();
-  assert.equal(circuits.down !== undefined, false);
+  assert.equal(areAllOpen(), false);
 });
 
 test("a probe is sent to the node itself, and fails at its timeout", async () => {
   const { open, timer, store, changes } = createTestCircuits({ cluster: true });
   store.set("hung");
   open("a");
+
   await timer.advanceMs(50);
   assert.deepEqual(store.calls, ["ping:a"]);
+
   await timer.advanceMs(50);
   assert.deepEqual(changes.slice(1), [
     { node: "a", timeoutMs: 50, state: "half-open", reason: undefined },
     { node: "a", timeoutMs: 50, state: "open", reason: "gone" },
   ]);
   assert.equal(timer.size, 1, "the next probe");
+
   store.thaw();
   await settled();
   assert.equal(changes.at(-1)?.state, "open", "an answer after its time closes nothing");
+
   store.set("up");
   await timer.advanceMs(100);
-  assert.deepEqual([changes.at(-1)?.state, timer.size], ["closed", 0]);
+  assert.equal(changes.at(-1)?.state, "closed");
+  assert.equal(timer.size, 0);
 });
 
 test("a probe's answer that arrived within the timeout counts, even after a pause of the process", async () => {
@@ -108,32 +132,40 @@ test("a probe's answer that arrived within the timeout counts, even after a paus
   store.set("hung");
   open("a");
   await timer.advanceMs(100);
+
   store.thaw();
   await settled();
   scheduler.endTick();
   await settled();
-  assert.deepEqual([changes.at(-1)?.state, timer.size], ["closed", 0]);
+
+  assert.equal(changes.at(-1)?.state, "closed");
+  assert.equal(timer.size, 0);
 });
 
 test("trap 8: unanswered probes are bounded, and an answer to one allows the next", async () => {
   const { open, timer, store, changes } = createTestCircuits();
   store.set("hung");
   open("a");
+
   await timer.advanceMs(10_000);
-  assert.equal(store.hanging, 8);
+  assert.equal(store.hanging, MAX_UNANSWERED_PROBES);
   assert.equal(changes.at(-1)?.reason, "no answer to 8 probes yet");
+
+  // Beyond the bound, only every 60th probe is sent. At 250 ms apart, that is 240 in an hour.
   await timer.advanceMs(3_600_000);
-  const { hanging } = store;
-  assert.ok(hanging <= 8 + 240, `after each of which 59 are left out, 250 ms apart: ${hanging}`);
+  assert.ok(store.hanging <= MAX_UNANSWERED_PROBES + 240, `${store.hanging} unanswered probes`);
   assert.ok(timer.size <= 1, `${timer.size}`);
+
   store.set("up");
   store.lose();
   await timer.advanceMs(500);
-  assert.deepEqual([changes.at(-1)?.state, timer.size], ["closed", 0]);
+  assert.equal(changes.at(-1)?.state, "closed");
+  assert.equal(timer.size, 0);
 });
 
 test("the error names the unavailable node and the time of the next probe", () => {
   const cluster = createTestCircuits({ cluster: true });
+
   cluster.open("a");
   assert.deepEqual(
     { ...cluster.circuits.route(policy, "a").createOpenError() },
@@ -145,10 +177,12 @@ test("the error names the unavailable node and the time of the next probe", () =
       problem: undefined,
     },
   );
+
   assert.equal(
     cluster.circuits.route(policy, "a").createOpenError().message,
     "the store's node a is unavailable (gone); next probe in at most 50 ms",
   );
+
   const single = createTestCircuits();
   single.open("a");
   assert.equal(
@@ -162,6 +196,7 @@ test("the error reports a probe in flight", async () => {
   store.set("hung");
   open("a");
   await timer.advanceMs(50);
+
   assert.equal(
     circuits.down?.createOpenError().message,
     "the store is unavailable (gone); probe in flight",
@@ -175,52 +210,67 @@ test("stop() ends all timers, including that of a probe in flight, whose result 
     open("a");
     await timer.advanceMs(50);
     open("b");
-    assert.deepEqual([store.hanging, timer.size], [1, 2]);
+    assert.equal(store.hanging, 1);
+    assert.equal(timer.size, 2);
+
     circuits.stop();
     await settled();
     assert.equal(timer.size, 0);
-    const told = changes.length;
+
+    const changesBefore = changes.length;
     if (end !== undefined) store[end]();
     await timer.advanceMs(10_000);
-    assert.deepEqual([timer.size, changes.length], [0, told]);
+    assert.equal(timer.size, 0);
+    assert.equal(changes.length, changesBefore);
   }
 });
 
 test("a call that opens a circuit after stop() starts no probes", () => {
   const { circuits, open, timer } = createTestCircuits({ cluster: true });
   circuits.stop();
+
   assert.equal(open("a").state, "closed");
   assert.equal(timer.size, 0);
 });
 
-/** Opens circuits to this many nodes, with names of one letter. */
-function fill({ circuits }: ReturnType<typeof createTestCircuits>, count: number, from = 0) {
+/** Returns the circuits of this many nodes, and creates those that are missing. Each node's name is one letter. */
+function routeToNodes(
+  { circuits }: ReturnType<typeof createTestCircuits>,
+  count: number,
+  from = 0,
+) {
   const keys = Array.from({ length: count }, (_, index) => String.fromCharCode(256 + from + index));
   return keys.map((key) => circuits.route(policy, key));
 }
 
 test("trap 8: of 10,000 circuits, the closed ones are dropped and stopped", () => {
-  const one = createTestCircuits({ cluster: true });
-  const circuit = one.circuits.route(policy, "a");
-  const open = one.open("b");
-  const all = fill(one, 9_998);
-  assert.equal(fill(one, 1)[0], all[0], "there is room for them");
-  one.circuits.route(policy, "c");
-  assert.notEqual(fill(one, 1)[0], all[0]);
-  assert.notEqual(one.circuits.route(policy, "a"), circuit);
-  assert.equal(one.circuits.route(policy, "b"), open, "which is still probed");
-  for (let time = 0; time < 9; time += 1) circuit.countFailure(circuit.generation, "late");
-  assert.equal(one.timer.size, 1, "one that nobody knows any more probes nothing");
+  const cluster = createTestCircuits({ cluster: true });
+  const { circuits, timer } = cluster;
+  const closed = circuits.route(policy, "a");
+  const open = cluster.open("b");
+  const others = routeToNodes(cluster, MAX_CIRCUITS - 2);
+  assert.equal(routeToNodes(cluster, 1)[0], others[0], "there is room for them");
+
+  circuits.route(policy, "c");
+  assert.notEqual(routeToNodes(cluster, 1)[0], others[0]);
+  assert.notEqual(circuits.route(policy, "a"), closed);
+  assert.equal(circuits.route(policy, "b"), open, "the open circuit is kept");
+
+  for (let time = 0; time < 9; time += 1) closed.countFailure(closed.generation, "late");
+  assert.equal(timer.size, 1, "a dropped circuit starts no probes");
 });
 
 test("trap 8: if all of 10,000 circuits are open, the oldest is dropped and no longer probed", () => {
-  const one = createTestCircuits({ cluster: true });
-  const all = fill(one, 10_000);
+  const cluster = createTestCircuits({ cluster: true });
+  const all = routeToNodes(cluster, MAX_CIRCUITS);
   for (const circuit of all) {
-    for (let time = 0; time < 5; time += 1) circuit.countFailure(circuit.generation, "gone");
+    for (let time = 0; time < FAILURES_TO_OPEN; time += 1)
+      circuit.countFailure(circuit.generation, "gone");
   }
-  assert.equal(one.timer.size, 10_000);
-  fill(one, 5, 10_000);
-  assert.equal(one.timer.size, 9_999, "the four others are closed and make room for each other");
-  assert.equal(fill(one, 1, 1)[0], all[1]);
+  assert.equal(cluster.timer.size, MAX_CIRCUITS);
+
+  // Only the first new circuit displaces an open one. The four others are closed, and make room for each other.
+  routeToNodes(cluster, 5, MAX_CIRCUITS);
+  assert.equal(cluster.timer.size, MAX_CIRCUITS - 1);
+  assert.equal(routeToNodes(cluster, 1, 1)[0], all[1]);
 });

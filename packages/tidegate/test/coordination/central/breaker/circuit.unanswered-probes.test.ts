@@ -12,6 +12,8 @@ import { createManualTimer } from "../../../support/manual-timer.ts";
 
 const policy = createPolicy("api", { limits: [tokenBucket({ capacity: 1, refill: "1/s" })] });
 
+const MAX_UNANSWERED_PROBES = 8;
+
 /** Creates an open circuit to a store with this ping. */
 function createOpenCircuit(ping: () => void | Promise<void>) {
   const clock = createManualClock();
@@ -28,27 +30,32 @@ function createOpenCircuit(ping: () => void | Promise<void>) {
     scheduler: { afterTick: (work) => void timer.after(0, work) },
     random: { next: () => 1 },
   });
+
   const circuit = circuits.route(policy, "a");
   for (let call = 0; call < 5; call += 1) circuit.countFailure(circuit.generation, "down");
   return { circuits, circuit, timer };
 }
 
 test("unanswered probes are few, and probing restarts when they are answered", async () => {
-  const kept: (() => void)[] = [];
+  const unanswered: (() => void)[] = [];
   let sent = 0;
   let isBack = false;
   const { circuits, circuit, timer } = createOpenCircuit(() => {
     sent += 1;
-    return isBack ? Promise.resolve() : new Promise<void>((resolve) => kept.push(resolve));
+    return isBack ? Promise.resolve() : new Promise<void>((resolve) => unanswered.push(resolve));
   });
+
   await timer.advanceMs(10_000);
-  assert.equal(sent, 8);
+  assert.equal(sent, MAX_UNANSWERED_PROBES);
+
   await timer.advanceMs(3_590_000);
-  assert.ok(sent > 8 && sent <= 8 + 120, `two a minute: ${sent}`);
+  const extra = sent - MAX_UNANSWERED_PROBES;
+  assert.ok(extra > 0 && extra <= 120, `two a minute for the rest of the hour: ${extra}`);
   assert.equal(circuit.state, "open");
+
   isBack = true;
   const before = sent;
-  for (const resolve of kept) resolve();
+  for (const resolve of unanswered) resolve();
   await timer.advanceMs(500);
   assert.equal(sent, before + 1);
   assert.equal(circuit.state, "closed");
@@ -60,8 +67,10 @@ test("if probes are neither answered nor rejected, a recovered store is detected
   const { circuits, circuit, timer } = createOpenCircuit(() => {
     return isBack ? undefined : new Promise<void>(() => {});
   });
+
   await timer.advanceMs(3_600_000);
   assert.equal(circuit.state, "open");
+
   isBack = true;
   await timer.advanceMs(30_000);
   assert.equal(circuit.state, "closed");
@@ -73,8 +82,11 @@ test("a ping that throws is a failed probe", async () => {
   const { circuits, circuit, timer } = createOpenCircuit(() => {
     if (!isBack) throw new Error("not connected");
   });
+
   await timer.advanceMs(60_000);
-  assert.deepEqual([circuit.state, circuit.reason], ["open", "not connected"]);
+  assert.equal(circuit.state, "open");
+  assert.equal(circuit.reason, "not connected");
+
   isBack = true;
   await timer.advanceMs(500);
   assert.equal(circuit.state, "closed");

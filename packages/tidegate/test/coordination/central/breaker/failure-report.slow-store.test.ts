@@ -20,17 +20,19 @@ async function askSlowly({ limiter, store, timer }: GuardedLimiter, times: numbe
 }
 
 test("a store that is always slower than the timeout causes one warning, with the remedy", async () => {
-  const one = createGuardedLimiter(POLICIES);
-  await askSlowly(one, 20);
+  const guarded = createGuardedLimiter(POLICIES);
+
+  await askSlowly(guarded, 20);
+
   assert.deepEqual(
-    one.warnings.map(({ code }) => code),
+    guarded.warnings.map(({ code }) => code),
     ["TIDEGATE_STORE_SLOW"],
   );
   assert.match(
-    one.warnings[0]!.message,
+    guarded.warnings[0]!.message,
     /answered after 60 ms\. The timeout is 50 ms, .* set the policy's timeout to "120ms"/,
   );
-  await one.limiter.close();
+  await guarded.limiter.close();
 });
 
 test("calls that a client has queued during an outage cause no warning", async () => {
@@ -41,9 +43,11 @@ test("calls that a client has queued during an outage cause no warning", async (
     await timer.advanceMs(60);
     await asked;
   }
+
   store.thaw();
   store.set("up");
   await timer.advanceMs(1_000);
+
   assert.equal((await limiter.check(request)).source, "store");
   assert.deepEqual(warnings, []);
   await limiter.close();
@@ -53,11 +57,14 @@ test("trap 24: a probe that ends after its timeout names the reason", async () =
   const { store, timer, changes, goDown, limiter } = createGuardedLimiter(POLICIES);
   const lastReason = () => changes.findLast(({ state }) => state === "open")!.reason;
   await goDown();
+
   store.set("hung");
+  // The first probe is sent after 50 ms, and answered 60 ms later.
   await timer.advanceMs(110);
   store.thaw();
   await timer.advanceMs(200);
   assert.equal(lastReason(), "an answer after 60 ms, and the timeout is 50 ms");
+
   store.lose();
   await timer.advanceMs(200);
   assert.equal(lastReason(), "Redis gave no answer: test");
@@ -65,28 +72,30 @@ test("trap 24: a probe that ends after its timeout names the reason", async () =
   await limiter.close();
 });
 
-for (const [name, answersInTime, codes] of [
-  ["single late answers cause no warning", 19, []],
-  [
-    "a third of late answers causes one warning, though the store is not down",
-    2,
-    ["TIDEGATE_STORE_SLOW"],
-  ],
-] as const) {
+for (const { name, answersInTime, codes } of [
+  { name: "single late answers cause no warning", answersInTime: 19, codes: [] },
+  {
+    name: "a third of late answers causes one warning, though the store is not down",
+    answersInTime: 2,
+    codes: ["TIDEGATE_STORE_SLOW"],
+  },
+]) {
   test(name, async () => {
-    const one = createGuardedLimiter(POLICIES);
+    const guarded = createGuardedLimiter(POLICIES);
+
     for (let time = 0; time < 10; time += 1) {
-      await askSlowly(one, 1);
-      one.store.set("up");
+      await askSlowly(guarded, 1);
+      guarded.store.set("up");
       for (let good = 0; good < answersInTime; good += 1) {
-        assert.equal((await one.limiter.check(request)).source, "store");
-        await one.timer.advanceMs(0);
+        assert.equal((await guarded.limiter.check(request)).source, "store");
+        await guarded.timer.advanceMs(0);
       }
     }
+
     assert.deepEqual(
-      one.warnings.map(({ code }) => code),
+      guarded.warnings.map(({ code }) => code),
       codes,
     );
-    await one.limiter.close();
+    await guarded.limiter.close();
   });
 }

@@ -14,15 +14,16 @@ const policies = {
   hybrid: { limits, coordination: "hybrid", timeout: 50 },
 } as const;
 
-for (const [policy, source, allowed] of [
-  ["allow", "fail-open", true],
-  ["local", "fallback", true],
-  ["deny", "fail-closed", false],
-  ["shadow", "fail-open", true],
-] as const) {
+for (const { policy, source, allowed } of [
+  { policy: "allow", source: "fail-open", allowed: true },
+  { policy: "local", source: "fallback", allowed: true },
+  { policy: "deny", source: "fail-closed", allowed: false },
+  { policy: "shadow", source: "fail-open", allowed: true },
+]) {
   test(`a request with a part in memory and a part "${policy}" on a dead store is ${source}`, async () => {
     const { limiter, goDown } = createGuardedLimiter(policies);
     await goDown();
+
     const ways = {
       together: (key: string) =>
         limiter.check([policy, "own"].map((one) => ({ policy: one, key }))),
@@ -31,12 +32,14 @@ for (const [policy, source, allowed] of [
     };
     for (const [key, ask] of Object.entries(ways)) {
       const first = (await ask(key))!;
-      assert.deepEqual([first.allowed, first.source], [allowed, source], key);
+      assert.partialDeepStrictEqual(first, { allowed, source }, key);
+
+      // Uses up the limit of 100 in memory.
       await limiter.check({ policy: "own", key, cost: allowed ? 99 : 100 });
       const denied = (await ask(key))!;
       // A shadow policy goes last, so the denial does not need its store.
       const deniedBy = policy === "shadow" ? "local" : source;
-      assert.deepEqual([denied.allowed, denied.source], [false, deniedBy], `${key}, denied`);
+      assert.partialDeepStrictEqual(denied, { allowed: false, source: deniedBy }, `${key}, denied`);
       assert.equal(denialProblem(denied).status, policy === "deny" ? 503 : 429);
     }
     await limiter.close();
@@ -46,13 +49,16 @@ for (const [policy, source, allowed] of [
 for (const policy of ["opener", "hybrid"]) {
   test(`the error that arrives after the timeout is the reason in the log: ${policy}`, async () => {
     const { limiter, store, timer, warnings, changes } = createGuardedLimiter(policies);
+
     store.set("hung");
     const asked = limiter.check({ policy, key: "k" });
     await timer.advanceMs(100);
     assert.equal((await asked).source, "fail-open");
+
     store.lose();
     store.set("up");
     await timer.advanceMs(1_500);
+
     assert.deepEqual(changes, []);
     assert.deepEqual(
       warnings.map(({ code }) => code),
@@ -65,6 +71,7 @@ for (const policy of ["opener", "hybrid"]) {
 
 test("failures are reported every ten seconds at most, and the last ones on close", async () => {
   const { limiter, store, timer, warnings } = createGuardedLimiter(policies);
+
   for (let second = 0; second < 15; second += 1) {
     for (const mode of ["down", "up", "up", "up"] as const) {
       store.set(mode);
@@ -73,17 +80,19 @@ test("failures are reported every ten seconds at most, and the last ones on clos
     }
   }
   await limiter.close();
-  assert.deepEqual(
-    warnings.map(({ message }) => Number.parseInt(message, 10)),
-    [2, 10, 3],
-  );
+
+  // Each warning begins with its number of failures.
+  const failures = warnings.map(({ message }) => Number.parseInt(message, 10));
+  assert.deepEqual(failures, [2, 10, 3]);
 });
 
 test("failures that open the circuit are reported by the circuit alone", async () => {
   const { limiter, timer, warnings, goDown, comeBack } = createGuardedLimiter(policies);
+
   await goDown();
   await comeBack();
   await timer.advanceMs(20_000);
   await limiter.close();
+
   assert.deepEqual(warnings, []);
 });

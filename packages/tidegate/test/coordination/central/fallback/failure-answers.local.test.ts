@@ -8,14 +8,15 @@ import { brief, createGuardedLimiter, limits, POLICIES } from "../guarded-limite
 
 const ada = { policy: "api", key: "ada" };
 
-function open(options: Partial<PolicyOptions>) {
+function createNode(options: Partial<PolicyOptions>) {
   const api = { limits, onStoreFailure: "local", timeout: 50, ...options } as const;
   const node = createGuardedLimiter({ api, opener: POLICIES.opener }, { nodes: 5 });
+  /** Sends twelve checks, which is more than the limit, and returns how many were allowed. */
   async function countAllowed() {
     let allowed = 0;
     for (let time = 0; time < 12; time += 1) {
-      const decision = node.limiter.check(ada);
-      if ((await decision).allowed) allowed += 1;
+      const decision = await node.limiter.check(ada);
+      if (decision.allowed) allowed += 1;
     }
     return allowed;
   }
@@ -24,53 +25,65 @@ function open(options: Partial<PolicyOptions>) {
 
 for (const coordination of ["central", "hybrid"] as const) {
   test(`${coordination}: a node has the whole limit once for all outages`, async () => {
-    const { limiter, store, timer, goDown, comeBack, countAllowed } = open({ coordination });
+    const { limiter, store, timer, goDown, comeBack, countAllowed } = createNode({ coordination });
     await timer.advanceMs(10_000);
     // Only the nodes of "hybrid" must be counted.
     if (coordination === "central") assert.deepEqual(store.calls, []);
+
     await goDown();
     assert.equal(await countAllowed(), 10);
+
     await comeBack();
     assert.equal((await limiter.check(ada)).allowed, true);
+
     await timer.advanceMs(3_000);
     await goDown();
     assert.equal(await countAllowed(), 0);
   });
 
   test(`${coordination}: refund and reset change this node's count, and not the store's`, async () => {
-    const { limiter, goDown, comeBack, countAllowed } = open({ coordination });
+    const { limiter, goDown, comeBack, countAllowed } = createNode({ coordination });
     assert.equal(await countAllowed(), 10);
+
     await goDown();
     assert.equal(await countAllowed(), 0, "the store's denial holds");
+
     await limiter.reset(ada);
     assert.equal(await countAllowed(), 10);
-    for (const _ of ["first", "retry"])
-      assert.deepEqual(brief(await limiter.refund({ ...ada, cost: 3 }, { id: "r" })), {
-        allowed: true,
-        remaining: 3,
-        retryAfterMs: 0,
-        source: "fallback",
-      });
+
+    for (const attempt of ["first", "retry"]) {
+      const refund = await limiter.refund({ ...ada, cost: 3 }, { id: "r" });
+      assert.deepEqual(
+        brief(refund),
+        { allowed: true, remaining: 3, retryAfterMs: 0, source: "fallback" },
+        attempt,
+      );
+    }
     assert.equal(await countAllowed(), 3);
+
     await assert.rejects(resetInStore(limiter, ada), { code: "STORE_UNAVAILABLE" });
     await comeBack();
     assert.equal(await countAllowed(), 0);
   });
 
   test(`${coordination}: a refund in an outage does not give a denied key a whole new limit`, async () => {
-    const { limiter, goDown, countAllowed } = open({ coordination });
+    const { limiter, goDown, countAllowed } = createNode({ coordination });
     assert.equal(await countAllowed(), 10);
+
     await goDown();
     await limiter.refund(ada);
+
     assert.equal(await countAllowed(), 0);
   });
 }
 
 test("a block that missed the store ends when the store allows the key", async () => {
-  const { limiter, goDown, comeBack, countAllowed } = open({});
+  const { limiter, goDown, comeBack, countAllowed } = createNode({});
+
   await goDown();
   await assert.rejects(limiter.block(ada, "1h"), { code: "STORE_UNAVAILABLE" });
   assert.equal(await countAllowed(), 0);
+
   await comeBack();
   await limiter.check(ada);
   await goDown();
@@ -82,21 +95,26 @@ const tokens = fixedWindow({ name: "tokens", unit: "tokens", limit: 100, window:
 
 for (const own of [[logins], [logins, tokens]]) {
   test(`the block of one outage does not return in the next, but its count stays: ${own.length} units`, async () => {
-    const { limiter, clock, goDown, comeBack, countAllowed } = open({
+    const { limiter, clock, goDown, comeBack, countAllowed } = createNode({
       limits: own,
       blockFor: "1h",
     });
+
     await goDown();
     assert.equal(await countAllowed(), 5);
     assert.equal((await limiter.check(ada)).retryAfterMs, 3_600_000);
+
     await comeBack();
     assert.equal((await limiter.check(ada)).allowed, true);
+
     await goDown();
     assert.equal(await countAllowed(), 0);
+    // comeBack() has taken 500 ms of the minute.
     assert.partialDeepStrictEqual(await limiter.check(ada), {
       limitName: "tries",
       retryAfterMs: 59_500,
     });
+
     clock.advanceMs(59_500);
     assert.equal(await countAllowed(), 5);
     assert.equal((await limiter.check(ada)).retryAfterMs, 3_600_000, "a new excess blocks again");
@@ -104,13 +122,15 @@ for (const own of [[logins], [logins, tokens]]) {
 }
 
 test("the answer to an earlier check ends no block", async () => {
-  const { limiter, store, timer, goDown, countAllowed } = open({});
+  const { limiter, store, timer, goDown, countAllowed } = createNode({});
   store.set("hung");
   const earlier = limiter.check(ada);
   await timer.advanceMs(1);
   const block = limiter.block(ada, "1h");
+
   store.thaw();
   await Promise.all([earlier, block]);
   await goDown();
+
   assert.equal(await countAllowed(), 0);
 });

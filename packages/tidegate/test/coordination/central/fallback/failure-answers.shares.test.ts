@@ -26,12 +26,11 @@ import { createGuardedLimiter } from "../guarded-limiter.ts";
 function maxOf(limit: Limit, units: number, fromUs: number, toUs: number): number {
   switch (limit.algorithm) {
     case "token-bucket":
-    case "leaky-bucket":
-      return (
-        units +
-        Math.floor(((toUs - fromUs) * numbersOf(limit).units) / numbersOf(limit).periodUs) +
-        1
-      );
+    case "leaky-bucket": {
+      const rate = numbersOf(limit);
+      const refilled = Math.floor(((toUs - fromUs) * rate.units) / rate.periodUs);
+      return units + refilled + 1;
+    }
     case "calendar-window": {
       let windows = 1;
       for (let at = fromUs; ; windows += 1) {
@@ -49,13 +48,14 @@ function maxOf(limit: Limit, units: number, fromUs: number, toUs: number): numbe
   }
 }
 
-/** Sends a history to the nodes in turn. Returns all allowed requests together. */
+/** Sends a history to the nodes in turn, from the one after `first`. Returns the units that all of them allowed. */
 function allowedBy(limit: Limit, nodes: number, traffic: readonly Burst[], first: number) {
   const clock = createManualClock(START_US);
   const policy = createPolicy("api", { limits: [limit], onStoreFailure: "share" });
   const answers = Array.from({ length: nodes }, () => {
     return new FailureAnswers(new InMemory({ clock }), clock, () => nodes);
   });
+
   let allowed = 0;
   let asked = first;
   const ask = (cost: number) => {
@@ -65,6 +65,7 @@ function allowedBy(limit: Limit, nodes: number, traffic: readonly Burst[], first
     const permit = policy.hasPermits ? { permit: `p${asked}` } : {};
     if (own.take({ kind: "take", parts, ...permit }, 0).done) allowed += cost;
   };
+
   for (const burst of traffic) {
     clock.setUs(instantOf(burst, limit, clock.now()));
     const cost = costOf(burst, limit);
@@ -108,11 +109,11 @@ test("limiters use the last count of nodes that the store returned, exactly", as
     } as const;
     let passed = 0;
     for (let node = 0; node < nodes; node += 1) {
-      const one = createGuardedLimiter(policies, { nodes });
+      const guarded = createGuardedLimiter(policies, { nodes });
       await settled();
-      await one.goDown("api", "other");
+      await guarded.goDown("api", "other");
       for (let time = 0; time < 30; time += 1) {
-        const { allowed, source } = await one.limiter.check({ policy: "api", key: "k" });
+        const { allowed, source } = await guarded.limiter.check({ policy: "api", key: "k" });
         assert.equal(source, "fallback");
         if (allowed) passed += 1;
       }
@@ -122,35 +123,38 @@ test("limiters use the last count of nodes that the store returned, exactly", as
 });
 
 test("a node that started during the outage has the expected share", async () => {
-  const one = createGuardedLimiter(
+  const guarded = createGuardedLimiter(
     { api: { limits: [fixedWindow({ limit: 23, window: "1h" })], onStoreFailure: "share" } },
     { expectedNodes: 4, mode: "down" },
   );
   await settled();
-  const decision = await one.limiter.check({ policy: "api", key: "k" });
-  assert.deepEqual([decision.limit, decision.remaining], [5, 4]);
+
+  const decision = await guarded.limiter.check({ policy: "api", key: "k" });
+  assert.partialDeepStrictEqual(decision, { limit: 5, remaining: 4 });
 });
 
-/** The rows of docs/failures.md. A step has the number of connected nodes, and how many of them are then cut off. */
+/** The rows of docs/failures.md. In each step, the store reports a number of nodes, and some are then cut off. */
 const OUTAGES = [
-  { name: "one of two nodes", nodes: 2, steps: [[2, 1]], max: 1.5 },
-  { name: "two of three nodes", nodes: 3, steps: [[3, 2]], max: 1 + 2 / 3 },
-  { name: "all nodes", nodes: 3, steps: [[3, 3]], max: 2 },
+  { name: "one of two nodes", nodes: 2, steps: [{ reported: 2, cut: 1 }], max: 1.5 },
+  { name: "two of three nodes", nodes: 3, steps: [{ reported: 3, cut: 2 }], max: 1 + 2 / 3 },
+  { name: "all nodes", nodes: 3, steps: [{ reported: 3, cut: 3 }], max: 2 },
   {
     name: "one node after another",
     nodes: 3,
     steps: [
-      [3, 1],
-      [2, 1],
-      [1, 1],
+      { reported: 3, cut: 1 },
+      { reported: 2, cut: 1 },
+      { reported: 1, cut: 1 },
     ],
     max: 1 + 1 / 3 + 1 / 2 + 1,
   },
 ] as const;
 
+const LIMIT = 60;
+
 for (const { name, nodes, steps, max } of OUTAGES) {
   test(`trap 52: a key gets the limit and one share for each node that is cut off: ${name}`, async () => {
-    const limits = [fixedWindow({ limit: 60, window: "1h" })];
+    const limits = [fixedWindow({ limit: LIMIT, window: "1h" })];
     const policies = { api: { limits, onStoreFailure: "share" } } as const;
     const shared = new InMemory({ clock: createManualClock() });
     const all = Array.from({ length: nodes }, () => createGuardedLimiter(policies, { nodes }));
@@ -161,23 +165,26 @@ for (const { name, nodes, steps, max } of OUTAGES) {
         return shared.check(part);
       };
     }
-    let allowed = 0;
-    const flood = async () => {
-      for (let time = 0; time < 70 * nodes; time += 1)
-        if ((await all[time % nodes]!.limiter.check({ policy: "api", key: "k" })).allowed)
-          allowed += 1;
-    };
+
     // Exactly the limit: a node would remember a denial of the store.
-    for (; allowed < 60; allowed += 1) await all[0]!.limiter.check({ policy: "api", key: "k" });
+    const request = { policy: "api", key: "k" };
+    for (let time = 0; time < LIMIT; time += 1) await all[0]!.limiter.check(request);
+
     const connected = [...all];
-    for (const [reported, cut] of steps) {
-      for (const one of connected) {
-        one.store.nodes = reported;
-        for (let second = 0; second < 10; second += 1) await one.timer.advanceMs(1_000);
+    for (const { reported, cut } of steps) {
+      for (const guarded of connected) {
+        guarded.store.nodes = reported;
+        for (let second = 0; second < 10; second += 1) await guarded.timer.advanceMs(1_000);
       }
-      for (const one of connected.splice(0, cut)) await one.goDown("api", "other");
+      for (const guarded of connected.splice(0, cut)) await guarded.goDown("api", "other");
     }
-    await flood();
-    assert.equal(allowed, Math.round(60 * max));
+
+    let allowed = LIMIT;
+    for (let time = 0; time < 70 * nodes; time += 1) {
+      const decision = await all[time % nodes]!.limiter.check(request);
+      if (decision.allowed) allowed += 1;
+    }
+
+    assert.equal(allowed, Math.round(LIMIT * max));
   });
 }

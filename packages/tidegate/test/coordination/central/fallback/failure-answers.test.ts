@@ -20,6 +20,11 @@ import { hardLimit } from "../../../support/any-limit.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";
 import { numbersOf } from "../../../support/numbers-of.ts";
 
+/** The time until the next probe of the store. */
+const PROBE_MS = 300;
+/** Longer than any of these tests needs a record or a receipt. */
+const TTL_US = 1e9;
+
 const limits = [fixedWindow({ limit: 10, window: "1h" })];
 const policyOf = (
   onStoreFailure: OnStoreFailure,
@@ -45,13 +50,9 @@ const brief = ({ allowed, remaining, retryAfterMs, source, shadow }: Decision) =
 test("fail-open allows with the numbers of an unused key, but never a cost above the limit", () => {
   const { answers } = createAnswers();
   const allow = policyOf("allow");
-  for (const consume of [true, false]) {
+  for (const kind of ["check", "peek"] as const) {
     for (const cost of [0, 1, 10]) {
-      const decision = answers.decide(
-        consume ? "check" : "peek",
-        { policy: allow, key: "k", cost },
-        300,
-      );
+      const decision = answers.decide(kind, { policy: allow, key: "k", cost }, PROBE_MS);
       assert.deepEqual(decision, {
         allowed: true,
         policy: "api",
@@ -68,11 +69,8 @@ test("fail-open allows with the numbers of an unused key, but never a cost above
         source: "fail-open",
       });
     }
-    const never = answers.decide(
-      consume ? "check" : "peek",
-      { policy: allow, key: "k", cost: 11 },
-      300,
-    );
+
+    const never = answers.decide(kind, { policy: allow, key: "k", cost: 11 }, PROBE_MS);
     assert.deepEqual(brief(never), {
       allowed: false,
       remaining: 10,
@@ -88,10 +86,11 @@ test("deny denies until the next probe, or 1,000 ms if that is unknown; a cost o
   const deny = policyOf("deny");
   const ask = (cost: number, retryMs: number) =>
     brief(answers.decide("check", { policy: deny, key: "k", cost }, retryMs));
-  assert.deepEqual(ask(1, 300), {
+
+  assert.deepEqual(ask(1, PROBE_MS), {
     allowed: false,
     remaining: 0,
-    retryAfterMs: 300,
+    retryAfterMs: PROBE_MS,
     source: "fail-closed",
     shadow: false,
   });
@@ -102,14 +101,14 @@ test("deny denies until the next probe, or 1,000 ms if that is unknown; a cost o
     source: "fail-closed",
     shadow: false,
   });
-  assert.deepEqual(ask(11, 300), {
+  assert.deepEqual(ask(11, PROBE_MS), {
     allowed: false,
     remaining: 0,
     retryAfterMs: null,
     source: "fail-closed",
     shadow: false,
   });
-  assert.deepEqual(ask(0, 300), {
+  assert.deepEqual(ask(0, PROBE_MS), {
     allowed: true,
     remaining: 0,
     retryAfterMs: 0,
@@ -121,12 +120,11 @@ test("deny denies until the next probe, or 1,000 ms if that is unknown; a cost o
 test("share decides by this node's share: a check takes units, a peek does not", () => {
   const { answers } = createAnswers(2);
   const share = policyOf("share");
-  const ask = (cost: number, consume = true) => {
-    return brief(
-      answers.decide(consume ? "check" : "peek", { policy: share, key: "k", cost }, 300),
-    );
+  const ask = (cost: number, kind: "check" | "peek" = "check") => {
+    return brief(answers.decide(kind, { policy: share, key: "k", cost }, PROBE_MS));
   };
-  assert.deepEqual(ask(4, false), {
+
+  assert.deepEqual(ask(4, "peek"), {
     allowed: true,
     remaining: 5,
     retryAfterMs: 0,
@@ -159,26 +157,19 @@ test("share decides by this node's share: a check takes units, a peek does not",
 test("a cost above the whole limit is never allowed, whatever onStoreFailure says", () => {
   const { answers } = createAnswers(2);
   for (const onStoreFailure of ["allow", "deny", "local", "share"] as const) {
-    const decision = answers.decide(
-      "check",
-      { policy: policyOf(onStoreFailure), key: "k", cost: 11 },
-      300,
-    );
-    assert.deepEqual([decision.allowed, decision.retryAfterMs], [false, null], onStoreFailure);
+    const policy = policyOf(onStoreFailure);
+    const decision = answers.decide("check", { policy, key: "k", cost: 11 }, PROBE_MS);
+    assert.partialDeepStrictEqual(decision, { allowed: false, retryAfterMs: null }, onStoreFailure);
   }
 });
 
-test("a shadow policy allows and reports its decision; a soft limit denies nothing", () => {
+test("a shadow policy allows and reports its decision", () => {
   const { answers } = createAnswers(2);
   const shadow = (onStoreFailure: OnStoreFailure, cost: number) => {
-    return brief(
-      answers.decide(
-        "check",
-        { policy: policyOf(onStoreFailure, { shadow: true }), key: "k", cost },
-        300,
-      ),
-    );
+    const policy = policyOf(onStoreFailure, { shadow: true });
+    return brief(answers.decide("check", { policy, key: "k", cost }, PROBE_MS));
   };
+
   assert.deepEqual(shadow("allow", 1), {
     allowed: true,
     remaining: 10,
@@ -207,12 +198,19 @@ test("a shadow policy allows and reports its decision; a soft limit denies nothi
     source: "fallback",
     shadow: true,
   });
+});
+
+test("a soft limit denies nothing, unless onStoreFailure is deny", () => {
+  const { answers } = createAnswers(2);
   const soft = [fixedWindow({ limit: 10, window: "1h", soft: true })];
-  const softly = (onStoreFailure: OnStoreFailure) => {
+  const allowsExcess = (onStoreFailure: OnStoreFailure) => {
     const policy = policyOf(onStoreFailure, { limits: soft });
-    return brief(answers.decide("check", { policy, key: "soft", cost: 11 }, 300)).allowed;
+    return answers.decide("check", { policy, key: "soft", cost: 11 }, PROBE_MS).allowed;
   };
-  assert.deepEqual([softly("allow"), softly("share"), softly("deny")], [true, true, false]);
+
+  assert.equal(allowsExcess("allow"), true);
+  assert.equal(allowsExcess("share"), true);
+  assert.equal(allowsExcess("deny"), false);
 });
 
 test("the decision names the limit that can never allow the cost", () => {
@@ -222,10 +220,11 @@ test("the decision names the limit that can never allow the cost", () => {
     tokenBucket({ capacity: 20, refill: "1/s", name: "bucket" }),
     fixedWindow({ limit: 5, window: "1s", name: "soft", soft: true }),
   ];
+
   for (const onStoreFailure of ["allow", "deny"] as const) {
     const policy = policyOf(onStoreFailure, { limits: several });
-    const never = answers.decide("check", { policy, key: "k", cost: 21 }, 300);
-    assert.deepEqual([never.limitName, never.limit, never.retryAfterMs], ["bucket", 20, null]);
+    const never = answers.decide("check", { policy, key: "k", cost: 21 }, PROBE_MS);
+    assert.partialDeepStrictEqual(never, { limitName: "bucket", limit: 20, retryAfterMs: null });
   }
 });
 
@@ -235,17 +234,14 @@ test("fail-open allows up to the limits and denies nothing, for any limits", asy
     fc.property(
       fc.array(hardLimit, { minLength: 1, maxLength: 4 }).map(nameTwins),
       fc.boolean(),
-      (many, more) => {
+      (many, isExcess) => {
         const min = Math.min(...many.map(numbersOf).map(({ limit }) => limit));
         for (const onStoreFailure of ["allow", "deny"] as const) {
           const policy = policyOf(onStoreFailure, { limits: many });
-          const decision = answers.decide(
-            "check",
-            { policy, key: "k", cost: min + (more ? 1 : 0) },
-            300,
-          );
-          assert.equal(decision.allowed, onStoreFailure === "allow" && !more);
-          if (more) assert.equal(decision.retryAfterMs, null);
+          const cost = isExcess ? min + 1 : min;
+          const decision = answers.decide("check", { policy, key: "k", cost }, PROBE_MS);
+          assert.equal(decision.allowed, onStoreFailure === "allow" && !isExcess);
+          if (isExcess) assert.equal(decision.retryAfterMs, null);
         }
       },
     ),
@@ -259,7 +255,8 @@ const part = (onStoreFailure: OnStoreFailure, cost: number, key = "k") => {
 test("in a combined request, uncounted policies take no units, and the others take them in memory", () => {
   const { answers } = createAnswers(2);
   const parts = [part("allow", 1), part("share", 4), part("allow", 1, "l")];
-  const outcome = answers.take({ kind: "take", parts }, 300);
+
+  const outcome = answers.take({ kind: "take", parts }, PROBE_MS);
   assert.deepEqual(brief(outcome.decision), {
     allowed: true,
     remaining: 1,
@@ -267,28 +264,34 @@ test("in a combined request, uncounted policies take no units, and the others ta
     source: "fallback",
     shadow: false,
   });
-  assert.deepEqual(
-    [outcome.done, outcome.receipts.map((receipt) => receipt !== undefined)],
-    [true, [false, true, false]],
-  );
-  const allowed = answers.take({ kind: "take", parts: [parts[0]!, parts[2]!] }, 300);
-  assert.deepEqual([allowed.done, allowed.decision.source], [true, "fail-open"]);
+  assert.equal(outcome.done, true);
+  const hasReceipt = outcome.receipts.map((receipt) => receipt !== undefined);
+  assert.deepEqual(hasReceipt, [false, true, false]);
+
+  const allowed = answers.take({ kind: "take", parts: [parts[0]!, parts[2]!] }, PROBE_MS);
+  assert.equal(allowed.done, true);
+  assert.equal(allowed.decision.source, "fail-open");
 });
 
 test("in a combined request, one denial takes nothing", () => {
   const { answers } = createAnswers(2);
   const share = part("share", 4);
-  const denied = answers.take({ kind: "take", parts: [share, part("deny", 1)] }, 300);
+
+  const denied = answers.take({ kind: "take", parts: [share, part("deny", 1)] }, PROBE_MS);
   assert.deepEqual(brief(denied.decision), {
     allowed: false,
     remaining: 0,
-    retryAfterMs: 300,
+    retryAfterMs: PROBE_MS,
     source: "fail-closed",
     shadow: false,
   });
-  assert.deepEqual([denied.done, denied.receipts], [false, [undefined, undefined]]);
-  const beyond = answers.take({ kind: "take", parts: [share, part("share", 11, "l")] }, 300);
-  assert.deepEqual([beyond.decision.allowed, beyond.done], [false, false]);
+  assert.equal(denied.done, false);
+  assert.deepEqual(denied.receipts, [undefined, undefined]);
+
+  const beyond = answers.take({ kind: "take", parts: [share, part("share", 11, "l")] }, PROBE_MS);
+  assert.equal(beyond.decision.allowed, false);
+  assert.equal(beyond.done, false);
+
   const { remaining } = answers.decide("peek", { policy: share.policy, key: "k", cost: 0 }, 0);
   assert.equal(remaining, 5);
 });
@@ -296,8 +299,9 @@ test("in a combined request, one denial takes nothing", () => {
 test("if several policies deny, the longest wait is returned, and never before all others", () => {
   const { answers } = createAnswers(2);
   const parts = [part("deny", 1), part("allow", 11), part("deny", 1, "l")];
+
   for (const order of [parts, parts.toReversed()]) {
-    const { decision } = answers.take({ kind: "take", parts: order }, 300);
+    const { decision } = answers.take({ kind: "take", parts: order }, PROBE_MS);
     assert.deepEqual(brief(decision), {
       allowed: false,
       remaining: 10,
@@ -308,34 +312,44 @@ test("if several policies deny, the longest wait is returned, and never before a
   }
 });
 
-test("units taken in memory are refunded, settled, released and extended there, and no others", () => {
+test("units taken in memory are refunded and settled there, and no others", () => {
   const { answers } = createAnswers(2);
   const share = part("share", 4);
   const take = { kind: "take", parts: [share] } as const;
-  const taken = answers.take({ ...take, receiptUs: 1e9 }, 300);
+  const taken = answers.take({ ...take, receiptUs: TTL_US }, PROBE_MS);
   const give = { kind: "give", part: share, takenAt: taken.at } as const;
+
   const given = answers.tryChangeOwnUnits({
     ...give,
     receipt: structuredClone(taken.receipts[0]!),
   });
-  assert.deepEqual([given?.done, given?.decision.source], [true, "fallback"]);
+  assert.equal(given?.done, true);
+  assert.equal(given?.decision.source, "fallback");
+
   assert.equal(answers.tryChangeOwnUnits(give), undefined, "a refund is of what the store took");
   const { isFallback: _, ...ofStore } = taken.receipts[0]!;
   assert.equal(answers.tryChangeOwnUnits({ ...give, receipt: ofStore }), undefined);
-  answers.take({ ...take, record: { id: "r", ttlUs: 1e9 }, receiptUs: 1e9 }, 300);
+
+  answers.take({ ...take, record: { id: "r", ttlUs: TTL_US }, receiptUs: TTL_US }, PROBE_MS);
   const settled = answers.tryChangeOwnUnits({
     kind: "settle",
     parts: [{ ...share, used: 1 }],
     id: "r",
   });
-  assert.deepEqual([settled?.done, settled?.decision.remaining], [true, 4]);
+  assert.equal(settled?.done, true);
+  assert.equal(settled?.decision.remaining, 4);
   assert.equal(
     answers.tryChangeOwnUnits({ kind: "settle", parts: [share], id: "unknown" }),
     undefined,
   );
+});
+
+test("permits taken in memory are extended and released there, and no others", () => {
+  const { answers } = createAnswers(2);
   const job = policyOf("share", { limits: [concurrency({ limit: 2, ttl: "1m" })] }, "job");
   const held = { policy: job, key: "k", cost: 1 };
-  answers.take({ kind: "take", parts: [held], permit: "p" }, 300);
+  answers.take({ kind: "take", parts: [held], permit: "p" }, PROBE_MS);
+
   assert.equal(answers.tryChangeOwnUnits({ kind: "extend", parts: [held], id: "p" })?.done, true);
   assert.equal(answers.tryChangeOwnUnits({ kind: "settle", parts: [held], id: "q" }), undefined);
   assert.equal(answers.tryChangeOwnUnits({ kind: "settle", parts: [held], id: "p" })?.done, true);
@@ -346,7 +360,8 @@ test("policies that do not count in memory leave later calls to the store", () =
   const { answers } = createAnswers();
   for (const onStoreFailure of ["allow", "deny"] as const) {
     const one = part(onStoreFailure, 1);
-    answers.take({ kind: "take", parts: [one], record: { id: "r", ttlUs: 1e9 } }, 300);
+    answers.take({ kind: "take", parts: [one], record: { id: "r", ttlUs: TTL_US } }, PROBE_MS);
+
     assert.equal(answers.tryChangeOwnUnits({ kind: "settle", parts: [one], id: "r" }), undefined);
     assert.equal(answers.tryChangeOwnUnits({ kind: "settle", parts: [one], id: "p" }), undefined);
     assert.equal(answers.tryChangeOwnUnits({ kind: "give", part: one, takenAt: 1 }), undefined);
@@ -356,9 +371,10 @@ test("policies that do not count in memory leave later calls to the store", () =
 test("an id is answered once in memory, and rejected with other costs", () => {
   const { answers } = createAnswers(2);
   const take = (cost: number) => {
-    const record = { id: "r", ttlUs: 1e9 };
-    return answers.take({ kind: "take", parts: [part("share", cost)], record }, 300);
+    const record = { id: "r", ttlUs: TTL_US };
+    return answers.take({ kind: "take", parts: [part("share", cost)], record }, PROBE_MS);
   };
+
   assert.equal(take(4).decision.remaining, 1);
   assert.equal(take(4).decision.remaining, 1);
   assert.throws(() => take(3), { code: "INVALID_REQUEST", field: "id" });
@@ -367,12 +383,19 @@ test("an id is answered once in memory, and rejected with other costs", () => {
 test("the share follows the number of nodes during an outage, and taken units stay taken", () => {
   const { answers, live } = createAnswers(1);
   const share = policyOf("share");
-  const ask = (cost: number) => answers.decide("check", { policy: share, key: "k", cost }, 300);
+  const ask = (cost: number) =>
+    answers.decide("check", { policy: share, key: "k", cost }, PROBE_MS);
   assert.equal(ask(4).remaining, 6);
+
   live.nodes = 2;
-  assert.deepEqual([ask(0).limit, ask(0).remaining, ask(2).allowed], [5, 1, false]);
+  assert.equal(ask(0).limit, 5);
+  assert.equal(ask(0).remaining, 1);
+  assert.equal(ask(2).allowed, false);
+
   live.nodes = 5;
-  assert.deepEqual([ask(0).remaining, ask(1).allowed], [0, false]);
+  assert.equal(ask(0).remaining, 0);
+  assert.equal(ask(1).allowed, false);
+
   live.nodes = 1;
   assert.equal(ask(6).allowed, true);
 });
@@ -380,7 +403,12 @@ test("the share follows the number of nodes during an outage, and taken units st
 test("reset clears a key in memory", () => {
   const { answers } = createAnswers(2);
   const share = policyOf("share");
-  answers.decide("check", { policy: share, key: "k", cost: 5 }, 300);
+  answers.decide("check", { policy: share, key: "k", cost: 5 }, PROBE_MS);
+
   answers.mirror({ kind: "reset", part: { policy: share, key: "k", cost: 0 } });
-  assert.equal(answers.decide("check", { policy: share, key: "k", cost: 5 }, 300).allowed, true);
+
+  assert.equal(
+    answers.decide("check", { policy: share, key: "k", cost: 5 }, PROBE_MS).allowed,
+    true,
+  );
 });

@@ -29,7 +29,11 @@ function start(expected: number) {
   return { world, nodes, count: nodes.join("api", expected, () => world.isDown) };
 }
 
-async function hear(world: { answer: number | Error }, answers: readonly (number | Error)[]) {
+/** Lets the store answer the announcements with these counts or errors, one each second. */
+async function answerInTurn(
+  world: { answer: number | Error },
+  answers: readonly (number | Error)[],
+) {
   for (const answer of answers) {
     world.answer = answer;
     await timer.advanceMs(1_000);
@@ -41,11 +45,14 @@ test("a higher count applies at once, a lower one after a node would have expire
   world.answer = 3;
   await timer.advanceMs(0);
   assert.equal(count.value, 3);
-  await hear(world, [1, 1, 2, 1, 1, 1]);
+
+  await answerInTurn(world, [1, 1, 2, 1, 1, 1]);
   assert.equal(count.value, 3);
-  await hear(world, [1]);
-  assert.equal(count.value, 2, "the most that were heard of meanwhile");
-  await hear(world, [1, 1, 1, 1, 1, 1, 1]);
+
+  await answerInTurn(world, [1]);
+  assert.equal(count.value, 2, "the highest count that was reported meanwhile");
+
+  await answerInTurn(world, [1, 1, 1, 1, 1, 1, 1]);
   assert.equal(count.value, 1);
   nodes.leave("api", () => world.isDown);
 });
@@ -54,17 +61,20 @@ test("the first node to reach a recovered store does not assume that it is alone
   const { world, nodes, count } = start(1);
   world.answer = 5;
   await timer.advanceMs(0);
+
   world.isDown = true;
   await timer.advanceMs(60_000);
   world.isDown = false;
-  await hear(world, [1, 2, 2]);
+  await answerInTurn(world, [1, 2, 2]);
   assert.equal(count.value, 5);
+
   // The store flaps: counts from before the gap say nothing about nodes that are still to return.
   for (let round = 0; round < 5; round += 1) {
-    await hear(world, [new Error("down"), 1, 1, 2]);
+    await answerInTurn(world, [new Error("down"), 1, 1, 2]);
     assert.equal(count.value, 5);
   }
-  await hear(world, [5, 1, 1]);
+
+  await answerInTurn(world, [5, 1, 1]);
   assert.equal(count.value, 5);
   nodes.leave("api", () => world.isDown);
 });
@@ -74,7 +84,8 @@ test("after an outage expectedNodes applies until the others have had time to re
   world.answer = 1;
   await timer.advanceMs(0);
   assert.equal(count.value, 4);
-  await hear(world, [1, 1, 1, 1, 1, 1]);
+
+  await answerInTurn(world, [1, 1, 1, 1, 1, 1]);
   assert.equal(count.value, 1);
   nodes.leave("api", () => world.isDown);
 });

@@ -8,6 +8,10 @@ import { createFaultyStore } from "../../../support/faulty-store.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../../support/manual-timer.ts";
 
+/** How long the store counts a node after its announcement. */
+const TTL_MS = 5_000;
+
+/** With `random` at 0, the node announces itself every 750 ms. */
 function createTestNodes({ random = 0, expected = 4 } = {}) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
@@ -21,6 +25,7 @@ function createTestNodes({ random = 0, expected = 4 } = {}) {
     member: { id: "me", policies: new Map() },
     random: { next: () => random },
   });
+
   const isDown = () => state.down;
   let count: NodeCount | undefined;
   const calls = {
@@ -39,24 +44,29 @@ function createTestNodes({ random = 0, expected = 4 } = {}) {
 test("returns the expected count, and then the store's", async () => {
   const { nodes, timer, store } = createTestNodes();
   store.nodes = 7;
+
   nodes.start();
   assert.equal(nodes.count, 4);
+
   await settled();
-  assert.deepEqual([nodes.count, store.announced], [7, [["me", 5_000]]]);
+  assert.equal(nodes.count, 7);
+  assert.deepEqual(store.announced, [["me", TTL_MS]]);
+
   store.nodes = 8;
   await timer.advanceMs(750);
   assert.equal(nodes.count, 8);
 });
 
 test("registers every second, with jitter down to three quarters", async () => {
-  for (const [random, pauseMs] of [
-    [0, 750],
-    [0.5, 875],
-    [1, 1_000],
-  ] as const) {
+  for (const { random, pauseMs } of [
+    { random: 0, pauseMs: 750 },
+    { random: 0.5, pauseMs: 875 },
+    { random: 1, pauseMs: 1_000 },
+  ]) {
     const { nodes, timer, store } = createTestNodes({ random });
     nodes.start();
     await settled();
+
     for (let time = 1; time <= 5; time += 1) {
       await timer.advanceMs(pauseMs - 1);
       assert.equal(store.announced.length, time);
@@ -69,23 +79,30 @@ test("registers every second, with jitter down to three quarters", async () => {
 test("starts once, when the first policy needs it", async () => {
   const { nodes, timer, store } = createTestNodes();
   await timer.advanceMs(10_000);
-  assert.deepEqual([store.calls.length, timer.size], [0, 0]);
+  assert.equal(store.calls.length, 0);
+  assert.equal(timer.size, 0);
+
   for (let time = 0; time < 5; time += 1) nodes.start();
   await settled();
-  assert.deepEqual([store.calls.length, timer.size], [1, 1]);
+  assert.equal(store.calls.length, 1);
+  assert.equal(timer.size, 1);
 });
 
 test("an unanswered registration is abandoned after a while, and the next one is sent", async () => {
   const { nodes, timer, store } = createTestNodes();
   nodes.start();
   await settled();
+
   store.set("hung");
   await timer.advanceMs(30_000);
-  assert.equal(store.calls.length, 2, "what a client may keep is not many");
+  assert.equal(store.calls.length, 2, "few calls pile up in a client");
+
   store.set("up");
   store.nodes = 9;
   await timer.advanceMs(1_500);
-  assert.deepEqual([nodes.count, store.calls.length], [9, 3]);
+  assert.equal(nodes.count, 9);
+  assert.equal(store.calls.length, 3);
+
   store.set("hung");
   await timer.advanceMs(750);
   nodes.stop();
@@ -97,13 +114,18 @@ test("keeps the last count while the store is unavailable, and does not call it"
   store.nodes = 7;
   nodes.start();
   await settled();
+
   state.down = true;
   store.nodes = 2;
   await timer.advanceMs(60_000);
-  assert.deepEqual([nodes.count, store.calls.length, timer.size], [7, 1, 1]);
+  assert.equal(nodes.count, 7);
+  assert.equal(store.calls.length, 1);
+  assert.equal(timer.size, 1);
+
   state.down = false;
   await timer.advanceMs(4_500);
   assert.equal(nodes.count, 7, "they may have been cut off, and not gone");
+
   await timer.advanceMs(750);
   assert.equal(nodes.count, 2);
 });
@@ -113,15 +135,18 @@ test("keeps the last count if a call fails or returns none, and continues with t
   nodes.start();
   await settled();
   assert.equal(nodes.count, 1);
+
   store.set("down");
   await timer.advanceMs(3_000);
   assert.equal(nodes.count, 1);
+
   store.set("up");
   for (const wrong of [0, Number.NaN, -1]) {
     store.nodes = wrong;
     await timer.advanceMs(750);
     assert.equal(nodes.count, 1, `${wrong}`);
   }
+
   store.nodes = 3;
   await timer.advanceMs(750);
   assert.equal(nodes.count, 3);
@@ -132,7 +157,9 @@ test("a hanging call is the only one, and the next follows when it ends", async 
   store.set("hung");
   nodes.start();
   await timer.advanceMs(29_999);
-  assert.deepEqual([store.hanging, timer.size], [1, 1]);
+  assert.equal(store.hanging, 1);
+  assert.equal(timer.size, 1);
+
   store.set("up");
   store.lose();
   await timer.advanceMs(750);
@@ -144,15 +171,18 @@ test("a late answer counts from the time of its request, because more nodes may 
   nodes.start();
   await timer.advanceMs(2_250);
   assert.equal(nodes.certainAt(clock.now()), 1);
+
   store.set("hung");
   await timer.advanceMs(750);
   assert.equal(store.hanging, 1);
   await timer.advanceMs(1_200);
   store.thaw();
   await settled();
-  assert.equal(nodes.certainAt(clock.now()), 1, "its question is 1.2 s old");
+  assert.equal(nodes.certainAt(clock.now()), 1, "its request is 1.2 s old");
+
   await timer.advanceMs(799);
   assert.equal(nodes.certainAt(clock.now()), 1);
+
   await timer.advanceMs(1);
   assert.equal(
     nodes.certainAt(clock.now()),
@@ -212,10 +242,12 @@ test("stop() unregisters once, and ends the timer", async () => {
   const { nodes, timer, store } = createTestNodes();
   nodes.start();
   await settled();
+
   nodes.stop();
   await timer.advanceMs(60_000);
+
   assert.deepEqual(store.announced, [
-    ["me", 5_000],
+    ["me", TTL_MS],
     ["me", 0],
   ]);
   assert.equal(timer.size, 0);
@@ -227,22 +259,33 @@ test("stop() during a call leaves no timer and no unhandled error, however the c
     store.set("hung");
     nodes.start();
     await settled();
+
     nodes.stop();
     assert.equal(store.hanging, 2);
+
     store[end]();
     await settled();
     assert.equal(timer.size, 0);
   }
 });
 
-test("stop() does not call an unavailable store, or any store if it never started", async () => {
-  const one = createTestNodes();
-  one.nodes.stop();
-  const down = createTestNodes();
-  down.nodes.start();
+test("stop() does not call the store if it never started", async () => {
+  const { nodes, store } = createTestNodes();
+
+  nodes.stop();
   await settled();
-  down.state.down = true;
-  down.nodes.stop();
+
+  assert.equal(store.announced.length, 0);
+});
+
+test("stop() does not call an unavailable store", async () => {
+  const { nodes, store, state } = createTestNodes();
+  nodes.start();
   await settled();
-  assert.deepEqual([one.store.announced.length, down.store.announced.length], [0, 1]);
+  state.down = true;
+
+  nodes.stop();
+  await settled();
+
+  assert.equal(store.announced.length, 1, "only the announcement of the start");
 });

@@ -20,8 +20,9 @@ interface Mix {
   readonly isService: boolean;
   /** When 2,000 recipients are checked, each also under the site's key. */
   readonly batchAtMs: number | undefined;
-  /** Calls in each millisecond. */
+  /** Calls of one flooding key in each millisecond. */
   readonly oneKey: number;
+  /** Calls with a new key each in each millisecond. */
   readonly newKeys: number;
   readonly stall: { readonly atMs: number; readonly forMs: number } | undefined;
 }
@@ -29,6 +30,7 @@ interface Mix {
 type Caller = "batch" | "one key" | "new keys" | "user" | "customer";
 type Answer = Decision & { caller: Caller; startMs: number; endMs: number };
 
+/** Sends the mix for `RUN_MS`, and returns all answers with the times of their calls. */
 async function run({ isService, batchAtMs, oneKey, newKeys, stall }: Mix): Promise<Answer[]> {
   const { limiter, check, advanceMs } = createPacedLimiter(
     {},
@@ -36,43 +38,61 @@ async function run({ isService, batchAtMs, oneKey, newKeys, stall }: Mix): Promi
   );
   const withSite = (key: string) =>
     CALLS["lists with a common key"]!(limiter, { policy: "api", key });
+
   const answers: Answer[] = [];
-  let [ms, asked] = [0, 0];
+  let ms = 0;
+  let asked = 0;
   const ask = async (caller: Caller, decision: Promise<Decision>) => {
     const startMs = ms;
     asked += 1;
     answers.push({ ...(await decision), caller, startMs, endMs: ms });
   };
-  for (; ms < RUN_MS || (answers.length < asked && ms <= RUN_MS + MAX_QUEUE_MS); ms += 1) {
-    if (ms === batchAtMs) for (const at of range(2_000)) ask("batch", withSite(`recipient ${at}`));
-    else if (ms < RUN_MS) {
-      for (const _ of range(oneKey)) ask("one key", check("flooder"));
-      for (const at of range(newKeys)) ask("new keys", check(`new ${ms} ${at}`));
-      if (ms % 5 === 0) ask("user", withSite(`user ${ms}`));
-      if (ms % 20 === 0) for (const _ of range(8)) ask("customer", check("customer"));
+
+  const sendTraffic = () => {
+    for (const _ of range(oneKey)) ask("one key", check("flooder"));
+    for (const at of range(newKeys)) ask("new keys", check(`new ${ms} ${at}`));
+    if (ms % 5 === 0) ask("user", withSite(`user ${ms}`));
+    if (ms % 20 === 0) {
+      for (const _ of range(8)) ask("customer", check("customer"));
+    }
+  };
+  const awaitsAnswers = () => answers.length < asked && ms <= RUN_MS + MAX_QUEUE_MS;
+
+  for (; ms < RUN_MS || awaitsAnswers(); ms += 1) {
+    if (ms === batchAtMs) {
+      for (const at of range(2_000)) ask("batch", withSite(`recipient ${at}`));
+    } else if (ms < RUN_MS) {
+      sendTraffic();
     }
     const isStalled = stall !== undefined && ms >= stall.atMs && ms < stall.atMs + stall.forMs;
     await advanceMs(1, isStalled ? 0 : undefined);
   }
+
   assert.equal(answers.length, asked, "every call is answered");
   return answers;
 }
 
+/** Runs the mix, and asserts for each answer what the queue promises to its kind of caller. */
 async function assertPromises(mix: Mix): Promise<void> {
   const answers = await run(mix);
   const { isService, batchAtMs = -1, newKeys, stall } = mix;
   const stallEndMs = stall ? stall.atMs + stall.forMs : 0;
+
   for (const answer of answers) {
     const { caller, source, startMs, endMs } = answer;
-    const expect = (isKept: boolean, promise: string) =>
-      isKept || assert.fail(`${promise}: ${JSON.stringify(answer)}`);
+    const expect = (isKept: boolean, promise: string) => {
+      if (!isKept) assert.fail(`${promise}: ${JSON.stringify(answer)}`);
+    };
+
     const waitedMs = endMs - startMs;
     const meetsStall =
       stall !== undefined && endMs >= stall.atMs && startMs < stallEndMs + PROBE_MS;
+
     expect(waitedMs <= (isService ? TIMEOUT_MS : MAX_QUEUE_MS), "the deadline holds");
-    if (caller === "batch" && !isService && !(meetsStall && waitedMs === 0))
+    const meetsOpenCircuit = meetsStall && waitedMs === 0;
+    if (caller === "batch" && !isService && !meetsOpenCircuit) {
       expect(answer.allowed && source !== "fail-open", "a batch outlasts a stall");
-    else if (meetsStall) {
+    } else if (meetsStall) {
       const silentMs = Math.min(endMs, stallEndMs) - Math.max(startMs, stall.atMs);
       expect(silentMs <= 2 * TIMEOUT_MS, "a request does not wait for a silent store");
     } else {
@@ -83,6 +103,7 @@ async function assertPromises(mix: Mix): Promise<void> {
         expect(answer.allowed, "a caller within its limit is served");
     }
   }
+
   const counted = answers.filter(
     ({ caller, source }) => caller === "one key" && source !== "fail-open",
   );
@@ -115,22 +136,27 @@ test("users who share the site's key with a batch do not wait for it", async () 
     newKeys: 0,
     stall: undefined,
   });
+
   const longestWait = (name: Caller) =>
     Math.max(
       ...answers.map(({ caller, startMs, endMs }) => (caller === name ? endMs - startMs : 0)),
     );
+
   assert.ok(longestWait("user") < longestWait("batch") / 8);
 });
 
 for (const [name, keyOf] of Object.entries({ "new keys": String, "one key": () => "pool" })) {
   test(`no worker of a pool starves on a saturated store: ${name}`, async () => {
     const { check, advanceMs, events } = createPacedLimiter({}, { maxQueueMs: 600 });
+
     let jobs = 0;
     const workers = range(2_000).map(async () => {
       while (jobs < 16_000) await check(keyOf(jobs++), "all");
     });
+
     await advanceMs(900);
     await Promise.all(workers);
+
     assert.deepEqual(events, { shed: 0, opened: 0 });
   });
 }
@@ -143,6 +169,7 @@ test("logins with ever new user names shed nobody once their address is denied",
       { policy: "api", key: "address" },
       { policy: "name", key: name },
     ]);
+
   const others: Promise<Decision>[] = [];
   for (const ms of range(sized(1_300, 200))) {
     for (const at of range(40)) login(`${ms} ${at}`);
@@ -151,5 +178,6 @@ test("logins with ever new user names shed nobody once their address is denied",
     await advanceMs(1);
   }
   await advanceMs(TIMEOUT_MS);
+
   assert.deepEqual(await tally(others), { "store true": others.length });
 });

@@ -23,20 +23,23 @@ function createConnecting(coordination: "central" | "hybrid") {
 for (const coordination of ["central", "hybrid"] as const) {
   test(`trap 23: the first check has its whole timeout after the connection: ${coordination}`, async () => {
     const { store, timer, connect, first, limiter } = createConnecting(coordination);
+
     await timer.advanceMs(900);
     connect();
     await timer.advanceMs(49);
     store.thaw();
-    const { source, remaining } = await first;
-    assert.deepEqual([source, remaining], ["store", 9]);
+
+    assert.partialDeepStrictEqual(await first, { source: "store", remaining: 9 });
     store.set("up");
     await limiter.close();
   });
 
   test(`trap 23: after the connection, the timeout holds: ${coordination}`, async () => {
     const { store, timer, connect, first, limiter } = createConnecting(coordination);
+
     connect();
     await timer.advanceMs(50);
+
     assert.equal((await first).source, "fail-open");
     store.set("up");
     await limiter.close();
@@ -47,24 +50,28 @@ test("trap 37: a connection that closes in the tick of a check does not use up i
   let pending: Promise<void> | undefined;
   const options = { mode: "hung", connecting: () => pending } as const;
   const { limiter, timer, store } = createGuardedLimiter({ api: { limits } }, options);
+
   const asked = limiter.check(request);
   const { promise, resolve } = Promise.withResolvers<void>();
   pending = promise;
   await timer.advanceMs(900);
   resolve();
   store.thaw();
+
   assert.equal((await asked).source, "store");
   await limiter.close();
 });
 
 test("trap 24: a first connection that fails opens the circuit at once, with the reason", async () => {
   const { changes, fail, first, limiter, store } = createConnecting("central");
+
   fail(new TidegateError("STORE_UNAVAILABLE", "WRONGPASS"));
   store.lose();
+
   assert.equal((await first).source, "fail-open");
   assert.deepEqual(
-    changes.map(({ state, reason }) => [state, reason]),
-    [["open", "WRONGPASS"]],
+    changes.map(({ state, reason }) => ({ state, reason })),
+    [{ state: "open", reason: "WRONGPASS" }],
   );
   await limiter.close();
 });

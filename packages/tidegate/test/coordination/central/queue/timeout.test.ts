@@ -12,7 +12,12 @@ import { createManualClock } from "../../../support/manual-clock.ts";
 import { createManualScheduler } from "../../../support/manual-scheduler.ts";
 import { createManualTimer, settled } from "../../../support/manual-timer.ts";
 
-/** Creates a circuit with a timeout of 50 ms, and a list of its votes. */
+/** Any number: each vote must carry the circuit's generation. */
+const GENERATION = 7;
+const SUCCEEDED = `succeeded ${GENERATION}`;
+const TIMED_OUT = `no answer within the timeout of 50 ms, ${GENERATION}`;
+
+/** Creates a circuit with a timeout of 50 ms. `votes` lists the successes and failures that it is asked to count. */
 function createTestCircuit() {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
@@ -21,7 +26,7 @@ function createTestCircuit() {
   const store = createFaultyStore(clock);
   const options = { store, clock, timer, scheduler, random: { next: () => 0 } };
   const circuit = new Circuit("", 50, { ...options, telemetry: undefined });
-  Object.defineProperty(circuit, "generation", { value: 7 });
+  Object.defineProperty(circuit, "generation", { value: GENERATION });
   // Its timer would count as one of a timeout.
   circuit.diagnosis.recordError = () => undefined;
   circuit.countSuccess = (generation) => void votes.push(`succeeded ${generation}`);
@@ -37,35 +42,37 @@ function createTestCircuit() {
 }
 
 const unavailable = () => new TidegateError("STORE_UNAVAILABLE", "Redis gave no answer: refused");
-const LATE = "no answer within the timeout of 50 ms, 7";
 
 /** Adds a call that the test answers, and records its result. */
 function ask(circuit: Circuit, fallback: (error: Error) => string = () => "instead") {
   const { promise, resolve, reject } = Promise.withResolvers<string>();
-  const told: string[] = [];
+  const reports: string[] = [];
   const call = new PendingCall<undefined, string>(
     circuit.channel.timeout,
     {
       fallback: (_request, error) => fallback(error),
-      arrived: (_request, value) => void told.push(`arrived ${value}`),
-      late: (_request, value) => void told.push(`late ${value}`),
+      arrived: (_request, value) => void reports.push(`arrived ${value}`),
+      late: (_request, value) => void reports.push(`late ${value}`),
     },
     undefined,
   );
   const answer = call.wait(promise);
-  return { answer, resolve, reject, told };
+  return { answer, resolve, reject, reports };
 }
 
 test("passes answers on, with one timer and one vote for all calls of a tick", async () => {
   const { circuit, timer, scheduler, votes } = createTestCircuit();
   const calls = Array.from({ length: 100 }, () => ask(circuit));
+
   scheduler.endTick();
   assert.equal(timer.size, 1);
+
   for (const [index, { resolve }] of calls.entries()) resolve(`${index}`);
   const answers = await Promise.all(calls.map(({ answer }) => answer));
   assert.deepEqual(answers.slice(0, 3), ["0", "1", "2"]);
-  assert.deepEqual(calls[1]!.told, ["arrived 1"]);
-  assert.deepEqual([timer.size, votes], [0, ["succeeded 7"]]);
+  assert.deepEqual(calls[1]!.reports, ["arrived 1"]);
+  assert.equal(timer.size, 0);
+  assert.deepEqual(votes, [SUCCEEDED]);
 });
 
 test("at the timeout, all calls get the replacement answer, with one vote", async () => {
@@ -76,9 +83,11 @@ test("at the timeout, all calls get the replacement answer, with one vote", asyn
     return "instead";
   };
   const calls = Array.from({ length: 100 }, () => ask(circuit, fallback));
+
   scheduler.endTick();
   await timer.advanceMs(49);
   assert.equal(errors.length, 0);
+
   await expire();
   assert.deepEqual(
     new Set(await Promise.all(calls.map(({ answer }) => answer))),
@@ -86,29 +95,36 @@ test("at the timeout, all calls get the replacement answer, with one vote", asyn
   );
   assert.equal(errors.length, 100);
   assert.ok(errors.every((error) => error instanceof NoAnswerError));
-  assert.deepEqual([timer.size, votes], [0, [LATE]]);
+  assert.equal(timer.size, 0);
+  assert.deepEqual(votes, [TIMED_OUT]);
 });
 
 test("trap 25: the time of a call begins when it is sent, not while this process is busy", async () => {
   const { circuit, clock, timer, scheduler, votes } = createTestCircuit();
   const call = ask(circuit);
+
   clock.advanceMs(200);
   scheduler.endTick();
   await timer.advanceMs(49);
   call.resolve("ok");
+
   assert.equal(await call.answer, "ok");
-  assert.deepEqual([timer.size, votes], [0, ["succeeded 7"]]);
+  assert.equal(timer.size, 0);
+  assert.deepEqual(votes, [SUCCEEDED]);
 });
 
 test("trap 25: a process that is busy for a second still waits for the answer", async () => {
   const { circuit, clock, timer, scheduler, votes } = createTestCircuit();
   const call = ask(circuit);
   scheduler.endTick();
+
   clock.advanceMs(1_000);
   await timer.advanceMs(39);
   call.resolve("ok");
+
   assert.equal(await call.answer, "ok");
-  assert.deepEqual([timer.size, votes], [0, ["succeeded 7"]]);
+  assert.equal(timer.size, 0);
+  assert.deepEqual(votes, [SUCCEEDED]);
 });
 
 test("a timeout of 1 ms is one timer, since none can be shorter", () => {
@@ -127,61 +143,81 @@ test("a timeout of 1 ms is one timer, since none can be shorter", () => {
     timer,
     scheduler,
   });
+
   timeout.openCohort().add({ hasQueued: false, giveUp() {} });
   scheduler.endTick();
+
   assert.deepEqual(delays, [1]);
 });
 
 test("a late answer is reported as late, and to no caller", async () => {
   const { circuit, votes, expire } = createTestCircuit();
   const call = ask(circuit);
+
   await expire();
   call.resolve("ok");
+
   assert.equal(await call.answer, "instead");
   await settled();
-  assert.deepEqual([call.told, votes], [["late ok"], [LATE]]);
+  assert.deepEqual(call.reports, ["late ok"]);
+  assert.deepEqual(votes, [TIMED_OUT]);
 });
 
 test("a late error is ignored", async () => {
   const { circuit, votes, expire } = createTestCircuit();
   const call = ask(circuit);
+
   await expire();
   call.reject(unavailable());
   await settled();
-  assert.deepEqual([await call.answer, call.told, votes], ["instead", [], [LATE]]);
+
+  assert.equal(await call.answer, "instead");
+  assert.deepEqual(call.reports, []);
+  assert.deepEqual(votes, [TIMED_OUT]);
 });
 
 test("trap 25: an answer that arrived within the timeout counts, even if the process was busy", async () => {
   const { circuit, timer, scheduler, votes } = createTestCircuit();
   const [first, second] = [ask(circuit), ask(circuit)];
   scheduler.endTick();
+
   // The timer fires before the data of the socket is read.
   await timer.advanceMs(5_000);
   first.resolve("ok");
   await settled();
   scheduler.endTick();
   await settled();
-  assert.deepEqual([await first.answer, first.told], ["ok", ["arrived ok"]]);
+
+  assert.equal(await first.answer, "ok");
+  assert.deepEqual(first.reports, ["arrived ok"]);
   assert.equal(await second.answer, "instead");
-  assert.deepEqual([timer.size, scheduler.size], [0, 0]);
-  assert.deepEqual(votes, ["succeeded 7"], "a store that answered is not down");
+  assert.equal(timer.size, 0);
+  assert.equal(scheduler.size, 0);
+  assert.deepEqual(votes, [SUCCEEDED], "a store that answered is not down");
 });
 
 test("if the store reports a failure, the replacement answer is given at once", async () => {
   const { circuit, timer, votes } = createTestCircuit();
   const calls = [ask(circuit), ask(circuit)];
+
   for (const { reject } of calls) reject(unavailable());
+
   assert.deepEqual(await Promise.all(calls.map(({ answer }) => answer)), ["instead", "instead"]);
-  assert.deepEqual([timer.size, votes], [0, ["Redis gave no answer: refused, 7"]]);
+  assert.equal(timer.size, 0);
+  assert.deepEqual(votes, [`Redis gave no answer: refused, ${GENERATION}`]);
 });
 
 test("other errors go to the caller, and count as an answer of the store", async () => {
   const { circuit, timer, votes } = createTestCircuit();
   const misuse = new TidegateError("INVALID_REQUEST", "id must be new");
   const call = ask(circuit);
+
   call.reject(misuse);
+
   await assert.rejects(call.answer, misuse);
-  assert.deepEqual([timer.size, votes, call.told], [0, ["succeeded 7"], []]);
+  assert.equal(timer.size, 0);
+  assert.deepEqual(votes, [SUCCEEDED]);
+  assert.deepEqual(call.reports, []);
 });
 
 test("an error thrown by `fallback` rejects only its own call", async () => {
@@ -193,10 +229,12 @@ test("an error thrown by `fallback` rejects only its own call", async () => {
     }),
     ask(circuit),
   ];
+
   const rejected = assert.rejects(first.answer, failure);
   await expire();
   await rejected;
   assert.equal(await second.answer, "instead");
+
   const third = ask(circuit, () => {
     throw failure;
   });
@@ -208,13 +246,16 @@ test("an error thrown by `fallback` rejects only its own call", async () => {
 test("a call that is never answered leaves no timer, and others are answered", async () => {
   const { circuit, timer, scheduler, expire } = createTestCircuit();
   const [hung, answered] = [ask(circuit), ask(circuit)];
+
   scheduler.endTick();
   answered.resolve("ok");
   assert.equal(await answered.answer, "ok");
   assert.equal(timer.size, 1, "the other still waits");
+
   await expire();
   assert.equal(await hung.answer, "instead");
-  assert.deepEqual([timer.size, scheduler.size], [0, 0]);
+  assert.equal(timer.size, 0);
+  assert.equal(scheduler.size, 0);
 });
 
 test("a call after all others were answered has its own timeout", async () => {
@@ -222,8 +263,10 @@ test("a call after all others were answered has its own timeout", async () => {
   const first = ask(circuit);
   first.resolve("ok");
   await first.answer;
+
   const second = ask(circuit);
   await expire();
+
   assert.equal(await second.answer, "instead");
   assert.equal(timer.size, 0);
 });
@@ -235,25 +278,45 @@ test("the calls of a later tick have their own timer and vote", async () => {
   const second = ask(circuit);
   scheduler.endTick();
   assert.equal(timer.size, 2);
+
   for (const { resolve } of [first, second]) resolve("ok");
   await Promise.all([first.answer, second.answer]);
-  assert.deepEqual([timer.size, votes], [0, ["succeeded 7", "succeeded 7"]]);
+  assert.equal(timer.size, 0);
+  assert.deepEqual(votes, [SUCCEEDED, SUCCEEDED]);
 });
 
-test("a single call ends with its answer, at its timeout, or early", async () => {
+const never = () => new Promise<string>(() => {});
+
+test("a single call ends with its answer or its error", async () => {
   const { timer, scheduler } = createTestCircuit();
-  const never = () => new Promise<string>(() => {});
-  assert.equal(await withinTimeout(50, { timer, scheduler }, () => "ok").answer, "ok");
+
+  const answered = withinTimeout(50, { timer, scheduler }, () => "ok");
+  assert.equal(await answered.answer, "ok");
+
   const rejected = withinTimeout(50, { timer, scheduler }, () => {
     throw unavailable();
   });
   await assert.rejects(rejected.answer, unavailable());
-  const ended = withinTimeout(50, { timer, scheduler }, never);
-  ended.end(new Error("closed"));
-  await assert.rejects(ended.answer, { message: "closed" });
   assert.equal(timer.size, 0);
-  const late = assert.rejects(withinTimeout(50, { timer, scheduler }, never).answer, NoAnswerError);
+});
+
+test("a single call can be ended early", async () => {
+  const { timer, scheduler } = createTestCircuit();
+  const call = withinTimeout(50, { timer, scheduler }, never);
+
+  call.end(new Error("closed"));
+
+  await assert.rejects(call.answer, { message: "closed" });
+  assert.equal(timer.size, 0);
+});
+
+test("a single call without an answer ends at its timeout", async () => {
+  const { timer, scheduler } = createTestCircuit();
+  const call = withinTimeout(50, { timer, scheduler }, never);
+  const rejection = assert.rejects(call.answer, NoAnswerError);
+
   await timer.advanceMs(50);
   scheduler.endTick();
-  await late;
+
+  await rejection;
 });
