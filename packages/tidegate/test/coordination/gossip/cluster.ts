@@ -11,10 +11,13 @@ import type { Random } from "../../../src/ports/random.ts";
 
 /** State of the network. */
 export interface Weather {
+  /** The mean delay of a message. Each takes from half to one and a half times as long. */
   latencyUs: number;
+  /** The probability that a message is lost. */
   loss: number;
+  /** The probability that a message is sent twice. */
   repeats: number;
-  /** Groups of addresses. Addresses of different groups cannot reach each other. */
+  /** Groups of addresses that cannot reach each other. Unlisted addresses form one more group. */
   sides: readonly (readonly string[])[];
   /** Returns whether a message from one node to another is lost. */
   blocks: (from: string, to: string) => boolean;
@@ -55,7 +58,9 @@ export interface ClusterOptions {
   readonly hasSteadyClock?: boolean;
 }
 
-const START_US = 1_767_225_600_000_000;
+const START_US = Date.UTC(2026, 0, 1) * 1_000;
+/** The steady clocks of real machines have unrelated origins, so those of the nodes are this far apart. */
+const STEADY_OFFSET_US = 7_000_000;
 
 /** Returns a node that has yet to get its limiter. */
 function createNode(address: string): ClusterNode {
@@ -63,6 +68,7 @@ function createNode(address: string): ClusterNode {
   return node as unknown as ClusterNode;
 }
 
+/** Creates gossip that starts from the lines of a saved file, and gives the node its `save()` and `lines`. */
 function withFile(node: ClusterNode, lines: readonly string[], options: GossipOptions): Gossip {
   let file: string[] | undefined;
   const save = (source: SavedLines) => {
@@ -97,12 +103,16 @@ export class Cluster {
   isListening = (_address: string): boolean => false;
   /** Returns the members of one node. */
   membersOf = (_address: string): readonly string[] => this.members;
+
+  /** The bytes of all sent messages, including the lost ones. */
   bytes = 0;
   /** The error with which a new node's transport fails to open; undefined if it can be opened. */
   openError: Error | undefined;
   /** Called for each sent message. */
   sent: ((from: string, to: string, message: Uint8Array) => void) | undefined;
+
   readonly #options: ClusterOptions;
+  /** The work of each node that came due while it slept. */
   readonly #waiting = new WeakMap<ClusterNode, (() => void)[]>();
   readonly #receivers = new Map<string, (message: Uint8Array) => void>();
 
@@ -115,58 +125,38 @@ export class Cluster {
 
   /** Starts a node, with the lines of a file or an empty memory. */
   start(index: number, lines: readonly string[] = []): ClusterNode {
-    const { policies, random, interval = "100ms", region, secret, skewUs } = this.#options;
-    const { regionInterval } = this.#options;
-    const { time } = this;
-    const address = `node-${index}`;
-    const node = createNode(address);
-    let life = true;
-    const loop = createLoop(time, (work) => {
-      const workIfThere = () => {
-        if (life && !node.isDown) work();
-      };
-      if (node.isAsleep) waiting.push(workIfThere);
-      else workIfThere();
-    });
+    const { policies, random, interval = "100ms", regionInterval, region, secret } = this.#options;
+    const { maxBytes, maxMessageBytes } = this.#options;
+    const node = createNode(`node-${index}`);
+
+    let isClosed = false;
     const waiting: (() => void)[] = [];
     this.#waiting.set(node, waiting);
+    const loop = createLoop(this.time, (work) => {
+      const workIfRunning = () => {
+        if (!isClosed && !node.isDown) work();
+      };
+      if (node.isAsleep) waiting.push(workIfRunning);
+      else workIfRunning();
+    });
+    const transport = this.#createTransport(node, () => {
+      isClosed = true;
+      node.isDown = true;
+    });
+
     node.limiter = createLimiter({
       policies,
       coordination: "gossip",
       ...(region === undefined ? {} : { region: region(index) }),
-      maxBytes: this.#options.maxBytes,
+      maxBytes,
       gossip: withFile(node, lines, {
-        transport: {
-          address,
-          open: (receive) => {
-            if (this.openError !== undefined) throw this.openError;
-            this.#receivers.set(address, (message) => {
-              if (!node.isDown && !node.isAsleep) receive(message);
-            });
-          },
-          send: (to, message) => this.#send(address, to, message),
-          isRejected: () => this.isRejected,
-          isListening: (peer) => this.isListening(peer),
-          knowsMembers: () => this.membersOf(address).length > 0,
-          members: () => this.membersOf(address),
-          close: () => {
-            life = false;
-            node.isDown = true;
-          },
-        },
+        transport,
         interval,
         ...(regionInterval === undefined ? {} : { regionInterval }),
         secret: secret?.(index) ?? false,
-        ...(this.#options.maxMessageBytes === undefined
-          ? {}
-          : { maxMessageBytes: this.#options.maxMessageBytes }),
+        ...(maxMessageBytes === undefined ? {} : { maxMessageBytes }),
       }),
-      clock: {
-        now: () => time.nowUs + (skewUs?.(index) ?? 0),
-        ...(this.#options.hasSteadyClock === false
-          ? {}
-          : { steady: () => time.nowUs - START_US + 7_000_000 * index }),
-      },
+      clock: this.#createClock(index),
       internal: { timer: loop, scheduler: loop, random },
       telemetry: {
         ...this.#options.telemetry,
@@ -178,14 +168,20 @@ export class Cluster {
         gossiped: (message) => void node.messages.push(message),
       } as InternalTelemetry,
     });
+
     this.nodes[index] = node;
     return node;
   }
 
-  /** The same policies for one limiter without others. */
+  /** Returns the policies without their options for gossip, for one limiter that sees all requests. */
   localPolicies(): Record<string, PolicyOptions> {
     const entries = Object.entries(this.#options.policies).map(([name, options]) => {
-      const { partition: _partition, regions: _regions, coordination: _one, ...rest } = options;
+      const {
+        partition: _partition,
+        regions: _regions,
+        coordination: _coordination,
+        ...rest
+      } = options;
       const { maxOvershoot: _overshoot, minCredit: _credit, ...exact } = rest;
       return [name, exact] as const;
     });
@@ -223,14 +219,42 @@ export class Cluster {
     this.#receivers.get(to)?.(message);
   }
 
+  #createTransport(node: ClusterNode, close: () => void): GossipOptions["transport"] {
+    const { address } = node;
+    return {
+      address,
+      open: (receive) => {
+        if (this.openError !== undefined) throw this.openError;
+        this.#receivers.set(address, (message) => {
+          if (!node.isDown && !node.isAsleep) receive(message);
+        });
+      },
+      send: (to, message) => this.#send(address, to, message),
+      isRejected: () => this.isRejected,
+      isListening: (peer) => this.isListening(peer),
+      knowsMembers: () => this.membersOf(address).length > 0,
+      members: () => this.membersOf(address),
+      close,
+    };
+  }
+
+  #createClock(index: number) {
+    const { skewUs, hasSteadyClock = true } = this.#options;
+    const now = () => this.time.nowUs + (skewUs?.(index) ?? 0);
+    const steady = () => this.time.nowUs - START_US + STEADY_OFFSET_US * index;
+    return { now, ...(hasSteadyClock ? { steady } : {}) };
+  }
+
   #send(from: string, to: string, message: Uint8Array): void {
     const { random } = this.#options;
     const { latencyUs, loss, repeats, sides, blocks } = this.weather;
     this.bytes += message.length;
     this.sent?.(from, to, message);
+
     const sideOf = (address: string) => sides.findIndex((side) => side.includes(address));
     if (blocks(from, to) || (sides.length > 0 && sideOf(from) !== sideOf(to))) return;
-    const copies = 1 + (random.next() < repeats ? 1 : 0);
+
+    const copies = random.next() < repeats ? 2 : 1;
     for (let copy = 0; copy < copies; copy += 1) {
       if (random.next() < loss) continue;
       const delayUs = Math.round(latencyUs * (0.5 + random.next()));

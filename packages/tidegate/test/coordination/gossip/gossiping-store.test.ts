@@ -14,10 +14,9 @@ import {
 import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
 
-const DAY_US = 86_400_000_000;
-const NOON_US = 1_767_225_600_000_000 + DAY_US / 2;
+const NOON_US = Date.UTC(2026, 0, 1, 12) * 1_000;
 
-/** A cluster that has met; at noon, when no window ends. */
+/** Creates three nodes that have met. It is noon, so that no daily window ends during a test. */
 async function createCluster(
   policies: Readonly<Record<string, PolicyOptions>>,
   options: Partial<ClusterOptions> = {},
@@ -49,6 +48,12 @@ async function remaining(cluster: Cluster, policy: string, key = "k"): Promise<n
   return Promise.all(cluster.nodes.map((_, node) => remainingAt(cluster, node, policy, key)));
 }
 
+/** Changes the policy "api", after all nodes have exchanged their counts. */
+async function setOnAll(cluster: Cluster, options: PolicyOptions): Promise<void> {
+  await cluster.pass(600);
+  for (const { limiter } of cluster.nodes) limiter.setPolicy("api", options);
+}
+
 const day = (limit: number) => [fixedWindow({ limit, window: "1d" })];
 
 const LIMITS = {
@@ -61,27 +66,33 @@ const LIMITS = {
 for (const [name, limit] of Object.entries(LIMITS)) {
   test(`${name}: allowed requests of every node count, and all together keep the limit`, async () => {
     const cluster = await createCluster({ api: { limits: [limit] } });
+
     await take(cluster, 0, 10);
     assert.deepEqual(await remaining(cluster, "api"), [90, 90, 90]);
+
     await take(cluster, 1, 20);
     assert.deepEqual(await remaining(cluster, "api"), [70, 70, 70]);
+
     let allowed = 30;
     for (let round = 0; round < 60; round += 1) {
       for (const node of [0, 1, 2]) allowed += await cluster.ask(node, "api", "k", 5);
       await cluster.pass(100);
     }
+
     // The last 15 requests reach the nodes at the same instant.
     assert.equal(allowed, 105);
-    assert.equal(await cluster.ask(1, "api", "other", 10, 3), 30, "another key is another");
+    assert.equal(await cluster.ask(1, "api", "other", 10, 3), 30, "another key has its own limit");
   });
 
   test(`${name}: a new node has the current state before its ping() resolves`, async () => {
     const cluster = await createCluster({ api: { limits: [limit] } });
     await take(cluster, 0, 60);
+
     cluster.members.push("node-3");
     const joined = cluster.start(3).limiter.ping();
     await cluster.pass(200);
     await joined;
+
     const known = await remainingAt(cluster, 3, "api");
     assert.ok(known >= 38 && known <= 40, `${known} remain`);
   });
@@ -92,6 +103,7 @@ test("allowed requests of one window do not count in the next", async () => {
     api: { limits: [fixedWindow({ limit: 30, window: "10s" })] },
   });
   await cluster.pass(9_000);
+
   for (let window = 0; window < 3; window += 1) {
     let allowed = 0;
     for (let round = 0; round < 50; round += 1) {
@@ -111,14 +123,16 @@ test("several limits of a policy apply together, each with the allowed requests 
       ],
     },
   });
+
   let allowed = 0;
   for (let round = 0; round < 50; round += 1) {
     for (const node of [0, 1, 2]) allowed += await cluster.ask(node, "api", "k", 3);
     await cluster.pass(100);
   }
+
   assert.equal(allowed, 126, "up to the nine requests of one instant");
   const denied = await cluster.nodes[1]!.limiter.check({ policy: "api", key: "k" });
-  assert.deepEqual([denied.allowed, denied.limitName], [false, "day"]);
+  assert.partialDeepStrictEqual(denied, { allowed: false, limitName: "day" });
 });
 
 test("overrides: unlimited, blocked, other limits, and the next one after an end", async () => {
@@ -134,10 +148,13 @@ test("overrides: unlimited, blocked, other limits, and the next one after an end
       ],
     },
   });
+
   assert.equal(await cluster.ask(0, "api", "free", 100), 100);
   assert.equal(await cluster.ask(0, "api", "evil", 3), 0);
+
   await take(cluster, 0, 30, "api", "vip-1");
   assert.deepEqual(await remaining(cluster, "api", "vip-1"), [20, 20, 20]);
+
   assert.equal(await cluster.ask(0, "api", "trial", 100), 100);
   // Another node receives the key while it is unlimited there, and must still count it afterwards.
   await cluster.pass(5_000);
@@ -148,8 +165,10 @@ test("overrides: unlimited, blocked, other limits, and the next one after an end
 
 test("a shadow policy allows everything, and charges only units that its limits allow", async () => {
   const cluster = await createCluster({ api: { limits: day(10), shadow: true } });
+
   assert.equal(await cluster.ask(0, "api", "k", 4), 4);
   assert.deepEqual(await remaining(cluster, "api"), [6, 6, 6]);
+
   assert.equal(await cluster.ask(1, "api", "k", 20), 20);
   assert.deepEqual(await remaining(cluster, "api"), [0, 0, 0]);
 });
@@ -158,13 +177,17 @@ test("reserved, settled and refunded units count on all nodes", async () => {
   const cluster = await createCluster({ api: { limits: day(100) } });
   const request = { policy: "api", key: "k" };
   const { limiter } = cluster.nodes[0]!;
+
   const first = await limiter.reserve({ ...request, cost: 30 });
   assert.deepEqual(await remaining(cluster, "api"), [70, 70, 70]);
+
   await limiter.settle(first, 10);
   assert.deepEqual(await remaining(cluster, "api"), [90, 90, 90]);
+
   const second = await limiter.reserve({ ...request, cost: 5 });
   await limiter.settle(second, 25);
   assert.deepEqual(await remaining(cluster, "api"), [65, 65, 65]);
+
   await limiter.refund({ ...request, cost: 15 });
   assert.deepEqual(await remaining(cluster, "api"), [80, 80, 80]);
 });
@@ -172,10 +195,13 @@ test("reserved, settled and refunded units count on all nodes", async () => {
 test("a refund of another node's units hides no later units", async () => {
   const cluster = await createCluster({ api: { limits: day(100) } });
   const request = { policy: "api", key: "k", cost: 10 };
+
   await cluster.nodes[0]!.limiter.check(request);
   assert.deepEqual(await remaining(cluster, "api"), [90, 90, 90]);
+
   await cluster.nodes[1]!.limiter.refund(request);
   assert.deepEqual(await remaining(cluster, "api"), [100, 100, 100]);
+
   await cluster.nodes[1]!.limiter.check(request);
   assert.deepEqual(await remaining(cluster, "api"), [90, 90, 90]);
 });
@@ -190,6 +216,7 @@ test("refunded units are available at once on the node that refunded them", asyn
     await cluster.pass(100);
   }
   assert.equal((await limiter.check(request)).allowed, false);
+
   await limiter.refund({ ...request, cost: 4 });
   assert.equal(await cluster.ask(0, "api", "k", 6), 4);
   assert.deepEqual(await remaining(cluster, "api"), [0, 0, 0]);
@@ -198,10 +225,12 @@ test("refunded units are available at once on the node that refunded them", asyn
 test("a request with the same id is charged and sent once", async () => {
   const cluster = await createCluster({ api: { limits: day(100) } });
   const { limiter } = cluster.nodes[0]!;
+
   for (let time = 0; time < 5; time += 1) {
     const { allowed } = await limiter.check({ policy: "api", key: "k", cost: 7 }, { id: "one" });
     assert.equal(allowed, true);
   }
+
   assert.deepEqual(await remaining(cluster, "api"), [93, 93, 93]);
 });
 
@@ -211,12 +240,14 @@ test("several keys together: either all are charged on all nodes, or none", asyn
     { policy: "user", key: "u", cost: 4 },
     { policy: "org", key: "o", cost: 4 },
   ];
+
   assert.equal((await cluster.nodes[0]!.limiter.check(both)).allowed, true);
   // After this time the nodes expect no more demand from the first one.
   await cluster.pass(1_500);
   assert.equal((await cluster.nodes[1]!.limiter.check(both)).allowed, true);
   await cluster.pass(600);
   assert.equal((await cluster.nodes[2]!.limiter.check(both)).allowed, false);
+
   assert.deepEqual(await remaining(cluster, "user", "u"), [2, 2, 2]);
   assert.deepEqual(await remaining(cluster, "org", "o"), [7, 7, 7]);
 });
@@ -224,16 +255,19 @@ test("several keys together: either all are charged on all nodes, or none", asyn
 test("a peek takes nothing, and returns the same decision as a check", async () => {
   const cluster = await createCluster({ api: { limits: day(10) } });
   const { limiter } = cluster.nodes[0]!;
+
   const peeked = await limiter.peek({ policy: "api", key: "k", cost: 10 });
   assert.equal(peeked.allowed, true);
   assert.equal(cluster.nodes[0]!.status().keys, 0, "a key that was only peeked at is not counted");
   assert.equal((await limiter.peek({ policy: "api", key: "k", cost: 11 })).retryAfterMs, null);
+
   await take(cluster, 0, 10);
   await cluster.pass(600);
   const denied = await cluster.nodes[1]!.limiter.peek({ policy: "api", key: "k" });
   assert.partialDeepStrictEqual(denied, { allowed: false, remaining: 0, source: "local" });
-  const { name, ...numbers } = denied.limits[0]!;
-  assert.deepEqual([name, numbers.limit, numbers.remaining], [denied.limitName, 10, 0]);
+  assert.equal(denied.limits[0]!.name, denied.limitName);
+  assert.partialDeepStrictEqual(denied.limits[0], { limit: 10, remaining: 0 });
+
   const nothing = await cluster.nodes[1]!.limiter.check({ policy: "api", key: "k", cost: 0 });
   assert.equal("limits" in nothing, false);
 });
@@ -242,6 +276,7 @@ test("nodes that have exchanged all counts show the same remaining units", async
   const limits = [tokenBucket({ capacity: 30, refill: "1/h" })];
   const cluster = await createCluster({ api: { limits } });
   const keys = Array.from({ length: 50 }, (_, index) => `key-${index}`);
+
   for (const node of [0, 1, 2]) {
     for (const key of keys) assert.equal(await cluster.ask(node, "api", key, 3), 3);
     // Peeks keep the key in use while the nodes publish its counts at different times.
@@ -252,6 +287,7 @@ test("nodes that have exchanged all counts show the same remaining units", async
       }
     }
   }
+
   for (const key of keys) assert.deepEqual(await remaining(cluster, "api", key), [21, 21, 21], key);
 });
 
@@ -259,8 +295,10 @@ test("a reset applies to all nodes, and later allowed requests count", async () 
   const cluster = await createCluster({ api: { limits: day(10) } });
   for (const node of [0, 1, 2]) await cluster.ask(node, "api", "k", 3);
   await cluster.pass(600);
+
   await cluster.nodes[2]!.limiter.reset({ policy: "api", key: "k" });
   assert.deepEqual(await remaining(cluster, "api"), [10, 10, 10]);
+
   assert.equal(await cluster.ask(2, "api", "k", 2), 2);
   assert.deepEqual(await remaining(cluster, "api"), [8, 8, 8]);
 });
@@ -271,13 +309,17 @@ test("limits that change at run time keep their counts, and are still exchanged"
     for (const { limiter } of cluster.nodes) limiter.setPolicy("api", { limits });
   };
   await take(cluster, 0, 6);
+
   change(day(20));
   assert.deepEqual(await remaining(cluster, "api"), [14, 14, 14]);
+
   await cluster.ask(1, "api", "k", 2);
   assert.deepEqual(await remaining(cluster, "api"), [12, 12, 12]);
+
   change([...day(20), tokenBucket({ name: "bucket", capacity: 50, refill: "1/d" })]);
   await cluster.ask(2, "api", "k", 3);
   assert.deepEqual(await remaining(cluster, "api"), [9, 9, 9]);
+
   change(day(20));
   await cluster.ask(2, "api", "k", 1);
   assert.deepEqual(await remaining(cluster, "api"), [8, 8, 8]);
@@ -289,22 +331,26 @@ test("a key that was reset once is not reset again when its limits change", asyn
   await cluster.pass(600);
   for (const node of [0, 1, 2]) await cluster.ask(node, "api", "k", 2);
   await cluster.pass(600);
+
   for (const { limiter } of cluster.nodes) {
     limiter.setPolicy("api", {
       limits: [...day(10), tokenBucket({ name: "bucket", capacity: 50, refill: "1/d" })],
     });
   }
   await cluster.ask(0, "api", "k", 1);
+
   assert.deepEqual(await remaining(cluster, "api"), [3, 3, 3]);
 });
 
 test("the state of a policy that one node alone has is forwarded by the others", async () => {
   const cluster = await createCluster({ api: { limits: day(10) } });
   for (const node of [0, 2]) cluster.nodes[node]!.limiter.setPolicy("new", { limits: day(10) });
+
   await take(cluster, 0, 4, "new");
   await cluster.pass(600);
   assert.equal(await remainingAt(cluster, 2, "new"), 6);
   assert.equal(cluster.nodes[1]!.status().keys, 1);
+
   cluster.nodes[1]!.limiter.setPolicy("new", { limits: day(10) });
   await cluster.ask(0, "new", "k", 1);
   await cluster.pass(600);
@@ -317,12 +363,10 @@ test("the state of a policy that one node alone has is forwarded by the others",
 
 test("a cost above the limit is always denied, and never counted", async () => {
   const cluster = await createCluster({ api: { limits: day(10) } });
-  const { allowed, retryAfterMs } = await cluster.nodes[0]!.limiter.check({
-    policy: "api",
-    key: "k",
-    cost: 11,
-  });
-  assert.deepEqual([allowed, retryAfterMs], [false, null]);
+
+  const decision = await cluster.nodes[0]!.limiter.check({ policy: "api", key: "k", cost: 11 });
+
+  assert.partialDeepStrictEqual(decision, { allowed: false, retryAfterMs: null });
   assert.deepEqual(await remaining(cluster, "api"), [10, 10, 10]);
 });
 
@@ -331,9 +375,11 @@ test("a reset of a blocked key applies to all nodes", async () => {
   const cluster = await createCluster({ api });
   const request = { policy: "api", key: "k" };
   await take(cluster, 0, 6);
+
   await setOnAll(cluster, { ...api, overrides: [{ key: "k", blocked: true }] });
   await cluster.nodes[2]!.limiter.reset(request);
   await setOnAll(cluster, api);
+
   assert.deepEqual(await remaining(cluster, "api"), [10, 10, 10]);
 });
 
@@ -342,10 +388,12 @@ test("a block keeps the counts of the override that it interrupts, until a reset
   const api = { limits, overrides: [{ key: "k", limits: day(100) }] };
   const cluster = await createCluster({ api });
   await take(cluster, 0, 60);
+
   await setOnAll(cluster, { limits, overrides: [{ key: "k", blocked: true }] });
   await cluster.pass(20_000);
   await setOnAll(cluster, api);
   assert.deepEqual(await remaining(cluster, "api"), [40, 40, 40]);
+
   await setOnAll(cluster, { limits, overrides: [{ key: "k", blocked: true }] });
   await cluster.nodes[0]!.limiter.reset({ policy: "api", key: "k" });
   await setOnAll(cluster, api);
@@ -355,13 +403,8 @@ test("a block keeps the counts of the override that it interrupts, until a reset
 test("an override with a limit that needs a store is rejected", async () => {
   const cluster = await createCluster({ api: { limits: day(10) } });
   const overrides = [{ key: "k", limits: [slidingLog({ limit: 5, window: "1m" })] }];
+
   await assert.rejects(setOnAll(cluster, { limits: day(10), overrides }), {
     field: "policies.api.overrides[0].limits",
   });
 });
-
-/** Changes the policy "api", after all nodes have exchanged their counts. */
-async function setOnAll(cluster: Cluster, options: PolicyOptions): Promise<void> {
-  await cluster.pass(600);
-  for (const { limiter } of cluster.nodes) limiter.setPolicy("api", options);
-}

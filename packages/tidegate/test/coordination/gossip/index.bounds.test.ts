@@ -42,7 +42,7 @@ function createNode() {
     random,
     instance: "00000000000000aa",
     region: "",
-    maxBytes: 1_902, // Three active keys.
+    maxBytes: 1_812, // Three active keys.
     telemetry: {
       count: (name) => void counted.push(name),
       gossipWatched: (given) => {
@@ -64,16 +64,23 @@ test("a key beyond the maximum evicts the least used one, and has its whole limi
     const decision = store.check({ policy, key, cost });
     return "allowed" in decision && decision.allowed;
   };
+
   for (const [key, cost] of Object.entries({ a: 50, b: 1, c: 2 }))
     assert.equal(allowed(key, cost), true);
   const passed = Array.from({ length: 60 }, () => allowed("d")).filter(Boolean);
   assert.equal(passed.length, 50);
-  assert.deepEqual([status().keys, status().recentKeys, counted], [4, 3, ["memory_evictions"]]);
+  assert.equal(status().keys, 4);
+  assert.equal(status().recentKeys, 3);
+  assert.deepEqual(counted, ["memory_evictions"]);
+
   const take = async (key: string, cost: number) =>
     (await store.run({ kind: "take", parts: [{ policy, key, cost }] })).decision.allowed;
-  assert.deepEqual([await take("e", 50), await take("e", 1)], [true, false]);
-  assert.deepEqual([allowed("b", 49), allowed("b")], [true, false], "its count has stayed");
+  assert.equal(await take("e", 50), true);
+  assert.equal(await take("e", 1), false);
+  assert.equal(allowed("b", 49), true);
+  assert.equal(allowed("b"), false, "its count has stayed");
   assert.equal(counted.length, 3);
+
   // If windows have ended and no node mentions their keys, the keys are forgotten and free their room.
   await timer.advanceMs(200_000);
   assert.equal(
@@ -81,6 +88,7 @@ test("a key beyond the maximum evicts the least used one, and has its whole limi
     status().recentKeys,
     "only registers for the absent members are left",
   );
+
   await timer.advanceMs(200_000);
   assert.equal(status().keys, 0);
   assert.equal(allowed("d", 40), true);
@@ -93,58 +101,63 @@ test("keys are found by policy and name, and take memory until they have no regi
   const one = keys.findOrAdd("api", "k");
   assert.equal(keys.findOrAdd("api", "k"), one);
   assert.equal(keys.find("login", "k"), undefined);
+
   const node = nodeStateOf("00000000000000bb");
   node.recordWrite(keys.addRegister(node, 2, one, 2), 2);
   for (const policy of [one.policyName, "login"]) keys.activate(policy, "k");
-  assert.deepEqual([keys.size, keys.recordsFill], [2, usage.bytes / 10_000]);
+  assert.equal(keys.size, 2);
+  assert.equal(keys.recordsFill, usage.bytes / 10_000);
+
   keys.filterActive(() => false);
-  assert.deepEqual([keys.size, keys.find("api", "k")], [1, one]);
+  assert.equal(keys.size, 1);
+  assert.deepEqual(keys.find("api", "k"), one);
+
   keys.compact(node, 2);
-  assert.deepEqual([keys.size, usage.bytes], [0, 0]);
+  assert.equal(keys.size, 0);
+  assert.equal(usage.bytes, 0);
+});
+
+function assertRejected(options: object, message: RegExp): void {
+  assert.throws(
+    () => validateGossip({ transport: transport(), secret: false, ...options } as GossipOptions),
+    { code: "INVALID_OPTION", message },
+  );
+}
+
+test("options at the ends of their ranges are accepted", () => {
+  const options = { interval: 10, fanout: 16, maxMessageBytes: 4_000_000 };
+  assert.doesNotThrow(() => validateGossip({ transport: transport(), secret: false, ...options }));
 });
 
 test("invalid options are rejected by name", () => {
-  const rejected = (options: object, message: RegExp) => {
-    assert.throws(
-      () => validateGossip({ transport: transport(), secret: false, ...options } as GossipOptions),
-      (error: Error & { code?: string }) => {
-        assert.match(error.message, message);
-        return error.code === "INVALID_OPTION";
-      },
-    );
-  };
-  validateGossip({
-    transport: transport(),
-    secret: false,
-    interval: 10,
-    fanout: 16,
-    maxMessageBytes: 4_000_000,
-  });
-  rejected({ transport: {} }, /^gossip\.transport must/);
-  rejected({ transport: { ...transport(), address: 5 } }, /^gossip\.transport\.address must/);
-  rejected(
+  assertRejected({ transport: {} }, /^gossip\.transport must/);
+  assertRejected({ transport: { ...transport(), address: 5 } }, /^gossip\.transport\.address must/);
+  assertRejected(
     { transport: { ...transport(), address: "a".repeat(513) } },
     /^gossip\.transport\.address/,
   );
-  rejected({ transport: { ...transport(), open: undefined } }, /^gossip\.transport must/);
-  rejected({ transport: { ...transport(), close: 1 } }, /^gossip\.transport must/);
-  rejected({ interval: "9ms" }, /^gossip\.interval must/);
-  rejected({ interval: "2m" }, /^gossip\.interval must/);
-  rejected({ interval: "5s", regionInterval: "1s" }, /^gossip\.regionInterval must/);
-  rejected({ fanout: 17 }, /^gossip\.fanout must/);
-  rejected({ fanout: 0 }, /^gossip\.fanout must/);
-  rejected({ maxMessageBytes: 1_023 }, /^gossip\.maxMessageBytes must/);
-  rejected({ maxMessageBytes: 4_000_001 }, /^gossip\.maxMessageBytes must/);
-  rejected({ interval_ms: 5 }, /interval_ms/);
-  rejected({ region: "eu" }, /region/);
-  rejected(
+  assertRejected({ transport: { ...transport(), open: undefined } }, /^gossip\.transport must/);
+  assertRejected({ transport: { ...transport(), close: 1 } }, /^gossip\.transport must/);
+  assertRejected({ interval: "9ms" }, /^gossip\.interval must/);
+  assertRejected({ interval: "2m" }, /^gossip\.interval must/);
+  assertRejected({ interval: "5s", regionInterval: "1s" }, /^gossip\.regionInterval must/);
+  assertRejected({ fanout: 17 }, /^gossip\.fanout must/);
+  assertRejected({ fanout: 0 }, /^gossip\.fanout must/);
+  assertRejected({ maxMessageBytes: 1_023 }, /^gossip\.maxMessageBytes must/);
+  assertRejected({ maxMessageBytes: 4_000_001 }, /^gossip\.maxMessageBytes must/);
+  assertRejected({ interval_ms: 5 }, /interval_ms/);
+  assertRejected({ region: "eu" }, /region/);
+});
+
+test("an invalid secret is rejected, and never shown", () => {
+  assertRejected(
     { secret: "short" },
     /^gossip\.secret must be a string of at least 16 characters, got 5 characters/,
   );
   for (const secret of [undefined, null, "", [], true, 0])
-    rejected({ secret }, /^gossip\.secret must .*openssl rand.*secret: false/);
+    assertRejected({ secret }, /^gossip\.secret must .*openssl rand.*secret: false/);
   for (const second of [undefined, "", false, "hunter2", ["hunter2"]])
-    rejected(
+    assertRejected(
       { secret: ["a secret of all nodes", second] },
       /^gossip\.secret\[1\] must (?!.*hunter2)/,
     );

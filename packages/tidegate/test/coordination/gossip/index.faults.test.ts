@@ -12,7 +12,7 @@ const CAPACITY = 100;
 const RATE = 100;
 const bucket = { limits: [tokenBucket({ capacity: CAPACITY, refill: `${RATE}/s` })] };
 const day = { limits: [fixedWindow({ limit: 100, window: "1d" })] };
-const NOON_US = 1_767_225_600_000_000 + 43_200_000_000;
+const NOON_US = Date.UTC(2026, 0, 1, 12) * 1_000;
 
 async function createCluster(options: Partial<ClusterOptions> = {}, seed = 5): Promise<Cluster> {
   const random = createSeededRandom(seed);
@@ -22,6 +22,7 @@ async function createCluster(options: Partial<ClusterOptions> = {}, seed = 5): P
   return cluster;
 }
 
+/** Returns a load on the policy "api", of this many requests a second at each node. */
 const loadOf = (perSecond: number, keys = ["k"], seed = 5) => {
   return { policy: "api", keys, perSecond, random: createSeededRandom(seed, 1) };
 };
@@ -48,8 +49,10 @@ test("in steady overload all nodes together allow the limit in every second", {
   const keys = Array.from({ length: 20 }, (_, index) => `user:${index}`);
   const ideal = idealOf(cluster, []);
   const load = loadOf(1_200, keys);
+
   await ask(cluster, load, 4_000, ideal);
   const { units, ideal: max, worstSecond, idealSecond } = await ask(cluster, load, 8_000, ideal);
+
   assert.ok(Math.abs(units / max - 1) <= 0.01, `${units} of ${max}`);
   assert.ok(worstSecond / idealSecond <= 1.04, `${worstSecond} of ${idealSecond} in a second`);
 });
@@ -60,14 +63,14 @@ test("the same holds with a third of all messages lost and a third of the rest d
   const cluster = await createCluster();
   Object.assign(cluster.weather, { loss: 0.3, repeats: 0.3, latencyUs: 5_000 });
   const load = loadOf(1_000, ["a", "b", "c", "d", "e"]);
+
   await ask(cluster, load, 3_000);
   const { units } = await ask(cluster, load, 10_000);
-  assert.ok(Math.abs(units / (5 * 10 * RATE) - 1) <= 0.03, `${units}`);
-  assert.equal(
-    cluster.nodes[0]!.changes.filter(({ peer }) => peer.state === "unreachable").length,
-    0,
-    "no node is unreachable for the others",
-  );
+
+  const idealUnits = load.keys.length * 10 * RATE;
+  assert.ok(Math.abs(units / idealUnits - 1) <= 0.03, `${units}`);
+  const unreachable = cluster.nodes[0]!.changes.filter(({ peer }) => peer.state === "unreachable");
+  assert.equal(unreachable.length, 0, "no node is unreachable for the others");
 });
 
 test("a stopped node is considered unreachable after a second, even with slow messages", async () => {
@@ -75,15 +78,14 @@ test("a stopped node is considered unreachable after a second, even with slow me
     const cluster = await createCluster();
     cluster.weather.latencyUs = latencyUs;
     await cluster.pass(2_000);
+
     cluster.kill(4);
     await cluster.pass(1_700);
+
     for (const { changes } of cluster.nodes.slice(0, 4)) {
-      const [last] = changes.slice(-1);
-      assert.deepEqual(
-        [last?.peer.address, last?.peer.state],
-        ["node-4", "unreachable"],
-        `${latencyUs} us`,
-      );
+      const peer = changes.at(-1)?.peer;
+      assert.equal(peer?.address, "node-4", `${latencyUs} us`);
+      assert.equal(peer?.state, "unreachable", `${latencyUs} us`);
     }
   }
 });
@@ -92,16 +94,20 @@ test("a node that restarts with empty memory recovers its counts from peers", as
   const cluster = await createCluster();
   await take(cluster, 4, 60, "day");
   await cluster.pass(500);
+
   cluster.kill(4);
   await cluster.pass(300);
   const { limiter } = cluster.start(4);
   const joined = limiter.ping();
   await cluster.pass(500);
   await joined;
+
   assert.equal(await remainingAt(cluster, 4, "day"), 40);
+
   await take(cluster, 4, 10, "day");
   await cluster.pass(500);
   for (const node of [0, 1, 2, 3]) assert.equal(await remainingAt(cluster, node, "day"), 30);
+
   assert.equal(cluster.nodes[0]!.status().peers.length, 4);
   assert.ok(cluster.nodes[0]!.status().peers.every(({ state }) => state === "reachable"));
 });
@@ -110,6 +116,7 @@ test("a node that restarts every second adds little load, and its allowed reques
   tags: "long",
 }, async () => {
   const cluster = await createCluster();
+
   for (let life = 0; life < 9; life += 1) {
     await take(cluster, 4, 10, "day");
     await cluster.pass(400);
@@ -117,38 +124,47 @@ test("a node that restarts every second adds little load, and its allowed reques
     cluster.start(4);
     await cluster.pass(600);
   }
+
   for (const node of [0, 1, 2, 3, 4]) assert.equal(await remainingAt(cluster, node, "day"), 10);
 });
 
 test("a node that leaves first sends its unsent counts", async () => {
   const cluster = await createCluster();
   await take(cluster, 2, 5, "day");
+
   // Within a round, of more keys than a message has room for.
   let allowed = 0;
   for (let key = 0; key < 300; key += 1) allowed += await cluster.ask(2, "day", `key:${key}`);
   allowed += await cluster.ask(2, "day", "k", 10);
+
   const closed = cluster.nodes[2]!.limiter.close();
   await cluster.pass(600);
   await closed;
   await cluster.pass(500);
+
   let counted = 0;
   for (let key = 0; key < 300; key += 1) {
     counted += 100 - (await remainingAt(cluster, 0, "day", `key:${key}`));
   }
+  // The first 5 units of "k" are not in `allowed`.
   counted += 95 - (await remainingAt(cluster, 0, "day"));
   assert.equal(counted, allowed);
   const change = cluster.nodes[0]!.changes.at(-1)!;
-  assert.deepEqual([change.peer.state, change.reachable, change.nodes], ["left", 4, 4]);
+  assert.equal(change.peer.state, "left");
+  assert.equal(change.reachable, 4);
+  assert.equal(change.nodes, 4);
 });
 
 test("a node that leaves over a bad network with small messages still sends them", async () => {
   const cluster = await createCluster({ maxMessageBytes: 1_024, nodes: 3 });
   Object.assign(cluster.weather, { loss: 0.2, latencyUs: 2_000 });
   for (let key = 0; key < 400; key += 1) await cluster.ask(2, "day", `key:${key}`);
+
   const closed = cluster.nodes[2]!.limiter.close();
   await cluster.pass(1_000);
   await closed;
   await cluster.pass(3_000);
+
   for (const node of [0, 1]) {
     let counted = 0;
     for (let key = 0; key < 400; key += 1) {
@@ -163,12 +179,14 @@ test("a closed node sends and answers nothing", async () => {
   const closed = cluster.nodes[1]!.limiter.close();
   await cluster.pass(600);
   await closed;
+
   let sent = 0;
   cluster.sent = (from) => {
     if (from === "node-1") sent += 1;
   };
   cluster.nodes[1]!.isDown = false;
   await cluster.pass(5_000);
+
   assert.equal(sent, 0);
 });
 
@@ -178,13 +196,16 @@ test("a node that slept for 30 s continues, without wrong denials or excess", {
   const cluster = await createCluster();
   const load = loadOf(60);
   await ask(cluster, load, 3_000);
+
   const sleeper = cluster.nodes[3]!;
   sleeper.isAsleep = true;
   await ask(cluster, { ...load, nodes: [0, 1, 2, 4] }, 30_000);
   cluster.wake(sleeper);
+
   const first = await ask(cluster, load, 2_000);
   assert.ok(first.units <= 2 * RATE + 2 * CAPACITY, `${first.units}`);
   assert.equal(sleeper.changes.filter(({ peer }) => peer.state === "unreachable").length, 0);
+
   const then = await ask(cluster, load, 5_000);
   assert.ok(Math.abs(then.units / (5 * RATE) - 1) <= 0.03, `${then.units}`);
 });
@@ -192,23 +213,26 @@ test("a node that slept for 30 s continues, without wrong denials or excess", {
 test("clock skew and a clock step do not affect buckets, and hardly affect windows", {
   tags: "long",
 }, async () => {
-  const skews = [0, 40_000, -250_000, 3_600_000_000, 7];
+  const skewsUs = [0, 40_000, -250_000, 3_600_000_000, 7];
   const policies = {
     api: bucket,
     day,
     minute: { limits: [fixedWindow({ limit: 300, window: "1m" })] },
   };
-  const cluster = await createCluster({ policies, skewUs: (node) => skews[node]! });
+  const cluster = await createCluster({ policies, skewUs: (node) => skewsUs[node]! });
   const load = loadOf(60);
+
   await ask(cluster, load, 3_000);
   const before = await ask(cluster, load, 5_000);
   assert.ok(Math.abs(before.units / (5 * RATE) - 1) <= 0.03, `${before.units}`);
+
   for (const step of [-7_200_000_000, 90_000_000, 20 * 60_000_000]) {
-    skews[1]! += step;
+    skewsUs[1]! += step;
     const { units } = await ask(cluster, load, 10_000);
     const max = 10 * RATE + CAPACITY;
     assert.ok(units >= 9.5 * RATE && units <= max, `${units} after a step of ${step}`);
   }
+
   for (let node = 0; node < 5; node += 1) await take(cluster, node, 20, "minute");
   await cluster.pass(500);
   const left = await Promise.all(
@@ -221,11 +245,14 @@ test("clock skew and a clock step do not affect buckets, and hardly affect windo
 test("gossip continues after the only clock is stepped back an hour", async () => {
   let stepUs = 0;
   const cluster = await createCluster({ skewUs: () => stepUs, hasSteadyClock: false, nodes: 3 });
+
   stepUs = -3_600_000_000;
   await cluster.pass(500);
   cluster.kill(2);
   await cluster.pass(2_000);
+
   assert.equal(cluster.nodes[0]!.changes.at(-1)!.peer.state, "unreachable");
+
   await take(cluster, 0, 10, "day");
   await cluster.pass(500);
   assert.equal(await remainingAt(cluster, 1, "day"), 90);
@@ -233,12 +260,15 @@ test("gossip continues after the only clock is stepped back an hour", async () =
 
 test("unused keys are eventually dropped on all nodes", { tags: "long" }, async () => {
   const cluster = await createCluster();
+
   for (let key = 0; key < 500; key += 1) await cluster.ask(key % 5, "api", `key:${key}`);
   await cluster.pass(500);
   for (const { status } of cluster.nodes) assert.equal(status().keys, 500);
+
   await cluster.pass(180_000);
   for (const { status } of cluster.nodes) {
-    assert.deepEqual([status().keys, status().keysWaiting], [0, 0]);
+    assert.equal(status().keys, 0);
+    assert.equal(status().keysWaiting, 0);
     assert.deepEqual([...status().debts()], [{ keys: 0, units: 0 }]);
   }
 });
@@ -246,6 +276,7 @@ test("unused keys are eventually dropped on all nodes", { tags: "long" }, async 
 test("a key that becomes active again is sent alone, without the node's full state", async () => {
   const slow = { limits: [tokenBucket({ capacity: 100, refill: "1/m" })] };
   const cluster = await createCluster({ policies: { api: bucket, day, slow }, nodes: 3 });
+
   for (let key = 0; key < 400; key += 1) await cluster.ask(0, "slow", `key:${key}`, 2);
   // Another node considers the key unused earlier than the node that reported it, and forgets it.
   await cluster.pass(1_000);
@@ -256,9 +287,11 @@ test("a key that becomes active again is sent alone, without the node's full sta
   await cluster.pass(100_000);
   cluster.weather.blocks = () => false;
   await cluster.pass(2_000);
+
   cluster.bytes = 0;
   for (let key = 0; key < 50; key += 1) await cluster.ask(0, "slow", `key:${key}`);
   await cluster.pass(1_000);
+
   assert.ok(cluster.bytes < 40_000, `${cluster.bytes} bytes`);
 });
 
@@ -273,29 +306,37 @@ test("a count reaches a hundred nodes in slightly more rounds than their logarit
   });
   await cluster.pass(2_000);
   assert.equal(await cluster.ask(17, "day", "k"), 1);
+
   let rounds = 0;
-  for (let ignorant = 99; ignorant > 0 && rounds < 20; rounds += 1) {
+  for (let uninformed = 99; uninformed > 0 && rounds < 20; rounds += 1) {
     await cluster.pass(100);
     const known = await Promise.all(
       cluster.nodes.map((_, node) => remainingAt(cluster, node, "day")),
     );
-    ignorant = known.filter((remaining) => remaining === 100).length;
+    uninformed = known.filter((remaining) => remaining === 100).length;
   }
+
   assert.ok(rounds <= 9, `${rounds} rounds`);
 });
 
 test("if the transport cannot open, ping() reports the reason and the node decides alone", async () => {
   const cluster = await createCluster({ nodes: 2 });
   cluster.openError = new Error("the address is in use");
+
   const { limiter, status } = cluster.start(1);
   await assert.rejects(limiter.ping(), /the address is in use/);
+
   await cluster.pass(2_000);
-  const fast = { policy: "day", key: "k" };
+  const request = { policy: "day", key: "k" };
   let allowed = 0;
-  for (let time = 0; time < 120; time += 1) if ((await limiter.check(fast)).allowed) allowed += 1;
+  for (let time = 0; time < 120; time += 1) {
+    if ((await limiter.check(request)).allowed) allowed += 1;
+  }
   assert.equal(allowed, 100);
-  await limiter.refund({ ...fast, cost: 5 });
-  assert.equal((await limiter.check({ ...fast, cost: 5 })).allowed, true);
+
+  await limiter.refund({ ...request, cost: 5 });
+  assert.equal((await limiter.check({ ...request, cost: 5 })).allowed, true);
+
   for (let key = 0; key < 50; key += 1) await limiter.check({ policy: "api", key: `key:${key}` });
   await cluster.pass(180_000);
   assert.equal(status().keys, 1, "and it removes unused keys");

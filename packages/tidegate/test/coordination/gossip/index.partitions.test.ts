@@ -12,7 +12,7 @@ import { ask } from "./load.ts";
 
 const CAPACITY = 100;
 const RATE = 100;
-const NOON_US = 1_767_225_600_000_000 + 43_200_000_000;
+const NOON_US = Date.UTC(2026, 0, 1, 12) * 1_000;
 
 const SIDES = {
   "two sides": [
@@ -41,8 +41,11 @@ const loadOf = (seed: number, perSecond = 100, policy = "api") => {
   return { policy, keys: ["k"], perSecond, random: createSeededRandom(seed, 1) };
 };
 
-/** After healing: the limit again, within 2 % once the debt is repaid and five rounds are over. */
-async function requireHealed(cluster: Cluster, load: ReturnType<typeof loadOf>): Promise<void> {
+/** Heals the network, and asserts that the limit holds again: within 2 %, once the debt is repaid. */
+async function healAndAssertLimit(
+  cluster: Cluster,
+  load: ReturnType<typeof loadOf>,
+): Promise<void> {
   cluster.weather.sides = [];
   cluster.weather.blocks = () => false;
   // A debt is the capacity at most, and repaid in the time that takes to fill. Meanwhile a round may allow some units
@@ -50,10 +53,12 @@ async function requireHealed(cluster: Cluster, load: ReturnType<typeof loadOf>):
   const repaying = await ask(cluster, load, (1_000 * CAPACITY) / RATE + 500);
   const max = 1.5 * RATE + 1.1 * CAPACITY;
   assert.ok(repaying.units <= max, `${repaying.units} of ${max} while it is repaid`);
+
   // The units that a share has held back are handed out over a few seconds.
   await ask(cluster, load, 2_000);
   const { units } = await ask(cluster, load, 10_000);
   assert.ok(Math.abs(units / (10 * RATE) - 1) <= 0.02, `${units} of ${10 * RATE} when healed`);
+
   for (const { status } of cluster.nodes) {
     assert.ok(status().peers.every(({ state }) => state === "reachable"));
     assert.ok([...status().debts()].at(-1)!.units <= CAPACITY);
@@ -70,18 +75,21 @@ for (const [name, sides] of Object.entries(SIDES)) {
       const cluster = await createCluster("full", seed);
       const load = loadOf(seed);
       await ask(cluster, load, 3_000);
+
       cluster.weather.sides = sides;
       // Time until each side has noticed the partition.
       await ask(cluster, load, 2_000);
       const { units } = await ask(cluster, load, 1_000 * PARTITION_SECONDS);
-      const asked = PARTITION_SECONDS * 500;
+
+      const asked = PARTITION_SECONDS * cluster.nodes.length * load.perSecond;
       const max = sides.length * (CAPACITY + PARTITION_SECONDS * RATE);
       assert.ok(units <= max, `${units} of ${max}`);
       // A side with more than one node gets more requests than the limit, so it can use its whole part.
       const wanted =
-        sides.reduce((sum, side) => sum + Math.min(side.length * 100, RATE), 0) * PARTITION_SECONDS;
+        sides.reduce((sum, side) => sum + Math.min(side.length * load.perSecond, RATE), 0) *
+        PARTITION_SECONDS;
       assert.ok(units >= 0.93 * Math.min(wanted, asked), `${units} of ${wanted} wanted`);
-      await requireHealed(cluster, load);
+      await healAndAssertLimit(cluster, load);
     }
   });
 
@@ -90,13 +98,15 @@ for (const [name, sides] of Object.entries(SIDES)) {
       const cluster = await createCluster("share", seed);
       const load = loadOf(seed);
       await ask(cluster, load, 3_000);
+
       cluster.weather.sides = sides;
       const { units } = await ask(cluster, load, 1_000 * PARTITION_SECONDS);
+
       // The silence is noticed after four rounds and the lag of one.
       const max = CAPACITY + PARTITION_SECONDS * RATE + 0.5 * RATE * (sides.length - 1);
       assert.ok(units <= max, `${units} of ${max}`);
       assert.ok(units >= 0.7 * PARTITION_SECONDS * RATE, `${units} of ${max}`);
-      await requireHealed(cluster, load);
+      await healAndAssertLimit(cluster, load);
     }
   });
 }
@@ -104,17 +114,19 @@ for (const [name, sides] of Object.entries(SIDES)) {
 test('a window in a partition: "full" allows it at most once per side, "share" once in total', {
   tags: "long",
 }, async () => {
-  for (const [partition, max] of [
-    ["full", 600],
-    ["share", 360],
+  for (const { partition, max } of [
+    { partition: "full", max: 600 },
+    { partition: "share", max: 360 },
   ] as const) {
     const cluster = await createCluster(partition, 4);
     const load = loadOf(4, 20, "day");
     const before = await ask(cluster, load, 1_500);
+
     cluster.weather.sides = SIDES["two sides"];
     const { units } = await ask(cluster, load, 20_000);
     const all = before.units + units;
     assert.ok(all <= max && all >= 200, `${partition}: ${all} of ${max}`);
+
     cluster.weather.sides = [];
     await cluster.pass(1_000);
     const healed = await ask(cluster, load, 3_000);
@@ -127,8 +139,10 @@ test('"share": a cost above the share passes when the share is full, and is repa
   const policies = { api: { limits, partition: "share" as const } };
   const cluster = new Cluster({ policies, nodes: 2, random: createSeededRandom(1) });
   await cluster.pass(1_000);
+
   cluster.kill(1);
   await cluster.pass(2_000);
+
   assert.equal(await cluster.ask(0, "api", "k", 1, 100), 100);
   const { units } = await ask(cluster, { ...loadOf(1, 20), nodes: [0], cost: 100 }, 20_000);
   assert.ok(units >= 800 && units <= 1_000, `${units} of 1,000`);
@@ -141,13 +155,15 @@ test("a one-way partition allows no more than a full one, and heals", {
     const cluster = await createCluster(partition, 6);
     const load = loadOf(6);
     await ask(cluster, load, 3_000);
+
     const far = new Set(["node-3", "node-4"]);
     cluster.weather.blocks = (from, to) => far.has(from) && !far.has(to);
     const { units } = await ask(cluster, load, 20_000);
+
     const max = (partition === "full" ? 2 : 1) * (CAPACITY + 20 * RATE) + RATE;
     assert.ok(units <= max, `${partition}: ${units} of ${max}`);
     assert.ok(units >= 0.9 * 20 * RATE * (partition === "full" ? 1 : 0.8), `${units} of ${max}`);
-    await requireHealed(cluster, load);
+    await healAndAssertLimit(cluster, load);
   }
 });
 
@@ -157,14 +173,17 @@ test("if the sides change during a partition, the worst split bounds the allowed
   const cluster = await createCluster("full", 7);
   const load = loadOf(7);
   await ask(cluster, load, 3_000);
+
   let units = 0;
   for (const sides of [...Object.values(SIDES), []]) {
     cluster.weather.sides = sides;
     units += (await ask(cluster, load, 5_000)).units;
   }
-  const max = [2, 3, 5, 1].reduce((sum, sides) => sum + sides * (CAPACITY + 5 * RATE), 0);
+
+  const sideCounts = [2, 3, 5, 1];
+  const max = sideCounts.reduce((sum, count) => sum + count * (CAPACITY + 5 * RATE), 0);
   assert.ok(units <= max, `${units} of ${max}`);
-  await requireHealed(cluster, load);
+  await healAndAssertLimit(cluster, load);
 });
 
 test('an idle side keeps its part under "share", and has it when requests arrive', {
@@ -173,11 +192,14 @@ test('an idle side keeps its part under "share", and has it when requests arrive
   const cluster = await createCluster("share", 8);
   const load = loadOf(8);
   await ask(cluster, load, 3_000);
+
   cluster.weather.sides = SIDES["two sides"];
   await ask(cluster, load, 2_000);
+
   const one = await ask(cluster, { ...load, nodes: [0, 1, 2] }, 10_000);
   assert.ok(one.units <= 0.65 * 10 * RATE + CAPACITY, `${one.units} by one side alone`);
+
   const other = await ask(cluster, { ...load, nodes: [3, 4] }, 10_000);
   assert.ok(other.units >= 0.3 * 10 * RATE, `${other.units} by the other`);
-  await requireHealed(cluster, load);
+  await healAndAssertLimit(cluster, load);
 });

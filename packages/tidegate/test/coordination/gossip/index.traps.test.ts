@@ -11,11 +11,13 @@ const CAPACITY = 100;
 const RATE = 100;
 const INTERVAL_MS = 100;
 const SECONDS = 20;
-/** Requests per node and millisecond. All nodes together send five times the limit. */
-const EACH_MS = 1;
+/** The time in which an empty bucket fills. */
+const FILL_MS = (1_000 * CAPACITY) / RATE;
+/** Requests per node and millisecond, which is far more than the limit. */
+const REQUESTS_PER_MS = 1;
 
 /** A common but wrong design: each node has its own bucket, and adopts the highest token count of its peers. */
-class LargerBucket {
+class MaxMergingBucket {
   tokens = CAPACITY;
   #filledMs = 0;
 
@@ -30,19 +32,22 @@ class LargerBucket {
     return true;
   }
 
-  merge(other: LargerBucket): void {
+  merge(other: MaxMergingBucket): void {
     this.tokens = Math.max(this.tokens, other.tokens);
   }
 }
 
-function allowedByLarger(): number {
+/** Returns the requests that nodes of the wrong design allow. In each round, each node merges two random peers. */
+function allowedByMaxMerging(): number {
   const { next } = createSeededRandom(1);
-  const nodes = Array.from({ length: NODES }, () => new LargerBucket());
+  const nodes = Array.from({ length: NODES }, () => new MaxMergingBucket());
   let allowed = 0;
   for (let nowMs = 0; nowMs < 1_000 * SECONDS; nowMs += 1) {
     for (const node of nodes) {
       node.fill(nowMs);
-      for (let time = 0; time < EACH_MS; time += 1) if (node.take()) allowed += 1;
+      for (let time = 0; time < REQUESTS_PER_MS; time += 1) {
+        if (node.take()) allowed += 1;
+      }
     }
     if (nowMs % INTERVAL_MS > 0) continue;
     for (const node of nodes) {
@@ -52,6 +57,7 @@ function allowedByLarger(): number {
   return allowed;
 }
 
+/** Returns the requests that gossip allows under the same load. */
 async function allowedByGossip(): Promise<number> {
   const cluster = new Cluster({
     policies: { api: { limits: [tokenBucket({ capacity: CAPACITY, refill: `${RATE}/s` })] } },
@@ -63,7 +69,7 @@ async function allowedByGossip(): Promise<number> {
   let allowed = 0;
   for (let ms = 0; ms < 1_000 * SECONDS; ms += 10) {
     for (let node = 0; node < NODES; node += 1) {
-      allowed += await cluster.ask(node, "api", "k", 10 * EACH_MS);
+      allowed += await cluster.ask(node, "api", "k", 10 * REQUESTS_PER_MS);
     }
     await cluster.pass(10);
   }
@@ -75,8 +81,10 @@ describe("gossip", () => {
     tags: "long",
   }, async () => {
     const ideal = CAPACITY + RATE * SECONDS;
-    const larger = allowedByLarger() / ideal;
+
+    const larger = allowedByMaxMerging() / ideal;
     assert.ok(larger > 1.9, `the larger of remaining tokens allows ${larger} of the limit`);
+
     const ours = (await allowedByGossip()) / ideal;
     assert.ok(Math.abs(ours - 1) <= 0.02, `gossip allows ${ours} of the limit`);
   });
@@ -95,6 +103,7 @@ describe("gossip", () => {
         interval: "1s",
       });
       await cluster.pass(5_000);
+
       cluster.weather.sides = [["node-0"], ["node-1"], ["node-2"], ["node-3"]];
       for (let second = 0; second < 60 * minutes; second += 1) {
         for (let node = 0; node < 4; node += 1) {
@@ -103,21 +112,24 @@ describe("gossip", () => {
         }
         await cluster.pass(1_000);
       }
+
       cluster.weather.sides = [];
       // Each node receives the units that the others allowed during the partition.
       await cluster.pass(2_500);
       for (const { limiter, status } of cluster.nodes) {
         const { retryAfterMs } = await limiter.peek({ policy: "api", key: "k" });
-        assert.ok(retryAfterMs! <= (1_000 * CAPACITY) / RATE, `${retryAfterMs} ms of debt`);
+        assert.ok(retryAfterMs! <= FILL_MS, `${retryAfterMs} ms of debt`);
         assert.ok([...status().debts()].at(-1)!.units <= 2 * CAPACITY);
       }
-      await cluster.pass(1_500 + (2_000 * CAPACITY) / RATE);
+
+      await cluster.pass(1_500 + 2 * FILL_MS);
       let allowed = 0;
       for (let round = 0; round < 5; round += 1) {
         for (let node = 0; node < 4; node += 1) allowed += await cluster.ask(node, "api", "k", 200);
         await cluster.pass(1_000);
       }
       assert.ok(allowed >= 3 * RATE, `${allowed} in five seconds`);
+
       await cluster.pass(10_000);
       let inWindow = 0;
       for (let round = 0; round < 9; round += 1) {

@@ -6,7 +6,7 @@ import { createLimiter, memoryStore } from "../../../src/index.ts";
 import type { Random } from "../../../src/ports/random.ts";
 import type { Cluster } from "./cluster.ts";
 
-/** Requests as they come: a Poisson process for each node. */
+/** Requests that arrive at random: a Poisson process for each node. */
 export interface Load {
   readonly policy: string;
   readonly keys: readonly string[];
@@ -18,15 +18,30 @@ export interface Load {
   readonly cost?: number;
 }
 
-/** Allowed requests, by second and key. */
+/** The units that were allowed of a load. */
 export interface Allowed {
   readonly units: number;
-  /** The same of the one limiter that saw every request. */
+  /** The units that the ideal limiter allowed, which saw every request. */
   readonly ideal: number;
-  /** The most units allowed within a second over all keys, by the nodes and by the one limiter. */
+  /** The most units allowed within a second over all keys, by the nodes and by the ideal limiter. */
   readonly worstSecond: number;
   readonly idealSecond: number;
   readonly byNode: readonly number[];
+}
+
+/** Allowed units, in total and for each second. */
+class Tally {
+  total = 0;
+  readonly #bySecond = new Map<number, number>();
+
+  add(second: number, units: number): void {
+    this.total += units;
+    this.#bySecond.set(second, (this.#bySecond.get(second) ?? 0) + units);
+  }
+
+  get busiestSecond(): number {
+    return Math.max(0, ...this.#bySecond.values());
+  }
 }
 
 /** Runs the load for a while. Pass the limiter that sees all requests to continue with its state. */
@@ -42,39 +57,43 @@ export async function ask(
   const endUs = beganUs + 1_000 * milliseconds;
   const nodes = load.nodes ?? cluster.nodes.map((_, index) => index);
   const byNode = cluster.nodes.map(() => 0);
-  const seconds: number[] = [];
-  const idealSeconds: number[] = [];
-  let units = 0;
-  let idealUnits = 0;
-  const next = (node: number) => {
+  const actualTally = new Tally();
+  const idealTally = new Tally();
+
+  const sendRequest = (node: number) => {
+    const key = keys[Math.floor(random.next() * keys.length)]!;
+    const second = Math.floor((time.nowUs - beganUs) / 1_000_000);
+    void ideal.check({ policy, key, cost }).then(({ allowed }) => {
+      if (allowed) idealTally.add(second, cost);
+    });
+    void cluster.nodes[node]!.limiter.check({ policy, key, cost }).then(({ allowed }) => {
+      if (!allowed) return;
+      actualTally.add(second, cost);
+      byNode[node]! += cost;
+    });
+  };
+  const scheduleRequest = (node: number) => {
     const atUs = time.nowUs + exponential(random, 1_000_000 / perSecond);
     if (atUs > endUs) return;
     time.at(Math.ceil(atUs), () => {
-      next(node);
-      if (cluster.nodes[node]!.isDown) return;
-      const key = keys[Math.floor(random.next() * keys.length)]!;
-      const second = Math.floor((time.nowUs - beganUs) / 1_000_000);
-      void ideal.check({ policy, key, cost }).then(({ allowed }) => {
-        if (!allowed) return;
-        idealUnits += cost;
-        idealSeconds[second] = (idealSeconds[second] ?? 0) + cost;
-      });
-      void cluster.nodes[node]!.limiter.check({ policy, key, cost }).then(({ allowed }) => {
-        if (!allowed) return;
-        units += cost;
-        byNode[node]! += cost;
-        seconds[second] = (seconds[second] ?? 0) + cost;
-      });
+      scheduleRequest(node);
+      if (!cluster.nodes[node]!.isDown) sendRequest(node);
     });
   };
-  for (const node of nodes) next(node);
+
+  for (const node of nodes) scheduleRequest(node);
   await cluster.pass(milliseconds);
-  const worst = (list: readonly number[]) => list.reduce((max, one) => Math.max(max, one), 0);
-  const [worstSecond, idealSecond] = [worst(seconds), worst(idealSeconds)];
-  return { units, ideal: idealUnits, worstSecond, idealSecond, byNode };
+
+  return {
+    units: actualTally.total,
+    ideal: idealTally.total,
+    worstSecond: actualTally.busiestSecond,
+    idealSecond: idealTally.busiestSecond,
+    byNode,
+  };
 }
 
-/** Creates the limiter that sees every request. */
+/** Creates the ideal limiter, which sees every request. Without `limits`, it has the policies of the cluster. */
 export function idealOf(cluster: Cluster, limits: readonly Limit[]) {
   const clock = { now: () => cluster.time.nowUs };
   const policies = limits.length > 0 ? { api: { limits } } : cluster.localPolicies();

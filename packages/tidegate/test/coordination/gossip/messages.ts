@@ -1,4 +1,4 @@
-// Writes messages like a node, and merges them.
+// Builds registers and gossip messages as a node would, and merges messages into a replica.
 
 import { CountedKey, type Register } from "../../../src/coordination/gossip/counts/counted-key.ts";
 import { NodeState } from "../../../src/coordination/gossip/counts/node-state.ts";
@@ -8,7 +8,7 @@ import type { Header } from "../../../src/coordination/gossip/wire/message.ts";
 import { MessageWriter } from "../../../src/coordination/gossip/wire/message-writer.ts";
 import { readMessage } from "../../../src/coordination/gossip/wire/read-message.ts";
 
-/** Returns a header with default values for the other fields. */
+/** Returns a header with these fields, and default values for the others. */
 export function headerOf(fields: Partial<Header> = {}): Header {
   return {
     kind: "syn",
@@ -49,10 +49,10 @@ export type RegisterFields = Partial<Pick<Register, "units" | "demand" | "reset"
 export function setFields(register: Register, fields: RegisterFields): void {
   const { levels, ...rest } = fields;
   Object.assign(register, rest);
-  levels?.forEach((level, limit) => void register.setLevel(limit, level));
+  for (const [limit, level] of levels?.entries() ?? []) register.setLevel(limit, level);
 }
 
-/** Writes a register like a node with news about a key. */
+/** Adds a register for a key to a node, and records its first write. */
 export function writeRegister(
   node: NodeState,
   key: CountedKey | { readonly policy: string; readonly name: string },
@@ -79,7 +79,7 @@ export function updateRegister(
   node.recordWrite(register, node.version + 1);
 }
 
-/** Creates a node of an address. */
+/** Creates the state of a node that has written no register yet. */
 export function nodeStateOf(instance: string, address = `at-${instance}`, region = ""): NodeState {
   const node = new NodeState(instance, { address, region });
   node.version = 1;

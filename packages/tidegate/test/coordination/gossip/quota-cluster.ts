@@ -8,6 +8,7 @@ import { Cluster, type ClusterOptions } from "./cluster.ts";
 export const MINUTE_MS = 60_000;
 export const month = (limit: number) => [calendarWindow({ name: "quota", limit, per: "month" })];
 
+/** Creates three nodes that have met. By default, the policy "api" has 1,000 units a month. */
 export async function createCluster(options: Partial<ClusterOptions> = {}): Promise<Cluster> {
   const policies = { api: { limits: month(1_000) } };
   const cluster = new Cluster({
@@ -21,6 +22,7 @@ export async function createCluster(options: Partial<ClusterOptions> = {}): Prom
   return cluster;
 }
 
+/** Takes this many units on a node, over as many rounds as needed. */
 export async function take(
   cluster: Cluster,
   node: number,
@@ -44,7 +46,7 @@ export function remaining({ nodes }: Cluster, key = "k"): Promise<number[]> {
   );
 }
 
-/** Stops a node in order, and returns its file. */
+/** Stops a node gracefully, and returns the lines of its file. */
 export async function stop(cluster: Cluster, node: number): Promise<string[]> {
   const closed = cluster.nodes[node]!.limiter.close();
   await cluster.pass(600);
@@ -52,6 +54,7 @@ export async function stop(cluster: Cluster, node: number): Promise<string[]> {
   return cluster.nodes[node]!.save();
 }
 
+/** Restarts one node after another, each with an empty memory. */
 export async function restartAll(
   cluster: Cluster,
   afterStart = (_node: number) => {},
@@ -64,10 +67,11 @@ export async function restartAll(
   }
 }
 
-/** Sends one request for each of some keys to each node. */
+/** Sends each node one request for each of `keys` keys, which are named `k0`, `k1` and so on, starting at `from`. */
 export async function askAll(cluster: Cluster, keys: number, from = 0): Promise<void> {
-  for (let key = from; key < from + keys; key += 1)
+  for (let key = from; key < from + keys; key += 1) {
     for (const node of cluster.nodes.keys()) await cluster.ask(node, "api", `k${key}`);
+  }
 }
 
 /** Asserts the units that each running node has left of these keys. */
@@ -76,7 +80,9 @@ export async function expectLeft(
   keys: number,
   left: (key: number) => number,
 ): Promise<void> {
-  for (let key = 0; key < keys; key += 1)
-    for (const shown of await remaining(cluster, `k${key}`))
+  for (let key = 0; key < keys; key += 1) {
+    for (const shown of await remaining(cluster, `k${key}`)) {
       assert.equal(shown, left(key), `k${key}`);
+    }
+  }
 }

@@ -6,7 +6,7 @@ import { fixedWindow, type Limiter, tokenBucket } from "../../../../src/index.ts
 import type { Cluster, ClusterOptions } from "../cluster.ts";
 import { createCluster, remaining, stop } from "../quota-cluster.ts";
 
-const K = { policy: "api", key: "k" };
+const request = { policy: "api", key: "k" };
 const bucket = (capacity: number, refill: string) => ({
   limits: [tokenBucket({ capacity, refill })],
 });
@@ -36,17 +36,18 @@ async function expectRecovery(cluster: Cluster, call: Parameters<typeof send>[2]
 
 test("a bot that its own limit stops does not thin out the other users of a shared limit", async () => {
   const cluster = await createFive({ api: bucket(100, "100/s"), user: bucket(10, "10/s") });
+
   await expectRecovery(cluster, async (limiter) => {
     for (let time = 0; time < 10; time += 1)
-      await limiter.check([K, { policy: "user", key: "bot" }]);
-    return limiter.check(K);
+      await limiter.check([request, { policy: "user", key: "bot" }]);
+    return limiter.check(request);
   });
 });
 
 test("refunded units do not keep a key over its limit", async () => {
   await expectRecovery(await createFive({ api: bucket(100, "100/s") }), async (limiter) => {
-    const decision = await limiter.check({ ...K, cost: 20 });
-    if (decision.allowed) await limiter.refund({ ...K, cost: 19 });
+    const decision = await limiter.check({ ...request, cost: 20 });
+    if (decision.allowed) await limiter.refund({ ...request, cost: 19 });
     return decision;
   });
 });
@@ -56,13 +57,15 @@ for (const cost of [800, 1_000_000]) {
     const cluster = await createFive({ api: bucket(1_000, "50/s") });
     await cluster.ask(0, "api", "k", 1, 800);
     await cluster.pass(500);
+
     const allowed = await send(cluster, 100, async (limiter) => {
       await limiter.check([
-        { ...K, cost },
-        { ...K, key: "other" },
+        { ...request, cost },
+        { ...request, key: "other" },
       ]);
-      return limiter.check(K);
+      return limiter.check(request);
     });
+
     assert.equal(allowed, 100);
   });
 }
@@ -72,7 +75,8 @@ test('"share" divides a quota that stands beside a smaller limit', async () => {
   const cluster = await createFive({ api: { limits, partition: "share" } });
   cluster.weather.sides = [["node-0", "node-1"]];
   await cluster.pass(2_000);
-  const allowed = await send(cluster, 500, (limiter) => limiter.check(K));
+
+  const allowed = await send(cluster, 500, (limiter) => limiter.check(request));
   assert.ok(allowed >= 195 && allowed <= 210, `${allowed}`);
 });
 
@@ -80,8 +84,11 @@ test("peers that still have a larger bucket cause a debt of one capacity, not of
   const cluster = await createFive({ api: bucket(10_000, "1000/s") });
   const lowered = cluster.nodes[0]!.limiter;
   lowered.setPolicy("api", bucket(10, "10/m"));
-  await send(cluster, 100, (limiter) => limiter.check({ ...K, cost: 5 }));
-  const { retryAfterMs } = await lowered.peek(K);
+
+  await send(cluster, 100, (limiter) => limiter.check({ ...request, cost: 5 }));
+  const { retryAfterMs } = await lowered.peek(request);
+
+  // A debt of 10 units and the one of the request take 66 s to refill.
   assert.ok(retryAfterMs! <= 66_000, `${retryAfterMs}`);
 });
 
@@ -91,9 +98,11 @@ test("all units count of a node that restarted with a larger bucket during a par
   const { limiter } = cluster.start(1, await stop(cluster, 1));
   limiter.setPolicy("api", bucket(2_000, "1/d"));
   await cluster.pass(15_000);
+
   // Its level is 1 %, which is only 10 units of the other nodes' buckets.
   await cluster.ask(1, "api", "k", 12);
   await cluster.pass(5_000);
+
   cluster.weather.sides = [];
   await cluster.pass(10_000);
   assert.deepEqual(await remaining(cluster), [988, 1_988, 988]);

@@ -17,7 +17,7 @@ async function createCluster(api: PolicyOptions, nodes = 5): Promise<Cluster> {
   return cluster;
 }
 
-/** Sends requests to the first `nodes` nodes in turn, and returns the allowed units. */
+/** Sends `each` requests at a time to the first `nodes` nodes in turn, and returns the allowed units. */
 async function send(
   cluster: Cluster,
   key: string,
@@ -47,6 +47,7 @@ for (const [name, limits] of Object.entries({
 })) {
   test(`${name} serves bursts within the limit`, async () => {
     const cluster = await createCluster({ limits }, 10);
+
     assert.equal(await send(cluster, "at once", { each: 120 }), 100);
     assert.equal(await send(cluster, "large", { turns: 4, cost: 30 }), 90);
     assert.equal(
@@ -58,6 +59,7 @@ for (const [name, limits] of Object.entries({
       await send(cluster, "two pages", { turns: 2, nodes: 2, each: 40, gapMs: 200 }),
       80,
     );
+
     await cluster.ask(1, "api", "moved");
     await cluster.pass(300);
     assert.equal(await send(cluster, "moved", { turns: 90 }), 90);
@@ -69,6 +71,7 @@ for (const [name, limits] of Object.entries({
       const hops = { turns: 5, nodes: 5, gapMs: 15, ...burst };
       assert.equal(await send(cluster, JSON.stringify(burst), hops), 100);
     }
+
     const primer = await send(cluster, "k", { turns: 20, nodes: 5, gapMs: 50 });
     const units = primer + (await send(cluster, "k", { turns: 1_000, nodes: 5, gapMs: 0.2 }));
     assert.ok(units >= 95 && units <= 135, `${units} of 100`);
@@ -78,8 +81,10 @@ for (const [name, limits] of Object.entries({
 test("a list of checks gets its burst, and the peers count all its keys", async () => {
   const cluster = await createCluster({ limits: [bucket] });
   const list = ["user", "tenant"].map((key) => ({ policy: "api", key, cost: 25 }));
+
   for (const expected of [true, true, true, true, false])
     assert.equal((await cluster.nodes[0]!.limiter.check(list)).allowed, expected);
+
   await cluster.pass(3);
   for (const { limiter } of cluster.nodes)
     for (const request of list) assert.equal((await limiter.peek(request)).remaining, 0);
@@ -89,11 +94,13 @@ const tenASecond = tokenBucket({ capacity: 100, refill: "10/s" });
 
 test("a burst on all nodes at once is repaid, so repeating it gains nothing", async () => {
   const cluster = await createCluster({ limits: [tenASecond] });
+
   const allowed = [];
   for (let burst = 0; burst < 3; burst += 1) {
     allowed.push(await send(cluster, "k", { turns: 5, nodes: 5, each: 100, gapMs: 0 }));
     await cluster.pass(19_000);
   }
+
   assert.deepEqual(allowed, [500, 0, 0]);
   assert.equal(await cluster.ask(0, "api", "k", 100), 100);
 });
@@ -104,11 +111,15 @@ for (const source of ["its peers", "its saved counts"]) {
     await send(cluster, "k", { turns: 5, nodes: 5, each: 100, gapMs: 0 });
     // The registers have expired by then.
     await cluster.pass(33_000);
-    const lines = source === "its peers" ? [] : cluster.nodes[0]!.save();
-    for (const node of source === "its peers" ? [0] : [0, 1, 2, 3, 4]) cluster.kill(node);
+
+    const fromPeers = source === "its peers";
+    const lines = fromPeers ? [] : cluster.nodes[0]!.save();
+    for (const node of fromPeers ? [0] : [0, 1, 2, 3, 4]) cluster.kill(node);
     const { limiter } = cluster.start(0, lines);
     await cluster.pass(1_000);
+
     const { retryAfterMs } = await limiter.check({ policy: "api", key: "k" });
+    // The burst left a debt of 400 units, and 34 s have refilled 340 of them.
     assert.ok(retryAfterMs! > 5_000 && retryAfterMs! < 7_000, `${retryAfterMs}`);
   });
 }
@@ -144,6 +155,7 @@ test("a key that lives on its refill triggers no updates", async () => {
       random: createSeededRandom(2),
     };
     await ask(cluster, load, 2_000);
+
     const messages = await countMessages(cluster, () => ask(cluster, load, 1_000));
     assert.ok(messages <= ROUND_MESSAGES, `${messages} messages`);
   }
@@ -153,23 +165,28 @@ test("thousands of bursting keys are served with a bounded number of messages", 
   tags: "long",
 }, async () => {
   const cluster = await createCluster({ limits: [bucket] });
+
   const messages = await countMessages(cluster, async () => {
     for (let key = 0; key < 2_000; key += 1) {
       assert.equal(await cluster.ask(key % 5, "api", `${key}`, 2, 30), 60);
       await cluster.pass(0.5);
     }
   });
+
+  // Each of the five nodes may add a burst of 32 exchanges and 100 in the second, of three messages each.
   assert.ok(messages <= ROUND_MESSAGES + 5 * (32 + 100) * 3, `${messages} messages`);
 });
 
 test("early reports to a slow peer share the exchange that is under way", async () => {
   const cluster = await createCluster({ limits: [bucket] }, 2);
   cluster.weather.latencyUs = 15_000;
+
   const messages = await countMessages(cluster, async () => {
     for (const key of "abcdefghij") await send(cluster, key, { cost: 100, gapMs: 2 });
   });
   // A request and its answer for the reports, and for a round of each node.
   assert.ok(messages <= 6, `${messages} messages`);
+
   await cluster.pass(45);
   for (const key of "abcdefghij") assert.equal(await cluster.ask(1, "api", key), 0);
 });
@@ -179,9 +196,12 @@ test("after a lost request, a later report of the same round carries both keys",
   const random = createSeededRandom(1);
   const cluster = new Cluster({ policies, nodes: 2, interval: "1s", random });
   await cluster.pass(1_300);
+
   cluster.weather.loss = 1;
   await send(cluster, "lost", { cost: 100, gapMs: 60 });
+
   cluster.weather.loss = 0;
   await send(cluster, "next", { cost: 100, gapMs: 5 });
+
   for (const key of ["lost", "next"]) assert.equal(await cluster.ask(1, "api", key, 1, 100), 0);
 });

@@ -50,9 +50,11 @@ for (const [limitName, limit] of Object.entries(LIMITS)) {
           await cluster.ask(round % 2, "api", key, 2);
           await cluster.pass(300);
         }
+
         for (const { limiter } of cluster.nodes) {
           limiter.setPolicy("api", { limits: [limit(1_000)], overrides });
         }
+
         assertNear(await takeAll(cluster, 0, key), 990);
         assertNear(await takeAll(cluster, 1, key), 0);
       });
@@ -62,6 +64,7 @@ for (const [limitName, limit] of Object.entries(LIMITS)) {
   test(`${limitName}: all nodes together keep an override of a long key`, async () => {
     const overrides = [{ key: "vip-*", limits: [limit(1_000)] }];
     const cluster = await createCluster({ limits: [limit(10)], overrides });
+
     assertNear(await takeAll(cluster, 0, KEYS["a long key"]), 1_000);
     assertNear(await takeAll(cluster, 1, KEYS["a long key"]), 0);
   });
@@ -71,11 +74,13 @@ test("a change and its undo hand out nothing on any node", async () => {
   const quota = { limits: [fixedWindow({ name: "quota", limit: 100, window: "1d" })] };
   const cluster = await createCluster(quota);
   assertNear(await takeAll(cluster, 0, "k"), 100);
+
   const setEverywhere = (api: PolicyOptions) => {
     for (const { limiter } of cluster.nodes) limiter.setPolicy("api", api);
   };
   setEverywhere({ limits: [tokenBucket({ name: "burst", capacity: 50, refill: "50/s" })] });
   assert.ok((await takeAll(cluster, 1, "k")) > 100);
+
   setEverywhere(quota);
   for (const node of [0, 1]) assertNear(await takeAll(cluster, node, "k"), 0);
 });
@@ -87,6 +92,7 @@ test("a node that lists other limits, in another order, counts the units of its 
   const limits = [fixedWindow({ limit: 500, window: "1h" }), day, minute];
   cluster.nodes[0]!.limiter.setPolicy("api", { limits });
   await cluster.pass(120_000);
+
   assertNear(await takeAll(cluster, 0, "k"), 100);
   assertNear(await takeAll(cluster, 1, "k"), 0);
 });
@@ -95,8 +101,10 @@ test("after a bucket is lowered, no node waits for more than one refill", async 
   const bucket = (capacity: number) => ({ limits: [tokenBucket({ capacity, refill: "1/s" })] });
   const cluster = await createCluster(bucket(1_000));
   assert.ok((await takeAll(cluster, 0, "k")) >= 1_000);
+
   for (const { limiter } of cluster.nodes) limiter.setPolicy("api", bucket(10));
   for (const node of [0, 1]) assert.equal(await cluster.ask(node, "api", "k", 1), 0);
+
   await cluster.pass(10_000);
   for (const node of [0, 1]) assert.equal(await cluster.ask(node, "api", "k", 2), 2);
 });

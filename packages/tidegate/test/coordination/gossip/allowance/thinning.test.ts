@@ -22,9 +22,11 @@ async function createCluster() {
 test("a lasting flood gets the refill in each second, and on each node", async () => {
   const { flood } = await createCluster();
   await flood(3_000);
+
   for (let second = 0; second < 4; second += 1) {
     const { units, byNode } = await flood(1_000);
-    assert.ok(units >= 85 && units <= 115 && Math.min(...byNode) >= 15, `${byNode}`);
+    assert.ok(units >= 85 && units <= 115, `${units} units in a second`);
+    assert.ok(Math.min(...byNode) >= 15, `units by node: ${byNode}`);
   }
 });
 
@@ -33,28 +35,33 @@ test("a thinned request is not thinned again after its wait, although the flood 
   const { limiter } = cluster.nodes[0]!;
   const hasUnits = async () => (await limiter.peek(request)).allowed;
   let retries = 0;
+
   for (let round = 0; round < 8; round += 1) {
     await flood(700);
     const { allowed, retryAfterMs } = await limiter.check(request);
+    // A request is thinned if it is denied although its key has units.
     if (allowed || !(await hasUnits())) continue;
     assert.ok(retryAfterMs! > 0 && retryAfterMs! <= 1_000);
+
     await flood(retryAfterMs!, [1, 2, 3, 4]);
     const expected = await hasUnits();
     assert.equal((await limiter.check(request)).allowed, expected);
     if (expected) retries += 1;
   }
+
   assert.ok(retries >= 3, `${retries} retries`);
 });
 
-for (const [name, roundedToMs] of [
-  ["retryAfterMs", 1],
-  ["Retry-After", 1_000],
-] as const) {
+for (const { name, roundedToMs } of [
+  { name: "retryAfterMs", roundedToMs: 1 },
+  { name: "Retry-After", roundedToMs: 1_000 },
+]) {
   test(`a worker on each node that obeys ${name} gets its part of the rate`, {
     tags: "long",
   }, async () => {
     const { cluster } = await createCluster();
     const workers = cluster.nodes.map(({ limiter }) => ({ limiter, nextMs: 0, allowed: 0 }));
+
     for (let ms = 0; ms < 20_000; ms += 5) {
       for (const worker of workers.filter(({ nextMs }) => nextMs <= ms)) {
         const { allowed, retryAfterMs } = await worker.limiter.check(request);
@@ -63,8 +70,12 @@ for (const [name, roundedToMs] of [
       }
       await cluster.pass(5);
     }
+
+    const idealUnits = 100 + 20 * 100; // The capacity, and the refill of 20 s.
+    const evenShare = idealUnits / workers.length;
     const counts = workers.map(({ allowed }) => allowed);
-    const ratio = counts.reduce((sum, count) => sum + count) / 2_100;
-    assert.ok(ratio >= 0.92 && ratio <= 1.05 && Math.min(...counts) >= 0.45 * 420, `${counts}`);
+    const ratio = counts.reduce((sum, count) => sum + count) / idealUnits;
+    assert.ok(ratio >= 0.92 && ratio <= 1.05, `${ratio} of the ideal`);
+    assert.ok(Math.min(...counts) >= 0.45 * evenShare, `units by worker: ${counts}`);
   });
 }

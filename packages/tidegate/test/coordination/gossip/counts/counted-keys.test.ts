@@ -17,6 +17,7 @@ test("an active key takes about the bytes that are counted for it", () => {
     (_, index) => keys.findOrAdd("api", `${index}`).name,
   );
   const before = { real: heapUsed(), counted: keys.bytes };
+
   for (const name of names) {
     const key = keys.activate("api", name);
     startWindows(context, key, policy);
@@ -25,6 +26,7 @@ test("an active key takes about the bytes that are counted for it", () => {
     key.thinning = { fraction: 1, turn: 0.5, retryAt: 0.5 };
     Object.assign(key.demand, { unitsPerSecond: 0.5, requestedAt: 0.5 });
   }
+
   const ratio = (heapUsed() - before.real) / (keys.bytes - before.counted);
   assert.ok(
     ratio > 0.9 && ratio < 1.1,
@@ -38,11 +40,13 @@ test("the bytes of resets are counted until their registers are compacted", () =
   const node = nodeStateOf("1".repeat(16));
   const register = keys.addOwn(node, keys.findOrAdd("api", "reset"), 1);
   node.recordWrite(register, register.id);
+
   for (const instance of ["a", "b"]) {
     const before = keys.bytes;
     keys.setReset(register, { version: 2, cut: new Map([[instance, { version: 1, totals: [] }]]) });
     assert.ok(keys.bytes > before);
   }
+
   keys.compact(node, node.version);
   assert.equal(keys.bytes, empty);
 });

@@ -21,15 +21,20 @@ test("a key is found in its last slot and after it has moved", () => {
     store.measureAvailability(policy, key, 0, availability);
     return availability.remaining;
   };
-  assert.deepEqual([remaining(one), one.slot], [100, 0], "it has no slot");
+  assert.equal(remaining(one), 100);
+  assert.equal(one.slot, 0, "it has no slot");
+
   store.addRemoteUnits(policy, one, units);
   assert.equal(remaining(one), 60);
   const slot = one.slot;
   assert.ok(slot > 0);
+
   // Its slot goes to another key.
   store.run({ kind: "reset", part: { policy, key: "one", cost: 0 } });
   store.addRemoteUnits(policy, { name: "two", slot: 0 }, units);
-  assert.deepEqual([remaining({ name: "two", slot: 0 }), remaining(one)], [60, 100]);
+  assert.equal(remaining({ name: "two", slot: 0 }), 60);
+  assert.equal(remaining(one), 100);
+
   store.addRemoteUnits(policy, one, units);
   assert.notEqual(one.slot, slot);
   assert.equal(remaining(one), 60);
@@ -39,21 +44,25 @@ test("a key is found in its last slot and after it has moved", () => {
 test("a key that changes to other limits keeps its count", () => {
   const clock = createManualClock();
   const store = new CountingStore({ clock, random: createSeededRandom(1) });
-  const [fast, slow] = ["100/s", "1/s"].map((refill) => {
-    return createPolicy("api", { limits: [tokenBucket({ capacity: 100, refill })] });
-  });
+  const createBucket = (refill: string) =>
+    createPolicy("api", { limits: [tokenBucket({ capacity: 100, refill })] });
+  const fast = createBucket("100/s");
+  const slow = createBucket("1/s");
   const units = { present: new Float64Array([40]), before: new Float64Array(1), writers: 1 };
   const one = { name: "one", slot: 0 };
-  const remaining = (policy = slow!) => {
+  const remaining = (policy: typeof fast) => {
     const availability = createAvailability();
     store.measureAvailability(policy, one, 0, availability);
     return availability.remaining;
   };
-  store.addRemoteUnits(fast!, one, units);
-  store.addRemoteUnits(slow!, { name: "two", slot: 0 }, units);
-  assert.equal(remaining(), 60);
+
+  store.addRemoteUnits(fast, one, units);
+  store.addRemoteUnits(slow, { name: "two", slot: 0 }, units);
+  assert.equal(remaining(slow), 60);
+
   clock.advanceMs(1_000);
-  assert.equal(remaining(), 61);
-  store.addRemoteUnits(fast!, one, units);
+  assert.equal(remaining(slow), 61);
+
+  store.addRemoteUnits(fast, one, units);
   assert.equal(remaining(fast), 21);
 });

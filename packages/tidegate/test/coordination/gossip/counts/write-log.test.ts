@@ -18,19 +18,22 @@ const events = fc.array(
   { maxLength: 60 },
 );
 
-/** Returns the entries after a version. */
-function handedOut(node: NodeState, from: number): [id: number, at: number][] {
-  const all: [number, number][] = [];
-  node.visitAfter(from, ({ id }, at) => all.push([id, at]) > 0);
-  return all;
+/** Returns the entries that the log has after a version. */
+function loggedEntries(node: NodeState, from: number) {
+  const entries: { id: number; at: number }[] = [];
+  node.visitAfter(from, ({ id }, at) => {
+    entries.push({ id, at });
+    return true;
+  });
+  return entries;
 }
 
-/** Calculates the same from the registers: each at its first write and at its last. */
-function expected(registers: readonly Register[], from: number) {
+/** Calculates the same from the registers: each at its first write, which is its id, and at its last. */
+function expectedEntries(registers: readonly Register[], from: number) {
   const entries = registers.flatMap(({ id, version }) =>
-    [...new Set([id, version])].map((at) => [id, at] as const),
+    [...new Set([id, version])].map((at) => ({ id, at })),
   );
-  return entries.filter(([, at]) => at > from).sort((one, other) => one[1] - other[1]);
+  return entries.filter(({ at }) => at > from).sort((one, other) => one.at - other.at);
 }
 
 test("the log returns all current registers in order, and finds them, for random histories", async () => {
@@ -38,25 +41,29 @@ test("the log returns all current registers in order, and finds them, for random
     fc.property(events, (history) => {
       const node = nodeStateOf("00000000000000aa");
       const open = new Map<number, Register>();
-      for (const { register: place, what, times } of history) {
-        if (what === "write") {
-          if (!open.has(place))
-            open.set(
-              place,
-              node.addRegister(node.version + 1, new CountedKey("api", `${place}`), 1),
-            );
-          for (let time = 0; time < times; time += 1)
-            node.recordWrite(open.get(place)!, node.version + 1);
-          continue;
-        }
-        const last = open.get(place)?.version ?? 0;
-        const after = what === "drop" ? last - 1 : 0;
+      const write = (place: number, times: number) => {
+        const register =
+          open.get(place) ??
+          node.addRegister(node.version + 1, new CountedKey("api", `${place}`), 1);
+        open.set(place, register);
+        for (let time = 0; time < times; time += 1) node.recordWrite(register, node.version + 1);
+      };
+      const removeBetween = (after: number, last: number) => {
         node.log.removeBetween(after, last, () => true);
-        for (const [at, { version }] of open)
-          if (version > after && version <= last) open.delete(at);
+        for (const [place, { version }] of open) {
+          if (version > after && version <= last) open.delete(place);
+        }
+      };
+
+      for (const { register: place, what, times } of history) {
+        const lastWrite = open.get(place)?.version ?? 0;
+        if (what === "write") write(place, times);
+        else if (what === "drop") removeBetween(lastWrite - 1, lastWrite);
+        else removeBetween(0, lastWrite);
       }
+
       for (const from of [0, Math.floor(node.version / 2), node.version - 3, node.version]) {
-        assert.deepEqual(handedOut(node, from), expected([...open.values()], from));
+        assert.deepEqual(loggedEntries(node, from), expectedEntries([...open.values()], from));
       }
       for (const register of open.values()) assert.equal(node.log.find(register.id), register);
       assert.equal(node.log.size, open.size);

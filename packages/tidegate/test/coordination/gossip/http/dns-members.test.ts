@@ -1,3 +1,5 @@
+// The members of a cluster as the addresses of a DNS name, which is looked up at intervals.
+
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import {
@@ -12,9 +14,9 @@ const name = { host: "tidegate-peers", port: 8083 };
 type Answer = () => Promise<readonly string[]>;
 
 /** A host name whose DNS records the test sets. */
-function start() {
+function createDns() {
   const timer = createManualTimer(createManualClock());
-  const events: [reason: string | undefined, members: number][] = [];
+  const events: { error: string | undefined; members: number }[] = [];
   let answer: Answer = async () => ["10.0.0.2", "10.0.0.1", "fd00::1"];
   let lookups = 0;
   const resolve = (host: string) => {
@@ -23,14 +25,16 @@ function start() {
     return answer();
   };
   const resolved = (error: Error | undefined, members: readonly string[]) => {
-    events.push([error?.message, members.length]);
+    events.push({ error: error?.message, members: members.length });
   };
-  const next = async (following: Answer) => {
+  /** Sets the answer of DNS, and waits for the next lookup. */
+  const answerWith = async (following: Answer) => {
     answer = following;
     await timer.advanceMs(LOOKUP_INTERVAL_MS);
   };
-  const begin = () => watchDns({ name, timer, resolved, resolve });
-  return { timer, begin, next, events, lookups: () => lookups };
+
+  const watch = () => watchDns({ name, timer, resolved, resolve });
+  return { timer, watch, answerWith, events, lookups: () => lookups };
 }
 
 const fails = (message: string) => async () => {
@@ -38,43 +42,50 @@ const fails = (message: string) => async () => {
 };
 
 test("the members are the addresses of the last answer", async () => {
-  const { begin, next, events } = start();
-  const members = await begin();
+  const { watch, answerWith, events } = createDns();
+  const members = await watch();
   assert.deepEqual(members.members(), ["10.0.0.1:8083", "10.0.0.2:8083", "[fd00::1]:8083"]);
-  await next(async () => ["10.0.0.7"]);
+
+  await answerWith(async () => ["10.0.0.7"]);
   assert.deepEqual(members.members(), ["10.0.0.7:8083"]);
   assert.deepEqual(events, []);
 });
 
 test("a failed lookup keeps the last answer, and is reported when it begins and ends", async () => {
-  const { begin, next, events } = start();
-  const members = await begin();
+  const { watch, answerWith, events } = createDns();
+  const members = await watch();
   const before = members.members();
-  await next(fails("ENOTFOUND"));
-  await next(fails("EAI_AGAIN"));
-  await next(async () => []);
+
+  await answerWith(fails("ENOTFOUND"));
+  await answerWith(fails("EAI_AGAIN"));
+  await answerWith(async () => []);
   assert.deepEqual(members.members(), before);
-  await next(async () => ["10.0.0.7"]);
-  await next(async () => ["10.0.0.8"]);
+
+  await answerWith(async () => ["10.0.0.7"]);
+  await answerWith(async () => ["10.0.0.8"]);
   assert.deepEqual(events, [
-    ["ENOTFOUND", 3],
-    [undefined, 1],
+    { error: "ENOTFOUND", members: 3 },
+    { error: undefined, members: 1 },
   ]);
 });
 
 test("a start waits two seconds at most for the first answer", async () => {
-  const { begin, next, timer, events, lookups } = start();
+  const { watch, answerWith, timer, events, lookups } = createDns();
   let answer: (addresses: string[]) => void = () => undefined;
-  await next(() => new Promise((resolve) => (answer = resolve)));
-  const beginning = begin();
+  await answerWith(() => new Promise((resolve) => (answer = resolve)));
+
+  const starting = watch();
   await timer.advanceMs(2_000);
-  const members = await beginning;
+  const members = await starting;
   assert.deepEqual(members.members(), []);
+
   await timer.advanceMs(60_000);
   assert.equal(lookups(), 1, "one lookup at a time");
+
   answer(["10.0.0.1"]);
   await settled();
   assert.deepEqual(members.members(), ["10.0.0.1:8083"]);
+
   members.close();
   await timer.advanceMs(60_000);
   assert.equal(lookups(), 1);

@@ -1,3 +1,5 @@
+// The HTTP transport of gossip on real sockets: what it delivers and rejects, whatever its peers send, and its options.
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type RequestOptions, request } from "node:http";
@@ -30,9 +32,11 @@ test("limiters share a burst before the next round, also halfway through a chang
     context.onTestFinished(() => limiter.close());
     limiters.push(limiter);
   }
+
   const request = { policy: "api", key: "k" };
   const [a, b] = limiters as [Limiter, Limiter];
   await Promise.all([a.ping(), b.ping()]);
+
   const burst = await Promise.all(Array.from({ length: 25 }, () => a.check(request)));
   assert.ok(burst.every(({ allowed }) => allowed));
   await eventually(async () => assert.equal((await b.peek(request)).remaining, 5));
@@ -43,33 +47,44 @@ test("messages arrive in both directions, over connections that are kept", async
   const b = await startNode(context);
   const proxy = await startFaultProxy({ target: b.transport.port });
   context.onTestFinished(() => proxy.stop());
+
   for (let turn = 1; turn <= 20; turn += 1) {
     a.transport.send(`127.0.0.1:${proxy.port}`, bytes(`a${turn}`));
     b.transport.send(a.transport.address, bytes(`b${turn}`));
     await eventually(() => assert.equal(b.received.at(-1), `a${turn}`));
     await eventually(() => assert.equal(a.received.at(-1), `b${turn}`));
   }
+
   assert.ok(proxy.accepted <= MAX_IN_FLIGHT, `${proxy.accepted} connections for 20 messages`);
-  assert.deepEqual([...a.lost, ...b.lost, ...a.rejected, ...b.rejected], []);
+  for (const node of [a, b]) {
+    assert.deepEqual(node.lost, []);
+    assert.deepEqual(node.rejected, []);
+  }
 });
 
 test("a message that is too large is not sent, or rejected by the receiver, and counted", async (context) => {
   const a = await startNode(context, { maxBytes: 5_000_000 });
   const b = await startNode(context, { maxBytes: 1_000 });
+
   b.transport.send(a.transport.address, new Uint8Array(1_001));
   assert.deepEqual(b.lost, ["too-large"]);
+
   a.transport.send(b.transport.address, new Uint8Array(5_000_000));
-  await eventually(() => assert.deepEqual([b.rejected, a.lost], [["too-large"], ["rejected"]]));
+  await eventually(() => {
+    assert.deepEqual(b.rejected, ["too-large"]);
+    assert.deepEqual(a.lost, ["rejected"]);
+  });
   assert.match(
     a.transport.whyUnreachable(b.transport.address)!,
     /HTTP status 413: at most 1000 bytes$/,
   );
+
   a.transport.send(b.transport.address, new Uint8Array(1_000));
   await eventually(() => assert.equal(b.received.length, 1));
 });
 
 /** Sends a request as any HTTP client would; resolves to the status. */
-async function ask(port: number, options: RequestOptions, body = ""): Promise<number> {
+async function statusOf(port: number, options: RequestOptions, body = ""): Promise<number> {
   const asked = request({ host: "127.0.0.1", port, agent: false, ...options });
   asked.end(body);
   const [response] = await once(asked, "response");
@@ -81,16 +96,21 @@ test("only a POST with a length is a message; other requests are rejected and co
   const node = await startNode(context);
   const { port } = node.transport;
   const post = { method: "POST", path: "/gossip" };
-  assert.equal(await ask(port, post, "hello"), 204);
-  assert.equal(await ask(port, { path: "/gossip" }), 400);
-  assert.equal(await ask(port, { ...post, path: "/" }, "x"), 400);
-  assert.equal(await ask(port, { ...post, headers: { "transfer-encoding": "chunked" } }, "x"), 400);
+
+  assert.equal(await statusOf(port, post, "hello"), 204);
+  assert.equal(await statusOf(port, { path: "/gossip" }), 400);
+  assert.equal(await statusOf(port, { ...post, path: "/" }, "x"), 400);
+  assert.equal(
+    await statusOf(port, { ...post, headers: { "transfer-encoding": "chunked" } }, "x"),
+    400,
+  );
+
   assert.deepEqual(node.received, ["hello"]);
   assert.deepEqual(node.rejected, ["malformed", "malformed", "malformed"]);
 });
 
 /** Opens a connection that the node may reset. */
-async function call(port: number, text: string | Uint8Array): Promise<Socket> {
+async function connectAndWrite(port: number, text: string | Uint8Array): Promise<Socket> {
   const socket = connect(port, "127.0.0.1");
   socket.on("error", () => undefined);
   await once(socket, "connect");
@@ -99,10 +119,10 @@ async function call(port: number, text: string | Uint8Array): Promise<Socket> {
   return socket;
 }
 
-for (const [name, tls] of [
-  ["HTTP", {}],
-  ["TLS", { tls: NODE_TLS }],
-] as const) {
+for (const { name, tls } of [
+  { name: "HTTP", tls: {} },
+  { name: "TLS", tls: { tls: NODE_TLS } },
+]) {
   test(`a client without ${name} changes nothing`, async (context) => {
     const node = await startNode(context, tls);
     const head = Buffer.from("POST /gossip HTTP/1.1\r\nHost: a\r\nContent-Length: ");
@@ -111,15 +131,17 @@ for (const [name, tls] of [
       fc.uint8Array({ maxLength: 200 }).map((rest) => Buffer.concat([head, rest])),
       fc.constant(Buffer.concat([head, Buffer.from("9\r\n\r\nshort")])),
     );
+
     await fc.assert(
       fc.property(noise, async (sent) => {
-        const socket = await call(node.transport.port, sent);
+        const socket = await connectAndWrite(node.transport.port, sent);
         const closed = once(socket, "close");
         socket.end();
         await closed;
       }),
       { numRuns: 60 },
     );
+
     const friend = await startNode(context, tls);
     friend.transport.send(node.transport.address, bytes("still"));
     await eventually(() => assert.equal(node.received.at(-1), "still"));
@@ -137,6 +159,7 @@ test("whatever a peer answers, only that message is lost", async (context) => {
   context.onTestFinished(() => {
     server.close();
   });
+
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
   const status = Buffer.from("HTTP/1.1 ");
   const heads = [
@@ -150,6 +173,7 @@ test("whatever a peer answers, only that message is lost", async (context) => {
     fc.uint8Array({ maxLength: 200 }).map((rest) => Buffer.concat([status, rest])),
     fc.constantFrom(...heads).map((head) => Buffer.concat([status, Buffer.from(head)])),
   );
+
   await fc.assert(
     fc.property(answers, async (given) => {
       answer = given;
@@ -166,8 +190,10 @@ test("an unfinished request is closed after seconds", { tags: "long" }, async (c
   const { transport, received } = await startNode(context);
   const head = "POST /gossip HTTP/1.1\r\nHost: a\r\n";
   const silent = ["", head, `${head}Content-Length: 9\r\n\r\nshort`];
-  const sockets = await Promise.all(silent.map((text) => call(transport.port, text)));
+
+  const sockets = await Promise.all(silent.map((text) => connectAndWrite(transport.port, text)));
   await Promise.all(sockets.map((socket) => once(socket, "close")));
+
   assert.deepEqual(received, []);
 });
 
@@ -175,11 +201,14 @@ test("unfinished messages take 64 MiB at most", async (context) => {
   const node = await startNode(context, { maxBytes: 4_000_000 });
   const head = "POST /gossip HTTP/1.1\r\nHost: a\r\nContent-Length: 4000000\r\n\r\n";
   const part = Buffer.concat([Buffer.from(head), new Uint8Array(3_900_000)]);
+
+  // 17 of these parts fit into 64 MiB.
   const sockets = await Promise.all(
-    Array.from({ length: 18 }, () => call(node.transport.port, part)),
+    Array.from({ length: 18 }, () => connectAndWrite(node.transport.port, part)),
   );
   await eventually(() => assert.deepEqual(node.rejected, ["too-large"]));
   assert.equal(sockets.length, 18);
+
   for (const socket of sockets) socket.destroy();
   const friend = await startNode(context, { maxBytes: 4_000_000 });
   await eventually(() => {
@@ -191,12 +220,14 @@ test("unfinished messages take 64 MiB at most", async (context) => {
 test("before gossip opens it, a transport answers that the node is starting", async (context) => {
   const a = await startNode(context);
   const b = await startNode(context, { shut: true });
+
   a.transport.send(b.transport.address, bytes("early"));
   await eventually(() => assert.deepEqual(a.lost, ["rejected"]));
   assert.match(
     a.transport.whyUnreachable(b.transport.address)!,
     /status 503: the node is starting/,
   );
+
   b.open();
   a.transport.send(b.transport.address, bytes("again"));
   await eventually(() => assert.deepEqual(b.received, ["again"]));
@@ -205,20 +236,30 @@ test("before gossip opens it, a transport answers that the node is starting", as
 test("with mutual TLS, only nodes of the same authority exchange messages", async (context) => {
   const a = await startNode(context, { tls: NODE_TLS });
   const b = await startNode(context, { tls: { ...NODE_TLS, name: "node.tidegate.test" } });
+
   a.transport.send(b.transport.address, bytes("from a"));
   b.transport.send(a.transport.address, bytes("from b"));
-  await eventually(() => assert.deepEqual([b.received, a.received], [["from a"], ["from b"]]));
-  const wrong: [string, Partial<HttpTransportOptions>, RegExp][] = [
-    ["plain", {}, /./],
-    ["another authority", { tls: STRANGER_TLS }, /./],
-    ["another name expected", { tls: { ...NODE_TLS, name: "other.test" } }, /altnames/],
+  await eventually(() => {
+    assert.deepEqual(b.received, ["from a"]);
+    assert.deepEqual(a.received, ["from b"]);
+  });
+
+  const strangers: { name: string; options: Partial<HttpTransportOptions>; reason: RegExp }[] = [
+    { name: "plain", options: {}, reason: /./ },
+    { name: "another authority", options: { tls: STRANGER_TLS }, reason: /./ },
+    {
+      name: "another name expected",
+      options: { tls: { ...NODE_TLS, name: "other.test" } },
+      reason: /altnames/,
+    },
   ];
-  for (const [name, options, reason] of wrong) {
+  for (const { name, options, reason } of strangers) {
     const stranger = await startNode(context, options);
     stranger.transport.send(a.transport.address, bytes(name));
     await eventually(() => assert.deepEqual(stranger.lost, ["unreachable"], name));
     assert.match(stranger.transport.whyUnreachable(a.transport.address)!, reason, name);
   }
+
   a.transport.send(b.transport.address, bytes("still"));
   await eventually(() => assert.deepEqual(b.received, ["from a", "still"]));
   assert.deepEqual(a.received, ["from b"]);
@@ -227,17 +268,20 @@ test("with mutual TLS, only nodes of the same authority exchange messages", asyn
 test("a message with a wrong sender address only causes lost messages", async (context) => {
   const a = await startNode(context);
   const wrong = ["", "a b:1", "host:99999", "host:0", "http://host", "1.2.3:4", "[x]:1", "[::1"];
+
   for (const address of wrong) a.transport.send(address, bytes("x"));
   assert.deepEqual(a.lost, new Array(wrong.length).fill("unreachable"));
+
   await fc.assert(
     fc.property(fc.string(), (address) => a.transport.send(`${address}:port`, bytes("x"))),
   );
-  const { length } = a.lost;
+
+  const lostBefore = a.lost.length;
   // Host names that are invalid in a URL, or do not exist.
   const odd = ["tidegate.1:8083", "a.0x7f:1", "1.2.3.4.5.6.x.7:1", "_:1", "xn--a:1"];
   for (const address of odd) a.transport.send(address, bytes("x"));
   await a.transport.close();
-  assert.equal(a.lost.length, length + odd.length);
+  assert.equal(a.lost.length, lostBefore + odd.length);
 });
 
 test("it listens on IPv6 too, and names an address that other nodes reach", async (context) => {
@@ -249,6 +293,7 @@ test("it listens on IPv6 too, and names an address that other nodes reach", asyn
   }
   assert.equal(a.transport.address, `[::1]:${a.transport.port}`);
   assert.deepEqual(a.transport.members(), ["[::1]:7", "b:8083"]);
+
   const b = await startNode(context, { advertise: "b:8083" });
   b.transport.send(a.transport.address, bytes("hello"));
   await eventually(() => assert.deepEqual(a.received, ["hello"]));
@@ -259,9 +304,11 @@ test("`advertise` has the port of `listen` unless it names one", async (context)
     const { transport } = await startNode(context, { advertise });
     return transport.address.replace(`:${transport.port}`, ":own");
   };
+
   assert.equal(await advertised("node-1"), "node-1:own");
   assert.equal(await advertised("fd00::1"), "[fd00::1]:own");
   assert.equal(await advertised("node-1:7"), "node-1:7");
+
   const { transport } = await startNode(context, { listen: "0.0.0.0:0" });
   assert.doesNotMatch(transport.address, /^0\.0\.0\.0/);
 });
@@ -270,6 +317,7 @@ test("members may be the addresses of a DNS name", async (context: TestContext) 
   const { transport } = await startNode(context, { members: { dns: "localhost:7" } });
   assert.ok(transport.members().some((one) => ["127.0.0.1:7", "[::1]:7"].includes(one)));
   assert.equal(transport.knowsMembers!(), true);
+
   const unknown = await startNode(context, { members: { dns: "no-such-name.invalid:7" } });
   assert.equal(unknown.transport.knowsMembers!(), false);
 });
@@ -277,22 +325,36 @@ test("members may be the addresses of a DNS name", async (context: TestContext) 
 test("the error for a wrong option names it, and never shows a key", async (context) => {
   const taken = `127.0.0.1:${(await startNode(context)).transport.port}`;
   const good = { listen: "127.0.0.1:0", members: ["a"] };
-  const wrong: [object, RegExp][] = [
-    [{ ...good, listen: taken }, /^listen must be a free address of this machine: .*EADDRINUSE/],
-    [{ ...good, listen: 8083 }, /^listen must be an address such as "10.0.0.1:8083", got 8083/],
-    [{ ...good, members: ["a", "b c"] }, /^members\[1\] must be an address .*, got "b c"/],
-    [{ ...good, members: "a" }, /^members must be a list of addresses, or \{ dns/],
-    [{ ...good, members: { dns: "" } }, /^members.dns must be an address/],
-    [{ ...good, advertise: "a:b" }, /^advertise must be an address/],
-    [{ ...good, tls: { ...NODE_TLS, key: "hunter2" } }, /^tls must be cert, key and ca in PEM: /],
-    [
-      { ...good, tls: { ...NODE_TLS, ca: undefined } },
-      /^tls must be .*: there is no certificate in/,
-    ],
-    [{ ...good, tls: true }, /^tls must be cert, key and ca in PEM/],
-    [{ ...good, member: [] }, /^unknown option "member" of httpTransport; did you mean "members"/],
+  const table: { wrong: object; message: RegExp }[] = [
+    {
+      wrong: { listen: taken },
+      message: /^listen must be a free address of this machine: .*EADDRINUSE/,
+    },
+    {
+      wrong: { listen: 8083 },
+      message: /^listen must be an address such as "10.0.0.1:8083", got 8083/,
+    },
+    { wrong: { members: ["a", "b c"] }, message: /^members\[1\] must be an address .*, got "b c"/ },
+    { wrong: { members: "a" }, message: /^members must be a list of addresses, or \{ dns/ },
+    { wrong: { members: { dns: "" } }, message: /^members.dns must be an address/ },
+    { wrong: { advertise: "a:b" }, message: /^advertise must be an address/ },
+    {
+      wrong: { tls: { ...NODE_TLS, key: "hunter2" } },
+      message: /^tls must be cert, key and ca in PEM: /,
+    },
+    {
+      wrong: { tls: { ...NODE_TLS, ca: undefined } },
+      message: /^tls must be .*: there is no certificate in/,
+    },
+    { wrong: { tls: true }, message: /^tls must be cert, key and ca in PEM/ },
+    {
+      wrong: { member: [] },
+      message: /^unknown option "member" of httpTransport; did you mean "members"/,
+    },
   ];
-  for (const [options, message] of wrong) {
+
+  for (const { wrong, message } of table) {
+    const options: object = { ...good, ...wrong };
     await assert.rejects(httpTransport(options as HttpTransportOptions), (error: Error) => {
       assert.match(error.message, message);
       assert.equal((error as Error & { code: string }).code, "INVALID_OPTION");

@@ -29,29 +29,34 @@ test("an unavailable peer is retried with growing pauses until it answers", asyn
   const port = await freePort();
   const address = `127.0.0.1:${port}`;
   let lost = 0;
-  const fails = async () => {
+  const sendAndLose = async () => {
     a.transport.send(address, bytes("x"));
     lost += 1;
     await eventually(() => assert.equal(a.lost.length, lost));
   };
+
   for (const pauseMs of [100, 200, 400, 800, 1_000, 1_000]) {
-    await fails();
+    await sendAndLose();
     assert.match(a.transport.whyUnreachable(address)!, /ECONNREFUSED/);
+
     await timer.advanceMs(pauseMs - 1);
     a.transport.send(address, bytes("too early"));
     lost += 1;
     assert.equal(a.lost.length, lost, "it is lost at once");
     await timer.advanceMs(1);
   }
+
   const b = await startNode(context, { listen: address });
   a.transport.send(address, bytes("hello"));
   await eventually(() => assert.deepEqual(b.received, ["hello"]));
+
   await b.transport.close();
   await eventually(async () => {
     await timer.advanceMs(1_000);
-    await fails();
+    await sendAndLose();
     assert.match(a.transport.whyUnreachable(address)!, /ECONNREFUSED/);
   });
+
   const again = await startNode(context, { listen: address });
   await timer.advanceMs(1_000);
   a.transport.send(address, bytes("hello again"));
@@ -67,22 +72,33 @@ test("the newest messages to a frozen peer are kept, and the link reconnects aft
   await proxy.turn({ kind: "mute" });
   const address = `127.0.0.1:${proxy.port}`;
   const max = MAX_IN_FLIGHT + MAX_QUEUE;
-  for (let sent = 1; sent <= max + 12; sent += 1) a.transport.send(address, bytes(`${sent}`));
-  assert.deepEqual(a.lost, new Array(12).fill("queue"));
+  const excess = 12;
+  const sendMany = (count: number) => {
+    for (let sent = 1; sent <= count; sent += 1) a.transport.send(address, bytes(`${sent}`));
+  };
+
+  sendMany(max + excess);
+  assert.deepEqual(a.lost, new Array(excess).fill("queue"));
   await eventually(() => assert.equal(proxy.accepted, MAX_IN_FLIGHT));
+
   await timer.advanceMs(QUIET_MS);
   assert.equal(a.transport.whyUnreachable(address), `no answer within ${QUIET_MS} ms`);
+
   await timer.advanceMs(TIMEOUT_MS - QUIET_MS);
-  await eventually(() => assert.equal(a.lost.length, max + 12));
+  await eventually(() => assert.equal(a.lost.length, max + excess));
   assert.equal(a.transport.whyUnreachable(address), `no answer within ${TIMEOUT_MS} ms`);
+
+  // After the first pause of the backoff, the peer is still frozen.
   await timer.advanceMs(100);
-  for (let sent = 1; sent <= MAX_QUEUE; sent += 1) a.transport.send(address, bytes(`${sent}`));
+  sendMany(MAX_QUEUE);
   await eventually(() => assert.equal(proxy.accepted, MAX_IN_FLIGHT + 1, "one request tries it"));
   await timer.advanceMs(TIMEOUT_MS);
-  await eventually(() => assert.equal(a.lost.length, max + 12 + MAX_QUEUE));
+  await eventually(() => assert.equal(a.lost.length, max + excess + MAX_QUEUE));
+
+  // After the second pause, it answers again.
   await proxy.turn({ kind: "pass" });
   await timer.advanceMs(200);
-  for (let sent = 1; sent <= MAX_QUEUE; sent += 1) a.transport.send(address, bytes(`${sent}`));
+  sendMany(MAX_QUEUE);
   await eventually(() => assert.equal(b.received.length, MAX_QUEUE));
 });
 
@@ -95,12 +111,14 @@ test("after a partition a peer gets messages over a new connection", async (cont
   const address = `127.0.0.1:${proxy.port}`;
   a.transport.send(address, bytes("1"));
   await eventually(() => assert.deepEqual(b.received, ["1"]));
+
   // The connection stays open, and loses all data.
   await proxy.turn({ kind: "drop", percent: 100 });
   a.transport.send(address, bytes("2"));
   await timer.advanceMs(TIMEOUT_MS);
   await eventually(() => assert.deepEqual(a.lost, ["unreachable"]));
   assert.equal(a.transport.whyUnreachable(address), `no answer within ${TIMEOUT_MS} ms`);
+
   await proxy.turn({ kind: "pass" });
   await timer.advanceMs(100);
   a.transport.send(address, bytes("3"));
@@ -112,20 +130,24 @@ test("close() delivers what was sent, and waits 800 ms at most for a frozen peer
   const a = await startNode(context, { internal: { timer } });
   const b = await startNode(context);
   const count = MAX_IN_FLIGHT + MAX_QUEUE;
+
   for (let sent = 1; sent <= count; sent += 1) {
     a.transport.send(b.transport.address, bytes(`${sent}`));
   }
   await a.transport.close();
   assert.equal(b.received.length, count);
+
   const c = await startNode(context, { internal: { timer } });
   const proxy = await startFaultProxy({ target: b.transport.port });
   context.onTestFinished(() => proxy.stop());
   await proxy.turn({ kind: "mute" });
+
   c.transport.send(`127.0.0.1:${proxy.port}`, bytes("never"));
   const closed = c.transport.close();
   await timer.advanceMs(800);
   await closed;
   assert.deepEqual(c.lost, ["unreachable"]);
+
   c.transport.send(b.transport.address, bytes("after"));
   assert.deepEqual(c.lost, ["unreachable", "unreachable"]);
   assert.equal(timer.size, 0, "no timer keeps the process alive");
@@ -147,6 +169,7 @@ async function openSlowLink(context: TestContext) {
     agent.destroy();
     server.close();
   });
+
   const due = new Map<() => void, number>();
   const lost: LossReason[] = [];
   const link = new PeerLink({
@@ -176,6 +199,7 @@ async function openSlowLink(context: TestContext) {
 
 test("an answer that arrived in time counts, even if the process was too busy to read it", async (context) => {
   const { link, answers, lost, fire, send, connections } = await openSlowLink(context);
+
   await send("1");
   // The end of a tick: the next one runs timers first, then reads.
   await settled();
@@ -183,10 +207,13 @@ test("an answer that arrived in time counts, even if the process was too busy to
   fire(TIMEOUT_MS);
   await link.idle();
   await settled();
+
   await send("2");
   answers[1]!.writeHead(204).end();
   await link.idle();
-  assert.deepEqual([lost, connections(), link.health.reason], [[], 1, undefined]);
+  assert.deepEqual(lost, []);
+  assert.equal(connections(), 1);
+  assert.equal(link.health.reason, undefined);
 });
 
 test("an answer without an end counts as an answer, and frees its slot after the timeout", async (context) => {
@@ -195,11 +222,13 @@ test("an answer without an end counts as an answer, and frees its slot after the
     await send(`${index}`);
     answers[index]!.writeHead(200, "OK", { "content-length": 9 }).write("a");
   }
+
   link.send(bytes("next"));
   // Only once: a second time would end the next request too.
   fire(TIMEOUT_MS);
   await eventually(() => assert.equal(answers.length, MAX_IN_FLIGHT + 1));
   assert.deepEqual(new Set(lost), new Set(["rejected"]), "200 is not 204");
+
   answers.at(-1)!.writeHead(204).end();
   await link.idle();
   assert.equal(link.health.reason, undefined);
@@ -214,13 +243,16 @@ test("a frozen peer counts as listening until its port is closed", async (contex
   });
   await once(frozen, "listening");
   const address = `127.0.0.1:${(frozen.address() as AddressInfo).port}`;
+
   transport.send(address, bytes("x"));
   await once(frozen, "request");
   await timer.advanceMs(QUIET_MS);
   assert.equal(transport.isListening!(address), true);
+
   await timer.advanceMs(TIMEOUT_MS);
   await eventually(() => assert.equal(lost.length, 1));
   assert.equal(transport.isListening!(address), true, "also after the timeout");
+
   frozen.close();
   await timer.advanceMs(1_000);
   transport.send(address, bytes("x"));
@@ -237,6 +269,7 @@ test("a peer counts as listening if it is starting or takes messages, but not if
       assert.equal(transport.isListening!(peer.transport.address), isListening),
     );
   };
+
   await sendAndExpect(true);
   await peer.transport.open(() => false, 1_024);
   await sendAndExpect(false);

@@ -15,10 +15,15 @@ import { readMessage } from "../../../../src/coordination/gossip/wire/read-messa
 import { headerOf, readInto } from "../messages.ts";
 
 const KEYS = ["a", "b", "c"];
+/** A size of a message that truncates nothing. */
+const AMPLE_BYTES = 100_000;
 
 function registersOf(node: NodeState): Register[] {
   const registers = new Set<Register>();
-  node.visitAfter(0, (register) => registers.add(register).size > 0);
+  node.visitAfter(0, (register) => {
+    registers.add(register);
+    return true;
+  });
   return [...registers];
 }
 
@@ -40,6 +45,7 @@ class Node {
     });
   }
 
+  /** Adds units to the key's register, or to a new one if `isAnew`. */
   allow(name: string, units: number, isAnew: boolean): void {
     const { own } = this.replica;
     const key = this.keys.findOrAdd("api", name)!;
@@ -71,7 +77,7 @@ class Node {
       const registers = registersOf(node).map(({ id, key, version, units }) => {
         return `${id} ${key.name} v${version} ${units}`;
       });
-      state[node.instance] = [node.version, ...registers.sort()];
+      state[node.instance] = { version: node.version, registers: registers.sort() };
     }
     return state;
   }
@@ -84,7 +90,7 @@ type Step =
   | { readonly kind: "restart"; node: number };
 
 const node = fc.nat(4);
-const step: fc.Arbitrary<Step> = fc.oneof(
+const stepArbitrary: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 5,
     arbitrary: fc.record({
@@ -120,53 +126,59 @@ function settle(nodes: readonly Node[]): void {
   for (let round = 0; round < 40; round += 1) {
     const before = JSON.stringify(nodes.map((one) => one.state()));
     for (const from of nodes) {
-      for (const to of nodes) readInto(to.replica, from.writeDeltas(to.versions(), 100_000));
+      for (const to of nodes) readInto(to.replica, from.writeDeltas(to.versions(), AMPLE_BYTES));
     }
     if (JSON.stringify(nodes.map((one) => one.state())) === before) return;
   }
   assert.fail("it does not settle");
 }
 
+/** Starts `count` nodes, takes them through the steps, and returns those that run at the end. */
+function runHistory(count: number, maxBytes: number, steps: readonly Step[]): Node[] {
+  let instances = 0;
+  const start = () => {
+    instances += 1;
+    return new Node(instances.toString(16).padStart(16, "0"));
+  };
+  const nodes = Array.from({ length: count }, start);
+  const inFlight: { readonly to: number; readonly message: Uint8Array }[] = [];
+  const knownVersions = nodes.map((one) => one.versions());
+
+  for (const step of steps) {
+    if (step.kind === "allow") {
+      nodes[step.node % count]!.allow(KEYS[step.key]!, step.units, step.isAnew);
+    } else if (step.kind === "restart") {
+      nodes[step.node % count] = start();
+    } else if (step.kind === "send") {
+      const to = step.to % count;
+      // A stale sender goes by the versions that the receiver had earlier.
+      if (!step.isStale) knownVersions[to] = nodes[to]!.versions();
+      const message = nodes[step.from % count]!.writeDeltas(knownVersions[to]!, maxBytes);
+      inFlight.push({ to, message });
+    } else if (inFlight.length > 0) {
+      const at = step.message % inFlight.length;
+      const { to, message } = inFlight[at]!;
+      // Deliver to the node that is there now, even if it has restarted since.
+      readInto(nodes[to]!.replica, message);
+      if (!step.isKept) inFlight.splice(at, 1);
+    }
+  }
+  return nodes;
+}
+
 test("all nodes converge after any history of late, lost, repeated and truncated messages", async () => {
   await fc.assert(
     fc.property(
       fc.integer({ min: 2, max: 5 }),
-      fc.constantFrom(60, 200, 100_000),
-      fc.array(step, { maxLength: 120 }),
+      fc.constantFrom(60, 200, AMPLE_BYTES),
+      fc.array(stepArbitrary, { maxLength: 120 }),
       (count, maxBytes, steps) => {
-        let lives = 0;
-        const start = () => {
-          lives += 1;
-          return new Node(lives.toString(16).padStart(16, "0"));
-        };
-        const nodes = Array.from({ length: count }, start);
-        const under: { readonly to: number; readonly message: Uint8Array }[] = [];
-        const versions = nodes.map((one) => one.versions());
-        for (const one of steps) {
-          if (one.kind === "allow") {
-            nodes[one.node % count]!.allow(KEYS[one.key]!, one.units, one.isAnew);
-          } else if (one.kind === "restart") {
-            nodes[one.node % count] = start();
-          } else if (one.kind === "send") {
-            const to = one.to % count;
-            // By the present versions, or by old ones.
-            if (!one.isStale) versions[to] = nodes[to]!.versions();
-            under.push({
-              to,
-              message: nodes[one.from % count]!.writeDeltas(versions[to]!, maxBytes),
-            });
-          } else if (under.length > 0) {
-            const at = one.message % under.length;
-            const { to, message } = under[at]!;
-            // Deliver to the node that is there now, even if it has restarted since.
-            readInto(nodes[to]!.replica, message);
-            if (!one.isKept) under.splice(at, 1);
-          }
-        }
+        const nodes = runHistory(count, maxBytes, steps);
         settle(nodes);
+
         const states = nodes.map((one) => one.state());
         for (const state of states) assert.deepEqual(state, states[0]);
-        for (const one of nodes) requireSums(one, nodes);
+        for (const one of nodes) assertSums(one, nodes);
       },
     ),
     { numRuns: sized(300) },
@@ -174,7 +186,7 @@ test("all nodes converge after any history of late, lost, repeated and truncated
 });
 
 /** Checks that the units counted from each register add up to its current value. */
-function requireSums(one: Node, nodes: readonly Node[]): void {
+function assertSums(one: Node, nodes: readonly Node[]): void {
   for (const other of nodes) {
     if (other === one) continue;
     const { own } = other.replica;
@@ -194,10 +206,10 @@ const messages = fc
   .map((histories) => {
     return histories.flatMap((requests, index) => {
       const one = new Node(`${index}`.padStart(16, "e"));
-      const whole = [one.writeDeltas(new Map(), 100_000)];
+      const whole = [one.writeDeltas(new Map(), AMPLE_BYTES)];
       for (const [key, units] of requests) {
         one.allow(KEYS[key]!, units, false);
-        whole.push(one.writeDeltas(new Map(), 100_000));
+        whole.push(one.writeDeltas(new Map(), AMPLE_BYTES));
       }
       return whole;
     });
@@ -219,11 +231,13 @@ test("merging is commutative, associative and idempotent", async () => {
         const state = stateAfter(list);
         assert.deepEqual(stateAfter(shuffled), state);
         assert.deepEqual(stateAfter([...list, ...shuffled, ...list]), state);
+
         // In groups: the node in the middle forwards registers that it merged.
+        const half = Math.floor(list.length / 2);
         const middle = new Node("0000000000000000");
-        for (const message of shuffled.slice(list.length >> 1)) readInto(middle.replica, message);
-        const passedOn = middle.writeDeltas(new Map(), 100_000);
-        const grouped = stateAfter([...shuffled.slice(0, list.length >> 1), passedOn]);
+        for (const message of shuffled.slice(half)) readInto(middle.replica, message);
+        const passedOn = middle.writeDeltas(new Map(), AMPLE_BYTES);
+        const grouped = stateAfter([...shuffled.slice(0, half), passedOn]);
         delete grouped["0000000000000000"];
         assert.deepEqual(grouped, state);
       },
@@ -237,7 +251,11 @@ test("the later of two versions is kept, in any order", () => {
   const early = one.writeDeltas(new Map(), 1_000);
   one.allow("a", -2, false);
   const late = one.writeDeltas(new Map(), 1_000);
+
   assert.equal(readMessage(late).deltas[0]!.registers[0]!.units, 3);
   assert.deepEqual(stateAfter([early, late]), stateAfter([late, early]));
-  assert.deepEqual(stateAfter([late, early])["00000000000000aa"], [3, "2 a v3 3"]);
+  assert.deepEqual(stateAfter([late, early])["00000000000000aa"], {
+    version: 3,
+    registers: ["2 a v3 3"],
+  });
 });

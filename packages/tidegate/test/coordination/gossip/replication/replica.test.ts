@@ -23,13 +23,17 @@ import {
 const A = "000000000000000a";
 const B = "000000000000000b";
 
+/** The size of a message that has room for one register. */
+const ONE_REGISTER_BYTES = 45;
+const MAX_INSTANCES = 2_048;
+
 interface Update {
   readonly key: string;
   readonly units: number;
   readonly previous: PreviousCount;
 }
 
-/** Creates a replica, and a list of its updates. */
+/** Creates the replica of node B, and a list of its updates. `copy()` returns its state of node A. */
 function createReplica(maxBytes?: number) {
   const updates: Update[] = [];
   const keys = new CountedKeys(maxBytes);
@@ -42,9 +46,13 @@ function createReplica(maxBytes?: number) {
   return { replica, keys, updates, receive, copy: () => replica.find(A)! };
 }
 
+/** Returns the ids in a node's log after a version, and the version that they reach. */
 const writtenAfter = (node: NodeState, from: number) => {
   const ids: number[] = [];
-  const to = node.visitAfter(from, ({ id }) => ids.push(id) > 0);
+  const to = node.visitAfter(from, ({ id }) => {
+    ids.push(id);
+    return true;
+  });
   return { ids, to };
 };
 
@@ -52,6 +60,7 @@ test("a log returns the names and registers that changed after a version, in ord
   const node = nodeStateOf(A);
   const registers = ["a", "b", "c"].map((name) => writeRegister(node, { policy: "api", name }));
   assert.deepEqual(writtenAfter(node, 0), { ids: [2, 3, 4], to: 4 });
+
   updateRegister(registers[0]!, { units: 2 });
   assert.deepEqual(writtenAfter(node, 0), { ids: [2, 3, 4, 2], to: 5 });
   assert.deepEqual(writtenAfter(node, 3), { ids: [4, 2], to: 5 });
@@ -61,6 +70,7 @@ test("a log returns the names and registers that changed after a version, in ord
     3,
     "up to the last visited register",
   );
+
   node.log.removeBetween(3, 4, () => true);
   assert.deepEqual(writtenAfter(node, 0), { ids: [2, 3, 2], to: 5 });
 });
@@ -70,12 +80,13 @@ test("a register that changes while its state is sent in parts is sent with its 
   const { updates, receive, copy } = createReplica();
   const registers = ["a", "b"].map((name) => writeRegister(node, { policy: "api", name }));
   updateRegister(registers[0]!, { units: 7 });
-  // Each message has room for one register.
+
   let messages = 0;
   for (; (copy()?.version ?? 0) < node.version; messages += 1) {
     assert.ok(messages < 20);
-    receive(messageOf([[node, copy()?.version ?? 0]], 0, undefined, 45));
+    receive(messageOf([[node, copy()?.version ?? 0]], 0, undefined, ONE_REGISTER_BYTES));
   }
+
   assert.ok(messages >= 3, `${messages}`);
   assert.deepEqual(
     new Map(updates.map(({ key, units }) => [key, units])),
@@ -89,8 +100,10 @@ test("a register that changes while its state is sent in parts is sent with its 
 test("a log is at most twice as long as the number of its registers", () => {
   const node = nodeStateOf(A);
   const registers = ["a", "b"].map((name) => writeRegister(node, { policy: "api", name }));
+
   for (let time = 0; time < 10_000; time += 1)
     updateRegister(registers[time % 2]!, { units: time });
+
   let steps = 0;
   node.visitAfter(0, () => {
     steps += 1;
@@ -105,21 +118,28 @@ test("a register is received once, with its previous value", () => {
   const { updates, receive, copy } = createReplica();
   const message = messageOf([[node, 0]]);
   receive(message);
+
   const register = writeRegister(node, { policy: "api", name: "k" }, { units: 5 });
   const first = messageOf([[node, 1]]);
   receive(first);
   receive(first);
+
   updateRegister(register, { units: 7 });
   const second = messageOf([[node, 2]]);
   updateRegister(register, { units: 11 });
   receive(messageOf([[node, 1]]));
   receive(second);
   receive(first);
+
   assert.deepEqual(
-    updates.map(({ units, previous }) => [previous.units, units, previous.isInitial]),
+    updates.map(({ units, previous }) => ({
+      from: previous.units,
+      to: units,
+      isInitial: previous.isInitial,
+    })),
     [
-      [0, 5, false],
-      [5, 11, false],
+      { from: 0, to: 5, isInitial: false },
+      { from: 5, to: 11, isInitial: false },
     ],
   );
   assert.equal(copy().version, 4);
@@ -130,10 +150,14 @@ test("changes after a gap are ignored until the gap is filled", () => {
   const { updates, receive, copy } = createReplica();
   writeRegister(node, { policy: "api", name: "a" });
   writeRegister(node, { policy: "api", name: "b" });
+
   receive(messageOf([[node, 2]]));
-  assert.deepEqual([updates.length, copy()], [0, undefined]);
+  assert.equal(updates.length, 0);
+  assert.equal(copy(), undefined);
+
   receive(messageOf([[node, 0]]));
-  assert.deepEqual([updates.length, copy().version], [2, 3]);
+  assert.equal(updates.length, 2);
+  assert.equal(copy().version, 3);
 });
 
 test("a relay with older values of a register changes nothing, also before its last entry has arrived", () => {
@@ -144,8 +168,10 @@ test("a relay with older values of a register changes nothing, also before its l
   updateRegister(register, { units: 6 });
   const older = messageOf([[node, 2]]);
   updateRegister(register, { units: 8 });
-  receive(messageOf([[node, 0]], 0, undefined, 45));
+
+  receive(messageOf([[node, 0]], 0, undefined, ONE_REGISTER_BYTES));
   assert.equal(copy().version, 2);
+
   receive(older);
   receive(messageOf([[node, 4]]));
   assert.deepEqual(
@@ -169,36 +195,47 @@ test("a low watermark removes registers only when all writes before it was raise
     writeRegister(node, { policy: "api", name }, { units: 1 }),
   );
   receive(messageOf([[node, 0]]));
+
   updateRegister(hot!, { units: 2 });
   node.lowWatermark = 3;
   receive(digestOf(node));
   assert.equal(keys.size, 2);
+
   receive(messageOf([[node, 3]]));
   receive(digestOf(node));
-  assert.deepEqual([keys.size, keys.find("api", "idle"), updates.at(-1)!.units], [1, undefined, 2]);
+  assert.equal(keys.size, 1);
+  assert.equal(keys.find("api", "idle"), undefined);
+  assert.equal(updates.at(-1)!.units, 2);
 });
 
 test("a node lacks counts if writes after its version were compacted", () => {
-  for (const [loggedAfter, lacksCounts] of [
-    [2, false],
-    [3, true],
-  ] as const) {
+  for (const { loggedAfter, lacksCounts } of [
+    { loggedAfter: 2, lacksCounts: false },
+    { loggedAfter: 3, lacksCounts: true },
+  ]) {
     const node = nodeStateOf(A);
     const { replica, receive, copy } = createReplica();
     writeRegister(node, { policy: "api", name: "a" });
     receive(messageOf([[node, 0]]));
+
     Object.assign(node, { version: 5, loggedAfter });
     receive(messageOf([[node, 2]]));
-    assert.deepEqual([replica.catchUp.lacksCounts, copy().loggedAfter], [lacksCounts, loggedAfter]);
+
+    assert.equal(replica.catchUp.lacksCounts, lacksCounts);
+    assert.equal(copy().loggedAfter, loggedAfter);
   }
 });
 
 test("if there is no room for a register, it and the later ones wait for the next message", () => {
   const node = nodeStateOf(A);
-  const { updates, receive, copy, keys } = createReplica(700);
+  const roomForTwoRegisters = 700;
+  const { updates, receive, copy, keys } = createReplica(roomForTwoRegisters);
   for (const name of ["a", "b", "c"]) writeRegister(node, { policy: "api", name });
+
   receive(messageOf([[node, 0]]));
-  assert.deepEqual([updates.length, copy().version], [2, 3]);
+  assert.equal(updates.length, 2);
+  assert.equal(copy().version, 3);
+
   keys.compact(copy(), 3);
   receive(messageOf([[node, 3]]));
   assert.deepEqual(
@@ -212,13 +249,14 @@ test("a node closes its registers if a peer has a higher version or low watermar
     const { replica, receive, keys } = createReplica();
     const { own } = replica;
     own.recordWrite(keys.addOwn(own, keys.findOrAdd("api", "k"), 1), 2);
+
     receive(digestOf(Object.assign(nodeStateOf(B), { version: 2 })));
     assert.equal(own.log.size, 1);
+
     receive(digestOf(Object.assign(nodeStateOf(B), fields)));
-    assert.deepEqual(
-      [own.log.size, own.version, own.lowWatermark],
-      [0, fields.version + 1, fields.version + 1],
-    );
+    assert.equal(own.log.size, 0);
+    assert.equal(own.version, fields.version + 1);
+    assert.equal(own.lowWatermark, fields.version + 1);
   }
 });
 
@@ -226,19 +264,24 @@ test("the age of the state is never less than its writer can prove", () => {
   const node = nodeStateOf(A);
   node.asOf = -2_000_000;
   const { receive, copy } = createReplica();
+
   receive(messageOf([[node, 0]]), 10_000_000, 9_000_000);
   assert.equal(copy().asOf, 7_000_000);
-  const digestOf = (version: number, ageUs: number) => {
+
+  const agedDigest = (version: number, ageUs: number) => {
     const writer = new MessageWriter(new ByteWriter(), headerOf(), ageUs, 1_000);
     writer.digest([Object.assign(nodeStateOf(A), { version })]);
     writer.end();
     return writer.bytes.slice();
   };
-  receive(digestOf(1, 1_000_000), 10_000_000, 9_500_000);
+
+  receive(agedDigest(1, 1_000_000), 10_000_000, 9_500_000);
   assert.equal(copy().asOf, 8_500_000);
-  receive(digestOf(2, 0), 10_000_000, 9_500_000);
+
+  receive(agedDigest(2, 0), 10_000_000, 9_500_000);
   assert.equal(copy().asOf, 8_500_000, "a newer copy does not prove the age of this one");
-  receive(digestOf(1, 0), 10_000_000, Number.NEGATIVE_INFINITY);
+
+  receive(agedDigest(1, 0), 10_000_000, Number.NEGATIVE_INFINITY);
   assert.equal(copy().asOf, 8_500_000, "nor does a message that is no answer");
 });
 
@@ -247,6 +290,7 @@ test("the number of instances is bounded: stopped ones make room", () => {
   const lives = Array.from({ length: sized(3_000, 2_400) }, (_, life) => {
     return nodeStateOf(life.toString(16).padStart(16, "1"));
   });
+
   for (const node of lives) {
     writeRegister(node, { policy: "api", name: "hot" }, { units: 1 });
     receive(messageOf([[node, 0]]));
@@ -254,9 +298,10 @@ test("the number of instances is bounded: stopped ones make room", () => {
     copy.asOf = 0;
     copy.liveness.isObsolete = true;
   }
-  const copy = [...replica.nodes()];
-  assert.equal(copy.length, 2_048);
-  assert.ok(copy.includes(replica.own));
+
+  const instances = [...replica.nodes()];
+  assert.equal(instances.length, MAX_INSTANCES);
+  assert.ok(instances.includes(replica.own));
   assert.ok(replica.find(lives.at(-1)!.instance) !== undefined, "the newest instance is kept");
 });
 
@@ -269,6 +314,7 @@ test("small messages receive turns between the nodes, so that all are sent event
     writeRegister(node, { policy: "api", name: `k${index}` });
     readInto(replica, messageOf([[node, 0]]));
   }
+
   let messages = 0;
   for (let isComplete = false; !isComplete; messages += 1) {
     assert.ok(messages < 20, `${messages} messages`);
@@ -283,7 +329,8 @@ test("small messages receive turns between the nodes, so that all are sent event
     assert.equal(read.isTruncated, !isComplete);
     readInto(other, writer.bytes.slice());
   }
-  assert.equal([...other.nodes()].length, 32);
+
+  assert.equal([...other.nodes()].length, 32, "the 30 nodes and the two replicas");
   assert.equal(keys.size, 30);
 });
 
@@ -291,15 +338,19 @@ test("a node has left after it announced it, unless it continues to send changes
   const node = nodeStateOf(A);
   const { receive, copy } = createReplica();
   receive(messageOf([[node, 0]]));
+
   node.hasLeft = true;
   receive(messageOf([[node, 0]]));
   assert.equal(copy().hasLeft, true, "also from a forged message");
+
   node.hasLeft = false;
   receive(messageOf([[node, 0]]));
   assert.equal(copy().hasLeft, true, "an older message does not change that");
+
   writeRegister(node, { policy: "api", name: "k" });
   receive(messageOf([[node, 1]]));
   assert.equal(copy().hasLeft, false);
+
   node.hasLeft = true;
   node.version += 1;
   receive(messageOf([[node, 2]]));
@@ -310,9 +361,11 @@ test("a message is incomplete if there is no room for its registers", () => {
   const writer = nodeStateOf(A);
   for (let key = 0; key < 10; key += 1) writeRegister(writer, { policy: "api", name: `k${key}` });
   const message = readMessage(messageOf([[writer, 0]]));
-  const results = [1_000, 100_000].map((maxBytes) => {
+  const isCompleteWith = (maxBytes: number) => {
     const replica = new Replica(nodeStateOf(B), new CountedKeys(maxBytes), () => {});
     return replica.receive(message, 0, 0).isComplete;
-  });
-  assert.deepEqual(results, [false, true]);
+  };
+
+  assert.equal(isCompleteWith(1_000), false);
+  assert.equal(isCompleteWith(100_000), true);
 });

@@ -44,6 +44,7 @@ function createRequests() {
       answers.expect(address);
     },
   });
+
   answers.record("before", LARGE_BYTES);
   const pass = (ms: number) => {
     now += ms;
@@ -56,25 +57,34 @@ function createRequests() {
 
 test("the next peer is queried after the previous one has answered", () => {
   const { requests, answers, asked, pass, timers } = createRequests();
+
   requests.start(["a", "b"], ROUND_MS);
-  assert.deepEqual([asked, answers.isLargeOneInFlight], [["a"], true]);
+  assert.deepEqual(asked, ["a"]);
+  assert.equal(answers.isLargeOneInFlight, true);
+
   requests.sendNext();
   assert.deepEqual(asked, ["a"], "another message is no answer");
+
   answers.record("a", LARGE_BYTES);
   assert.equal(answers.isLargeOneInFlight, false);
   requests.sendNext();
   assert.deepEqual(asked, ["a", "b"]);
+
   answers.record("b", LARGE_BYTES);
   requests.sendNext();
   pass(1_000);
-  assert.deepEqual([asked, timers()], [["a", "b"], 0]);
+  assert.deepEqual(asked, ["a", "b"]);
+  assert.equal(timers(), 0);
 });
 
 test("with small messages all peers are queried at once, until a large message arrives", () => {
   const { requests, answers, asked } = createRequests();
   for (let message = 0; message < 40; message += 1) answers.record("before", 500);
+
   requests.start(["a", "b"], ROUND_MS);
-  assert.deepEqual([asked, answers.isLargeOneInFlight], [["a", "b"], false]);
+  assert.deepEqual(asked, ["a", "b"]);
+  assert.equal(answers.isLargeOneInFlight, false);
+
   answers.record("a", LARGE_BYTES);
   assert.equal(answers.isLargeOneInFlight, true, "b has not answered");
   requests.start(["c", "d"], ROUND_MS);
@@ -83,14 +93,18 @@ test("with small messages all peers are queried at once, until a large message a
 
 test("a round waits for an answer only until the timeout", () => {
   const { requests, answers, asked, pass } = createRequests();
+
   requests.start(["a", "b", "c"], ROUND_MS);
   pass(TIMEOUT_MS - 1);
   assert.deepEqual(asked, ["a"]);
+
   pass(1);
   assert.deepEqual(asked, ["a", "b"]);
+
   answers.record("a", LARGE_BYTES);
   requests.sendNext();
   assert.deepEqual(asked, ["a", "b"], "b has not answered");
+
   pass(TIMEOUT_MS);
   assert.deepEqual(asked, ["a", "b", "c"]);
 });
@@ -98,8 +112,10 @@ test("a round waits for an answer only until the timeout", () => {
 test("if no peer answers, all of them are still queried before the end of the round", () => {
   const { requests, asked, pass } = createRequests();
   const addresses = Array.from({ length: 25 }, (_, index) => `${index}`);
+
   requests.start(addresses, ROUND_MS);
   for (let ms = 1; ms < ROUND_MS; ms += 1) pass(1);
+
   assert.deepEqual(asked, addresses);
 });
 
@@ -107,12 +123,14 @@ test("a peer that repeatedly announces a large answer delays others only once", 
   const { requests, answers, asked, pass } = createRequests();
   answers.expect("stranger:0");
   requests.start(["a"], ROUND_MS);
+
   for (let turn = 1; turn <= TIMEOUT_MS; turn += 1) {
     assert.deepEqual(asked, []);
     answers.expect(`stranger:${turn}`);
     requests.sendNext();
     pass(1);
   }
+
   assert.deepEqual(asked, ["a"]);
 });
 
@@ -125,18 +143,24 @@ test("with slow answers, several peers are queried in parallel, up to a maximum"
       answers.record("slow", LARGE_BYTES);
     }
   };
+
   answerAfter(40, 20);
   requests.start(["slow", "b"], ROUND_MS);
   pass(TIMEOUT_MS + 5);
-  assert.deepEqual([asked, answers.isLargeOneInFlight], [["slow"], true]);
+  assert.deepEqual(asked, ["slow"]);
+  assert.equal(answers.isLargeOneInFlight, true);
+
   pass(3 * 40 - TIMEOUT_MS);
   assert.deepEqual(asked, ["slow", "b"]);
+
   answerAfter(1_000, 20);
   requests.start(["slow", "c"], ROUND_MS);
   pass(MAX_TIMEOUT_MS - 1);
   assert.deepEqual(asked, ["slow", "b", "slow"]);
+
   pass(1);
   assert.deepEqual(asked, ["slow", "b", "slow", "c"]);
+
   answers.record("c", LARGE_BYTES);
   answerAfter(1, 40);
   requests.start(["d", "e"], ROUND_MS);
@@ -147,21 +171,26 @@ test("with slow answers, several peers are queried in parallel, up to a maximum"
 test("an announced answer that does not arrive is dropped after a while", () => {
   const { answers, pass } = createRequests();
   answers.expect("a");
+
   pass(TIMEOUT_MS - 1);
   assert.equal(answers.isLargeOneInFlight, true);
+
   pass(1);
   assert.equal(answers.isLargeOneInFlight, false);
 });
 
 test("a round starts with its own peers, and a stopped one queries none", () => {
   const { requests, answers, asked, pass, timers } = createRequests();
+
   requests.start(["a", "b", "c"], ROUND_MS);
   answers.record("a", LARGE_BYTES);
   requests.start(["d", "e"], ROUND_MS);
   assert.deepEqual(asked, ["a", "d"]);
+
   requests.stop();
   pass(1_000);
-  assert.deepEqual([asked, timers()], [["a", "d"], 0]);
+  assert.deepEqual(asked, ["a", "d"]);
+  assert.equal(timers(), 0);
 });
 
 const day = { limits: [fixedWindow({ limit: 100, window: "1d" })] };
@@ -171,14 +200,18 @@ test("a node queries the second peer of a round as soon as the first has answere
   await cluster.pass(1_000);
   const askedAt: number[] = [];
   cluster.sent = (from, _to, message) => {
-    if (from === "node-0" && message[3] === 0) askedAt.push(cluster.time.nowUs);
+    const isSyn = message[3] === 0; // The fourth byte is the kind of the message.
+    if (from === "node-0" && isSyn) askedAt.push(cluster.time.nowUs);
   };
+
   for (let round = 0; round < 100; round += 1) {
     for (const node of [0, 1, 2]) await cluster.ask(node, "day", `key:${round}`);
     await cluster.pass(20);
   }
+
   const gaps = askedAt.slice(1).map((at, index) => at - askedAt[index]!);
   assert.ok(gaps.length >= 30, `${gaps.length}`);
+  // A request follows either the answer to the previous one, or the start of the next round of 100 ms.
   assert.deepEqual(
     gaps.filter((us) => us > 10_000 && us < 80_000),
     [],
@@ -199,6 +232,7 @@ async function createAnswering() {
   // Enough for a large message. At the full size, more than fits into one.
   for (let key = 0; key < sized(6_000, 1_500); key += 1) await cluster.ask(1, "day", `key:${key}`);
   await cluster.pass(1_150);
+
   let sent: Uint8Array[] = [];
   cluster.sent = (from, _to, message) => {
     if (from === "node-0") sent.push(message.slice());
@@ -226,6 +260,7 @@ async function createAnswering() {
 
 test("while a better informed peer is expected to answer, others are asked not to send the same state", async () => {
   const { cluster, askFrom } = await createAnswering();
+
   assert.deepEqual(askFrom(1, 1), ["ack"]);
   assert.deepEqual(
     askFrom(1, 1_000_000),
@@ -233,6 +268,7 @@ test("while a better informed peer is expected to answer, others are asked not t
     "no answer is due from a node without newer counts",
   );
   assert.deepEqual(askFrom(2, 1_000_000), ["ack, no push"]);
+
   await cluster.pass(510);
   assert.deepEqual(askFrom(3, 1_000_000), ["ack"]);
   assert.deepEqual(askFrom(2, 1), ["ack"], "nodes of other regions may still push");
@@ -252,6 +288,7 @@ test("a large state is sent to each node about once, even over slow links", {
     const cluster = new Cluster({ policies: { day }, nodes: 5, random: createSeededRandom(3) });
     Object.assign(cluster.weather, { latencyUs });
     await cluster.pass(1_000);
+
     let sent = 0;
     cluster.sent = (_from, _to, message) => {
       for (const { registers } of readMessage(message).deltas) sent += registers.length;
@@ -262,9 +299,11 @@ test("a large state is sent to each node about once, even over slow links", {
         await cluster.pass(100);
       }
     };
+
     await pass(5);
     sent = 0;
     await pass(10);
+
     const times = sent / (10 * keys * others);
     assert.ok(times > 0.6 && times < 1.1, `${latencyUs} us: ${times}`);
   }
