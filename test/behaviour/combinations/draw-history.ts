@@ -24,6 +24,8 @@ import {
 /** A midnight in the future, because the admin API rejects an override that has ended by the real clock. */
 export const START_MS = Date.UTC(2100, 2, 1);
 const STEPS = 50;
+/** A step names its frontend by a number below this one, which every number of frontends up to six divides. */
+const FRONTEND_CHOICES = 60;
 
 export type Request = CheckRequest & { readonly policy: string };
 export type Policies = Readonly<Record<string, PolicyOptions>>;
@@ -85,15 +87,18 @@ export function drawHistory(seed: number, coordination: CoordinationName): Histo
   };
   // This draw has no other effect than that the seeds of failed-seeds.json keep their histories.
   random.below(3);
+
   const drawer = new Drawer(features);
   const policies = { ...drawer.policies };
   const steps = Array.from({ length: STEPS }, () => ({
     ...drawer.next(),
-    frontend: random.below(60),
+    frontend: random.below(FRONTEND_CHOICES),
   }));
+
   // The last peeks find wrong counts that no decision has shown.
-  for (const policy of Object.keys(policies))
+  for (const policy of Object.keys(policies)) {
     for (const key of KEYS) steps.push({ kind: "peek", request: { policy, key }, frontend: 0 });
+  }
   return { policies, steps, isExact: !changesRules };
 }
 
@@ -107,7 +112,7 @@ export function drawPlainHistory(seed: number, coordination: CoordinationName): 
   const steps = Array.from({ length: STEPS }, () => drawPlainAction(random));
   return {
     policies,
-    steps: steps.map((one) => ({ ...one, frontend: random.below(60) })),
+    steps: steps.map((one) => ({ ...one, frontend: random.below(FRONTEND_CHOICES) })),
     isExact: true,
   };
 }
@@ -125,9 +130,11 @@ function drawPlainAction(random: SeededRandom): Action {
   return { kind, requests, obeys: oneIn({ random }, 4) };
 }
 
+/** Draws the actions of one history, and keeps track of the policies and the time that they lead to. */
 class Drawer {
   readonly policies: Record<string, PolicyOptions>;
   readonly #features: Features;
+  /** By policy, the lists of limits that a request may bring along. */
   readonly #ownLimits: Record<string, Limit[][]>;
   #nowMs = START_MS;
   #ids = 0;
@@ -145,6 +152,7 @@ class Drawer {
     const { random, coordination } = this.#features;
     const back = random.pick([0, 0, 0, 1, 2]);
     const used = () => (oneIn(this.#features, 4) ? undefined : this.#cost());
+    const canBlock = coordination !== "hybrid" && coordination !== "gossip";
     const choices: [weight: number, draw: () => Action][] = [
       [12, () => this.#ask("check")],
       [2, () => this.#charge()],
@@ -156,16 +164,14 @@ class Drawer {
       [1, () => ({ kind: "check nothing", request: { ...this.#request(), cost: 0 } })],
       [1, () => ({ kind: "refund", request: this.#request() })],
       [1, () => ({ kind: "reset", request: this.#key() })],
-      [
-        ["hybrid", "gossip"].includes(coordination) ? 0 : 1,
-        () => ({ kind: "block", request: this.#key() }),
-      ],
+      [canBlock ? 1 : 0, () => ({ kind: "block", request: this.#key() })],
       [5, () => this.#change()],
       [4, () => this.#pause()],
     ];
-    return random.pick(
-      choices.flatMap(([weight, draw]) => Array<typeof draw>(weight).fill(draw)),
-    )();
+
+    const weighted = choices.flatMap(([weight, draw]) => Array<typeof draw>(weight).fill(draw));
+    const drawAction = random.pick(weighted);
+    return drawAction();
   }
 
   #ask(kind: "check" | "reserve"): Action {
@@ -201,11 +207,14 @@ class Drawer {
     const before = this.policies[policy]!;
     const options = drawPolicy(features, policy, this.#nowMs);
     if (oneIn(features, 3)) return { kind: "reload", policy, options };
-    if (oneIn(features, 2))
+    if (oneIn(features, 2)) {
       return { kind: "change", policy, options: { ...options, overrides: before.overrides! } };
+    }
+
     const override = drawOverride(features, policy, features.random.pick(KEYS), this.#nowMs);
     const others = before.overrides!.filter(({ key }) => key !== override.key);
     const next = { ...before, overrides: [...others, override] };
+
     // The admin API lays a plan and another override of one key over each other, so only a reload replaces them.
     // And when its override ends, that of the file applies again.
     const earlier = before.overrides!.find(({ key }) => key === override.key);
@@ -220,7 +229,8 @@ class Drawer {
   #requests(): Request[] {
     const { hasQueue, coordination } = this.#features;
     const requests: Request[] = [];
-    for (let left = this.#features.random.pick([1, 1, 1, 2, 3]); left > 0; left -= 1) {
+    const count = this.#features.random.pick([1, 1, 1, 2, 3]);
+    while (requests.length < count) {
       let one = this.#request();
       // A list across slots cannot give back a slot in a queue.
       if (hasQueue && coordination === "central") one = { ...one, key: (requests[0] ?? one).key };
@@ -239,13 +249,15 @@ class Drawer {
     const { random, coordination, hasThrottle } = this.#features;
     const request = { ...this.#key(), cost: this.#cost() };
     if (coordination === "gossip" || oneIn(this.#features, 2)) return request;
+
     const { policy } = request;
-    if (hasThrottle && oneIn(this.#features, 2))
+    if (hasThrottle && oneIn(this.#features, 2)) {
       return {
         ...request,
         cost: random.pick([1, 1, 2, 0]),
         limits: drawThrottle(this.#features, policy),
       };
+    }
     return oneIn(this.#features, 3)
       ? { ...request, limits: random.pick(this.#ownLimits[policy]!) }
       : { ...request, plan: random.pick(Object.keys(this.policies[policy]!.plans!)) };

@@ -44,15 +44,18 @@ const LIMITS = {
 
 type Name = keyof typeof LIMITS;
 
+/** With `changesRules`, a name sometimes stands for this rule instead. */
 const OTHER_RULES: Partial<Record<Name, (size: number) => Limit>> = {
   burst: (capacity) => ({ algorithm: "token-bucket", capacity, refill: "1/s" }),
   daily: LIMITS.burst,
   month: LIMITS.tokens,
 };
 
+/** Is true once in `count` draws. */
 export const oneIn = ({ random }: Pick<Features, "random">, count: number) =>
   random.below(count) === 0;
 
+/** Draws one to three limits with different names, of those that the features allow. */
 export function drawLimits(features: Features, policy: string): Limit[] {
   const { random, coordination, changesRules } = features;
   const isGossip = coordination === "gossip";
@@ -62,9 +65,11 @@ export function drawLimits(features: Features, policy: string): Limit[] {
   if (!isGossip && policy !== "web") names.push("jobs");
   if (!isGossip && policy !== "web" && features.hasQueue) names.push("queue");
   if (features.hasUnits) names.push("tokens", "month", "money");
+
   const drawn = Array.from({ length: random.between(1, 3) }, () => random.pick(names));
   return Array.from(new Set(drawn), (name) => {
-    const create = (changesRules && oneIn(features, 3) && OTHER_RULES[name]) || LIMITS[name];
+    const hasOtherRule = changesRules && oneIn(features, 3);
+    const create = hasOtherRule ? (OTHER_RULES[name] ?? LIMITS[name]) : LIMITS[name];
     const isSoft = !isGossip && name !== "jobs" && name !== "queue" && oneIn(features, 8);
     return { ...create(random.between(2, 6)), name, ...(isSoft && { soft: true }) } as Limit;
   });
@@ -109,9 +114,9 @@ export function drawOverride(
 export function drawPolicy(features: Features, name: string, nowMs: number): PolicyOptions {
   const { random, hasUnits } = features;
   const all: Name[] = hasUnits ? ["daily", "month", "money"] : ["daily"];
-  const keys = ["ann", "b*", "*"].filter(() => oneIn(features, 7));
+  const overrideKeys = ["ann", "b*", "*"].filter(() => oneIn(features, 7));
   const limits = drawLimits(features, name);
-  // They draw no number, so the kept seeds stay valid.
+  // Thresholds must draw no number, or the seeds of failed-seeds.json would get other histories.
   const quotas = limits.filter(({ algorithm }) => /window|log/.test(algorithm));
   const policy = {
     limits,
@@ -122,8 +127,9 @@ export function drawPolicy(features: Features, name: string, nowMs: number): Pol
       all: all.map((one) => ({ ...LIMITS[one](9), name: one })),
       ...(oneIn(features, 2) && { trial: drawLimits(features, name) }),
     },
-    overrides: keys.map((key) => drawOverride(features, name, key, nowMs)),
+    overrides: overrideKeys.map((key) => drawOverride(features, name, key, nowMs)),
   };
+
   // This draw has no other effect than that the seeds of failed-seeds.json keep their histories.
   if (name === "api" && oneIn(features, 3)) drawLimits(features, name);
   return {

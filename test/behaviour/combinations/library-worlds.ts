@@ -18,6 +18,8 @@ import { createSharedStore } from "../../../packages/tidegate/test/support/share
 import { START_MS } from "./draw-history.ts";
 import type { World, WorldKind } from "./world.ts";
 
+const MAX_TIMERS_PER_CALL = 10_000;
+
 /** A store, and a function that waits until it has answered every call. */
 interface Backend extends Pick<World, "loseSettlement" | "countWrites"> {
   readonly store: TestStore | undefined;
@@ -30,6 +32,7 @@ export const inMemory = async (): Promise<Backend> => ({ store: undefined, idle:
 export async function inSlots(clock: ManualClock): Promise<Backend> {
   const store = createSharedStore(clock, { slots: true });
   const { run } = store;
+  /** What to do at each of the next settlements. */
   let onSettle: (() => void)[] = [];
   store.run = (command) => {
     if (command.kind === "settle") onSettle.shift()?.();
@@ -42,12 +45,14 @@ export async function inSlots(clock: ManualClock): Promise<Backend> {
   return { store, idle: settled, loseSettlement };
 }
 
+/** A real Redis, whose script reads the time of the manual clock. */
 export function inRedis(server: () => RedisServer) {
   return async (clock: ManualClock): Promise<Backend> => {
     await server().client.flushdb();
     const redis = openManualRedis(server(), clock, "tidegate");
     const inFlight = new Set<Promise<unknown>>();
     let redisUs = 0;
+
     const send = <Result>(call: () => Result) => {
       // The connection keeps the order, so the script reads this time.
       if (redisUs !== clock.now()) setRedisClock(server(), clock.now());
@@ -57,6 +62,7 @@ export function inRedis(server: () => RedisServer) {
       inFlight.add(done);
       return answer;
     };
+
     // The ping that opens a connection writes a key of its own, and must not count as the write of a peek.
     await send(() => redis.connecting());
     const store = asShared({
@@ -67,6 +73,7 @@ export function inRedis(server: () => RedisServer) {
       attach() {},
       detach() {},
     });
+
     async function idle() {
       do {
         await Promise.all(inFlight);
@@ -74,17 +81,20 @@ export function inRedis(server: () => RedisServer) {
         await settled();
       } while (inFlight.size > 0);
     }
+
     async function countWrites() {
       const info = await send(() => server().client.info("persistence"));
       return Number(/rdb_changes_since_last_save:(\d+)/.exec(info)![1]);
     }
+
     return { store, idle, countWrites };
   };
 }
 
 /** Waits until the newest call has been answered, and no other has followed it. */
 export async function untilIdle(newest: () => Promise<unknown>): Promise<void> {
-  for (let seen: unknown; seen !== newest(); ) {
+  let seen: Promise<unknown> | undefined;
+  while (seen !== newest()) {
     seen = newest();
     await seen;
     // A call in the background waits for the end of a tick in the limiter, and for the next one in the store.
@@ -96,7 +106,8 @@ export async function untilIdle(newest: () => Promise<unknown>): Promise<void> {
 export function inDatabase(open: (clock: ManualClock) => Promise<RowDatabase>) {
   return async (clock: ManualClock): Promise<Backend> => {
     const database = await open(clock);
-    let [inFlight, writes] = [Promise.resolve(), 0];
+    let inFlight = Promise.resolve();
+    let writes = 0;
     const store = asShared(
       new SqlStore({
         name: database.name,
@@ -135,6 +146,7 @@ function connect(addresses: readonly string[]): Transport[] {
   }));
 }
 
+/** Returns a kind of world with this many limiters, which share one backend. */
 export function libraryWorld(
   coordination: CoordinationName,
   nodes: number,
@@ -145,6 +157,7 @@ export function libraryWorld(
     const { store, idle, loseSettlement, countWrites } = await openBackend(clock);
     if (store && coordination === "hybrid") addNodeList(store);
     const timer = createManualTimer(clock, idle);
+
     const names = Array.from({ length: nodes }, (_, index) => `node-${index + 1}`);
     const limiters = connect(names).map((transport, index) => {
       // It depends on the time alone, so that a peek does not shift the later numbers.
@@ -162,18 +175,21 @@ export function libraryWorld(
             : undefined,
       });
     });
+
+    /** Waits for a call, and moves the clock from timer to timer as long as the call waits for one. */
     async function finish<Result>(call: Promise<Result>): Promise<Result> {
       let isDone = false;
       Promise.allSettled([call]).then(() => {
         isDone = true;
       });
-      for (let timers = 0; timers < 10_000; timers += 1) {
+      for (let timers = 0; timers < MAX_TIMERS_PER_CALL; timers += 1) {
         await idle();
         if (isDone) return call;
         await timer.advanceToNext();
       }
       throw new Error("a call never ends, or a lost settlement is never sent again");
     }
+
     await finish(Promise.all(limiters.map((limiter) => limiter.ping())));
     return {
       frontends: limiters.map((limiter, index) => ({

@@ -12,6 +12,7 @@ if (!/^\d+$/.test(histories) || !/^\d{1,9}$/.test(from) || chosen.length === 0) 
   console.error(`Usage: ${usage}, with WORLD one of all, ${Object.keys(worlds).join(", ")}`);
   process.exit(2);
 }
+
 const server = await startRedis();
 try {
   for (const [name, kind] of chosen) {

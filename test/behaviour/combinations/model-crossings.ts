@@ -23,6 +23,7 @@ function mayHoldMore({ key, limits, policy }: Target, nowMs: number): boolean {
 function reachedBy(model: Model, requests: readonly Request[], nowMs: number) {
   const targets = model.targetsOf(requests);
   if (!model.isExact || targets.some((target) => mayHoldMore(target, nowMs))) return undefined;
+
   return targets.flatMap(({ key, limits, policy, requests: [request] }) =>
     limits.flatMap((limit) => {
       const spent = key.used(limit, nowMs) - key.held(limit, nowMs);
@@ -43,14 +44,15 @@ export function judgeCrossed<Result>(
   const before = reachedBy(model, requests, nowMs);
   const result = step();
   const after = reachedBy(model, requests, nowMs);
+
   // Frontends without the name of the limit have no crossings either.
   if (before === undefined || after === undefined || answer.limitName === undefined) return result;
+
   const { crossed = [] } = answer;
-  const told = crossed.map((one) => `${one.policy} ${one.key} ${one.limitName} ${one.threshold}`);
-  assert.deepEqual(
-    told.sort(),
-    after.filter((one) => !before.includes(one)).sort(),
-    "the crossings",
+  const reported = crossed.map(
+    (one) => `${one.policy} ${one.key} ${one.limitName} ${one.threshold}`,
   );
+  const newlyReached = after.filter((one) => !before.includes(one));
+  assert.deepEqual(reported.sort(), newlyReached.sort(), "the crossings");
   return result;
 }

@@ -3,6 +3,7 @@
 import type { LimitChoice } from "tidegate";
 import type { ModelLimit } from "./model-limits.ts";
 
+/** Units that count against a limit until `endMs`. */
 export interface Charge {
   readonly limit: ModelLimit;
   units: number;
@@ -31,10 +32,12 @@ export class ModelKey {
   readonly requested = new Map<string, LimitChoice>();
   refunds = 0;
 
+  /** The denials that only held units may have caused. */
   #heldDenials = 0;
   /** The capacities that each bucket has had. */
   readonly #sizes = new Map<string, Set<number>>();
 
+  /** Returns the charges that still count against a limit. */
   #live({ id }: ModelLimit, nowMs: number): Charge[] {
     return this.charges.filter(({ limit, endMs }) => limit.id === id && endMs > nowMs);
   }
@@ -53,6 +56,7 @@ export class ModelKey {
     const sizes = (this.#sizes.get(limit.id) ?? new Set()).add(limit.size);
     this.#sizes.set(limit.id, sizes);
     if (sizes.size === 1 || this.used(limit, nowMs) <= limit.size) return false;
+
     for (const charge of this.#live(limit, nowMs)) charge.units = 0;
     return true;
   }
@@ -68,8 +72,10 @@ export class ModelKey {
 
   /** Returns the units of a limit that open reservations hold. */
   held(limit: ModelLimit, nowMs: number): number {
+    if (limit.isPermit) return this.used(limit, nowMs);
+    if (limit.isQueue) return 0;
+
     const live = this.#live(limit, nowMs);
-    if (limit.isPermit || limit.isQueue) return limit.isPermit ? this.used(limit, nowMs) : 0;
     return this.reservations
       .filter(({ hold }) => !hold.isSettled && nowMs < (hold.certainMs ?? hold.endMs))
       .flatMap(({ charges }) => charges.filter((charge) => live.includes(charge)))
@@ -81,6 +87,7 @@ export class ModelKey {
     return this.#lingering(nowMs).length > 0;
   }
 
+  /** Returns the reservations that were not settled in time, for up to one ttl after their end. */
   #lingering(nowMs: number) {
     return this.reservations.filter(
       ({ hold }) => (hold.isLate ?? true) && nowMs < hold.endMs + hold.ttlMs,
@@ -90,23 +97,25 @@ export class ModelKey {
   /** Whether a cost is a certain excess; undefined if that depends on the end of a hold, or on a tally of denials. */
   exceeds(limit: ModelLimit, cost: number, nowMs: number): boolean | undefined {
     if (limit.isSoft || this.wait(limit, cost, nowMs) === 0) return false;
+
     const lacking = this.used(limit, nowMs) + cost - limit.size;
-    const maxHeld = this.#lingering(nowMs).reduce(
-      (sum, { charges }) =>
-        sum +
-        Math.max(
-          0,
-          ...charges.map((charge) => (charge.limit.unit === limit.unit ? charge.units : 0)),
-        ),
-      0,
-    );
     // A refund lowers the charges, but not their holds.
-    const isSpent = this.refunds > 0 ? !this.mayHold(nowMs) : lacking > maxHeld;
+    const isSpent = this.refunds > 0 ? !this.mayHold(nowMs) : lacking > this.#maxHeld(limit, nowMs);
     if (limit.isPermit || limit.isQueue || isSpent) return true;
+
     this.#heldDenials += 1;
-    return lacking <= this.held(limit, nowMs) && this.#heldDenials <= limit.size
-      ? false
-      : undefined;
+    const lacksOnlyHeldUnits = lacking <= this.held(limit, nowMs);
+    return lacksOnlyHeldUnits && this.#heldDenials <= limit.size ? false : undefined;
+  }
+
+  /** Returns the most that the limiter may count as held in the unit of a limit. */
+  #maxHeld({ unit }: ModelLimit, nowMs: number): number {
+    let sum = 0;
+    for (const { charges } of this.#lingering(nowMs)) {
+      const inUnit = charges.filter(({ limit }) => limit.unit === unit);
+      sum += Math.max(0, ...inUnit.map(({ units }) => units));
+    }
+    return sum;
   }
 
   /** Returns the milliseconds until a limit has room for a cost; Infinity for never. */
@@ -122,15 +131,21 @@ export class ModelKey {
     const room = (limit.isSoft ? 1 : 2) * limit.size - this.used(limit, nowMs);
     const units = limit.isWindow ? cost : Math.min(cost, Math.max(room, 0));
     const charge = { limit, units, endMs: limit.endOf(nowMs) };
+
     // The units of one instant share an entry of a log.
     const entries = this.#live(limit, nowMs).filter(({ units }) => limit.isLog && units > 0);
     const ends = [...new Set(entries.map(({ endMs }) => endMs))];
     const isFull = units > 0 && ends.length > limit.size;
+
     // A full soft log counts in hundredths of its window. A hard one keeps its debt in one entry, whose time moves on.
     const stepMs = isFull && limit.isSoft ? (charge.endMs - nowMs) / 100 : 1;
     charge.endMs = Math.max(limit.endOf(Math.ceil(nowMs / stepMs) * stepMs), ...ends);
-    if (isFull && !limit.isSoft)
-      for (const entry of entries) if (entry.endMs === ends.at(-1)) entry.endMs = charge.endMs;
+    if (isFull && !limit.isSoft) {
+      for (const entry of entries) {
+        if (entry.endMs === ends.at(-1)) entry.endMs = charge.endMs;
+      }
+    }
+
     this.charges.push(charge);
     return charge;
   }

@@ -24,6 +24,7 @@ export interface ModelLimit {
 /** Later than any history ends. */
 export const FAR_MS = Date.UTC(2200, 0);
 
+/** Converts a duration in whole seconds, such as "12s". */
 export function msOf(duration: unknown): number {
   return duration === undefined ? 0 : 1_000 * Number.parseInt(String(duration), 10);
 }
@@ -43,8 +44,9 @@ function readLimit(written: Limit): ModelLimit {
     isQueue: algorithm === "leaky-bucket",
     endOf(nowMs) {
       if (algorithm === "fixed-window") return nowMs - (nowMs % msOf(window)) + msOf(window);
-      if (algorithm === "sliding-log" || algorithm === "concurrency")
+      if (algorithm === "sliding-log" || algorithm === "concurrency") {
         return nowMs + msOf(window ?? ttl);
+      }
       // The fast bucket occurs only if the model is a lower bound.
       return refill === "1/s" || refill === "1/1s" ? nowMs : FAR_MS;
     },
@@ -57,27 +59,35 @@ export function limitsOf(
   request: Request,
   nowMs: number,
 ): { limits: ModelLimit[]; override: OverrideOptions | undefined } {
-  const override = [request.key, `${request.key[0]}*`, "*"]
-    .flatMap((pattern) => policy.overrides?.find(({ key }) => key === pattern) ?? [])
-    .find(({ until }) => until === undefined || nowMs < Date.parse(String(until)));
+  const override = findOverride(policy, request.key, nowMs);
   const planOf = (plan: string | undefined) => policy.plans?.[plan ?? ""];
-  const below = planOf(override?.plan) ?? request.limits ?? planOf(request.plan) ?? policy.limits;
+  const base = planOf(override?.plan) ?? request.limits ?? planOf(request.plan) ?? policy.limits;
+  if (override?.only) return { limits: (override.limits ?? []).map(readLimit), override };
+
   // A request's limit with the name of the policy stands for the policy's single limit.
-  const alias = below === request.limits && policy.limits.length === 1 ? request.policy : undefined;
+  const singleName = policy.limits[0]!.name;
   const isAliased =
-    alias &&
-    below.every(({ name }) => name !== policy.limits[0]!.name) &&
-    below.some(({ name }) => name === alias);
-  const own = (override?.limits ?? []).map((one) =>
-    isAliased && !override!.only && one.name === policy.limits[0]!.name
-      ? { ...one, name: alias }
-      : one,
+    base === request.limits &&
+    policy.limits.length === 1 &&
+    base.every(({ name }) => name !== singleName) &&
+    base.some(({ name }) => name === request.policy);
+  const replacements = (override?.limits ?? []).map((one) =>
+    isAliased && one.name === singleName ? { ...one, name: request.policy } : one,
   );
-  const kept = override?.only
-    ? []
-    : below.filter((one) => own.every(({ name }) => name !== one.name));
-  const all = [...kept, ...own];
-  return { limits: all.map(readLimit), override };
+
+  const kept = base.filter((one) => replacements.every(({ name }) => name !== one.name));
+  return { limits: [...kept, ...replacements].map(readLimit), override };
+}
+
+/** Returns the most specific override that has not ended. Histories have only these three kinds of patterns. */
+function findOverride(
+  policy: PolicyOptions,
+  key: string,
+  nowMs: number,
+): OverrideOptions | undefined {
+  return [key, `${key[0]}*`, "*"]
+    .flatMap((pattern) => policy.overrides?.find((override) => override.key === pattern) ?? [])
+    .find(({ until }) => until === undefined || nowMs < Date.parse(String(until)));
 }
 
 /** Returns the amount that a cost names for a unit. */
@@ -85,6 +95,7 @@ export function amountOf(cost: Cost | undefined, unit: string): number | undefin
   return typeof cost === "object" ? cost[unit] : cost;
 }
 
+/** Returns the cost of a request in a unit. Without an amount, it counts as one request, and as 0 of other units. */
 export function costOf({ cost = 1 }: Request, unit: string): number {
   return amountOf(cost, unit) ?? (unit === "" ? 1 : 0);
 }

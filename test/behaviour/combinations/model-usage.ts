@@ -10,18 +10,25 @@ export function judgeUsage(
   usage: Pick<KeyUsage, "limits">,
   { nowMs, isExact }: { nowMs: number; isExact: boolean },
 ): void {
-  assert.equal(usage.limits.length, override?.unlimited ? 0 : limits.length, "the limits in use");
-  for (const limit of override?.unlimited ? [] : limits) {
+  const inForce = override?.unlimited ? [] : limits;
+  assert.equal(usage.limits.length, inForce.length, "the limits in use");
+
+  for (const limit of inForce) {
     if (limit.name === undefined) continue;
+
     const { used, held, availableAt } = usage.limits.find(({ name }) => name === limit.name)!;
-    const taken = key.used(limit, nowMs);
-    const open = key.held(limit, nowMs);
-    const message = `${limit.name} has ${used} used and ${held} held, and in the model ${taken} with ${open} held`;
-    assert.ok(
-      isExact ? used + held === taken : used + held >= Math.min(taken, limit.size),
-      message,
-    );
+    const modelTotal = key.used(limit, nowMs);
+    const modelHeld = key.held(limit, nowMs);
+    const message =
+      `${limit.name} has ${used} used and ${held} held, ` +
+      `and in the model ${modelTotal} with ${modelHeld} held`;
+
+    if (isExact) {
+      assert.ok(used + held === modelTotal, message);
+      assert.ok(key.mayHold(nowMs) ? held >= modelHeld : held === modelHeld, message);
+    } else {
+      assert.ok(used + held >= Math.min(modelTotal, limit.size), message);
+    }
     if (limit.isWindow) assert.equal(Boolean(availableAt), used >= limit.size, "availableAt");
-    if (isExact) assert.ok(key.mayHold(nowMs) ? held >= open : held === open, message);
   }
 }

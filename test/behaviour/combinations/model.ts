@@ -38,13 +38,19 @@ export interface Hold {
   certainMs?: number;
 }
 
+/** The longest time to retry if a request lacks only units that reservations hold. */
 const HINT_MS = 1_000;
-const DAY_MS = 86_400_000;
+const HOUR_MS = 3_600_000;
+const DAY_MS = 24 * HOUR_MS;
 
 const sum = (numbers: number[]) => numbers.reduce((a, b) => a + b, 0);
 const costIn = ({ requests }: Target, unit: string) =>
   sum(requests.map((one) => costOf(one, unit)));
+/** Whether an override decides, so that nothing is counted. */
 const isFixed = ({ override }: Target) => Boolean(override?.blocked || override?.unlimited);
+/** Whether an override denies the whole call. */
+const isBlocking = ({ override, policy }: Target) => Boolean(override?.blocked && !policy.shadow);
+/** Names the plan or the limits that a request chooses; "" for those of the policy. */
 const choiceOf = ({ plan, limits }: Pick<Request, "plan" | "limits">) =>
   plan ?? JSON.stringify(limits?.map((one) => Object.entries(one).sort())) ?? "";
 
@@ -61,49 +67,60 @@ export class Model {
     this.#now = now;
   }
 
+  /** Groups requests by policy and key, and brings each key up to date with the limits that are now in force. */
   targetsOf(all: readonly Request[]): Target[] {
-    return Array.from(Map.groupBy(all, ({ policy, key }) => `${policy} ${key}`)).map(
-      ([name, requests]) => {
-        const policy = this.policies[requests[0]!.policy]!;
-        const key = this.#keys.get(name) ?? new ModelKey();
-        this.#keys.set(name, key);
-        const { plan, limits } = requests[0]!;
-        key.requested.set(choiceOf({ plan, limits }), limits ? { limits } : { plan });
-        const inForce = limitsOf(policy, requests[0]!, this.#now());
-        for (const limit of inForce.limits) {
-          key.refill(limit, this.#now());
-          if (key.dropOverflow(limit, this.#now())) this.isExact = false;
-        }
-        return { requests, policy, key, ...inForce };
-      },
-    );
+    const groups = Map.groupBy(all, ({ policy, key }) => `${policy} ${key}`);
+    return Array.from(groups, ([name, requests]) => this.#openTarget(name, requests));
+  }
+
+  #targetOf(request: Request): Target {
+    return this.targetsOf([request])[0]!;
+  }
+
+  #openTarget(name: string, requests: Request[]): Target {
+    const first = requests[0]!;
+    const policy = this.policies[first.policy]!;
+    const key = this.#keys.get(name) ?? new ModelKey();
+    this.#keys.set(name, key);
+
+    const { plan, limits } = first;
+    key.requested.set(choiceOf({ plan, limits }), limits ? { limits } : { plan });
+
+    const inForce = limitsOf(policy, first, this.#now());
+    for (const limit of inForce.limits) {
+      key.refill(limit, this.#now());
+      const hasDropped = key.dropOverflow(limit, this.#now());
+      if (hasDropped) this.isExact = false;
+    }
+    return { requests, policy, key, ...inForce };
   }
 
   /** Returns the milliseconds until the limits and the block of a key allow its requests. */
-  #wait(target: Target, hints = false): number {
+  #wait(target: Target, { withHints = false } = {}): number {
     const { key, limits, override } = target;
     if (isFixed(target)) return override?.blocked ? Number.POSITIVE_INFINITY : 0;
+
+    const nowMs = this.#now();
     const hard = limits.filter(({ isSoft }) => !isSoft);
     const waits = hard.map((limit) => {
-      const [cost, nowMs] = [costIn(target, limit.unit), this.#now()];
-      const fits = key.used(limit, nowMs) - key.held(limit, nowMs) + cost <= limit.size;
-      return Math.min(
-        key.wait(limit, cost, nowMs),
-        hints && fits ? HINT_MS : Number.POSITIVE_INFINITY,
-      );
+      const cost = costIn(target, limit.unit);
+      const wait = key.wait(limit, cost, nowMs);
+      const fitsWithoutHeld = key.used(limit, nowMs) - key.held(limit, nowMs) + cost <= limit.size;
+      return withHints && fitsWithoutHeld ? Math.min(wait, HINT_MS) : wait;
     });
-    return Math.max(0, key.blockedUntilMs - this.#now(), ...waits);
+    return Math.max(0, key.blockedUntilMs - nowMs, ...waits);
   }
 
-  #waitOfAll(targets: readonly Target[], hints = false): number {
-    return Math.max(0, ...targets.map((one) => (one.policy.shadow ? 0 : this.#wait(one, hints))));
+  #waitOfAll(targets: readonly Target[], { withHints = false } = {}): number {
+    const enforced = targets.filter(({ policy }) => !policy.shadow);
+    return Math.max(0, ...enforced.map((one) => this.#wait(one, { withHints })));
   }
 
   /** Returns the requests that a list across slots asks: those of the key with the smallest limit, if it denies. */
   askedAcrossSlots(requests: readonly Request[]): readonly Request[] {
     const targets = this.targetsOf(requests);
-    if (targets.some(({ override, policy }) => override?.blocked && !policy.shadow))
-      return requests;
+    if (targets.some(isBlocking)) return requests;
+
     const sizesOf = (target: Target) =>
       target.limits
         .filter(({ isSoft, unit }) => !isSoft && !target.policy.shadow && costIn(target, unit) > 0)
@@ -112,6 +129,7 @@ export class Model {
     const slots = [...Map.groupBy(counted, (target) => target.requests[0]!.key).values()];
     const sizes = slots.map((slot) => Math.min(...slot.flatMap(sizesOf)));
     const first = slots[sizes.indexOf(Math.min(...sizes))]!;
+
     const stops = slots.length > 1 && this.#waitOfAll(first) > 0;
     return stops ? first.flatMap((target) => target.requests) : requests;
   }
@@ -144,25 +162,30 @@ export class Model {
     const wait = this.#waitOfAll(targets);
     if (answer.allowed) assert.equal(wait, 0, "allowed beyond a limit or during a block");
     if (answer.allowed && answer.delayMs !== undefined) {
-      const [days, ahead] = [Math.ceil(answer.delayMs / DAY_MS), this.ahead(requests)];
+      const days = Math.ceil(answer.delayMs / DAY_MS);
+      const ahead = this.ahead(requests);
       assert.ok(this.isExact ? days === ahead : days >= ahead, `${days} units ahead, not ${ahead}`);
     }
     if (!this.isExact) return;
+
     if (!answer.allowed) assert.ok(wait > 0, "denied although every limit has room");
     if (answer.allowed && answer.shadow !== undefined) {
       const isDenied = targets.some((one) => this.#wait(one) > 0);
       assert.equal(answer.shadow, isDenied, "the flag shadow");
     }
-    const { retryAfterMs: told, source } = answer;
-    if (told === undefined || source === "cache" || !this.isWaitExact(requests)) return;
-    if (wait === Number.POSITIVE_INFINITY) assert.equal(told, null, "no wait helps");
-    else if (this.mayHold(requests))
-      assert.ok(
-        told! <= this.#waitOfAll(targets, true),
-        "a long wait for units that are only held",
-      );
-    else if (this.#now() + wait === FAR_MS) assert.ok(told! > 3_600_000, "the wait is hours");
-    else assert.equal(told, wait, "the time to retry");
+
+    const { retryAfterMs, source } = answer;
+    if (retryAfterMs === undefined || source === "cache" || !this.isWaitExact(requests)) return;
+    if (wait === Number.POSITIVE_INFINITY) {
+      assert.equal(retryAfterMs, null, "no wait helps");
+    } else if (this.mayHold(requests)) {
+      const longestMs = this.#waitOfAll(targets, { withHints: true });
+      assert.ok(retryAfterMs! <= longestMs, "a long wait for units that are only held");
+    } else if (this.#now() + wait === FAR_MS) {
+      assert.ok(retryAfterMs! > HOUR_MS, "the wait is hours");
+    } else {
+      assert.equal(retryAfterMs, wait, "the time to retry");
+    }
   }
 
   /**
@@ -175,30 +198,40 @@ export class Model {
     { ttlMs = 0, holdsPermits = false, startsBlocks = true },
   ): Hold | undefined {
     const targets = this.targetsOf(requests);
-    const isAsked = !targets.some(({ override, policy }) => override?.blocked && !policy.shadow);
-    if (isAsked && startsBlocks && this.isExact) for (const one of targets) this.#startBlock(one);
+    if (startsBlocks && this.isExact && !targets.some(isBlocking)) {
+      for (const target of targets) this.#startBlock(target);
+    }
     this.#judge(requests, answer);
-    const { allowed } = answer;
-    const taken = targets.flatMap((target) => {
-      if (isFixed(target)) return [];
-      const isTaken = allowed && this.#fits(target, requests, answer);
+
+    const taken: Hold["taken"][number][] = [];
+    for (const target of targets) {
+      if (isFixed(target)) continue;
+      const isTaken = answer.allowed && this.#fits(target, requests, answer);
       // Across slots, a list that is denied may have been charged and given back.
-      if (isTaken || targets.length > 1) this.#choose(target, isTaken, holdsPermits);
-      if (!isTaken) return [];
-      const charges = target.limits
-        .filter(({ isPermit, isSoft }) => (isPermit ? holdsPermits : this.isExact || !isSoft))
-        .map((limit) => target.key.charge(limit, costIn(target, limit.unit), this.#now()));
-      return { ...target, charges, refunds: target.key.refunds };
-    });
-    if (!allowed) return undefined;
+      if (isTaken || targets.length > 1) this.#choose(target, { isSure: isTaken, holdsPermits });
+      if (!isTaken) continue;
+
+      const charges = this.#chargeLimits(target, { holdsPermits });
+      taken.push({ ...target, charges, refunds: target.key.refunds });
+    }
+    if (!answer.allowed) return undefined;
+
     // A reservation of permits alone has no estimate to correct.
     const hasOnlyPermits = (one: Target) =>
       isFixed(one) || (one.limits.every(({ isPermit }) => isPermit) && !this.#hasOtherUnits(one));
     const ownMs = holdsPermits && targets.every(hasOnlyPermits) ? 0 : ttlMs;
     const hold = { requests, taken, ttlMs: ownMs, endMs: this.#now() + ownMs, isSettled: false };
-    for (const { key, charges } of holdsPermits ? taken : [])
-      key.reservations.push({ charges, hold });
+    if (holdsPermits) {
+      for (const { key, charges } of taken) key.reservations.push({ charges, hold });
+    }
     return hold;
+  }
+
+  /** Charges the cost of a target to each limit that counts it. A model that is a lower bound skips soft limits. */
+  #chargeLimits(target: Target, { holdsPermits }: { holdsPermits: boolean }): Charge[] {
+    return target.limits
+      .filter(({ isPermit, isSoft }) => (isPermit ? holdsPermits : this.isExact || !isSoft))
+      .map((limit) => target.key.charge(limit, costIn(target, limit.unit), this.#now()));
   }
 
   /** Under `blockFor`, a call takes all units of the policy. */
@@ -211,17 +244,17 @@ export class Model {
     const targets = this.targetsOf(requests);
     // The store is asked even if an override blocks another key of the list.
     if (this.isExact) for (const target of targets) this.#startBlock(target);
+
     // The time to retry includes the charge.
-    const { retryAfterMs: _, ...decision } = answer ?? {};
-    const taken = this.take(requests, answer && (decision as Answer), {})?.taken ?? [];
+    const { retryAfterMs: _, ...decision } = answer;
+    const taken = this.take(requests, decision, {})?.taken ?? [];
+
     for (const target of targets) {
       const isTaken = taken.some(({ key }) => key === target.key);
       if (isTaken || target.override?.unlimited) continue;
       if (target.override?.blocked && !answer.chargesBlocked) continue;
-      this.#choose(target, true, false);
-      for (const limit of target.limits)
-        if (!limit.isPermit && (this.isExact || !limit.isSoft))
-          target.key.charge(limit, costIn(target, limit.unit), this.#now());
+      this.#choose(target, { isSure: true, holdsPermits: false });
+      this.#chargeLimits(target, { holdsPermits: false });
     }
   }
 
@@ -232,12 +265,14 @@ export class Model {
     return own.shadow === false;
   }
 
+  /** Starts the block of `blockFor`, if the target exceeds a limit. */
   #startBlock(target: Target): void {
     const { key, policy } = target;
     const wait = this.#wait(target);
     const nowMs = this.#now();
-    if (!policy.blockFor || wait === 0 || !Number.isFinite(wait) || key.blockedUntilMs > nowMs)
-      return;
+    const isBlocked = key.blockedUntilMs > nowMs;
+    if (!policy.blockFor || wait === 0 || !Number.isFinite(wait) || isBlocked) return;
+
     const verdicts = target.limits.map((limit) =>
       key.exceeds(limit, costIn(target, limit.unit), nowMs),
     );
@@ -245,12 +280,17 @@ export class Model {
     else if (verdicts.includes(undefined)) this.isExact = false;
   }
 
-  #choose(target: Target, isSure: boolean, holdsPermits: boolean): void {
+  /** Records the plan or limits of a charge, which `usage` shows. Unless it is sure, the earlier ones stay possible. */
+  #choose(
+    target: Target,
+    { isSure, holdsPermits }: { isSure: boolean; holdsPermits: boolean },
+  ): void {
     const { key, override, requests } = target;
     const choice = override?.plan || override?.only ? "" : choiceOf(requests[0]!);
     const charged = target.limits.filter(({ isPermit }) => holdsPermits || !isPermit);
-    for (const { unit } of charged.filter((limit) => costIn(target, limit.unit) > 0))
+    for (const { unit } of charged.filter((limit) => costIn(target, limit.unit) > 0)) {
       key.choices.set(unit, isSure ? [choice] : [...(key.choices.get(unit) ?? [""]), choice]);
+    }
   }
 
   /**
@@ -259,42 +299,63 @@ export class Model {
    */
   settle(hold: Hold, used: Cost | undefined, isGossiped = false): boolean {
     const isAlive = this.#now() < hold.endMs;
-    for (const before of hold.isSettled ? [] : hold.taken) {
-      const { key, requests, charges } = before;
-      for (const charge of charges) if (charge.limit.isPermit) charge.endMs = 0;
-      const { limits } = this.targetsOf(requests)[0]!;
-      const amountIn = (unit: string) => requests.length * (amountOf(used, unit) ?? Number.NaN);
-      // An absent limit keeps the estimate. Under changed rules, another limit may stand for it.
-      for (const charge of isAlive ? charges : []) {
-        const { id, unit } = charge.limit;
-        const isInForce = limits.some((one) => (this.isExact ? one.id === id : one.unit === unit));
-        if (isInForce && !charge.limit.isQueue && amountIn(unit) < charge.units)
-          charge.units = amountIn(unit);
-      }
-      for (const limit of isAlive ? limits : []) {
-        // A unit that was added since is not charged. Under `blockFor`, it was taken with a cost of 0.
-        const wasTaken = before.limits.some(({ unit }) => unit === limit.unit);
-        if (!wasTaken && !before.policy.blockFor) continue;
-        const excess = amountIn(limit.unit) - (wasTaken ? costIn(before, limit.unit) : 0);
-        const isCounted = !limit.isPermit && (this.isExact || !limit.isSoft);
-        if (excess < 0 && isGossiped) key.refund(limit, -excess, this.#now());
-        if (excess > 0 && isCounted) key.charge(limit, excess, this.#now());
+    if (!hold.isSettled) {
+      for (const taken of hold.taken) {
+        for (const charge of taken.charges) {
+          if (charge.limit.isPermit) charge.endMs = 0;
+        }
+        const { limits } = this.targetsOf(taken.requests)[0]!;
+        if (isAlive) this.#correctEstimate(taken, limits, { used, isGossiped });
       }
     }
-    hold.isLate ??= this.#now() >= hold.endMs;
+
+    hold.isLate ??= !isAlive;
     hold.isSettled = true;
     return isAlive && hold.taken.length > 0;
+  }
+
+  /** Replaces the estimate of one key by its actual cost, under the limits that are now in force. */
+  #correctEstimate(
+    taken: Hold["taken"][number],
+    limits: readonly ModelLimit[],
+    { used, isGossiped }: { used: Cost | undefined; isGossiped: boolean },
+  ): void {
+    const { key, requests, charges } = taken;
+    // A unit without an amount keeps its estimate, because every comparison with NaN is false.
+    const amountIn = (unit: string) => requests.length * (amountOf(used, unit) ?? Number.NaN);
+
+    // An absent limit keeps the estimate. Under changed rules, another limit may stand for it.
+    for (const charge of charges) {
+      const { id, unit } = charge.limit;
+      const isInForce = limits.some((one) => (this.isExact ? one.id === id : one.unit === unit));
+      if (isInForce && !charge.limit.isQueue && amountIn(unit) < charge.units) {
+        charge.units = amountIn(unit);
+      }
+    }
+
+    for (const limit of limits) {
+      // A unit that was added since is not charged. Under `blockFor`, it was taken with a cost of 0.
+      const wasTaken = taken.limits.some(({ unit }) => unit === limit.unit);
+      if (!wasTaken && !taken.policy.blockFor) continue;
+
+      const excess = amountIn(limit.unit) - (wasTaken ? costIn(taken, limit.unit) : 0);
+      const isCounted = !limit.isPermit && (this.isExact || !limit.isSoft);
+      if (excess < 0 && isGossiped) key.refund(limit, -excess, this.#now());
+      if (excess > 0 && isCounted) key.charge(limit, excess, this.#now());
+    }
   }
 
   /** Returns whether it is still held; undefined if the docs leave that open. */
   extend(hold: Hold): boolean | undefined {
     const nowMs = this.#now();
     const targets = this.targetsOf(hold.requests);
-    if (targets.some(({ override, policy }) => override?.blocked && !policy.shadow)) return false;
+    if (targets.some(isBlocking)) return false;
     if (targets.every(isFixed)) return true;
+
     const isAlive = nowMs < hold.endMs && !hold.isSettled;
     if (isAlive && !this.isUnchanged(hold)) hold.certainMs ??= hold.endMs;
     if (isAlive) hold.endMs = nowMs + hold.ttlMs;
+
     const permits = hold.taken.flatMap(({ charges, requests }) => {
       const { limits } = this.targetsOf(requests)[0]!;
       return charges.filter(
@@ -302,8 +363,10 @@ export class Model {
           limit.isPermit && units > 0 && limits.some(({ id }) => id === limit.id),
       );
     });
-    for (const permit of permits)
+    for (const permit of permits) {
       if (permit.endMs > nowMs) permit.endMs = permit.limit.endOf(nowMs);
+    }
+
     const needed = hold.taken.filter(({ policy }) => !policy.shadow);
     const hasCost = (one: Target) => one.limits.some(({ unit }) => costIn(one, unit) > 0);
     if (!this.isUnchanged(hold) || !needed.some(hasCost)) return undefined;
@@ -322,28 +385,30 @@ export class Model {
 
   /** Whether each limit has the units of a refund in use. */
   hasUsed(request: Request): boolean {
-    const { key, limits } = this.targetsOf([request])[0]!;
+    const { key, limits } = this.#targetOf(request);
     return limits.every((limit) => key.used(limit, this.#now()) >= costOf(request, limit.unit));
   }
 
   refund(request: Request): void {
-    const target = this.targetsOf([request])[0]!;
-    for (const limit of isFixed(target) ? [] : target.limits)
+    const target = this.#targetOf(request);
+    if (isFixed(target)) return;
+    for (const limit of target.limits) {
       target.key.refund(limit, costOf(request, limit.unit), this.#now());
+    }
   }
 
   reset(request: Request): void {
-    this.targetsOf([request])[0]!.key.reset();
+    this.#targetOf(request).key.reset();
   }
 
   block(request: Request, forMs: number): void {
-    const { key } = this.targetsOf([request])[0]!;
+    const { key } = this.#targetOf(request);
     key.blockedUntilMs = Math.max(key.blockedUntilMs, this.#now() + forMs);
   }
 
   peek(request: Request, status: Answer): void {
     this.#judge([request], status);
-    const target = this.targetsOf([request])[0]!;
+    const target = this.#targetOf(request);
     if (isFixed(target) || status.limits === undefined) return;
     assert.equal(status.limits.length, target.limits.length, "the number of limits in force");
     for (const limit of target.limits) this.#judgeLimit(target.key, limit, status);
@@ -361,17 +426,19 @@ export class Model {
   /** Returns a request under each plan or list of limits that `usage` and `explain` may use for it. */
   withLastChoices(request: Request): Request[] {
     if (choiceOf(request) !== "") return [request];
-    const { key, override, policy } = this.targetsOf([request])[0]!;
+
+    const { key, override, policy } = this.#targetOf(request);
     const all = Array.from(key.requested.values(), (choice) => ({ ...request, ...choice }))
       // A reload may remove a plan.
       .filter(({ plan }) => plan === undefined || policy.plans?.[plan]);
     // A bucket of any of these may be too small for its count, which ends `isExact`.
-    for (const chosen of all) this.targetsOf([chosen]);
+    for (const chosen of all) this.#targetOf(chosen);
     if (!this.isExact || override !== undefined) return all;
+
     const unitsInUse = (choice: string) =>
       all
         .filter((chosen) => choiceOf(chosen) === choice)
-        .flatMap((chosen) => this.targetsOf([chosen])[0]!.limits)
+        .flatMap((chosen) => this.#targetOf(chosen).limits)
         .flatMap((limit) => (key.used(limit, this.#now()) > 0 ? [limit.unit] : []));
     const isLive = (unit: string) =>
       key.choices.get(unit)?.every((choice) => unitsInUse(choice).includes(unit));

@@ -4,6 +4,7 @@ import assert from "node:assert/strict";
 import type { Cost, Held } from "tidegate";
 import {
   type Ask,
+  type Change,
   drawHistory,
   drawPlainHistory,
   type History,
@@ -16,6 +17,8 @@ import { judgeUsage } from "./model-usage.ts";
 import { runCreditHistory } from "./run-credit-history.ts";
 import type { Frontend, World, WorldKind } from "./world.ts";
 
+const DAY_MS = 86_400_000;
+/** The ttl of a reservation, and that of the id of a check. */
 const RESERVE_MS = 20_000;
 const ID_MS = 60_000;
 const BLOCK_MS = 4_000;
@@ -24,6 +27,27 @@ const MAX_WAIT_MS = 30_000;
 const CALM_MS = { local: 0, central: 1_000, hybrid: 1_000, gossip: 1_000 };
 /** How long a caller whose waits are estimates may be denied while the limits have room. */
 const MAX_LATE_MS = 5_000;
+
+/** The fields of an answer in the report of a fault. */
+const SHOWN = [
+  "allowed",
+  "shadow",
+  "limitName",
+  "remaining",
+  "retryAfterMs",
+  "delayMs",
+  "source",
+  "settled",
+  "crossed",
+  "used",
+  "held",
+  "plan",
+  "limits",
+  "name",
+  "parts",
+];
+
+type CheckOrReserve = Ask & { kind: "check" | "reserve" };
 
 /** An allowed call with an id. */
 interface Open {
@@ -63,18 +87,18 @@ async function runHistory(history: History, kind: WorldKind, seed: number) {
       await world.close();
     }
   };
+
   try {
     const { answers, isExact, skipped } = await run(history.steps);
     // An exact model notices a peek that writes. Otherwise, the same history without its peeks does.
     // With gossip, a peek draws the node's share for the round, which changes no count.
     if (isExact || kind.coordination === "gossip") return undefined;
+
     lines.push("Again, without the peeks:");
-    const unseen = await run(
-      history.steps.filter((step) => !isPeek(step)),
-      skipped,
-    );
-    const at = answers.findIndex((answer, index) => answer !== unseen.answers[index]);
-    assert.ok(at < 0, `a peek changed an answer from ${unseen.answers[at]} to ${answers[at]}`);
+    const stepsWithoutPeeks = history.steps.filter((step) => !isPeek(step));
+    const second = await run(stepsWithoutPeeks, skipped);
+    const at = answers.findIndex((answer, index) => answer !== second.answers[index]);
+    assert.ok(at < 0, `a peek changed an answer from ${second.answers[at]} to ${answers[at]}`);
     return undefined;
   } catch (error) {
     return [...lines, String(error).replaceAll(/\s+/g, " ")];
@@ -84,6 +108,7 @@ async function runHistory(history: History, kind: WorldKind, seed: number) {
 const isPeek = ({ kind }: Step) => kind === "peek" || kind === "check nothing";
 const oneOrList = (requests: Request[]) => (requests.length === 1 ? requests[0]! : requests);
 
+/** Takes each step in the world and in the model, and writes it into the lines of the report. */
 class Runner {
   /** The decisions of all calls but peeks. */
   readonly answers: string[] = [];
@@ -95,6 +120,7 @@ class Runner {
   readonly #lines: string[];
   readonly #model: Model;
   readonly #open: Open[] = [];
+  /** Selects the frontend of the next call. Each further call of a step goes to the next one. */
   #frontend = 0;
 
   constructor(world: World, kind: WorldKind, history: History, lines: string[]) {
@@ -110,22 +136,29 @@ class Runner {
     if (this.isExact && !this.#model.isExact) return;
     // A reset separates the units before it from those after it by their time.
     if (!isPeek(step)) await this.#world.pass(1);
+
     const { frontend, ...action } = step;
     this.#frontend = frontend;
-    this.#lines.push(`${this.#world.nowMs() % 86_400_000} ms: ${JSON.stringify(action)}`);
+    this.#lines.push(`${this.#world.nowMs() % DAY_MS} ms: ${JSON.stringify(action)}`);
+
     if (step.kind === "pause") return this.#world.pass(step.ms);
     if (step.kind === "schedule") await this.#schedule(step);
     else if (step.kind === "check" && step.chargeDenied) await this.#charge(step);
     else if ("requests" in step) await this.#ask(step);
-    else if ("options" in step) {
-      await this.#world.change(step);
-      this.#model.policies[step.policy] = step.options;
-    } else if ("back" in step) await this.#useHeld(step);
+    else if ("options" in step) await this.#changePolicy(step);
+    else if ("back" in step) await this.#useHeld(step);
     else if (isPeek(step)) return this.#peekWithoutWrite(step.kind, step.request);
     else await this.#changeKey(step, step.request);
+
     const { coordination } = this.#kind;
-    if (coordination === "gossip" || !["check", "reserve", "repeat"].includes(step.kind))
+    if (coordination === "gossip" || !["check", "reserve", "repeat"].includes(step.kind)) {
       await this.#world.pass(CALM_MS[coordination]);
+    }
+  }
+
+  async #changePolicy(change: Change): Promise<void> {
+    await this.#world.change(change);
+    this.#model.policies[change.policy] = change.options;
   }
 
   #frontendsFor(name: keyof Frontend, requests: readonly Request[], id?: string): Frontend[] {
@@ -143,13 +176,15 @@ class Runner {
     call: (method: NonNullable<Frontend[Name]>) => Promise<Result>,
   ): Promise<Result> {
     const frontends = this.#frontendsFor(name, requests, id);
-    const frontend = frontends[this.#frontend++ % frontends.length]!;
+    const frontend = frontends[this.#frontend % frontends.length]!;
+    this.#frontend += 1;
+
     const result = await this.#world.finish(call(frontend[name]!));
     this.#lines.push(`  ${frontend.name}: ${JSON.stringify(result, SHOWN)}`);
     return result;
   }
 
-  async #decide(ask: Ask & { kind: "check" | "reserve" }) {
+  async #decide(ask: CheckOrReserve) {
     const { kind, requests, id } = ask;
     const asked = oneOrList(requests);
     const answer: Answer & Partial<Held> = await (kind === "check"
@@ -159,46 +194,53 @@ class Runner {
     return answer;
   }
 
-  async #ask(ask: Ask & { kind: "check" | "reserve" }): Promise<void> {
+  /** Makes a call. A caller who obeys waits after each denial as told, and must then be allowed. */
+  async #ask(ask: CheckOrReserve): Promise<void> {
     const { kind, requests } = ask;
     const ttlMs = kind === "reserve" ? RESERVE_MS : ID_MS;
-    for (let tries = 1, isDue = false, lateMs = 0; ; tries += 1) {
+    let mustBeAllowed = false;
+    let lateMs = 0;
+    for (let tries = 1; ; tries += 1) {
       // A cached denial of one key keeps the store from seeing, and blocking, the others.
-      if (requests.length > 1 && Object.values(this.#model.policies).some((one) => one.blockFor))
+      if (requests.length > 1 && Object.values(this.#model.policies).some((one) => one.blockFor)) {
         await this.#world.pass(CALM_MS[this.#kind.coordination]);
+      }
+
       const answer = await this.#decide(ask);
       const isInSteps = this.#kind.hasSlots && ask.id === undefined;
       const asked = isInSteps ? this.#model.askedAcrossSlots(requests) : requests;
       const take = () =>
         this.#model.take(asked, answer, { ttlMs, holdsPermits: kind === "reserve" });
       const hold = this.#judgeCrossed(ask, answer, take);
+
       const id = answer.id ?? ask.id;
-      if (hold !== undefined && id !== undefined)
-        this.#open.push({
-          ask,
-          hold,
-          held: { id, requests, ttlMs: answer.ttlMs },
-          frontend: this.#frontend - 1,
-        });
-      const waitMs = answer.retryAfterMs ?? answer.roundedWaitMs ?? Number.POSITIVE_INFINITY;
+      if (hold !== undefined && id !== undefined) {
+        const held = { id, requests, ttlMs: answer.ttlMs };
+        this.#open.push({ ask, hold, held, frontend: this.#frontend - 1 });
+      }
       if (answer.allowed) return;
-      assert.ok(!isDue, "denied after waiting as told");
+
+      assert.ok(!mustBeAllowed, "denied after waiting as told");
+      const waitMs = answer.retryAfterMs ?? answer.roundedWaitMs ?? Number.POSITIVE_INFINITY;
       if (this.#model.mayHold(requests)) return;
       if (!ask.obeys || waitMs > MAX_WAIT_MS || !this.#model.isWaitExact(requests)) return;
       assert.ok(lateMs < MAX_LATE_MS, `denied ${tries} times after waiting as told`);
       // Only short waits are estimates. A long one ends with a window.
       lateMs += Math.min(Math.max(waitMs, 10), 1_000);
+
       // A cached denial may know only one of the limits. Without a source, it may be one.
       const { coordination } = this.#kind;
-      isDue = coordination === "local" || (coordination !== "gossip" && answer.source === "store");
+      mustBeAllowed =
+        coordination === "local" || (coordination !== "gossip" && answer.source === "store");
       // A key that was not asked may need longer. Only an exact model can tell whether there is one.
       const hasSeveralKeys = requests.some(({ key }) => key !== requests[0]!.key);
-      if (this.isExact ? asked !== requests : isInSteps && hasSeveralKeys) isDue = false;
+      const hasUnaskedKey = this.isExact ? asked !== requests : isInSteps && hasSeveralKeys;
+      if (hasUnaskedKey) mustBeAllowed = false;
       await this.#world.pass(waitMs);
     }
   }
 
-  async #charge(ask: Ask & { kind: "check" | "reserve" }): Promise<void> {
+  async #charge(ask: CheckOrReserve): Promise<void> {
     const { requests } = ask;
     if (this.#frontendsFor("charge", requests).length === 0) return this.#ask(ask);
     const answer = await this.#call("charge", ask, (charge) => charge(oneOrList(requests)));
@@ -215,10 +257,10 @@ class Runner {
   async #schedule(ask: Ask & { kind: "schedule" }): Promise<void> {
     const retry = this.#kind.canWait;
     const options = { ttlMs: RESERVE_MS, holdsPermits: true, startsBlocks: !retry };
-    const frontend = this.#world.frontends.filter((one) => one.schedule);
-    const { schedule, settle, name } = frontend[this.#frontend % frontend.length]!;
+    const frontends = this.#world.frontends.filter((one) => one.schedule);
+    const { schedule, settle, name } = frontends[this.#frontend % frontends.length]!;
     const work = async (reservation: Answer & Held) => {
-      this.#lines.push(`  ${name} at ${this.#world.nowMs() % 86_400_000}: runs the work`);
+      this.#lines.push(`  ${name} at ${this.#world.nowMs() % DAY_MS}: runs the work`);
       assert.equal(this.#model.ahead(ask.requests), 0, "the work ran before its turn");
       const hold = this.#model.take(ask.requests, reservation, options)!;
       if (ask.used !== undefined) await settle!(reservation, ask.used);
@@ -232,6 +274,7 @@ class Runner {
       }),
     );
     this.#lines.push(`  ${name}: ${JSON.stringify(result, SHOWN)}`);
+
     // A turn in a queue is later than `maxWait`.
     if (result.allowed || this.#model.ahead(ask.requests) > 0) return;
     const isInSteps = this.#kind.hasSlots && !retry;
@@ -243,27 +286,18 @@ class Runner {
     return this.#model.settle(hold, used, this.#kind.coordination === "gossip");
   }
 
+  /** Settles, extends or repeats an earlier call. */
   async #useHeld(step: Step & { back: number }): Promise<void> {
     const open = this.#open.at(-1 - step.back);
     if (open === undefined) return;
     const { ask, held, hold } = open;
     // With gossip, only the node that decided a call has its id.
     if (this.#kind.coordination === "gossip") this.#frontend = open.frontend;
-    const call = { requests: hold.requests, id: held.id };
+
     if (step.kind === "settle") {
-      // The units of a refund may have been those of this call, so its settlement has no certain effect.
-      const isRefunded = hold.taken.some(({ key, refunds }) => key.refunds !== refunds);
-      const used = isRefunded ? undefined : step.used;
-      // With one key, the settlement takes effect at one instant.
-      const isSimple = hold.taken.length === 1 && hold.requests.length === 1;
-      const isLost = step.isLost && isSimple && hold.endMs > this.#world.nowMs() + 5_000;
-      const resent = isLost ? this.#world.loseSettlement?.() : undefined;
-      const answer = await this.#call("settle", call, (settle) => settle(held, used));
-      if (resent !== undefined) await this.#world.finish(resent);
-      const settled = resent !== undefined || answer.settled;
-      if (this.#judgeCrossed(hold, isLost ? {} : answer, () => this.#settle(hold, used)))
-        assert.ok(settled, "the settlement was lost");
+      await this.#settleOpen(open, step);
     } else if (step.kind === "extend") {
+      const call = { requests: hold.requests, id: held.id };
       const isHeld = await this.#call("extend", call, (extend) => extend(held));
       const expected = this.#model.extend(hold);
       if (this.isExact && expected !== undefined) assert.equal(isHeld, expected, "extend");
@@ -272,6 +306,29 @@ class Runner {
     }
   }
 
+  async #settleOpen(
+    { held, hold }: Open,
+    step: { used: Cost | undefined; isLost: boolean },
+  ): Promise<void> {
+    // The units of a refund may have been those of this call, so its settlement has no certain effect.
+    const isRefunded = hold.taken.some(({ key, refunds }) => key.refunds !== refunds);
+    const used = isRefunded ? undefined : step.used;
+    // With one key, the settlement takes effect at one instant.
+    const isSimple = hold.taken.length === 1 && hold.requests.length === 1;
+    const isLost = step.isLost && isSimple && hold.endMs > this.#world.nowMs() + 5_000;
+
+    const resent = isLost ? this.#world.loseSettlement?.() : undefined;
+    const call = { requests: hold.requests, id: held.id };
+    const answer = await this.#call("settle", call, (settle) => settle(held, used));
+    if (resent !== undefined) await this.#world.finish(resent);
+
+    const hadEstimate = this.#judgeCrossed(hold, isLost ? {} : answer, () =>
+      this.#settle(hold, used),
+    );
+    if (hadEstimate) assert.ok(resent !== undefined || answer.settled, "the settlement was lost");
+  }
+
+  /** Whether the limiter is sure to answer a repetition of this call from its record. */
   #isRecorded({ hold }: Open): boolean {
     const isSame = hold.taken.length === this.#model.targetsOf(hold.requests).length;
     const isAlive = this.#world.nowMs() + CALM_MS.central < hold.endMs;
@@ -297,6 +354,7 @@ class Runner {
     judgeAny(status.remembers ? remembered : [request], (chosen) =>
       this.#model.peek(chosen, status),
     );
+
     const { cost: _, ...own } = request;
     const usage = await this.#call("usage", { requests: [own] }, (read) => read(own));
     const judged = { nowMs: this.#world.nowMs(), isExact: this.#model.isExact };
@@ -319,7 +377,9 @@ class Runner {
     } else if (this.isExact || (this.#model.hasUsed(request) && !this.skipped.has(step))) {
       await this.#call("refund", call, (refund) => refund(request));
       this.#model.refund(request);
-    } else this.skipped.add(step);
+    } else {
+      this.skipped.add(step);
+    }
   }
 }
 
@@ -332,9 +392,3 @@ function judgeAny(requests: readonly Request[], judge: (request: Request) => voi
     judgeAny(requests.slice(1), judge);
   }
 }
-
-/** The fields of an answer in the report of a fault. */
-const SHOWN = [
-  ..."allowed shadow limitName remaining retryAfterMs delayMs source settled".split(" "),
-  ..."crossed used held plan limits name parts".split(" "),
-];

@@ -26,6 +26,7 @@ type FrontendPorts = Record<"http" | "grpc" | "admin", { port: number }> & {
   resp?: { port: number };
 };
 
+/** Connects to every frontend of a running service. */
 export function openFrontends(
   { addresses }: { addresses: FrontendPorts },
   token: string,
@@ -33,21 +34,24 @@ export function openFrontends(
   const agent = new Agent({ keepAlive: true });
   const client = createHttpClient(addresses.http.port);
   const headers = { authorization: `Bearer ${token}` };
+
   const http = httpFrontend(async (path, body) => {
     const { status, json, text } = await client("POST", `/v1/${path}`, body, { agent, headers });
     assert.equal(status, 200, text);
     return json as never;
   });
+
   const get: Get = (path, own) =>
     client("GET", path, undefined, { agent, headers: { ...own, "tidegate-token": token } });
+
   const grpc = createGrpcClient(addresses.grpc.port);
   const redis = new Redis({ ...addresses.resp, password: token, lazyConnect: true });
   // The calls report a service that has ended.
   redis.on("error", () => {});
+
   return {
     frontends: [
       http,
-
       grpcFrontend(grpc, headers),
       respFrontend(redis),
       explainFrontend(addresses.admin.port, token),
@@ -83,20 +87,20 @@ function httpFrontend(post: (path: string, body: object) => Promise<never>): Fro
 function grpcFrontend(grpc: GrpcClient, headers: Record<string, string>): Frontend {
   const call = (method: string, request: object) => grpc.call(method, request, headers);
   const costOf = (cost?: Cost) => (typeof cost === "object" ? { cost_by_unit: cost } : { cost });
-  const one = ({ cost, limits, ...rest }: Request) => {
+  const messageOf = ({ cost, limits, ...rest }: Request) => {
     return { ...rest, ...costOf(cost), limits_json: JSON.stringify(limits) };
   };
-  const all = (requests: Request | Request[]) =>
-    Array.isArray(requests) ? { requests: requests.map(one) } : one(requests);
+  const bodyOf = (requests: Request | Request[]) =>
+    Array.isArray(requests) ? { requests: requests.map(messageOf) } : messageOf(requests);
   const reservationOf = ({ id, ttlMs, ...held }: Held) => {
-    return { id, ttl_ms: ttlMs, ...all((held as { requests: Request[] }).requests) };
+    return { id, ttl_ms: ttlMs, ...bodyOf((held as { requests: Request[] }).requests) };
   };
   return {
     name: "gRPC",
-    check: (requests, { id }) => call("CheckLimit", { ...all(requests), id }).then(readDecision),
-    peek: (request) => call("GetStatus", one(request)).then(readDecision),
+    check: (requests, { id }) => call("CheckLimit", { ...bodyOf(requests), id }).then(readDecision),
+    peek: (request) => call("GetStatus", messageOf(request)).then(readDecision),
     async usage(request) {
-      const { usages } = await call("GetUsage", { requests: [one(request)] });
+      const { usages } = await call("GetUsage", { requests: [messageOf(request)] });
       const [{ limits = [], plan }] = usages as [{ limits?: Fields[]; plan?: string }];
       return {
         plan,
@@ -110,7 +114,7 @@ function grpcFrontend(grpc: GrpcClient, headers: Record<string, string>): Fronte
     },
     async reserve(requests, { id, ttl }) {
       const { decision, reservation } = await call("Reserve", {
-        ...all(requests),
+        ...bodyOf(requests),
         id,
         ttl_ms: Number.parseInt(ttl, 10),
       });
@@ -124,7 +128,7 @@ function grpcFrontend(grpc: GrpcClient, headers: Record<string, string>): Fronte
     },
     extend: async (held) =>
       (await call("Extend", { reservation: reservationOf(held) })).extended === true,
-    refund: (request) => call("Refund", one(request)),
+    refund: (request) => call("Refund", messageOf(request)),
     reset: (request) => call("Reset", request),
     block: (request, duration) =>
       call("Block", { ...request, duration_ms: Number.parseInt(duration, 10) }),
@@ -184,6 +188,7 @@ function respFrontend(redis: Redis): Frontend {
 }
 
 function throttleFrontend(redis: Redis): Frontend {
+  /** A negative cost is a refund. */
   async function throttle({ key, cost, limits }: Request, sign: number): Promise<Answer> {
     const { capacity, refill } = limits![0] as { capacity: number; refill: string };
     const [count, seconds] = refill.slice(0, -1).split("/") as [string, string];
@@ -218,9 +223,11 @@ function explainFrontend(port: number, token: string): Frontend {
   };
 }
 
+/** Whether a proxy can express a request: it counts in the policy "web", with a plain cost. */
 const isForProxy = ({ policy, limits, cost }: Request) =>
   policy === "web" && !limits && typeof cost === "number" && cost > 0;
 
+/** Converts a time to retry from seconds to milliseconds. */
 const waitOf = (retryAfter: unknown) =>
   retryAfter === undefined ? undefined : 1_000 * Number(retryAfter);
 

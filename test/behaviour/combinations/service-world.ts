@@ -19,6 +19,11 @@ export const TOKEN = "a-token-for-the-random-histories";
 const tokenHash = `sha256:${hash("sha256", TOKEN)}`;
 export const ACCESS = { callers: { test: { tokenHash, permissions: PERMISSIONS } } };
 
+/** A timeout that a busy machine does not reach. */
+const PATIENT = { timeout: "1s" };
+
+const isShared = (name: CoordinationName) => name === "central" || name === "hybrid";
+
 /** The forward auth and Envoy's rules count in the policy "web", and CL.THROTTLE in "api". */
 async function configurationOf(policies: Policies, coordination: CoordinationName) {
   // Under gossip, a request chooses no limits.
@@ -36,6 +41,7 @@ async function configurationOf(policies: Policies, coordination: CoordinationNam
     rule("own", {}),
     ...(canChoose ? ["pro", "all"] : []).map((plan) => rule(plan, { plan })),
   ];
+
   const configuration = await createConfiguration({
     ports: { http: 0, grpc: 0, admin: 0 },
     coordination,
@@ -55,10 +61,6 @@ async function configurationOf(policies: Policies, coordination: CoordinationNam
   return { ...configuration, store: "memory" };
 }
 
-const isShared = (name: CoordinationName) => name === "central" || name === "hybrid";
-
-const PATIENT = { timeout: "1s" };
-
 export function serviceWorld(coordination: CoordinationName): WorldKind {
   async function open(first: Policies): Promise<World> {
     const clock = manualClock(START_MS);
@@ -75,6 +77,7 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
     // With gossip, the node waits for its peer in vain, and is alone then.
     if (coordination === "gossip") await timer.advanceMs(30_000);
     await service.ready();
+
     const admin = adminOf(service.addresses.admin.port, TOKEN);
     const url = `http://127.0.0.1:${service.addresses.http.port}`;
     const client = createClient({
@@ -84,19 +87,25 @@ export function serviceWorld(coordination: CoordinationName): WorldKind {
       telemetry: { onWarning() {} },
     });
     const opened = openFrontends(service, TOKEN);
-    const file = { ...first };
-    let last = { id: "" };
+
+    const policiesInFile = { ...first };
+    let lastChange = { id: "" };
     async function change({ kind, policy, options, override }: Change) {
-      const { overrides: _, ...definition } = { ...options, ...PATIENT };
-      if (kind === "undo") await admin.undo(last);
-      else if (override !== undefined) last = await admin.override(override, policy);
-      else if (kind === "change")
-        last = await admin.call("PUT", `/policies/${policy}`, { definition });
-      else {
-        file[policy] = options;
-        await service.reload({ configuration: await configurationOf(file, coordination) });
+      if (kind === "undo") {
+        await admin.undo(lastChange);
+      } else if (override !== undefined) {
+        lastChange = await admin.override(override, policy);
+      } else if (kind === "change") {
+        const { overrides: _, ...definition } = { ...options, ...PATIENT };
+        lastChange = await admin.call("PUT", `/policies/${policy}`, { definition });
+      } else {
+        policiesInFile[policy] = options;
+        await service.reload({
+          configuration: await configurationOf(policiesInFile, coordination),
+        });
       }
     }
+
     return {
       frontends: [...opened.frontends, { ...client, name: "client" }],
       nowMs: () => clock.now() / 1_000,

@@ -85,6 +85,12 @@ export interface Try {
   readonly isRejected: boolean;
 }
 
+type CallResult = Pick<Try, "frontend" | "call" | "isRejected">;
+
+/** How HTTP, gRPC, the Redis protocol and the admin API reject a request. */
+const REJECTION = /invalid-request|INVALID_ARGUMENT|ReplyError: ERR|^Error: 400/;
+
+/** Returns the policy, the requests and the options that have one feature, or two. */
 function combine(a: Feature, b: Feature = {}) {
   const limits = [WINDOW, ...(a.policy?.limits ?? []), ...(b.policy?.limits ?? [])];
   const web = { plans: { pro: [WINDOW] }, ...a.policy, ...b.policy, limits };
@@ -100,11 +106,7 @@ async function rejects(attempt: () => Promise<unknown>): Promise<boolean> {
     return false;
   } catch (error) {
     const isInvalid = error instanceof TidegateError && error.code.startsWith("INVALID_");
-    if (
-      isInvalid ||
-      /invalid-request|INVALID_ARGUMENT|ReplyError: ERR|^Error: 400/.test(`${error}`)
-    )
-      return true;
+    if (isInvalid || REJECTION.test(`${error}`)) return true;
     throw error;
   }
 }
@@ -116,8 +118,9 @@ async function tryCalls(
   frontend: Frontend,
   { request, requests, options: given }: ReturnType<typeof combine>,
   finish: <Result>(call: Promise<Result>) => Promise<Result>,
-): Promise<Pick<Try, "frontend" | "call" | "isRejected">[]> {
+): Promise<CallResult[]> {
   if (frontend.can?.([requests].flat(), given.id) === false) return [];
+
   const options = () => ({ ...given, id: given.id && `${given.id}-${ids++}` });
   const { cost: _, ...key } = request;
   let held: Held | undefined;
@@ -136,25 +139,23 @@ async function tryCalls(
     block: () => frontend.block!(key, "1000ms"),
     reset: () => frontend.reset!(frontend.can === undefined ? key : { policy: "web", key: "ann" }),
   };
+
   const tries = [];
   for (const [call, attempt] of Object.entries(calls)) {
-    if (!(call in frontend) || (held === undefined && ["extend", "settle"].includes(call)))
-      continue;
-    tries.push({
-      frontend: frontend.name,
-      call,
-      isRejected: await rejects(() => finish<unknown>(attempt())),
-    });
+    const lacksReservation = held === undefined && ["extend", "settle"].includes(call);
+    if (!(call in frontend) || lacksReservation) continue;
+
+    const isRejected = await rejects(() => finish<unknown>(attempt()));
+    tries.push({ frontend: frontend.name, call, isRejected });
   }
   return tries;
 }
 
 async function tryLibrary(coordination: CoordinationName, all: ReturnType<typeof combine>) {
-  const opening = libraryWorld(coordination, 1, isShared(coordination) ? inSlots : inMemory).open(
-    all.policies,
-    1,
-  );
+  const kind = libraryWorld(coordination, 1, isShared(coordination) ? inSlots : inMemory);
+  const opening = kind.open(all.policies, 1);
   if (await rejects(() => opening)) return [{ frontend: "library", call: "", isRejected: true }];
+
   const world = await opening;
   const tries = await tryCalls({ ...world.frontends[0]!, name: "library" }, all, world.finish);
   await world.close();
@@ -178,12 +179,14 @@ async function openService(context: Scope, coordination: CoordinationName) {
       store: TEST_CONFIGURATION.store,
     };
   };
+
   const clock = createManualClock();
   const ports = isShared(coordination) ? { clock, store: createSharedStore(clock) } : {};
   const first = await configure({ policies: combine({}).policies });
   const { service } = await startTestService(context, first, ports);
   // Before that, a gossip node has no usage to show.
   assert.ok(await service.ready());
+
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
   const client = createClient({ url, token: TOKEN, timeout: "1m", telemetry: { onWarning() {} } });
   const { frontends, close } = openFrontends(service, TOKEN);
@@ -206,18 +209,18 @@ async function tryService(opened: Awaited<ReturnType<typeof openService>>, featu
     "forward auth": { forwardAuth: { web: { ...use, key: "ip" } } },
     Envoy: { envoy: { domains: { edge: { descriptors: [{ ...use, key: "user" }] } } } },
   };
+
   const tries = [];
-  for (const [frontend, settings] of Object.entries(proxies))
-    tries.push({
-      frontend,
-      call: "",
-      isRejected: await rejects(() => configure({ policies, ...settings })),
-    });
+  for (const [frontend, settings] of Object.entries(proxies)) {
+    const isRejected = await rejects(() => configure({ policies, ...settings }));
+    tries.push({ frontend, call: "", isRejected });
+  }
+
   await service.reload({ configuration: await configure({ policies }) });
   // Only JSON can send an option that the service does not have.
   const isJson = ({ name }: Frontend) => name === "HTTP" || name === "the client";
-  for (const frontend of all.options.chargeDenied ? frontends.filter(isJson) : frontends)
-    tries.push(...(await tryCalls(frontend, all, (call) => call)));
+  const capable = all.options.chargeDenied ? frontends.filter(isJson) : frontends;
+  for (const frontend of capable) tries.push(...(await tryCalls(frontend, all, (call) => call)));
   return tries;
 }
 
@@ -229,16 +232,22 @@ export async function tryFeatures(
   const tries: Try[] = [];
   const features = Object.entries(FEATURES);
   for (const coordination of COORDINATIONS) {
-    const opened = inFull.includes(coordination) && (await openService(context, coordination));
+    const opened = inFull.includes(coordination)
+      ? await openService(context, coordination)
+      : undefined;
     for (const [index, [feature, own]] of features.entries()) {
-      const add = (other: string, some: Pick<Try, "frontend" | "call" | "isRejected">[]) =>
+      const add = (other: string, some: CallResult[]) =>
         tries.push(...some.map((one) => ({ feature, other, coordination, ...one })));
       const alone = await tryLibrary(coordination, combine(own));
       add("", alone);
-      if (!opened || alone[0]!.call === "") continue;
+      const isPolicyRejected = alone[0]?.call === "";
+      if (!opened || isPolicyRejected) continue;
+
       add("", await tryService(opened, own));
-      for (const [other, second] of features.slice(1, index))
+      // Each pair is tried once. The first feature, "any policy", adds nothing to another.
+      for (const [other, second] of features.slice(1, index)) {
         add(other, await tryLibrary(coordination, combine(own, second)));
+      }
     }
     if (opened) await opened.close();
   }

@@ -15,8 +15,9 @@ const MAX_PRODUCT = 2 ** 52;
 const MAX_FILL_MS = 36_500 * 86_400_000;
 
 function isAccepted({ capacity, units, periodMs }: Rule): boolean {
-  const lowest = units / greatestCommonDivisor(units, 1_000 * periodMs);
-  return capacity * lowest <= MAX_PRODUCT && (capacity * periodMs) / units <= MAX_FILL_MS;
+  const reducedUnits = units / greatestCommonDivisor(units, 1_000 * periodMs);
+  const fillMs = (capacity * periodMs) / units;
+  return capacity * reducedUnits <= MAX_PRODUCT && fillMs <= MAX_FILL_MS;
 }
 
 function greatestCommonDivisor(a: number, b: number): number {
@@ -66,6 +67,7 @@ export function createBucketOracle({ capacity, units, periodMs }: Rule) {
   const period = BigInt(periodMs) * 1_000n;
   const full = BigInt(capacity) * period;
   let arrival: Scaled = 0n;
+  /** How far the arrival time lies ahead: the units in use, scaled. */
   const excessAt = (nowUs: number) => {
     const excess = arrival - BigInt(nowUs) * perUs;
     return excess > 0n ? excess : 0n;
@@ -77,15 +79,16 @@ export function createBucketOracle({ capacity, units, periodMs }: Rule) {
     take(nowUs: number, cost: number): Scaled | undefined {
       const excess = excessAt(nowUs);
       if (cost > 0 && excess + BigInt(cost) * period > full) return undefined;
-      const goes = BigInt(nowUs) * perUs + excess;
-      if (cost > 0) arrival = goes + BigInt(cost) * period;
-      return goes;
+
+      const departure = BigInt(nowUs) * perUs + excess;
+      if (cost > 0) arrival = departure + BigInt(cost) * period;
+      return departure;
     },
     remaining: (nowUs: number) => Number((full - excessAt(nowUs)) / period),
     resetAfterMs: (nowUs: number) => Number(ceilDivide(excessAt(nowUs), perUs * 1_000n)),
-    /** Milliseconds from an instant until another, rounded up. */
-    msUntil: (goes: Scaled, nowUs: number) => {
-      return Number(ceilDivide(goes - BigInt(nowUs) * perUs, perUs * 1_000n));
+    /** Milliseconds from now until an instant, rounded up. */
+    msUntil: (instant: Scaled, nowUs: number) => {
+      return Number(ceilDivide(instant - BigInt(nowUs) * perUs, perUs * 1_000n));
     },
   };
 }

@@ -31,30 +31,31 @@ interface Controls {
   delay?: ((answer: () => void) => void) | undefined;
 }
 
-/** Creates the calls of a store. Each ends by the state of its node. */
-function createCalls(cluster: boolean, schedule: (answer: () => void) => void) {
+/** Creates the network between a limiter and the nodes. Each call ends by the mode of its node. */
+function createNetwork(cluster: boolean, schedule: (answer: () => void) => void) {
   const modes = new Map<string, Mode>();
   const calls: string[] = [];
-  let standard: Mode = "up";
-  let hung: { readonly go: () => void; readonly lose: () => void }[] = [];
+  let defaultMode: Mode = "up";
+  const hung: { readonly answer: () => void; readonly fail: () => void }[] = [];
 
   function call<T>(what: string, node: string, work: () => T): Promise<T> {
     calls.push(cluster ? `${what}:${node}` : what);
-    const mode = modes.get(node) ?? standard;
+    const mode = modes.get(node) ?? defaultMode;
     return new Promise((resolve, reject) => {
-      const lose = () => {
+      const fail = () => {
         reject(new TidegateError("STORE_UNAVAILABLE", "Redis gave no answer: test"));
       };
-      const go = () => {
+      const answer = () => {
         try {
           resolve(work());
         } catch (error) {
           reject(error);
         }
       };
-      if (mode === "up") schedule(go);
-      else if (mode === "down") lose();
-      else hung.push({ go, lose });
+
+      if (mode === "up") schedule(answer);
+      else if (mode === "down") fail();
+      else hung.push({ answer, fail });
     });
   }
 
@@ -62,14 +63,15 @@ function createCalls(cluster: boolean, schedule: (answer: () => void) => void) {
     call,
     calls,
     hanging: () => hung.length,
-    end(how: "go" | "lose") {
-      const ended = hung;
-      hung = [];
-      for (const one of ended) one[how]();
+    thaw() {
+      for (const { answer } of hung.splice(0)) answer();
+    },
+    lose() {
+      for (const { fail } of hung.splice(0)) fail();
     },
     set(mode: Mode, node?: string) {
       if (node !== undefined) modes.set(node, mode);
-      else standard = mode;
+      else defaultMode = mode;
     },
   };
 }
@@ -77,11 +79,12 @@ function createCalls(cluster: boolean, schedule: (answer: () => void) => void) {
 /** Creates the store. */
 export function createFaultyStore(clock: ManualClock, { cluster = false } = {}): FaultyStore {
   const memory = new InMemory({ clock });
-  const { call, calls, hanging, end, set } = createCalls(cluster, (answer) =>
+  const { call, calls, hanging, thaw, lose, set } = createNetwork(cluster, (answer) =>
     store.delay ? store.delay(answer) : answer(),
   );
   const nodeOf = (_policy: Policy, key: string) => key[0]!;
-  const told = (decision: Decision): Decision => ({ ...decision, source: "store" });
+  const fromStore = (decision: Decision): Decision => ({ ...decision, source: "store" });
+
   const store: FaultyStore = asShared<StandIn & Controls>({
     calls,
     set,
@@ -90,19 +93,19 @@ export function createFaultyStore(clock: ManualClock, { cluster = false } = {}):
     get hanging() {
       return hanging();
     },
-    thaw: () => end("go"),
-    lose: () => end("lose"),
+    thaw,
+    lose,
     ...(cluster ? { nodeOf } : {}),
-    check: (part) => call("check", part.key[0]!, () => told(memory.check(part))),
-    peek: (part) => call("peek", part.key[0]!, () => told(memory.peek(part))),
+    check: (part) => call("check", part.key[0]!, () => fromStore(memory.check(part))),
+    peek: (part) => call("peek", part.key[0]!, () => fromStore(memory.peek(part))),
     run(work) {
       const { key } = "parts" in work ? work.parts[0]! : work.part;
       return call(work.kind, key[0]!, () => {
         const outcome = memory.run(work);
         return {
           ...outcome,
-          decision: told(outcome.decision),
-          decisions: outcome.decisions.map((one) => told(one!)),
+          decision: fromStore(outcome.decision),
+          decisions: outcome.decisions.map((one) => fromStore(one!)),
         };
       });
     },

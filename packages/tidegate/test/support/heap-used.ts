@@ -1,3 +1,5 @@
+// Measures the heap, for tests of memory bounds. A file that does so needs its own process.
+
 import v8, { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 

@@ -2,6 +2,7 @@ import { type ManualClock, manualClock } from "tidegate";
 
 export type { ManualClock };
 
+/** Creates the library's manual clock, with a start in microseconds. */
 export function createManualClock(startUs?: number): ManualClock {
   const clock = manualClock();
   if (startUs !== undefined) clock.setUs(startUs);

@@ -22,6 +22,7 @@ interface Due {
  */
 export function createManualTimer(clock: ManualClock, idle = settled): ManualTimer {
   const waiting = new Set<Due>();
+  /** Returns the earliest timer that is due by `endUs`; of several at one instant, the one that was set first. */
   const nextBefore = (endUs: number) => {
     let next: Due | undefined;
     for (const due of waiting) {
@@ -29,6 +30,7 @@ export function createManualTimer(clock: ManualClock, idle = settled): ManualTim
     }
     return next;
   };
+
   return {
     after(delayMs, work) {
       const due = { atUs: clock.now() + delayMs * 1_000, work };

@@ -7,6 +7,7 @@ import { memoize } from "../../src/platform/memoize.ts";
 
 const compile = memoize((limit: Limit) => compileLimits([limit])[0]!);
 
+/** Returns the compiled form of a limit, with the type of its algorithm. */
 export function numbersOf<Given extends Limit>(limit: Given) {
   return compile(limit) as Extract<CompiledLimit, { algorithm: Given["algorithm"] }>;
 }

@@ -7,8 +7,10 @@ import { test } from "vitest";
 /** A call with an invalid option, and its error message. */
 export type Rejected = [name: string, make: () => unknown, message: string];
 
+/** Lets a value of the wrong type pass the compiler. */
 export const untyped = (value: unknown) => value as never;
 
+/** Defines a test for each row. */
 export function testRejected(table: readonly Rejected[]): void {
   for (const [name, make, message] of table) {
     test(`rejects: ${name}`, () => {

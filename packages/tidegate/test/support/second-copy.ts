@@ -15,7 +15,7 @@ symlinkSync(
   "junction",
 );
 
-/** @param file its path in src/. */
+/** Imports a module of the copy, by its path in src/. */
 export function importCopy(file: string) {
   return import(pathToFileURL(join(folder, file)).href);
 }

@@ -30,23 +30,25 @@ export function createSharedStore(
 ): SharedStore {
   const memory = new InMemory({ clock });
   const works: Command[] = [];
-  const endings: ("ok" | "lost" | "late")[] = [];
-  const told = (decision: Decision): Decision => ({ ...decision, source: "store" });
+  const endings: Controls["endings"] = [];
+  const fromStore = (decision: Decision): Decision => ({ ...decision, source: "store" });
+
   return asShared<StandIn & Controls>({
     works,
     endings,
-    check: async (part) => told(memory.check(part)),
-    peek: async (part) => told(memory.peek(part)),
+    check: async (part) => fromStore(memory.check(part)),
+    peek: async (part) => fromStore(memory.peek(part)),
     async run(work) {
       works.push(work);
       const ending = endings.shift() ?? "ok";
       if (ending === "lost") throw fail();
+
       const outcome = memory.run(work);
       if (ending === "late") throw fail();
       return {
         ...outcome,
-        decision: told(outcome.decision),
-        decisions: outcome.decisions.map((one) => told(one!)),
+        decision: fromStore(outcome.decision),
+        decisions: outcome.decisions.map((one) => fromStore(one!)),
       };
     },
     split(parts) {

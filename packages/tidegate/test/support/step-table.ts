@@ -7,19 +7,27 @@ import { test } from "vitest";
 import { createPolicy } from "../../src/policy/policy.ts";
 import { createServerClock } from "./manual-clock.ts";
 
-/** [at in ms, cost, allowed, remaining, retry after ms, reset after ms, delay in ms]; the delay is 0 if left out. */
-export type Step = [number, number, boolean, number, number | null, number, number?];
+/** A check, and its expected decision. The delay is 0 if it is left out. */
+export type Step = [
+  atMs: number,
+  cost: number,
+  allowed: boolean,
+  remaining: number,
+  retryAfterMs: number | null,
+  resetAfterMs: number,
+  delayMs?: number,
+];
 
-/** [at in ms, call, permit id, units, done, remaining, retry after ms, reset after ms]. */
+/** A call for a permit, and its expected outcome. */
 export type PermitStep = [
-  number,
-  "acquire" | "release" | "extend",
-  string,
-  number,
-  boolean,
-  number,
-  number | null,
-  number,
+  atMs: number,
+  call: "acquire" | "release" | "extend",
+  permitId: string,
+  cost: number,
+  done: boolean,
+  remaining: number,
+  retryAfterMs: number | null,
+  resetAfterMs: number,
 ];
 
 /** Start of the tables: 00:00 on a Sunday. */
@@ -30,6 +38,14 @@ export const HOUR = 60 * MINUTE;
 export const DAY = 24 * HOUR;
 
 const isChange = (row: Step | PermitStep | Limit[]): row is Limit[] => typeof row[0] === "object";
+
+/** Compares the fields that `expected` has. A failure names the step, the field and both values. */
+function assertFields(actual: object, expected: object, step: string): void {
+  for (const [name, value] of Object.entries(expected)) {
+    const seen: unknown = Reflect.get(actual, name);
+    assert.equal(seen, value, `${step}: ${name} is ${seen}, not ${value}`);
+  }
+}
 
 /** Runs a table of checks. A list of limits between two steps replaces those of the policy. */
 export function runSteps(name: string, limits: Limit[], rows: readonly (Step | Limit[])[]): void {
@@ -42,13 +58,14 @@ export function runSteps(name: string, limits: Limit[], rows: readonly (Step | L
         policy = createPolicy("api", { limits: row });
         continue;
       }
-      const [at, cost, ...expected] = row;
-      clock.setUs(TABLE_START_US + Math.round(at * 1_000));
+
+      const [atMs, cost, allowed, remaining, retryAfterMs, resetAfterMs, delayMs = 0] = row;
+      clock.setUs(TABLE_START_US + Math.round(atMs * 1_000));
+
       const decision = store.check({ policy, key: "user:42", cost });
-      const { allowed, remaining, retryAfterMs, resetAfterMs, delayMs } = decision;
-      const seen = [allowed, remaining, retryAfterMs, resetAfterMs, delayMs];
-      if (expected.length === 4) expected.push(0);
-      assert.deepEqual(seen, expected, `at ${at} ms, cost ${cost}`);
+
+      const expected = { allowed, remaining, retryAfterMs, resetAfterMs, delayMs };
+      assertFields(decision, expected, `at ${atMs} ms, cost ${cost}`);
     }
   });
 }
@@ -68,15 +85,19 @@ export function runPermitSteps(
         policy = createPolicy("jobs", { limits: row });
         continue;
       }
-      const [at, act, id, cost, ...expected] = row;
-      clock.setUs(TABLE_START_US + Math.round(at * 1_000));
-      const part = { policy, key: "user:42", cost };
-      const { done, decision } =
-        act === "acquire"
-          ? store.run({ kind: "take", parts: [part], permit: id })
-          : store.run({ kind: act === "release" ? "settle" : act, parts: [part], id });
-      const seen = [done, decision.remaining, decision.retryAfterMs, decision.resetAfterMs];
-      assert.deepEqual(seen, expected, `at ${at} ms, ${act} ${id}`);
+
+      const [atMs, call, id, cost, done, remaining, retryAfterMs, resetAfterMs] = row;
+      clock.setUs(TABLE_START_US + Math.round(atMs * 1_000));
+      const parts = [{ policy, key: "user:42", cost }];
+
+      const outcome =
+        call === "acquire"
+          ? store.run({ kind: "take", parts, permit: id })
+          : store.run({ kind: call === "release" ? "settle" : call, parts, id });
+
+      const step = `at ${atMs} ms, ${call} ${id}`;
+      assertFields(outcome, { done }, step);
+      assertFields(outcome.decision, { remaining, retryAfterMs, resetAfterMs }, step);
     }
   });
 }

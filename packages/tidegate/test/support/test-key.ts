@@ -13,6 +13,9 @@ import { createServerClock, type ManualClock } from "./manual-clock.ts";
 import { numbersOf } from "./numbers-of.ts";
 import { type AllowedRequest, type Burst, replay, START_US } from "./traffic.ts";
 
+/** About twenty years, so that no reservation expires during a test. */
+const RESERVATION_TTL_US = 20 * 366 * 86_400_000_000;
+
 /** A key in a store. */
 export interface TestKey {
   readonly clock: ManualClock;
@@ -37,7 +40,6 @@ export function createTestKey(
   const store = new InMemory({ clock, sweepSlots: 0 });
   const policy = createPolicy("api", { ...settings, limits });
   let permits = 0;
-  const ttlUs = 20 * 366 * 86_400_000_000;
 
   function keyOf(key: string): TestKey {
     const part = (cost: number) => ({ policy, key, cost });
@@ -56,7 +58,8 @@ export function createTestKey(
         return store.run({ kind: "give", part: part(units), takenAt: Number.POSITIVE_INFINITY });
       },
       reserve: (id, estimate) => {
-        return store.run({ kind: "take", parts: [part(estimate)], record: { id, ttlUs } });
+        const record = { id, ttlUs: RESERVATION_TTL_US };
+        return store.run({ kind: "take", parts: [part(estimate)], record });
       },
       settle: (id, actual) =>
         store.run({ kind: "settle", parts: [{ ...part(0), used: actual }], id }),
@@ -108,9 +111,9 @@ export function createOpenKey(limit: Limit): OpenKey & { limit: Limit } {
       return waits[0]!;
     },
     take(now: number, cost: number, permit = "p") {
-      const there = key.waitUs(now, cost) === 0;
-      if (there) takeFrom([numbersOf(key.limit)], { ...state, now }, { cost, permit });
-      return there;
+      const isAvailable = key.waitUs(now, cost) === 0;
+      if (isAvailable) takeFrom([numbersOf(key.limit)], { ...state, now }, { cost, permit });
+      return isAvailable;
     },
     charge: (now: number, units: number) =>
       chargeTo([numbersOf(key.limit)], { ...state, now }, units),

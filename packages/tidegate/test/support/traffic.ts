@@ -1,5 +1,5 @@
-// Random traffic in the measure of a limit: bursts at one instant, waits of parts of its window and of the time that
-// a unit takes, instants just before, at and after its boundaries, costs up to a little above it.
+// Random traffic, scaled to the limit under test. Requests come in bursts. The pauses between them are parts of the
+// limit's window, or end just before, at or just after a boundary. Costs reach a little above the limit.
 
 import type { Limit } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
@@ -31,6 +31,7 @@ type When = Pick<Burst, "windows" | "units" | "aligned" | "us">;
 type Cost = Pick<Burst, "share" | "cost">;
 
 const NOW: When = { windows: 0, units: 0, aligned: false, us: 0 };
+/** A microsecond before an instant, the instant itself, or a microsecond after it. */
 const beside = fc.integer({ min: -1, max: 1 });
 
 const whenArbitrary: fc.Arbitrary<When> = fc.oneof(
@@ -102,10 +103,11 @@ export function costOf({ share, cost }: Cost, limit: Limit): number {
 
 /** Returns when a burst comes after `now`. */
 export function instantOf({ windows, units, aligned, us }: When, limit: Limit, now: number) {
-  const unitUs = Math.ceil(numbersOf(limit).windowUs / numbersOf(limit).limit);
-  const then = now + Math.floor(windows * numbersOf(limit).windowUs) + units * unitUs;
-  const instant = (aligned ? boundaryFrom(limit, then) : then) + us;
-  return Math.max(instant < END_US ? instant : now, now);
+  const { windowUs, limit: size } = numbersOf(limit);
+  const unitUs = Math.ceil(windowUs / size);
+  const afterPause = now + Math.floor(windows * windowUs) + units * unitUs;
+  const instant = (aligned ? boundaryFrom(limit, afterPause) : afterPause) + us;
+  return instant < END_US ? Math.max(instant, now) : now;
 }
 
 /** Returns the next instant from `now` on at which a window begins. */
@@ -114,7 +116,9 @@ export function boundaryFrom(limit: Limit, now: number): number {
     const boundaries = numbersOf(limit).calendar.boundariesAround(now);
     return boundaries[1] === now ? now : boundaries[2]!;
   }
-  return Math.ceil(now / numbersOf(limit).windowUs) * numbersOf(limit).windowUs;
+
+  const { windowUs } = numbersOf(limit);
+  return Math.ceil(now / windowUs) * windowUs;
 }
 
 /** Units that were allowed at an instant. */
@@ -130,7 +134,10 @@ export function busiestSpan(requests: readonly AllowedRequest[], spanUs: number)
   let first = 0;
   for (const { at, cost } of requests) {
     sum += cost;
-    for (; requests[first]!.at <= at - spanUs; first += 1) sum -= requests[first]!.cost;
+    while (requests[first]!.at <= at - spanUs) {
+      sum -= requests[first]!.cost;
+      first += 1;
+    }
     busiest = Math.max(busiest, sum);
   }
   return busiest;
