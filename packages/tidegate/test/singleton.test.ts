@@ -24,6 +24,7 @@ const ann = { policy: "api", key: "ann" };
 let last: Limiter;
 afterEach(() => last.close());
 
+/** Does what an application's module does each time it runs: by default, in the second copy of the library. */
 function load(options: Partial<LimiterOptions> = {}, create = copy.createLimiter): Limiter {
   last = create<string>({ singleton: "app", policies: { api: policyOf(10) }, ...options });
   return last;
@@ -36,11 +37,13 @@ test("edits of policies and hooks apply, and the counts stay", async (t) => {
     createLimiter,
   );
   await limiter.check({ ...ann, cost: 4 });
+
   const seen: number[] = [];
   const edited = load({
     policies: { api: policyOf(20), added: policyOf(1) },
     telemetry: { onDecision: ({ remaining }) => seen.push(remaining) },
   });
+
   assert.equal(edited, limiter);
   await limiter.check(ann);
   await limiter.check({ ...ann, policy: "added" });
@@ -53,30 +56,36 @@ test("a late bundle undoes no change at run time, and a wrong edit leaves the li
   const limiter = load();
   limiter.setPolicy("api", policyOf(5));
   limiter.setPolicy("other", policyOf(2));
+
   assert.throws(() => load({ policies: { api: { limits: [] } } }), { code: "INVALID_OPTION" });
   load();
+
   assert.equal((await limiter.check(ann)).limit, 5);
   assert.equal((await limiter.check({ ...ann, policy: "other" })).limit, 2);
 });
 
 test("a change that needs a restart is reported once", () => {
   const messages: string[] = [];
-  for (const maxBytes of [2 ** 20, 2 ** 20, 2 ** 21, 2 ** 21])
+  for (const maxBytes of [2 ** 20, 2 ** 20, 2 ** 21, 2 ** 21]) {
     load({
       store: memoryStore({ maxBytes }),
       telemetry: { onWarning: ({ message }) => messages.push(`${maxBytes} ${message}`) },
     });
+  }
+
   assert.equal(messages.length, 1);
   assert.match(messages[0]!, /^2097152 .*keeps its earlier store/);
 });
 
 test("a second limiter with the same name cannot lift the limits of the first", async () => {
   const login = load({ policies: { api: policyOf(5) } });
-  for (const policies of [{ api: policyOf(200) }, { other: policyOf(5) }])
+
+  for (const policies of [{ api: policyOf(200) }, { other: policyOf(5) }]) {
     assert.throws(() => load({ policies }), {
       field: "singleton",
       message: /"app".*"api".*own name/,
     });
+  }
   assert.equal((await login.check(ann)).limit, 5);
 });
 
@@ -101,6 +110,7 @@ test("each name has its own limiter, and close() frees it", async () => {
   const first = load();
   assert.notEqual(first, other);
   await first.check(ann);
+
   await Promise.all([first.close(), other.close()]);
   assert.equal((await load().check(ann)).remaining, 9);
   assert.throws(() => load({ singleton: true as never }), { field: "singleton" });
@@ -120,6 +130,7 @@ test("a middleware works with the limiter and the helpers of another copy", asyn
     onWarning() {},
   };
   const handle = withRateLimit(() => new Response(), options);
+
   assert.equal((await handle(new Request("http://app/"))).status, 200);
   assert.equal((await limiter.peek({ ...ann, key: "192.0.2.1" })).remaining, 9);
 });
@@ -128,10 +139,12 @@ test("after 20 edits, Redis has one connection and one node", { skip: withoutRed
   const { url, client, stop } = await startRedis();
   t.onTestFinished(stop);
   asDevServer(t);
+
   for (let edit = 1; edit <= 20; edit += 1) {
     const policies = patient({ api: { ...policyOf(edit), onStoreFailure: "share" } });
     await load({ store: redisStore({ url }), policies }).check(ann);
   }
+
   await eventually(async () => {
     assert.match(await client.info("clients"), /connected_clients:2\b/, "with that of the test");
     assert.equal(await client.zcount("tidegate:nodes", 0, "+inf"), 1);

@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
-import { createLimiter, fixedWindow, manualClock, type Store, slidingLog } from "tidegate";
+import { createLimiter, fixedWindow, manualClock, slidingLog } from "tidegate";
 import { sqliteStore } from "tidegate/sqlite";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
@@ -25,9 +25,9 @@ function createFile(): string {
   return join(folder, "tidegate-counts.db");
 }
 
-function open(context: TestContext, store: Store) {
+function open(context: TestContext, file: string) {
   const limiter = createLimiter({
-    store,
+    store: sqliteStore({ directory: dirname(file) }),
     policies: patient({ api: { limits } }),
     telemetry: { onWarning() {} },
   });
@@ -59,27 +59,29 @@ async function startWriter(context: TestContext, file: string) {
 
 test("a store can be created while another process writes", async (context) => {
   const file = createFile();
-  await open(context, sqliteStore({ directory: dirname(file) })).check(request);
+  await open(context, file).check(request);
   const writer = await startWriter(context, file);
-  const limiter = open(context, sqliteStore({ directory: dirname(file) }));
+
+  const limiter = open(context, file);
   writer.kill("SIGKILL");
+
   assert.partialDeepStrictEqual(await limiter.check(request), { source: "store", remaining: 98 });
 });
 
 test("a busy file blocks neither the event loop nor a peek, and a killed writer leaves nothing", async (context) => {
   const file = createFile();
-  const [limiter, looker] = [1, 2].map(() =>
-    open(context, sqliteStore({ directory: dirname(file) })),
-  );
-  await limiter!.check(request);
-  await looker!.peek(request);
+  const limiter = open(context, file);
+  const reader = open(context, file);
+  await limiter.check(request);
+  await reader.peek(request);
+
   const writer = await startWriter(context, file);
-  const waiting = limiter!.check(request);
-  assert.equal((await looker!.peek(request)).source, "store");
+  const waiting = limiter.check(request);
+  assert.equal((await reader.peek(request)).source, "store");
   assert.equal(await Promise.race([waiting, "waits"]), "waits");
+
   writer.kill("SIGKILL");
-  const { source, remaining } = await waiting;
-  assert.deepEqual([source, remaining], ["store", 98]);
+  assert.partialDeepStrictEqual(await waiting, { source: "store", remaining: 98 });
 });
 
 test("while a writer is stopped, the policy answers at the timeout", async (context) => {
@@ -92,10 +94,12 @@ test("while a writer is stopped, the policy answers at the timeout", async (cont
   });
   context.onTestFinished(() => limiter.close());
   await limiter.ping();
+
   const writer = await startWriter(context, file);
   writer.kill("SIGSTOP");
   while (reasons.length === 0) assert.equal((await limiter.check(request)).source, "fail-open");
   assert.match(`${reasons[0]}`, /timeout of 250 ms/);
+
   writer.kill("SIGKILL");
   await eventually(async () => assert.equal((await limiter.check(request)).source, "store"));
 });
@@ -116,13 +120,13 @@ test("a full disk fails calls with its reason, and counts only those that were a
     console.log(JSON.stringify([allowed, warnings]));`;
   const node = [process.execPath, "--conditions=@tidegate/source", "--input-type=module"];
   const script = 'trap "" XFSZ; ulimit -f 200; exec "$@"';
+
   const child = spawn("bash", ["-c", script, "bash", ...node, "--eval", program, dirname(file)]);
   const [allowed, reason] = JSON.parse((await child.stdout.toArray()).join(""));
+
   assert.ok(allowed > 0 && allowed < 100, `${allowed} allowed`);
   assert.match(reason, /disk I\/O error|database or disk is full/);
-  const { remaining } = await open(context, sqliteStore({ directory: dirname(file) })).check(
-    request,
-  );
+  const { remaining } = await open(context, file).check(request);
   assert.equal(remaining, 99 - allowed);
 });
 
@@ -137,9 +141,15 @@ test("a write-ahead log that other connections have kept from restarting returns
   context.onTestFinished(() => reader.close());
   reader.exec("BEGIN; SELECT * FROM tidegate_counts");
   let left = 1e6;
-  const take = async () =>
-    assert.equal((await store.check({ policy, key: "k", cost: 1 })).remaining, --left);
+  const take = async () => {
+    const { remaining } = await store.check({ policy, key: "k", cost: 1 });
+    left -= 1;
+    assert.equal(remaining, left);
+  };
+
+  // The reader's open transaction makes the log grow.
   while (logBytes() < 5e6) await take();
+
   reader.exec("COMMIT");
   for (let count = 0; count < 20; count += 1) await take();
   assert.ok(logBytes() <= 4e6, `${logBytes()} bytes`);
@@ -161,28 +171,42 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
     );
   const count = () =>
     query(file, "SELECT count(*) AS n FROM tidegate_counts WHERE name LIKE 'k:%'")[0]!.n;
+
   await flood(0, 2_000);
   await store.check({ policy: lasting, key: "k", cost: 1 });
+
   clock.advanceMs(120_000);
   await store.check({ policy: lasting, key: "k", cost: 1 });
   assert.ok(Number(count()) > 1_500 && Number(count()) < 2_000, `${count()} rows`);
+
   await flood(2_000, 1_024);
-  assert.equal(count(), 1_025);
+  assert.equal(count(), 1_024 + 1, "only the new rows and the lasting one are left");
   assert.equal((await store.check({ policy: lasting, key: "k", cost: 1 })).remaining, 97);
 });
 
-test("a long log stays whole, and limiters count each other", async (context) => {
+test("a long log stays whole", async (context) => {
   const clock = manualClock(Date.UTC(2026, 0, 1));
   const store = new SqlStore(new SqliteDatabase(temporaryFolder("sqlite"), clock));
   context.onTestFinished(() => store.detach());
   const log = createPolicy("log", { limits: [slidingLog({ limit: 1_100, window: "1h" })] });
+
   for (let left = 1_099; left >= 0; left -= 1) {
     clock.advanceMs(1);
     assert.equal((await store.check({ policy: log, key: "k", cost: 1 })).remaining, left);
   }
+});
+
+test("limiters count each other", async (context) => {
+  const clock = manualClock(Date.UTC(2026, 0, 1));
+  const store = new SqlStore(new SqliteDatabase(temporaryFolder("sqlite"), clock));
+  context.onTestFinished(() => store.detach());
+  /** Announces a node, and returns the number of nodes that are alive. */
   const announce = async (node: string, ttlMs: number) =>
     (await store.announce(node, ttlMs, "api"))[0]![1];
+
   assert.deepEqual(await Promise.all([announce("a", 5_000), announce("b", 9_000)]), [1, 2]);
+
   clock.advanceMs(6_000);
-  assert.deepEqual([await announce("c", 5_000), await announce("b", 0)], [2, 1]);
+  assert.equal(await announce("c", 5_000), 2, "a has expired");
+  assert.equal(await announce("b", 0), 1, "b has left");
 });

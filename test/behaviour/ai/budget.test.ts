@@ -1,4 +1,5 @@
-// The rules of tidegate/ai, through its fetch and a provider that each test writes.
+// The rules of tidegate/ai, through its fetch and a provider that each test writes. A call that must never reach the
+// provider has `assert.fail` in its place.
 
 import assert from "node:assert/strict";
 import { createLimiter, type Limiter, tokenBucket } from "tidegate";
@@ -30,26 +31,30 @@ const LIMITERS: Record<string, (t: TestContext) => Promise<Limiter>> = {
     connect(t, { url: (await serve(t, { policies, access })).url }),
 };
 
-for (const [name, create] of Object.entries(LIMITERS))
+for (const [name, create] of Object.entries(LIMITERS)) {
   describe(`with ${name}`, () => {
-    for (const [budgets, limit] of [
-      [{ ...USER, plan: "free" }, 50],
-      [{ ...USER, key: "small" }, 40],
-    ] as const)
+    for (const { budgets, limit } of [
+      { budgets: { ...USER, plan: "free" }, limit: 50 },
+      { budgets: { ...USER, key: "small" }, limit: 40 },
+    ] as const) {
       it(`allows an unused key whose limit of ${limit} is below the estimate`, async (t) => {
         const { call, inUse } = setUp(t, { limiter: await create(t), budgets });
         const { answer, write, writer } = open();
+
         const first = await call(answer, { max_tokens: 64_000 });
         assert.equal((await inUse(budgets.key)).output, limit);
         assert.equal((await call(assert.fail, { max_tokens: 1 })).status, 429);
+
         await Promise.all([write(sse(usage(5, 3))), writer.close(), first.text()]);
         assert.equal((await inUse(budgets.key)).output, 3);
       });
+    }
 
     it("rejects a model without a price if a budget counts money", async (t) => {
       const { call, reports } = setUp(t, { limiter: await create(t) });
       const response = await call(assert.fail, { model: "constructor" });
-      assert.deepEqual([response.status, reports], [400, ["TIDEGATE_NO_PRICE"]]);
+      assert.equal(response.status, 400);
+      assert.deepEqual(reports, ["TIDEGATE_NO_PRICE"]);
       assert.match(await response.text(), /has no price/);
     });
 
@@ -63,7 +68,7 @@ for (const [name, create] of Object.entries(LIMITERS))
     for (const [name, body] of [
       ["output", { max_tokens: 128_000, n: 16 }],
       ["input", { max_tokens: 1, input: "a".repeat(1_000_000) }],
-    ] as const)
+    ] as const) {
       it(`an aborted call with a huge ${name} takes no more from others than from its user`, async (t) => {
         const org = { policy: "org", key: "acme" };
         const { call, limiter } = setUp(t, {
@@ -71,31 +76,38 @@ for (const [name, create] of Object.entries(LIMITERS))
           budgets: [{ policy: "org", key: "small" }, org],
           countTokens: ({ length }) => length,
         });
-        await (await call(open().answer, body)).body!.cancel();
+
+        const response = await call(open().answer, body);
+        await response.body!.cancel();
+
+        // The key "small" has a limit of 40.
         assert.equal((await limiter.peek({ ...org, cost: 0 })).remaining, 500_000 - 40);
       });
+    }
 
     it("denies nothing under a shadow policy, and warns of a missing price", async (t) => {
       const { call, reports } = setUp(t, {
         limiter: await create(t),
         budgets: { policy: "trial", key: "ada" },
       });
-      for (const model of ["m", "m", "other"])
-        assert.deepEqual(
-          await (await call(() => Response.json(usage(5, 5)), { model })).json(),
-          usage(5, 5),
-        );
+
+      for (const model of ["m", "m", "other"]) {
+        const response = await call(() => Response.json(usage(5, 5)), { model });
+        assert.deepEqual(await response.json(), usage(5, 5));
+      }
       assert.deepEqual(reports, ["TIDEGATE_NO_PRICE"]);
     });
   });
+}
 
 it("missing usage puts no key in debt for its estimate", async (t) => {
   const { call, limiter, reports } = setUp(t, { budgets: { ...USER, key: "small" } });
-  await (await call(() => streamed(""), { max_tokens: 64_000 })).text();
-  assert.equal(
-    (await limiter.peek({ ...USER, key: "small", cost: { output: 1 } })).retryAfterMs,
-    3_600_000,
-  );
+
+  const response = await call(() => streamed(""), { max_tokens: 64_000 });
+  await response.text();
+
+  const status = await limiter.peek({ ...USER, key: "small", cost: { output: 1 } });
+  assert.equal(status.retryAfterMs, 3_600_000);
   assert.deepEqual(reports, ["TIDEGATE_NO_USAGE"]);
 });
 
@@ -107,28 +119,38 @@ it("a huge estimate of the input does not hide the output from its limit", async
 
 it("a shadow policy does not lower the estimate of others", async (t) => {
   const { call, inUse } = setUp(t, { budgets: [{ policy: "trial", key: "ada" }, USER] });
-  await (await call(() => streamed(""))).text();
-  assert.equal((await inUse()).output, 4_096);
+
+  const response = await call(() => streamed(""));
+  await response.text();
+
+  assert.equal((await inUse()).output, 4_096, "the default estimate");
 });
 
 it("trap 41: a stream without usage is reported, also if the client leaves at its last mark", async (t) => {
   const { call, inUse, reports } = setUp(t);
   const { answer, write } = open();
   const reader = (await call(answer, { max_tokens: 20 })).body!.getReader();
+
   await Promise.all([write("data: [DONE]\n\n"), reader.read()]);
   await reader.cancel();
-  assert.deepEqual([(await inUse()).output, reports], [20, ["TIDEGATE_NO_USAGE"]]);
+
+  assert.equal((await inUse()).output, 20);
+  assert.deepEqual(reports, ["TIDEGATE_NO_USAGE"]);
 });
 
 it("a long stream keeps its permit, and is settled", async (t) => {
   const { call, inUse, timer, reports } = setUp(t);
   const { answer, write, writer } = open();
   const response = await call(answer);
+
   await timer.advanceMs(600_000);
   assert.equal((await inUse()).streams, 1);
+
   await Promise.all([write(sse(usage(5, 3))), writer.close(), response.text()]);
   const { streams, output = 0 } = await inUse();
-  assert.deepEqual([streams, output <= 4, reports], [0, true, []]);
+  assert.equal(streams, 0);
+  assert.ok(output <= 4, `${output} output tokens in use`);
+  assert.deepEqual(reports, []);
 });
 
 it("an unread response is read ahead only so far, and then ended", async (t) => {
@@ -139,10 +161,12 @@ it("an unread response is read ahead only so far, and then ended", async (t) => 
     bytes += 65_536;
     output.enqueue(Buffer.alloc(65_536, "\n"));
   };
+
   const response = await call(() =>
     streamed(new ReadableStream({ pull, cancel: cancelled.resolve })),
   );
   await cancelled.promise;
+
   assert.ok(bytes <= 2 ** 20 + 2 * 65_536, `${bytes}`);
   await eventually(async () => assert.equal((await inUse()).streams, 0));
   await assert.rejects(response.text(), /readTimeout/);
@@ -152,9 +176,11 @@ it("the chunks before a broken connection reach a late reader", async (t) => {
   const { call, timer } = setUp(t);
   const { answer, write, writer } = open();
   const reader = (await call(answer)).body!.getReader();
+
   await write("a");
   await writer.abort(new Error("broken"));
   await timer.advanceMs(0);
+
   assert.equal(String((await reader.read()).value), "a");
   await assert.rejects(reader.read(), /broken/);
 });
@@ -173,10 +199,12 @@ it("with maxWait, calls wait for the time that the provider's 429 states", async
   });
   const leaving = call(assert.fail, {}, CHAT, abort.signal);
   await timer.untilWaiting(1);
+
   await timer.advanceMs(2_999);
   abort.abort();
   await assert.rejects(leaving, { name: "AbortError" });
   assert.equal(isSent, false);
+
   await timer.advanceMs(1);
   assert.equal((await waiting).status, 200);
 });
@@ -184,9 +212,12 @@ it("with maxWait, calls wait for the time that the provider's 429 states", async
 it("the provider's 429 pauses other processes too", async (t) => {
   const { url } = await serve(t, { policies, access });
   const start = () => setUp(t, { limiter: connect(t, { url }), budgets: [], provider: USER });
+
   await start().call(() => new Response("", { status: 429, headers: { "retry-after": "3600" } }));
   const { status, headers } = await start().call(assert.fail);
-  assert.deepEqual([status, headers.get("x-should-retry")], [429, "false"]);
+
+  assert.equal(status, 429);
+  assert.equal(headers.get("x-should-retry"), "false");
   assert.ok(Number(headers.get("retry-after-ms")) > 3_000_000);
 });
 
@@ -194,27 +225,32 @@ it("the provider's 429 may state a date", async (t) => {
   const { call } = setUp(t, { budgets: [], provider: USER });
   const date = new Date(Date.now() + 3_600_000).toUTCString();
   await call(() => new Response("", { status: 429, headers: { "retry-after": date } }));
-  assert.ok(Number((await call(assert.fail)).headers.get("retry-after-ms")) > 3_000_000);
+
+  const { headers } = await call(assert.fail);
+
+  assert.ok(Number(headers.get("retry-after-ms")) > 3_000_000);
 });
 
 it("a failed or lost settlement is reported, and the call succeeds", async (t) => {
   const { call, limiter, reports } = setUp(t);
   const { settle } = limiter;
+
   for (const broken of [
     () => Promise.reject(new Error("closed")),
     (held: never) => settle(held).then(() => settle({ ...(held as object), id: "lost" } as never)),
   ]) {
     limiter.settle = broken;
-    assert.deepEqual(await (await call(() => Response.json(usage(5, 5)))).json(), usage(5, 5));
+    const response = await call(() => Response.json(usage(5, 5)));
+    assert.deepEqual(await response.json(), usage(5, 5));
   }
   assert.match(reports.join(), /^Error: closed,.*was lost/);
 });
 
 it("in an outage, onStoreFailure decides", async (t) => {
-  for (const [onServiceFailure, status] of [
-    ["allow", 200],
-    ["deny", 503],
-    ["local", 200],
+  for (const { onServiceFailure, status } of [
+    { onServiceFailure: "allow", status: 200 },
+    { onServiceFailure: "deny", status: 503 },
+    { onServiceFailure: "local", status: 200 },
   ] as const) {
     const options = {
       url: "http://127.0.0.1:1",
@@ -226,19 +262,23 @@ it("in an outage, onStoreFailure decides", async (t) => {
       limiter: connect(t, options),
       budgets: { ...USER, plan: "free" },
     });
+
     const response = await call(() => Response.json(usage(5, 5)));
     await response.text();
-    assert.deepEqual([response.status, reports], [status, []], onServiceFailure);
+
+    assert.equal(response.status, status, onServiceFailure);
+    assert.deepEqual(reports, [], onServiceFailure);
   }
 });
 
 it("an error in a function is reported, and rejects the call without a retry", async (t) => {
   const { call, reports } = setUp(t, { budgets: () => assert.fail(new Error("secret")) });
+
   const response = await call(assert.fail);
-  assert.deepEqual(
-    [response.status, response.headers.get("x-should-retry"), reports],
-    [500, "false", ["Error: secret"]],
-  );
+
+  assert.equal(response.status, 500);
+  assert.equal(response.headers.get("x-should-retry"), "false");
+  assert.deepEqual(reports, ["Error: secret"]);
   assert.doesNotMatch(await response.text(), /secret/);
 });
 
@@ -246,11 +286,11 @@ it("a call is sent as it was counted, even if the caller reuses its arguments", 
   const fetch = async (...args: Parameters<typeof globalThis.fetch>) =>
     Response.json({ ...usage(5, 3), sent: await new Request(...args).json() });
   const init = { method: "POST", body: '{ "model": "m" }' };
-  const response = limitModelFetch({ ...setUp(t, {}).budget, fetch })(
-    `http://model.test${CHAT}`,
-    init,
-  );
+  const send = limitModelFetch({ ...setUp(t, {}).budget, fetch });
+
+  const response = send(`http://model.test${CHAT}`, init);
   init.body = '{ "model": "other" }';
+
   assert.partialDeepStrictEqual(await (await response).json(), { sent: { model: "m" } });
 });
 
@@ -267,20 +307,23 @@ it("a Request is counted and sent unchanged; other URLs pass", async (t) => {
     },
   });
   const init = { method: "POST", headers: { user: "bob" }, body: '{ "model": "m" }' };
+
   await (await send(new Request(`http://model.test${CHAT}`, init))).text();
   await (await send(`http://model.test${CHAT}`, { ...init, body: Buffer.from(init.body) })).text();
   await send("http://model.test/v1/models");
   await send("http://model.test/v1/messages/count_tokens", init);
   assert.deepEqual(reports, []);
+
   await send("http://model.test/v1/images/generations", init);
   assert.equal((await send(`http://model.test${CHAT}`, { ...init, body: "[]" })).status, 400);
   assert.deepEqual(sent, [init.body, init.body, "", init.body, init.body]);
-  assert.deepEqual([(await inUse("bob")).output, reports], [6, ["TIDEGATE_NOT_COUNTED"]]);
+  assert.equal((await inUse("bob")).output, 6);
+  assert.deepEqual(reports, ["TIDEGATE_NOT_COUNTED"]);
 });
 
 it("wrong options throw at once", (t) => {
   const { budget } = setUp(t);
-  const wrong: [object, RegExp][] = [
+  const wrong: [options: object, message: RegExp][] = [
     [{ budgets: [] }, /^budgets must be/],
     [{ budgets: { policy: "usr", key: "a" } }, /did you mean "user"/],
     [{ prices: { m: { input: 1 } } }, /^prices.m.output must be/],
@@ -293,8 +336,9 @@ it("wrong options throw at once", (t) => {
     [{ unansweredCost: 0 }, /^unansweredCost must be input or estimate/],
     [{ limiter: undefined }, /^limiter must be/],
   ];
-  for (const [options, message] of wrong)
+  for (const [options, message] of wrong) {
     assert.throws(() => limitModelFetch({ ...budget, ...options }), { message });
+  }
 });
 
 it("names a limit whose unit no model call has, at the start or at the first call", async (t) => {
@@ -313,14 +357,14 @@ it("names a limit whose unit no model call has, at the start or at the first cal
 });
 
 it("after any mix of endings, no permit stays, and the charge is at least the known usage", async (t) => {
-  const one = fc.record({
+  const callArbitrary = fc.record({
     max: fc.option(fc.integer({ min: 70, max: 500 }), { nil: undefined }),
     words: fc.nat(10),
     // Some servers report a usage without the count of the output.
     report: fc.constantFrom("whole", "input", "none"),
     ending: fc.constantFrom("close", "break", "cancel", "abort", "unread"),
   });
-  const property = fc.property(fc.array(one, { maxLength: 5 }), async (calls) => {
+  const property = fc.property(fc.array(callArbitrary, { maxLength: 5 }), async (calls) => {
     const { call, inUse, reports, timer } = setUp(t, { defaultOutputTokens: 20, onWarning() {} });
     const run = async ({ max, words, report, ending }: (typeof calls)[number]) => {
       const { answer, write, writer } = open();
@@ -330,19 +374,24 @@ it("after any mix of endings, no permit stays, and the charge is at least the kn
       const last = { whole: usage(5, 7 * words), input, none: {} }[report];
       await write(sse(...Array(words).fill(said("a")), last));
       await timer.advanceMs(0);
+
       if (ending === "cancel") return response.body!.cancel().then(() => abort.abort());
       if (ending === "abort") abort.abort();
       else await (ending === "break" ? writer.abort() : writer.close());
       if (ending !== "unread") await response.text().catch(() => undefined);
     };
+
     await Promise.all(calls.map(run));
     await timer.advanceMs(0);
+
     const output = calls.reduce(
       (sum, { max = 20, words, report }) => sum + Math.max(7 * words, report === "whole" ? 0 : max),
       0,
     );
     const used = await inUse();
-    assert.deepEqual([used.streams, used.output, reports], [0, output, []]);
+    assert.equal(used.streams, 0);
+    assert.equal(used.output, output);
+    assert.deepEqual(reports, []);
   });
   await fc.assert(property, { numRuns: sized(300) });
 });

@@ -39,6 +39,7 @@ const openAi = (url: string, budget: BudgetOptions | undefined, maxRetries = 0) 
     fetch: budget && limitModelFetch(budget),
   });
 
+/** Connects to OpenAI's chat API. `fields` go into every request, and `ofStreams` only into those for a stream. */
 export const chatWith =
   (fields: object, ofStreams: object): Connect =>
   (url, budget, maxRetries) => {
@@ -51,13 +52,9 @@ export const chatWith =
     return {
       ask: async (prompt) => (await completions.create(body(prompt))).choices[0]?.message.content,
       async *stream(prompt, signal) {
-        const sent = {
-          ...body(prompt),
-          stream: true as const,
-          ...ofStreams,
-        };
-        for await (const chunk of await completions.create(sent, { signal }))
-          yield chunk.choices[0]?.delta.content;
+        const request = { ...body(prompt), stream: true as const, ...ofStreams };
+        const chunks = await completions.create(request, { signal });
+        for await (const chunk of chunks) yield chunk.choices[0]?.delta.content;
       },
     };
   };
@@ -68,11 +65,10 @@ const responses: Connect = (url, budget, maxRetries) => {
   return {
     ask: async (prompt) => (await client.responses.create(body(prompt))).output_text,
     async *stream(prompt, signal) {
-      for await (const event of await client.responses.create(
-        { ...body(prompt), stream: true },
-        { signal },
-      ))
+      const events = await client.responses.create({ ...body(prompt), stream: true }, { signal });
+      for await (const event of events) {
         if (event.type === "response.output_text.delta") yield event.delta;
+      }
     },
   };
 };
@@ -95,18 +91,19 @@ const messages: Connect = (baseURL, budget, maxRetries = 0) => {
       return block?.type === "text" ? block.text : undefined;
     },
     async *stream(prompt, signal) {
-      for await (const event of await client.messages.create(
-        { ...body(prompt), stream: true },
-        { signal },
-      ))
-        if (event.type === "content_block_delta" && event.delta.type === "text_delta")
+      const events = await client.messages.create({ ...body(prompt), stream: true }, { signal });
+      for await (const event of events) {
+        if (event.type === "content_block_delta" && event.delta.type === "text_delta") {
           yield event.delta.text;
+        }
+      }
     },
   };
 };
 
 type Model = Parameters<typeof wrapLanguageModel>[0]["model"];
 
+/** Connects through Vercel's AI SDK. `fields` go into the settings of every call. */
 export function aiSdk(
   modelOf: (settings: { apiKey: string; baseURL: string }) => Model,
   fields = {},
@@ -138,6 +135,7 @@ export const CLIENTS = {
   "AI SDK, Anthropic": aiSdk((settings) => createAnthropic(settings)(model)),
 };
 
+/** Starts a server on a free port until the test ends, and returns its URL. */
 export async function listen(t: Scope, server: Server): Promise<string> {
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.onTestFinished(() => void server.close().closeAllConnections());

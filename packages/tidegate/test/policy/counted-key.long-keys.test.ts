@@ -23,19 +23,22 @@ const limits = [fixedWindow({ limit: 10, window: "1d" })];
 test("a key of up to 200 characters is counted as it is, a longer one by its hash", () => {
   const short = "a".repeat(200);
   assert.equal(countedKey(short), short);
+
   const hash = countedKey(`${short}a`);
   assert.match(hash, /^sha256:[\w-]{43}$/);
   assert.equal(countedKey(hash), hash);
+
+  // UTF-8 would turn both lone surrogates into the replacement character.
   const ends = ["a", "b", "\ud800", "\ud801", "\ufffd"];
   assert.equal(new Set(ends.map((end) => countedKey(short + end))).size, ends.length);
 });
 
 test("every call counts a long key, alone and in every coordination", async () => {
   const clock = createManualClock();
-  const shared: Partial<LimiterOptions>[] = (["central", "hybrid"] as const).map((coordination) => {
-    return { coordination, store: wrapStore(createSharedStore(clock)) };
-  });
-  for (const options of [{}, ...shared]) {
+  const sharedOptions: Partial<LimiterOptions>[] = (["central", "hybrid"] as const).map(
+    (coordination) => ({ coordination, store: wrapStore(createSharedStore(clock)) }),
+  );
+  for (const options of [{}, ...sharedOptions]) {
     const job = {
       limits: [concurrency({ limit: 1, ttl: "1m" })],
       coordination: "central",
@@ -45,22 +48,26 @@ test("every call counts a long key, alone and in every coordination", async () =
     const api = { policy: "api", key: token("a") };
     const remaining = async (key = api.key) =>
       (await limiter.peek({ policy: "api", key })).remaining;
+
     const reservation = await limiter.reserve({ ...api, cost: 5 });
     assert.equal(reservation.key, countedKey(api.key));
     assert.equal((await limiter.settle(reservation, 3)).remaining, 7);
+
     await limiter.check([api, { ...api, key: token("b") }], { id: "list" });
-    assert.deepEqual([await remaining(), await remaining(token("b"))], [6, 9]);
+    assert.equal(await remaining(), 6);
+    assert.equal(await remaining(token("b")), 9);
+
     assert.equal((await limiter.refund(api)).remaining, 7);
     assert.equal((await limiter.check(api)).key, countedKey(api.key));
+
     await limiter.reset(api);
     assert.equal(await remaining(), 10);
+
     if (options.store === undefined) continue;
     const permit = await limiter.reserve({ policy: "job", key: api.key });
     assert.equal((await limiter.reserve({ policy: "job", key: api.key })).allowed, false);
-    assert.deepEqual(
-      [await limiter.extend(permit), (await limiter.settle(permit)).settled],
-      [true, true],
-    );
+    assert.equal(await limiter.extend(permit), true);
+    assert.equal((await limiter.settle(permit)).settled, true);
     await limiter.close();
   }
 });
@@ -69,6 +76,7 @@ test("overrides apply to long keys", async () => {
   const overrides = [{ key: "token:*", limits: [fixedWindow({ limit: 3, window: "1d" })] }];
   const limiter = createLimiter({ policies: { api: { limits, overrides } } });
   const api = { policy: "api", key: token("a") };
+
   assert.equal((await limiter.check(api)).remaining, 2);
   const reservation = await limiter.reserve(api);
   assert.equal((await limiter.settle(reservation, 0)).remaining, 2);
@@ -89,12 +97,15 @@ for (const [name, call] of Object.entries(calls)) {
     const policies = { api: { limits, coordination: "local" }, shared: { limits } } as const;
     const limiter = createLimiter({ clock, store: wrapStore(createSharedStore(clock)), policies });
     const before = heapUsed();
+
     for (let index = 0; index < sized(10_000); index += 1) {
       const cookies = JSON.parse(
         `"session=${1e9 + index}-abcdef; ${"x".repeat(sized(4_000, 40_000))}"`,
       );
+      // V8 keeps the whole string alive for a slice of it, unless the limiter copies the key.
       await call(limiter, cookies.slice(8, 25));
     }
+
     const grown = heapUsed() - before;
     assert.ok(grown < 20_000_000, `${grown} bytes`);
     await limiter.close();
@@ -106,9 +117,11 @@ test("trap 8: 60,000 keys of 1,024 characters take less than 20 MB", {
 }, async () => {
   const limiter = createLimiter({ policies: { api: { limits } } });
   const before = heapUsed();
+
   for (let index = 0; index < 60_000; index += 1) {
     await limiter.check({ policy: "api", key: `${index}`.padEnd(1_024, "x") });
   }
+
   const grown = heapUsed() - before;
   assert.ok(grown < 20_000_000, `${grown} bytes`);
   assert.equal((await limiter.peek({ policy: "api", key: "0".padEnd(1_024, "x") })).remaining, 9);

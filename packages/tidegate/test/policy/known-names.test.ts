@@ -14,29 +14,31 @@ import {
 import { test } from "vitest";
 
 const api = { limits: [fixedWindow({ limit: 10, window: "1h" })] };
-const unknown = { code: "UNKNOWN_POLICY" };
+const UNKNOWN_POLICY = { code: "UNKNOWN_POLICY" };
+const INVALID_REQUEST = { code: "INVALID_REQUEST" };
 const key = "ada";
 
 test("a misspelt policy name does not compile", async () => {
   const limiter = createLimiter({ policies: { api, login: api } });
   const right = { policy: "api", key } as const;
   const wrong = { policy: "apo", key } as const;
+
   await limiter.check([right, { policy: "login", key }]);
   // @ts-expect-error
-  await assert.rejects(limiter.check({ policy: "apo", key }), unknown);
+  await assert.rejects(limiter.check({ policy: "apo", key }), UNKNOWN_POLICY);
   // @ts-expect-error
-  await assert.rejects(limiter.check([right, wrong]), unknown);
+  await assert.rejects(limiter.check([right, wrong]), UNKNOWN_POLICY);
   // @ts-expect-error
-  await assert.rejects(limiter.reserve(wrong), unknown);
+  await assert.rejects(limiter.reserve(wrong), UNKNOWN_POLICY);
   // @ts-expect-error
-  assert.throws(() => limiter.describe("apo"), unknown);
+  assert.throws(() => limiter.describe("apo"), UNKNOWN_POLICY);
   // @ts-expect-error
   assert.throws(() => createLimiter({ policies: { api }, defaultPolicy: "apo" }), /apo/);
 });
 
 test("a name of the type string compiles, and is checked at run time", async () => {
   const request = { policy: "apo", key };
-  await assert.rejects(createLimiter({ policies: { api } }).check(request), unknown);
+  await assert.rejects(createLimiter({ policies: { api } }).check(request), UNKNOWN_POLICY);
 });
 
 test("a plain Limiter accepts any name", async () => {
@@ -47,7 +49,6 @@ test("a plain Limiter accepts any name", async () => {
 });
 
 const tokens = fixedWindow({ name: "tokens", unit: "tokens", limit: 1_000, window: "1h" });
-const invalid = { code: "INVALID_REQUEST" };
 
 function createWithPlans() {
   return createLimiter({
@@ -75,12 +76,13 @@ test("a plan compiles only for a policy that has it, or as a string", async () =
   await limiter.usage({ policy: "api", key, plan: "pro" as string | undefined });
   await limiter.check({ policy: "api" as string, key, plan: "pro" });
   limiter.setOverride("api", "bob", { plan: "pro" });
+
   // @ts-expect-error A typo.
-  await assert.rejects(limiter.check({ policy: "api", key, plan: "prp" }), invalid);
+  await assert.rejects(limiter.check({ policy: "api", key, plan: "prp" }), INVALID_REQUEST);
   // @ts-expect-error The plan of another policy.
-  await assert.rejects(limiter.peek({ policy: "api", key, plan: "team" }), invalid);
+  await assert.rejects(limiter.peek({ policy: "api", key, plan: "team" }), INVALID_REQUEST);
   // @ts-expect-error This policy has no plans.
-  await assert.rejects(limiter.usage({ policy: "login", key, plan: "pro" }), invalid);
+  await assert.rejects(limiter.usage({ policy: "login", key, plan: "pro" }), INVALID_REQUEST);
   // @ts-expect-error A typo.
   assert.throws(() => limiter.setOverride("api", "bob", { plan: "prp" }), /prp/);
 });
@@ -92,22 +94,25 @@ test("a unit compiles only if a limit of the call has it", async () => {
     key,
     cost: { tokens: 1, cents: 1, images: 1 },
   });
+
   await limiter.check({ policy: "api", key, limits: [tokens], cost: { tokens: 1 } });
   await limiter.check({ policy: "api", key, cost: { any: 1 } as Cost });
+
   await assert.rejects(
     // @ts-expect-error A typo.
     limiter.check({ policy: "chat", key, cost: { cents: 1, tokns: 1 } }),
-    invalid,
+    INVALID_REQUEST,
   );
   // @ts-expect-error This policy has no units.
   await limiter.check({ policy: "api", key, cost: { tokens: 1 } });
   // @ts-expect-error A typo.
-  await assert.rejects(limiter.settle(held, { tokns: 2 }), invalid);
+  await assert.rejects(limiter.settle(held, { tokns: 2 }), INVALID_REQUEST);
   await limiter.settle(held, { tokens: 2 });
 });
 
 test("a request without a policy compiles only if the limiter has a default", async () => {
   await createLimiter({ policies: { api }, defaultPolicy: "api" }).check({ key });
+
   const limiter = createLimiter({ policies: { api } });
   // @ts-expect-error No policy.
   await assert.rejects(limiter.check({ key }), /policy/);

@@ -20,6 +20,7 @@ const burst = (capacity: number) => tokenBucket({ name: "burst", capacity, refil
 const daily = (limit: number) => fixedWindow({ name: "daily", limit, window: "1d" });
 const API = { limits: [daily(1_000), burst(300)], plans: { pro: [burst(400), daily(5_000)] } };
 
+/** Creates a limiter. `left` describes each limit of a key as "NAME REMAINING/LIMIT". */
 function create(overrides: OverrideOptions[] = []) {
   const own = createTestLimiter({ api: { ...API, overrides } });
   const left = async (request: KeyRequest = ann) =>
@@ -32,11 +33,14 @@ function create(overrides: OverrideOptions[] = []) {
 test("an upgrade keeps the count, and usage shows the plan of the last charge", async () => {
   const { limiter, left } = create();
   await limiter.check({ ...ann, cost: 200 });
+
   await limiter.check({ ...ann, plan: "pro" });
   assert.equal(await left(), "burst 199/400, daily 4799/5000");
   assert.equal((await limiter.usage(ann)).plan, "pro");
+
   await limiter.check({ ...ann, limits: [daily(300)] });
   assert.equal(await left(), "daily 98/300");
+
   await limiter.check(ann);
   assert.equal(await left(), "daily 797/1000, burst 98/300");
 });
@@ -49,7 +53,7 @@ test("usage falls back to the policy's limits if the plan is gone", async () => 
 });
 
 test("an override replaces the limits that it names, and its undo hands out nothing", async () => {
-  const table: [Omit<OverrideOptions, "key">, string][] = [
+  const table: [override: Omit<OverrideOptions, "key">, expected: string][] = [
     [{ limits: [burst(500)] }, "daily 799/1000, burst 299/500"],
     [{ limits: [daily(2_000)] }, "daily 1799/2000, burst 99/300"],
     [{ limits: [burst(500)], only: true }, "burst 299/500"],
@@ -63,12 +67,17 @@ test("an override replaces the limits that it names, and its undo hands out noth
   for (const [override, expected] of table) {
     const { limiter, left } = create();
     await limiter.check({ ...ann, cost: 200 });
+
     limiter.setPolicy("api", { ...API, overrides: [{ key: "ann", ...override }] });
     await limiter.check(ann);
     assert.equal(await left(), expected);
+
     limiter.setPolicy("api", API);
     assert.match(await left(), /^daily (799|800)\/1000/);
   }
+});
+
+test("writtenLimits() lays an override over the policy's limits", () => {
   assert.deepEqual(writtenLimits("api", API, {}, { limits: [burst(500)] }), [
     daily(1_000),
     burst(500),
@@ -97,6 +106,7 @@ test("a reservation keeps its limits, permits included", async () => {
   };
   const reservation = await limiter.reserve(request);
   assert.equal(await left(), "daily 5/10, slots 0/5");
+
   await limiter.settle(reservation, 2);
   assert.equal(await left(), "daily 8/10, slots 5/5");
 });
@@ -116,7 +126,7 @@ test("equal lists of limits are compiled once", () => {
 
 test("wrong plans and limits name their field", async () => {
   const { limiter } = create();
-  const table: [object, RegExp][] = [
+  const table: [choice: object, message: RegExp][] = [
     [{ plan: "prp" }, /^plan must be pro, got "prp"/],
     [{ plan: "constructor" }, /^plan must be pro/],
     [{ plan: "pro", limits: [daily(1)] }, /^plan must be left out if the request has limits/],
@@ -125,18 +135,24 @@ test("wrong plans and limits name their field", async () => {
     [{ limits: null }, /^limits must be a list/],
     [{ limits: () => [] }, /^limits must be a list/],
   ];
-  for (const [choice, message] of table)
+  for (const [choice, message] of table) {
     await assert.rejects(limiter.check({ ...ann, ...choice }), {
       code: "INVALID_REQUEST",
       message,
     });
+  }
+  await assert.rejects(limiter.check([ann, { ...ann, plan: "pro" }]), {
+    field: "requests[1].limits",
+  });
+});
+
+test("wrong plans in a policy or an override are rejected", () => {
+  const { limiter } = create();
+
   assert.throws(
     () => limiter.setPolicy("api", { plans: API.plans } as never),
     /limits must be set as well as plans/,
   );
-  await assert.rejects(limiter.check([ann, { ...ann, plan: "pro" }]), {
-    field: "requests[1].limits",
-  });
   assert.throws(() => create([{ key: "ann", plan: "gold" }]), {
     field: "policies.api.overrides[0].plan",
   });
@@ -156,6 +172,7 @@ test("usage shows the same plan on each node", async () => {
     const clock = createManualClock();
     const options = { clock, store: wrapStore(createSharedStore(clock)) };
     const nodes = [0, 1].map(() => createTestLimiter({ api }, options).limiter);
+
     await nodes[0]!.reserve({ ...ann, plan: "pro" });
     await nodes[1]!.reserve({ ...ann, plan });
     for (const node of nodes) assert.equal((await node.usage(ann)).plan, plan);

@@ -36,6 +36,7 @@ test("thresholds must name a window or a log, and have shares", () => {
       },
     });
   create({ extra: [1] });
+
   for (const [thresholds, field] of [
     [["80%"], ""],
     [{ qouta: [1] }, ".qouta"],
@@ -49,8 +50,9 @@ test("thresholds must name a window or a log, and have shares", () => {
 
 test("each whole percentage is reached at its exact number of units", () => {
   for (const limit of [1, 7, 100, 10_000, 999_999, 10 ** 12]) {
-    for (let percent = 1; percent <= 100; percent += 1)
+    for (let percent = 1; percent <= 100; percent += 1) {
       assert.equal(unitsAt(percent / 100, limit), Math.ceil((percent * limit) / 100));
+    }
   }
 });
 
@@ -62,16 +64,18 @@ test("the hook receives the crossing of each call once", async () => {
     telemetry,
     clock,
   });
+
   await limiter.check({ ...k, cost: 80 });
   limiter.checkNow({ ...k, key: "now", cost: 81 });
   await limiter.check([{ ...k, key: "list", cost: 82 }, k]);
   await limiter.schedule({ ...k, key: "work", cost: 83 }, () => {});
   clock.advanceMs(86_400_000);
   await limiter.check({ ...k, cost: 84 });
+
   assert.deepEqual(used, [80, 81, 82, 83, 84]);
 });
 
-for (const pauseMs of [1, 3_000])
+for (const pauseMs of [1, 3_000]) {
   test(`under hybrid, a denial reports no threshold, with ${pauseMs} ms between checks`, async () => {
     const { used, telemetry } = listen();
     const { check, timer, close } = createHybridNodes([quota], API, { telemetry });
@@ -82,6 +86,7 @@ for (const pauseMs of [1, 3_000])
     await close();
     assert.deepEqual(used, []);
   });
+}
 
 test("a list that is undone across slots reports a crossing that other calls have kept", async () => {
   const store = createSharedStore(createManualClock(), { slots: true });
@@ -91,14 +96,17 @@ test("a list that is undone across slots reports a crossing that other calls hav
     telemetry: {},
   });
   await limiter.check({ ...k, cost: 79 });
+
   // Each list has its own key, since a cached denial would take nothing.
   const list = (key: string) => [k, { ...k, key, cost: 101 }];
   assert.equal((await limiter.check(list("a"))).crossed, undefined);
+
+  // The list's unit is the 80th, and the check adds the 81st before the list is undone.
   const [denied, check] = await Promise.all([limiter.check(list("b")), limiter.check(k)]);
-  assert.deepEqual(
-    [denied.allowed, denied.crossed?.[0]?.used, check.crossed],
-    [false, 80, undefined],
-  );
+
+  assert.equal(denied.allowed, false);
+  assert.equal(denied.crossed?.[0]?.used, 80);
+  assert.equal(check.crossed, undefined);
 });
 
 test("the hook receives the crossing of a late answer, and none of a fallback", async () => {
@@ -106,6 +114,7 @@ test("the hook receives the crossing of a late answer, and none of a fallback", 
   const settings = { ...API, coordination: "central", onStoreFailure: "local" } as const;
   const { limiter, store, timer, close } = createHybridNodes([quota], settings, { telemetry });
   const held = await limiter.reserve({ ...k, key: "held" });
+
   store.set("hung");
   const answers = Promise.all([
     limiter.check({ ...k, cost: 80 }),
@@ -114,6 +123,7 @@ test("the hook receives the crossing of a late answer, and none of a fallback", 
   ]);
   await timer.advanceMs(100);
   for (const { crossed } of await answers) assert.equal(crossed, undefined);
+
   store.set("up");
   store.thaw();
   await timer.advanceMs(5_000);
@@ -140,11 +150,13 @@ test("under gossip, each node reports a crossing once", async () => {
   const startUs = Date.UTC(2026, 0, 1, 12) * 1_000;
   const cluster = new Cluster({ policies: { api: API }, nodes: 3, random, startUs, telemetry });
   await cluster.pass(1_000);
+
   for (let time = 0; time < 90; time += 1) {
     assert.equal(await cluster.ask(time % 3, "api", "k", 1), 1);
     await cluster.pass(100);
     if (time === 78) assert.deepEqual(used, []);
   }
+
   assert.deepEqual(
     used.map((units) => units >= 80),
     [true, true, true],

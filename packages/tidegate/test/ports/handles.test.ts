@@ -34,11 +34,14 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
     const store =
       coordination === "local" ? memoryStore({ clock }) : wrapStore(createSharedStore(clock));
     const other = copy.createLimiter({ ...options, store, coordination });
+
     await other.check([ann, { ...ann, key: "bob" }]);
     await other.settle(await other.reserve({ ...ann, cost: 5 }), 2);
     await other.close();
+
     const { limits } = await createLimiter({ ...options, store }).usage(ann);
-    assert.deepEqual([limits[0]!.used, limits[0]!.held], [3, 0]);
+    assert.equal(limits[0]!.used, 3);
+    assert.equal(limits[0]!.held, 0);
   });
 }
 
@@ -48,10 +51,10 @@ test("the shared values of an earlier version in the process are left alone", (c
   context.onTestFinished(() => {
     Reflect.deleteProperty(globalThis, earlier);
   });
-  assert.equal(
-    sharedByCopies("example", () => "this shape"),
-    "this shape",
-  );
+
+  const value = sharedByCopies("example", () => "this shape");
+
+  assert.equal(value, "this shape");
 });
 
 test("a limiter recognises the outage of another copy's store, and sends its settlement again", async () => {
@@ -59,9 +62,11 @@ test("a limiter recognises the outage of another copy's store, and sends its set
   const store = createFaultyStore(options.clock);
   const limiter = copy.createLimiter({ ...options, store: wrapStore(store) });
   const reservation = await limiter.reserve({ ...ann, cost: 5 });
+
   store.set("down");
   assert.equal((await limiter.settle(reservation, 2)).pending, true);
   await assert.rejects(limiter.reset(ann), (error) => error instanceof copy.TidegateError);
+
   store.set("up");
   await options.internal.timer.advanceMs(20_000);
   assert.equal((await limiter.peek(ann)).remaining, 8);
@@ -95,8 +100,9 @@ test("a subclass of TidegateError has only its own instances", () => {
   class Special extends TidegateError {}
   assert.ok(new Special("LIMITER_CLOSED", "") instanceof Special);
   assert.ok(!(new TidegateError("LIMITER_CLOSED", "") instanceof Special));
-  for (const value of [new Error(), null, "text"] as unknown[])
+  for (const value of [new Error(), null, "text"] as unknown[]) {
     assert.ok(!(value instanceof TidegateError));
+  }
 });
 
 test("a store of another version is rejected, and so is anything that is no handle", () => {
@@ -105,6 +111,7 @@ test("a store of another version is rejected, and so is anything that is no hand
     create({ "~store": { version: 99 } }),
     /store comes from a different version.*npm ls/,
   );
-  for (const store of [new InMemory(), null, "redis://127.0.0.1"])
+  for (const store of [new InMemory(), null, "redis://127.0.0.1"]) {
     assert.throws(create(store), /store must be a store made by a function such as redisStore/);
+  }
 });

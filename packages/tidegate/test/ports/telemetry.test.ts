@@ -18,6 +18,7 @@ class WarningLog implements Telemetry {
   }
 }
 
+/** Checks a key for two seconds while the store is down, and then lets the store come back. */
 async function runOutage(telemetry: Telemetry): Promise<void> {
   const clock = createManualClock();
   const store = createFaultyStore(clock);
@@ -26,11 +27,13 @@ async function runOutage(telemetry: Telemetry): Promise<void> {
     store: wrapStore(store),
     telemetry,
   });
+
   store.set("down");
   for (let count = 0; count < 20; count += 1) {
     await limiter.check({ policy: "api", key: "k" });
     await timer.advanceMs(100);
   }
+
   store.set("up");
   await timer.advanceMs(20_000);
 }
@@ -45,6 +48,7 @@ test("onDecision and onThreshold keep the process warnings, and onCircuitChange 
   const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   await runOutage({ onCircuitChange() {} });
   assert.equal(mock.calls.length, 0);
+
   await runOutage({ onDecision() {}, onThreshold() {} });
   assert.equal(mock.calls.length, 2);
 });
@@ -52,9 +56,13 @@ test("onDecision and onThreshold keep the process warnings, and onCircuitChange 
 test("onWarning receives overload and full memory", () => {
   const log = new WarningLog();
   withWarnings(guardTelemetry(log), createSystemClock()).shed!();
+
   const { limiter } = createTestLimiter(policies, { telemetry: log, maxBytes: 2_000 });
-  for (let count = 0; count < 400; count += 1)
-    limiter.checkNow({ policy: "api", key: `${count >> 1}` });
+  // Each key is checked twice, so that it is being limited and cannot be evicted.
+  for (let count = 0; count < 400; count += 1) {
+    limiter.checkNow({ policy: "api", key: `${Math.floor(count / 2)}` });
+  }
+
   assert.deepEqual(log.codes, ["TIDEGATE_OVERLOADED", "TIDEGATE_MEMORY_FULL"]);
 });
 

@@ -32,9 +32,12 @@ for (const [kind, fail] of Object.entries(FAILURES)) {
         onWarning: (warning) => warnings.push(warning),
       },
     });
-    for (const allowed of [true, true, false])
+
+    for (const allowed of [true, true, false]) {
       assert.equal((await limiter.check(ann)).allowed, allowed);
+    }
     await settled();
+
     const hooks = warnings.map(
       ({ message }) => /^The hook (\w+) failed.*no mail/.exec(message)?.[1],
     );
@@ -56,11 +59,13 @@ for (const [kind, fail] of Object.entries(FAILURES)) {
       const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
       const limiter = open();
       t.onTestFinished(() => limiter.close());
+
       const sources = new Set<unknown>();
       await eventually(async () => {
         sources.add(await limiter.check(ann).then(({ source }) => source, String));
         assert.match(mock.calls.map((call) => call[0]).join(), /onCircuitChange failed/);
       });
+
       assert.deepEqual([...sources], ["fail-open"]);
     });
   }
@@ -72,9 +77,12 @@ for (const [kind, fail] of Object.entries(FAILURES)) {
       withRateLimit(() => new Response(), { limiter, policy: "api", key: () => "ann", ...more })(
         new Request("http://app/"),
       );
-    for (const input of ["key", "cost", "plan", "limits"])
+
+    for (const input of ["key", "cost", "plan", "limits"]) {
       await assert.rejects(send({ [input]: fail }), /no mail/);
+    }
     assert.equal((await limiter.peek(ann)).remaining, 2);
+
     assert.equal((await send({ plan: () => "gone", onWarning: fail })).status, 200);
     await settled();
     assert.match(mock.calls.map((call) => call[0]).join(), /unknown plan/);

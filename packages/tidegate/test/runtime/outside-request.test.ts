@@ -9,11 +9,12 @@ test("shared work has no context, even if a request has loaded the library", asy
     const { outsideRequest } = createRequire(import.meta.url)(
       "../../src/runtime/outside-request.ts",
     );
-    const inside = await outsideRequest(() => Promise.resolve().then(() => storage.getStore()));
-    assert.equal(
-      outsideRequest(() => storage.run("own", () => storage.getStore())),
-      "own",
-    );
-    assert.deepEqual([inside, storage.getStore()], [undefined, "request"]);
+
+    const inherited = await outsideRequest(() => Promise.resolve().then(() => storage.getStore()));
+    const own = outsideRequest(() => storage.run("own", () => storage.getStore()));
+
+    assert.equal(inherited, undefined);
+    assert.equal(own, "own");
+    assert.equal(storage.getStore(), "request");
   });
 });

@@ -15,15 +15,16 @@ test("a clock without durations uses the wall clock, without steps back", () => 
   const wall = manualClock();
   const clock = withSteady(wall);
   const began = clock.steady();
-  for (const [stepUs, passedUs, steppedUs] of [
-    [0, 0, 0],
-    [1_000, 1_000, 0],
-    [-50_000, 1_000, 0],
-    [-3_599_950_000, 1_000, -3_600_000_000],
-    [250, 1_250, -3_600_000_000],
-    [0, 1_250, -3_600_000_000],
-    [60_000_000, 60_001_250, -3_600_000_000],
-  ] as const) {
+
+  for (const { stepUs, passedUs, steppedUs } of [
+    { stepUs: 0, passedUs: 0, steppedUs: 0 },
+    { stepUs: 1_000, passedUs: 1_000, steppedUs: 0 },
+    { stepUs: -50_000, passedUs: 1_000, steppedUs: 0 },
+    { stepUs: -3_599_950_000, passedUs: 1_000, steppedUs: -3_600_000_000 },
+    { stepUs: 250, passedUs: 1_250, steppedUs: -3_600_000_000 },
+    { stepUs: 0, passedUs: 1_250, steppedUs: -3_600_000_000 },
+    { stepUs: 60_000_000, passedUs: 60_001_250, steppedUs: -3_600_000_000 },
+  ]) {
     wall.setUs(wall.now() + stepUs);
     assert.equal(clock.steady() - began, passedUs, `after a step of ${stepUs} us`);
     assert.equal(clock.now(), wall.now());
@@ -34,11 +35,12 @@ test("a clock without durations uses the wall clock, without steps back", () => 
 test("a clock with durations shows changes of the wall clock, but not its jitter", () => {
   const wall = manualClock();
   const clock = withSteady({ now: wall.now, steady: () => 7 });
-  for (const [changeUs, steppedUs] of [
-    [50_000, 0],
-    [1_000_000, 1_050_000],
-    [-2_000_000, -950_000],
-  ] as const) {
+
+  for (const { changeUs, steppedUs } of [
+    { changeUs: 50_000, steppedUs: 0 },
+    { changeUs: 1_000_000, steppedUs: 1_050_000 },
+    { changeUs: -2_000_000, steppedUs: -950_000 },
+  ]) {
     wall.setUs(wall.now() + changeUs);
     assert.equal(clock.now(), wall.now());
     assert.equal(clock.steppedUs, steppedUs);
@@ -70,6 +72,9 @@ test("a clock in another unit is rejected", () => {
       });
     }
   }
+});
+
+test("a clock in microseconds is accepted from 1970 to 2100", () => {
   for (const startUs of [0, 1, Date.now() * 1_000, Date.UTC(2100, 0, 1) * 1_000]) {
     memoryStore({ clock: manualClock(startUs / 1_000) });
   }

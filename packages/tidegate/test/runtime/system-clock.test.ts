@@ -49,22 +49,30 @@ test("runs on the monotonic clock, and follows the wall clock", () => {
   assert.equal(wallMs(), 0);
   pass(0.25);
   assert.equal(wallMs(), 0.25, "in microseconds");
+
   stepWallClock(40);
   pass(10_000);
   assert.equal(wallMs(), 10_000.25, "a little drift is not followed");
   pass(1_000.5);
   assert.equal(wallMs(), 11_000.75);
+
   stepWallClock(3_600_000);
   pass(900);
   assert.equal(wallMs(), 11_900.75, "a step is not seen at once");
   pass(200);
-  assert.equal(wallMs(), 3_612_140.75, "but within a second");
+  assert.equal(
+    wallMs(),
+    12_100.75 + 40 + 3_600_000,
+    "but within a second, together with the drift",
+  );
+
   stepWallClock(-7_200_000);
   pass(1_001);
-  assert.equal(wallMs(), -3_586_858.25, "backwards too");
+  assert.equal(wallMs(), 13_101.75 + 40 - 3_600_000, "backwards too");
+
   sleep(86_400_000);
   pass(1_001);
-  assert.equal(wallMs(), 82_814_142.75);
+  assert.equal(wallMs(), 14_102.75 + 40 - 3_600_000 + 86_400_000);
   assert.ok(Number.isInteger(clock.now()));
 });
 
@@ -72,6 +80,7 @@ test("durations include the time that the machine sleeps, but no change of the w
   const { clock, pass, stepWallClock, sleep, passedMs } = createMachine();
   pass(0.25);
   assert.equal(passedMs(), 0.25, "in microseconds");
+
   for (const changeMs of [-3_600_000, 3_600_000, 11_000, -11_000]) {
     stepWallClock(changeMs);
     pass(1_500);
@@ -79,11 +88,13 @@ test("durations include the time that the machine sleeps, but no change of the w
   }
   assert.equal(passedMs(), 6_000.25);
   assert.equal(clock.steppedUs, 0, "the changes add up to 0");
+
   sleep(60_000);
   pass(1_500);
   const passed = passedMs();
   assert.ok(passed > 66_500 && passed <= 67_500.25, `${passed} ms, with a sleep of a minute`);
   assert.ok(Math.abs(clock.steppedUs) < 1_000_000);
+
   pass(1_500);
   assert.equal(passedMs(), passed + 1_500, "it counts once");
 });
@@ -94,10 +105,12 @@ for (const isCreatedFirst of [true, false]) {
     vi.useFakeTimers({ toFake: ["Date"], now: Date.now() });
     const clock = isCreatedFirst ? first : createSystemClock();
     const startUs = clock.steady();
+
     vi.advanceTimersByTime(3_600_000);
     assert.equal(clock.now(), 1_000 * Date.now());
     const fakeUs = clock.steady();
     assert.equal(fakeUs - startUs, 3_600_000_000);
+
     vi.useRealTimers();
     assert.ok(clock.steady() >= fakeUs, "the way back is a change of the wall clock");
     assert.ok(clock.steppedUs < -3_000_000_000);
@@ -121,6 +134,7 @@ for (const isCreatedFirst of [true, false]) {
     const early = isCreatedFirst ? createMachine() : undefined;
     vi.stubGlobal("Date", new Proxy(Date, {}));
     const { pass, stepWallClock, passedMs } = early ?? createMachine();
+
     stepWallClock(11_000);
     pass(1_500);
     assert.equal(passedMs(), 1_500);
@@ -135,6 +149,7 @@ test("the clock follows a subclass of Date, as MockDate installs it", () => {
   vi.stubGlobal("Date", MockDate);
   const clock = createSystemClock();
   const before = clock.steady();
+
   nowMs += 60_000;
   assert.equal(clock.steady() - before, 60_000_000);
 });

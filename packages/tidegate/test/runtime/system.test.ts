@@ -12,6 +12,7 @@ test("a background timer leaves the context of its request, and another timer ke
     systemTimer.after(0, () => (contexts.background = storage.getStore()), BACKGROUND);
     systemTimer.after(0, () => (contexts.other = storage.getStore()));
   });
+
   await eventually(() => assert.equal(Object.keys(contexts).length, 2));
   assert.deepEqual(contexts, { background: undefined, other: "request" });
 });

@@ -17,11 +17,14 @@ test("runs a callback once after its delay, unless it is cancelled", () => {
   };
   systemTimer.after(1_000, count);
   const cancel = systemTimer.after(1_000, count);
+
   vi.advanceTimersByTime(999);
   cancel();
   assert.equal(runs, 0);
+
   vi.advanceTimersByTime(1);
   assert.equal(runs, 1);
+
   cancel();
   vi.advanceTimersByTime(10_000);
   assert.equal(runs, 1);
@@ -34,11 +37,13 @@ test("supports delays longer than the maximum of setTimeout, 25 days", () => {
   systemTimer.after(25 * DAY_MS, () => runs.push("25"));
   systemTimer.after(90 * DAY_MS, () => runs.push("90"));
   const cancel = systemTimer.after(90 * DAY_MS, () => runs.push("cancelled"));
+
   vi.advanceTimersByTime(longestMs);
   vi.advanceTimersByTime(25 * DAY_MS - longestMs - 1);
   assert.deepEqual(runs, []);
   vi.advanceTimersByTime(1);
   assert.deepEqual(runs, ["25"]);
+
   cancel();
   vi.advanceTimersByTime(2 * longestMs - 25 * DAY_MS);
   vi.advanceTimersByTime(longestMs);
@@ -51,7 +56,10 @@ test("supports delays longer than the maximum of setTimeout, 25 days", () => {
 test("cancelled timers with long delays leave nothing behind", async () => {
   const before = heapUsed();
   // As for requests that each wait until a deadline of their own.
-  for (let index = 0; index < 30_000; index += 1) systemTimer.after(DAY_MS + index, () => {})();
+  for (let index = 0; index < 30_000; index += 1) {
+    const cancel = systemTimer.after(DAY_MS + index, () => {});
+    cancel();
+  }
   await settled();
   const bytes = heapUsed() - before;
   assert.ok(bytes < 1_500_000, `${bytes} bytes`);
@@ -63,6 +71,7 @@ test("ticks still end if the library was loaded under the fake timers of a test"
     `${import.meta.resolve("../../src/runtime/system.ts")}?again`
   );
   fake.mockRestore();
+
   const work = vi.fn();
   systemScheduler.afterTick(work);
   await settled();

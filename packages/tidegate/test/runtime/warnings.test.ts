@@ -11,6 +11,7 @@ function createTelemetry() {
   const clock = createManualClock();
   const codes: string[] = [];
   const telemetry = createWarningTelemetry(withSteady(clock), ({ code }) => void codes.push(code));
+  /** Reports the new state of a circuit. There is one for each node and timeout. */
   const change = (state: CircuitState, node = "", timeoutMs = 50) => {
     telemetry.onCircuitChange!({ node, timeoutMs, state, reason: "refused" });
   };
@@ -28,9 +29,11 @@ test("an outage causes one warning, and its end another, with any number of circ
   change("open", "", 100);
   change("open", "other");
   assert.deepEqual(codes, [DOWN]);
+
   change("closed");
   change("closed", "", 100);
   assert.deepEqual(codes, [DOWN]);
+
   change("closed", "other");
   assert.deepEqual(codes, [DOWN, BACK]);
 });
@@ -43,8 +46,10 @@ test("a store that fails again and again is reported every ten seconds", () => {
     clock.advanceMs(1_000);
   }
   assert.deepEqual(codes, [DOWN, BACK, DOWN, BACK]);
+
   change("open");
   assert.equal(codes.length, 4);
+
   clock.advanceMs(1_000);
   change("open");
   assert.deepEqual(codes.slice(4), [DOWN], "a later probe reports the outage");

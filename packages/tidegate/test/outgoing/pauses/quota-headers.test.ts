@@ -7,6 +7,7 @@ import { readQuotas, readWaitMs } from "../../../src/outgoing/pauses/quota-heade
 
 const NOW_MS = Date.UTC(2026, 9, 21, 7, 28);
 const PAGE = new URL("../../../../../docs/api-headers.md", import.meta.url);
+/** A reset 30 s after NOW_MS, in Unix seconds. */
 const UNIX_RESET = ["X-RateLimit-Remaining: 5", "X-RateLimit-Reset: 1792567710"];
 const DATE = "Date: Wed, 21 Oct 2026 07:28:00 GMT";
 
@@ -14,14 +15,18 @@ function headersOf(lines: readonly string[]): Headers {
   return new Headers(lines.map((line) => line.split(": ") as [string, string]));
 }
 
+/** Describes each quota in the headers as "REMAINING for MILLISECONDS". */
 function quotasOf(lines: readonly string[], nowMs = NOW_MS): string {
   const quotas = readQuotas(headersOf(lines), nowMs);
   return quotas.map(({ remaining, resetAfterMs }) => `${remaining} for ${resetAfterMs}`).join(", ");
 }
 
 test("the headers of each source in the documentation are read", () => {
-  for (const row of readFileSync(PAGE, "utf8").match(/^\| \[.*/gm)!)
-    assert.equal(quotasOf(row.match(/(?<=`)[\w-]+: [^`]+/g)!), "50 for 30000", row);
+  const tableRows = readFileSync(PAGE, "utf8").match(/^\| \[.*/gm)!;
+  for (const row of tableRows) {
+    const headerLines = row.match(/(?<=`)[\w-]+: [^`]+/g)!;
+    assert.equal(quotasOf(headerLines), "50 for 30000", row);
+  }
 });
 
 for (const [text, ms] of [
@@ -54,7 +59,7 @@ for (const [text, ms] of [
   });
 }
 
-for (const [name, lines, expected] of [
+const QUOTAS: [name: string, lines: string[], expected: string][] = [
   [
     "each item of a list is a quota",
     ['RateLimit: "a"; r=1; t=2, "b";t=9;r=3;pk=:QQ==:'],
@@ -122,7 +127,9 @@ for (const [name, lines, expected] of [
     "",
   ],
   ["an empty header is not 0", ["RateLimit-Remaining: ", "RateLimit-Reset: 5"], ""],
-] as const) {
+];
+
+for (const [name, lines, expected] of QUOTAS) {
   test(name, () => assert.equal(quotasOf(lines), expected));
 }
 

@@ -9,13 +9,13 @@ import { OverrideTable } from "../../../src/policy/overrides/override-table.ts";
 import { assertRejected } from "../../options/spellings.ts";
 
 /** Each entry is its own pattern, so that the result shows which one matched. */
-function patternsOf(patterns: readonly string[]): KeyPatterns<string> {
-  const made = new KeyPatterns<string>();
-  for (const pattern of patterns) made.set(pattern, pattern);
-  return made;
+function patternsOf(texts: readonly string[]): KeyPatterns<string> {
+  const patterns = new KeyPatterns<string>();
+  for (const text of texts) patterns.set(text, text);
+  return patterns;
 }
 
-const table: [patterns: string[], key: string, found: string | undefined][] = [
+const LOOKUPS: [patterns: string[], key: string, found: string | undefined][] = [
   [[], "a", undefined],
   [["a"], "a", "a"],
   [["a"], "A", undefined],
@@ -88,30 +88,29 @@ const table: [patterns: string[], key: string, found: string | undefined][] = [
   [["yaczf*"], "glbpp:1", undefined],
 ];
 
-for (const [patterns, key, found] of table) {
+for (const [patterns, key, found] of LOOKUPS) {
   test(`${key || "no key"} among ${patterns.join(" ") || "no patterns"}`, () => {
     assert.equal(patternsOf(patterns).find(key), found);
     assert.equal(patternsOf(patterns.toReversed()).find(key), found);
   });
 }
 
-const long = "x".repeat(1_025);
-const EXPECTED = "a key or pattern of 1 to 1024 characters";
-const OTHER = "unique among the keys and patterns";
+const LENGTH = "a key or pattern of 1 to 1024 characters";
+const UNIQUE = "unique among the keys and patterns";
 const RANGE = 'an IP range such as "10.0.0.0/8" or "2001:db8::/32"';
-const wrong: [before: string[], pattern: unknown, message: string][] = [
-  [[], "", `${EXPECTED}, got ""`],
-  [[], long, `${EXPECTED}, got "${"x".repeat(77)}..."`],
-  [[], undefined, `${EXPECTED}, got nothing`],
-  [[], 7, `${EXPECTED}, got 7`],
+const REJECTIONS: [before: string[], pattern: unknown, message: string][] = [
+  [[], "", `${LENGTH}, got ""`],
+  [[], "x".repeat(1_025), `${LENGTH}, got "${"x".repeat(77)}..."`],
+  [[], undefined, `${LENGTH}, got nothing`],
+  [[], 7, `${LENGTH}, got 7`],
   [[], "**", 'a key, or a pattern with one "*", got "**"'],
   [[], "a*b*c", 'a key, or a pattern with one "*", got "a*b*c"'],
-  [["a"], "a", `${OTHER}, got "a"`],
-  [["*"], "*", `${OTHER}, got "*"`],
-  [["ab*", "a*b"], "a*b", `${OTHER}, got "a*b"`],
-  [["yaczf*", "glbpp*"], "yaczf*", `${OTHER}, got "yaczf*"`],
-  [["10.1.2.3"], "::ffff:10.1.2.3", `${OTHER}, got "::ffff:10.1.2.3"`],
-  [["2001:db8::/32"], "2001:DB8:0::/32", `${OTHER}, got "2001:DB8:0::/32"`],
+  [["a"], "a", `${UNIQUE}, got "a"`],
+  [["*"], "*", `${UNIQUE}, got "*"`],
+  [["ab*", "a*b"], "a*b", `${UNIQUE}, got "a*b"`],
+  [["yaczf*", "glbpp*"], "yaczf*", `${UNIQUE}, got "yaczf*"`],
+  [["10.1.2.3"], "::ffff:10.1.2.3", `${UNIQUE}, got "::ffff:10.1.2.3"`],
+  [["2001:db8::/32"], "2001:DB8:0::/32", `${UNIQUE}, got "2001:DB8:0::/32"`],
   [[], "10.0.0.0/33", `${RANGE}, got "10.0.0.0/33"`],
   [[], "10.0/16", `${RANGE}, got "10.0/16"`],
   [[], "10.0.0.0/255.0.0.0", `${RANGE}, got "10.0.0.0/255.0.0.0"`],
@@ -137,12 +136,13 @@ const wrong: [before: string[], pattern: unknown, message: string][] = [
   ),
 ];
 
-for (const [before, pattern, message] of wrong) {
+for (const [before, pattern, message] of REJECTIONS) {
   test(`rejects: ${message}`, () => {
     const table = new OverrideTable("api", {}, assert.fail as never);
     const keys = [...before, pattern as string];
     const fill = () => table.fill(keys.map((key) => ({ key, blocked: true })));
     const field = `policies.api.overrides[${before.length}].key`;
+
     assertRejected(fill, field, `${field} must be ${message}`);
     assert.equal(table.size, before.length);
   });
@@ -151,10 +151,12 @@ for (const [before, pattern, message] of wrong) {
 test("if an entry is not accepted, the next less specific one applies", () => {
   const patterns = patternsOf(["*", "ab", "a*", "*b", "b*"]);
   const asked: string[] = [];
+
   const found = patterns.find("ab", (entry) => {
     asked.push(entry);
     return entry === "*";
   });
+
   assert.equal(found, "*");
   assert.deepEqual(asked, ["ab", "a*", "*b", "*"]);
   assert.equal(
@@ -173,17 +175,15 @@ test("the accept callback can look up another key", () => {
 });
 
 test("keys of 1,024 characters match patterns of every length", () => {
-  const ones = "a".repeat(1_024);
+  const a = (length: number) => "a".repeat(length);
   const patterns = patternsOf(
-    Array.from({ length: 1_023 }, (_, length) => [
-      `${ones.slice(0, length)}b*`,
-      `*b${ones.slice(0, length)}`.slice(0, 1_024),
-    ]).flat(),
+    Array.from({ length: 1_023 }, (_, length) => [`${a(length)}b*`, `*b${a(length)}`]).flat(),
   );
-  for (let times = 0; times < 100; times += 1) assert.equal(patterns.find(ones), undefined);
-  assert.equal(patterns.find(`${ones.slice(1)}b`), "*b");
-  assert.equal(patterns.find(`b${ones.slice(1)}`), "b*");
-  assert.equal(patterns.find(`${ones.slice(24)}b${ones.slice(1_001)}`), `${ones.slice(24)}b*`);
+
+  for (let times = 0; times < 100; times += 1) assert.equal(patterns.find(a(1_024)), undefined);
+  assert.equal(patterns.find(`${a(1_023)}b`), "*b");
+  assert.equal(patterns.find(`b${a(1_023)}`), "b*");
+  assert.equal(patterns.find(`${a(1_000)}b${a(23)}`), `${a(1_000)}b*`);
 });
 
 test("supports many entries", () => {
@@ -192,6 +192,7 @@ test("supports many entries", () => {
     patterns.set(`user:${index}`, index);
     patterns.set(`tenant:${index}:*`, index);
   }
+
   for (let index = 0; index < sized(50_000); index += 1) {
     assert.equal(patterns.find(`user:${index}`), index);
     assert.equal(patterns.find(`tenant:${index}:x`), index);
@@ -199,7 +200,7 @@ test("supports many entries", () => {
   }
 });
 
-/** Scans and sorts, by the definition. */
+/** The reference: scans all patterns. An exact key wins, then the longest pattern, then the longest beginning. */
 function findSlowly(patterns: readonly string[], key: string, accepted: ReadonlySet<string>) {
   const rankOf = (pattern: string) => {
     const star = pattern.indexOf("*");
@@ -209,8 +210,8 @@ function findSlowly(patterns: readonly string[], key: string, accepted: Readonly
     if (!accepted.has(pattern)) return false;
     if (!pattern.includes("*")) return pattern === key;
     const [before = "", after = ""] = pattern.split("*");
-    const roomy = key.length >= before.length + after.length;
-    return roomy && key.startsWith(before) && key.endsWith(after);
+    const isLongEnough = key.length >= before.length + after.length;
+    return isLongEnough && key.startsWith(before) && key.endsWith(after);
   });
   return fitting.toSorted((a, b) => (rankOf(a) < rankOf(b) ? 1 : -1))[0];
 }
@@ -230,6 +231,7 @@ test("finds the same entries as a linear scan", async () => {
     piece,
     fc.array(piece, { maxLength: 3 }).map((pieces) => pieces.join("")),
   );
+
   await fc.assert(
     fc.property(
       fc.uniqueArray(fc.tuple(pattern, fc.boolean()), {
@@ -252,8 +254,18 @@ test("finds the same entries as a linear scan", async () => {
   );
 });
 
+/** Turns up to ten bits into an IP range. They follow 11 zero bits, so they straddle the first two 16-bit groups. */
+function rangeOf(bits: string, isV6: boolean): string {
+  const value = Number.parseInt(bits.padEnd(10, "0"), 2);
+  const secondByte = value >> 5;
+  const thirdByte = (value & 31) << 3;
+  const address = isV6
+    ? `${secondByte.toString(16)}:${(thirdByte << 8).toString(16)}::`
+    : `0.${secondByte}.${thirdByte}.0`;
+  return `${address}/${11 + bits.length}`;
+}
+
 test("finds the smallest range while ranges are added and deleted", async () => {
-  // Ten bits on both sides of the border between two groups.
   const bits = (minLength: number) =>
     fc.string({ unit: fc.constantFrom("0", "1"), minLength, maxLength: 10 });
   const agrees = fc.property(
@@ -261,27 +273,20 @@ test("finds the smallest range while ranges are added and deleted", async () => 
     bits(10),
     fc.boolean(),
     (toggled, client, isV6) => {
-      const rangeOf = (prefix: string) => {
-        const value = Number.parseInt(prefix.padEnd(10, "0"), 2);
-        const [high, low] = [value >> 5, (value & 31) << 3];
-        const address = isV6
-          ? `${high.toString(16)}:${(low << 8).toString(16)}::`
-          : `0.${high}.${low}.0`;
-        return `${address}/${11 + prefix.length}`;
-      };
       const patterns = new KeyPatterns<string>();
-      const held = new Set<string>();
+      const present = new Set<string>();
       for (const prefix of toggled) {
-        if (held.delete(prefix)) patterns.set(rangeOf(prefix), undefined);
-        else {
-          held.add(prefix);
-          patterns.set(rangeOf(prefix), prefix);
+        if (present.has(prefix)) {
+          present.delete(prefix);
+          patterns.set(rangeOf(prefix, isV6), undefined);
+        } else {
+          present.add(prefix);
+          patterns.set(rangeOf(prefix, isV6), prefix);
         }
-        const longest = [...held]
-          .filter((one) => client.startsWith(one))
-          .sort()
-          .at(-1);
-        assert.equal(patterns.find(rangeOf(client)), longest);
+
+        const matching = [...present].filter((one) => client.startsWith(one));
+        const longest = matching.sort().at(-1);
+        assert.equal(patterns.find(rangeOf(client, isV6)), longest);
       }
     },
   );

@@ -19,10 +19,12 @@ test("units count across the start and the end of an override", async () => {
   const { limiter, clock } = createTestLimiter({ api });
   const check = (cost: number) => limiter.check({ policy: "api", key: "vip", cost });
   assert.equal((await check(60)).remaining, 40);
+
   clock.advanceMs(600_000);
   const ended = await check(1);
   assert.partialDeepStrictEqual(ended, { allowed: false, remaining: 0, limit: 10 });
   assert.equal(ended.retryAfterMs, 3_000_000, "no more than the window");
+
   limiter.setPolicy("api", { ...api, overrides: [{ key: "vip", limits: window(70) }] });
   assert.equal((await check(0)).remaining, 10, "60 of 70 are in use still");
 });
@@ -35,13 +37,17 @@ test("an override that changes at run time keeps the units in use, for all limit
     limiter.setPolicy("api", { limits, overrides: [{ key: "vip", limits: override }] });
   };
   await check(8);
+
   change(...window(50));
   assert.equal((await check(12)).remaining, 30, "raised");
+
   change(tokenBucket({ capacity: 40, refill: "1/h" }));
   assert.equal((await check(1)).remaining, 39, "another algorithm");
+
   change(...window(25), tokenBucket({ name: "new", capacity: 9, refill: "1/h" }));
   const two = await check(0);
-  assert.deepEqual([two.limitName, two.remaining], ["api", 5], "the second limit is new");
+  assert.partialDeepStrictEqual(two, { limitName: "api", remaining: 5 }, "the second limit is new");
+
   limiter.setPolicy("api", { limits });
   assert.equal((await check(1)).allowed, false, "20 are more than 10");
 });
@@ -51,10 +57,13 @@ test("a block and an unlimited period keep the earlier units in use", async () =
   const { limiter } = createTestLimiter({ api: { limits } });
   const request = { policy: "api", key: "a", cost: 4 };
   await limiter.check(request);
+
   limiter.setPolicy("api", { limits, overrides: [{ key: "a", unlimited: true }] });
   await limiter.check(request);
+
   limiter.setPolicy("api", { limits, overrides: [{ key: "a", blocked: true }] });
   assert.equal((await limiter.check(request)).allowed, false);
+
   limiter.setPolicy("api", { limits });
   assert.equal((await limiter.check(request)).remaining, 2);
 });
@@ -64,10 +73,12 @@ test("reset clears a key under any override", async () => {
   const { limiter } = createTestLimiter({ api: { limits } });
   const request = { policy: "api", key: "a", cost: 4 };
   const log = [slidingLog({ limit: 5, window: "1h" })];
+
   limiter.setPolicy("api", { limits, overrides: [{ key: "a", limits: log }] });
   await limiter.check(request);
   await limiter.reset(request);
   assert.equal((await limiter.check(request)).remaining, 1);
+
   limiter.setPolicy("api", { limits, overrides: [{ key: "a", blocked: true }] });
   await limiter.reset(request);
   limiter.setPolicy("api", { limits });
@@ -88,12 +99,15 @@ test("many overrides with their own limits are correct, without a table for each
   }));
   const { limiter } = createTestLimiter({ api: { limits: window(3), overrides } });
   const before = process.memoryUsage().arrayBuffers;
+
   for (const cost of [1, 0]) {
     for (let index = 0; index < keys; index += 1) {
       const decision = await limiter.check({ policy: "api", key: `user:${index}`, cost });
-      assert.deepEqual([decision.limit, decision.remaining], [index + 1, index], `user:${index}`);
+      assert.equal(decision.limit, index + 1, `limit of user:${index}`);
+      assert.equal(decision.remaining, index, `remaining of user:${index}`);
     }
   }
+
   const grown = process.memoryUsage().arrayBuffers - before;
   // A table has room for 1,024 keys at once: 1,000 of them would take 17 MB.
   assert.ok(grown < 5_000_000, `${grown} bytes for ${keys} keys of 2 or 4 numbers`);
@@ -112,6 +126,7 @@ test("a list over limits with different windows takes units from the right key, 
   const request = (key: string, cost = 1) => ({ policy: "api", key, cost });
   await limiter.check(request("a"));
   clock.advanceMs(7_200_000);
+
   assert.equal((await limiter.check([request("a", 5), request("vip")])).allowed, true);
   assert.equal((await limiter.peek(request("a"))).allowed, false);
   assert.equal((await limiter.peek(request("vip"))).remaining, 4);

@@ -13,6 +13,8 @@ import { test } from "vitest";
 import { createTestLimiter } from "../../support/test-limiter.ts";
 
 const window = (limit: number) => [fixedWindow({ limit, window: "1h" })];
+/** An instant, in seconds after the start of the test clock. */
+const atSecond = (second: number) => Date.UTC(2026, 0, 1, 0, 0, second);
 
 function createApi(overrides: readonly OverrideOptions[], settings = {}) {
   const own = createTestLimiter({ api: { limits: window(10), overrides, ...settings } });
@@ -49,32 +51,33 @@ test("each key with an override has its own count, in checks, peeks and batches"
       assert.equal((await check(key)).allowed, allowed);
     }
   }
-  const key = "vip:c";
-  const request = { policy: "api", key, cost: 2 };
+
+  const request = { policy: "api", key: "vip:c", cost: 2 };
+  const batch = await limiter.checkEach([request, request, { policy: "api", key: "c", cost: 2 }]);
   assert.deepEqual(
-    (await limiter.checkEach([request, request, { policy: "api", key: "c", cost: 2 }])).map(
-      ({ allowed, remaining }) => [allowed, remaining],
-    ),
+    batch.map(({ allowed, remaining }) => ({ allowed, remaining })),
     [
-      [true, 1],
-      [false, 1],
-      [true, 8],
+      { allowed: true, remaining: 1 },
+      { allowed: false, remaining: 1 },
+      { allowed: true, remaining: 8 },
     ],
   );
 });
 
 test("an expired override gives way to the next less specific one, then to the policy", async () => {
-  const until = (minute: number) => Date.UTC(2026, 0, 1, 0, minute);
   const { limitOf, clock } = createApi([
-    { key: "user:42", limits: window(100), until: until(1) },
+    { key: "user:42", limits: window(100), until: atSecond(60) },
     { key: "user:*", limits: window(50), until: "2026-01-01T01:02:00+01:00" },
   ]);
   assert.equal(await limitOf("user:42"), 100);
-  clock.setUs(until(1) * 1_000 - 1);
+
+  clock.setUs(atSecond(60) * 1_000 - 1);
   assert.equal(await limitOf("user:42"), 100, "until the last microsecond");
-  clock.setUs(until(1) * 1_000);
+
+  clock.setUs(atSecond(60) * 1_000);
   assert.equal(await limitOf("user:42"), 50);
-  clock.setUs(until(2) * 1_000);
+
+  clock.setUs(atSecond(120) * 1_000);
   assert.equal(await limitOf("user:42"), 10);
 });
 
@@ -84,15 +87,21 @@ test("an unlimited key is allowed and not counted", async () => {
   ]);
   for (let time = 0; time < 50; time += 1) {
     const decision = await check("admin", 1_000_000_000);
-    assert.equal(decision.allowed, true);
-    assert.equal(decision.limitName, "unlimited");
-    assert.equal(decision.nearLimit, false);
-    assert.deepEqual([decision.retryAfterMs, decision.resetAfterMs, decision.delayMs], [0, 0, 0]);
+    assert.partialDeepStrictEqual(decision, {
+      allowed: true,
+      limitName: "unlimited",
+      nearLimit: false,
+      retryAfterMs: 0,
+      resetAfterMs: 0,
+      delayMs: 0,
+    });
   }
+
   const request = { policy: "api", key: "admin" };
   const reservation = await limiter.reserve({ ...request, cost: 500 });
   assert.equal((await limiter.settle(reservation, 700)).settled, true);
   assert.equal((await limiter.refund({ ...request, cost: 9 })).allowed, true);
+
   clock.advanceMs(1_800_000);
   assert.equal((await check("admin")).remaining, 9, "as one that was never seen");
 });
@@ -102,6 +111,7 @@ test("a blocked key is denied until its block ends", async () => {
     { key: "abuser", blocked: true },
     { key: "late", blocked: true, until: "2026-01-01T00:00:01.5Z" },
   ]);
+
   const forGood = await check("abuser", 0);
   assert.partialDeepStrictEqual(forGood, {
     allowed: false,
@@ -110,32 +120,33 @@ test("a blocked key is denied until its block ends", async () => {
     remaining: 0,
   });
   assert.equal(forGood.retryAfterMs, null, "no wait helps");
+
   clock.setUs(clock.now() + 1);
   const late = await check("late");
   assert.partialDeepStrictEqual(late, { allowed: false, retryAfterMs: 1_500, resetAfterMs: 1_500 });
   const reservation = await limiter.reserve({ policy: "api", key: "late", cost: 3 });
   assert.equal(reservation.allowed, false);
   assert.equal((await limiter.settle(reservation, 3)).settled, false);
+
   clock.advanceMs(1_500);
   assert.equal((await check("late")).remaining, 9, "nothing was counted meanwhile");
 });
 
 test("a blocked key has no time to retry if the limits after the block cannot allow the cost", async () => {
-  const until = (second: number) => Date.UTC(2026, 0, 1, 0, 0, second);
   const { limiter, check, clock } = createApi([
-    { key: "late", blocked: true, until: until(1) },
-    { key: "twice", blocked: true, until: until(1) },
-    { key: "tw*", blocked: true, until: until(3) },
-    { key: "small", blocked: true, until: until(1) },
-    { key: "sm*", limits: window(2), until: until(4) },
-    { key: "free", blocked: true, until: until(1) },
+    { key: "late", blocked: true, until: atSecond(1) },
+    { key: "twice", blocked: true, until: atSecond(1) },
+    { key: "tw*", blocked: true, until: atSecond(3) },
+    { key: "small", blocked: true, until: atSecond(1) },
+    { key: "sm*", limits: window(2), until: atSecond(4) },
+    { key: "free", blocked: true, until: atSecond(1) },
     { key: "fr*", unlimited: true },
-    { key: "soft", blocked: true, until: until(1) },
+    { key: "soft", blocked: true, until: atSecond(1) },
     {
       key: "so*",
       limits: [fixedWindow({ name: "soft", limit: 1, window: "1h", soft: true }), ...window(20)],
     },
-    { key: "never", blocked: true, until: until(1) },
+    { key: "never", blocked: true, until: atSecond(1) },
     { key: "ne*", blocked: true },
   ]);
   const table: [key: string, cost: number, retryAfterMs: number | null][] = [
@@ -152,6 +163,7 @@ test("a blocked key has no time to retry if the limits after the block cannot al
     ["soft", 21, null],
     ["never", 0, null],
   ];
+
   for (const [key, cost, retryAfterMs] of table) {
     const name = `${key} ${cost}`;
     const resetAfterMs = key === "never" ? 1_000 : (await check(key, cost)).resetAfterMs;
@@ -163,17 +175,21 @@ test("a blocked key has no time to retry if the limits after the block cannot al
       ...(cost === 0 ? [] : [await limiter.reserve(request)]),
     ];
     for (const answer of answers) {
-      assert.deepEqual([answer.allowed, answer.retryAfterMs], [false, retryAfterMs], name);
+      assert.partialDeepStrictEqual(answer, { allowed: false, retryAfterMs }, name);
       assert.equal(answer.resetAfterMs, resetAfterMs, "the block ends whatever is asked");
     }
   }
+
   const every = (...parts: [key: string, cost: number][]) => {
     return limiter.check(parts.map(([key, cost]) => ({ policy: "api", key, cost })));
   };
-  assert.equal((await every(["late", 6], ["late", 5])).retryAfterMs, null, "they are one");
-  const bound = await every(["late", 1], ["twice", 1]);
-  assert.deepEqual([bound.key, bound.retryAfterMs], ["twice", 3_000], "the longest wait");
-  const [late, small] = [await check("late", 10), await check("small", 3)];
+  const sameKey = await every(["late", 6], ["late", 5]);
+  assert.equal(sameKey.retryAfterMs, null, "the costs of one key add up");
+  const twoKeys = await every(["late", 1], ["twice", 1]);
+  assert.partialDeepStrictEqual(twoKeys, { key: "twice", retryAfterMs: 3_000 }, "the longest wait");
+
+  const late = await check("late", 10);
+  const small = await check("small", 3);
   clock.advanceMs(late.retryAfterMs!);
   assert.equal((await check("late", 10)).allowed, true);
   clock.advanceMs(small.retryAfterMs! - late.retryAfterMs!);
@@ -181,14 +197,13 @@ test("a blocked key has no time to retry if the limits after the block cannot al
 });
 
 test("if the cost exceeds temporary limits, the time to retry is that of the next sufficient limits", async () => {
-  const until = (second: number) => Date.UTC(2026, 0, 1, 0, 0, second);
   const { limiter, check, clock } = createApi([
-    { key: "low", limits: window(3), until: until(1) },
-    { key: "twice", limits: window(1), until: until(1) },
-    { key: "tw*", limits: window(3), until: until(4) },
-    { key: "shut", limits: window(3), until: until(1) },
+    { key: "low", limits: window(3), until: atSecond(1) },
+    { key: "twice", limits: window(1), until: atSecond(1) },
+    { key: "tw*", limits: window(3), until: atSecond(4) },
+    { key: "shut", limits: window(3), until: atSecond(1) },
     { key: "sh*", blocked: true },
-    { key: "free", limits: window(3), until: until(2) },
+    { key: "free", limits: window(3), until: atSecond(2) },
     { key: "fr*", unlimited: true },
     { key: "good", limits: window(3) },
   ]);
@@ -201,6 +216,7 @@ test("if the cost exceeds temporary limits, the time to retry is that of the nex
     ["free", 1_000_000, 2_000],
     ["good", 4, null],
   ];
+
   for (const [key, cost, retryAfterMs] of table) {
     const request = { policy: "api", key, cost };
     const answers = [
@@ -212,10 +228,11 @@ test("if the cost exceeds temporary limits, the time to retry is that of the nex
       await limiter.check([request, { policy: "api", key: "other" }]),
     ];
     for (const [at, answer] of answers.entries()) {
-      const told = [answer.allowed, answer.retryAfterMs];
-      assert.deepEqual(told, [false, retryAfterMs], `${key} ${cost}, ${at}`);
+      const name = `${key} ${cost}, answer ${at}`;
+      assert.partialDeepStrictEqual(answer, { allowed: false, retryAfterMs }, name);
     }
   }
+
   const every = async (...parts: [key: string, cost: number][]) => {
     const requests = parts.map(([key, cost]) => ({ policy: "api", key, cost }));
     return (await limiter.check(requests)).retryAfterMs;
@@ -223,14 +240,19 @@ test("if the cost exceeds temporary limits, the time to retry is that of the nex
   assert.equal(await every(["low", 4], ["twice", 4]), 4_000, "until all of them could be");
   assert.equal(await every(["low", 4], ["good", 4]), null);
   assert.equal(await every(["low", 4], ["other", 11]), null);
+
   await check("low", 3);
-  assert.equal((await check("low", 1)).retryAfterMs, 3_600_000, "within them as ever");
+  assert.equal(
+    (await check("low", 1)).retryAfterMs,
+    3_600_000,
+    "a cost within the limits waits for their window",
+  );
   clock.advanceMs(1_000);
   assert.equal((await check("twice", 3)).allowed, true);
 });
 
 test("a permit of a blocked key has no time to retry if there are never enough permits", async () => {
-  const until = Date.UTC(2026, 0, 1, 0, 0, 1);
+  const until = atSecond(1);
   const one = [concurrency({ limit: 1, ttl: "10s" })];
   const overrides = [
     { key: "late", blocked: true, until },
@@ -241,8 +263,10 @@ test("a permit of a blocked key has no time to retry if there are never enough p
   const waitFor = async (key: string, cost: number) => {
     return (await limiter.reserve({ policy: "job", key, cost })).retryAfterMs;
   };
+
   for (const key of ["late", "few"]) {
-    assert.deepEqual([await waitFor(key, 2), await waitFor(key, 3)], [1_000, null], key);
+    assert.equal(await waitFor(key, 2), 1_000, key);
+    assert.equal(await waitFor(key, 3), null, key);
   }
 });
 
@@ -252,29 +276,41 @@ test("a blocked key of a shadow policy is allowed and reported as blocked", asyn
   assert.partialDeepStrictEqual(decision, { allowed: true, shadow: true, limitName: "blocked" });
 });
 
+const TWO_POLICIES = {
+  api: { limits: window(10), overrides: [{ key: "vip", limits: window(20) }] },
+  web: { limits: window(5) },
+};
+
 test("requests for an unknown policy go to the default policy, with its overrides", async () => {
-  const policies = {
-    api: { limits: window(10), overrides: [{ key: "vip", limits: window(20) }] },
-    web: { limits: window(5) },
-  };
-  const { limiter } = createTestLimiter(policies, { defaultPolicy: "api" });
+  const { limiter } = createTestLimiter(TWO_POLICIES, { defaultPolicy: "api" });
+
   assert.equal((await limiter.check({ key: "a" })).remaining, 9);
   assert.equal((await limiter.check({ policy: "nowhere", key: "a" })).remaining, 8);
   assert.equal((await limiter.check({ policy: "api", key: "a" })).remaining, 7, "the same count");
   assert.equal((await limiter.check({ policy: "web", key: "a" })).remaining, 4);
   assert.equal((await limiter.check({ key: "vip" })).remaining, 19);
   assert.equal((await limiter.peek({ key: "a" })).policy, "api", "the answer says which");
+
   assert.equal(limiter.describe("nowhere", "vip").limits[0]?.limit, 20);
   assert.throws(() => limiter.describe("nowhere"), { code: "UNKNOWN_POLICY" });
+
   await limiter.reset({ key: "a" });
   assert.equal((await limiter.peek({ key: "a" })).remaining, 10);
+});
+
+test("a policy that is no string is rejected in spite of a default policy", async () => {
+  const { limiter } = createTestLimiter(TWO_POLICIES, { defaultPolicy: "api" });
+
   for (const policy of [null, 5, {}] as never[]) {
     await assert.rejects(limiter.check({ policy, key: "a" }), {
       code: "INVALID_REQUEST",
       field: "policy",
     });
   }
-  assert.throws(() => createTestLimiter(policies, { defaultPolicy: "apu" }), {
+});
+
+test("the default policy must exist", () => {
+  assert.throws(() => createTestLimiter(TWO_POLICIES, { defaultPolicy: "apu" }), {
     code: "INVALID_OPTION",
     field: "defaultPolicy",
     message: /must be the name of a policy \("api", "web"\), got "apu"/,
@@ -292,12 +328,14 @@ test("overrides can have other algorithms and another number of limits", async (
       ],
     },
   ]);
+
   for (const key of ["log", "two", "log", "two", "plain"]) {
     assert.equal((await check(key)).allowed, true, key);
   }
   assert.equal((await check("log")).allowed, false);
   assert.equal((await check("two")).limitName, "m");
   assert.equal((await check("plain")).remaining, 8);
+
   clock.advanceMs(1_000);
   assert.equal((await check("log")).allowed, true);
 });
@@ -307,8 +345,11 @@ test("an override has permits of its own", async () => {
   const overrides = [{ key: "big", limits: [concurrency({ limit: 4, ttl: "5s" })] }];
   const { limiter } = createTestLimiter({ job: { limits: [held], overrides } });
   const acquire = (key: string) => limiter.reserve({ policy: "job", key, cost: 2 });
-  assert.deepEqual([(await acquire("a")).ttlMs, (await acquire("big")).ttlMs], [10_000, 5_000]);
-  assert.deepEqual([(await acquire("a")).allowed, (await acquire("big")).allowed], [false, true]);
+
+  assert.equal((await acquire("a")).ttlMs, 10_000);
+  assert.equal((await acquire("big")).ttlMs, 5_000);
+  assert.equal((await acquire("a")).allowed, false);
+  assert.equal((await acquire("big")).allowed, true);
 });
 
 test("describe() shows the limits of a key", () => {
@@ -318,14 +359,14 @@ test("describe() shows the limits of a key", () => {
     { key: "bad", blocked: true },
   ];
   const { limiter } = createTestLimiter({ api: { limits: window(10), overrides } });
-  const limitsOf = (key?: string) => {
-    return limiter.describe("api", key).limits.map(({ name, limit, windowMs }) => {
-      return [name, limit, windowMs];
-    });
-  };
-  assert.deepEqual(limitsOf(), [["api", 10, 3_600_000]]);
-  assert.deepEqual(limitsOf("somebody"), [["api", 10, 3_600_000]]);
-  assert.deepEqual(limitsOf("vip"), [["gold", 99, 60_000]]);
+  const limitsOf = (key?: string) =>
+    limiter
+      .describe("api", key)
+      .limits.map(({ name, limit, windowMs }) => ({ name, limit, windowMs }));
+
+  assert.deepEqual(limitsOf(), [{ name: "api", limit: 10, windowMs: 3_600_000 }]);
+  assert.deepEqual(limitsOf("somebody"), [{ name: "api", limit: 10, windowMs: 3_600_000 }]);
+  assert.deepEqual(limitsOf("vip"), [{ name: "gold", limit: 99, windowMs: 60_000 }]);
   assert.deepEqual(limitsOf("free"), []);
   assert.deepEqual(limitsOf("bad"), []);
 });

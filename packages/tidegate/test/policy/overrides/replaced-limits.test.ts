@@ -1,3 +1,6 @@
+// Which limit of a policy an override replaces. They are matched by id: a limit's name, or else its unit and window,
+// such as "/1m" or "tokens/1d".
+
 import assert from "node:assert/strict";
 import {
   burst,
@@ -12,6 +15,7 @@ import { test } from "vitest";
 
 const per = (window: string, limit: number, name?: string) => fixedWindow({ limit, window, name });
 
+/** Creates a limiter. `override` sets the limits of one key, and `sizes` lists the size of each limit that it has. */
 function create(api: PolicyOptions) {
   const warnings: string[] = [];
   const limiter = createLimiter({
@@ -35,8 +39,9 @@ test("two limits with one id are rejected in a policy, a plan, an override and a
     () => create({ limits, plans: { pro: twins } }),
     () => create({ limits }).override(...twins),
     () => create({ limits }).sizes({ limits: twins }),
-  ])
+  ]) {
     assert.throws(act, /"\/1m" twice; give these limits names/);
+  }
 });
 
 test("a burst needs no name, also in an override", () => {
@@ -55,13 +60,16 @@ test("a limit that matches none is rejected with the ids, and a name chooses one
       /"\/1m" or "day", got/,
     );
   }
+
   const expected = { "/1m": [9, 100], "api-1m": [9, 100], day: [5, 9], more: [5, 100, 9] };
   for (const [name, after] of Object.entries(expected)) {
     override(per("1h", 9, name));
     assert.deepEqual(sizes(), after, name);
   }
+
   override(per("1h", 9, "/1h"));
-  assert.deepEqual([sizes(), sizes({ limits: [per("1h", 1)] })], [[5, 100], [9]]);
+  assert.deepEqual(sizes(), [5, 100]);
+  assert.deepEqual(sizes({ limits: [per("1h", 1)] }), [9]);
 });
 
 test("a single limit is not replaced by permits, by another unit, or by one of two", () => {
@@ -70,24 +78,31 @@ test("a single limit is not replaced by permits, by another unit, or by one of t
     [concurrency({ limit: 1, ttl: "1m" })],
     [{ ...per("1m", 9), unit: "tokens" }],
     [per("1s", 1), per("1h", 9)],
-  ])
+  ]) {
     assert.throws(() => override(...limits), /must match the id of a limit, "\/1m"/);
+  }
 });
 
 test("an override never switches off the limit of another unit", () => {
   const tokens = (name?: string) => ({ ...per("1d", 100, name), unit: "tokens" });
-  for (const [name, given] of [
-    [undefined, "tokens/1d"],
-    [undefined, "api"],
-    ["day", "day"],
+  for (const { inPolicy, inOverride } of [
+    { inPolicy: undefined, inOverride: "tokens/1d" },
+    { inPolicy: undefined, inOverride: "api" },
+    { inPolicy: "day", inOverride: "day" },
   ]) {
-    const { override } = create({ limits: [tokens(name)] });
-    assert.throws(() => override(per("1d", 900, given)), /unit must be "tokens", as in the limit/);
+    const { override } = create({ limits: [tokens(inPolicy)] });
+    assert.throws(
+      () => override(per("1d", 900, inOverride)),
+      /unit must be "tokens", as in the limit/,
+    );
   }
+
+  // The same holds if the policy's limit changes its unit under an existing override.
   const { limiter, override, sizes, warnings } = create({ limits: [per("1d", 5, "day")] });
   override(per("1d", 9, "day"));
   limiter.setPolicy("api", { limits: [tokens("day")] });
-  assert.deepEqual([sizes(), warnings.length], [[100, 9], 1]);
+  assert.deepEqual(sizes(), [100, 9]);
+  assert.equal(warnings.length, 1);
 });
 
 test("an override of a plan's limit leaves the other plans alone, and warns once", () => {
@@ -95,17 +110,24 @@ test("an override of a plan's limit leaves the other plans alone, and warns once
     limits: [per("1m", 5)],
     plans: { pro: [per("1d", 100), per("1m", 50)] },
   });
+
   override(per("1d", 900));
-  assert.deepEqual([sizes({ plan: "pro" }), warnings.length], [[900, 50], 0]);
-  assert.deepEqual([sizes(), sizes(), warnings.length], [[5], [5], 1]);
+  assert.deepEqual(sizes({ plan: "pro" }), [900, 50]);
+  assert.equal(warnings.length, 0);
+
+  assert.deepEqual(sizes(), [5]);
+  assert.deepEqual(sizes(), [5]);
+  assert.equal(warnings.length, 1);
 });
 
 test("an override whose limit is gone is reported, and replaces nothing until that returns", () => {
   const { limiter, override, sizes, warnings } = create({ limits: [per("1m", 5), per("1d", 100)] });
   override(per("1m", 50));
+
   limiter.setPolicy("api", { limits: [per("1d", 100)] });
   assert.match(warnings.join(), /no longer has the limit "\/1m"/);
   assert.deepEqual(sizes(), [100]);
+
   limiter.setPolicy("api", { limits: [per("1d", 100), per("1m", 5)] });
   assert.deepEqual(sizes(), [100, 50]);
 });
@@ -113,26 +135,20 @@ test("an override whose limit is gone is reported, and replaces nothing until th
 test("an override follows its limit to another id, and back", () => {
   const day = per("1d", 100);
   const tokens = { ...day, unit: "tokens" };
-  for (const [before, after, expected] of [
-    [[per("1s", 10)], [per("1m", 600)], [50]],
-    [[per("1s", 10)], [per("1m", 600, "burst")], [50]],
-    [[per("1s", 10, "burst")], [per("1s", 10)], [50]],
-    [
-      [per("1s", 10), day],
-      [per("1s", 10, "burst"), day],
-      [50, 100],
-    ],
-    [
-      [per("1s", 10), tokens],
-      [per("1m", 600), tokens],
-      [50, 100],
-    ],
+  for (const { before, after, expected } of [
+    { before: [per("1s", 10)], after: [per("1m", 600)], expected: [50] },
+    { before: [per("1s", 10)], after: [per("1m", 600, "burst")], expected: [50] },
+    { before: [per("1s", 10, "burst")], after: [per("1s", 10)], expected: [50] },
+    { before: [per("1s", 10), day], after: [per("1s", 10, "burst"), day], expected: [50, 100] },
+    { before: [per("1s", 10), tokens], after: [per("1m", 600), tokens], expected: [50, 100] },
   ] as const) {
     const { limiter, override, sizes, warnings } = create({ limits: before });
     override(per("1s", 50, before[0].name));
+
     for (const limits of [after, before]) {
       limiter.setPolicy("api", { limits });
-      assert.deepEqual([sizes(), warnings], [expected, []]);
+      assert.deepEqual(sizes(), expected);
+      assert.deepEqual(warnings, []);
       assert.equal(limiter.describe("api", "k").limits[0]!.windowMs, 1_000);
     }
   }
@@ -146,11 +162,11 @@ test("an override does not follow to permits, to another unit, or to one of two"
   ]) {
     const { limiter, override, sizes, warnings } = create({ limits: [per("1s", 5)] });
     override(per("1s", 50));
+
     limiter.setPolicy("api", { limits });
-    assert.deepEqual(
-      sizes(),
-      limits.map(() => 1),
-    );
+
+    const policySizes = limits.map(() => 1);
+    assert.deepEqual(sizes(), policySizes);
     assert.match(warnings.join(), /no longer has the limit/);
   }
 });
@@ -162,10 +178,14 @@ test("an override follows in each plan, and leaves a plan's further limit alone"
   });
   const { limiter, override, sizes, warnings } = create(policy("1s", "1s"));
   override(per("1s", 50));
+
   for (const next of [policy("1m", "1s"), policy("1m", "1m")]) {
     limiter.setPolicy("api", next);
-    assert.deepEqual([sizes(), sizes({ plan: "pro" }), warnings], [[50], [50], []]);
+    assert.deepEqual(sizes(), [50]);
+    assert.deepEqual(sizes({ plan: "pro" }), [50]);
+    assert.deepEqual(warnings, []);
   }
+
   limiter.setPolicy("api", policy("1m", "1m", "1d"));
   limiter.setPolicy("api", policy("1d", "1m", "1d"));
   assert.deepEqual(sizes({ plan: "pro" }), [50, 2]);

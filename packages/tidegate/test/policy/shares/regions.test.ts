@@ -1,4 +1,6 @@
-import { strict as assert } from "node:assert";
+// A policy with `regions` splits its limits between them by weight.
+
+import assert from "node:assert/strict";
 import { wrapStore } from "tidegate/internal";
 import { test } from "vitest";
 import {
@@ -36,10 +38,10 @@ function limiterIn(region: string | undefined, options: Partial<LimiterOptions> 
 
 test("each region gets its part of the limits and of the limits in overrides", () => {
   const parts = (region: string, key?: string) => {
-    return limiterIn(region)
-      .describe("api", key)
-      .limits.map(({ limit }) => limit);
+    const { limits } = limiterIn(region).describe("api", key);
+    return limits.map(({ limit }) => limit);
   };
+
   assert.deepEqual(parts("eu"), [75, 7]);
   assert.deepEqual(parts("us"), [25, 2]);
   assert.deepEqual(parts("eu", "vip"), [75, 6]);
@@ -61,20 +63,20 @@ test("a part that is not exact is rounded down", () => {
   assert.ok(part.algorithm === "token-bucket");
   const perSecond = (1e6 * part.units) / part.periodUs;
   assert.ok(perSecond <= 0.997 * 4_000_037 && perSecond > 0.99 * 4_000_037, `${perSecond}/s`);
-  assert.ok(part.limit * part.units < 2 ** 52);
+  assert.ok(part.limit * part.units < 2 ** 52, "the bucket's arithmetic stays exact");
 });
 
 test("rejects invalid regions", () => {
   const rejected = (make: () => unknown, message: string) => {
     assert.throws(make, (error) => {
-      return (
-        error instanceof TidegateError &&
-        error.code === "INVALID_OPTION" &&
-        error.message === message
-      );
+      assert.ok(error instanceof TidegateError);
+      assert.equal(error.code, "INVALID_OPTION");
+      assert.equal(error.message, message);
+      return true;
     });
   };
   const limits = [fixedWindow({ limit: 10, window: "1m" })];
+
   rejected(
     () => limiterIn("asia"),
     'policies.api.regions must be an object with a weight for the limiter\'s region "asia", got {"eu":3,"us":1}',
@@ -106,9 +108,12 @@ test("a limit that the weights cannot split is reported, wherever it comes from"
       policies: { api: { regions: { eu: 6, us: 3, asia: 1 }, limits: daily(105), ...policy } },
       telemetry: { onWarning: ({ message }) => void messages.push(message) },
     });
-    for (const _ of [1, 2]) limiter.checkNow({ policy: "api", key: "k", ...request });
+    // The second check must not repeat the warning.
+    for (let time = 0; time < 2; time += 1)
+      limiter.checkNow({ policy: "api", key: "k", ...request });
     return messages.map((message) => / of \d+: [^.]*/.exec(message)?.[0]);
   };
+
   const tooMany = [" of 1: they allow 1 + 1 + 1 = 3"];
   assert.deepEqual(warningsOf({}), []);
   assert.deepEqual(warningsOf({ limits: daily(1) }), tooMany);

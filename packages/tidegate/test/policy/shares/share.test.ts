@@ -45,10 +45,12 @@ test("the refill rate of a bucket is divided exactly, even if its capacity canno
     return { limit: limit.limit, unitUs: limit.periodUs / limit.units };
   };
   const bucket = tokenBucket({ capacity: 100, refill: "10/s", name: "b", soft: true });
+
   assert.deepEqual(rateOf(shareOfLimit(bucket, 4)), { limit: 25, unitUs: 400_000 });
   assert.deepEqual(rateOf(shareOfLimit(bucket, 200)), { limit: 1, unitUs: 20_000_000 });
   const { algorithm, name, soft } = shareOfLimit(bucket, 4);
   assert.deepEqual({ algorithm, name, soft }, { algorithm: "token-bucket", name: "b", soft: true });
+
   const queue = shareOfLimit(leakyBucket({ rate: "3/s", queue: 9 }), 3);
   assert.deepEqual(rateOf(queue), { limit: 3, unitUs: 1_000_000 });
   assert.equal(queue.algorithm, "leaky-bucket");
@@ -89,6 +91,7 @@ test("a share of a policy keeps its name and settings; the share of one node is 
   ];
   const policy = createPolicy("api", { limits, nearLimit: "75%", shadow: true, timeout: "20ms" });
   assert.equal(shareOfPolicy(policy, 1), policy);
+
   const share = shareOfPolicy(policy, 4);
   // The third limit carries the debt of the window.
   assert.deepEqual(share.limitNames, ["minute", "burst", "minute"]);
@@ -97,10 +100,10 @@ test("a share of a policy keeps its name and settings; the share of one node is 
     [25, 2, 50],
   );
   assert.deepEqual(share.nearRemaining, [6, 0, 6]);
-  assert.deepEqual(
-    { name: share.name, shadow: share.shadow, timeoutMs: share.timeoutMs, width: share.width },
-    { name: "api", shadow: true, timeoutMs: 20, width: policy.width + 2 },
-  );
+  assert.equal(share.name, "api");
+  assert.equal(share.shadow, true);
+  assert.equal(share.timeoutMs, 20);
+  assert.equal(share.width, policy.width + 2);
   assert.notEqual(share.identity, policy.identity);
   assert.notEqual(share.identity, shareOfPolicy(policy, 3).identity);
 });
@@ -111,13 +114,18 @@ test("units taken under one share count under the next", async () => {
       const policy = createPolicy("api", { limits: [limit] });
       const store = new InMemory({ clock: createManualClock() });
       let permits = 0;
-      const allow = (nodes: number) => {
+      /** Tries to take the whole share of one of `nodes`, and returns the units that it got. */
+      const takeShare = (nodes: number) => {
         const share = shareOfPolicy(policy, nodes);
-        const parts = [{ policy: share, key: "k", cost: share.limits[0]!.limit }];
+        const part = { policy: share, key: "k", cost: share.limits[0]!.limit };
         permits += 1;
-        return store.run({ kind: "take", parts, permit: `p${permits}` }).done ? parts[0]!.cost : 0;
+        const { done } = store.run({ kind: "take", parts: [part], permit: `p${permits}` });
+        return done ? part.cost : 0;
       };
-      const [first, second] = [allow(before), allow(after)];
+
+      const first = takeShare(before);
+      const second = takeShare(after);
+
       assert.ok(first > 0);
       // All of one share is gone, so there is no whole one left.
       assert.equal(second, 0);

@@ -19,6 +19,7 @@ function setUp(wrap = (store: LocalStore) => store) {
   };
 }
 
+/** Events that move a key within the store, and must not make it lose its ledger. */
 const EVENTS: Record<string, (limiter: Limiter, time: { us: number }) => Promise<unknown>> = {
   "nothing else": async () => {},
   "a move to a table of another width": async (limiter) =>
@@ -40,11 +41,13 @@ for (const [name, event] of Object.entries(EVENTS)) {
     const first = await limiter.reserve(request, { ttl: "5m" });
     const second = await limiter.reserve(request, { ttl: "5m" });
     await limiter.check(request);
+
     await event(limiter, time);
     await limiter.settle(first, 0);
     // The units of the second have returned by now. Those in use belong to the check.
     time.us += 30_000_000;
     await limiter.settle(second, 0);
+
     assert.equal((await limiter.peek(request)).limits[0]!.remaining, 70);
   });
 }
@@ -52,6 +55,7 @@ for (const [name, event] of Object.entries(EVENTS)) {
 it("a reservation is settled only under its own key", async () => {
   const { limiter } = setUp();
   const { id } = await limiter.reserve({ policy: "api", key: "a", cost: 30 });
+
   assert.equal((await limiter.settle({ id, policy: "api", key: "b" }, 0)).settled, false);
   assert.equal((await limiter.settle({ id: `${id}x`, policy: "api", key: "a" }, 0)).settled, false);
   assert.equal((await limiter.settle({ id, policy: "api", key: "a" }, 10)).remaining, 90);
@@ -69,7 +73,9 @@ it("random ids with the same beginning keep their own records", async () => {
     return store;
   });
   const request = { policy: "api", key: "k", cost: 30 };
-  const [first, second] = [await limiter.reserve(request), await limiter.reserve(request)];
+  const first = await limiter.reserve(request);
+  const second = await limiter.reserve(request);
+
   assert.equal((await limiter.settle(second, 10)).remaining, 60);
   assert.equal((await limiter.settle(first, 20)).remaining, 70);
 });
@@ -81,8 +87,9 @@ it("a step back of the clock does not revive refunds that a later take has dropp
   const take = () => store.run({ kind: "take", parts: [part], receiptUs: 10_000_000 }).receipts[0]!;
   take();
   store.run({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY });
+
   time.us += 10_000_000;
   const [first] = take().marks;
   time.us -= 1;
-  assert.deepEqual(take().marks, [first! + 1_000_000]);
+  assert.deepEqual(take().marks, [first! + 1_000_000], "one unit of the bucket, a second, later");
 });

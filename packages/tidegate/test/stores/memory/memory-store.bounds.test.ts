@@ -19,24 +19,24 @@ import { createManualClock } from "../../support/manual-clock.ts";
 import { createTestLimiter } from "../../support/test-limiter.ts";
 
 /** Sizes of a key with a log, of one with a permit, and of a recorded answer with a short key and id, in bytes. */
-const LOG = 500;
-const PERMIT = 570;
-const RECORD = 264;
+const LOG_BYTES = 500;
+const PERMIT_BYTES = 570;
+const RECORD_BYTES = 264;
 
 function create(policies: Record<string, PolicyOptions>, maxBytes: number) {
   const clock = createManualClock();
   const store = new InMemory({ clock, maxBytes, random: createSeededRandom(1) });
-  const told = { evicted: 0, overflowed: 0 };
+  const counters = { evicted: 0, overflowed: 0 };
   const telemetry: InternalTelemetry = {
     count(name: string) {
-      if (name === "memory_evictions") told.evicted += 1;
-      if (name === "memory_overflow") told.overflowed += 1;
+      if (name === "memory_evictions") counters.evicted += 1;
+      if (name === "memory_overflow") counters.overflowed += 1;
     },
   };
   return {
     ...createTestLimiter(policies, { clock, store: wrapStore(store), telemetry }),
     store,
-    told,
+    counters,
   };
 }
 
@@ -44,17 +44,18 @@ const hour = (limit: number) => [fixedWindow({ limit, window: "1h" })];
 const log = (limit: number): Limit[] => [slidingLog({ limit, window: "1h" })];
 
 test("trap 8: logs of many new keys stay within maxBytes", async () => {
-  const { limiter, store, told } = create({ api: { limits: log(3) } }, 100 * LOG);
+  const { limiter, store, counters } = create({ api: { limits: log(3) } }, 100 * LOG_BYTES);
   for (let index = 0; index < 5_000; index += 1) {
     await limiter.check({ policy: "api", key: `k${index}` });
   }
+
   assert.ok(store.size >= 98 && store.size <= 102, `${store.size} logs`);
-  assert.equal(told.evicted, 5_000 - store.size);
-  assert.equal(told.overflowed, 0);
+  assert.equal(counters.evicted, 5_000 - store.size);
+  assert.equal(counters.overflowed, 0);
 });
 
 test("trap 8: logs that grow evict other keys, and stay within maxBytes", async () => {
-  const { limiter, clock, store } = create({ api: { limits: log(100_000) } }, 100 * LOG);
+  const { limiter, clock, store } = create({ api: { limits: log(100_000) } }, 100 * LOG_BYTES);
   const usedOf = async (key: string) => {
     return 100_000 - (await limiter.peek({ policy: "api", key, cost: 0 })).remaining;
   };
@@ -67,32 +68,38 @@ test("trap 8: logs that grow evict other keys, and stay within maxBytes", async 
     await limiter.check({ policy: "api", key: "busy" });
     assert.equal(await usedOf("busy"), count);
   }
+
   assert.ok(store.size < 40, `${store.size} keys beside a log of 32,000 bytes`);
   assert.ok(store.size > 10, `${store.size} keys`);
 });
 
 test("a peek at a missing key evicts no other key", async () => {
-  const { limiter, store, told } = create({ api: { limits: log(3) } }, 100 * LOG);
+  const { limiter, store, counters } = create({ api: { limits: log(3) } }, 100 * LOG_BYTES);
   for (let index = 0; index < 200; index += 1) {
     await limiter.check({ policy: "api", key: `k${index}` });
   }
+
   const { size } = store;
-  const { evicted } = told;
+  const { evicted } = counters;
   for (let index = 0; index < 100; index += 1) {
     const { remaining } = await limiter.peek({ policy: "api", key: `missing${index}` });
     assert.equal(remaining, 3);
   }
-  assert.deepEqual([store.size, told.evicted], [size, evicted]);
+
+  assert.equal(store.size, size);
+  assert.equal(counters.evicted, evicted);
 });
 
 test("trap 9: a log that denies requests is not dropped", async () => {
   for (const limits of [log(3), [...log(3), { ...hour(100)[0]!, name: "hour" }]]) {
-    const { limiter, store } = create({ api: { limits } }, 50 * LOG);
+    const { limiter, store } = create({ api: { limits } }, 50 * LOG_BYTES);
     const check = (key: string, cost = 1) => limiter.check({ policy: "api", key, cost });
     await check("full", 3);
     await check("denied", 2);
     assert.equal((await check("denied", 2)).allowed, false);
+
     for (let index = 0; index < sized(20_000); index += 1) await check(`k${index}`);
+
     assert.equal((await limiter.peek({ policy: "api", key: "full" })).allowed, false);
     assert.equal((await limiter.peek({ policy: "api", key: "denied", cost: 2 })).allowed, false);
     assert.ok(store.size <= 52, `${store.size} logs`);
@@ -100,32 +107,35 @@ test("trap 9: a log that denies requests is not dropped", async () => {
 });
 
 test("trap 9: keys with held permits are kept, and keys without are dropped", async () => {
-  const { limiter, clock, store, told } = create(
+  const { limiter, clock, store, counters } = create(
     { job: { limits: [concurrency({ limit: 2, ttl: "10m" })] } },
-    50 * PERMIT,
+    50 * PERMIT_BYTES,
   );
   const acquire = (key: string) => limiter.reserve({ policy: "job", key });
   const held = await Promise.all(Array.from({ length: 40 }, (_, index) => acquire(`held${index}`)));
+
   for (let index = 0; index < 5_000; index += 1) {
     await limiter.settle(await acquire(`short${index}`));
   }
   assert.ok(store.size <= 52, `${store.size} keys`);
   for (const permit of held) assert.equal(await limiter.extend(permit), true, permit.key);
+
   const more = await Promise.all(Array.from({ length: 20 }, (_, index) => acquire(`more${index}`)));
   assert.ok(
     more.every(({ allowed }) => allowed),
     "ten have room, and the others share counts",
   );
-  assert.ok(told.overflowed > 0);
+  assert.ok(counters.overflowed > 0);
+
   for (const permit of held) assert.equal((await limiter.settle(permit)).settled, true);
-  for (const permit of more) (await limiter.settle(permit)).settled;
+  for (const permit of more) await limiter.settle(permit);
   clock.advanceMs(600_000);
   assert.equal((await acquire("late")).allowed, true, "room again");
 });
 
 test("trap 8: keys that share a count and are denied take no room from others", async () => {
   const policies = { user: { limits: hour(10) }, organisation: { limits: hour(5) } };
-  const { limiter, store, told } = create(policies, 9_400);
+  const { limiter, store, counters } = create(policies, 9_400);
   const every = (user: string, organisation: string) => {
     return limiter.check([
       { policy: "user", key: user },
@@ -136,11 +146,13 @@ test("trap 8: keys that share a count and are denied take no room from others", 
     await limiter.check({ policy: "user", key: `known${index}`, cost: 2 });
   }
   await limiter.check({ policy: "organisation", key: "full", cost: 5 });
+
   for (let index = 0; index < 5_000; index += 1) {
     assert.equal((await every(`crowd${index}`, "full")).allowed, false);
   }
-  assert.ok(told.evicted <= 2, `${told.evicted} were forgotten`);
+  assert.ok(counters.evicted <= 2, `${counters.evicted} were forgotten`);
   assert.ok(store.size <= 101);
+
   for (let index = 0; index < 5_000; index += 1) {
     await every(`user${index}`, `organisation${index}`);
   }
@@ -154,6 +166,7 @@ test("the keys of one list do not evict each other", async () => {
     const requests = ["user", "log"].flatMap((policy) => {
       return ["a", "b", "c"].map((key) => ({ policy, key, cost: 2 }));
     });
+
     assert.equal((await limiter.check(requests)).allowed, true);
     assert.equal(store.size, 6, "the others share counts");
     for (const { policy, key } of requests.slice(0, own)) {
@@ -177,6 +190,7 @@ test("expired keys of both policies of a list are swept", async () => {
   };
   for (let index = 0; index < 2_000; index += 1) await every(`old${index}`);
   assert.equal(store.size, 4_000);
+
   clock.advanceMs(1_000);
   for (let index = 0; index < 2_500; index += 1) await every(`new${index}`);
   assert.equal(store.size, 5_000, "the old ones of both are gone");
@@ -187,42 +201,51 @@ test("keys are swept after their limits get another window", async () => {
   for (let index = 0; index < 1_000; index += 1) {
     await limiter.check({ policy: "api", key: `old${index}` });
   }
+
   limiter.setPolicy("api", { limits: [...log(5), { ...hour(50)[0]!, name: "hour" }] });
   clock.advanceMs(3_600_000);
   for (let index = 0; index < 2_000; index += 1) {
     await limiter.check({ policy: "api", key: `new${index}` });
   }
+
   assert.equal(store.size, 2_000);
 });
 
 test("if there is no room, the oldest id is charged again, and the oldest reservation stays charged", async () => {
-  const { limiter } = create({ api: { limits: hour(1_000) } }, 2 * 10.5 * RECORD);
+  // Records get half of maxBytes, so ten of them fit.
+  const { limiter } = create({ api: { limits: hour(1_000) } }, 2 * 10.5 * RECORD_BYTES);
   const a = { policy: "api", key: "a" };
   const left = async () => (await limiter.peek({ ...a, cost: 0 })).remaining;
   const reservation = await limiter.reserve({ ...a, cost: 50 }, { id: "reservation" });
   for (let index = 0; index < 9; index += 1) await limiter.check(a, { id: `${index}` });
   await limiter.check(a, { id: "0" });
   assert.equal(await left(), 941, "all ten are remembered");
+
   await limiter.check(a, { id: "9" });
   await limiter.check(a, { id: "0" });
   assert.equal(await left(), 940, "the reservation is the one that went");
   const settlement = await limiter.settle(reservation, 0);
-  assert.deepEqual([settlement.settled, settlement.remaining], [false, 940]);
+  assert.equal(settlement.settled, false);
+  assert.equal(settlement.remaining, 940);
+
   for (let index = 10; index < 20; index += 1) await limiter.check(a, { id: `${index}` });
   await limiter.check(a, { id: "0" });
   assert.equal(await left(), 929, "and so has the first id by now");
 });
 
 test("an id for several keys takes more room than one for a single key", async () => {
-  const { limiter } = create({ api: { limits: hour(1_000) } }, 2 * 70 * RECORD);
+  const { limiter } = create({ api: { limits: hour(1_000) } }, 2 * 70 * RECORD_BYTES);
   const requests = Array.from({ length: 64 }, (_, index) => ({ policy: "api", key: `k${index}` }));
   const a = { policy: "api", key: "a" };
   for (let index = 0; index < 50; index += 1) await limiter.check(a, { id: `${index}` });
+
   await limiter.check(requests, { id: "every" });
   await limiter.check(requests, { id: "every" });
   assert.equal((await limiter.peek({ ...requests[63]!, cost: 0 })).remaining, 999);
+
   await limiter.check(a, { id: "49" });
   assert.equal((await limiter.peek({ ...a, cost: 0 })).remaining, 950, "it is remembered");
+
   await limiter.check(a, { id: "13" });
   assert.equal((await limiter.peek({ ...a, cost: 0 })).remaining, 949, "it had to go");
 });
@@ -249,6 +272,7 @@ test("trap 8: request ids of long keys stay within the room of maxBytes", async 
   }
   const grown = heapUsed() - before;
   assert.ok(grown < 5_000_000, `${grown} bytes, where all ids are 25 MB`);
+  // This call keeps the limiter from being collected before the heap is measured.
   await limiter.peek({ policy: "api", key: "a" });
 });
 
@@ -264,16 +288,19 @@ for (const limits of [
     const check = (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!;
     const before = heapUsed();
     for (let index = 0; index < 200_000; index += 1) check(`old${index}`);
+
     clock.advanceMs(1_000);
     check("used");
     check("full", 2);
     assert.equal(check("full").allowed, false);
+
     // Each request of a new key sweeps some slots, even if it takes nothing.
     for (let index = 0; index < 200_000 && store.size > 2; index += 1) check("missing", 3);
     const grown = heapUsed() - before;
     assert.ok(grown < 3_000_000, `${grown} bytes for two keys`);
     assert.equal(check("full").allowed, false);
     assert.equal(check("used").remaining, 0);
+
     for (let index = 0; index < 2_000; index += 1) check(`new${index}`);
     assert.equal(store.size, 2_002);
   });
@@ -283,13 +310,16 @@ for (const areKeysKnown of [false, true]) {
   test(`own limits of ${areKeysKnown ? "known" : "new"} keys count towards maxBytes`, async () => {
     const { limiter, store } = create({ api: { limits: hour(10) } }, 100_000);
     const fill = async (limitsOf: (index: number) => PolicyOptions["limits"]) => {
-      for (let index = 0; index < 1_000; index += 1)
+      for (let index = 0; index < 1_000; index += 1) {
         await limiter.check({ policy: "api", key: `k${index}`, limits: limitsOf(index) });
+      }
     };
     const plan = hour(20);
+
     if (areKeysKnown) await fill(() => plan);
     await fill((index) => hour(100 + index));
     assert.ok(store.size < 300, `${store.size} keys`);
+
     for (let round = 0; round < 3; round += 1) await fill(() => plan);
     assert.equal(store.size, 1_000, "a shared list counts once, and an unused one not at all");
   });

@@ -15,12 +15,12 @@ import {
   tokenBucket,
 } from "tidegate";
 import { test } from "vitest";
-import { splitId } from "../../support/split-id.ts";
 
 const START_US = Date.UTC(2026, 0, 1) * 1_000;
 const SECOND_US = 1_000_000;
+const HOUR_US = 3_600 * SECOND_US;
 
-/** Creates a limiter on a clock that can be set. */
+/** Creates a limiter whose test sets how much time has passed, and by how much the wall clock was changed. */
 function create(policies: LimiterOptions["policies"]) {
   const time = { passedUs: 0, changedUs: 0 };
   const clock = {
@@ -50,7 +50,11 @@ test("trap 15: a wall clock that jumps by 11 s does not change what a bucket all
       if ((await limiter.check({ policy, key: "busy" })).allowed) allowed += 1;
       if (step % 10 !== 0) continue;
       const calm = await limiter.check({ policy, key: "calm" });
-      assert.deepEqual([calm.allowed, calm.remaining], [true, 9], `${policy} after ${step / 10} s`);
+      assert.partialDeepStrictEqual(
+        calm,
+        { allowed: true, remaining: 9 },
+        `${policy} after ${step / 10} s`,
+      );
     }
     assert.equal(allowed, 30, `${policy}: 10 at once, and 20 in 20 s`);
   }
@@ -62,6 +66,7 @@ test("trap 15: a wall clock set back does not empty a bucket", async () => {
   });
   const api = { policy: "api", key: "a" };
   await limiter.check(api);
+
   time.changedUs = -11 * SECOND_US;
   assert.equal((await limiter.check(api)).remaining, 98);
 });
@@ -70,10 +75,12 @@ test("a permit lasts for its ttl after the wall clock was changed", async () => 
   const { limiter, time } = create({ job: { limits: [concurrency({ limit: 1, ttl: "30s" })] } });
   const job = { policy: "job", key: "a" };
   await limiter.reserve(job);
-  for (const changedUs of [3_600 * SECOND_US, -3_600 * SECOND_US]) {
+
+  for (const changedUs of [HOUR_US, -HOUR_US]) {
     time.changedUs = changedUs;
     assert.equal((await limiter.peek(job)).retryAfterMs, 30_000);
   }
+
   time.passedUs = 30 * SECOND_US;
   assert.equal((await limiter.reserve(job)).allowed, true);
 });
@@ -85,14 +92,15 @@ test("a block lasts for its time after the wall clock was changed", async () => 
   for (const allowed of [true, false]) {
     assert.equal((await limiter.check(login)).allowed, allowed);
   }
-  for (const changedUs of [3_600 * SECOND_US, -3_600 * SECOND_US]) {
+
+  for (const changedUs of [HOUR_US, -HOUR_US]) {
     time.changedUs = changedUs;
     assert.equal((await limiter.peek(login)).retryAfterMs, 900_000);
   }
 });
 
 test("a reservation gives back what has not come back by itself, after the wall clock was changed", async () => {
-  for (const changedUs of [3_600 * SECOND_US, -3_600 * SECOND_US]) {
+  for (const changedUs of [HOUR_US, -HOUR_US]) {
     const { limiter, time } = create({
       api: { limits: [tokenBucket({ capacity: 100, refill: "1/s" })] },
     });
@@ -100,6 +108,7 @@ test("a reservation gives back what has not come back by itself, after the wall 
     const reservation = await limiter.reserve({ ...api, cost: 50 }, { ttl: "1d" });
     time.passedUs = 30 * SECOND_US;
     await limiter.check({ ...api, cost: 40 });
+
     time.changedUs = changedUs;
     // Of the 50 units, 20 are still in use.
     assert.equal((await limiter.settle(reservation, 0)).remaining, 60);
@@ -107,25 +116,23 @@ test("a reservation gives back what has not come back by itself, after the wall 
 });
 
 test("an id and a reservation last for their time after the wall clock was changed", async () => {
-  for (const changedUs of [3_600 * SECOND_US, -3_600 * SECOND_US]) {
+  for (const changedUs of [HOUR_US, -HOUR_US]) {
     const { limiter, time } = create({
       api: { limits: [tokenBucket({ capacity: 100, refill: "1/h" })] },
     });
     const api = { policy: "api", key: "a" };
-    const request = { ...api, cost: 10, id: "request" };
-    await limiter.check(...splitId(request));
+    const checkWithId = () => limiter.check({ ...api, cost: 10 }, { id: "request" });
+    await checkWithId();
     const reservation = await limiter.reserve({ ...api, cost: 50 }, { ttl: "1m" });
+
     time.changedUs = changedUs;
     time.passedUs = 59 * SECOND_US;
-    assert.equal((await limiter.check(...splitId(request))).remaining, 90, "the recorded answer");
+    assert.equal((await checkWithId()).remaining, 90, "the recorded answer");
     const { settled, remaining } = await limiter.settle(reservation, 20);
-    assert.deepEqual([settled, remaining], [true, 70]);
+    assert.deepEqual({ settled, remaining }, { settled: true, remaining: 70 });
+
     time.passedUs = 60 * SECOND_US;
-    assert.equal(
-      (await limiter.check(...splitId(request))).remaining,
-      60,
-      "the record has expired",
-    );
+    assert.equal((await checkWithId()).remaining, 60, "the record has expired");
   }
 });
 
@@ -144,12 +151,14 @@ test("a reservation finds its entry of a log after the wall clock was changed", 
   const { limiter, time } = create({ log: { limits: [slidingLog({ limit: 10, window: "1m" })] } });
   const log = { policy: "log", key: "a" };
   const first = await limiter.reserve({ ...log, cost: 5 });
-  Object.assign(time, { passedUs: SECOND_US, changedUs: -3_600 * SECOND_US });
+  time.passedUs = SECOND_US;
+  time.changedUs = -HOUR_US;
   const second = await limiter.reserve({ ...log, cost: 3 });
-  time.changedUs = 3_600 * SECOND_US;
+
+  time.changedUs = HOUR_US;
   assert.equal((await limiter.settle(first, 1)).remaining, 6);
   const { remaining, resetAfterMs } = await limiter.settle(second, 0);
-  assert.deepEqual([remaining, resetAfterMs], [9, 59_000]);
+  assert.deepEqual({ remaining, resetAfterMs }, { remaining: 9, resetAfterMs: 59_000 });
 });
 
 test("trap 15: a clock without steady() that steps back changes no bucket and no log", async () => {
@@ -159,9 +168,9 @@ test("trap 15: a clock without steady() that steps back changes no bucket and no
     const limiter = createLimiter({ policies: { api: { limits: [limit] } }, clock });
     const api = { policy: "api", key: "a" };
     await limiter.check(api);
+
     clock.advanceMs(-11_000);
-    const { remaining, resetAfterMs } = await limiter.peek(api);
-    assert.deepEqual([remaining, resetAfterMs], [99, 100]);
+    assert.partialDeepStrictEqual(await limiter.peek(api), { remaining: 99, resetAfterMs: 100 });
   }
 });
 
@@ -171,33 +180,39 @@ test("windows keep to the wall clock, and logs do not", async () => {
     log: { limits: [slidingLog({ limit: 1, window: "1h" })] },
   });
   for (const policy of ["window", "log"]) await limiter.check({ policy, key: "a" });
-  time.changedUs = 3_600 * SECOND_US;
-  for (const policy of ["window", "log"]) {
-    assert.equal((await limiter.check({ policy, key: "a" })).allowed, policy === "window", policy);
-  }
+
+  time.changedUs = HOUR_US;
+  assert.equal((await limiter.check({ policy: "window", key: "a" })).allowed, true);
+  assert.equal((await limiter.check({ policy: "log", key: "a" })).allowed, false);
 });
 
 /** Windows that one request uses up. Each jump ends two windows later. */
 const WINDOWS = [
-  ["fixed", fixedWindow({ limit: 1, window: "10s" }), 10],
-  ["sliding", slidingWindow({ limit: 21, window: "10s" }), 10],
-  ["from the first request", fixedWindow({ limit: 1, window: "10s", start: "first-request" }), 10],
-  ["calendar", calendarWindow({ limit: 1, per: "day" }), 86_400],
-] as const;
+  { name: "fixed", limit: fixedWindow({ limit: 1, window: "10s" }), seconds: 10 },
+  { name: "sliding", limit: slidingWindow({ limit: 21, window: "10s" }), seconds: 10 },
+  {
+    name: "from the first request",
+    limit: fixedWindow({ limit: 1, window: "10s", start: "first-request" }),
+    seconds: 10,
+  },
+  { name: "calendar", limit: calendarWindow({ limit: 1, per: "day" }), seconds: 86_400 },
+];
 
-for (const [name, limit, seconds] of WINDOWS) {
+for (const { name, limit, seconds } of WINDOWS) {
   const windowUs = seconds * SECOND_US;
   const api = { policy: "api", key: "a", cost: limit.limit };
 
   test(`trap 15: a wall clock that jumps ahead and back four times opens one window: ${name}`, async () => {
     const { limiter, time } = create({ api: { limits: [limit] } });
     time.passedUs = (95 * windowUs) / 100;
+
     const answers: boolean[] = [];
     for (let jump = 0; jump < 8; jump += 1) {
       time.changedUs = ((jump % 2) * 11 * windowUs) / 10;
       answers.push((await limiter.check(api)).allowed);
     }
     assert.deepEqual(answers, [true, true, false, false, false, false, false, false]);
+
     const { retryAfterMs } = await limiter.check(api);
     assert.ok(retryAfterMs! <= (name === "sliding" ? 2_000 : 1_000) * seconds, "no lock-out");
     time.passedUs += 1_000 * retryAfterMs!;
@@ -210,9 +225,11 @@ for (const [name, limit, seconds] of WINDOWS) {
     await limiter.check({ ...api, key: "ended" });
     time.passedUs = 2 * windowUs;
     await limiter.check(api);
+
     time.changedUs = 0;
     assert.equal((await limiter.check(api)).allowed, false);
     assert.equal((await limiter.check({ ...api, key: "ended" })).allowed, true);
+
     time.changedUs = 2 * windowUs;
     assert.equal((await limiter.check(api)).allowed, true, "a new time");
   });

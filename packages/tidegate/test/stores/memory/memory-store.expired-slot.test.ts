@@ -15,6 +15,7 @@ it("an expired key is counted correctly, whichever check sweeps its slot", async
     const request = { policy: "api", key: "k" };
     await limiter.check(request);
     for (let peeked = 0; peeked < peeks; peeked += 1) await limiter.peek(request);
+
     nowUs += 2_000_000;
     assert.equal((await limiter.check(request)).allowed, true);
     assert.equal((await limiter.check(request)).allowed, false, `after ${peeks} peeks`);

@@ -31,35 +31,50 @@ test("a flood of keys evicts no block and no exhausted inactive limit; the sweep
   block("blocked");
   store.check({ policy: windowOf(1), key: "inactive", cost: 1 });
   store.check({ policy: fast, key: "inactive", cost: 1 });
+
   clock.advanceMs(1_000);
   // The new keys reset later, so only their protection keeps the two.
   const slow = createPolicy("api", { limits: [tokenBucket({ capacity: 9, refill: "1/30d" })] });
-  for (let index = 0; index < 5_000; index += 1)
+  for (let index = 0; index < 5_000; index += 1) {
     store.check({ policy: slow, key: `k${index}`, cost: 1 });
+  }
   assert.equal(store.peek({ policy: fast, key: "blocked", cost: 1 }).limitName, "blocked");
   assert.equal(store.peek({ policy: windowOf(1), key: "inactive", cost: 1 }).allowed, false);
+
   clock.advanceMs(31 * 86_400_000);
-  for (let index = 0; index < 5_000; index += 1)
+  for (let index = 0; index < 5_000; index += 1) {
     store.check({ policy: fast, key: "busy", cost: 1 });
+  }
   assert.equal(store.size, 1);
 });
 
 test("inactive counts take room from other keys, up to a bound", () => {
   const { store } = createStore(1_000);
-  for (let index = 0; index < 2_000; index += 1)
+  for (let index = 0; index < 2_000; index += 1) {
     store.check({ policy: fast, key: `k${index}`, cost: 1 });
-  const sizes = [store.size];
-  for (let days = 1; days <= 200; days += 1) {
-    store.check({ policy: windowOf(days), key: "varies", cost: 1 });
-    if (days % 100 === 0) sizes.push(store.size);
   }
-  assert.ok(sizes[1]! < sizes[0]! - 100 && sizes[2] === sizes[1], sizes.join());
+  const sizeAtFirst = store.size;
+  /** Gives one key a new window again and again. Each leaves the count of the last one inactive. */
+  const changeWindows = (fromDays: number, toDays: number) => {
+    for (let days = fromDays; days <= toDays; days += 1) {
+      store.check({ policy: windowOf(days), key: "varies", cost: 1 });
+    }
+  };
+
+  changeWindows(1, 100);
+  const sizeAtBound = store.size;
+  assert.ok(sizeAtBound < sizeAtFirst - 100, `${sizeAtFirst} keys, then ${sizeAtBound}`);
+
+  changeWindows(101, 200);
+  assert.equal(store.size, sizeAtBound);
 });
 
 test("a block is not done if memory is full of limited keys", () => {
   const { store, block } = createStore(10);
-  for (let index = 0; index < 100; index += 1)
+  for (let index = 0; index < 100; index += 1) {
     store.check({ policy: fast, key: `k${index}`, cost: 100 });
+  }
+
   assert.equal(block("k0").done, true);
   assert.equal(block("new").done, false);
 });
@@ -70,6 +85,7 @@ test("a block and an inactive bucket keep their time if the wall clock is change
   const slow = createPolicy("api", { limits: [tokenBucket({ capacity: 1, refill: "1/h" })] });
   store.check({ policy: slow, key: "k", cost: 1 });
   store.run({ kind: "block", part: { policy: fast, key: "k", cost: 0 }, forUs: 60_000_000 });
+
   wallUs += 86_400_000_000;
   assert.equal(store.check({ policy: fast, key: "k", cost: 1 }).retryAfterMs, 60_000);
   assert.equal(store.check({ policy: slow, key: "k", cost: 1 }).retryAfterMs, 3_600_000);

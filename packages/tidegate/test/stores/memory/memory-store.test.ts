@@ -3,7 +3,7 @@
 
 import assert from "node:assert/strict";
 import v8 from "node:v8";
-import { type Clock, fixedWindow, slidingLog, tokenBucket } from "tidegate";
+import { type Clock, fixedWindow, type Limit, slidingLog, tokenBucket } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { createSeededRandom } from "tidegate-test-support/seeded-random";
 import { sized } from "tidegate-test-support/size";
@@ -13,31 +13,37 @@ import { defaultMaxBytes } from "../../../src/runtime/system.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { roomFor } from "../../support/room-for.ts";
 
+/** The number of counts that keys share if there is no room for their own. */
+const SHARED_COUNTS = 65_536;
+
+/** Creates a store with room for this many keys. `counters` counts its evictions and overflows. */
 function createBounded(keys: number, clock: Clock) {
-  const told = { evicted: 0, overflowed: 0 };
+  const counters = { evicted: 0, overflowed: 0 };
   const store = new InMemory({ maxBytes: roomFor(keys), clock, random: createSeededRandom(1) });
   store.attach({
     count(name: string) {
-      if (name === "memory_evictions") told.evicted += 1;
-      if (name === "memory_overflow") told.overflowed += 1;
+      if (name === "memory_evictions") counters.evicted += 1;
+      if (name === "memory_overflow") counters.overflowed += 1;
     },
   });
-  return { store, told };
+  return { store, counters };
 }
 
 const bucket = createPolicy("api", { limits: [tokenBucket({ capacity: 10, refill: "1/m" })] });
 
 test("never takes more than maxBytes", () => {
-  const { store, told } = createBounded(100, createManualClock());
-  for (let index = 100; index < 1_000; index += 1)
+  const { store, counters } = createBounded(100, createManualClock());
+  for (let index = 100; index < 1_000; index += 1) {
     store.check({ policy: bucket, key: `${index}`, cost: 1 });
+  }
   assert.equal(store.size, 100);
-  assert.equal(told.evicted, 800);
+  assert.equal(counters.evicted, 800);
+
   for (let index = 0; index < 1_000; index += 1) {
     store.check({ policy: bucket, key: `${index}`.padEnd(43, "x"), cost: 1 });
   }
   assert.ok(store.size >= 50 && store.size <= 54, `${store.size} keys with 80 bytes more each`);
-  assert.equal(told.overflowed, 0);
+  assert.equal(counters.overflowed, 0);
 });
 
 test("never drops a key that is being limited", () => {
@@ -46,8 +52,11 @@ test("never drops a key that is being limited", () => {
   store.check({ policy: bucket, key: "denied", cost: 5 });
   store.check({ policy: bucket, key: "denied", cost: 6 });
   store.check({ policy: bucket, key: "heavy", cost: 9 });
-  for (let index = 0; index < sized(100_000); index += 1)
+
+  for (let index = 0; index < sized(100_000); index += 1) {
     store.check({ policy: bucket, key: `k${index}`, cost: 1 });
+  }
+
   assert.equal(store.peek({ policy: bucket, key: "exhausted", cost: 1 }).allowed, false);
   assert.equal(store.peek({ policy: bucket, key: "denied", cost: 6 }).allowed, false);
   assert.ok(store.size <= 100);
@@ -55,10 +64,14 @@ test("never drops a key that is being limited", () => {
 
 test("drops the key with the least usage, so a flood of new keys evicts itself", () => {
   const { store } = createBounded(1_000, createManualClock());
-  for (let index = 0; index < 500; index += 1)
+  for (let index = 0; index < 500; index += 1) {
     store.check({ policy: bucket, key: `heavy${index}`, cost: 9 });
-  for (let index = 0; index < 20_000; index += 1)
+  }
+
+  for (let index = 0; index < 20_000; index += 1) {
     store.check({ policy: bucket, key: `flood${index}`, cost: 1 });
+  }
+
   let kept = 0;
   for (let index = 0; index < 500; index += 1) {
     if (store.peek({ policy: bucket, key: `heavy${index}`, cost: 2 }).allowed === false) kept += 1;
@@ -70,47 +83,53 @@ test("trap 9: new keys have room in shared counts if every other key is being li
   tags: "long",
 }, () => {
   const clock = createManualClock();
-  const { store, told } = createBounded(50, clock);
-  for (let index = 10; index < 60; index += 1)
+  const { store, counters } = createBounded(50, clock);
+  for (let index = 10; index < 60; index += 1) {
     store.check({ policy: bucket, key: `k${index}`, cost: 10 });
-  for (let turn = 1; turn <= 12; turn += 1) {
-    assert.equal(
-      store.check({ policy: bucket, key: "new", cost: 1 }).allowed,
-      turn <= 10,
-      `request ${turn}`,
-    );
   }
-  assert.deepEqual([told.evicted, told.overflowed, store.size], [0, 12, 51]);
+
+  const take = (key: string, cost: number) => store.check({ policy: bucket, key, cost }).allowed;
+  for (let turn = 1; turn <= 12; turn += 1) {
+    assert.equal(take("new", 1), turn <= 10, `request ${turn}`);
+  }
+  assert.deepEqual(counters, { evicted: 0, overflowed: 12 });
+  assert.equal(store.size, 51, "the limited keys and one shared count");
+
   let allowed = 0;
   for (let index = 0; index < 200_000; index += 1) {
-    if (store.check({ policy: bucket, key: `new${index}`, cost: 10 }).allowed) allowed += 1;
+    if (take(`new${index}`, 10)) allowed += 1;
   }
-  assert.ok(allowed > 60_000 && allowed <= 65_536, `${allowed} newcomers had all of their limit`);
-  assert.ok(store.size <= 50 + 65_536);
-  assert.equal(store.peek({ policy: bucket, key: "k17", cost: 1 }).allowed, false);
-  clock.advanceMs(600_000);
-  assert.equal(store.check({ policy: bucket, key: "late", cost: 10 }).allowed, true, "room again");
-  assert.equal(
-    store.check({ policy: bucket, key: "later", cost: 10 }).allowed,
-    true,
-    "and each key its own count",
+  assert.ok(
+    allowed > 60_000 && allowed <= SHARED_COUNTS,
+    `${allowed} newcomers had all of their limit`,
   );
+  assert.ok(store.size <= 50 + SHARED_COUNTS);
+  assert.equal(store.peek({ policy: bucket, key: "k17", cost: 1 }).allowed, false);
+
+  clock.advanceMs(600_000);
+  assert.equal(take("late", 10), true, "room again");
+  assert.equal(take("later", 10), true, "and each key its own count");
 });
 
 test("checks sweep expired keys without a timer", () => {
   const clock = createManualClock();
   const { store } = createBounded(100_000, clock);
   const window = createPolicy("w", { limits: [fixedWindow({ limit: 5, window: "1s" })] });
-  for (let index = 0; index < 10_000; index += 1)
+  for (let index = 0; index < 10_000; index += 1) {
     store.check({ policy: window, key: `old${index}`, cost: 1 });
+  }
   assert.equal(store.size, 10_000);
+
   clock.advanceMs(1_000);
-  for (let index = 0; index < 5_000; index += 1)
+  for (let index = 0; index < 5_000; index += 1) {
     store.check({ policy: window, key: `new${index}`, cost: 1 });
+  }
   assert.equal(store.size, 5_000, "four slots are looked at with every new key");
+
   clock.advanceMs(1_000);
-  for (let index = 0; index < 200_000; index += 1)
+  for (let index = 0; index < 200_000; index += 1) {
     store.check({ policy: window, key: "busy", cost: 1 });
+  }
   assert.equal(store.size, 1, "known keys sweep as well");
 });
 
@@ -127,42 +146,22 @@ test("peeks and denials of unknown keys take no room", () => {
 test("a changed limit keeps the units in use", () => {
   const clock = createManualClock();
   const store = new InMemory({ clock });
-  const policy = (capacity: number, refill: string) => {
-    return createPolicy("api", { limits: [tokenBucket({ capacity, refill })] });
+  const remainingUnder = (limit: Limit, cost: number) => {
+    const policy = createPolicy("api", { limits: [limit] });
+    return store.check({ policy, key: "a", cost }).remaining;
   };
-  store.check({ policy: policy(100, "10/s"), key: "a", cost: 60 });
-  assert.equal(
-    store.check({ policy: policy(150, "10/s"), key: "a", cost: 0 }).remaining,
-    90,
-    "raised",
-  );
-  assert.equal(
-    store.check({ policy: policy(70, "10/s"), key: "a", cost: 0 }).remaining,
-    10,
-    "lowered",
-  );
-  assert.equal(
-    store.check({ policy: policy(50, "10/s"), key: "a", cost: 0 }).remaining,
-    0,
-    "lowered below",
-  );
-  assert.equal(
-    store.check({ policy: policy(50, "1/s"), key: "a", cost: 1 }).remaining,
-    0,
-    "another rate",
-  );
+  const bucketOf = (capacity: number, refill: string) => tokenBucket({ capacity, refill });
+  remainingUnder(bucketOf(100, "10/s"), 60);
+
+  assert.equal(remainingUnder(bucketOf(150, "10/s"), 0), 90, "raised");
+  assert.equal(remainingUnder(bucketOf(70, "10/s"), 0), 10, "lowered");
+  assert.equal(remainingUnder(bucketOf(50, "10/s"), 0), 0, "lowered below");
+  assert.equal(remainingUnder(bucketOf(50, "1/s"), 1), 0, "another rate");
+
   clock.advanceMs(20_000);
-  assert.equal(
-    store.check({ policy: policy(50, "1/s"), key: "a", cost: 0 }).remaining,
-    20,
-    "30 still in use",
-  );
-  const window = createPolicy("api", { limits: [fixedWindow({ limit: 100, window: "1h" })] });
-  assert.equal(
-    store.check({ policy: window, key: "a", cost: 1 }).remaining,
-    99,
-    "another algorithm",
-  );
+  assert.equal(remainingUnder(bucketOf(50, "1/s"), 0), 20, "30 still in use");
+  const window = fixedWindow({ limit: 100, window: "1h" });
+  assert.equal(remainingUnder(window, 1), 99, "another algorithm");
   assert.equal(store.size, 1, "the key is held once");
 });
 
@@ -173,8 +172,9 @@ test("unused limit definitions do not accumulate", () => {
     const policy = createPolicy("api", {
       limits: [tokenBucket({ capacity: 10, refill: `${turn}/h` })],
     });
-    for (let index = 0; index < 50; index += 1)
+    for (let index = 0; index < 50; index += 1) {
       store.check({ policy, key: `k${turn}.${index}`, cost: 1 });
+    }
     assert.ok(store.size <= 1_000, `${store.size} keys`);
   }
 });
@@ -186,17 +186,20 @@ test("a long log counts as memory", () => {
   const check = (key: string) => store.check({ policy, key, cost: 1 });
   for (let index = 0; index < 1_000; index += 1) check(`k${index}`);
   const { size } = store;
+
   for (let index = 0; index < 2_100; index += 1) {
     clock.advanceMs(1);
     check("busy");
   }
   for (let index = 0; index < 10; index += 1) check(`new${index}`);
+
   assert.ok(store.size < size / 2, `${store.size} logs, and ${size} before one took 65,536 bytes`);
 });
 
 test("a small heap gets a smaller maximum", () => {
   const { heap_size_limit, ...others } = v8.getHeapStatistics();
   assert.ok(defaultMaxBytes() <= 2 ** 27 && defaultMaxBytes() <= heap_size_limit / 8);
+
   vi.spyOn(v8, "getHeapStatistics").mockImplementation(() => ({
     ...others,
     heap_size_limit: 2 ** 26,
@@ -206,13 +209,18 @@ test("a small heap gets a smaller maximum", () => {
 
 test("full memory causes one process warning, unless a telemetry reports it", () => {
   const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
-  for (const count of [() => undefined, undefined]) {
+  const overfill = (telemetry: { count?: () => undefined }) => {
     const store = new InMemory({ clock: createManualClock(), maxBytes: roomFor(10) });
-    store.attach({ ...(count === undefined ? {} : { count }) });
-    for (let index = 10; index < 40; index += 1)
+    store.attach(telemetry);
+    for (let index = 10; index < 40; index += 1) {
       store.check({ policy: bucket, key: `k${index}`, cost: 10 });
-    if (count !== undefined) assert.equal(mock.calls.length, 0);
-  }
+    }
+  };
+
+  overfill({ count: () => undefined });
+  assert.equal(mock.calls.length, 0);
+
+  overfill({});
   assert.equal(mock.calls.length, 1);
   const [message] = mock.calls[0]! as unknown as [string];
   assert.match(message, /^Memory is full of rate-limited keys, .* Raise maxBytes/);

@@ -20,6 +20,7 @@ test("expired records are not found, and later records sweep them", () => {
   assert.equal(records.find("old5", 9)?.expiresAt, 10);
   assert.equal(records.find("old5", 10), undefined);
   assert.equal(records.size, 100);
+
   for (let index = 0; index < 50; index += 1) records.set(value(`new${index}`, 100), 10);
   assert.equal(records.size, 50, "two are looked at with each that comes");
 });
@@ -30,6 +31,7 @@ test("the oldest records are dropped if there is no room, even before they expir
   assert.equal(records.size, 10);
   assert.equal(records.find("r14", 0), undefined);
   assert.notEqual(records.find("r15", 0), undefined);
+
   records.set(value("r15", 2_000), 0);
   records.set(value("r25", 1_000), 0);
   assert.equal(records.find("r15", 0)?.expiresAt, 2_000, "set again, it is the newest");
@@ -39,13 +41,17 @@ test("the oldest records are dropped if there is no room, even before they expir
 test("a larger record takes the room of several", () => {
   const records = new Records<Value>({ maxBytes: 100, sweeps: true });
   for (let index = 0; index < 100; index += 1) records.set(value(`r${index}`, 1_000), 0);
+
   records.set(value("heavy", 1_000, 64), 0);
-  assert.equal(records.size, 37);
+  assert.equal(records.size, 100 - 64 + 1);
+
   records.set(value("heavy", 1_000, 1), 0);
   for (let index = 100; index < 200; index += 1) records.set(value(`r${index}`, 1_000), 0);
   assert.equal(records.size, 100, "its room is free again");
+
   records.set(value("heaviest", 1_000, 1_000), 0);
-  assert.deepEqual([records.size, records.find("heaviest", 0) !== undefined], [1, true]);
+  assert.equal(records.size, 1);
+  assert.notEqual(records.find("heaviest", 0), undefined);
 });
 
 test("keeps the same records as a simple list, for random histories", async () => {
@@ -61,13 +67,16 @@ test("keeps the same records as a simple list, for random histories", async () =
       for (const [now, [key, lasts, bytes]] of history.entries()) {
         const name = `r${key}`;
         list = list.filter((one) => one.name !== name);
+        // Drop the oldest records until the new one fits, and up to two that have expired.
         for (let peeked = 0; lasts > 0 && list.length > 0; peeked += 1) {
-          const sum = list.reduce((total, one) => total + one.bytes, bytes);
-          if (sum <= 8 && (peeked >= 2 || now < list[0]!.ends)) break;
+          const fits = list.reduce((total, one) => total + one.bytes, bytes) <= 8;
+          const isSwept = peeked < 2 && now >= list[0]!.ends;
+          if (fits && !isSwept) break;
           list.shift();
           dropped += 1;
         }
         if (lasts > 0) list.push({ name, ends: now + lasts, bytes });
+
         records.set(value(name, now + lasts, bytes), now);
         assert.equal(records.size, list.length);
         for (const { name: kept, ends } of list) {
@@ -88,6 +97,7 @@ for (const staying of [["cold"], []]) {
     };
     for (const name of staying) records.set(value(name, 1_000), 0);
     setAgain(10_000);
+
     const before = heapUsed();
     setAgain(100_000);
     const grown = heapUsed() - before;

@@ -10,6 +10,10 @@ import { RedisStore } from "../../../src/stores/redis/redis-store.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { settled } from "../../support/manual-timer.ts";
 
+/** The store's bounds: the keys that may wait for an answer, and its calls in flight. */
+const MAX_WAITING_KEYS = 100_000;
+const MAX_CALLS = 10_000;
+
 const NO_SCRIPT = { text: "", sha: "" };
 const OPTIONS = {
   nameOf: createKeyNames("tidegate", undefined),
@@ -18,7 +22,7 @@ const OPTIONS = {
   clock: createManualClock(),
 };
 
-/** Creates a store whose ticks end on command, and whose calls wait until they fail. */
+/** Creates a store whose ticks end on command. `calls` has a function for each call to Redis, which makes it fail. */
 function createHung({
   cluster = false,
   hashTag = undefined as HashTag | undefined,
@@ -49,6 +53,7 @@ const bucket = createPolicy("bucket", { limits: [tokenBucket({ capacity: 5, refi
 test("a check is sent before its tick ends only if the tick before had a single one", async () => {
   const { store, calls, endTick } = createHung();
   const sentEarly = [];
+
   for (const checks of [1, 1, 4, 4, 1, 1]) {
     const answers = Array.from({ length: checks }, (_, key) =>
       Promise.resolve(store.check({ policy: bucket, key: `${key}`, cost: 1 })),
@@ -58,6 +63,7 @@ test("a check is sent before its tick ends only if the tick before had a single 
     for (const fail of calls.splice(0)) fail(new Error("gone"));
     await Promise.allSettled(answers);
   }
+
   assert.deepEqual(sentEarly, [0, 1, 1, 0, 0, 1]);
 });
 
@@ -77,7 +83,8 @@ test("trap 8: requests to a hanging Redis are bounded, and all are answered in t
   }
   const outcomes = Promise.allSettled(asks);
   endTick();
-  assert.ok(calls.length <= 10_000, `${calls.length} calls`);
+  assert.ok(calls.length <= MAX_CALLS, `${calls.length} calls`);
+
   for (const fail of calls) fail(new Error("gone"));
   const messages = new Map<string, number>();
   for (const outcome of await outcomes) {
@@ -87,16 +94,17 @@ test("trap 8: requests to a hanging Redis are bounded, and all are answered in t
     messages.set(message, (messages.get(message) ?? 0) + 1);
   }
   assert.deepEqual(Object.fromEntries(messages), {
-    "Redis gave no answer: gone": 100_000,
-    [OVERLOADED.message]: 20_000,
+    "Redis gave no answer: gone": MAX_WAITING_KEYS,
+    [OVERLOADED.message]: 120_000 - MAX_WAITING_KEYS,
   });
+
   const next = Promise.resolve(store.check({ policy: log, key: "k", cost: 1 }));
   endTick();
   calls.at(-1)!(new Error("still gone"));
   await assert.rejects(next, /still gone/, "there is room again");
 });
 
-test("trap 8: each key of a combined request counts, and calls to a Cluster are bounded by slot", async () => {
+test("trap 8: each key of a combined request counts", async () => {
   const { store, endTick } = createHung();
   const parts = Array.from({ length: 64 }, (_, index) => ({
     policy: bucket,
@@ -104,9 +112,9 @@ test("trap 8: each key of a combined request counts, and calls to a Cluster are 
     cost: 1,
   }));
   let rejected = 0;
-  const settled: Promise<void>[] = [];
+  const answers: Promise<void>[] = [];
   for (let index = 0; index < 2_000; index += 1) {
-    settled.push(
+    answers.push(
       Promise.resolve(store.run({ kind: "take", parts })).then(
         () => assert.fail("answered"),
         ({ message }: Error) => {
@@ -115,16 +123,21 @@ test("trap 8: each key of a combined request counts, and calls to a Cluster are 
       ),
     );
   }
+
   endTick();
-  await Promise.all(settled.slice(-400));
-  assert.equal(rejected, 2_000 - Math.ceil(100_000 / 64));
-  const cluster = createHung({ cluster: true });
+  await Promise.all(answers.slice(-400));
+  assert.equal(rejected, 2_000 - Math.ceil(MAX_WAITING_KEYS / 64));
+});
+
+test("trap 8: calls to a Cluster are bounded by slot", () => {
+  const { store, calls, endTick } = createHung({ cluster: true });
+
   for (let index = 0; index < 12_000; index += 1) {
-    const one = Promise.resolve(cluster.store.check({ policy: log, key: `k${index}`, cost: 1 }));
-    one.catch(() => {});
-    cluster.endTick();
+    Promise.resolve(store.check({ policy: log, key: `k${index}`, cost: 1 })).catch(() => {});
+    endTick();
   }
-  assert.ok(cluster.calls.length <= 10_000, `${cluster.calls.length} calls`);
+
+  assert.ok(calls.length <= MAX_CALLS, `${calls.length} calls`);
 });
 
 for (const cluster of [false, true]) {
@@ -163,13 +176,16 @@ test("if a call cannot be written, the check that filled it is rejected too", as
   const connected = store.connecting()!;
   calls[0]!(new Error("gone"));
   await assert.rejects(connected);
+
   const part = { policy: bucket, key: "k", cost: 1 };
   const undoes = { first: { ...part, key: "untagged" }, id: "id", deniedUs: 1, ttlUs: 1 };
   const errors: unknown[] = [];
   const collect = (error: unknown) => errors.push(error);
   store.run({ kind: "give", part, takenAt: 0, undoes }).catch(collect);
-  for (let index = 1; index < 128; index += 1)
+  for (let index = 1; index < 128; index += 1) {
     store.check({ policy: bucket, key: "k", cost: 1 }).then(() => undefined, collect);
+  }
+
   await settled();
   assert.equal(errors.length, 128);
 });
@@ -180,10 +196,10 @@ test("after a busy tick, an idle Redis gets half of the next tick's checks at on
   /** Returns the number of calls that these checks have caused before the end of their tick. */
   const ask = (count: number) => {
     const before = calls.length;
-    for (let index = 0; index < count; index += 1)
-      Promise.resolve(store.check({ policy: bucket, key: `k${keys++}`, cost: 1 })).catch(
-        () => undefined,
-      );
+    for (let index = 0; index < count; index += 1) {
+      Promise.resolve(store.check({ policy: bucket, key: `k${keys}`, cost: 1 })).catch(() => {});
+      keys += 1;
+    }
     return calls.length - before;
   };
   const answerAll = async () => {
@@ -192,15 +208,21 @@ test("after a busy tick, an idle Redis gets half of the next tick's checks at on
     for (const fail of calls.splice(0)) fail(new Error("gone"));
     await settled();
   };
+
   // The first tick waits for the connection.
   ask(2);
   await answerAll();
   await answerAll();
+
   assert.equal(ask(16), 0);
   await answerAll();
+
   assert.equal(ask(64), 0, "the tick before was quiet");
   await answerAll();
-  assert.deepEqual([ask(31), ask(1), ask(60)], [0, 1, 0]);
+
+  assert.equal(ask(31), 0);
+  assert.equal(ask(1), 1, "the 32nd check is half of the last tick's 64");
+  assert.equal(ask(60), 0, "Redis is no longer idle");
   await answerAll();
 });
 

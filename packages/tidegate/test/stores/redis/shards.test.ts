@@ -40,12 +40,13 @@ test("trap 35: a proxy that gets a second server is noticed after a minute", asy
   const policy = createPolicy("api", { limits: [fixedWindow({ limit: 5, window: "1s" })] });
   const parts = ["a", "b"].map((key) => ({ policy, key, cost: 1 }));
   await store.connecting();
+
   servers = 2;
-  for (const [atUs, groups] of [
-    [0, 1],
-    [59_000_000, 1],
-    [60_000_000, 2],
-  ] as const) {
+  for (const { atUs, groups } of [
+    { atUs: 0, groups: 1 },
+    { atUs: 59_000_000, groups: 1 },
+    { atUs: 60_000_000, groups: 2 },
+  ]) {
     nowUs = atUs;
     await store.check({ policy, key: "a", cost: 1 });
     await settled();

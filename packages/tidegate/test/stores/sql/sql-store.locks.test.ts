@@ -13,6 +13,7 @@ import { createManualTimer } from "../../support/manual-timer.ts";
 
 const limitOf = (limit: number) => [fixedWindow({ limit, window: "36500d" })];
 const busy = { policy: "api", key: "busy" } as const;
+const BUSY_ROW = "k:api:busy";
 
 /** The row is skipped `locksLeft` times. Each such transaction takes 50 ms of the timeout of 250 ms. */
 async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
@@ -25,14 +26,19 @@ async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
   const store = new SqlStore({
     name: "the database",
     timeoutMs: 250,
-    async transact({ names, toLock: locked, work }) {
+    async transact({ names, toLock, work }) {
       if (database.isDown) throw new Error("no connection");
-      const skipped = new Set(
-        locked.filter((name) => name === "k:api:busy" && database.locksLeft-- > 0),
-      );
+
+      const skipped = new Set<string>();
+      if (toLock.includes(BUSY_ROW)) {
+        if (database.locksLeft > 0) skipped.add(BUSY_ROW);
+        database.locksLeft -= 1;
+      }
+      // A stuck lock always has the same holder. A contended one has another each time.
       const holders = new Map(
         [...skipped].map((name) => [name, database.isStuck ? "7" : `${database.locksLeft}`]),
       );
+
       const stored = new Map([...rows].filter(([name]) => names.includes(name)));
       for (const { name, text } of work({ stored, now: clock.now(), skipped, holders }).changes) {
         assert.ok(!skipped.has(name));
@@ -41,6 +47,7 @@ async function open(t: TestContext, policy: Partial<PolicyOptions> = {}) {
       if (skipped.size > 0) await timer.advanceMs(50);
     },
   });
+
   const limiter = createLimiter({
     store: wrapStore(asShared(store)),
     policies: { api: { limits: limitOf(3), timeout: 250, ...policy } },
@@ -57,22 +64,22 @@ for (const coordination of ["central", "hybrid"] as const) {
   test(`${coordination}: calls wait for a lock beyond their timeout, and get the last units`, async (t) => {
     const { limiter, database } = await open(t, { coordination, limits: limitOf(20) });
     database.locksLeft = 60;
+
     const decisions = await Promise.all([
       limiter.reserve(busy),
       limiter.check(busy, { id: "first" }),
       ...Array.from({ length: 18 }, () => limiter.check(busy)),
     ]);
-    assert.deepEqual(
-      decisions.filter(({ allowed }) => !allowed),
-      [],
-    );
+
+    const denials = decisions.filter(({ allowed }) => !allowed);
+    assert.deepEqual(denials, []);
     assert.equal((await limiter.peek(busy)).remaining, 0);
   });
 }
 
 test("a check that gets no lock in five seconds is denied, and never charged", async (t) => {
   const { limiter, database, used } = await open(t);
-  database.locksLeft = 100;
+  database.locksLeft = 5_000 / 50;
   assert.equal((await limiter.check(busy)).source, "overload");
   database.locksLeft = 0;
   assert.equal(await used(), 0);
@@ -83,19 +90,26 @@ test("a batch on a locked key is served in the end, and other keys pass meanwhil
   database.locksLeft = sized(40, 10);
   // More than the 1,024 calls of a transaction.
   const length = sized(3_000, 1_100);
+
   const flood = Array.from({ length }, () => limiter.check(busy));
   assert.equal((await limiter.check({ ...busy, key: "other" })).source, "store");
   assert.ok(database.locksLeft > 0);
+
   const allowed = (await Promise.all(flood)).filter((decision) => decision.allowed);
-  assert.deepEqual([allowed.length, await used()], [length, length]);
+  assert.equal(allowed.length, length);
+  assert.equal(await used(), length);
 });
 
 test("a transaction that stays open is an outage for its key, and only the first check waits for it", async (t) => {
   const { limiter, database, used } = await open(t);
-  Object.assign(database, { locksLeft: 33, isStuck: true });
-  for (let count = 0; count < 10; count += 1)
+  database.locksLeft = 33;
+  database.isStuck = true;
+
+  for (let count = 0; count < 10; count += 1) {
     assert.equal((await limiter.check(busy)).source, "fail-open");
+  }
   assert.equal((await limiter.check({ ...busy, key: "other" })).source, "store");
+
   database.locksLeft = 0;
   assert.equal((await limiter.check(busy)).source, "store");
   assert.equal(await used(), 1);
@@ -104,8 +118,10 @@ test("a transaction that stays open is an outage for its key, and only the first
 test("close() waits for a check that has no lock yet", async (t) => {
   const { limiter, database } = await open(t);
   database.locksLeft = 20;
+
   const decision = limiter.check(busy);
   await limiter.close();
+
   assert.ok(database.locksLeft < 0);
   assert.equal((await decision).source, "store");
 });
@@ -115,6 +131,7 @@ test("timeouts apply again after a failure", async (t) => {
   database.locksLeft = 1;
   await limiter.check(busy);
   assert.ok(store.isContended);
+
   database.isDown = true;
   assert.equal((await limiter.check(busy)).source, "fail-open");
   assert.ok(!store.isContended);

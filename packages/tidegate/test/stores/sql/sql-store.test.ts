@@ -24,6 +24,7 @@ import { createManualTimer, settled } from "../../support/manual-timer.ts";
 
 const LIMIT = 1_000_000;
 const TIMEOUT_MS = 1_000;
+/** The most calls that the store puts into one transaction. */
 const MAX_CALLS = 1_024;
 const policy = createPolicy("api", { limits: [fixedWindow({ limit: LIMIT, window: "36500d" })] });
 
@@ -52,11 +53,11 @@ class ManualDatabase implements RowDatabase {
     return { stored, now: this.clock.now(), skipped: new Set(), holders: new Map() };
   }
 
-  commit({ names, toLock: locked, work, isOver }: RowTransaction): void {
+  commit({ names, toLock, work, isOver }: RowTransaction): void {
     if (isOver) return;
     const rows = new Map([...this.#rows].filter(([name]) => names.includes(name)));
     for (const { name, text } of work(this.#read(rows)).changes) {
-      assert.ok(locked.includes(name), `${name} is written without a lock`);
+      assert.ok(toLock.includes(name), `${name} is written without a lock`);
       this.#rows.set(name, text);
     }
   }
@@ -92,8 +93,9 @@ class QueueModel {
 
   /** Ends the transaction. Without counts, its calls fail. */
   end(counts?: readonly number[]): void {
-    for (const [index, call] of this.inFlight!.calls.entries())
+    for (const [index, call] of this.inFlight!.calls.entries()) {
       call.expected = counts?.[index] ?? "STORE_UNAVAILABLE";
+    }
     this.inFlight = undefined;
   }
 
@@ -162,6 +164,7 @@ for (let history = 0; history < sized(50, 5); history += 1) {
         },
       );
     };
+
     for (let step = 0; step < 300; step += 1) {
       const kind = random.pick(["calls", "calls", "database", "database", "time", "late answer"]);
       if (kind === "calls") {
@@ -171,12 +174,17 @@ for (let history = 0; history < sized(50, 5); history += 1) {
         const ms = random.pick([1, 400, TIMEOUT_MS - 1, TIMEOUT_MS]);
         await timer.advanceMs(ms);
         model.pass(ms);
-      } else if (kind === "database") advanceTransaction(database, model, random);
-      else answerLate(database, random);
+      } else if (kind === "database") {
+        advanceTransaction(database, model, random);
+      } else {
+        answerLate(database, random);
+      }
       model.beginNext();
+
       await settled().then(settled);
-      for (const { actual, expected } of open)
+      for (const { actual, expected } of open) {
         assert.equal(actual, expected, `step ${step}, ${kind}: ${actual}, not ${expected}`);
+      }
       open = open.filter(({ actual }) => actual === undefined);
       assert.deepEqual(
         {
@@ -199,14 +207,17 @@ test("the database closes after the last limiter, once the transaction in flight
   store.attach();
   store.attach();
   await store.detach();
+
   const decision = store.check({ policy, key: "a", cost: 1 });
   const detached = store.detach();
   await settled();
   assert.equal(close.mock.calls.length, 0);
+
   database.commit(database.begun[0]!.transaction);
   database.begun[0]!.resolve();
   await detached;
-  assert.deepEqual([(await decision).allowed, close.mock.calls.length], [true, 1]);
+  assert.equal((await decision).allowed, true);
+  assert.equal(close.mock.calls.length, 1);
 });
 
 test("sweeps keep up with new rows, even if each transaction adds only one", async () => {

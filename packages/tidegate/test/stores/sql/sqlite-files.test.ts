@@ -16,6 +16,7 @@ const policies = patient({ api: { limits: [fixedWindow({ limit: 100, window: "36
 const request = { policy: "api", key: "k" } as const;
 beforeAll(extendTimeouts);
 
+/** Opens a limiter on a directory. `take` takes units, and returns those that remain. */
 function open(context: TestContext, directory = temporaryFolder("sqlite")) {
   const warnings: string[] = [];
   const limiter = createLimiter({
@@ -43,11 +44,12 @@ function takeElsewhere(directory: string): number {
 
 test("the path of a file is rejected at once", () => {
   const file = import.meta.filename;
-  for (const directory of ["", ":memory:", file, undefined])
+  for (const directory of ["", ":memory:", file, undefined]) {
     assert.throws(() => sqliteStore({ directory: directory! }), {
       code: "INVALID_OPTION",
       field: "directory",
     });
+  }
   assert.throws(() => sqliteStore({ file } as never), { field: "file", message: /directory/ });
 });
 
@@ -55,6 +57,7 @@ test("the first call creates the directory, and other users cannot read the coun
   const { take, directory, file } = open(context, join(temporaryFolder("sqlite"), "a", "b"));
   for (let tick = 0; tick < 5; tick += 1) await new Promise(setImmediate);
   assert.equal(existsSync(dirname(directory)), false);
+
   assert.equal(await take(1), 99);
   for (const path of [directory, file, `${file}-wal`]) assert.equal(statSync(path).mode & 0o77, 0);
 });
@@ -63,6 +66,7 @@ test("a file that is no database stays as it is, and the warning has the path an
   const { take, warnings, directory, file } = open(context);
   writeFileSync(file, "These are no counts, and they must stay as they are.");
   const expected = `${directory} is unavailable (file is not a database; delete ${COUNTS_FILE}*`;
+
   await eventually(async () => {
     await take(1);
     assert.ok(warnings.join().includes(expected), warnings.join());
@@ -83,16 +87,23 @@ for (const [name, pathsOf] of Object.entries(DELETIONS)) {
     tags,
   }, async (context) => {
     const { limiter, take, directory, file } = open(context);
-    const [idle, closing] = [open(context, directory), open(context, directory)];
-    assert.deepEqual([await take(78), await idle.take(1), await closing.take(1)], [22, 21, 20]);
+    const idle = open(context, directory);
+    const closing = open(context, directory);
+    assert.equal(await take(78), 22);
+    assert.equal(await idle.take(1), 21);
+    assert.equal(await closing.take(1), 20);
+
     for (const path of pathsOf(file)) rmSync(path, { recursive: true });
     await eventually(async () => {
       await limiter.peek(request);
       assert.ok(pathsOf(file).every(existsSync));
     });
+
     assert.equal(await take(1), 19);
     await closing.limiter.close();
-    assert.deepEqual([takeElsewhere(directory), await idle.take(1), await take(1)], [18, 17, 16]);
+    assert.equal(takeElsewhere(directory), 18);
+    assert.equal(await idle.take(1), 17);
+    assert.equal(await take(1), 16);
   });
 
   test(`the ${name} is deleted, and a new process comes first: both count together`, {
@@ -100,18 +111,24 @@ for (const [name, pathsOf] of Object.entries(DELETIONS)) {
   }, async (context) => {
     const { take, directory, file } = open(context);
     await take(80);
+
     for (const path of pathsOf(file)) rmSync(path, { recursive: true });
     assert.equal(takeElsewhere(directory), 99);
     const left = await take(1);
-    assert.deepEqual([takeElsewhere(directory), await take(1)], [left - 1, left - 2]);
+    assert.equal(takeElsewhere(directory), left - 1);
+    assert.equal(await take(1), left - 2);
   });
 }
 
 test("a file that replaces the database does not get the old log", async (context) => {
-  const [backup, { take, directory, file }] = [open(context), open(context)];
+  const backup = open(context);
+  const { take, directory, file } = open(context);
   await backup.take(30);
   await backup.limiter.close();
   await take(80);
+
   renameSync(backup.file, file);
-  assert.deepEqual([takeElsewhere(directory), await take(1)], [69, 68]);
+
+  assert.equal(takeElsewhere(directory), 69);
+  assert.equal(await take(1), 68);
 });

@@ -9,6 +9,7 @@ test("a wrapper of ioredis gets a warning that it may repeat calls", {
 }, async (t) => {
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());
+
   async function warns(client: RedisClient): Promise<boolean> {
     const codes: string[] = [];
     const limiter = createLimiter({
@@ -20,10 +21,9 @@ test("a wrapper of ioredis gets a warning that it may repeat calls", {
     await limiter.close();
     return codes.includes("TIDEGATE_REDIS_MAY_REPEAT");
   }
+
   const { client } = redis;
+  const wrapper = { call: client.call.bind(client), evalsha: client.evalsha.bind(client) };
   assert.equal(await warns(client), false);
-  assert.equal(
-    await warns({ call: client.call.bind(client), evalsha: client.evalsha.bind(client) }),
-    true,
-  );
+  assert.equal(await warns(wrapper), true);
 });

@@ -13,7 +13,9 @@ test("an aborted request fails, although the client returns a result for it", as
   const request = ({ signal }: { signal: AbortSignal }) =>
     once(signal, "abort").then(() => ({ result: null }));
   const upstash = { readYourWritesSyncToken: undefined, client: { request } };
+
   const reply = adaptUpstash(upstash).send("key", ["GET", "key"], 1_000);
   for (let step = 0; step < STEPS; step += 1) vi.advanceTimersByTime(CALL_TIMEOUT_MS / STEPS);
+
   await assert.rejects(reply, /no answer within/);
 });

@@ -44,10 +44,12 @@ test("received data restarts the timeout, even if it is read after the timeout h
   await timer.advanceMs(400);
   stream.emit("data");
   await timer.advanceMs(999);
+
   // The process was busy: it runs its timers first, and reads the received data afterwards.
   timer.after(1, () => stream.emit("data"));
   await timer.advanceMs(1);
   assert.deepEqual(stream.ended, []);
+
   await timer.advanceMs(1_000);
   assert.equal(stream.ended.length, 1);
 });

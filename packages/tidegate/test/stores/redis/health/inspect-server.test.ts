@@ -7,7 +7,7 @@ import { RedisStore } from "../../../../src/stores/redis/redis-store.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";
 import { settled } from "../../../support/manual-timer.ts";
 
-/** Pings a Redis that answers INFO with this text, and after a minute with `later`. It returns the warnings. */
+/** Pings a Redis three times, a minute apart, and returns the warnings. It answers INFO with `first`, then `later`. */
 async function warningsOf(first: string | Error, later = first): Promise<string[]> {
   let info = first;
   const clock = createManualClock();
@@ -31,6 +31,7 @@ async function warningsOf(first: string | Error, later = first): Promise<string[
       watchesData: true,
     },
   );
+
   store.attach({ onWarning: ({ message }) => void warnings.push(message) });
   for (let time = 0; time < 3; time += 1) {
     await store.ping();
@@ -38,25 +39,26 @@ async function warningsOf(first: string | Error, later = first): Promise<string[
     info = later;
     clock.advanceMs(60_000);
   }
+
   return warnings;
 }
 
-const about = (policy: string) => `# Memory\r\nmaxmemory:0\r\nmaxmemory_policy:${policy}\r\n`;
+const infoWith = (policy: string) => `# Memory\r\nmaxmemory:0\r\nmaxmemory_policy:${policy}\r\n`;
 
 for (const policy of ["volatile-lru", "volatile-ttl", "allkeys-lfu"]) {
   test(`trap 27: ${policy} causes one warning`, async () => {
-    const [warning, ...others] = await warningsOf(about(policy));
+    const [warning, ...others] = await warningsOf(infoWith(policy));
     assert.match(warning!, new RegExp(`^Redis has maxmemory-policy ${policy}:`));
     assert.deepEqual(others, []);
   });
 }
 
 test("noeviction causes no warning, nor does a user without the permission for INFO", async () => {
-  assert.deepEqual(await warningsOf(about("noeviction")), []);
+  assert.deepEqual(await warningsOf(infoWith("noeviction")), []);
   assert.deepEqual(await warningsOf(new Error("NOPERM")), []);
 });
 
 test("a policy that is set at run time causes the same warning", async () => {
-  const evicting = about("volatile-ttl");
-  assert.deepEqual(await warningsOf(about("noeviction"), evicting), await warningsOf(evicting));
+  const evicting = infoWith("volatile-ttl");
+  assert.deepEqual(await warningsOf(infoWith("noeviction"), evicting), await warningsOf(evicting));
 });

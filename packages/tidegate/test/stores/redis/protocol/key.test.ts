@@ -22,10 +22,18 @@ const asBytes = (name: string) => Buffer.from(name, "utf8").toString("hex");
 
 test("different policy keys have different names, also as bytes", async () => {
   await fc.assert(
-    fc.property(policyArbitrary, keyArbitrary, policyArbitrary, keyArbitrary, (p, k, q, l) => {
-      const same = p === q && k === l;
-      assert.equal(asBytes(redisKey("t", p, k)) === asBytes(redisKey("t", q, l)), same);
-    }),
+    fc.property(
+      policyArbitrary,
+      keyArbitrary,
+      policyArbitrary,
+      keyArbitrary,
+      (policyA, keyA, policyB, keyB) => {
+        const nameA = redisKey("t", policyA, keyA);
+        const nameB = redisKey("t", policyB, keyB);
+
+        assert.equal(asBytes(nameA) === asBytes(nameB), policyA === policyB && keyA === keyB);
+      },
+    ),
     { numRuns: sized(5_000) },
   );
 });
@@ -39,16 +47,21 @@ test("different policy keys have different names with a custom hash tag", async 
       keyArbitrary,
       policyArbitrary,
       keyArbitrary,
-      (tag, p, k, q, l) => {
+      (tag, policyA, keyA, policyB, keyB) => {
         const nameOf = createKeyNames("t", (request) => tag(request.policy, request.key));
-        const same = p === q && k === l;
-        assert.equal(asBytes(nameOf(p, k)) === asBytes(nameOf(q, l)), same);
-        if (tag(p, k) === tag(q, l)) assert.equal(slotOf(nameOf(p, k)), slotOf(nameOf(q, l)));
-        assert.notEqual(nameOf(p, k), redisKey("t", q, l));
+        const nameA = nameOf(policyA, keyA);
+        const nameB = nameOf(policyB, keyB);
+
+        assert.equal(asBytes(nameA) === asBytes(nameB), policyA === policyB && keyA === keyB);
+        if (tag(policyA, keyA) === tag(policyB, keyB)) assert.equal(slotOf(nameA), slotOf(nameB));
+        assert.notEqual(nameA, redisKey("t", policyB, keyB));
       },
     ),
     { numRuns: sized(2_000) },
   );
+});
+
+test("an empty hash tag is rejected", () => {
   const empty = createKeyNames("t", () => "");
   assert.throws(() => empty("api", "k"), { code: "INVALID_OPTION", field: "hashTag" });
 });
@@ -79,6 +92,8 @@ test("all units of a policy key have their own names in one slot, also with a cu
   for (const hashTag of [undefined, ({ policy }: { policy: string }) => policy]) {
     const nameOf = createKeyNames("t", hashTag);
     const names = ["api", "api/tokens", "api/money"].map((policy) => nameOf(policy, "k"));
-    assert.deepEqual([new Set(names).size, new Set(names.map(slotOf)).size], [3, 1]);
+
+    assert.equal(new Set(names).size, 3);
+    assert.equal(new Set(names.map(slotOf)).size, 1);
   }
 });
