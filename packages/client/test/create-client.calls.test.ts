@@ -32,8 +32,12 @@ const access: Configuration["access"] = {
   },
 };
 
+/** A request with the longest key, in a character that takes six bytes in JSON. */
 const LONGEST = { policy: "api", key: "vip-".padEnd(65_536, "\0") };
+
+/** Calls that the client and the library make in this order. Each one sees the counts that the earlier ones left. */
 const STEPS: readonly ((limiter: Limiter) => unknown)[] = [
+  // Single checks and peeks.
   (limiter) => limiter.check(API, { id: "once" }),
   (limiter) => limiter.check(API, { id: "once" }),
   (limiter) => limiter.check({ ...API, cost: 5 }),
@@ -42,12 +46,14 @@ const STEPS: readonly ((limiter: Limiter) => unknown)[] = [
   // Too large for one batch.
   (limiter) => Promise.all([limiter.peek(LONGEST), limiter.peek(LONGEST)]),
   (limiter) => [limiter.describe("api", LONGEST.key), limiter.describe("api", "ada")],
+  // Lists.
   (limiter) => limiter.checkEach([API, { ...API, key: "mallory" }]),
   (limiter) => limiter.describe("api", "mallory"),
   (limiter) => limiter.checkEach([]),
   (limiter) => limiter.check([API, { ...API, policy: "strict" }], { id: "both" }),
   (limiter) => limiter.check([API, { ...API, policy: "strict" }], { id: "both" }),
   (limiter) => limiter.check([API, { ...API, key: "mallory" }]),
+  // Refunds, reservations, resets and scheduled work.
   (limiter) => limiter.refund({ ...API, cost: 2 }, { id: "back" }),
   async (limiter) =>
     limiter.settle(await limiter.reserve({ ...API, cost: 3 }, { ttl: "5000ms" }), 1),
@@ -61,11 +67,13 @@ const STEPS: readonly ((limiter: Limiter) => unknown)[] = [
   async (limiter) => JSON.stringify(await limiter.reserve([AI, JOB], { id: "b" })),
   (limiter) => limiter.extend({ requests: [AI, JOB], id: "b" }),
   (limiter) => limiter.settle({ requests: [AI, JOB], id: "b" }, [{ tokens: 7 }, undefined]),
+  // Plans, and limits that come with the request.
   (limiter) => limiter.check({ ...AI, plan: "pro" }),
   (limiter) => limiter.peek({ ...AI, cost: 0 }),
   (limiter) => limiter.check({ ...AI, key: "vip", plan: "pro" }),
   (limiter) => ["vip", "ada"].map((key) => limiter.describe("ai", key, { plan: "pro" })),
   (limiter) => limiter.check({ ...API, key: "own", limits: upTo(2) }),
+  // Blocks, in each notation of their duration.
   (limiter) => limiter.block(API, "0ms"),
   (limiter) => limiter.block(API, 3_600 as never).catch(String),
   (limiter) => limiter.reserve(API, { ttl: 3_600 as never }).catch(String),
@@ -82,6 +90,8 @@ const STEPS: readonly ((limiter: Limiter) => unknown)[] = [
   (limiter) => limiter.block(API, "30d"),
   (limiter) => limiter.check(API),
 ];
+
+/** Calls that both must reject with the same error. The last one closes the limiter. */
 const MISTAKES: readonly ((limiter: Limiter) => Promise<unknown>)[] = [
   (limiter) => limiter.check({ ...API, policy: "apo" }),
   (limiter) => limiter.check({ ...API, cost: Number.NaN }),
@@ -106,7 +116,9 @@ test("the client warns once if it shortens a block", async (t) => {
     token: "root",
     telemetry: { onWarning: ({ code }) => void codes.push(code) },
   });
+
   for (const seconds of ["172800", "172801"]) await client.block(API, seconds);
+
   assert.deepEqual(codes, ["TIDEGATE_BLOCK_SHORTENED"]);
 });
 
@@ -114,8 +126,10 @@ test("a reservation is settled after a reload has removed its plan", async (t) =
   const { url, service } = await serve(t, { access });
   const client = connect(t, { url, token: "root" });
   const reservation = await client.reserve({ ...AI, plan: "pro" });
+
   const policies = { ai: { limits: POLICIES.ai.limits } };
   await service.reload({ configuration: { ...TEST_CONFIGURATION, access, policies } });
+
   await assert.rejects(client.peek({ ...AI, plan: "pro" }), { code: "INVALID_REQUEST" });
   assert.ok((await client.settle(reservation, { tokens: 10 })).settled);
 });
@@ -134,8 +148,10 @@ for (const transport of ["node:http", "fetch", "a Unix socket"]) {
       ...(transport === "fetch" && { fetch }),
     });
     const library = createLimiter({ policies: POLICIES, clock: manualClock() });
-    for (const step of STEPS)
+
+    for (const step of STEPS) {
       assert.deepEqual(await step(client), await step(library), String(step));
+    }
     for (const mistake of MISTAKES) {
       const { code, message } = (await mistake(library).catch((error) => error)) as TidegateError;
       await assert.rejects(mistake(client), { code, message });
@@ -146,19 +162,22 @@ for (const transport of ["node:http", "fetch", "a Unix socket"]) {
 test("the calls of a tick share a request, and a wrong one fails alone", async (t) => {
   const spy = vi.fn(fetch);
   const client = connect(t, { url: (await serve(t)).url, fetch: spy });
+
   const all = await Promise.allSettled([
     client.check(API),
     client.check({ policy: "apo", key: "a" }),
     client.reserve(JOB),
   ]);
+
   assert.deepEqual(
     all.map(({ status }) => status),
     ["fulfilled", "rejected", "fulfilled"],
   );
   assert.equal(spy.mock.calls.length, 1);
+
   const many = await Promise.all(Array.from({ length: 250 }, () => client.check(API)));
   assert.equal(many.filter(({ allowed }) => allowed).length, 3);
-  assert.equal(spy.mock.calls.length, 4);
+  assert.equal(spy.mock.calls.length, 1 + 3, "250 calls need three more batches of at most 100");
 });
 
 test("a call that is too large is rejected, and not allowed by the fallback", async (t) => {
@@ -183,6 +202,7 @@ test("the client describes every algorithm as the service does", async (t) => {
     defaultPolicy: "all" as const,
   };
   const client = connect(t, { url: (await serve(t, options)).url });
+
   await client.connecting!();
   assert.equal(client.connecting!(), undefined);
   assert.deepEqual(client.describe("other", "ada"), createLimiter(options).describe("all"));
@@ -197,15 +217,19 @@ test("the client follows changed, new and ended limits", async (t) => {
     await client.check({ ...API, key });
     return client.describe("api", key).limits[0]!.limit;
   };
+
   assert.equal(await limitOf("vip-1"), 9);
+
   await reload({ api: { limits: upTo(7) } });
   assert.equal(await limitOf("vip-1"), 7);
+
   await reload({ added: { limits: upTo(2) } });
   await eventually(() => client.describe("added"));
 });
 
 test("trap 20: each call of a batch needs its own permission", async (t) => {
   const client = connect(t, { url: (await serve(t, { access })).url, token: "shop" });
+
   await Promise.all([
     client.check(API),
     assert.rejects(client.reset(API), /lacks the permission "reset"/),
@@ -221,8 +245,10 @@ test("trap 20: each call of a batch needs its own permission", async (t) => {
     ),
   ]);
   assert.throws(() => client.describe("strict"), { code: "UNKNOWN_POLICY" });
+
+  const withoutAccess = connect(t, { url: (await serve(t)).url });
   await assert.rejects(
-    connect(t, { url: (await serve(t)).url }).reset(API),
+    withoutAccess.reset(API),
     /needs the permission "reset" .* Grant it under access/,
   );
 });
@@ -230,7 +256,9 @@ test("trap 20: each call of a batch needs its own permission", async (t) => {
 test("close() waits for the calls in flight, and telemetry receives their decisions", async (t) => {
   const decided = vi.fn();
   const client = connect(t, { url: (await serve(t)).url, telemetry: { onDecision: decided } });
+
   const [decision] = await Promise.all([client.check({ ...API, cost: 2 }), client.close()]);
+
   assert.equal(decision.source, "local");
   assert.deepEqual(decided.mock.calls[0]!, [decision, 2]);
 });
@@ -238,9 +266,11 @@ test("close() waits for the calls in flight, and telemetry receives their decisi
 test("trap 11: the client rejects wrong options and calls that it cannot make", async () => {
   const url = "http://127.0.0.1:8080";
   const wrong = [
-    ...[undefined, [], "localhost:8080", "unix:a", "http://a:secret@b"].map((one) => ({
-      url: one,
-    })),
+    { url: undefined },
+    { url: [] },
+    { url: "localhost:8080" },
+    { url: "unix:a" },
+    { url: "http://a:secret@b" },
     { token: "secret\n" },
     { timeout: "2m" },
     { onServiceFailure: "open" },
@@ -249,6 +279,7 @@ test("trap 11: the client rejects wrong options and calls that it cannot make", 
     { initialPolicies: null },
     { deadline: 1 },
   ];
+
   for (const options of wrong) {
     const expected = {
       code: "INVALID_OPTION",
@@ -257,6 +288,7 @@ test("trap 11: the client rejects wrong options and calls that it cannot make", 
     };
     assert.throws(() => createClient({ url, ...options } as never), expected);
   }
+
   const client = createClient({ url });
   assert.throws(() => client.setPolicy("api", POLICIES.api), /admin API/);
   await assert.rejects(client.check(API, { chargeDenied: true }), { field: "chargeDenied" });
@@ -266,9 +298,13 @@ test("a request that may wait in schedule() starts no block", async (t) => {
   const policies = { api: { limits: upTo(1), blockFor: "1h" } };
   const client = connect(t, { url: (await serve(t, { policies })).url });
   const isBlocked = async () => !(await client.peek({ ...API, cost: 0 })).allowed;
+
   await client.check(API);
-  assert.equal((await client.schedule(API, undefined, { maxWait: "1m" })).allowed, false);
+
+  const scheduled = await client.schedule(API, undefined, { maxWait: "1m" });
+  assert.equal(scheduled.allowed, false);
   assert.equal(await isBlocked(), false);
+
   await client.schedule(API, undefined, { retry: false });
   assert.equal(await isBlocked(), true);
 });
@@ -288,6 +324,7 @@ test("schedule() takes no slot that is later than maxWait in a queue that the cl
     t.onTestFinished(() => client.close());
     return client;
   };
+
   const other = open();
   for (const request of [
     { ...API, limits },
@@ -297,7 +334,10 @@ test("schedule() takes no slot that is later than maxWait in a queue that the cl
     const client = open();
     // Without a ping, the client has no policies yet.
     if ("limits" in request) await client.ping();
-    assert.equal((await client.schedule(request, undefined, { maxWait: "1m" })).allowed, false);
+
+    const scheduled = await client.schedule(request, undefined, { maxWait: "1m" });
+
+    assert.equal(scheduled.allowed, false);
     assert.equal((await other.check(request)).remaining, remaining - 1, request.policy);
   }
 });
@@ -310,6 +350,7 @@ test("a list is extended although one of its requests was allowed without a coun
     requests: [JOB, { ...JOB, key: "bob" }],
     parts: [held, { ...held, source }],
   });
+
   assert.equal(await client.extend(withPart("local")), false);
   assert.equal(await client.extend(withPart("fail-open")), true);
 });

@@ -10,7 +10,7 @@ import type { Warning } from "tidegate";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
-import { test, vi } from "vitest";
+import { type TestContext, test, vi } from "vitest";
 import { createManualTimers } from "../../server/test/service-support.ts";
 import {
   AI,
@@ -25,12 +25,25 @@ import {
   socketPath,
 } from "./support.ts";
 
+const remainingByName = (limits: readonly { name: string; remaining: number }[]) =>
+  Object.fromEntries(limits.map(({ name, remaining }) => [name, remaining]));
+
+/** Starts a proxy that passes each request on to `port`, and loses the answer. Returns its URL. */
+async function startLossyProxy(t: TestContext, port: number): Promise<string> {
+  const proxy = await startFaultProxy({ target: port });
+  t.onTestFinished(() => proxy.stop());
+  await proxy.turn({ kind: "cut" });
+  return `http://127.0.0.1:${proxy.port}`;
+}
+
 test("onStoreFailure of each policy decides, with this client's share of the limit", async (t) => {
   const { url, service } = await serve(t);
   const client = connect(t, { url, expectedClients: 2 });
   const denying = connect(t, { url, onServiceFailure: "deny" });
   await Promise.all([client.ping(), denying.ping()]);
+
   await service.drain();
+
   assert.equal(await decide(client), "fail-open allows");
   assert.equal(await decide(client, { ...API, policy: "strict" }), "fail-closed denies");
   assert.equal(await decide(client, { ...SHARED, cost: 2 }), "fallback allows");
@@ -44,6 +57,7 @@ test("onStoreFailure of each policy decides, with this client's share of the lim
 test("a client that has never reached the service decides by its options", async (t) => {
   const url = `unix:${socketPath()}`;
   const client = connect(t, { url, initialPolicies: { shared: POLICIES.shared } });
+
   assert.equal(await decide(client), "fail-open allows");
   assert.equal(await decide(client, { ...SHARED, cost: 4 }), "fallback allows");
   assert.equal((await client.check([API, SHARED])).allowed, false);
@@ -58,9 +72,11 @@ test("a list is degraded if the client lacks one of its policies", async (t) => 
   const initialPolicies = { api: POLICIES.api };
   const client = connect(t, { url: `unix:${socketPath()}`, initialPolicies });
   const blocked = { ...API, key: "mallory" };
+
   assert.equal((await client.check([blocked])).source, "local");
   const { allowed, source } = await client.check([blocked, SHARED]);
-  assert.deepEqual([allowed, source], [false, "fail-open"]);
+  assert.equal(allowed, false);
+  assert.equal(source, "fail-open");
 });
 
 test("a failed call is reported although the circuit stays closed", async (t) => {
@@ -70,10 +86,12 @@ test("a failed call is reported although the circuit stays closed", async (t) =>
   const { url } = await serve(t);
   const client = connect(t, { url, fetch: network.fetch, telemetry });
   await client.ping();
+
   network.isDown = true;
   assert.equal(await decide(client), "fail-open allows");
   network.isDown = false;
   assert.equal(await decide(client), "local allows");
+
   const { code, message } = await eventually(() => warnings[0] ?? assert.fail("no warning"));
   assert.equal(code, "TIDEGATE_STORE_FAILED");
   assert.ok(message.startsWith(`1 call to ${url} failed (down).`), message);
@@ -83,8 +101,10 @@ test("five failures stop the calls, until a probe succeeds", async (t) => {
   const network = createNetwork();
   const client = connect(t, { url: (await serve(t)).url, fetch: network.fetch });
   await client.ping();
+
   network.isDown = true;
   for (let times = 0; times < 20; times += 1) await client.check(API);
+
   assert.equal(network.batches, 5);
   network.isDown = false;
   await eventually(async () => assert.equal(await decide(client), "local allows"));
@@ -94,14 +114,14 @@ test("a permit returns to the side that granted it", async (t) => {
   const network = createNetwork();
   const client = connect(t, { url: (await serve(t)).url, fetch: network.fetch });
   const remote = await client.reserve(JOB);
+
   network.isDown = true;
   const local = await client.reserve(JOB);
-  assert.deepEqual([local.source, local.allowed], ["fallback", true]);
+  assert.partialDeepStrictEqual(local, { source: "fallback", allowed: true });
+
   network.isDown = false;
-  assert.deepEqual(
-    [(await client.settle(local)).settled, (await client.settle(remote)).settled],
-    [true, true],
-  );
+  assert.equal((await client.settle(local)).settled, true);
+  assert.equal((await client.settle(remote)).settled, true);
 });
 
 test("the fallback counts plans and units, and settles its own reservations", async (t) => {
@@ -109,11 +129,13 @@ test("the fallback counts plans and units, and settles its own reservations", as
   const client = connect(t, { url });
   await client.ping();
   await service.drain();
+
   const reservation = await client.reserve([AI, SHARED]);
   assert.deepEqual(
     reservation.parts!.map((part) => part!.source),
     ["fallback", "fallback"],
   );
+
   assert.equal((await client.settle(reservation, [{ tokens: 90 }, undefined])).settled, true);
   assert.equal(await decide(client, AI), "fallback denies");
   assert.equal((await client.check({ ...AI, plan: "pro" })).remaining, 850);
@@ -123,41 +145,46 @@ test("a settlement is sent again until the service answers, and only the first o
   const network = createNetwork();
   const timer = createManualTimers();
   const { url } = await serve(t);
-  const [client, direct] = [
-    connect(t, { url, fetch: network.fetch, internal: { timer } }),
-    connect(t, { url }),
-  ];
+  const client = connect(t, { url, fetch: network.fetch, internal: { timer } });
+  const direct = connect(t, { url });
   const reservation = await client.reserve(AI);
+
   network.isDown = true;
-  const { settled, pending } = await client.settle(reservation, { tokens: 10 });
-  assert.deepEqual([settled, pending], [false, true]);
+  const settlement = await client.settle(reservation, { tokens: 10 });
+  assert.partialDeepStrictEqual(settlement, { settled: false, pending: true });
   assert.equal((await client.settle(await client.reserve(API))).pending, false, "it holds nothing");
   assert.equal((await client.settle(reservation, { tokens: 0 })).pending, true);
+
   network.isDown = false;
   await eventually(async () => {
     timer.advance(1_000);
-    assert.deepEqual(
-      (await direct.peek({ ...AI, cost: 0 })).limits.map(({ remaining }) => remaining),
-      [90, 1],
-    );
+    const { limits } = await direct.peek({ ...AI, cost: 0 });
+    assert.deepEqual(remainingByName(limits), { tokens: 90, calls: 1 });
   });
 });
 
 test("a burst of which the service answers only a part is overload, also with a long timeout", async (t) => {
   const { url } = await serve(t);
   const rest = Promise.withResolvers<Response>();
-  let [batches, isOver] = [0, false];
-  // The ping and the first batch arrive.
+  let batches = 0;
+  let isOver = false;
   const client = connect(t, {
     url,
-    fetch: (to, init) => (++batches <= 2 || isOver ? fetch(to, init) : rest.promise),
+    fetch(to, init) {
+      batches += 1;
+      // The ping and the first batch arrive.
+      return batches <= 2 || isOver ? fetch(to, init) : rest.promise;
+    },
   });
   await client.ping();
+
   const burst = Array.from({ length: 2_000 }, () => decide(client));
   await burst[0];
   rest.reject(new Error("too late"));
+
   const answers = new Set(await Promise.all(burst));
   assert.deepEqual([...answers], ["local allows", "local denies", "overload denies"]);
+
   isOver = true;
   assert.equal(await decide(client), "local denies", "the circuit is closed");
 });
@@ -171,10 +198,12 @@ test("close() gives a pending settlement a last try", async (t) => {
     internal: { timer: createManualTimers() },
   });
   const reservation = await client.reserve(JOB);
+
   network.isDown = true;
   await client.settle(reservation);
   network.isDown = false;
   await client.close();
+
   assert.equal(await decide(connect(t, { url }), JOB), "local allows");
 });
 
@@ -182,10 +211,10 @@ test("a call that was not carried out goes to the next endpoint", async (t) => {
   const { url } = await serve(t);
   const stopped = await serve(t);
   await stopped.service.drain();
-  assert.equal(
-    await decide(connect(t, { url: [`unix:${socketPath()}`, stopped.url, url] })),
-    "local allows",
-  );
+
+  const pastDeadOnes = connect(t, { url: [`unix:${socketPath()}`, stopped.url, url] });
+  assert.equal(await decide(pastDeadOnes), "local allows");
+
   const overloaded = Response.json(
     { type: "urn:problem-type:tidegate:overloaded" },
     { status: 503 },
@@ -199,33 +228,35 @@ test("a call that was not carried out goes to the next endpoint", async (t) => {
 
 test("trap 4: a call whose answer was lost is not sent again", async (t) => {
   const { url, port } = await serve(t);
-  const proxy = await startFaultProxy({ target: port });
-  t.onTestFinished(() => proxy.stop());
-  await proxy.turn({ kind: "cut" });
-  const client = connect(t, { url: [`http://127.0.0.1:${proxy.port}`, url] });
+  const lossyUrl = await startLossyProxy(t, port);
+  const client = connect(t, { url: [lossyUrl, url] });
+
   assert.equal(await decide(client), "fail-open allows");
-  assert.equal((await client.check(API)).remaining, 2);
+  assert.equal(
+    (await client.check(API)).remaining,
+    2,
+    "of 4, the lost call and this one took one each",
+  );
 });
 
 test("after a lost answer, the next endpoint still denies blocked and exhausted keys", async (t) => {
   const { url, port } = await serve(t);
-  const proxy = await startFaultProxy({ target: port });
-  t.onTestFinished(() => proxy.stop());
-  await proxy.turn({ kind: "cut" });
+  const lossyUrl = await startLossyProxy(t, port);
   // The circuit of a new client opens with its first failure.
-  const client = () => connect(t, { url: [`http://127.0.0.1:${proxy.port}`, url] });
+  const client = () => connect(t, { url: [lossyUrl, url] });
   const direct = connect(t, { url });
   await Promise.all([direct.check({ ...API, cost: 4 }), direct.reserve(JOB)]);
-  const [blocked, fresh] = [
-    { ...API, key: "mallory" },
-    { ...API, key: "bob" },
-  ];
+  const blocked = { ...API, key: "mallory" };
+  const fresh = { ...API, key: "bob" };
+
   for (const request of [blocked, API]) {
-    for (const method of ["check", "peek", "reserve"] as const)
+    for (const method of ["check", "peek", "reserve"] as const) {
       assert.equal((await client()[method](request)).allowed, false, method);
+    }
     assert.equal((await client().check([fresh, request])).allowed, false);
   }
   assert.equal((await client().reserve(JOB)).allowed, false);
+
   const all = await client().checkEach([fresh, blocked]);
   assert.deepEqual(
     all.map(({ allowed, source }) => `${source} ${allowed}`),
@@ -234,9 +265,9 @@ test("after a lost answer, the next endpoint still denies blocked and exhausted 
   assert.equal((await direct.peek(fresh)).remaining, 3, "charged once, by the lost call");
 });
 
-for (const [onServiceFailure, source] of [
-  ["allow", "fail-open"],
-  ["deny", "fail-closed"],
+for (const { onServiceFailure, source } of [
+  { onServiceFailure: "allow", source: "fail-open" },
+  { onServiceFailure: "deny", source: "fail-closed" },
 ] as const) {
   test(`trap 14: a call ends within its timeout, and a later reservation is ended: ${source}`, async (t) => {
     const { promise: answer, resolve } = Promise.withResolvers<Response>();
@@ -251,7 +282,9 @@ for (const [onServiceFailure, source] of [
       },
     });
     await eventually(() => client.ping());
+
     assert.equal((await client.reserve(JOB)).source, source);
+
     resolve(
       Response.json({
         answers: [{ result: { ...JOB, allowed: true, id: "late", requests: [JOB], ttlMs: 1_000 } }],
@@ -262,9 +295,9 @@ for (const [onServiceFailure, source] of [
   });
 }
 
-for (const [onServiceFailure, tokens] of [
-  ["allow", 40],
-  ["deny", 100],
+for (const { onServiceFailure, tokens } of [
+  { onServiceFailure: "allow", tokens: 40 },
+  { onServiceFailure: "deny", tokens: 100 },
 ] as const) {
   test(`a reservation whose answer is lost is ended once the service is back: ${onServiceFailure}`, async (t) => {
     const { url } = await serve(t);
@@ -275,20 +308,25 @@ for (const [onServiceFailure, tokens] of [
       internal: { timer },
       onServiceFailure,
       async fetch(to, init) {
-        const response = isDown ? undefined : await fetch(to, init);
-        isDown ||= String(init.body).includes("reserve");
-        return isDown ? Promise.reject(new Error("reset")) : response!;
+        if (isDown) throw new Error("reset");
+        const response = await fetch(to, init);
+        // The network fails just after the service has carried out the reservation.
+        if (String(init.body).includes("reserve")) isDown = true;
+        if (isDown) throw new Error("reset");
+        return response;
       },
     });
     const direct = connect(t, { url });
-    const left = async () => (await direct.peek(AI)).limits.map(({ remaining }) => remaining);
+    const left = async () => remainingByName((await direct.peek(AI)).limits);
     await client.ping();
+
     await client.reserve(AI);
-    assert.deepEqual(await left(), [40, 0]);
+    assert.deepEqual(await left(), { tokens: 40, calls: 0 });
+
     isDown = false;
     await eventually(async () => {
       timer.advance(1_000);
-      assert.deepEqual(await left(), [tokens, 1]);
+      assert.deepEqual(await left(), { tokens, calls: 1 });
     });
   });
 }
@@ -296,8 +334,10 @@ for (const [onServiceFailure, tokens] of [
 test("the permit of an aborted call is released", async (t) => {
   const client = connect(t, { url: (await serve(t)).url });
   const caller = new AbortController();
+
   const aborted = client.reserve(JOB, { signal: caller.signal });
   caller.abort();
+
   await assert.rejects(aborted, { name: "AbortError" });
   await eventually(async () => assert.ok((await client.reserve(JOB)).allowed));
 });
@@ -306,8 +346,10 @@ test("trap 24: a wrong token causes an error and a warning at the first call", a
   const { url } = await serve(t, { access: { callers: {} } });
   const client = createClient({ url, token: "revoked", timeout: "1m" });
   t.onTestFinished(() => client.close());
+
   const rejected = assert.rejects(client.check(API), { code: "INVALID_REQUEST", field: "token" });
   const [[warning]] = await Promise.all([once(process, "warning"), rejected]);
+
   assert.match(
     warning.message,
     /service at http.* is unavailable \(HTTP 401: The token is unknown/,
@@ -321,21 +363,23 @@ test("each endpoint has its own warning, so the loss of the last one is reported
     timeout: "1m",
   });
   t.onTestFinished(() => client.close());
+
   await client.check(API);
+
   assert.equal(warn.mock.calls.length, 2);
 });
 
 test("any failure to connect sends the call to the next endpoint", async (t) => {
   const { url } = await serve(t);
-  assert.equal(
-    await decide(connect(t, { url: ["unix:/dev/null/http.sock", url] })),
-    "local allows",
-  );
+  const pastWrongSocket = connect(t, { url: ["unix:/dev/null/http.sock", url] });
+  assert.equal(await decide(pastWrongSocket), "local allows");
+
   const unreachable = { code: "EHOSTUNREACH", syscall: "connect" };
-  for (const [cause, expected] of [
-    [unreachable, "local allows"],
-    [new AggregateError([unreachable, unreachable]), "local allows"],
-    [{ ...unreachable, syscall: "read" }, "fail-open allows"],
+  for (const { cause, expected } of [
+    { cause: unreachable, expected: "local allows" },
+    { cause: new AggregateError([unreachable, unreachable]), expected: "local allows" },
+    // After a failed read, the call may have been carried out.
+    { cause: { ...unreachable, syscall: "read" }, expected: "fail-open allows" },
   ]) {
     const client = connect(t, {
       url: ["http://gone", url],
@@ -356,9 +400,11 @@ test("an untrusted certificate sends the call to the next endpoint", async (t) =
     server.close();
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
+
   const url = [`https://127.0.0.1:${(server.address() as AddressInfo).port}`, (await serve(t)).url];
-  for (const options of [{ url }, { url, fetch }])
+  for (const options of [{ url }, { url, fetch }]) {
     assert.equal(await decide(connect(t, options)), "local allows");
+  }
 });
 
 test("a rejected token sends the call to the next endpoint", async (t) => {

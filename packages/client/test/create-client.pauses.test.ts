@@ -14,16 +14,24 @@ test("a pause of the process during a call is no outage of the service", async (
     timers.add(work);
     return () => timers.delete(work);
   });
+
+  /** Sends the request only after all timers have fired, as they do after a long pause. */
   async function fetchAfterPause(to: string, init: RequestInit) {
     await new Promise(setImmediate);
     await new Promise(setImmediate);
     assert.ok(timers.size > 0);
-    for (const work of [...timers]) if (timers.delete(work)) work();
+    for (const work of [...timers]) {
+      // An earlier timer may have cancelled this one.
+      const isPending = timers.delete(work);
+      if (isPending) work();
+    }
     return fetch(to, init);
   }
   const client = connect(t, { url, fetch: fetchAfterPause });
+
   const decisions = [await decide(client), await decide(client)];
   vi.restoreAllMocks();
+
   assert.deepEqual(decisions, ["local allows", "local allows"]);
 });
 
@@ -31,7 +39,9 @@ for (const [name, options] of Object.entries({ "node:http": {}, fetch: { fetch }
   test(`${name} connects again if a pause made it miss the working address of a host`, async (t) => {
     const { url } = await serve(t);
     missFirstAddress();
+
     const decision = await connect(t, { url, ...options }).check(API);
+
     assert.partialDeepStrictEqual(decision, { source: "local", remaining: 3 });
   });
 }

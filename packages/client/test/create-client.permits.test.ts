@@ -13,12 +13,15 @@ const policies = {
 const job = { policy: "load", key: "backend" };
 
 test("extends and settles at the endpoint that granted the permit", async (t) => {
-  const [first, second] = [await serve(t, { policies }), await serve(t, { policies })];
-  let rejects = false;
+  const first = await serve(t, { policies });
+  const second = await serve(t, { policies });
+  let isFirstOverloaded = false;
   const proxy = await listen(
     createServer((req, res) => {
-      if (rejects)
-        return void res.writeHead(503).end('{"type":"urn:problem-type:tidegate:overloaded"}');
+      if (isFirstOverloaded) {
+        res.writeHead(503).end('{"type":"urn:problem-type:tidegate:overloaded"}');
+        return;
+      }
       const { method, headers } = req;
       req.pipe(request(first.url + req.url, { method, headers }, (answer) => answer.pipe(res)));
     }),
@@ -26,9 +29,12 @@ test("extends and settles at the endpoint that granted the permit", async (t) =>
   t.onTestFinished(proxy.close);
   const client = connect(t, { url: [proxy.url, second.url] });
   await client.ping();
-  rejects = true;
+
+  // The second endpoint grants the permit.
+  isFirstOverloaded = true;
   const held = await client.reserve(job);
-  rejects = false;
+  isFirstOverloaded = false;
+
   assert.equal((await client.peek(job)).remaining, 8, "the first endpoint answers again");
   assert.equal(await client.extend(held), true);
   assert.equal((await client.settle(held)).settled, true);
@@ -46,10 +52,13 @@ test("an extension and a release go before the checks that queue", async (t) => 
     },
   });
   const held = await client.reserve(job);
-  const peek = (at: number) => client.peek({ ...job, key: `${at}` });
-  const earlier = Array.from({ length: 2_500 }, (_, at) => peek(at));
+  const peek = (key: number) => client.peek({ ...job, key: `${key}` });
+
+  // More calls than the client has in flight at once, so that most of them queue.
+  const earlier = Array.from({ length: 2_500 }, (_, key) => peek(key));
   const changes = [client.extend(held), client.settle(held)];
   await new Promise(setImmediate);
   await Promise.all([...earlier, ...changes, peek(-1)]);
+
   assert.equal(sent.at(-1), "peek");
 });

@@ -8,74 +8,100 @@ import { type TestContext, test, vi } from "vitest";
 import { createManualTimers } from "../../server/test/service-support.ts";
 import { connect, decide, serve } from "./support.ts";
 
+/** The number of calls that a client has in flight at once. */
 const WINDOW = 500;
+const STEP_MS = 10;
 
 /** Checks three windows of keys at once. The first endpoint stalls until `recover()`. */
-async function startBatch(t: TestContext, hasStandby = false) {
+async function startBatch(t: TestContext, { hasStandby = false } = {}) {
   const { url } = await serve(t);
   const timers = createManualTimers();
   vi.spyOn(systemTimer, "after").mockImplementation(timers.after);
+
   let stall: PromiseWithResolvers<void> | undefined;
   let state: string | undefined;
   const client = connect(t, {
     url: hasStandby ? ["http://first", url] : "http://first",
     timeout: "250ms",
-    telemetry: { onWarning() {}, onCircuitChange: (change) => (state = change.state) },
+    telemetry: {
+      onWarning() {},
+      onCircuitChange(change) {
+        state = change.state;
+      },
+    },
     async fetch(to, init) {
-      if (!to.startsWith(url))
+      const isFirstEndpoint = !to.startsWith(url);
+      if (isFirstEndpoint) {
         await new Promise((resolve, reject) => {
           init.signal!.addEventListener("abort", reject);
           Promise.resolve(stall?.promise).then(resolve);
         });
+      }
       return fetch(to.replace("http://first", url), init);
     },
   });
   await client.ping();
+
   stall = Promise.withResolvers();
   const counts: Record<string, number> = {};
   const all = Array.from({ length: 3 * WINDOW }, async (_, key) => {
     const { source } = await client.check({ policy: "api", key: `${key}` });
     counts[source] = (counts[source] ?? 0) + 1;
   });
+
   async function advance(ms: number) {
-    for (let passed = 0; passed < ms; passed += 10) {
+    for (let passed = 0; passed < ms; passed += STEP_MS) {
       await new Promise(setImmediate);
-      timers.advance(10);
+      timers.advance(STEP_MS);
     }
   }
+
   async function recover() {
-    while (state !== "half-open") await advance(10);
+    while (state !== "half-open") await advance(STEP_MS);
     stall!.resolve();
     await eventually(() => assert.equal(state, "closed"));
   }
-  return { client, advance, recover, sources: Promise.all(all).then(() => counts) };
+
+  /** Resolves to the number of decisions from each source. */
+  const sources = Promise.all(all).then(() => counts);
+  return { client, advance, recover, sources };
 }
 
 test("a batch waits through a stall, and a single check does not", async (t) => {
   const { client, advance, recover, sources } = await startBatch(t);
+
   await advance(100);
   const single = decide(client);
   await advance(300);
-  assert.deepEqual([await single, await decide(client)], ["fail-open allows", "fail-open allows"]);
+
+  assert.equal(await single, "fail-open allows");
+  assert.equal(await decide(client), "fail-open allows");
+
   await recover();
   assert.deepEqual(await sources, { local: 3 * WINDOW });
 });
 
 test("a long stall loses only the calls in flight: the others wait for the circuit", async (t) => {
   const { advance, recover, sources } = await startBatch(t);
+
   await advance(2_000);
   await recover();
+
   assert.deepEqual(await sources, { "fail-open": WINDOW, local: 2 * WINDOW });
 });
 
 test("the rest of a batch goes to the next endpoint", async (t) => {
-  const { advance, sources } = await startBatch(t, true);
+  const { advance, sources } = await startBatch(t, { hasStandby: true });
+
   await advance(1_350);
+
   assert.deepEqual(await sources, { "fail-open": WINDOW, local: 2 * WINDOW });
 });
 
 test("in a lasting outage, onStoreFailure decides a batch at its deadline", async (t) => {
   const { advance, sources } = await startBatch(t);
+
   await advance(5_200);
+
   assert.deepEqual(await sources, { "fail-open": 3 * WINDOW });
 });

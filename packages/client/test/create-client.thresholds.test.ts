@@ -11,7 +11,7 @@ test("each frontend reports a crossing, and the service logs it once", async (t)
   const { url, http, grpc, log } = await serve(t, { policies });
   const hooked: Crossing[] = [];
   const client = connect(t, { url, telemetry: { onThreshold: (one) => void hooked.push(one) } });
-  const at = (used: number) => ({
+  const crossingAt = (used: number) => ({
     ...API,
     limitName: "quota",
     threshold: used / 100,
@@ -20,23 +20,27 @@ test("each frontend reports a crossing, and the service logs it once", async (t)
     periodStart: "1970-01-01T00:00:00.000Z",
     periodEnd: "2069-12-07T00:00:00.000Z",
   });
-  const asked = { ...API, cost: 20 };
+  // Each call takes 20 units, and so crosses the next threshold.
+  const request = { ...API, cost: 20 };
 
-  assert.deepEqual(((await http("POST", "/v1/check", asked)).json as { crossed: [] }).crossed, [
-    at(20),
-  ]);
-  const { limitName, periodStart, periodEnd, ...same } = at(40);
-  assert.deepEqual((await grpc.call("CheckLimit", asked)).crossed, [
+  const overHttp = (await http("POST", "/v1/check", request)).json as { crossed: Crossing[] };
+  assert.deepEqual(overHttp.crossed, [crossingAt(20)]);
+
+  const overGrpc = await grpc.call("CheckLimit", request);
+  const { limitName, periodStart, periodEnd, ...same } = crossingAt(40);
+  assert.deepEqual(overGrpc.crossed, [
     { ...same, limit_name: limitName, period_start: periodStart, period_end: periodEnd },
   ]);
-  assert.deepEqual((await client.check(asked)).crossed, [at(60)]);
-  assert.deepEqual((await client.settle(await client.reserve(API), 20)).crossed, [at(80)]);
 
-  assert.deepEqual(hooked, [at(60), at(80)]);
-  assert.deepEqual(
-    log.lines
-      .filter(({ message }) => message === "a key has reached a threshold")
-      .map(({ fields }) => fields),
-    [20, 40, 60, 80].map(at),
-  );
+  const decision = await client.check(request);
+  assert.deepEqual(decision.crossed, [crossingAt(60)]);
+
+  const settlement = await client.settle(await client.reserve(API), 20);
+  assert.deepEqual(settlement.crossed, [crossingAt(80)]);
+
+  assert.deepEqual(hooked, [crossingAt(60), crossingAt(80)]);
+  const logged = log.lines
+    .filter(({ message }) => message === "a key has reached a threshold")
+    .map(({ fields }) => fields);
+  assert.deepEqual(logged, [20, 40, 60, 80].map(crossingAt));
 });

@@ -6,13 +6,20 @@ import { connect, JOB, serve } from "./support.ts";
 
 test("a client yields a free permit to the older waiter of another one", async (t) => {
   const { url } = await serve(t);
-  const [busy, other] = [connect(t, { url }), connect(t, { url })];
-  const held = await busy.reserve(JOB);
-  const waiter = { id: "other", waitedMs: 60_000, keepMs: [10_000] };
+  const busy = connect(t, { url });
+  const other = connect(t, { url });
+  // schedule() names its waiter in a third argument of reserve(), which the public type lacks.
   const reserve = other.reserve as (...all: unknown[]) => ReturnType<typeof other.reserve>;
-  assert.equal((await reserve(JOB, {}, { waiter })).allowed, false);
+  const waiter = { id: "other", waitedMs: 60_000, keepMs: [10_000] };
+  const reserveAsWaiter = () => reserve(JOB, {}, { waiter });
+  const scheduleOnBusy = () => busy.schedule(JOB, undefined, { maxWait: 0 });
+
+  const held = await busy.reserve(JOB);
+  assert.equal((await reserveAsWaiter()).allowed, false);
+
   await busy.settle(held);
-  assert.equal((await busy.schedule(JOB, undefined, { maxWait: 0 })).allowed, false);
-  await other.settle(await reserve(JOB, {}, { waiter }));
-  assert.equal((await busy.schedule(JOB, undefined, { maxWait: 0 })).allowed, true);
+  assert.equal((await scheduleOnBusy()).allowed, false, "the permit is kept for the waiter");
+
+  await other.settle(await reserveAsWaiter());
+  assert.equal((await scheduleOnBusy()).allowed, true, "the waiter has had its turn");
 });

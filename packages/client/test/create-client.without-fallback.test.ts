@@ -8,16 +8,18 @@ import { type TestContext, test } from "vitest";
 import { ALL_PERMISSIONS } from "../../server/test/frontend-support.ts";
 import { AI, API, connect, POLICIES, serve, upTo } from "./support.ts";
 
-/** Returns a client without the fallback and one with it. Both have the catalog. */
+/** Returns a `small` client without the fallback, and a `full` one with it. Both have the catalog. */
 async function connectBoth(t: TestContext) {
   const ai = { ...POLICIES.ai, onStoreFailure: "deny" } as const;
   const trial = { ...POLICIES.strict, shadow: true };
   const { url } = await serve(t, { ...ALL_PERMISSIONS, policies: { ...POLICIES, ai, trial } });
+
   const network = { isUp: true };
   const send = (to: string, init: RequestInit) =>
     network.isUp ? fetch(to, init) : Promise.reject(new Error("the network is down"));
   const warnings: Warning[] = [];
   const telemetry = { onWarning: (warning: Warning) => void warnings.push(warning) };
+
   const small = createClient({ url, timeout: "1m", fetch: send, telemetry });
   t.onTestFinished(() => small.close());
   const full = connect(t, { url, fetch: send });
@@ -29,6 +31,7 @@ test("the client warns of local policies with the catalog, and allows their requ
   const { small, network, warnings } = await connectBoth(t);
   assert.partialDeepStrictEqual(warnings, [{ code: "TIDEGATE_NO_LOCAL_FALLBACK" }]);
   assert.match(warnings[0]!.message, /: jobs, shared\./);
+
   network.isUp = false;
   const decision = await small.check({ policy: "shared", key: "ada" });
   assert.partialDeepStrictEqual(decision, { allowed: true, source: "fail-open", limit: 4 });
@@ -39,15 +42,18 @@ test("descriptions, allow and deny are the same as with a limiter", async (t) =>
   const own = { ...API, limits: upTo(7) };
   await small.check(own);
   assert.deepEqual(small.describe("api", "ada", own), full.describe("api", "ada", own));
+
   network.isUp = false;
   const requests: CheckRequest[] = [AI, { ...AI, plan: "pro" }];
-  for (const policy of ["api", "strict", "trial"])
+  for (const policy of ["api", "strict", "trial"]) {
     for (const cost of [0, 1, 5]) requests.push({ policy, key: "ada", cost });
+  }
   for (const one of requests) {
     const { policy, key } = one;
     assert.deepEqual(small.describe(policy!, key, one), full.describe(policy!, key, one));
     assert.deepEqual(await small.check(one), await full.check(one), JSON.stringify(one));
   }
+
   await assert.rejects(small.check({ ...API, policy: "apo" }), { code: "UNKNOWN_POLICY" });
   await assert.rejects(small.check({ ...AI, plan: "gold" }), { field: "plan" });
 });
@@ -57,8 +63,9 @@ test("options of the fallback are rejected without it", () => {
     { onServiceFailure: "local" },
     { expectedClients: 2 },
     { initialPolicies: {} },
-  ] as const)
+  ] as const) {
     assert.throws(() => createClient({ url: "http://a", ...options }), { field: "localFallback" });
+  }
 });
 
 test("a bundle of the client has no limiter and no memory store", async () => {
@@ -67,8 +74,10 @@ test("a bundle of the client has no limiter and no memory store", async () => {
     platform: "node",
     resolve: { conditionNames: ["@tidegate/source", "import", "default"] },
   });
+
   const { output } = await bundle.generate();
   const files = output.flatMap((file) => (file.type === "chunk" ? file.moduleIds : [])).join();
+
   assert.match(files, /create-client\.ts/);
   assert.doesNotMatch(files, /create-limiter\.ts|memory-store\.ts/);
 });
@@ -106,9 +115,11 @@ test("failing open allows a cost above the limit, since the key may have an over
   const { small, full, network } = await connectBoth(t);
   network.isUp = false;
   const large = { ...API, cost: 1_000_000 };
+
   for (const client of [small, full]) {
     const answers = [client.check(large), client.check([large, API]), client.peek(large)];
-    for (const { allowed, source } of await Promise.all([...answers, client.schedule(large)]))
-      assert.deepEqual([allowed, source], [true, "fail-open"]);
+    for (const decision of await Promise.all([...answers, client.schedule(large)])) {
+      assert.partialDeepStrictEqual(decision, { allowed: true, source: "fail-open" });
+    }
   }
 });

@@ -22,31 +22,41 @@ test("local has the whole limit, refunds and resets, and its block ends when the
   const codes: string[] = [];
   const telemetry = { onWarning: ({ code }: Warning) => void codes.push(code) };
   const client = connect(t, { url, fetch: network.fetch, expectedClients: 4, telemetry });
+
   await client.ping();
   assert.deepEqual(codes, ["TIDEGATE_NOTHING_TO_DIVIDE"]);
+
   network.isDown = true;
   assert.equal((await client.check(API)).remaining, 3);
   assert.partialDeepStrictEqual(await client.refund(API), { remaining: 4, source: "fallback" });
+
   await client.check({ ...API, cost: 4 });
   await client.reset(API);
   assert.equal(await decide(client, { ...API, cost: 4 }), "fallback allows");
+
   await client.check(API);
   assert.equal((await client.check(API)).limitName, "blocked");
+
   network.isDown = false;
   await eventually(async () => assert.equal(await decide(client), "local allows"));
+
+  // The fallback still has its exhausted count, but no longer the block.
   network.isDown = true;
-  for (const _ of ["first", "again"])
+  for (let attempt = 0; attempt < 2; attempt += 1) {
     assert.partialDeepStrictEqual(await client.check(API), { allowed: false, limitName: "api" });
+  }
 });
 
 test("share allows a large cost, starts no block, and leaves resets to the service", async (t) => {
   const initialPolicies = { shared: { ...POLICIES.shared, blockFor: "365d" } };
   const client = connect(t, { url: `unix:${socketPath()}`, initialPolicies, expectedClients: 2 });
+
   assert.equal(await decide(client, { ...SHARED, cost: 3 }), "fallback allows");
   await assert.rejects(client.reset(SHARED), { code: "STORE_UNAVAILABLE" });
-  for (const _ of ["first", "again"])
-    assert.partialDeepStrictEqual(await client.check(SHARED), {
-      allowed: false,
-      limitName: "shared",
-    });
+
+  // If the first denial had started a block, the second would name "blocked".
+  for (let attempt = 0; attempt < 2; attempt += 1) {
+    const decision = await client.check(SHARED);
+    assert.partialDeepStrictEqual(decision, { allowed: false, limitName: "shared" });
+  }
 });

@@ -1,3 +1,5 @@
+// A service with known policies, and clients for it.
+
 import { join } from "node:path";
 import {
   type CheckRequest,
@@ -43,7 +45,9 @@ export const POLICIES = {
 export const API = { policy: "api", key: "ada" };
 export const AI = { policy: "ai", key: "ada", cost: { tokens: 60 } };
 export const JOB = { policy: "jobs", key: "ada" };
+export const SHARED = { ...API, policy: "shared" };
 
+/** Starts a service, by default with POLICIES, and stops it after the test. */
 export async function serve(
   t: Scope,
   configuration: Partial<Configuration> = {},
@@ -66,13 +70,13 @@ export function connect(t: Scope, options: ClientOptions): Limiter {
   return client;
 }
 
+/** Returns the path for a Unix socket, at which nothing listens yet. */
 export function socketPath(): string {
   const directory = temporaryFolder("client");
   return join(directory, "http.sock");
 }
 
-export const SHARED = { ...API, policy: "shared" };
-
+/** Checks a request, and returns the source and the outcome, such as "fail-open allows". */
 export async function decide(client: Limiter, request: CheckRequest = API): Promise<string> {
   const { source, allowed } = await client.check(request);
   return `${source} ${allowed ? "allows" : "denies"}`;

@@ -28,11 +28,14 @@ describe("a process", { skip: withoutRedis }, () => {
     t.onTestFinished(() => limiter.close().then(redis.stop));
     let nowMs = 0;
     vi.spyOn(systemTimers, "now").mockImplementation(() => nowMs);
+
     await joinDashboard(limiter);
     await limiter.check({ policy: "jobs", key: "ada" });
     assert.equal(onDecision.mock.calls.length, 1);
+
     const keys = ["tidegate:{admin}:heartbeats", "tidegate:{admin}:nodes"];
-    for (nowMs of [0, 10_000]) {
+    for (const timeMs of [0, 10_000]) {
+      nowMs = timeMs;
       await eventually(async () => assert.equal(await redis.client.exists(keys), 2));
       await redis.client.del(keys);
     }
@@ -45,16 +48,21 @@ describe("a process", { skip: withoutRedis }, () => {
     await joinDashboard(limiter);
     const request = { policy: "paid", key: "ada" };
     const yearly = (limit: number) => ({ limits: [calendarWindow({ limit, per: "year" })] });
-    for (const [edit, limit] of [
-      [() => limiter.setPolicy("paid", { ...yearly(10), coordination: "local" }), 10],
-      [() => limiter.addGrant(request, { id: "a", units: 5 }), 15],
-      [() => limiter.setOverride("paid", "ada", yearly(20)), 25],
-      [() => limiter.deleteGrant(request, "a"), 20],
-      [() => limiter.setOverride("paid", "ada", undefined), 10],
+
+    for (const { edit, limit } of [
+      {
+        edit: () => limiter.setPolicy("paid", { ...yearly(10), coordination: "local" }),
+        limit: 10,
+      },
+      { edit: () => limiter.addGrant(request, { id: "a", units: 5 }), limit: 15 },
+      { edit: () => limiter.setOverride("paid", "ada", yearly(20)), limit: 25 },
+      { edit: () => limiter.deleteGrant(request, "a"), limit: 20 },
+      { edit: () => limiter.setOverride("paid", "ada", undefined), limit: 10 },
     ] as const) {
       edit();
       assert.equal((await limiter.check(request)).limit, limit, `${edit}`);
     }
+
     limiter.deletePolicy("paid");
     await assert.rejects(limiter.check(request), { code: "UNKNOWN_POLICY" });
   });
@@ -70,14 +78,15 @@ describe("a process", { skip: withoutRedis }, () => {
       for (let count = 0; count < 25; count += 1) await limiter.check({ policy: "jobs", key: "eve" });
       console.log(process.eventNames());`;
     const args = ["--conditions=@tidegate/source", "--input-type=module", "-e", script];
-    assert.doesNotMatch((await promisify(execFile)(process.execPath, args)).stdout, /SIG/);
-    const steps = await Promise.all(
-      (await client.mget(await client.keys("*:history:60-*"))).map(unpack),
-    );
-    assert.equal(
-      steps.flatMap(({ tallies }) => tallies).reduce((sum, { denied }) => sum + denied, 0),
-      20,
-    );
+
+    const { stdout } = await promisify(execFile)(process.execPath, args);
+
+    assert.doesNotMatch(stdout, /SIG/);
+    const minutes = await client.mget(await client.keys("*:history:60-*"));
+    const steps = await Promise.all(minutes.map(unpack));
+    const tallies = steps.flatMap((step) => step.tallies);
+    const denials = tallies.reduce((sum, { denied }) => sum + denied, 0);
+    assert.equal(denials, 20, "25 checks, with a capacity of 5");
     assert.equal(await client.zcard("tidegate:{admin}:nodes"), 0);
   });
 });
@@ -86,6 +95,9 @@ test("calls reach Redis again after any number of failures", async () => {
   const send = (key: string) =>
     key === "up" ? Promise.resolve("OK") : Promise.reject(new Error("down"));
   const redis = new WatchedRedis({ send, cluster: false, ordered: false });
+
   for (let count = 0; count < 200; count += 1) await assert.rejects(redis.send("down", [], 0));
-  assert.deepEqual([await redis.send("up", [], 0), redis.failure], ["OK", undefined]);
+
+  assert.equal(await redis.send("up", [], 0), "OK");
+  assert.equal(redis.failure, undefined);
 });

@@ -12,10 +12,9 @@ test("several limits become one bucket with the smallest size and the lowest rat
     fixedWindow({ limit: 600, window: "1m" }),
     fixedWindow({ limit: 1, window: "1h", soft: true }),
   ];
-  assert.deepEqual(quotaLimits(compileWithoutNode("api", { limits }))("a", 0), {
-    capacity: 10,
-    perSecond: 10,
-  });
+  const limitOf = quotaLimits(compileWithoutNode("api", { limits }));
+
+  assert.deepEqual(limitOf("a", 0), { capacity: 10, perSecond: 10 });
 });
 
 test("a block ends with its override", () => {
@@ -26,8 +25,8 @@ test("a block ends with its override", () => {
       overrides: [{ key: "a", blocked: true, until }],
     }),
   );
-  assert.deepEqual(
-    [until - 1, until].map((ms) => limitOf("a", 1_000 * ms).perSecond),
-    [0, 100],
-  );
+  const rateAt = (ms: number) => limitOf("a", 1_000 * ms).perSecond;
+
+  assert.equal(rateAt(until - 1), 0);
+  assert.equal(rateAt(until), 100);
 });

@@ -1,4 +1,4 @@
-// The rule "take, then give", step by step, with a limit of 100/s.
+// How nodes share a limit of 100/s among Envoys. A share is given to one only after it was taken from another.
 
 import assert from "node:assert/strict";
 import {
@@ -12,6 +12,7 @@ import {
 import { createLoop, VirtualTime } from "tidegate-simulator";
 import { test } from "vitest";
 
+/** Nodes and fake Envoys in virtual time. A test may replace the `limit` and the `log` at any moment. */
 function createWorld() {
   const time = new VirtualTime(0);
   const timer = { ...createLoop(time, (work) => work()), now: () => time.nowUs / 1_000 };
@@ -53,7 +54,7 @@ function createWorld() {
         rate: () => Math.round(envoy.received.at(-1)?.perSecond ?? 0),
         report: (usage: Partial<Usage> = {}, ids = ["a"]) =>
           void stream.report(ids.map((id) => ({ ...usageOf(id), ...usage }))),
-        /** Reports a demand per second. */
+        /** Reports a demand per second, over Envoy's interval of five seconds. */
         wants: (rate: number, ids?: string[]) =>
           envoy.report({ allowed: 5 * rate, seconds: 5 }, ids),
       };
@@ -76,8 +77,8 @@ async function createPair(ids = ["a"]) {
   for (const envoy of [busy, quiet]) envoy.report({}, ids);
   await world.pass(5);
   await round();
-  const rates = () => [busy.rate(), quiet.rate()];
-  assert.deepEqual(rates(), [90, 10]);
+  const rates = () => ({ busy: busy.rate(), quiet: quiet.rate() });
+  assert.deepEqual(rates(), { busy: 90, quiet: 10 });
   return { world, nodes, busy, quiet, round, rates };
 }
 
@@ -87,17 +88,21 @@ for (const count of [1, 2]) {
   test(`a newcomer grows only after the other Envoy has confirmed (nodes: ${count})`, async () => {
     const world = createWorld();
     const node = world.node();
-    const [first, second] = [world.envoy(node), world.envoy(count === 1 ? node : world.node())];
+    const first = world.envoy(node);
+    const second = world.envoy(count === 1 ? node : world.node());
     first.confirmMs = 2_000;
     first.report();
     await world.pass(1.1);
+
     second.report();
     await world.pass(1.9);
+
     assert.deepEqual(first.received, [
       { capacity: 100, perSecond: 100, seconds: 12 },
       { capacity: 50, perSecond: 50, seconds: 11 },
     ]);
-    assert.equal(second.rate(), 13);
+    assert.equal(second.rate(), 13, "12.5/s, from the overdraft that newcomers may use");
+
     await world.pass(1);
     assert.equal(second.rate(), 50);
   });
@@ -106,8 +111,10 @@ for (const count of [1, 2]) {
 test("if two nodes claim a limit at the same moment, only one gets it", async () => {
   const world = createWorld();
   const envoys = [world.envoy(world.node()), world.envoy(world.node())];
+
   for (const envoy of envoys) envoy.report();
   await world.pass(1);
+
   assert.deepEqual(
     envoys.map(({ received }) => received.map((one) => one!.perSecond)),
     [
@@ -121,14 +128,16 @@ test("an idle bucket is abandoned after its refill time, and frees its share and
   const { world, nodes, busy, quiet, rates } = await createPair();
   world.limit = { capacity: 700, perSecond: 100 };
   await world.pass(1);
+
   for (const buckets of [1, 0]) {
     busy.wants(0);
     quiet.wants(200);
     await world.pass(5);
     assert.equal(nodes[0].buckets, buckets);
   }
+
   assert.equal(busy.received.at(-1), undefined);
-  assert.equal(rates()[1], 100);
+  assert.equal(rates().quiet, 100);
 });
 
 for (const fault of ["closes its stream", "is silent", "loses its node"]) {
@@ -137,9 +146,11 @@ for (const fault of ["closes its stream", "is silent", "loses its node"]) {
     if (fault === "closes its stream") busy.close();
     if (fault === "loses its node") nodes[0].close();
     busy.confirmMs = 60_000;
+
     quiet.wants(200);
     await world.pass(7);
     assert.equal(quiet.rate(), 10);
+
     quiet.wants(200);
     await world.pass(3);
     assert.equal(quiet.rate(), 100);
@@ -149,18 +160,23 @@ for (const fault of ["closes its stream", "is silent", "loses its node"]) {
 test("an Envoy keeps its rate on another node", async () => {
   const { world, nodes, quiet } = await createPair();
   nodes[0].close();
+
   const returned = world.envoy(nodes[1]);
   returned.report({ allowed: 448, denied: 452, seconds: 4 });
   await world.pass(3);
-  assert.deepEqual([returned.rate(), quiet.rate()], [90, 10]);
+
+  assert.equal(returned.rate(), 90);
+  assert.equal(quiet.rate(), 10);
 });
 
 test("after a restart without a store, the first Envoy to return does not get the whole limit", async () => {
   const world = createWorld();
   const envoy = world.envoy(world.node());
+
   envoy.report({ allowed: 200, denied: 800, seconds: 5 });
   await world.pass(5);
   assert.equal(envoy.rate(), 40);
+
   envoy.wants(200);
   await world.pass(1);
   assert.equal(envoy.rate(), 100);
@@ -171,10 +187,12 @@ test("an overdraft ends at once, also if the limit is too slow for other changes
   world.limit = { capacity: 100, perSecond: 0.01 };
   const node = world.node();
   const envoys = [world.envoy(node), world.envoy(node)];
+
   for (const envoy of envoys) {
     envoy.wants(1);
     await world.pass(3);
   }
+
   assert.deepEqual(
     envoys.map(({ received }) => received.at(-1)!.capacity),
     [50, 50],
@@ -183,28 +201,34 @@ test("an overdraft ends at once, also if the limit is too slow for other changes
 
 test("shares stay while the log is unavailable, and after it comes back empty", async () => {
   const { world, nodes, busy, quiet, round } = await createPair();
+
   for (const log of [REJECTS, world.emptyLog()]) {
     world.log = log;
     for (let count = 0; count < 5; count += 1) await round();
     assert.equal(nodes[0].failure !== undefined, log === REJECTS);
   }
+
   assert.ok(busy.messages > 10);
   assert.deepEqual(new Set(quiet.received.slice(-10).map((one) => one!.capacity)), new Set([11]));
 });
 
 test("without the log, each node has an equal part of a new key", async () => {
   const { world, quiet } = await createPair();
+
   world.log = REJECTS;
   quiet.report({}, ["new"]);
   await world.pass(1);
+
   assert.equal(quiet.rate(), 50);
 });
 
 test("Envoy gets its answers while the log hangs", async () => {
   const { world, busy, round } = await createPair();
   const before = busy.messages;
+
   world.log = () => new Promise(() => {});
   await round();
+
   assert.equal(busy.messages, before + 1);
 });
 
@@ -213,9 +237,11 @@ test("a node that starts later reads all pages of the log before it assigns", as
   await round();
   busy.report({}, ["late"]);
   await world.pass(0.1);
+
   const newcomer = world.envoy(world.node());
   newcomer.report({}, ["late"]);
   await world.pass(0.01);
+
   assert.equal(newcomer.rate(), 13);
 });
 
@@ -223,25 +249,32 @@ test("3,000 keys with changing demand need at most one message a second", async 
   const ids = Array.from({ length: 3_000 }, (_, index) => `${index}`);
   const { world, busy, quiet } = await createPair(ids);
   const before = busy.messages;
+
   for (let step = 0; step < 20; step += 1) {
     if (step % 10 === 0) busy.wants(180, ids);
     quiet.wants(step < 10 ? 500 : 20, ids.slice(300 * (step % 10), 300 * (1 + (step % 10))));
     await world.pass(0.5);
   }
+
   assert.ok(busy.messages - before + 2 <= 10, String(busy.messages - before));
 });
 
 test("if memory is full, buckets get equal shares and are not stored", async () => {
   const world = createWorld();
   const node = world.node({ maxBytes: 2_000, expectedNodes: 2 });
-  const [envoy] = [world.envoy(node), world.envoy(node)];
+  const envoy = world.envoy(node);
+  // With a second Envoy on each of two nodes, an equal share is a quarter.
+  world.envoy(node);
+
   envoy.report({}, ["a", "b"]);
   await world.pass(1);
+
   assert.deepEqual(
     envoy.received.map((one) => one!.perSecond),
     [25, 100],
   );
-  assert.deepEqual([node.buckets, node.overflows], [1, 1]);
+  assert.equal(node.buckets, 1);
+  assert.equal(node.overflows, 1);
 });
 
 test("other work runs between the slices of a large report, and reports keep their order", async () => {
@@ -252,8 +285,11 @@ test("other work runs between the slices of a large report, and reports keep the
     timer: {
       ...world.timer,
       now() {
-        readings.max = Math.max(readings.max, ++readings.inTurn);
-        return world.timer.now() + 0.1 * readings.all++;
+        readings.inTurn += 1;
+        readings.max = Math.max(readings.max, readings.inTurn);
+        const nowMs = world.timer.now() + 0.1 * readings.all;
+        readings.all += 1;
+        return nowMs;
       },
       after: (ms, work) =>
         world.timer.after(ms, () => {
@@ -264,11 +300,16 @@ test("other work runs between the slices of a large report, and reports keep the
   });
   const ids = Array.from({ length: 200 }, (_, index) => `${index}`);
   const envoy = world.envoy(node);
+
   envoy.report({}, ids);
   envoy.report({ key: { id: "later", limit: () => ({ capacity: 7, perSecond: 7 }) } }, ["199"]);
   assert.equal(node.buckets, 0);
   await world.pass(1.1);
-  assert.deepEqual([envoy.messages, envoy.received.length, envoy.rate()], [1, 200, 7]);
+  assert.deepEqual(
+    { messages: envoy.messages, assignments: envoy.received.length, rate: envoy.rate() },
+    { messages: 1, assignments: 200, rate: 7 },
+  );
+
   envoy.close();
   await world.pass(14);
   assert.equal(node.buckets, 0);
@@ -285,8 +326,10 @@ test("a report that fails counts nothing, and the next one is counted", async ()
     yield usage;
     throw new Error("cut off");
   }
+
   await assert.rejects(stream.report(broken()), /cut off/);
   assert.equal(node.buckets, 0);
+
   await stream.report([usage]);
   assert.equal(node.buckets, 1);
 });

@@ -59,7 +59,9 @@ test("a problem is data", () => {
 
 test("keeps the valid part, also under names of Object's members", () => {
   const data = JSON.parse('{ "constructor": { "name": "a", "min": 0 }, "__proto__": 7, "b": {} }');
+
   const { value, problems } = parse(named(text(), pool, "{}"), data);
+
   assert.deepEqual(value, { constructor: { name: "a", min: 1, wait: 1_000 } });
   assert.equal(problems.length, 3);
 });
@@ -69,6 +71,7 @@ test("a check across values runs beside other problems, and does not blame an in
     if (max < min) report({ path: ["max"], expected: "at least `min`" });
   });
   const paths = (data: object) => parse(checkedPool, data).problems.map(({ path }) => path.join());
+
   assert.deepEqual(paths({ name: "a", min: 5, max: 2, wait: "x" }), ["wait", "max"]);
   assert.deepEqual(paths({ name: "a", min: 5, max: "x" }), ["max"]);
 });
@@ -83,11 +86,11 @@ test("a duration without a unit is a problem that code may ignore", () => {
 test("no problem contains a secret or a password", () => {
   const token = secret(text("a hash", /^sha256:/));
   assert.deepEqual(messagesOf(token, "hunter2"), ["the value must be a hash, got 7 characters"]);
-  for (const [schema, data] of [
-    [token, ["hunter2"]],
-    [whole(1, 2), "redis://ann:hunter2@host"],
-    [whole(1, 2), "redis:ann:hunter2@host"],
-    [pool, "hunter2"],
+  for (const { schema, data } of [
+    { schema: token, data: ["hunter2"] },
+    { schema: whole(1, 2), data: "redis://ann:hunter2@host" },
+    { schema: whole(1, 2), data: "redis:ann:hunter2@host" },
+    { schema: pool, data: "hunter2" },
   ] as const) {
     const { problems } = parse(schema, data);
     assert.equal(problems.length, 1);
@@ -103,10 +106,13 @@ test("works inside the schemas of valibot", () => {
   ]);
 });
 
-test("a policy stays as it is written, except that a burst becomes two token buckets", () => {
+test("a policy stays as it is written", () => {
   const window = { algorithm: "fixed-window", limit: 5, window: "1m" };
   const written = { limits: [window], nearLimit: "90%", overrides: [{ key: "a", blocked: true }] };
   assert.deepEqual(parse(policy, written), { value: written, problems: [] });
+});
+
+test("a burst becomes two token buckets", () => {
   const burst = { algorithm: "burst", rate: "100/s", upTo: "150/s", for: "5s" };
   assert.deepEqual(parse(policy, { limits: [burst] }).value?.limits, [
     { algorithm: "token-bucket", capacity: 350, refill: "100/s" },

@@ -8,6 +8,7 @@ import { YamlFile } from "../src/yaml.ts";
 const item = section({ id: text(), count: optional(whole(1, 99)) }, "{ id: a }");
 const schema = named(text(), item, "{ a: { id: a } }");
 
+/** Reads `yaml` as a map of items, and returns its valid part and its formatted problems. */
 function read(yaml: string, { isLenient = false, maxValues = 100 } = {}) {
   const options = { requiredContent: "an item", maxValues, isLenient: () => isLenient };
   const file = new YamlFile("f.yaml", Buffer.from(yaml), options);
@@ -35,16 +36,17 @@ test("a lenient map has merge keys, and no keys without a value", () => {
     "a: &a { id: x, count: 1 }\nb: &b { id: y }\nc: { <<: [*b, *a] }\nd: { <<: *a, count: }";
   assert.partialDeepStrictEqual(read(yaml, { isLenient: true }), { problems: [] });
   const { c, d } = read(yaml, { isLenient: true }).value!;
-  assert.deepEqual([c, d], [{ id: "y", count: 1 }, { id: "x" }]);
+  assert.deepEqual(c, { id: "y", count: 1 });
+  assert.deepEqual(d, { id: "x" });
   assert.match(read(yaml).problems[0]!, /3:6: << is a merge key/);
 });
 
 test("aliases cannot exceed the bounds", () => {
   const wide = `a: &a [${"1, ".repeat(20)}]\nb: [${"*a, ".repeat(20)}]`;
-  for (const [yaml, maxValues] of [
-    [wide, 100],
-    ["&a [*a]", 1e6],
-    ["&a { <<: *a }", 1e6],
+  for (const { yaml, maxValues } of [
+    { yaml: wide, maxValues: 100 },
+    { yaml: "&a [*a]", maxValues: 1e6 },
+    { yaml: "&a { <<: *a }", maxValues: 1e6 },
   ] as const) {
     const { problems } = read(yaml, { isLenient: true, maxValues });
     assert.equal(problems.length, 1);
@@ -53,16 +55,24 @@ test("aliases cannot exceed the bounds", () => {
 });
 
 test("aliases are counted, but not written out", () => {
+  // Six levels, each with nine aliases of the level below.
   const levelsOf = (write: (aliases: string) => string) =>
     Array.from({ length: 6 }, (_, level) => {
       const inner = level === 0 ? "{ id: a }" : write(`*a${level - 1}, `.repeat(9));
       return `a${level}: &a${level} ${inner}`;
     }).join("\n");
+
   for (const yaml of [levelsOf((all) => `[${all}]`), levelsOf((all) => `{ <<: [${all}] }`)]) {
     let visits = 0;
-    const options = { requiredContent: "", maxValues: 1e6, isLenient: () => ++visits > 0 };
+    const isLenient = () => {
+      visits += 1;
+      return true;
+    };
+    const options = { requiredContent: "", maxValues: 1e6, isLenient };
+
     assert.deepEqual(new YamlFile("f.yaml", Buffer.from(yaml), options).problems, []);
     assert.ok(visits < 1_000, `${visits} visits`);
+
     const { problems } = read(yaml, { isLenient: true, maxValues: 100_000 });
     assert.match(problems.join(), /100000 keys and values: check its aliases$/);
   }

@@ -7,6 +7,7 @@ import { PlainHistogram } from "../../src/base/plain-histogram.ts";
 test("buckets, sum and count equal those of @prometheus-io/client", async () => {
   const bounds = [0, 1, 2.5, 10, 1_000];
   const value = fc.oneof(fc.constantFrom(...bounds), fc.nat({ max: 2_000 }));
+
   await fc.assert(
     fc.property(fc.array(value, { maxLength: 50 }), async (values) => {
       const plain = new PlainHistogram(bounds);
@@ -17,10 +18,12 @@ test("buckets, sum and count equal those of @prometheus-io/client", async () => 
         registers: [new Registry()],
       });
       oracle.zero({});
+
       for (const each of values) {
         plain.observe(each);
         oracle.observe(each);
       }
+
       const read = (await oracle.get()).values;
       const buckets = read.filter(({ metricName }) => metricName === "oracle_bucket");
       assert.deepEqual(

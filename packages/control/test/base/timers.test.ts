@@ -7,6 +7,7 @@ import { timersWithTicksOf } from "../../../server/test/long-ticks.ts";
 import { inSlices, type Steps } from "../../src/base/slices.ts";
 import { systemTimers } from "../../src/base/timers.ts";
 
+/** A calculation that takes `ms` on the clock of `timers`, and may pause after each millisecond. */
 function* work(timers: { nowMs: number }, ms: number): Steps {
   for (let step = 0; step < ms; step += 1) {
     timers.nowMs += 1;
@@ -14,29 +15,37 @@ function* work(timers: { nowMs: number }, ms: number): Steps {
   }
 }
 
-for (const [tickMs, ticks] of [
-  [1, 500],
-  [200, 21],
+// A slice lasts 2 ms, or a quarter of a tick if that is longer. It grows once two ticks in a row were long.
+for (const { tickMs, ticks } of [
+  { tickMs: 1, ticks: 500 },
+  { tickMs: 200, ticks: 21 },
 ] as const) {
   test(`a second of work takes ${ticks} ticks of ${tickMs} ms`, async () => {
     const timers = timersWithTicksOf(tickMs);
+
     await inSlices(work(timers, 1_000), timers);
+
     assert.equal(timers.ticks, ticks);
   });
 }
 
 test("one long tick does not lengthen a slice", async () => {
   const timers = timersWithTicksOf(1);
+
   const done = inSlices(work(timers, 1_000), timers);
   timers.nowMs += 700;
   await done;
+
   assert.equal(timers.ticks, 500);
 });
 
 test("many calculations do not lengthen each other's slices", async () => {
   const timers = timersWithTicksOf(200);
+
   await Promise.all(Array.from({ length: 10 }, () => inSlices(work(timers, 1_000), timers)));
-  assert.ok(10_000 / timers.ticks < 200 / 2, `${timers.ticks} ticks`);
+
+  const workMsPerTick = (10 * 1_000) / timers.ticks;
+  assert.ok(workMsPerTick < 200 / 2, `${timers.ticks} ticks`);
 });
 
 test("a scrape under overload does not take a tick for each metric", async () => {
@@ -46,6 +55,7 @@ test("a scrape under overload does not take a tick for each metric", async () =>
     let count = 0;
     for (const _ of work(timers, 100)) yield { name: `m${count++}`, help: "", samples: 1 };
   });
+
   assert.match(await metrics.write(timers), /^m99 1$/m);
   assert.equal(timers.ticks, 3);
 });
@@ -56,15 +66,17 @@ test("an aligned timer runs once at each multiple of the wall clock, also if it 
   vi.spyOn(Date, "now").mockImplementation(() => wallMs);
   const runs: number[] = [];
   const stop = systemTimers.every(10_000, () => runs.push(wallMs), { isAligned: true });
-  const pass = (timerMs: number, newWallMs: number) => {
+  const pass = ({ timerMs, newWallMs }: { timerMs: number; newWallMs: number }) => {
     wallMs = newWallMs;
     vi.advanceTimersByTime(timerMs);
   };
 
-  pass(3_000, 50_200);
-  pass(9_800, 59_999);
-  pass(1, 60_000);
+  pass({ timerMs: 3_000, newWallMs: 50_200 });
+  // The timer fires a millisecond early.
+  pass({ timerMs: 9_800, newWallMs: 59_999 });
+  pass({ timerMs: 1, newWallMs: 60_000 });
   stop();
-  pass(10_000, 70_000);
+  pass({ timerMs: 10_000, newWallMs: 70_000 });
+
   assert.deepEqual(runs, [50_200, 60_000]);
 });

@@ -1,3 +1,5 @@
+// Changes of a policy as edits, which are applied again to each later version of the file.
+
 import assert from "node:assert/strict";
 import { calendarWindow, type Limit, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
@@ -7,23 +9,37 @@ import { applyEdits, editsBetween } from "../../src/changes/policy-edits.ts";
 
 const burst = (capacity: number, more = {}) => tokenBucket({ capacity, refill: "1/s", ...more });
 const month = (limit: number) => calendarWindow({ limit, per: "month" });
+/** The edit that raises the capacity from 10 to 50. */
 const raise = editsBetween(
   { limits: [burst(10), month(100)] },
   { limits: [burst(50), month(100)] },
 );
 
-const DEPLOYMENTS: Record<string, [code: Limit[], inForce?: Limit[], hides?: boolean]> = {
-  "changes and moves the other limit": [
-    [month(900), burst(10)],
-    [month(900), burst(50)],
-  ],
-  "changes the edited limit": [[burst(20)], [burst(50)], true],
-  "takes the edit over": [[burst(50)], [burst(50)]],
-  "removes the edited limit": [[month(100), burst(10, { refill: "1/d" })]],
-  "gives it a unit": [[burst(10, { unit: "tokens" })]],
-  "writes its period differently": [[burst(10, { refill: "1/1000ms" })], [burst(50)], true],
+interface Deployment {
+  readonly limits: Limit[];
+  /** The limits after the edit. Left out if the edit no longer finds its limit. */
+  readonly inForce?: Limit[];
+  /** Whether the edit replaces a value that the deployment has changed. */
+  readonly hides?: boolean;
+}
+
+const DEPLOYMENTS: Record<string, Deployment> = {
+  "changes and moves the other limit": {
+    limits: [month(900), burst(10)],
+    inForce: [month(900), burst(50)],
+  },
+  "changes the edited limit": { limits: [burst(20)], inForce: [burst(50)], hides: true },
+  "takes the edit over": { limits: [burst(50)], inForce: [burst(50)] },
+  "removes the edited limit": { limits: [month(100), burst(10, { refill: "1/d" })] },
+  "gives it a unit": { limits: [burst(10, { unit: "tokens" })] },
+  "writes its period differently": {
+    limits: [burst(10, { refill: "1/1000ms" })],
+    inForce: [burst(50)],
+    hides: true,
+  },
 };
-for (const [name, [limits, inForce, hides = false]] of Object.entries(DEPLOYMENTS))
+
+for (const [name, { limits, inForce, hides = false }] of Object.entries(DEPLOYMENTS)) {
   test(`an edit meets a deployment that ${name}`, () => {
     assert.deepEqual(applyEdits({ limits }, raise), {
       definition: { limits: inForce ?? limits },
@@ -31,6 +47,7 @@ for (const [name, [limits, inForce, hides = false]] of Object.entries(DEPLOYMENT
       hides,
     });
   });
+}
 
 test("the edits between two policies turn one into the other", async () => {
   const all = [burst(1), burst(2), burst(3), burst(1, { name: "a" }), month(1), month(2)];
@@ -39,6 +56,7 @@ test("the edits between two policies turn one into the other", async () => {
     { limits, shadow: fc.boolean(), plans: fc.record({ pro: limits }) },
     { requiredKeys: ["limits"] },
   );
+
   await fc.assert(
     fc.property(policy, policy, (before, definition) => {
       const applied = applyEdits(before, editsBetween(before, definition));
@@ -56,16 +74,22 @@ test("a limit that was added to a plan does not bring that plan back", () => {
     { limits, plans: { trial: [month(9)] } },
     { limits, plans: { trial: [month(9), burst(5)] } },
   );
+
   const { definition, missing } = applyEdits({ limits }, added);
-  assert.deepEqual([definition, missing], [{ limits }, added.edits]);
+
+  assert.deepEqual(definition, { limits });
+  assert.deepEqual(missing, added.edits);
 });
 
 const named = (name: string, capacity = 5) => ({ limits: [month(1), burst(capacity, { name })] });
 
 test("an added limit replaces a later one of its name", () => {
   const added = editsBetween({ limits: [month(1)] }, named("a"));
+
   const { definition, hides } = applyEdits(named("a", 9), added);
-  assert.deepEqual([definition, hides], [named("a"), true]);
+
+  assert.deepEqual(definition, named("a"));
+  assert.equal(hides, true);
 });
 
 test("a removed limit that returns under another name is reported", () => {

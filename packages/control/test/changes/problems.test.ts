@@ -13,10 +13,11 @@ test("the problems date from the oldest one that lasts", () => {
   problems.set("save", ["new"]);
   time = "03:00";
   problems.set("file", ["old"]);
-  const starts = [problems.since];
-  for (const topic of ["file", "save"] as const) {
-    problems.set(topic, []);
-    starts.push(problems.since);
-  }
-  assert.deepEqual(starts, ["01:00", "02:00", undefined]);
+  assert.equal(problems.since, "01:00");
+
+  problems.set("file", []);
+  assert.equal(problems.since, "02:00");
+
+  problems.set("save", []);
+  assert.equal(problems.since, undefined);
 });

@@ -21,6 +21,10 @@ import { singleNode } from "../../src/cluster/cluster.ts";
 import { SharedClock } from "../../src/cluster/shared-clock.ts";
 import { ThroughRedis } from "../../src/cluster/through-redis.ts";
 
+/** The keys of the log in Redis. */
+const HEAD = "t:{admin}:head";
+const LOG = "t:{admin}:log";
+
 let lastId = 0;
 let lastMs = 1_000;
 
@@ -46,6 +50,7 @@ function edit(keys: Iterable<string>, isSet = true) {
   };
 }
 
+/** Returns a replica with a short history, and the keys that it has `blocked`. */
 function createLog(file?: SavedChanges, saved?: ChangeLog) {
   const timers = createManualTimers();
   const problems = new Problems(createLogLines(), timers);
@@ -72,12 +77,14 @@ function createLog(file?: SavedChanges, saved?: ChangeLog) {
   return Object.assign(replica, { blocked });
 }
 
+/** Returns the keys of all changes in order, as one string. Most keys are single letters. */
 const keysOf = (log: ChangeLog) =>
   log.changes
     .toSorted(inOrder)
     .map(({ key }) => key)
     .join("");
 
+/** Connects one peer for each secret. `exchange` lets all catch up, and returns the keys in each one's log. */
 function createPeers(secrets = ["s", "s", "s"]) {
   const timers = createManualTimers();
   const handlers: ((bytes: Uint8Array) => Promise<Uint8Array>)[] = [];
@@ -104,6 +111,7 @@ function createPeers(secrets = ["s", "s", "s"]) {
     );
     return replica;
   });
+
   const exchange = async () => {
     for (const log of [...logs, ...logs, ...logs]) await log.catchUp();
     return logs.map(({ log }) => keysOf(log));
@@ -113,28 +121,31 @@ function createPeers(secrets = ["s", "s", "s"]) {
 
 test("changes through different peers at once get different revisions", async () => {
   const { logs, exchange } = createPeers();
+
   await Promise.all(logs.map((log) => log.update(edit("a"))));
   await exchange();
-  for (const { log } of logs)
+  for (const { log } of logs) {
     assert.deepEqual(
       log.changes.map(({ revision }) => revision),
       [1, 2, 3],
     );
+  }
 });
 
 test("both sides of a partition accept changes, and a replaced one is marked", async () => {
   const { logs, network, exchange } = createPeers();
+
   network.isCut = (a, b) => a === 0 || b === 0;
   await logs[0]!.update(edit("ab"));
   await logs[2]!.update(edit("a"));
   assert.deepEqual(await exchange(), ["ab", "a", "a"]);
+
   // The nodes 0 and 1 still reach each other only through node 2.
   network.isCut = (a, b) => a + b === 1;
   assert.deepEqual(await exchange(), ["aba", "aba", "aba"]);
-  assert.deepEqual(
-    logs[1]!.log.changes.toSorted(inOrder).map((one) => showChange(logs[1]!.log, one).conflict),
-    [true, false, false],
-  );
+  const { log } = logs[1]!;
+  const conflicts = log.changes.toSorted(inOrder).map((one) => showChange(log, one).conflict);
+  assert.deepEqual(conflicts, [true, false, false]);
 });
 
 test("a peer with another secret can neither read nor write changes", async () => {
@@ -161,10 +172,12 @@ test("old history is dropped, changes in force stay, and an old copy brings back
   const { logs, network, exchange } = createPeers();
   await logs[1]!.update(edit("kr"));
   await exchange();
+
   network.isCut = (a, b) => a === 0 || b === 0;
   await logs[1]!.update(edit("r", false));
   for (let count = 0; count < 40; count += 1) await logs[1]!.update(edit("b"));
   assert.match((await exchange()).join(), /^kr,kb{5,15},kb{5,15}$/);
+
   network.isCut = () => false;
   assert.match((await exchange()).join(), /^(kb+),\1,\1$/);
   for (const { blocked } of logs) assert.deepEqual([...blocked].sort(), ["b", "k"]);
@@ -184,12 +197,14 @@ const steps: fc.Arbitrary<Steps> = fc.array(
 test("after any partitions, peers have the same changes in force", async () => {
   const converges = fc.property(steps, async (all) => {
     const { logs, network, exchange } = createPeers();
+
     for (const { kind, node, keys } of all) {
       if (kind === "fault") network.isCut = (a, b) => keys.length < 4 && (a === node || b === node);
       else if (kind === "read") await logs[node]!.catchUp();
       // It fails if both other peers are cut off, and this one has not noticed yet.
       else await logs[node]!.update(edit(keys, kind === "set")).catch(() => undefined);
     }
+
     network.isCut = () => false;
     for (let round = 0; round < 3; round += 1) await exchange();
     for (const { log, blocked } of logs) {
@@ -200,6 +215,7 @@ test("after any partitions, peers have the same changes in force", async () => {
   await fc.assert(converges, { numRuns: sized(300, 10) });
 });
 
+/** Starts a Redis. `open` adds a node to it, and `reads` counts the changes that all nodes have fetched. */
 async function createNodes(context: TestContext) {
   const redis = await startRedis();
   const connection = connectRedis(`redis://127.0.0.1:${redis.port}`);
@@ -235,25 +251,33 @@ test("nodes lose no change if Redis loses its head, its changes or both", async 
     const exchange = async () => {
       for (const log of [...logs, ...logs]) await log.catchUp();
     };
+
     for (const { kind, node, keys } of all) {
-      if (kind === "read") await logs[node]!.catchUp();
-      else if (kind === "fault")
-        await send("DEL", ...["t:{admin}:head", "t:{admin}:log"].toSpliced(node, 1));
-      else {
+      if (kind === "read") {
+        await logs[node]!.catchUp();
+      } else if (kind === "fault") {
+        // Here, `node` picks the key that survives: the head, the log, or neither.
+        await send("DEL", ...[HEAD, LOG].toSpliced(node, 1));
+      } else {
         await logs[node]!.update(edit(keys, kind === "set"));
-        for (const key of keys) expected[kind === "set" ? "add" : "delete"](key);
+        for (const key of keys) {
+          if (kind === "set") expected.add(key);
+          else expected.delete(key);
+        }
       }
       // Only a partition makes a node miss a whole half of the history.
       if (logs.some(({ log }) => log.bytes > 3_000)) await exchange();
     }
+
     await exchange();
     logs.push(open());
     // The new node may compact: it takes one poll each to choose the cut, to make it, and to delete in Redis.
     await exchange();
     await exchange();
     for (const { blocked } of logs) assert.deepEqual(blocked, expected);
-    assert.equal(await send("ZCARD", "t:{admin}:log"), logs[3]!.log.changes.length);
+    assert.equal(await send("ZCARD", LOG), logs[3]!.log.changes.length);
   });
+
   // Only node 1 has "a" when Redis loses it. Node 0 fills the history before node 1 polls again.
   const compactsAtOnce: Steps = [
     { kind: "set", node: 0, keys: [..."cjd"] },
@@ -265,51 +289,53 @@ test("nodes lose no change if Redis loses its head, its changes or both", async 
   await fc.assert(keeps, { numRuns: sized(100, 2) + 1, examples: [[compactsAtOnce]] });
 });
 
-const [HEAD, LOG] = ["t:{admin}:head", "t:{admin}:log"];
 /** Replaces the second change. */
 const entry = (text: string, score = "2") => [
   ["ZREMRANGEBYSCORE", LOG, "2", "2"],
   ["ZADD", LOG, score, text],
 ];
+
 /** The commands that cause a damage, and the keys that Redis alone still knows as blocked after it. */
-const DAMAGES: Record<string, [commands: string[][], left: string]> = {
-  "a string as the log": [[["SET", LOG, "text"]], ""],
-  "a string as the head": [[["SET", HEAD, "text"]], "abc"],
-  "JSON as the head": [[["SET", HEAD, '[1,2,3,{},"z"]']], "abc"],
-  "a head with another digest": [[["SETRANGE", HEAD, "0", "0"]], "abc"],
-  "a list as the head": [
-    [
+const DAMAGES: Record<string, { commands: string[][]; left: string }> = {
+  "a string as the log": { commands: [["SET", LOG, "text"]], left: "" },
+  "a string as the head": { commands: [["SET", HEAD, "text"]], left: "abc" },
+  "JSON as the head": { commands: [["SET", HEAD, '[1,2,3,{},"z"]']], left: "abc" },
+  "a head with another digest": { commands: [["SETRANGE", HEAD, "0", "0"]], left: "abc" },
+  "a list as the head": {
+    commands: [
       ["DEL", HEAD],
       ["RPUSH", HEAD, "text"],
     ],
-    "abc",
-  ],
-  "no head": [[["DEL", HEAD]], "abc"],
-  "a string as a change": [entry("text"), "ac"],
-  "JSON as a change": [entry("null"), "ac"],
-  "a change at no position": [entry("text", "inf"), "ac"],
-  "a missing change": [entry("").slice(0, 1), "ac"],
-  "a further entry": [[["ZADD", LOG, "-1.5", "text"]], "abc"],
+    left: "abc",
+  },
+  "no head": { commands: [["DEL", HEAD]], left: "abc" },
+  "a string as a change": { commands: entry("text"), left: "ac" },
+  "JSON as a change": { commands: entry("null"), left: "ac" },
+  "a change at no position": { commands: entry("text", "inf"), left: "ac" },
+  "a missing change": { commands: [["ZREMRANGEBYSCORE", LOG, "2", "2"]], left: "ac" },
+  "a further entry": { commands: [["ZADD", LOG, "-1.5", "text"]], left: "abc" },
 };
 
 test("a damaged log counts as lost, and keeps the changes that can be read", async (context) => {
   const { send, open } = await createNodes(context);
   const blockedOn = ({ blocked }: ReturnType<typeof open>) => [...blocked].sort().join("");
-  for (const [name, [commands, left]] of Object.entries(DAMAGES)) {
-    for (const isFirst of ["the new node", "the old node"]) {
+  for (const [name, { commands, left }] of Object.entries(DAMAGES)) {
+    for (const firstReader of ["the new node", "the old node"]) {
       await send("FLUSHALL");
       const [old, fresh] = [open(), open()];
       await old.update(edit("abc"));
+
       for (const command of commands) await send(...command);
-      if (isFirst === "the new node") {
+      if (firstReader === "the new node") {
         await fresh.catchUp();
         assert.equal(blockedOn(fresh), left, name);
       }
+
       await old.update(edit("d"));
       await fresh.update(edit("e"));
       const all = [old, fresh, open()];
       for (const log of [...all, ...all]) await log.catchUp();
-      assert.deepEqual(all.map(blockedOn), ["abcde", "abcde", "abcde"], `${name}, ${isFirst}`);
+      assert.deepEqual(all.map(blockedOn), ["abcde", "abcde", "abcde"], `${name}, ${firstReader}`);
       assert.equal(await send("ZCARD", LOG), 5, name);
     }
   }
@@ -321,10 +347,13 @@ test("among thousands of changes, a node reads only the new one", async (context
   await writer.update(edit(Array.from({ length: 3_000 }, (_, index) => `${index}`)));
   for (const log of [writer, reader]) await log.catchUp();
   assert.equal(reader.blocked.size, 3_000);
+
   reads.changes = 0;
   await writer.update(edit("a"));
   for (const log of [writer, reader]) await log.catchUp();
-  assert.deepEqual([reads.changes, reader.blocked.has("a")], [1, true]);
+
+  assert.equal(reads.changes, 1);
+  assert.equal(reader.blocked.has("a"), true);
 });
 
 /** Returns the log of a single node with a file. */
@@ -342,53 +371,61 @@ test("the database gets a row for a change, ignores an unfinished one, and survi
   for (const keys of ["ab", "c"]) await first.update(edit(keys));
   await first.database.write(["INSERT INTO changes VALUES (3, 'unfinished')"]);
   await first.database.close();
+
   const second = await openLog(folder);
   await rm(second.database.path);
   for (const key of "d".padEnd(42, "e")) await second.update(edit(key));
   // The first poll chooses the cut, and the second makes it.
   for (let poll = 0; poll < 2; poll += 1) await second.catchUp();
   await second.database.close();
+
   assert.match(keysOf((await openLog(folder)).log), /^abcde{5,15}$/);
 });
 
 for (const [fault, sql] of Object.entries({
   missing: "DELETE FROM changes WHERE id = 2",
   altered: `UPDATE changes SET page = replace(page, '"c"', '"d"')`,
-}))
+})) {
   test(`a database is damaged if a confirmed change is ${fault}`, async () => {
     const folder = temporaryFolder("admin");
     const log = await openLog(folder);
     for (const keys of ["ab", "c"]) await log.update(edit(keys));
+
     await log.database.write([sql]);
     await log.database.close();
+
     await assert.rejects(openLog(folder), /damaged.* Restore it/);
   });
+}
 
 test("writers that share a folder lose no change, and bring no dropped one back", async () => {
   const folder = temporaryFolder("admin");
   const first = await openLog(folder);
   await first.update(edit("e"));
   const second = await openLog(folder);
+
   for (let count = 0; count < 40; count += 1) await first.update(edit("e"));
   for (let poll = 0; poll < 2; poll += 1) await first.catchUp();
   await second.update(edit("z"));
+
   assert.equal(keysOf((await openLog(folder)).log), `${keysOf(first.log)}z`);
 });
 
 test("a node that stops saves the changes that it has just received", async () => {
   const path = temporaryFolder("admin");
-  const [primary, follower] = [
-    createLog(),
-    createLog(new SavedChanges(await new Database().open(path, ""))),
-  ];
+  const primary = createLog();
+  const follower = createLog(new SavedChanges(await new Database().open(path, "")));
   const cluster = singleNode({
     name: "",
     replica: primary,
     report: async () => "",
   });
   for (const log of [primary, follower]) log.follow(cluster);
+
   await primary.update(edit("a"));
   await follower.update(edit(""));
   await follower.stop();
-  assert.equal(keysOf((await new SavedChanges(await new Database().open(path, "")).read())!), "a");
+
+  const saved = await new SavedChanges(await new Database().open(path, "")).read();
+  assert.equal(keysOf(saved!), "a");
 });

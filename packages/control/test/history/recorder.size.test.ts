@@ -18,6 +18,21 @@ import { at, createClock } from "./support.ts";
 
 const POLICIES = Array.from({ length: 100 }, (_, index) => `policy-${index}`);
 const HEALTHY = { ready: true, draining: false, store: "reachable" as const, circuits: [] };
+const MAX_BYTES_OF_WEEK = 87e6;
+/** Its multiples are spread evenly between 0 and 1, so they stand in for random numbers. */
+const GOLDEN_FRACTION = 0.618_034;
+
+/** Sends 1,000 requests to each policy, by Zipf's law over 5,000 keys. The three busiest keys get half denied. */
+function sendTraffic(telemetry: ServiceTelemetry, round: number): void {
+  for (const [index, policy] of POLICIES.entries()) {
+    for (let count = 0; count < 1_000; count += 1) {
+      const serial = round * 1_000 + count + index * 12_000;
+      const rank = Math.floor(5_000 ** ((serial * GOLDEN_FRACTION) % 1)) - 1;
+      const key = `user:${hash("sha1", `${index} ${rank}`).slice(0, 8)}`;
+      telemetry.onDecision(decisionWith({ policy, key, allowed: rank > 2 || count % 2 === 0 }));
+    }
+  }
+}
 
 test("a Redis that is nearly full gets no new step, and keeps room for the counts", {
   skip: withoutRedis,
@@ -28,10 +43,12 @@ test("a Redis that is nearly full gets no new step, and keeps room for the count
   context.onTestFinished(() => cluster.close().then(redis.stop));
   await eventually(() => cluster.steps.get(["1-0"]));
   const step = { before: null, after: "x".repeat(100_000), ttlMs: 60_000 };
+
   await assert.rejects(async () => {
     for (let minute = 0; minute < 100; minute += 1) await cluster.steps.swap(`1-${minute}`, step);
   }, /over 75 % of its maxmemory/);
   await redis.client.set("counts", "x".repeat(300_000));
+
   await redis.client.config("SET", "maxmemory", "0");
   assert.ok(await cluster.steps.swap("1-100", step));
 });
@@ -57,20 +74,16 @@ test("a week of 100 busy policies is within the bound", {
     logger: console,
     timers,
   });
+
+  // Record an hour, in twelve rounds of five minutes.
   for (let round = 0; round < 12; round += 1) {
-    for (const [index, policy] of POLICIES.entries()) {
-      // Zipf's law over 5,000 keys. Each policy denies half the requests of its three busiest keys.
-      for (let count = 0; count < 1_000; count += 1) {
-        const rank =
-          Math.floor(5_000 ** (((round * 1_000 + count + index * 12_000) * 0.618_034) % 1)) - 1;
-        const key = `user:${hash("sha1", `${index} ${rank}`).slice(0, 8)}`;
-        telemetry.onDecision(decisionWith({ policy, key, allowed: rank > 2 || count % 2 === 0 }));
-      }
-    }
+    sendTraffic(telemetry, round);
     jump(300_000);
     telemetry.rotate();
     await recorder.flush();
   }
+
+  // Copy the first step of each tier until that tier is full.
   const used = async () => Number(/used_memory:(\d+)/.exec(await redis.client.info("memory"))![1]);
   const texts = await cluster.steps.get(
     TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at("03:00")))),
@@ -78,19 +91,22 @@ test("a week of 100 busy policies is within the bound", {
   const before = await used();
   for (const [index, { stepMs, keepMs }] of TIERS.entries()) {
     const { tallies, isCut } = await unpack(texts[index]!);
-    assert.deepEqual([tallies.length, isCut], [100, false]);
+    assert.equal(tallies.length, 100);
+    assert.equal(isCut, false);
     for (const { keys } of tallies) assert.equal(keys.filter((one) => one.denied > 0).length, 3);
     context.annotate(
       `${stepMs} ms: ${texts[index]!.length} bytes, ${tallies[0]!.keys.length} keys per policy`,
     );
-    for (let atMs = 0; atMs <= keepMs; atMs += stepMs)
+    for (let atMs = 0; atMs <= keepMs; atMs += stepMs) {
       await cluster.steps.swap(nameOf(stepMs, atMs), {
         before: null,
         after: texts[index]!,
         ttlMs: keepMs,
       });
+    }
   }
+
   const bytes = (await used()) - before;
   context.annotate(`${(bytes / 1e6).toFixed(1)} MB`);
-  assert.ok(bytes < 87e6);
+  assert.ok(bytes < MAX_BYTES_OF_WEEK);
 });

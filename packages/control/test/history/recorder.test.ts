@@ -1,3 +1,5 @@
+// The history of traffic: what is recorded, for how long, and who may read it.
+
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { rmSync, writeFileSync } from "node:fs";
@@ -32,6 +34,7 @@ import { at, createClock, startRecording } from "./support.ts";
 
 const facts = collectPolicyFacts({ limits: [] }, "local");
 
+/** Starts a node that keeps its history in a file. It has allowed ANN twice and denied her once. */
 async function withFile(context: TestContext, own: object = {}) {
   const parent = temporaryFolder("admin");
   const clock = createClock(at("03:00"));
@@ -53,6 +56,7 @@ const ANN = { policy: "login", key: "ann@example.com" };
 test("the files keep the unfinished minute over a restart, and get coarser with age", async (context) => {
   const { node, start, jump, stored } = await withFile(context);
   assert.equal((await node.history(ANN)).key?.denied, 1);
+
   await node.service.reload({
     configuration: { ...TEST_CONFIGURATION, policies: { api: POLICIES.api! } },
   });
@@ -60,9 +64,11 @@ test("the files keep the unfinished minute over a restart, and get coarser with 
     (await node.history()).events.map((one) => one.kind),
     ["node", "reload"],
   );
+
   await node.check("bob");
   await node.service.drain();
   assert.match(await stored(), /"bob"/);
+
   const next = await start();
   const ask = async () => {
     const { stepMs, key } = await next.history({
@@ -71,15 +77,17 @@ test("the files keep the unfinished minute over a restart, and get coarser with 
       from: at("03:00"),
       to: at("03:05"),
     });
-    return [stepMs, key?.allowed];
+    return { stepMs, allowed: key?.allowed };
   };
+
   jump(at("02:00", 4));
-  assert.deepEqual(await ask(), [60_000, 1]);
+  assert.deepEqual(await ask(), { stepMs: 60_000, allowed: 1 });
   jump(at("04:00", 4));
-  assert.deepEqual(await ask(), [600_000, 1]);
+  assert.deepEqual(await ask(), { stepMs: 600_000, allowed: 1 });
   assert.equal((await next.history({ from: at("00:00", 1) })).policies[0]!.allowed, 1);
+
   jump(at("05:00", 9));
-  assert.equal((await ask())[1], undefined);
+  assert.equal((await ask()).allowed, undefined);
   await next.service.drain();
   assert.doesNotMatch(await stored(), /"bob"/);
 });
@@ -89,11 +97,17 @@ test("hashed keys are not stored, and can be looked up", async (context) => {
     keys: "hashed",
     secret: "sixteen characters",
   });
+
   const { key, policies } = await node.history(ANN);
-  assert.deepEqual([key?.key, key?.denied], [ANN.key, 1]);
+  assert.deepEqual(key?.key, ANN.key);
+  assert.equal(key?.denied, 1);
   assert.match(policies[0]!.mostDenied[0]!.key, /^hash:[0-9a-f]{16}$/);
+
   await node.service.drain();
   assert.doesNotMatch(await stored(), /ann@/);
+});
+
+test("hashed keys need a secret", async () => {
   await assert.rejects(
     createConfiguration({ policies: POLICIES, history: { keys: "hashed" } }),
     /history.secret is missing/,
@@ -103,9 +117,12 @@ test("hashed keys are not stored, and can be looked up", async (context) => {
 test("the history can be without keys, shorter, or off", async (context) => {
   const short = await withFile(context, { keys: "off", keep: "1h" });
   const { key, policies, keptFrom } = await short.node.history(ANN);
-  assert.deepEqual([key, policies[0]!.denied, keptFrom], [undefined, 1, at("02:00")]);
+  assert.equal(key, undefined);
+  assert.equal(policies[0]!.denied, 1);
+  assert.deepEqual(keptFrom, at("02:00"));
   short.jump(at("04:02"));
   assert.deepEqual((await short.node.history({ from: at("00:00") })).policies, []);
+
   const off = await withFile(context, { enabled: false });
   assert.equal((await off.node.history()).isOn, false);
   await off.node.service.drain();
@@ -117,6 +134,7 @@ test("a start deletes the steps that are too old now, or all if the history is o
   jump(at("06:00"));
   await node.check("bob");
   await node.service.drain();
+
   const namesAt = (time: string) =>
     TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at(time)))).sort();
   const hasOnly = (names: string[]) =>
@@ -126,9 +144,11 @@ test("a start deletes the steps that are too old now, or all if the history is o
         names,
       ),
     );
+
   const shorter = await start({ keep: 3_600_000 });
   await hasOnly(namesAt("06:00"));
   await shorter.service.drain();
+
   await start({ enabled: false });
   await hasOnly([]);
 });
@@ -148,15 +168,17 @@ test("a reader sees only its policies, with the denials of shadow mode", async (
     { policies, access: access! },
     systemTimers,
   );
+
   const headers = { authorization: "Bearer all" };
   for (const policy of ["api", "api", "login"])
     await http("POST", "/v1/check", { policy, key: "a" }, { headers });
   await adminOf(service.addresses.admin.port, "all").override({ key: "a", blocked: true }, "login");
   const { call } = adminOf(service.addresses.admin.port, "api");
+
   const seen = await call<History>("GET", "/history");
   assert.deepEqual(
-    seen.policies.map((one) => [one.policy, one.shadowDenied]),
-    [["api", 1]],
+    seen.policies.map(({ policy, shadowDenied }) => ({ policy, shadowDenied })),
+    [{ policy: "api", shadowDenied: 1 }],
   );
   assert.deepEqual(
     seen.events.map((one) => one.kind),
@@ -176,6 +198,7 @@ test("a wrong question names its field", async (context) => {
   );
 });
 
+/** Creates a recorder on `store`, without a service. `rotate` ends ten seconds; `read` returns the step at 03:00. */
 function record(store: StepStore) {
   const { timers, jump } = createClock(at("03:00"));
   const telemetry = new ServiceTelemetry({ api: facts });
@@ -215,12 +238,15 @@ test("a disk that cannot be written is logged once, and loses nothing", async ()
   const { deny, rotate, read, recorder, lines } = record(
     stepsInDatabase(await new Database().open(directory, ""), () => false),
   );
+
   for (let count = 0; count < 3; count += 1) {
     deny("a");
     await rotate();
   }
+
   rmSync(directory);
   await recorder.flush().then(recorder.flush);
+
   assert.match(lines.join("|"), /^cannot write the history[^|]*\|writing the history works again$/);
   assert.equal((await read()).tallies[0]!.denied, 3);
 });
@@ -232,12 +258,14 @@ test("a recent range has steps of ten seconds on request, and names the first st
   jump(3_000);
   await node.check("bob");
   await node.check("eve");
+
   const ask = async (fine: string) => {
     const range = { from: at("03:00"), to: at("03:01") };
     const { policies, firstStartAt } = await node.history({ ...range, fine });
     assert.equal(firstStartAt, "2027-02-02T03:00:47.000Z");
     return policies[0]!.points.map(({ allowed }) => allowed);
   };
+
   assert.deepEqual(await ask("true"), [0, 0, 0, 0, 1, 2]);
   assert.deepEqual(await ask("false"), [3]);
   jump(at("03:21"));
@@ -256,6 +284,7 @@ test("after a long outage, recent steps have no false peak, and older parts were
       return store.swap(name, change);
     },
   });
+
   for (let count = 0; count < 180; count += 1) {
     deny("a");
     await rotate();
@@ -294,6 +323,7 @@ test("a write whose answer is lost counts once", async () => {
       return true;
     },
   });
+
   for (let count = 1; count <= 6; count += 1) {
     deny("a");
     await rotate();
@@ -301,6 +331,7 @@ test("a write whose answer is lost counts once", async () => {
       assert.equal((await read(stepMs)).tallies[0]!.denied, stepMs < 60_000 ? 1 : count);
     }
   }
+
   await eventually(async () => {
     await recorder.flush();
     assert.equal(recorder.failure, undefined);
@@ -312,11 +343,13 @@ test("a late heavy key displaces the keys that came before it", async () => {
   const { deny, rotate, read } = record(stepsInMemory(() => false));
   for (let key = 0; key < TALLY_KEYS.denied; key += 1) deny(`early-${key}`, 50);
   await rotate();
+
   for (let round = 0; round < 10; round += 1) {
     deny("late", 10, "hour");
     deny("late", 20, "day");
     await rotate();
   }
+
   const late = (await read()).tallies[0]!.keys.find(({ key }) => key === "late");
   assert.ok(late!.denied >= 250 && late!.denied <= 300);
   assert.equal(late!.denials!.limitName, "day");
@@ -328,9 +361,10 @@ test("distinct keys are estimated, and names of limits are bounded", async () =>
     for (let key = first; key < first + 15_000; key += 1) deny(`user:${key}`, 1, `limit-${key}`);
     await rotate();
   }
+
   const [tally] = (await read()).tallies;
   assert.ok(Math.abs(totalsOf(tally!).distinctKeys / 20_000 - 1) < 0.2);
-  assert.equal(tally!.deniedBy.length, 17);
+  assert.equal(tally!.deniedBy.length, 16 + 1, "sixteen names, and one entry for all others");
   assert.equal(
     tally!.deniedBy.reduce((sum, [, count]) => sum + count, 0),
     30_000,
@@ -354,10 +388,13 @@ test("a step keeps its size with many policies and long random keys", async () =
       keys,
     };
   });
+
   const text = await pack({ ...EMPTY, tallies }, systemTimers);
   assert.ok(text.length <= MAX_STEP_BYTES);
   const step = await unpack(text);
-  assert.deepEqual([step.isCut, step.tallies[0]!.policy], [true, "p1199"]);
+  assert.equal(step.isCut, true);
+  assert.equal(step.tallies[0]!.policy, "p1199");
+
   assert.equal((await unpack(text.slice(0, 500))).isCut, true);
 });
 
@@ -365,14 +402,16 @@ test("an old outage does not last, even if the range lacks its end", () => {
   const outage = { kind: "outage" as const, node: "a", atMs: 0, seenMs: 60_000, isOver: false };
   const untilAt = (nowMs: number) =>
     findEvents([outage], { fromMs: 0, knownMs: 60_000, nowMs }).events[0]!.until;
-  assert.deepEqual([untilAt(70_000), untilAt(900_000)], [undefined, "1970-01-01T00:01:00.000Z"]);
+  assert.equal(untilAt(70_000), undefined);
+  assert.equal(untilAt(900_000), "1970-01-01T00:01:00.000Z");
 });
 
 test("a node that stops writing went silent", () => {
   const life = { kind: "node" as const, node: "a", atMs: 0, seenMs: 60_000, isOver: false };
   const silentAt = (knownMs: number) =>
     findEvents([life], { fromMs: 0, knownMs, nowMs: 900_000 }).silent;
-  assert.deepEqual([silentAt(120_000), silentAt(300_000)], [[], ["a"]]);
+  assert.deepEqual(silentAt(120_000), []);
+  assert.deepEqual(silentAt(300_000), ["a"]);
 });
 
 test("a deployment is one event for each application", () => {
@@ -388,6 +427,7 @@ test("a deployment is one event for each application", () => {
     life(`shop@new:${pid}`, 100 * pid - 5),
   ]);
   spans.push(life("blog@a:1", 150), life("shop@new:4", 800));
+
   const { events } = findEvents(spans, { fromMs: 60_000, knownMs: 900_000, nowMs: 900_000 });
   assert.deepEqual(
     events.map(({ text }) => text),

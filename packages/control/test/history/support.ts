@@ -11,6 +11,7 @@ import { systemTimers, type Timers } from "../../src/base/timers.ts";
 import { SharedClock } from "../../src/cluster/shared-clock.ts";
 import { ROTATE_EVERY_MS } from "../../src/traffic/distinct-keys.ts";
 
+/** Returns a time such as "03:00", on a day in February 2027. */
 export const at = (time: string, day = 2) => `2027-02-0${day}T${time}:00.000Z`;
 
 export function createClock(start: string) {
@@ -35,6 +36,7 @@ export function createClock(start: string) {
   return { timers, jump };
 }
 
+/** Starts a node on `timers`, with a function that asks for its `history`. */
 export async function startRecording(
   context: Scope,
   settings: Partial<Configuration>,
@@ -54,10 +56,9 @@ export async function startRecording(
     await eventually(async () => {
       assert.ok(await node.service.storeAnswers());
       const { events, gaps } = await history();
-      assert.deepEqual(
-        [gaps, events.filter((one) => one.kind === "outage" && !one.until)],
-        [[], []],
-      );
+      assert.deepEqual(gaps, []);
+      const openOutages = events.filter((one) => one.kind === "outage" && !one.until);
+      assert.deepEqual(openOutages, []);
     });
   }
   return { ...node, history };

@@ -1,3 +1,5 @@
+// The estimate of the number of distinct keys in the last minute.
+
 import assert from "node:assert/strict";
 import { sized } from "tidegate-test-support/size";
 import { test } from "vitest";
@@ -12,16 +14,19 @@ const SHAPES: Readonly<Record<string, (index: number) => string>> = {
   "long ones": (index) => `${"tenant/".repeat(20)}${index}`,
 };
 
+/** The standard error of a HyperLogLog with 4,096 registers is 1.6 %. */
+const FIVE_STANDARD_ERRORS = 0.08;
+
 test("the estimate is within five standard errors, for every shape of key", () => {
   for (const [shape, keyOf] of Object.entries(SHAPES)) {
     for (const count of [0, 1, 10, 1_000, 10_000, sized(200_000)]) {
       const keys = new DistinctKeys();
       for (let index = 0; index < count; index += 1) keys.add(hashOf(keyOf(index)));
+
       const error = Math.abs(keys.estimate() - count);
-      assert.ok(
-        error <= Math.max(0.08 * count, count > 5 ? 1 : 0),
-        `${shape}: ${count} ± ${error}`,
-      );
+      // Among more than a few keys, two may share a register.
+      const tolerance = Math.max(FIVE_STANDARD_ERRORS * count, count > 5 ? 1 : 0);
+      assert.ok(error <= tolerance, `${shape}: ${count} ± ${error}`);
     }
   }
 });
@@ -35,11 +40,13 @@ test("a key counts once, however often it is checked", () => {
 test("a key is forgotten after exactly seven rotations", () => {
   const keys = new DistinctKeys();
   keys.add(hashOf("old"));
+
   for (let rotation = 1; rotation <= 6; rotation += 1) {
     keys.rotate();
     keys.add(hashOf("new"));
     assert.equal(keys.estimate(), 2, `after ${rotation}`);
   }
+
   keys.rotate();
   assert.equal(keys.estimate(), 1);
 });
@@ -47,8 +54,10 @@ test("a key is forgotten after exactly seven rotations", () => {
 test("long keys differ by their start, end and length", () => {
   const keys = new DistinctKeys();
   const middle = "m".repeat(200);
+
   for (const key of [`a${middle}`, `b${middle}`, `${middle}a`, `${middle}b`, `a${middle}m`]) {
     keys.add(hashOf(key));
   }
+
   assert.equal(keys.estimate(), 5);
 });

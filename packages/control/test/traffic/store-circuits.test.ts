@@ -1,3 +1,5 @@
+// The state of each node of the store. A node has one circuit for each timeout that the policies use.
+
 import assert from "node:assert/strict";
 import type { CircuitChange } from "tidegate";
 import { test } from "vitest";
@@ -25,20 +27,22 @@ function circuitsOf() {
 
 test("a node has the worst state of its circuits", () => {
   const { circuits, changes, change } = circuitsOf();
-  const steps: readonly (readonly [number, State, State])[] = [
-    [50, "open", "open"],
-    [1_000, "open", "open"],
-    [50, "half-open", "open"],
-    [1_000, "half-open", "half-open"],
-    [50, "closed", "half-open"],
-    [50, "open", "open"],
-    [1_000, "closed", "open"],
-    [50, "closed", "closed"],
+  const steps: readonly { timeoutMs: number; state: State; worst: State }[] = [
+    { timeoutMs: 50, state: "open", worst: "open" },
+    { timeoutMs: 1_000, state: "open", worst: "open" },
+    { timeoutMs: 50, state: "half-open", worst: "open" },
+    { timeoutMs: 1_000, state: "half-open", worst: "half-open" },
+    { timeoutMs: 50, state: "closed", worst: "half-open" },
+    { timeoutMs: 50, state: "open", worst: "open" },
+    { timeoutMs: 1_000, state: "closed", worst: "open" },
+    { timeoutMs: 50, state: "closed", worst: "closed" },
   ];
-  for (const [timeoutMs, state, worst] of steps) {
+
+  for (const { timeoutMs, state, worst } of steps) {
     change("", timeoutMs, state);
     assert.equal(circuits.stateOf(""), worst, `${timeoutMs} ${state}`);
   }
+
   assert.deepEqual(
     changes.map(({ before, state }) => `${before} > ${state}`),
     ["closed > open", "open > half-open", "half-open > open", "open > closed"],
@@ -49,14 +53,17 @@ test("since is the time of the last change from or to closed, regardless of prob
   const { circuits, change, at } = circuitsOf();
   circuits.expect("a");
   const since = () => circuits.list().map((one) => one.since.slice(17, 19));
+
   at(5);
   change("a", 50, "open", "refused");
   assert.deepEqual(since(), ["05"]);
+
   at(6);
   change("a", 50, "half-open");
   at(7);
   change("a", 50, "open", "refused");
   assert.deepEqual(since(), ["05"]);
+
   at(8);
   change("a", 50, "closed");
   assert.deepEqual(since(), ["08"]);
@@ -64,31 +71,36 @@ test("since is the time of the last change from or to closed, regardless of prob
 
 test("each node has its own state, and an unknown node is closed", () => {
   const { circuits, changes, change } = circuitsOf();
+
   change("10.0.0.1:7000", 50, "open", "refused");
   change("10.0.0.2:7000", 50, "closed");
+
   assert.equal(circuits.stateOf("10.0.0.1:7000"), "open");
   assert.equal(circuits.stateOf("10.0.0.3:7000"), "closed");
   assert.deepEqual(
-    circuits.list().map(({ node, state }) => [node, state]),
+    circuits.list().map(({ node, state }) => ({ node, state })),
     [
-      ["10.0.0.1:7000", "open"],
-      ["10.0.0.2:7000", "closed"],
+      { node: "10.0.0.1:7000", state: "open" },
+      { node: "10.0.0.2:7000", state: "closed" },
     ],
   );
   assert.deepEqual(
-    changes.map(({ node, reason }) => [node, reason]),
-    [["10.0.0.1:7000", "refused"]],
+    changes.map(({ node, reason }) => ({ node, reason })),
+    [{ node: "10.0.0.1:7000", reason: "refused" }],
   );
 });
 
 test("the reason is that of the last circuit that opened, until all are closed", () => {
   const { circuits, change } = circuitsOf();
+
   change("a", 50, "open", "refused");
   change("b", 50, "open", "frozen");
   change("b", 50, "half-open");
   assert.equal(circuits.reason, "frozen");
+
   change("b", 50, "closed");
   assert.equal(circuits.reason, "refused");
+
   change("a", 50, "closed");
   assert.equal(circuits.reason, undefined);
 });
@@ -96,12 +108,14 @@ test("the reason is that of the last circuit that opened, until all are closed",
 test("the number of nodes is bounded, and open circuits are kept", () => {
   const { circuits, change } = circuitsOf();
   change("down", 50, "open");
+
   for (let index = 0; index < 2 * MAX_NODES; index += 1) {
     change(`well-${index}`, 50, "open");
     change(`well-${index}`, 50, "closed");
   }
   assert.equal(circuits.list().length, MAX_NODES);
   assert.equal(circuits.stateOf("down"), "open");
+
   for (let index = 0; index < 2 * MAX_NODES; index += 1) change(`ill-${index}`, 50, "open");
   assert.equal(circuits.list().length, MAX_NODES);
   assert.equal(circuits.stateOf(`ill-${2 * MAX_NODES - 1}`), "open");

@@ -8,24 +8,29 @@ import type { Configuration } from "../../src/configuration.ts";
 import { LIMITER_ROUTES } from "../../src/frontends/http/limiter-routes.ts";
 import { POLICIES, PROTO_FILE, protobuf, startTestService } from "../service-support.ts";
 
+// Requests for the policy of a team: a single one, a list after one of team "a", and a reservation of that list.
 const rate = (team: string) => ({ policy: `${team}-api`, key: "k" });
 const batch = (team: string) => ({ requests: [rate("a"), rate(team)] });
 const held = (team: string) => ({ ...batch(team), id: "r" });
 
 /** By route: the method of gRPC, the permission, and a request for the policy of a team. */
 const CALLS = {
-  check: ["CheckLimit", "check", rate],
-  "check-each": ["CheckLimits", "check", batch],
-  peek: ["GetStatus", "check", rate],
-  status: ["GetStatus", "check", rate],
-  usage: ["GetUsage", "check", batch],
-  reserve: ["Reserve", "hold", batch],
-  settle: ["Settle", "hold", held],
-  extend: ["Extend", "hold", held],
-  refund: ["Refund", "hold", rate],
-  reset: ["Reset", "reset", rate],
-  block: ["Block", "block", (team: string) => ({ ...rate(team), duration: "1ms" })],
-  unblock: ["Unblock", "reset", rate],
+  check: { method: "CheckLimit", needed: "check", requestOf: rate },
+  "check-each": { method: "CheckLimits", needed: "check", requestOf: batch },
+  peek: { method: "GetStatus", needed: "check", requestOf: rate },
+  status: { method: "GetStatus", needed: "check", requestOf: rate },
+  usage: { method: "GetUsage", needed: "check", requestOf: batch },
+  reserve: { method: "Reserve", needed: "hold", requestOf: batch },
+  settle: { method: "Settle", needed: "hold", requestOf: held },
+  extend: { method: "Extend", needed: "hold", requestOf: held },
+  refund: { method: "Refund", needed: "hold", requestOf: rate },
+  reset: { method: "Reset", needed: "reset", requestOf: rate },
+  block: {
+    method: "Block",
+    needed: "block",
+    requestOf: (team: string) => ({ ...rate(team), duration: "1ms" }),
+  },
+  unblock: { method: "Unblock", needed: "reset", requestOf: rate },
 } as const;
 type Route = keyof typeof CALLS;
 
@@ -43,6 +48,8 @@ const callers = Object.fromEntries(
 );
 const api = { ...POLICIES.api!, plans: { pro: POLICIES.api!.limits } };
 const policies = { "a-api": api, "b-api": api };
+
+/** By the status of gRPC: NOT_FOUND, PERMISSION_DENIED and UNAUTHENTICATED. */
 const HTTP_STATUS: Record<number, number> = { 5: 404, 7: 403, 16: 401 };
 
 interface Answer {
@@ -51,6 +58,7 @@ interface Answer {
   readonly remaining?: number;
 }
 
+/** Adds the fields that gRPC has in another form than HTTP. */
 function inProto(fields: object): object {
   const { limits, requests, duration } = fields as {
     limits?: object;
@@ -74,6 +82,7 @@ function choosing(input: { readonly requests?: object[] } | object, choice: obje
   };
 }
 
+/** Starts a service. Returns a function that sends a request over `frontend`, and answers with a status of HTTP. */
 async function start(
   context: TestContext,
   frontend: string,
@@ -84,22 +93,18 @@ async function start(
     access: { callers },
     ...overrides,
   });
+
   return async (token: string | undefined, route: Route, request: object): Promise<Answer> => {
     const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
     if (frontend === "gRPC") {
-      return grpc
-        .call(
-          CALLS[route][0],
-          route === "settle" || route === "extend"
-            ? { reservation: inProto(request) }
-            : inProto(request),
-          headers,
-        )
-        .then(
-          (response) => ({ ...response, status: 200 }),
-          ({ code, details }) => ({ status: HTTP_STATUS[code] ?? code, detail: details }),
-        );
+      const isForReservation = route === "settle" || route === "extend";
+      const message = isForReservation ? { reservation: inProto(request) } : inProto(request);
+      return grpc.call(CALLS[route].method, message, headers).then(
+        (response) => ({ ...response, status: 200 }),
+        ({ code, details }) => ({ status: HTTP_STATUS[code] ?? code, detail: details }),
+      );
     }
+
     const { status, json } = await (route === "status"
       ? http("GET", `/v1/status?${new URLSearchParams({ ...request })}`, undefined, { headers })
       : http("POST", `/v1/${route}`, request, { headers }));
@@ -109,35 +114,38 @@ async function start(
 
 test("the table has every route and every method", () => {
   assert.deepEqual(Object.keys(CALLS), Object.keys(LIMITER_ROUTES));
+
   const { methods } = protobuf.loadSync(PROTO_FILE).lookupService("RateLimiter");
   assert.deepEqual(
-    [...new Set(Object.values(CALLS).map(([name]) => name))].sort(),
+    [...new Set(Object.values(CALLS).map(({ method }) => method))].sort(),
     Object.keys(methods).sort(),
   );
 });
 
 for (const frontend of ["HTTP", "gRPC"]) {
-  for (const [route, [, needed, requestOf]] of Object.entries(CALLS)) {
+  for (const [route, { needed, requestOf }] of Object.entries(CALLS)) {
     test(`${frontend}: ${route} needs "${needed}", and "choose" for a plan or limits`, async (context) => {
       const send = await start(context, frontend);
       const rows = [
-        ...PERMISSIONS.map(
-          (permission) => [permission, "a", permission === needed ? 200 : 403] as const,
-        ),
-        ["team-a", "a", 200],
-        [undefined, "a", 401],
-        ["team-c", "a", 401],
-        [hashToken("team-a"), "a", 401],
-        ["team-a", "b", 403],
-      ] as const;
-      for (const [token, team, expected] of rows) {
+        ...PERMISSIONS.map((token) => ({
+          token,
+          team: "a",
+          expected: token === needed ? 200 : 403,
+        })),
+        { token: "team-a", team: "a", expected: 200 },
+        { token: undefined, team: "a", expected: 401 },
+        { token: "team-c", team: "a", expected: 401 },
+        { token: hashToken("team-a"), team: "a", expected: 401 },
+        { token: "team-a", team: "b", expected: 403 },
+      ];
+      for (const { token, team, expected } of rows) {
         const { status } = await send(token, route as Route, requestOf(team));
         assert.equal(status, expected, `${token} for team ${team}`);
       }
-      for (const choice of [
-        { plan: "pro" },
-        ...(route === "status" ? [] : [{ limits: api.limits }]),
-      ]) {
+
+      // The query string of `status` cannot carry limits.
+      const choices = [{ plan: "pro" }, ...(route === "status" ? [] : [{ limits: api.limits }])];
+      for (const choice of choices) {
         const request = choosing(requestOf("a"), choice);
         assert.equal((await send("team-a", route as Route, request)).status, 200);
         assert.match(
@@ -152,29 +160,32 @@ for (const frontend of ["HTTP", "gRPC"]) {
     const send = await start(context, frontend, { access: undefined as never });
     assert.equal((await send(undefined, "reserve", rate("a"))).status, 200);
     assert.equal((await send(undefined, "check", { ...rate("a"), plan: "pro" })).status, 401);
-    for (const route of ["reset", "block"] as const)
-      assert.equal((await send(undefined, route, CALLS[route][2]("a"))).status, 401);
+    for (const route of ["reset", "block"] as const) {
+      assert.equal((await send(undefined, route, CALLS[route].requestOf("a"))).status, 401);
+    }
   });
 
   test(`${frontend}: only an admin of the policy sees the override of a key`, async (context) => {
     const withVips = { ...api, overrides: [{ key: "vip-*", plan: "pro" }] };
     const send = await start(context, frontend, { policies: { "a-api": withVips } });
-    const peek = async (token: string, key: string) => {
+    const visibleFields = async (token: string, key: string) => {
       const status = await send(token, "peek", { policy: "a-api", key });
       return ["plan", "override"].filter((field) => field in status).join();
     };
-    assert.deepEqual(
-      [await peek("team-a", "vip-1"), await peek("team-a", "k")],
-      ["plan,override", ""],
-    );
-    assert.deepEqual([await peek("check", "vip-1"), await peek("check", "k")], ["plan", ""]);
+
+    assert.equal(await visibleFields("team-a", "vip-1"), "plan,override");
+    assert.equal(await visibleFields("team-a", "k"), "");
+    assert.equal(await visibleFields("check", "vip-1"), "plan");
+    assert.equal(await visibleFields("check", "k"), "");
   });
 
   test(`${frontend}: a rejected batch or refund changes no count`, async (context) => {
     const send = await start(context, frontend);
+
     await send("team-b", "check", rate("b"));
     await send("team-a", "refund", rate("b"));
     assert.equal((await send("team-b", "check", rate("b"))).remaining, 98);
+
     await send("team-a", "check-each", batch("b"));
     await send("team-a", "check", batch("b"));
     assert.equal((await send("team-a", "check", rate("a"))).remaining, 99);
@@ -200,13 +211,15 @@ for (const frontend of ["HTTP", "gRPC"]) {
   test(`${frontend}: errors do not show the policies of other teams`, async (context) => {
     const send = await start(context, frontend);
     const { status, detail } = await send("team-a", "check", { policy: "a-apo", key: "k" });
-    assert.deepEqual([status, detail], [404, 'unknown policy "a-apo"']);
+    assert.equal(status, 404);
+    assert.equal(detail, 'unknown policy "a-apo"');
     assert.equal((await send("team-a", "check", rate("c"))).status, 403);
   });
 
   test(`${frontend}: every caller has the anonymous permissions, except with a wrong token`, async (context) => {
     const anonymous: Grant = { permissions: ["check"], policies: ["b-api"] };
     const send = await start(context, frontend, { access: { callers, anonymous } });
+
     assert.equal((await send(undefined, "check", rate("b"))).status, 200);
     assert.equal((await send("team-a", "check", rate("b"))).status, 200);
     assert.equal((await send("team-a", "refund", rate("b"))).status, 403);

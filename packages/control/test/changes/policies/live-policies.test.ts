@@ -32,6 +32,7 @@ test("an edit by the code is applied once after an update has failed", async (t)
     rules,
   );
   await policies.setFile({ policies: { api } }, rules);
+
   const needsPeers = { api: { ...api, coordination: "gossip" } } as const;
   await assert.rejects(policies.setFile({ policies: needsPeers }, rules), {
     code: "INVALID_OPTION",
@@ -42,5 +43,6 @@ test("an edit by the code is applied once after an update has failed", async (t)
   const repeated = vi.spyOn(policies, "updateCode").mockImplementation(() => {});
   updateCode("api", "ada");
   await nextTick(timers);
+
   assert.equal(repeated.mock.calls.length, 0);
 });

@@ -16,7 +16,7 @@ import { ThroughRedis } from "../../../src/cluster/through-redis.ts";
 
 type Server = Awaited<ReturnType<typeof startRedis>>;
 
-/** The servers whose uptime gets three more digits. */
+/** The servers that seem to have run for long: `age` makes the script that reads the uptime append three digits. */
 const aged = new WeakSet<Server>();
 const age = (script: string) => script.replace("uptimeSeconds or ''", "uptimeSeconds .. '999'");
 
@@ -28,6 +28,10 @@ async function startBoth(t: TestContext) {
   return both;
 }
 
+/**
+ * Opens a node's log on the Redis `first`. `moveTo` leads its connection to another one. A node that `onlyWatches` is
+ * a dashboard. With a `path`, the log is also saved there, together with the address `store`.
+ */
 async function open(first: Server, { onlyWatches = false, path = "", store = "" } = {}) {
   let server = first;
   const timers = createManualTimers();
@@ -38,11 +42,13 @@ async function open(first: Server, { onlyWatches = false, path = "", store = "" 
     { file, timers, problems, sharedClock, async changed() {} },
     await file?.read(),
   );
+
   const send = (_: string, [command, ...args]: string[]) =>
     server.client.call(command!, aged.has(server) ? args.map(age) : args);
   const node = { name: "a", report: async () => "", onlyWatches, store };
   shared.follow(new ThroughRedis({ send, cluster: false, ordered: false }, "t", node, timers));
   await shared.catchUp();
+
   return Object.assign(shared, {
     moveTo(next: Server) {
       server = next;
@@ -71,7 +77,7 @@ async function open(first: Server, { onlyWatches = false, path = "", store = "" 
 const keysIn = async ({ client }: Server) =>
   (await client.zrange("t:{admin}:log", "0", "-1")).map((text) => JSON.parse(text).key).sort();
 
-for (const onlyWatches of [false, true])
+for (const onlyWatches of [false, true]) {
   describe(onlyWatches ? "a dashboard" : "a service or an application", {
     skip: withoutRedis,
   }, () => {
@@ -79,20 +85,25 @@ for (const onlyWatches of [false, true])
       const [staging, production] = await startBoth(t);
       const other = await open(production);
       const createdMs = Date.now();
+      // Staging must be the younger deployment.
       await eventually(() => assert.ok(Date.now() > createdMs));
       const node = await open(staging, { onlyWatches });
       await node.block("eve");
+
       await node.moveTo(production);
       await assert.rejects(node.block("bob"), /Nothing was changed: .*another deployment/);
       assert.deepEqual(await keysIn(production), []);
       await other.block("mallory");
       await node.catchUp();
+
       await node.moveTo(staging);
       await node.block("bob");
       assert.deepEqual(await keysIn(staging), ["bob", "eve"]);
+
       await node.moveTo(production);
       await node.copyToPrimary();
       assert.deepEqual(await keysIn(production), ["bob", "eve", "mallory"]);
+
       await node.moveTo(staging);
       assert.deepEqual(await keysIn(staging), ["bob", "eve"]);
     });
@@ -101,9 +112,11 @@ for (const onlyWatches of [false, true])
       const [redis] = await startBoth(t);
       const node = await open(redis, { onlyWatches });
       await node.block("eve");
+
       await redis.client.flushall();
       await node.catchUp();
       assert.deepEqual(await keysIn(redis), ["eve"]);
+
       await redis.client.flushall();
       const fresh = await open(redis);
       await fresh.block("bob");
@@ -112,15 +125,18 @@ for (const onlyWatches of [false, true])
       assert.deepEqual(await keysIn(redis), ["ann", "bob", "eve"]);
     });
   });
+}
 
 describe("one log, one deployment", { skip: withoutRedis }, () => {
   test("a dashboard leaves an empty Redis and a younger deployment alone", async (t) => {
     const [staging, production] = await startBoth(t);
     const dashboard = await open(staging, { onlyWatches: true });
     await dashboard.block("eve");
+
     await dashboard.moveTo(production);
     await open(production);
     await dashboard.catchUp();
+
     assert.deepEqual(await keysIn(production), []);
   });
 
@@ -129,10 +145,13 @@ describe("one log, one deployment", { skip: withoutRedis }, () => {
     aged.add(staging).add(production);
     const node = await open(staging);
     await node.block("eve");
+
     await staging.client.flushall();
     await node.catchUp();
     await node.moveTo(production);
-    assert.deepEqual([await keysIn(staging), await keysIn(production)], [["eve"], []]);
+    assert.deepEqual(await keysIn(staging), ["eve"]);
+    assert.deepEqual(await keysIn(production), []);
+
     aged.delete(production);
     await node.catchUp();
     assert.deepEqual(await keysIn(production), ["eve"]);
@@ -142,8 +161,10 @@ describe("one log, one deployment", { skip: withoutRedis }, () => {
     const [staging, production] = await startBoth(t);
     const dashboard = await open(staging, { onlyWatches: true });
     const { secret } = (await open(production)).log;
+
     await dashboard.block("eve", production);
     assert.equal((await open(production)).log.secret, secret);
+
     await dashboard.moveTo(staging);
     assert.deepEqual(await keysIn(staging), []);
   });
@@ -152,10 +173,13 @@ describe("one log, one deployment", { skip: withoutRedis }, () => {
     const [staging, production] = await startBoth(t);
     const path = temporaryFolder("admin");
     await (await open(staging, { path, store: "staging" })).block("eve");
+
     await open(production, { path, store: "production" });
     await staging.client.flushall();
     await open(staging);
     await open(staging, { path, store: "staging" });
-    assert.deepEqual([await keysIn(staging), await keysIn(production)], [["eve"], []]);
+
+    assert.deepEqual(await keysIn(staging), ["eve"]);
+    assert.deepEqual(await keysIn(production), []);
   });
 });
