@@ -26,7 +26,7 @@ import {
 } from "./support.ts";
 
 const remainingByName = (limits: readonly { name: string; remaining: number }[]) =>
-  Object.fromEntries(limits.map(({ name, remaining }) => [name, remaining]));
+  limits.map(({ name, remaining }) => ({ [name]: remaining }));
 
 /** Starts a proxy that passes each request on to `port`, and loses the answer. Returns its URL. */
 async function startLossyProxy(t: TestContext, port: number): Promise<string> {
@@ -104,8 +104,8 @@ test("five failures stop the calls, until a probe succeeds", async (t) => {
 
   network.isDown = true;
   for (let times = 0; times < 20; times += 1) await client.check(API);
-
   assert.equal(network.batches, 5);
+
   network.isDown = false;
   await eventually(async () => assert.equal(await decide(client), "local allows"));
 });
@@ -159,7 +159,7 @@ test("a settlement is sent again until the service answers, and only the first o
   await eventually(async () => {
     timer.advance(1_000);
     const { limits } = await direct.peek({ ...AI, cost: 0 });
-    assert.deepEqual(remainingByName(limits), { tokens: 90, calls: 1 });
+    assert.deepEqual(remainingByName(limits), [{ tokens: 90 }, { calls: 1 }]);
   });
 });
 
@@ -321,12 +321,12 @@ for (const { onServiceFailure, tokens } of [
     await client.ping();
 
     await client.reserve(AI);
-    assert.deepEqual(await left(), { tokens: 40, calls: 0 });
+    assert.deepEqual(await left(), [{ tokens: 40 }, { calls: 0 }]);
 
     isDown = false;
     await eventually(async () => {
       timer.advance(1_000);
-      assert.deepEqual(await left(), { tokens, calls: 1 });
+      assert.deepEqual(await left(), [{ tokens }, { calls: 1 }]);
     });
   });
 }

@@ -14,13 +14,16 @@ test("`tidegate token new` prints a new token, and a valid section for it", asyn
   const { stdout, stderr } = await runHere(["token", "new"]);
   assert.match(stdout, /^tg_[\w-]{32}\n$/);
   assert.notEqual((await runHere(["token", "new"])).stdout, stdout);
+
   const { access } = accepted(await load(stderr.slice(stderr.indexOf("access:")) + POLICIES));
   assert.deepEqual(access?.callers["my-team"]?.tokenHash, [hashToken(stdout.trim())]);
 });
 
 test("a caller may have several tokens, and the configuration keeps only their hashes", async () => {
   const text = caller(`tokenHash: [${hashToken("old")}], tokenVariable: A, permissions: check`);
+
   const configuration = accepted(await load(text + POLICIES, { A: `${TOKEN}\n` }));
+
   assert.deepEqual(configuration.access?.callers.a?.tokenHash, [hashToken("old"), HASH]);
   assert.doesNotMatch(JSON.stringify(configuration), /hunter2/);
 });
@@ -34,42 +37,79 @@ test("TIDEGATE_ADMIN_TOKEN leaves checks open, unless the file has `access`", as
     },
   };
   const anonymous = { permissions: ["check", "hold"] };
+
   assert.deepEqual(accepted(await load(undefined, environment)).access, { anonymous, callers });
   assert.deepEqual(accepted(await load(`access:\n${POLICIES}`, environment)).access, { callers });
 });
 
 const VALID = `tokenHash: ${HASH}, permissions: [check]`;
-const WRONG: readonly (readonly [string, RegExp, Record<string, string>?])[] = [
-  [
-    caller(`tokenHash: ${TOKEN}, permissions: [check]`),
-    /:1:38: access.callers.a.tokenHash must be "sha256:"/,
-  ],
-  [
-    caller(`tokenVariable: ${TOKEN}, permissions: [check]`),
-    /must be the name of an environment variable/,
-  ],
-  [
-    caller("tokenVariable: A, permissions: [check]"),
-    /names A, which must hold a token .* got nothing/,
-  ],
-  [caller(`${VALID}, token: ${TOKEN}`), /unknown key "token" of access.callers.a/],
-  [caller("permissions: [check]"), /must have one of tokenHash, tokenVariable, certificate/],
-  [caller(`tokenHash: ${HASH}`), /permissions is missing/],
-  [caller(`${VALID}, policies: []`), /policies must be .* a list of at least one/],
-  [caller(`${VALID}, policies: `), /policies must be the name of a policy/],
-  [caller(`${VALID}, policies: [a*b]`), /policies\[0\] must be the name of a policy/],
-  [caller("certificate: shop, permissions: [check]"), /certificate needs tls.clientCa/],
-  [`access: { callers: { a: { ${VALID} }, b: { ${VALID} } } }\n`, /access.callers.a uses it too/],
-  [`access: { callers: { local: { ${VALID} } } }\n`, /access.callers.local has an invalid name/],
-  ["access: { anonymous: { permissions: [admin] } }\n", /permissions\[0\] must be .* got "admin"/],
-  ["tls: { clientCertificate: required }\n", /tls.clientCa must be set together with/],
-  ["", /TIDEGATE_ADMIN_TOKEN must hold .* got 7 of them/, { TIDEGATE_ADMIN_TOKEN: "hunter2" }],
-  [caller(VALID), /has the same name or token/, { TIDEGATE_ADMIN_TOKEN: TOKEN }],
+const WRONG: readonly { text: string; expected: RegExp; environment?: Record<string, string> }[] = [
+  {
+    text: caller(`tokenHash: ${TOKEN}, permissions: [check]`),
+    expected: /:1:38: access.callers.a.tokenHash must be "sha256:"/,
+  },
+  {
+    text: caller(`tokenVariable: ${TOKEN}, permissions: [check]`),
+    expected: /must be the name of an environment variable/,
+  },
+  {
+    text: caller("tokenVariable: A, permissions: [check]"),
+    expected: /names A, which must hold a token .* got nothing/,
+  },
+  {
+    text: caller(`${VALID}, token: ${TOKEN}`),
+    expected: /unknown key "token" of access.callers.a/,
+  },
+  {
+    text: caller("permissions: [check]"),
+    expected: /must have one of tokenHash, tokenVariable, certificate/,
+  },
+  { text: caller(`tokenHash: ${HASH}`), expected: /permissions is missing/ },
+  {
+    text: caller(`${VALID}, policies: []`),
+    expected: /policies must be .* a list of at least one/,
+  },
+  { text: caller(`${VALID}, policies: `), expected: /policies must be the name of a policy/ },
+  {
+    text: caller(`${VALID}, policies: [a*b]`),
+    expected: /policies\[0\] must be the name of a policy/,
+  },
+  {
+    text: caller("certificate: shop, permissions: [check]"),
+    expected: /certificate needs tls.clientCa/,
+  },
+  {
+    text: `access: { callers: { a: { ${VALID} }, b: { ${VALID} } } }\n`,
+    expected: /access.callers.a uses it too/,
+  },
+  {
+    text: `access: { callers: { local: { ${VALID} } } }\n`,
+    expected: /access.callers.local has an invalid name/,
+  },
+  {
+    text: "access: { anonymous: { permissions: [admin] } }\n",
+    expected: /permissions\[0\] must be .* got "admin"/,
+  },
+  {
+    text: "tls: { clientCertificate: required }\n",
+    expected: /tls.clientCa must be set together with/,
+  },
+  {
+    text: "",
+    expected: /TIDEGATE_ADMIN_TOKEN must hold .* got 7 of them/,
+    environment: { TIDEGATE_ADMIN_TOKEN: "hunter2" },
+  },
+  {
+    text: caller(VALID),
+    expected: /has the same name or token/,
+    environment: { TIDEGATE_ADMIN_TOKEN: TOKEN },
+  },
 ];
 
-for (const [text, expected, environment] of WRONG) {
+for (const { text, expected, environment } of WRONG) {
   test(`rejects without showing a token: ${expected.source}`, async () => {
     const problems = rejected(await load(text + POLICIES, environment));
+
     assert.equal(problems.length, 1, problems.join("\n"));
     assert.match(problems[0]!, expected);
     assert.doesNotMatch(problems[0]!, /hunter2/);

@@ -16,6 +16,9 @@ const blocks = [...documentation.matchAll(/^```yaml[^\n]*\n(.*?)^```$/gms)].map(
   ([, text]) => text!,
 );
 
+/** Returns the lines of the example file that `pattern` matches, without their indented comment signs. */
+const uncommented = (pattern: RegExp) => pattern.exec(example)![0].replaceAll("  # ", "  ");
+
 test("every example of docs/configuration.md is valid", async () => {
   assert.ok(blocks.length >= 5, `found ${blocks.length}`);
   const csv = /^```csv.*?\n(.*?)^```$/ms.exec(documentation)![1]!;
@@ -24,6 +27,7 @@ test("every example of docs/configuration.md is valid", async () => {
     const loaded = await inDirectory(files, (directory) =>
       loadConfiguration({ environment: {}, directory }),
     );
+
     accepted(loaded);
     assert.deepEqual(loaded.warnings, []);
   }
@@ -38,23 +42,24 @@ test("tidegate.example.yaml and the last example equal the default configuration
 });
 
 test("the commented lines of tidegate.example.yaml are valid", async () => {
-  const commented = /^ {2}# calls:\n(?: {2}# {3}.*\n)+/m.exec(example)![0].replaceAll("  # ", "  ");
+  const commented = uncommented(/^ {2}# calls:\n(?: {2}# {3}.*\n)+/m);
   const configuration = accepted(await load(`policies:\n${commented}defaultPolicy: calls\n`));
+
   assert.deepEqual(Object.keys(configuration.policies), ["calls"]);
   assert.match(example, /^# defaultPolicy: api$/m);
 });
 
 test("the commented credit options of tidegate.example.yaml are the defaults", async () => {
-  const commented = /^ {2}# search:\n(?: {2}# {3}.*\n)+/m
-    .exec(example)![0]
-    .replaceAll("  # ", "  ");
+  const commented = uncommented(/^ {2}# search:\n(?: {2}# {3}.*\n)+/m);
   const { policies } = accepted(await load(`store: redis://h\npolicies:\n${commented}`));
+
   const { limits, coordination, ...settings } = policies.search!;
   assert.equal(coordination, "hybrid");
   assert.deepEqual(settings, {
     maxOvershoot: DEFAULT_OVERSHOOT,
     minCredit: 0,
   });
+
   for (const [setting, value] of Object.entries(settings)) {
     const row = documentation.split("\n").find((line) => line.startsWith(`| \`${setting}\` |`));
     assert.equal(row?.split(" | ")[1], `\`${value}\``, setting);

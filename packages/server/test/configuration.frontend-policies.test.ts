@@ -13,22 +13,22 @@ envoy:
     c: { descriptors: [{ key: x, policy: jobs }, { key: y, policy: jobs }] }
     d: { overridePolicy: jobs }
 `);
-  assert.deepEqual(
-    problems.map((one) => /(\S+) must be a policy without concurrency/.exec(one)?.[1]),
-    [
-      "forwardAuth.a.policy",
-      "forwardAuth.b.policy",
-      "envoy.domains.c.descriptors[0].policy",
-      "envoy.domains.c.descriptors[1].policy",
-      "envoy.domains.d.overridePolicy",
-    ],
-  );
+
+  const paths = problems.map((one) => /(\S+) must be a policy without concurrency/.exec(one)?.[1]);
+  assert.deepEqual(paths, [
+    "forwardAuth.a.policy",
+    "forwardAuth.b.policy",
+    "envoy.domains.c.descriptors[0].policy",
+    "envoy.domains.c.descriptors[1].policy",
+    "envoy.domains.d.overridePolicy",
+  ]);
 });
 
 test("a quota with a wrong or missing policy gives a problem, not an exception", async () => {
   const quotas = "envoy: { quotas: [{ domain: edge, policy: api }] }\n";
   const limits = "[{ algorithm: token-bucket, capacity: 9, refill: 9/s }]";
   const policies = `policies: { api: { limits: ${limits}, regions: { eu: 1 } } }`;
+
   assert.match((await problemsOf(quotas)).join(), /policies is missing/);
   assert.match((await problemsOf(quotas + policies)).join(), /2:\d+: policies.api.regions must be/);
 });

@@ -7,6 +7,8 @@ import { test } from "vitest";
 import { loadConfiguration } from "../src/configuration.ts";
 import { inDirectory, POLICIES, problemsOf, rejected } from "./config/support.ts";
 
+const MAX_FILE_BYTES = 2 ** 28;
+
 test("reports the position of bytes that are not UTF-8", async () => {
   const bytes = Buffer.concat([
     Buffer.from("store: memory\nhost: b\u00fc"),
@@ -27,9 +29,10 @@ test("recognizes UTF-16", async () => {
 test("rejects files that are too large without parsing them", async () => {
   const files = { "a.yaml": POLICIES.replace("limits", "overridesFile: large, limits"), large: "" };
   await inDirectory(files, async (directory) => {
-    truncateSync(join(directory, "large"), 2 ** 28 + 1);
+    truncateSync(join(directory, "large"), MAX_FILE_BYTES + 1);
     const problemsIn = async (file: string) =>
       rejected(await loadConfiguration({ file, environment: {}, directory })).join();
+
     assert.equal(
       await problemsIn("large"),
       "large:1:1: the file must have 268435456 bytes at most, got 268435457",
@@ -51,7 +54,9 @@ test("aliases cannot grow without bound", async () => {
     const inner = level === 0 ? "x" : `*a${level - 1}`;
     return `a${level}: &a${level} [${Array(9).fill(inner).join(", ")}]`;
   });
+
   const problems = await problemsOf(`${levels.join("\n")}\npolicies: { api: { limits: *a29 } }\n`);
+
   assert.equal(problems.length, 1);
   assert.match(problems[0]!, /at most 72 levels and 1000000 keys and values: check its aliases$/);
 });
@@ -63,7 +68,7 @@ test("an alias to its own parent is rejected", async () => {
 
 test("a hundred thousand keys are rejected quickly", { tags: "long" }, async () => {
   const text = Array.from({ length: 100_000 }, (_, index) => `k${index}: 1`).join("\n");
-  assert.equal((await problemsOf(text)).length, 100_001);
+  assert.equal((await problemsOf(text)).length, 100_000 + 1, "each key, and the missing policies");
 });
 
 /** Ten thousand overrides, each as `write` writes it. */
@@ -83,10 +88,13 @@ test("ten thousand overrides are read quickly, and so are ten thousand invalid o
       return `{ key: "${index}", limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }`;
     }),
   ];
+
   for (const text of right) assert.deepEqual(await problemsOf(text), []);
+
   const wrong = await problemsOf(manyOverrides((index) => `{ key: "a*${index}*", blocked: true }`));
   assert.equal(wrong.length, 10_000);
   assert.match(wrong[9_999]!, /^f\.yaml:10005:16: policies\.api\.overrides\[9999\]\.key must be/);
+
   const same = await problemsOf(manyOverrides(() => "{ key: a, blocked: true }"));
   assert.equal(same.length, 9_999);
   assert.match(same[9_998]!, /overrides\[9999\]\.key "a" is written twice, first in line 6$/);

@@ -26,19 +26,25 @@ function isValid(text: string): boolean {
   return file.problems.length + parseWith(configurationSchema, file.data).problems.length === 0;
 }
 
+/** Returns a YAML file whole, or the YAML blocks of a page. */
+function yamlTextsOf(path: string): string[] {
+  if (!path.endsWith(".md")) return [read(path)];
+  const blocks = read(path).matchAll(/^```yaml[^\n]*\n(.*?)^```$/gms);
+  return Array.from(blocks, ([, block]) => block!);
+}
+
 test("accepts every valid configuration in the files and pages of the repository", () => {
   const texts = allFiles()
     .filter((path) => /\.(yaml|md)$/.test(path))
-    .flatMap((path) => {
-      const blocks = read(path).matchAll(/^```yaml[^\n]*\n(.*?)^```$/gms);
-      return path.endsWith(".md") ? Array.from(blocks, ([, block]) => block!) : read(path);
-    });
+    .flatMap(yamlTextsOf);
   const valid = texts.filter(
     (text) => /^(policies|envoy|forwardAuth|access|tls):/m.test(text) && isValid(text),
   );
+
   assert.ok(valid.length >= 30, `found ${valid.length}`);
-  for (const text of valid)
+  for (const text of valid) {
     assert.ok(validate(parse(text)), text + JSON.stringify(validate.errors));
+  }
 });
 
 const limit = (text: string) => `policies: { api: { limits: [{ algorithm: ${text} }] } }`;
@@ -53,7 +59,8 @@ test("accepts the spellings of YAML that the service accepts", () => {
     "redis:\nmaxMemory: 64MiB\nforwardAuth: { web: { policy: api, key: path } }",
     "envoy: { domains: { edge: { headers: off, descriptors: [{ key: a, value: 1 }] } } }",
   ]) {
-    assert.ok(isValid(text) && validate(parse(text)), text);
+    assert.ok(isValid(text), `the service rejects ${text}`);
+    assert.ok(validate(parse(text)), `the schema rejects ${text}`);
   }
 });
 
@@ -83,7 +90,8 @@ test("rejects typical mistakes, as the service does", () => {
     "access: { callers: { shop: { tokenHash: hunter2, permissions: [check] } } }",
     "envoy: { domains: { edge: { descriptors: [{ key: a, descriptors: [{ kye: b }] }] } } }",
   ]) {
-    assert.ok(!isValid(text) && !validate(parse(text)), text);
+    assert.ok(!isValid(text), `the service accepts ${text}`);
+    assert.ok(!validate(parse(text)), `the schema accepts ${text}`);
   }
 });
 

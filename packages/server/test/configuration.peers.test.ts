@@ -20,6 +20,7 @@ test("gossip needs only members and a secret", async () => {
   const { gossip, peers, coordination } = accepted(
     await load(withPeers("members: [a:8083, b]"), TRUSTED),
   );
+
   assert.equal(coordination, "gossip");
   assert.deepEqual(gossip, {
     interval: 100,
@@ -51,19 +52,26 @@ peers:
 `;
 
 test("a file can set every option of peers and gossip", async () => {
-  const expected = {
-    gossip: { interval: 50, fanout: 3, regionInterval: 2_000, maxMessageSize: 65_536 },
-    peers: {
-      tls: {},
-      host: "::",
-      port: 9000,
-      advertise: "10.0.0.7",
-      dns: "tidegate-peers.default.svc:8083",
-      secret: [SECRET],
-    },
-  };
   const { gossip, peers, region } = accepted(await load(FULL));
-  assert.deepEqual([{ gossip, peers }, region], [expected, "eu"]);
+
+  assert.deepEqual(gossip, {
+    interval: 50,
+    fanout: 3,
+    regionInterval: 2_000,
+    maxMessageSize: 65_536,
+  });
+  assert.deepEqual(peers, {
+    tls: {},
+    host: "::",
+    port: 9000,
+    advertise: "10.0.0.7",
+    dns: "tidegate-peers.default.svc:8083",
+    secret: [SECRET],
+  });
+  assert.equal(region, "eu");
+});
+
+test("variables override every option of peers and gossip", async () => {
   const environment = {
     TIDEGATE_GOSSIP_INTERVAL: "20ms",
     TIDEGATE_GOSSIP_FANOUT: "1",
@@ -76,23 +84,25 @@ test("a file can set every option of peers and gossip", async () => {
     TIDEGATE_PEERS_DNS: "other:1",
     TIDEGATE_PEERS_SECRET: `${SECRET}!`,
   };
+
   const loaded = await load(FULL, environment);
-  const changed = accepted(loaded);
-  assert.deepEqual(
-    { gossip: changed.gossip, peers: changed.peers },
-    {
-      gossip: { interval: 20, fanout: 1, regionInterval: 3_000, maxMessageSize: 4_096 },
-      peers: {
-        tls: {},
-        host: "127.0.0.1",
-        port: 0,
-        advertise: "[fd00::1]:7000",
-        dns: "other:1",
-        secret: [`${SECRET}!`],
-      },
-    },
-  );
-  assert.equal(accepted(loaded).region, "us");
+
+  const { gossip, peers, region } = accepted(loaded);
+  assert.deepEqual(gossip, {
+    interval: 20,
+    fanout: 1,
+    regionInterval: 3_000,
+    maxMessageSize: 4_096,
+  });
+  assert.deepEqual(peers, {
+    tls: {},
+    host: "127.0.0.1",
+    port: 0,
+    advertise: "[fd00::1]:7000",
+    dns: "other:1",
+    secret: [`${SECRET}!`],
+  });
+  assert.equal(region, "us");
   const set = "variables" in loaded && [...loaded.variables].sort();
   assert.deepEqual(set, Object.keys(environment).sort());
 });
@@ -103,6 +113,7 @@ test("variables alone can configure the peers", async () => {
     TIDEGATE_COORDINATION: "gossip",
     TIDEGATE_PEERS_MEMBERS: " a:1, [::1]:2 ,c,",
   };
+
   const { peers } = accepted(await load(POLICIES, environment));
   assert.deepEqual(peers?.members, ["a:1", "[::1]:2", "c:8083"]);
 });
@@ -113,6 +124,7 @@ test("if the node listens on all addresses, it advertises POD_IP", async () => {
     return accepted(loaded).peers?.advertise;
   };
   const members = withPeers("members: [a]");
+
   assert.equal(await advertised(`host: 0.0.0.0\n${members}`, {}), "10.1.2.3");
   assert.equal(await advertised(members, { TIDEGATE_PEERS_HOST: "::" }), "10.1.2.3");
   assert.equal(await advertised(members, {}), undefined);
@@ -124,6 +136,7 @@ test("warns if the peers cannot reach this node", async () => {
   const warnings = async (text: string, environment: Environment = {}) => {
     return (await load(text, { ...TRUSTED, ...environment })).warnings;
   };
+
   assert.deepEqual(await warnings(withPeers("members: [127.0.0.1, a:1]")), [
     "peers.host is 127.0.0.1, so a:1 on another machine cannot reach this node; set host or peers.host " +
       "(TIDEGATE_HOST, TIDEGATE_PEERS_HOST) to 0.0.0.0, or to this machine's address",
@@ -145,6 +158,7 @@ policies:
     limits: [{ algorithm: fixed-window, limit: 8, window: 1m }]
   node: { coordination: local, limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }
 `;
+
   const { policies } = accepted(await load(text, TRUSTED));
   const { limits, ...own } = policies.api!;
   assert.deepEqual(own, { partition: "share", regions: { eu: 3, us: 1 } });
@@ -162,154 +176,172 @@ const NO_SECRET =
   "set TIDEGATE_PEERS_SECRET on all nodes to the same string of 16 characters or more, such as the output of " +
   "`openssl rand -hex 24`, or set peers.tls";
 
-const wrong: readonly (readonly [string, string, Environment, ...string[]])[] = [
-  ["no peers section", BASE, {}, `1:15: ${SOURCE}`, `1:15: ${NO_SECRET}`],
-  ["no secret", withPeers("members: [a]"), {}, `1:15: ${NO_SECRET}`],
-  [
-    "short secret",
-    withPeers("members: [a]\nsecret: hunter2"),
-    {},
-    `5:11: peers.secret must be ${TEXT}, got 7 characters`,
-  ],
-  [
-    "short secret in a list",
-    withPeers("members: [a]\nsecret: [hunter2]"),
-    {},
-    `5:12: peers.secret[0] must be ${TEXT}, got 7 characters`,
-  ],
-  [
-    "short secret after a comma",
-    withPeers(`members: [a]\nsecret: ${SECRET},x`),
-    {},
-    `5:11: peers.secret must be ${TEXT}, got 30 characters`,
-  ],
-  ["empty secret", withPeers("members: [a]"), { TIDEGATE_PEERS_SECRET: "" }, `1:15: ${NO_SECRET}`],
-  [
-    "two sources of members",
-    withPeers("members: [a]\ndns: b"),
-    TRUSTED,
-    "5:8: peers must have either members or dns, got both",
-  ],
-  [
-    "no members",
-    withPeers("members: []"),
-    TRUSTED,
-    `4:12: peers.members must be ${LIST}, got 0 of them`,
-  ],
-  [
-    "members without a list",
-    withPeers("members: a"),
-    TRUSTED,
-    `4:12: peers.members must be ${LIST}, got a string`,
-  ],
-  [
-    "invalid member",
-    withPeers("members: [a, http://b]"),
-    TRUSTED,
-    `4:16: peers.members[1] must be ${ADDRESS}, got "http://b"`,
-  ],
-  [
-    "invalid DNS name",
-    withPeers("dns: a b"),
-    TRUSTED,
-    `4:8: peers.dns must be ${ADDRESS}, got "a b"`,
-  ],
-  [
-    "incomplete TLS",
-    withPeers("members: [a]\ntls: { cert: /none.pem }"),
-    {},
-    '5:16: peers.tls.cert must be a file that can be read, got "/none.pem": there is no such file',
-    "5:16: peers.tls.key and peers.tls.ca must be set together with peers.tls.cert",
-  ],
-  [
-    "a misspelt key",
-    withPeers("member: [a]"),
-    TRUSTED,
-    `1:15: ${SOURCE}`,
-    '4:3: unknown key "member" of peers; did you mean "members"?',
-  ],
-  [
-    "peers.redis of older versions",
-    withPeers("redis: redis://:hunter2@h\ntransport: redis"),
-    TRUSTED,
-    `1:15: ${SOURCE}`,
-    '4:3: unknown key "redis" of peers; expected one of host, port, advertise, members, dns, secret, tls',
-    '5:3: unknown key "transport" of peers; expected one of host, port, advertise, members, dns, secret, tls',
-  ],
-  [
-    "peers.port equal to another port",
-    `${withPeers("members: [a]\nport: 8080")}`,
-    TRUSTED,
-    "5:9: peers.port must differ from ports.http, got 8080 for both",
-  ],
-  [
-    "regionInterval below interval",
-    `${withPeers("members: [a]")}gossip: { interval: 5s, regionInterval: 1s }\n`,
-    TRUSTED,
-    "5:41: gossip.regionInterval must be at least gossip.interval, which is 5000ms, got 1000ms",
-  ],
-  [
-    "gossip options out of range",
-    `${withPeers("members: [a]")}gossip: { interval: 1ms, fanout: 17, maxMessageSize: 1B }\n`,
-    TRUSTED,
-    '5:21: gossip.interval must be a duration from 10ms to 1m, got "1ms"',
-    "5:34: gossip.fanout must be a whole number from 1 to 16, got 17",
-    '5:54: gossip.maxMessageSize must be a size from 1KiB to 4000000 bytes, such as 256KiB, got "1B"',
-  ],
-  [
-    "peers without gossip",
-    `${POLICIES}peers: { members: [a] }\n`,
-    {},
-    "2:19: peers.members must be left out if no policy uses gossip; " +
-      "set coordination: gossip, for all policies or for one",
-  ],
-  [
-    "gossip options of a local policy",
-    POLICIES.replace("{ limits", "{ partition: share, limits"),
-    {},
-    '1:31: policies.api.partition must be left out: it applies to coordination "gossip", ' +
-      'not to "local", got "share"',
-  ],
-  [
-    "unknown partition",
-    withPeers("members: [a]").replace("{ limits", "{ partition: half, limits"),
-    TRUSTED,
-    '2:31: policies.api.partition must be full or share, got "half"',
-  ],
-  [
-    "a region without a weight",
-    withPeers("members: [a]").replace("{ limits", "{ regions: { eu: 1 }, limits"),
-    { ...TRUSTED, TIDEGATE_REGION: "us" },
-    '2:29: policies.api.regions must be an object with a weight for the limiter\'s region "us", got ' +
-      '{"eu":1}',
-  ],
-  [
-    "weight of 0",
-    withPeers("members: [a]").replace("{ limits", "{ regions: { eu: 0 }, limits"),
-    { ...TRUSTED, TIDEGATE_REGION: "eu" },
-    "2:35: policies.api.regions.eu must be a whole number from 1 to 1000, got 0",
-  ],
-  [
-    "limits without support for gossip",
-    withPeers("members: [a]").replace(
+const WRONG: readonly {
+  name: string;
+  text: string;
+  environment?: Environment;
+  problems: string[];
+}[] = [
+  { name: "no peers section", text: BASE, problems: [`1:15: ${SOURCE}`, `1:15: ${NO_SECRET}`] },
+  { name: "no secret", text: withPeers("members: [a]"), problems: [`1:15: ${NO_SECRET}`] },
+  {
+    name: "short secret",
+    text: withPeers("members: [a]\nsecret: hunter2"),
+    problems: [`5:11: peers.secret must be ${TEXT}, got 7 characters`],
+  },
+  {
+    name: "short secret in a list",
+    text: withPeers("members: [a]\nsecret: [hunter2]"),
+    problems: [`5:12: peers.secret[0] must be ${TEXT}, got 7 characters`],
+  },
+  {
+    name: "short secret after a comma",
+    text: withPeers(`members: [a]\nsecret: ${SECRET},x`),
+    problems: [`5:11: peers.secret must be ${TEXT}, got 30 characters`],
+  },
+  {
+    name: "empty secret",
+    text: withPeers("members: [a]"),
+    environment: { TIDEGATE_PEERS_SECRET: "" },
+    problems: [`1:15: ${NO_SECRET}`],
+  },
+  {
+    name: "two sources of members",
+    text: withPeers("members: [a]\ndns: b"),
+    environment: TRUSTED,
+    problems: ["5:8: peers must have either members or dns, got both"],
+  },
+  {
+    name: "no members",
+    text: withPeers("members: []"),
+    environment: TRUSTED,
+    problems: [`4:12: peers.members must be ${LIST}, got 0 of them`],
+  },
+  {
+    name: "members without a list",
+    text: withPeers("members: a"),
+    environment: TRUSTED,
+    problems: [`4:12: peers.members must be ${LIST}, got a string`],
+  },
+  {
+    name: "invalid member",
+    text: withPeers("members: [a, http://b]"),
+    environment: TRUSTED,
+    problems: [`4:16: peers.members[1] must be ${ADDRESS}, got "http://b"`],
+  },
+  {
+    name: "invalid DNS name",
+    text: withPeers("dns: a b"),
+    environment: TRUSTED,
+    problems: [`4:8: peers.dns must be ${ADDRESS}, got "a b"`],
+  },
+  {
+    name: "incomplete TLS",
+    text: withPeers("members: [a]\ntls: { cert: /none.pem }"),
+    problems: [
+      '5:16: peers.tls.cert must be a file that can be read, got "/none.pem": there is no such file',
+      "5:16: peers.tls.key and peers.tls.ca must be set together with peers.tls.cert",
+    ],
+  },
+  {
+    name: "a misspelt key",
+    text: withPeers("member: [a]"),
+    environment: TRUSTED,
+    problems: [`1:15: ${SOURCE}`, '4:3: unknown key "member" of peers; did you mean "members"?'],
+  },
+  {
+    name: "peers.redis of older versions",
+    text: withPeers("redis: redis://:hunter2@h\ntransport: redis"),
+    environment: TRUSTED,
+    problems: [
+      `1:15: ${SOURCE}`,
+      '4:3: unknown key "redis" of peers; expected one of host, port, advertise, members, dns, secret, tls',
+      '5:3: unknown key "transport" of peers; expected one of host, port, advertise, members, dns, secret, tls',
+    ],
+  },
+  {
+    name: "peers.port equal to another port",
+    text: `${withPeers("members: [a]\nport: 8080")}`,
+    environment: TRUSTED,
+    problems: ["5:9: peers.port must differ from ports.http, got 8080 for both"],
+  },
+  {
+    name: "regionInterval below interval",
+    text: `${withPeers("members: [a]")}gossip: { interval: 5s, regionInterval: 1s }\n`,
+    environment: TRUSTED,
+    problems: [
+      "5:41: gossip.regionInterval must be at least gossip.interval, which is 5000ms, got 1000ms",
+    ],
+  },
+  {
+    name: "gossip options out of range",
+    text: `${withPeers("members: [a]")}gossip: { interval: 1ms, fanout: 17, maxMessageSize: 1B }\n`,
+    environment: TRUSTED,
+    problems: [
+      '5:21: gossip.interval must be a duration from 10ms to 1m, got "1ms"',
+      "5:34: gossip.fanout must be a whole number from 1 to 16, got 17",
+      '5:54: gossip.maxMessageSize must be a size from 1KiB to 4000000 bytes, such as 256KiB, got "1B"',
+    ],
+  },
+  {
+    name: "peers without gossip",
+    text: `${POLICIES}peers: { members: [a] }\n`,
+    problems: [
+      "2:19: peers.members must be left out if no policy uses gossip; " +
+        "set coordination: gossip, for all policies or for one",
+    ],
+  },
+  {
+    name: "gossip options of a local policy",
+    text: POLICIES.replace("{ limits", "{ partition: share, limits"),
+    problems: [
+      '1:31: policies.api.partition must be left out: it applies to coordination "gossip", ' +
+        'not to "local", got "share"',
+    ],
+  },
+  {
+    name: "unknown partition",
+    text: withPeers("members: [a]").replace("{ limits", "{ partition: half, limits"),
+    environment: TRUSTED,
+    problems: ['2:31: policies.api.partition must be full or share, got "half"'],
+  },
+  {
+    name: "a region without a weight",
+    text: withPeers("members: [a]").replace("{ limits", "{ regions: { eu: 1 }, limits"),
+    environment: { ...TRUSTED, TIDEGATE_REGION: "us" },
+    problems: [
+      '2:29: policies.api.regions must be an object with a weight for the limiter\'s region "us", got ' +
+        '{"eu":1}',
+    ],
+  },
+  {
+    name: "weight of 0",
+    text: withPeers("members: [a]").replace("{ limits", "{ regions: { eu: 0 }, limits"),
+    environment: { ...TRUSTED, TIDEGATE_REGION: "eu" },
+    problems: ["2:35: policies.api.regions.eu must be a whole number from 1 to 1000, got 0"],
+  },
+  {
+    name: "limits without support for gossip",
+    text: withPeers("members: [a]").replace(
       "policies: {",
       "policies: { jobs: { limits: [{ algorithm: leaky-bucket, rate: 1/s, queue: 1 }] },",
     ),
-    TRUSTED,
-    "2:29: policies.jobs.limits must be token-bucket, fixed-window, sliding-window, " +
-      "calendar-window or burst limits, and not soft, " +
-      'for coordination "gossip", got a leaky-bucket limit; use coordination "central" for it',
-  ],
+    environment: TRUSTED,
+    problems: [
+      "2:29: policies.jobs.limits must be token-bucket, fixed-window, sliding-window, " +
+        "calendar-window or burst limits, and not soft, " +
+        'for coordination "gossip", got a leaky-bucket limit; use coordination "central" for it',
+    ],
+  },
 ];
 
-for (const [name, text, environment, ...expected] of wrong) {
+for (const { name, text, environment, problems } of WRONG) {
   test(`rejects: ${name}`, async () => {
-    const problems = rejected(await load(text, environment));
-    assert.deepEqual(
-      problems,
-      expected.map((line) => `tidegate.yaml:${line}`),
-    );
-    assert.ok(!problems.join().includes("hunter2"));
+    const reported = rejected(await load(text, environment));
+
+    const expected = problems.map((line) => `tidegate.yaml:${line}`);
+    assert.deepEqual(reported, expected);
+    assert.ok(!reported.join().includes("hunter2"));
   });
 }
 
@@ -319,7 +351,9 @@ test("an invalid variable is named, without the value if it is the secret", asyn
     TIDEGATE_PEERS_PORT: "tcp://10.0.0.1:8083",
     TIDEGATE_PEERS_MEMBERS: ",",
   };
+
   const problems = rejected(await load(BASE, environment));
+
   assert.deepEqual(
     problems.map((line) => line.replace(/, got .*/s, "")),
     [
@@ -336,10 +370,10 @@ const pem = (name: string) => readFileSync(new URL(name, TLS), "utf8");
 
 test("several secrets are a list, or separated by commas", async () => {
   const both = [`${SECRET}!`, SECRET];
-  for (const [line, environment] of [
-    [`secret: [${both}]`, {}],
-    [`secret: ${both}`, {}],
-    ["", { TIDEGATE_PEERS_SECRET: `${both.join(", ")}\n` }],
+  for (const { line, environment } of [
+    { line: `secret: [${both}]`, environment: {} },
+    { line: `secret: ${both}`, environment: {} },
+    { line: "", environment: { TIDEGATE_PEERS_SECRET: `${both.join(", ")}\n` } },
   ] as const) {
     const { peers } = accepted(await load(withPeers(`members: [a]\n${line}`), environment));
     assert.deepEqual(peers!.secret, both);
@@ -362,11 +396,14 @@ test("mutual TLS works without a secret", async () => {
       return loaded.problems.map((one) => formatProblem(one).replaceAll(directory, "."));
     });
   };
+
   const { "c.pem": cert, "k.pem": key, "a.pem": ca } = files;
   assert.partialDeepStrictEqual(await read(), { cert, key, ca, name: "n" });
+
   assert.deepEqual(await read({ "k.pem": pem("key.pem") }), [
     "tidegate.yaml:5:28: peers.tls.key must be the private key for peers.tls.cert, got another one",
   ]);
+
   const problems = (await read({
     "k.pem": "hunter2",
     "a.pem": "",

@@ -78,13 +78,18 @@ test("aliases, JSON and quoted values are accepted", async () => {
     "policies:\n  a: &a { limits: [&l { algorithm: fixed-window, limit: 5, window: 1m }] }\n" +
       "  b: *a\n  c: { limits: [*l] }\n",
   );
+
   const { a, b, c } = accepted(shared).policies;
   assert.deepEqual(b, a);
   assert.deepEqual(c, a);
+
   const json = {
     policies: { a: { limits: [{ algorithm: "fixed-window", limit: 5, window: "1m" }] } },
   };
   assert.deepEqual(accepted(await load(JSON.stringify(json))).policies.a, a);
+});
+
+test("a policy may have a number as its name", async () => {
   const numbered = accepted(
     await load("policies: { 1: { limits: [{ algorithm: fixed-window, limit: 5, window: 1m }] } }"),
   );
@@ -112,29 +117,51 @@ test("accepts every kind of store", async () => {
   }
 });
 
-const overrides: readonly (readonly [string, string, Partial<Configuration>])[] = [
-  ["TIDEGATE_STORE", "redis://other:6380", { store: "redis://other:6380" }],
-  ["TIDEGATE_STORE", " redis://other:6380 ", { store: "redis://other:6380" }],
-  ["TIDEGATE_COORDINATION", "central", { coordination: "central" }],
-  ["TIDEGATE_COORDINATION", "hybrid", { coordination: "hybrid" }],
-  ["TIDEGATE_DEFAULT_POLICY", "api", { defaultPolicy: "api" }],
-  ["TIDEGATE_EXPECTED_NODES", "20", { expectedNodes: 20 }],
-  ["TIDEGATE_MAX_MEMORY", "512MiB", { maxMemory: 536_870_912 }],
-  ["TIDEGATE_HOST", "::", { host: "::" }],
-  ["TIDEGATE_DATA_COUNTS", "false", { data: { counts: false } }],
-  ["TIDEGATE_HTTP_PORT", "9001", { ports: { http: 9001, grpc: 2, admin: 3 } }],
-  ["TIDEGATE_GRPC_PORT", "9002", { ports: { http: 1, grpc: 9002, admin: 3 } }],
-  ["TIDEGATE_ADMIN_PORT", "0", { ports: { http: 1, grpc: 2, admin: 0 } }],
-  ["TIDEGATE_LOG_LEVEL", "silent", { log: { level: "silent" } }],
-  ["TIDEGATE_DRAIN_TIMEOUT", "500ms", { drain: { timeout: 500 } }],
+const OVERRIDES: readonly { variable: string; text: string; expected: Partial<Configuration> }[] = [
+  {
+    variable: "TIDEGATE_STORE",
+    text: "redis://other:6380",
+    expected: { store: "redis://other:6380" },
+  },
+  {
+    variable: "TIDEGATE_STORE",
+    text: " redis://other:6380 ",
+    expected: { store: "redis://other:6380" },
+  },
+  { variable: "TIDEGATE_COORDINATION", text: "central", expected: { coordination: "central" } },
+  { variable: "TIDEGATE_COORDINATION", text: "hybrid", expected: { coordination: "hybrid" } },
+  { variable: "TIDEGATE_DEFAULT_POLICY", text: "api", expected: { defaultPolicy: "api" } },
+  { variable: "TIDEGATE_EXPECTED_NODES", text: "20", expected: { expectedNodes: 20 } },
+  { variable: "TIDEGATE_MAX_MEMORY", text: "512MiB", expected: { maxMemory: 536_870_912 } },
+  { variable: "TIDEGATE_HOST", text: "::", expected: { host: "::" } },
+  { variable: "TIDEGATE_DATA_COUNTS", text: "false", expected: { data: { counts: false } } },
+  {
+    variable: "TIDEGATE_HTTP_PORT",
+    text: "9001",
+    expected: { ports: { http: 9001, grpc: 2, admin: 3 } },
+  },
+  {
+    variable: "TIDEGATE_GRPC_PORT",
+    text: "9002",
+    expected: { ports: { http: 1, grpc: 9002, admin: 3 } },
+  },
+  {
+    variable: "TIDEGATE_ADMIN_PORT",
+    text: "0",
+    expected: { ports: { http: 1, grpc: 2, admin: 0 } },
+  },
+  { variable: "TIDEGATE_LOG_LEVEL", text: "silent", expected: { log: { level: "silent" } } },
+  { variable: "TIDEGATE_DRAIN_TIMEOUT", text: "500ms", expected: { drain: { timeout: 500 } } },
 ];
 
-for (const [variable, text, expected] of overrides) {
+for (const { variable, text, expected } of OVERRIDES) {
   test(`${variable}="${text}" overrides the file`, async () => {
     const before = accepted(await load(FULL));
     const loaded = await load(FULL, { [variable]: text });
+
     assert.deepEqual(accepted(loaded), { ...before, ...expected });
     assert.deepEqual("variables" in loaded && loaded.variables, [variable]);
+
     const empty = accepted(await load(FULL, { [variable]: "" }));
     assert.deepEqual(empty, before, "an empty variable counts as not set");
   });
@@ -142,54 +169,75 @@ for (const [variable, text, expected] of overrides) {
 
 const HOST = 'an IP address or host name without a port, such as 127.0.0.1, 0.0.0.0 or "::"';
 const PORT = "must be a port from 1 to 65535, or 0 for any free one";
-const badVariables: readonly (readonly [string, string, string])[] = [
-  ["TIDEGATE_HTTP_PORT", "http", `TIDEGATE_HTTP_PORT ${PORT}, got "http"`],
-  ["TIDEGATE_HTTP_PORT", "70000", `TIDEGATE_HTTP_PORT ${PORT}, got 70000`],
-  ["TIDEGATE_HTTP_PORT", "0x1f90", `TIDEGATE_HTTP_PORT ${PORT}, got "0x1f90"`],
-  [
-    "TIDEGATE_GRPC_PORT",
-    "tcp://10.0.0.1:8081",
-    `TIDEGATE_GRPC_PORT ${PORT}, got "tcp://10.0.0.1:8081"; Kubernetes sets this value for a Service named ` +
+const BAD_VARIABLES = [
+  {
+    variable: "TIDEGATE_HTTP_PORT",
+    text: "http",
+    expected: `TIDEGATE_HTTP_PORT ${PORT}, got "http"`,
+  },
+  {
+    variable: "TIDEGATE_HTTP_PORT",
+    text: "70000",
+    expected: `TIDEGATE_HTTP_PORT ${PORT}, got 70000`,
+  },
+  {
+    variable: "TIDEGATE_HTTP_PORT",
+    text: "0x1f90",
+    expected: `TIDEGATE_HTTP_PORT ${PORT}, got "0x1f90"`,
+  },
+  {
+    variable: "TIDEGATE_GRPC_PORT",
+    text: "tcp://10.0.0.1:8081",
+    expected:
+      `TIDEGATE_GRPC_PORT ${PORT}, got "tcp://10.0.0.1:8081"; Kubernetes sets this value for a Service named ` +
       '"tidegate-grpc": set TIDEGATE_GRPC_PORT in the container yourself, set enableServiceLinks: false in the pod, ' +
       "or rename the Service",
-  ],
-  [
-    "TIDEGATE_LOG_LEVEL",
-    "INFO",
-    'TIDEGATE_LOG_LEVEL must be debug, info, warn, error or silent, got "INFO"; did you mean info?',
-  ],
-  [
-    "TIDEGATE_DRAIN_TIMEOUT",
-    "10",
-    'TIDEGATE_DRAIN_TIMEOUT must be a duration such as "500ms", "10s", "1m", "2h" or "1d", got "10"',
-  ],
-  [
-    "TIDEGATE_EXPECTED_NODES",
-    "2.5",
-    'TIDEGATE_EXPECTED_NODES must be a whole number from 1 to 10000, got "2.5"',
-  ],
-  [
-    "TIDEGATE_EXPECTED_NODES",
-    "100000",
-    "TIDEGATE_EXPECTED_NODES must be a whole number from 1 to 10000, got 100000",
-  ],
-  ["TIDEGATE_HOST", "http://x", `TIDEGATE_HOST must be ${HOST}, got "http://x"`],
-  [
-    "TIDEGATE_COORDINATION",
-    "hibrid",
-    'TIDEGATE_COORDINATION must be local, central, hybrid or gossip, got "hibrid"; did you mean hybrid?',
-  ],
-  [
-    "TIDEGATE_STORE",
-    "redis://user:hunter2@host:99999",
-    "TIDEGATE_STORE must be a Redis URL such as redis://host:6379, rediss://user:password@host:6379/0, " +
+  },
+  {
+    variable: "TIDEGATE_LOG_LEVEL",
+    text: "INFO",
+    expected:
+      'TIDEGATE_LOG_LEVEL must be debug, info, warn, error or silent, got "INFO"; did you mean info?',
+  },
+  {
+    variable: "TIDEGATE_DRAIN_TIMEOUT",
+    text: "10",
+    expected:
+      'TIDEGATE_DRAIN_TIMEOUT must be a duration such as "500ms", "10s", "1m", "2h" or "1d", got "10"',
+  },
+  {
+    variable: "TIDEGATE_EXPECTED_NODES",
+    text: "2.5",
+    expected: 'TIDEGATE_EXPECTED_NODES must be a whole number from 1 to 10000, got "2.5"',
+  },
+  {
+    variable: "TIDEGATE_EXPECTED_NODES",
+    text: "100000",
+    expected: "TIDEGATE_EXPECTED_NODES must be a whole number from 1 to 10000, got 100000",
+  },
+  {
+    variable: "TIDEGATE_HOST",
+    text: "http://x",
+    expected: `TIDEGATE_HOST must be ${HOST}, got "http://x"`,
+  },
+  {
+    variable: "TIDEGATE_COORDINATION",
+    text: "hibrid",
+    expected:
+      'TIDEGATE_COORDINATION must be local, central, hybrid or gossip, got "hibrid"; did you mean hybrid?',
+  },
+  {
+    variable: "TIDEGATE_STORE",
+    text: "redis://user:hunter2@host:99999",
+    expected:
+      "TIDEGATE_STORE must be a Redis URL such as redis://host:6379, rediss://user:password@host:6379/0, " +
       "unix:///run/redis.sock, " +
       "redis+cluster://host1:7000,host2:7000 or redis+sentinel://host1:26379,host2:26379/master-name, " +
       'got "redis://***@host:99999"',
-  ],
+  },
 ];
 
-for (const [variable, text, expected] of badVariables) {
+for (const { variable, text, expected } of BAD_VARIABLES) {
   test(`rejects ${variable}="${text}"`, async () => {
     assert.deepEqual(rejected(await load(FULL, { [variable]: text })), [expected]);
   });
@@ -214,6 +262,7 @@ test("a misspelt variable causes a warning; variables of other programs do not",
     TIDEGATE_PORT_8080_TCP_ADDR: "10.0.0.1",
     PATH: "/bin",
   };
+
   assert.deepEqual((await load(undefined, environment)).warnings, [
     "TIDEGATE_LOGLEVEL is not a Tidegate variable; did you mean TIDEGATE_LOG_LEVEL?",
     "tidegate_http_port is not a Tidegate variable; did you mean TIDEGATE_HTTP_PORT?",
@@ -226,6 +275,7 @@ test("variables without effect cause a warning, and change nothing", async () =>
     TIDEGATE_GOSSIP_FANOUT: "3",
     TIDEGATE_EXPECTED_NODES: "1_000",
   };
+
   const loaded = await load(POLICIES, environment);
   assert.deepEqual(accepted(loaded), accepted(await load(POLICIES)));
   assert.deepEqual(loaded.warnings, [
@@ -233,6 +283,7 @@ test("variables without effect cause a warning, and change nothing", async () =>
     "TIDEGATE_PEERS_SECRET has no effect, because no policy uses gossip",
     "TIDEGATE_GOSSIP_FANOUT has no effect, because no policy uses gossip",
   ]);
+
   const shared = await load(`store: redis://h\n${POLICIES}`, environment);
   assert.equal(accepted(shared).expectedNodes, 1_000);
 });
@@ -243,7 +294,9 @@ test("a fixed window as long as a week, month or year causes a warning", async (
     return `{ algorithm: fixed-window, limit: 1, window: ${window} }`;
   });
   const other = "{ algorithm: sliding-window, name: other, limit: 1, window: 1w }";
+
   const { warnings } = await load(`policies: { api: { limits: [${limits}, ${other}] } }\n`);
+
   const path = (index: number) => `policies.api.limits[${index}].window: a fixed window of`;
   const write = "write algorithm: calendar-window and per:";
   assert.deepEqual(warnings, [
@@ -265,9 +318,12 @@ policies:
       - { key: 1_000, blocked: true }
       - { key: true, blocked: true }
 `;
+
   const { defaultPolicy, region, policies } = accepted(await load(text));
   const { limits, overrides } = policies["01"]!;
-  assert.deepEqual([defaultPolicy, region, limits[0]!.name], ["01", "0x1", "007"]);
+  assert.equal(defaultPolicy, "01");
+  assert.equal(region, "0x1");
+  assert.equal(limits[0]!.name, "007");
   const keys = ["0123", "12345678901234567890", "1_000", "true"];
   assert.deepEqual(
     overrides!.map(({ key }) => key),
@@ -287,8 +343,10 @@ policies:
     overrides:
       # - { key: a, blocked: true }
 `;
+
   const { policies } = accepted(await load(text));
   const { limits, overrides } = policies.api!;
+  // The limit of a leaky bucket is its queue, and the request that passes at once.
   assert.deepEqual(
     limits.map(numbersOf).map(({ limit }) => limit),
     [1_000_000, 2_000, 3_001],
@@ -300,13 +358,16 @@ test("a policy can have its own coordination", async () => {
   const other = "b: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }";
   const own = POLICIES.replace("{ limits", "{ coordination: local, limits");
   const text = `store: redis://h\n${own.trimEnd().slice(0, -1)}, ${other} }\n`;
+
   const { policies } = accepted(await load(text));
-  assert.deepEqual([policies.api?.coordination, policies.b?.coordination], ["local", undefined]);
+  assert.equal(policies.api?.coordination, "local");
+  assert.equal(policies.b?.coordination, undefined);
 });
 
 test("ports of 0 may be equal", async () => {
   const { ports } = accepted(await load(`ports: { http: 0, grpc: 0 }\n${POLICIES}`));
-  assert.deepEqual([ports.http, ports.grpc], [0, 0]);
+  assert.equal(ports.http, 0);
+  assert.equal(ports.grpc, 0);
 });
 
 test("--config comes before TIDEGATE_CONFIG, and both before tidegate.yaml", async () => {
@@ -316,21 +377,26 @@ test("--config comes before TIDEGATE_CONFIG, and both before tidegate.yaml", asy
     "named.yaml": `host: named.file\n${POLICIES}`,
   };
   await inDirectory(files, async (directory) => {
-    const hostOf = async (file: string | undefined, environment: Environment) => {
+    const chosen = async (file: string | undefined, environment: Environment) => {
       const loaded = await loadConfiguration({ file, environment, directory });
-      return [accepted(loaded).host, "file" in loaded && loaded.file];
+      return { host: accepted(loaded).host, file: "file" in loaded && loaded.file };
     };
     const variable = { TIDEGATE_CONFIG: "variable.yaml" };
-    assert.deepEqual(await hostOf("named.yaml", variable), ["named.file", "named.yaml"]);
-    assert.deepEqual(await hostOf(undefined, variable), ["variable.file", "variable.yaml"]);
-    assert.deepEqual(await hostOf(undefined, { TIDEGATE_CONFIG: "" }), [
-      "default.file",
-      "tidegate.yaml",
-    ]);
-    assert.deepEqual(await hostOf(join(directory, "named.yaml"), {}), [
-      "named.file",
-      join(directory, "named.yaml"),
-    ]);
+    const absolute = join(directory, "named.yaml");
+
+    assert.deepEqual(await chosen("named.yaml", variable), {
+      host: "named.file",
+      file: "named.yaml",
+    });
+    assert.deepEqual(await chosen(undefined, variable), {
+      host: "variable.file",
+      file: "variable.yaml",
+    });
+    assert.deepEqual(await chosen(undefined, { TIDEGATE_CONFIG: "" }), {
+      host: "default.file",
+      file: "tidegate.yaml",
+    });
+    assert.deepEqual(await chosen(absolute, {}), { host: "named.file", file: absolute });
   });
 });
 

@@ -1,4 +1,4 @@
-// Whatever is written, loading answers: with problems that have a position, or with a configuration that starts.
+// Loading never throws. It returns either problems with their positions, or a configuration that starts a limiter.
 
 import assert from "node:assert/strict";
 import {
@@ -22,6 +22,8 @@ import { stringify } from "yaml";
 import { accepted, load, problemsOf } from "./config/support.ts";
 
 const encoder = new TextEncoder();
+
+// Valid limits, as a file has them.
 const name = fc.stringMatching(/^[A-Za-z0-9][A-Za-z0-9._-]{0,20}$/);
 const count = fc.integer({ min: 1, max: 1_000_000 });
 const unit = fc.constantFrom("ms", "s", "m", "h", "d");
@@ -74,6 +76,7 @@ const anyLimit = fc.oneof(
   leaky,
   bursting,
 );
+
 const PERMITS = { algorithm: "concurrency" as const, limit: 3, ttl: "30s" };
 const FACTORIES = {
   "token-bucket": tokenBucket,
@@ -89,10 +92,11 @@ interface Written {
   readonly algorithm: keyof typeof FACTORIES;
 }
 
-/** Three at most, as each may be a burst, which is two, and permits may come to them. */
+/** At most three, because a burst counts as two of a policy's eight limits, and PERMITS may be added. */
 const limits = fc
   .array<Written>(anyLimit, { minLength: 1, maxLength: 3 })
   .map((list): Written[] => list.map((limit, index) => ({ ...limit, name: `limit${index}` })));
+
 const overridesOf = (some: fc.Arbitrary<Written[]>) => {
   const effect = fc.oneof(
     fc.record({ limits: some, only: fc.constant(true) }),
@@ -108,14 +112,15 @@ const overridesOf = (some: fc.Arbitrary<Written[]>) => {
     return fc.tuple(...all.map(one));
   });
 };
+
 const policy = fc
   .oneof(
     limits,
     limits.map((some) => [...some, PERMITS]),
   )
   .chain((some) => {
-    const holds = some.includes(PERMITS);
-    const own = holds ? limits.map((others) => [...others, PERMITS]) : limits;
+    const hasPermits = some.includes(PERMITS);
+    const own = hasPermits ? limits.map((others) => [...others, PERMITS]) : limits;
     return fc.record(
       {
         limits: fc.constant(some),
@@ -131,8 +136,8 @@ const policy = fc
   });
 const policies = fc.dictionary(name, policy, { minKeys: 1, maxKeys: 5 });
 
-/** Returns the limits that the configuration must contain for these strings. */
-function made(written: readonly Written[]): Limit[] {
+/** Returns the limits that the library's factories make of the written ones. */
+function toLimits(written: readonly Written[]): Limit[] {
   return written.flatMap(({ algorithm, ...rest }) => {
     return FACTORIES[algorithm](rest as never);
   });
@@ -146,16 +151,18 @@ test("valid files are read as written", async () => {
     fc.property(policies, fc.boolean(), async (written, flow) => {
       const text = stringify({ policies: written }, { collectionStyle: flow ? "flow" : "block" });
       const { policies: read } = accepted(await load(text));
+
       const expected = Object.fromEntries(
         Object.entries(written).map(([policy, options]) => {
           const { overrides } = options;
           const own = overrides?.map((one) => {
-            return "limits" in one ? { ...one, limits: made(one.limits as Written[]) } : one;
+            return "limits" in one ? { ...one, limits: toLimits(one.limits as Written[]) } : one;
           });
-          const read = { ...options, limits: made(options.limits) };
-          return [policy, own === undefined ? read : { ...read, overrides: own }];
+          const loaded = { ...options, limits: toLimits(options.limits) };
+          return [policy, own === undefined ? loaded : { ...loaded, overrides: own }];
         }),
       );
+
       assert.deepEqual(plain(read), plain(expected));
       createLimiter({ policies: read });
     }),
@@ -163,16 +170,20 @@ test("valid files are read as written", async () => {
   );
 });
 
-/** Values that are right, nearly right and wrong, so that many configurations are nearly right. */
+/** Any value, which is wrong for nearly every setting. */
 const anything = fc.anything({
   maxDepth: 2,
   values: [fc.string(), fc.double(), fc.boolean(), fc.constant(null)],
 });
+
+/** Rarely replaces a right value, so that many configurations are nearly right. */
 const mostly = <T>(right: fc.Arbitrary<T>) =>
   fc.oneof({ weight: 40, arbitrary: right }, { weight: 1, arbitrary: anything });
+
 /** Leaves out rare settings most of the time. */
 const seldom = <T>(right: fc.Arbitrary<T>) =>
   fc.oneof({ weight: 20, arbitrary: fc.constant(undefined) }, { weight: 1, arbitrary: right });
+
 const document = fc.record(
   {
     store: mostly(
@@ -224,17 +235,14 @@ test("accepted policies create a limiter; rejected ones have a reason", {
       if ("problems" in loaded) {
         assert.ok(loaded.problems.length > 0);
         for (const { message, position } of loaded.problems) {
-          assert.ok(
-            message.length > 0 &&
-              position !== undefined &&
-              position.line > 0 &&
-              position.column > 0,
-            message,
-          );
+          assert.ok(message.length > 0);
+          assert.ok(position !== undefined, message);
+          assert.ok(position.line > 0 && position.column > 0, message);
           assert.ok(position.line <= text.split("\n").length + 1, message);
         }
         return;
       }
+
       acceptances += 1;
       const { configuration } = loaded;
       const { coordination, store } = configuration;
@@ -261,6 +269,7 @@ test("reading never throws, whatever the bytes", async () => {
   const texts = fc
     .array(characters, { maxLength: 40 })
     .map((parts) => encoder.encode(parts.join("")));
+
   await fc.assert(
     fc.property(fc.oneof(texts, fc.uint8Array({ maxLength: 60 })), async (bytes) => {
       assert.ok((await problemsOf(bytes)).length > 0);
@@ -269,6 +278,7 @@ test("reading never throws, whatever the bytes", async () => {
   );
 });
 
+/** Returns a store that passes for a shared one, and must never be called. */
 function sharedStore(): SharedTestStore {
   const unused = () => {
     throw new Error("never asked");

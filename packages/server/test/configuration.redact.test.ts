@@ -1,4 +1,4 @@
-// No password leaves through a message, however broken the address it stands in.
+// No message shows a password, however broken the address that contains it.
 
 import assert from "node:assert/strict";
 import { redactText, redactUrl } from "tidegate/internal/options";
@@ -25,6 +25,7 @@ test("the error about an address never contains its password", async () => {
     "http",
   );
   const rest = fc.constantFrom("host:99999", "", "a b", "host/x/y", "host:1,host:2/1", "[::1");
+
   await fc.assert(
     fc.property(scheme, password, rest, async (name, secret, host) => {
       const store = JSON.stringify(`${name}://user:${secret}@${host}`);
@@ -57,6 +58,7 @@ test("a URL in the wrong place of the file does not show its password", async ()
     `${POLICIES}store: *URL`,
   ]) {
     const problems = rejected(await load(text.replaceAll("URL", ADDRESS))).join("\n");
+
     assert.match(problems, /redis:\/\/\*\*\*@host/, text);
     assert.doesNotMatch(problems, /S3CRET/, text);
   }
@@ -77,6 +79,7 @@ test("a private key in place of its file is not shown", async () => {
 });
 
 test("a parameter with an @ is hidden whole", () => {
-  for (const redact of [redactText, redactUrl])
+  for (const redact of [redactText, redactUrl]) {
     assert.equal(redact("redis://host?password=ab@cd"), "redis://***");
+  }
 });

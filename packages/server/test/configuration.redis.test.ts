@@ -22,11 +22,14 @@ test("reads the prefix, the replicas and the certificates from the file, and fro
     replicas: 2,
     tls: { ca: pem("ca"), cert: pem("certificate"), key: pem("key"), name: "redis.test" },
   };
-  const sources: [string, Environment][] = [
-    [`redis: { prefix: shop, replicas: 2, tls: { ${files}, name: redis.test } }\n`, {}],
-    [
-      "",
-      {
+  const sources: { section: string; environment: Environment }[] = [
+    {
+      section: `redis: { prefix: shop, replicas: 2, tls: { ${files}, name: redis.test } }\n`,
+      environment: {},
+    },
+    {
+      section: "",
+      environment: {
         TIDEGATE_REDIS_PREFIX: "shop",
         TIDEGATE_REDIS_REPLICAS: "2",
         TIDEGATE_REDIS_TLS_CA: path("ca"),
@@ -34,9 +37,10 @@ test("reads the prefix, the replicas and the certificates from the file, and fro
         TIDEGATE_REDIS_TLS_KEY: path("key"),
         TIDEGATE_REDIS_TLS_NAME: "redis.test",
       },
-    ],
+    },
   ];
-  for (const [section, environment] of sources) {
+
+  for (const { section, environment } of sources) {
     const loaded = await load(STORE + section + POLICIES, environment);
     assert.deepEqual(accepted(loaded).redis, expected);
     assert.deepEqual(loaded.warnings, []);
@@ -50,26 +54,27 @@ test("an authority alone is enough", async () => {
   assert.deepEqual(redis.tls, { ca: pem("ca") });
 });
 
-const wrong: readonly (readonly [yaml: string, problem: string])[] = [
-  [
-    `${STORE}redis: { prefix: "a b" }`,
-    '2:18: redis.prefix must be 1 to 64 letters, digits, ".", ":", "_" or "-", got "a b"',
-  ],
-  [
-    `store: redis://h\nredis: { tls: { ca: ${path("ca")} } }`,
-    "2:21: redis.tls.ca must be left out unless store starts with rediss://",
-  ],
-  [
-    `${STORE}redis: { tls: { cert: ${path("certificate")} } }`,
-    "2:23: redis.tls.key must be set together with redis.tls.cert",
-  ],
-  [
-    `${STORE}redis: { tls: { ca: /none.pem } }`,
-    '2:21: redis.tls.ca must be a file that can be read, got "/none.pem": there is no such file',
-  ],
+const WRONG = [
+  {
+    yaml: `${STORE}redis: { prefix: "a b" }`,
+    problem: '2:18: redis.prefix must be 1 to 64 letters, digits, ".", ":", "_" or "-", got "a b"',
+  },
+  {
+    yaml: `store: redis://h\nredis: { tls: { ca: ${path("ca")} } }`,
+    problem: "2:21: redis.tls.ca must be left out unless store starts with rediss://",
+  },
+  {
+    yaml: `${STORE}redis: { tls: { cert: ${path("certificate")} } }`,
+    problem: "2:23: redis.tls.key must be set together with redis.tls.cert",
+  },
+  {
+    yaml: `${STORE}redis: { tls: { ca: /none.pem } }`,
+    problem:
+      '2:21: redis.tls.ca must be a file that can be read, got "/none.pem": there is no such file',
+  },
 ];
 
-for (const [yaml, problem] of wrong) {
+for (const { yaml, problem } of WRONG) {
   test(`rejects: ${problem.slice(6, 60)}`, async () => {
     assert.deepEqual(rejected(await load(`${yaml}\n${POLICIES}`)), [`tidegate.yaml:${problem}`]);
   });
@@ -79,6 +84,7 @@ test("warns about a prefix for a store in memory", async () => {
   const loaded = await load(`${STORE}redis: { prefix: shop }\n${POLICIES}`, {
     TIDEGATE_STORE: "memory",
   });
+
   accepted(loaded);
   assert.deepEqual(loaded.warnings, [
     "redis.prefix has no effect with the store in memory; set store to the URL of a Redis",
@@ -94,7 +100,9 @@ test("a reload reports that a renewed certificate needs a restart", async (conte
     await service.reload(await loadConfiguration(source));
     return /redis\.tls\.ca was changed in the file; restart/.test(JSON.stringify(log.lines));
   };
+
   assert.equal(await isReported(), false);
+
   writeFileSync(join(source.directory, "ca.pem"), pem("certificate"));
   assert.equal(await isReported(), true);
 });

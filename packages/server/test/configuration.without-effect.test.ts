@@ -11,34 +11,80 @@ import { adminOf, bucket } from "./frontends/admin/support.ts";
 import { serveFiles } from "./frontends/envoy/support.ts";
 
 const forwardAuth = (key: string) => `forwardAuth: { web: { policy: api, key: ${key} } }\n`;
-const FORMS = forwardAuth("[ip, method, path]");
+const BY_IP_METHOD_PATH = forwardAuth("[ip, method, path]");
 const rule = (text: string) => `envoy: { domains: { edge: { descriptors: [${text}] } } }`;
 const quota = (more: string) => `envoy: { quotas: [{ domain: edge, policy: api${more} }] }`;
 const policy = (options: string) =>
   `policies: { api: { limits: [{ algorithm: token-bucket, capacity: 9, refill: 9/s }], ${options} } }\n`;
 
-for (const [frontends, fitting, others] of [
-  [
-    FORMS,
-    ["192.0.2.1|POST|/a", "192.0.2.1|*", "192.0.*", "*|/a", "*|GET|/", "192.0.2.1|GET|/a/*", "*"],
-    ["192.0.2.1", "192.0.2.0/24", "192.0.2.0/24|*", "2001:db8::1|*", "user:*", "*|get|/a", "*|/A"],
-  ],
-  [FORMS, ["2001:db8::/64|*"], ["*|/a/", "192.0.2.1|GET|a*", "192.0.2.1|GET|/a|*"]],
-  [forwardAuth("ip"), ["192.0.2.1", "10.0.0.0/8", "2001:db8::/32"], ["ann", "2001:db8::1/128"]],
-  [forwardAuth("header:X-User"), ["ann", "|192.0.2.1", "|*", "10.0.0.0/8"], ["ann|/a"]],
-  [rule("{ key: a, descriptors: [{ key: b, policy: api }] }"), ["x|y", "x|*"], ["x", "x|y|z"]],
-  [rule("{ key: a, value: x, descriptors: [{ key: b, policy: api }] }"), ["y"], ["x|y"]],
-  [rule("{ key: a, value: x, policy: api }"), ["*"], ["x"]],
-  [rule("{ key: a, shared: true, policy: api }"), ["*"], ["x"]],
-  ["envoy: { domains: { edge: { overridePolicy: api } } }", ["user|ann|*", "a|b|1d"], ["ann"]],
-  [quota(""), ["all", "*"], ["ann"]],
-  [quota(", key: user"), ["ann", "a|b"], []],
-  [FORMS + rule("{ key: user, policy: api }"), ["ann", "192.0.2.1|GET|/"], ["a|b"]],
-  ["", ["ann", "a|b"], []],
+// The keys in `fitting` can come from these frontends. Each of the `others` causes a warning.
+for (const { frontends, fitting, others } of [
+  {
+    frontends: BY_IP_METHOD_PATH,
+    fitting: [
+      "192.0.2.1|POST|/a",
+      "192.0.2.1|*",
+      "192.0.*",
+      "*|/a",
+      "*|GET|/",
+      "192.0.2.1|GET|/a/*",
+      "*",
+    ],
+    others: [
+      "192.0.2.1",
+      "192.0.2.0/24",
+      "192.0.2.0/24|*",
+      "2001:db8::1|*",
+      "user:*",
+      "*|get|/a",
+      "*|/A",
+    ],
+  },
+  {
+    frontends: BY_IP_METHOD_PATH,
+    fitting: ["2001:db8::/64|*"],
+    others: ["*|/a/", "192.0.2.1|GET|a*", "192.0.2.1|GET|/a|*"],
+  },
+  {
+    frontends: forwardAuth("ip"),
+    fitting: ["192.0.2.1", "10.0.0.0/8", "2001:db8::/32"],
+    others: ["ann", "2001:db8::1/128"],
+  },
+  {
+    frontends: forwardAuth("header:X-User"),
+    fitting: ["ann", "|192.0.2.1", "|*", "10.0.0.0/8"],
+    others: ["ann|/a"],
+  },
+  {
+    frontends: rule("{ key: a, descriptors: [{ key: b, policy: api }] }"),
+    fitting: ["x|y", "x|*"],
+    others: ["x", "x|y|z"],
+  },
+  {
+    frontends: rule("{ key: a, value: x, descriptors: [{ key: b, policy: api }] }"),
+    fitting: ["y"],
+    others: ["x|y"],
+  },
+  { frontends: rule("{ key: a, value: x, policy: api }"), fitting: ["*"], others: ["x"] },
+  { frontends: rule("{ key: a, shared: true, policy: api }"), fitting: ["*"], others: ["x"] },
+  {
+    frontends: "envoy: { domains: { edge: { overridePolicy: api } } }",
+    fitting: ["user|ann|*", "a|b|1d"],
+    others: ["ann"],
+  },
+  { frontends: quota(""), fitting: ["all", "*"], others: ["ann"] },
+  { frontends: quota(", key: user"), fitting: ["ann", "a|b"], others: [] },
+  {
+    frontends: BY_IP_METHOD_PATH + rule("{ key: user, policy: api }"),
+    fitting: ["ann", "192.0.2.1|GET|/"],
+    others: ["a|b"],
+  },
+  { frontends: "", fitting: ["ann", "a|b"], others: [] },
 ] as const) {
   test(`overrides in the file that ${frontends.trim() || "no proxy"} never matches`, async () => {
     const overrides = [...fitting, ...others].map((key) => ({ key, blocked: true }));
     const loaded = await load(policy(`overrides: ${JSON.stringify(overrides)}`) + frontends);
+
     accepted(loaded);
     const indexes = loaded.warnings.map(
       (text) => /overrides\[(\d+)\] has no effect/.exec(text)![1],
@@ -54,8 +100,9 @@ test("every key that a forward auth endpoint builds fits its form", async () => 
   const key: KeyPart[] = ["header:x-user", "ip", "method", "path"];
   const configuration = accepted(await load(POLICIES + forwardAuth(JSON.stringify(key))));
   const forms = createPolicyRules(configuration).keyForms.get("api");
-  for (const user of ["", "Ann|%*", "x".repeat(9_000)])
-    for (const address of ["192.0.2.1:80", "2001:DB8::1", "::1", "nonsense"])
+
+  for (const user of ["", "Ann|%*", "x".repeat(9_000)]) {
+    for (const address of ["192.0.2.1:80", "2001:DB8::1", "::1", "nonsense"]) {
       for (const uri of ["/", "/A//b/?c", "/a%7Cb%25", "/a%3Fb%23", "/%C3%84%20"]) {
         const built = forwardAuthKey(configuration.forwardAuth.web!, {
           "x-user": user,
@@ -65,20 +112,26 @@ test("every key that a forward auth endpoint builds fits its form", async () => 
         });
         assert.equal(findMisfit(forms, built, false), undefined, built);
       }
+    }
+  }
 });
 
 test("a block, a reset and an explanation tell that a forward auth endpoint has no such key", async (context) => {
-  const { service, http } = await serveFiles(context, { "tidegate.yaml": POLICIES + FORMS });
+  const { service, http } = await serveFiles(context, {
+    "tidegate.yaml": POLICIES + BY_IP_METHOD_PATH,
+  });
   await service.ready();
   const admin = adminOf(service.addresses.admin.port);
   const problems = async () => (await admin.status()).nodes[0]!.problems.join();
   const key = "203.0.113.9";
+
   const block = await admin.override({ key, blocked: true });
   assert.match(block.summary, /^blocked, but it has no effect on forwardAuth.web, .*"IP\|\*"/);
   assert.match(
     await problems(),
     new RegExp(`^change #${block.revision} has no effect on forwardAuth.web`),
   );
+
   assert.match(
     (await admin.explain({ policy: "api", key })).summary,
     /cannot come from forwardAuth.web/,
@@ -87,11 +140,13 @@ test("a block, a reset and an explanation tell that a forward auth endpoint has 
     const { summary } = await admin.call("POST", "/policies/api/reset", { key: one });
     assert.match(summary, /no effect on forwardAuth.web/);
   }
+
   assert.equal((await admin.undo(block)).summary, "removed");
   assert.equal((await admin.override({ key: `${key}|*`, blocked: true })).summary, "blocked");
   assert.equal(await problems(), "");
   const headers = { "x-forwarded-for": key, "x-forwarded-method": "GET", "x-forwarded-uri": "/" };
   assert.equal((await http("GET", "/forward-auth/web", undefined, { headers })).status, 429);
+
   await service.reload(await load(POLICIES + forwardAuth("[path, ip]")));
   assert.match(
     await problems(),
@@ -104,9 +159,11 @@ test("other changes that do less than they seem to tell so", async (context) => 
   await service.ready();
   const { call, override } = adminOf(service.addresses.admin.port);
   const reset = async (key: string) => (await call("POST", "/policies/api/reset", { key })).summary;
+
   assert.match((await override({ key: "a", blocked: true })).summary, /but the policy has shadow/);
   assert.match(await reset("user:*"), /does not support patterns/);
   assert.equal(await reset("user:7"), "counts cleared");
+
   const put = (more: object) =>
     call("PUT", "/policies/new", { definition: { limits: bucket(1), ...more } });
   await assert.rejects(
@@ -122,31 +179,76 @@ const grant = (names: string) =>
 const until = (year: number) =>
   policy(`overrides: [{ key: a, blocked: true, until: ${year}-01-01T00:00:00Z }]`);
 const replacing = (more: string) => POLICIES + rule(`{ key: a, replaces: [api]${more} }`);
+const NO_WARNING = /^$/;
 
-for (const [text, environment, warning] of [
-  [until(2020), {}, /^policies.api.overrides\[0\] has no effect, because it ended at 2020-01-01/],
-  [until(9999), {}, /^$/],
-  [replacing(""), {}, /^replaces has no effect: .*"edge" has no rule with the policy "api"$/],
-  [replacing(", descriptors: [{ key: b, policy: api }]"), {}, /^$/],
-  [policy("timeout: 20ms"), {}, /^policies.api: .*"local" .* ignores timeout$/],
-  [REDIS + policy("timeout: 20ms"), {}, /^$/],
+for (const { text, environment, warning } of [
+  {
+    text: until(2020),
+    environment: {},
+    warning: /^policies.api.overrides\[0\] has no effect, because it ended at 2020-01-01/,
+  },
+  { text: until(9999), environment: {}, warning: NO_WARNING },
+  {
+    text: replacing(""),
+    environment: {},
+    warning: /^replaces has no effect: .*"edge" has no rule with the policy "api"$/,
+  },
+  {
+    text: replacing(", descriptors: [{ key: b, policy: api }]"),
+    environment: {},
+    warning: NO_WARNING,
+  },
+  {
+    text: policy("timeout: 20ms"),
+    environment: {},
+    warning: /^policies.api: .*"local" .* ignores timeout$/,
+  },
+  { text: REDIS + policy("timeout: 20ms"), environment: {}, warning: NO_WARNING },
   // Clients follow it while the service is unavailable.
-  [policy("onStoreFailure: deny"), {}, /^$/],
-  [policy("coordination: local, onStoreFailure: deny"), {}, /^$/],
-  [POLICIES + grant("[apj]"), {}, /^access: "apj" .* matches no policy.*did you mean api/],
-  [POLICIES + grant("[api, a*]"), {}, /^$/],
-  [
-    POLICIES + forwardAuth("path, trustedHops: 1"),
-    {},
-    /^forwardAuth.web.trustedHops has no effect/,
-  ],
-  [POLICIES + forwardAuth("ip, trustedHops: [10.0.0.0/8]"), {}, /^$/],
-  [POLICIES + forwardAuth("ip, trustedHops: 1"), {}, /^$/],
-  [POLICIES, { TIDEGATE_REGION: "eu" }, /^region has no effect/],
-  [REDIS + policy("regions: { eu: 1 }"), { TIDEGATE_REGION: "eu" }, /^$/],
-  [POLICIES, { TIDEGATE_REDIS_URL: "redis://a" }, /^TIDEGATE_REDIS_URL is not a Tidegate variable/],
-  [POLICIES, { TIDEGATE_PORT: "9000" }, /^TIDEGATE_PORT is not a Tidegate variable/],
-  [POLICIES, { TIDEGATE_SHOP_TOKEN: "a", TIDEGATE_VALKEY_PORT: "tcp://10.0.0.1:6379" }, /^$/],
+  { text: policy("onStoreFailure: deny"), environment: {}, warning: NO_WARNING },
+  {
+    text: policy("coordination: local, onStoreFailure: deny"),
+    environment: {},
+    warning: NO_WARNING,
+  },
+  {
+    text: POLICIES + grant("[apj]"),
+    environment: {},
+    warning: /^access: "apj" .* matches no policy.*did you mean api/,
+  },
+  { text: POLICIES + grant("[api, a*]"), environment: {}, warning: NO_WARNING },
+  {
+    text: POLICIES + forwardAuth("path, trustedHops: 1"),
+    environment: {},
+    warning: /^forwardAuth.web.trustedHops has no effect/,
+  },
+  {
+    text: POLICIES + forwardAuth("ip, trustedHops: [10.0.0.0/8]"),
+    environment: {},
+    warning: NO_WARNING,
+  },
+  { text: POLICIES + forwardAuth("ip, trustedHops: 1"), environment: {}, warning: NO_WARNING },
+  { text: POLICIES, environment: { TIDEGATE_REGION: "eu" }, warning: /^region has no effect/ },
+  {
+    text: REDIS + policy("regions: { eu: 1 }"),
+    environment: { TIDEGATE_REGION: "eu" },
+    warning: NO_WARNING,
+  },
+  {
+    text: POLICIES,
+    environment: { TIDEGATE_REDIS_URL: "redis://a" },
+    warning: /^TIDEGATE_REDIS_URL is not a Tidegate variable/,
+  },
+  {
+    text: POLICIES,
+    environment: { TIDEGATE_PORT: "9000" },
+    warning: /^TIDEGATE_PORT is not a Tidegate variable/,
+  },
+  {
+    text: POLICIES,
+    environment: { TIDEGATE_SHOP_TOKEN: "a", TIDEGATE_VALKEY_PORT: "tcp://10.0.0.1:6379" },
+    warning: NO_WARNING,
+  },
 ] as const) {
   test(`warns ${warning} for ${text.slice(-50).trim()} ${Object.keys(environment)}`, async () => {
     const loaded = await load(text, environment);
@@ -157,13 +259,13 @@ for (const [text, environment, warning] of [
 
 test("of many settings without effect, only the first are listed", async () => {
   const overrides = Array.from({ length: 25 }, (_, index) => `{ key: u${index}, blocked: true }`);
-  const { warnings } = await load(policy(`overrides: [${overrides}]`) + FORMS);
+  const { warnings } = await load(policy(`overrides: [${overrides}]`) + BY_IP_METHOD_PATH);
   assert.deepEqual(warnings.slice(20), ["5 more settings have no effect"]);
 });
 
-for (const [text, problem] of [
-  [policy("blockFor: 15"), /blockFor must be a duration with its unit.*got 15/],
-  [POLICIES + rule("{ key: a, alternative: true }"), /alternative has no effect/],
+for (const { text, problem } of [
+  { text: policy("blockFor: 15"), problem: /blockFor must be a duration with its unit.*got 15/ },
+  { text: POLICIES + rule("{ key: a, alternative: true }"), problem: /alternative has no effect/ },
 ] as const) {
   test(`rejects ${problem}`, async () => assert.match(rejected(await load(text)).join(), problem));
 }
@@ -175,6 +277,7 @@ test("envoy.files reads a file of any name, and reports a skipped one", async (c
     "config/edge": `domain: edge\ndescriptors: [{ key: user, rate_limit: ${limit} }]`,
     "config/README.md": "Limits",
   });
+
   assert.equal(await ask("user=ann"), "OK 4");
   assert.match(warnings.join(), /no limit with the name "gone".*README.md" is not read/);
 });

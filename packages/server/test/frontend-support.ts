@@ -63,12 +63,20 @@ export function createFakeLimiter(): FakeLimiter {
     ["settle", { ...decision, settled: true, pending: false }],
     ["extend", true],
   ]);
+
+  /** Returns a method that records its call, and resolves to its prepared answer. */
   const method = (name: Asked) => {
     return async (...given: unknown[]): Promise<never> => {
       calls.push([name, ...withoutUndefined(given.filter((one) => one !== undefined))]);
       const answer = answers.get(name) ?? decision;
       if (answer instanceof Error) throw answer;
       return answer as never;
+    };
+  };
+
+  const withoutResult = (name: Asked) => {
+    return async (...given: unknown[]): Promise<void> => {
+      await method(name)(...given);
     };
   };
   const usage = method("usage");
@@ -78,6 +86,7 @@ export function createFakeLimiter(): FakeLimiter {
   const unused = async (): Promise<never> => {
     throw new Error("no frontend calls it");
   };
+
   return {
     calls,
     answers,
@@ -95,9 +104,9 @@ export function createFakeLimiter(): FakeLimiter {
     settle: method("settle"),
     refund: method("refund"),
     extend: method("extend"),
-    unblock: async (...given) => void (await method("unblock")(...given)),
-    reset: async (...given) => void (await method("reset")(...given)),
-    block: async (...given) => void (await method("block")(...given)),
+    unblock: withoutResult("unblock"),
+    reset: withoutResult("reset"),
+    block: withoutResult("block"),
     addGrant: unused,
     deleteGrant: () => false,
     deletePolicy: unused,
@@ -134,7 +143,7 @@ export interface Frontends {
   /** URL of the HTTP server. */
   readonly url: string;
   readonly grpc: GrpcClient;
-  /** Errors that were nobody's request. */
+  /** Errors that no request caused. */
   readonly unexpected: unknown[];
 }
 
@@ -157,7 +166,8 @@ export function createFrontendContext(
   const unexpected: unknown[] = [];
   const budget = new ConnectionBudget(overrides.timers ?? systemTimers);
   context.onTestFinished(budget.stop);
-  const around = {
+
+  const common = {
     budget,
     timers: systemTimers,
     logger: createLogLines(),
@@ -167,13 +177,14 @@ export function createFrontendContext(
     control: { policies: { inForce } },
     denialId: () => "urn:tidegate:denial:tgd_1",
   };
+
   const options: FrontendContext = {
-    ...around,
+    ...common,
     limiter,
     access: new Access(
       { host: "127.0.0.1", tls: { clientCertificate: "required" } },
       limiter,
-      around,
+      common,
     ),
     node: node as unknown as ServiceNode,
     httpRoutes: {},
@@ -208,6 +219,7 @@ export async function startFrontends(
     grpc.close();
     await Promise.all([httpServer.drain!(0), grpcServer.drain!(0)]);
   });
+
   const { port } = httpServer.address!;
   const url = `http://127.0.0.1:${port}`;
   return {

@@ -99,7 +99,7 @@ test("hashed keys are not stored, and can be looked up", async (context) => {
   });
 
   const { key, policies } = await node.history(ANN);
-  assert.deepEqual(key?.key, ANN.key);
+  assert.equal(key?.key, ANN.key);
   assert.equal(key?.denied, 1);
   assert.match(policies[0]!.mostDenied[0]!.key, /^hash:[0-9a-f]{16}$/);
 
@@ -119,7 +119,7 @@ test("the history can be without keys, shorter, or off", async (context) => {
   const { key, policies, keptFrom } = await short.node.history(ANN);
   assert.equal(key, undefined);
   assert.equal(policies[0]!.denied, 1);
-  assert.deepEqual(keptFrom, at("02:00"));
+  assert.equal(keptFrom, at("02:00"));
   short.jump(at("04:02"));
   assert.deepEqual((await short.node.history({ from: at("00:00") })).policies, []);
 

@@ -27,81 +27,115 @@ const BUDGET = { trust: () => undefined };
 const OPEN = { host: "0.0.0.0" };
 const CLOSED = { ...OPEN, access: ACCESS };
 const CHECK = { policy: "api", key: "k" };
+const GRPC_UNAUTHENTICATED = 16;
 
-const ADMINS = [
-  [OPEN, "127.0.0.1", {}, "local"],
-  [OPEN, "::1", { host: "[::1]:8082" }, "local"],
-  [OPEN, "::ffff:127.0.0.1", { host: "127.0.0.1" }, "local"],
-  [
-    OPEN,
-    "127.0.0.1",
-    { origin: "http://localhost:8082", "sec-fetch-site": "same-origin" },
-    "local",
-  ],
-  [OPEN, "127.0.0.6", {}, 403],
-  [OPEN, "10.0.0.1", {}, 403],
-  [OPEN, "10.0.0.1", { authorization: "Bearer ops" }, 403],
-  [OPEN, "127.0.0.1", { host: "127.0.0.1.example.org:8082" }, 403],
-  [OPEN, "127.0.0.1", { origin: "http://localhost:3000" }, 403],
-  [OPEN, "127.0.0.1", { origin: "null", authorization: "Bearer any" }, 403],
-  [OPEN, "127.0.0.1", { "sec-fetch-site": "cross-site" }, 403],
-  [OPEN, "127.0.0.1", { forwarded: "for=10.0.0.1" }, 403],
-  [OPEN, "127.0.0.1", { "x-forwarded-for": "127.0.0.1" }, 403],
-  [CLOSED, "127.0.0.1", {}, 401],
-  [CLOSED, "127.0.0.1", { authorization: "Basic ops" }, 401],
-  [CLOSED, "127.0.0.1", { authorization: "Bearer shop" }, 403],
-  [
-    CLOSED,
-    "10.0.0.1",
-    { authorization: "bearer ops", via: "1.1 proxy", origin: "https://example.org" },
-    "ops",
-  ],
-] as const;
+interface AdminRequest {
+  readonly settings: typeof OPEN;
+  /** By default, 127.0.0.1. */
+  readonly remoteAddress?: string;
+  readonly headers: Record<string, string>;
+  /** The name of the caller that is let in, or the status of the rejection. */
+  readonly expected: string | number;
+}
 
-const around = (logger: Logger) =>
+const ADMINS: readonly AdminRequest[] = [
+  { settings: OPEN, headers: {}, expected: "local" },
+  { settings: OPEN, remoteAddress: "::1", headers: { host: "[::1]:8082" }, expected: "local" },
+  {
+    settings: OPEN,
+    remoteAddress: "::ffff:127.0.0.1",
+    headers: { host: "127.0.0.1" },
+    expected: "local",
+  },
+  {
+    settings: OPEN,
+    headers: { origin: "http://localhost:8082", "sec-fetch-site": "same-origin" },
+    expected: "local",
+  },
+  { settings: OPEN, remoteAddress: "127.0.0.6", headers: {}, expected: 403 },
+  { settings: OPEN, remoteAddress: "10.0.0.1", headers: {}, expected: 403 },
+  {
+    settings: OPEN,
+    remoteAddress: "10.0.0.1",
+    headers: { authorization: "Bearer ops" },
+    expected: 403,
+  },
+  { settings: OPEN, headers: { host: "127.0.0.1.example.org:8082" }, expected: 403 },
+  { settings: OPEN, headers: { origin: "http://localhost:3000" }, expected: 403 },
+  { settings: OPEN, headers: { origin: "null", authorization: "Bearer any" }, expected: 403 },
+  { settings: OPEN, headers: { "sec-fetch-site": "cross-site" }, expected: 403 },
+  { settings: OPEN, headers: { forwarded: "for=10.0.0.1" }, expected: 403 },
+  { settings: OPEN, headers: { "x-forwarded-for": "127.0.0.1" }, expected: 403 },
+  { settings: CLOSED, headers: {}, expected: 401 },
+  { settings: CLOSED, headers: { authorization: "Basic ops" }, expected: 401 },
+  { settings: CLOSED, headers: { authorization: "Bearer shop" }, expected: 403 },
+  {
+    settings: CLOSED,
+    remoteAddress: "10.0.0.1",
+    headers: { authorization: "bearer ops", via: "1.1 proxy", origin: "https://example.org" },
+    expected: "ops",
+  },
+];
+
+const contextWith = (logger: Logger) =>
   ({ logger, budget: BUDGET, metrics: new MetricRegistry() }) as never;
 
-for (const [settings, remoteAddress, headers, expected] of ADMINS) {
+for (const { settings, remoteAddress = "127.0.0.1", headers, expected } of ADMINS) {
   const kind = settings === OPEN ? "without" : "with";
   test(`admin ${kind} access, from ${remoteAddress} with ${JSON.stringify(headers)}: ${expected}`, () => {
     const access = new Access(
       { ...TEST_CONFIGURATION, ...settings },
       createFakeLimiter(),
-      around(createLogLines()),
+      contextWith(createLogLines()),
     );
     const request = { socket: { remoteAddress }, headers: { host: "localhost:8082", ...headers } };
     const admin = () => access.admin(request as IncomingMessage);
-    if (typeof expected === "number")
+
+    if (typeof expected === "number") {
       assert.throws(admin, ({ details }: ProblemError) => details.status === expected);
-    else assert.deepEqual([admin().name, admin().may("admin")], [expected, expected === "local"]);
+    } else {
+      assert.equal(admin().name, expected);
+      // "ops" is an admin of one policy only.
+      assert.equal(admin().may("admin"), expected === "local");
+    }
   });
 }
 
 test("the log warns once whenever other machines get open access", () => {
   const log = createLogLines();
-  new Access(TEST_CONFIGURATION, createFakeLimiter(), around(log));
-  const access = new Access({ ...TEST_CONFIGURATION, ...OPEN }, createFakeLimiter(), around(log));
+  new Access(TEST_CONFIGURATION, createFakeLimiter(), contextWith(log));
+  const access = new Access(
+    { ...TEST_CONFIGURATION, ...OPEN },
+    createFakeLimiter(),
+    contextWith(log),
+  );
+
   const counts = [OPEN, CLOSED, OPEN].map((settings) => {
     access.update({ ...TEST_CONFIGURATION, ...settings });
     return log.lines.length;
   });
+
   assert.deepEqual(counts, [1, 1, 2]);
 });
 
 test("a revoked token fails at once on an open gRPC connection", async (context) => {
   const { access, grpc } = await startFrontends(context);
   const check = () => grpc.call("CheckLimit", CHECK, { authorization: "Bearer shop" });
+
   access.update(CLOSED);
   for (let count = 0; count < 3; count += 1) await check();
+
   access.update({ ...OPEN, access: { callers: {} } });
-  await assert.rejects(check(), { code: 16 });
+  await assert.rejects(check(), { code: GRPC_UNAUTHENTICATED });
 });
 
 test("a rejected call is counted, and its token appears nowhere", async (context) => {
   const { http, service, log } = await startTestService(context, { access: ACCESS });
+
   const answer = await http("POST", "/v1/check", CHECK, {
     headers: { authorization: "Bearer hunter2" },
   });
+
   assert.equal(answer.headers["www-authenticate"], 'Bearer realm="tidegate"');
   const { text } = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
   assert.match(text, /^rate_limiter_access_rejected_total\{reason="unauthenticated"\} 1$/m);

@@ -51,9 +51,11 @@ async function start(context: TestContext, yaml: string, ca = NEW.ca) {
     ca,
     "tidegate.yaml": `ports: { http: 0, grpc: 0, admin: 0 }\n${POLICIES}${yaml}`,
   });
+
   const configuration = accepted(await loadConfiguration({ environment: {}, directory }));
   const { service, log } = await startTestService(context, configuration);
   await service.ready();
+
   const logged = (words: RegExp, count = 1) => {
     return eventually(async () =>
       assert.ok(log.lines.filter(({ message }) => words.test(message)).length >= count),
@@ -68,6 +70,7 @@ async function send(port: number, path: string, options: RequestOptions = {}) {
   return { status: response.statusCode, text: await text(response) };
 }
 
+/** Asks for the status of a key, and returns the status code of HTTP. */
 async function peek(port: number, options?: RequestOptions): Promise<number> {
   return (await send(port, "/v1/status?policy=api&key=k", options)).status;
 }
@@ -77,8 +80,8 @@ function connectGrpc(
   port: number,
   { ca = OLD.ca, key, cert }: Partial<typeof OLD>,
 ) {
-  const [root, ...own] = [ca, key, cert].map((one) => (one ? Buffer.from(one) : null));
-  const security = credentials.createSsl(root, own[0], own[1], {
+  const bytesOf = (content: string | undefined) => (content ? Buffer.from(content) : null);
+  const security = credentials.createSsl(bytesOf(ca), bytesOf(key), bytesOf(cert), {
     checkServerIdentity: () => undefined,
   });
   const client = createGrpcClient(port, security);
@@ -92,6 +95,7 @@ test("the Redis protocol uses TLS, and identifies a client by its certificate", 
     const redis = new Redis({ ...resp!, tls: { ...own, ca: OLD.ca } });
     return redis.call("TIDEGATE.CHECK", "api", "k").finally(() => redis.disconnect());
   };
+
   assert.match(String(await check(NEW)), /^1,1,0,/);
   await assert.rejects(check({}), /NOAUTH.*client certificate/);
 });
@@ -101,42 +105,44 @@ const SETTINGS = {
   "optional certificates": mutual("clientCertificate: optional") + ACCESS,
   "no access section": mutual(),
 };
-/** The certificate, the token, and the status for each of the settings. shop.pem also has the common name "ops". */
+
+const GRPC_CODES = { 200: 0, 401: 16, 403: 7 };
+
+/** The status of each client under each of the SETTINGS, in their order. shop.pem also has the common name "ops". */
 const CLIENTS = [
-  ["shop", "", [200, 200, 200]],
-  ["ops", "", [403, 403, 200]],
-  ["ops", "shop", [200, 200, 200]],
-  ["shop", "wrong", [401, 401, 200]],
-  ["self-signed", "", [401, 401, 401]],
-  ["", "", [401, 401, 401]],
-  ["", "shop", [401, 200, 401]],
+  { certificate: "shop", token: "", statuses: [200, 200, 200] },
+  { certificate: "ops", token: "", statuses: [403, 403, 200] },
+  { certificate: "ops", token: "shop", statuses: [200, 200, 200] },
+  { certificate: "shop", token: "wrong", statuses: [401, 401, 200] },
+  { certificate: "self-signed", token: "", statuses: [401, 401, 401] },
+  { certificate: "", token: "", statuses: [401, 401, 401] },
+  { certificate: "", token: "shop", statuses: [401, 200, 401] },
 ] as const;
 
 for (const [index, [name, yaml]] of Object.entries(SETTINGS).entries()) {
   test(`certificates and tokens over HTTP and gRPC, with ${name}`, async (context) => {
     const { http, grpc } = await start(context, yaml);
-    for (const [certificate, token, statuses] of CLIENTS) {
+    for (const { certificate, token, statuses } of CLIENTS) {
       const own = certificate ? { cert: pem(`callers/${certificate}`), key: NEW.key } : {};
       const headers = token ? { authorization: `Bearer ${token}` } : {};
       const status = statuses[index]!;
+      const client = `certificate "${certificate}", token "${token}"`;
       // The second connection of an agent resumes the TLS session of the first.
       const options = { ...own, headers, agent: new Agent() };
       // Two requests on one connection.
       const kept = { ...options, agent: new Agent({ keepAlive: true }) };
+
       const call = connectGrpc(context, grpc.port, own).call("CheckLimit", CHECK, headers);
       const code = await call.then(
         () => 0,
         (error) => error.code,
       );
-      assert.deepEqual(
-        [code, await peek(http.port, options), await peek(http.port, options)],
-        [{ 200: 0, 401: 16, 403: 7 }[status], status, status],
-        `certificate "${certificate}", token "${token}"`,
-      );
-      assert.deepEqual(
-        [await peek(http.port, kept), await peek(http.port, kept)],
-        [status, status],
-      );
+      assert.equal(code, GRPC_CODES[status], client);
+
+      assert.equal(await peek(http.port, options), status, `${client}, new session`);
+      assert.equal(await peek(http.port, options), status, `${client}, resumed session`);
+      assert.equal(await peek(http.port, kept), status, `${client}, new connection`);
+      assert.equal(await peek(http.port, kept), status, `${client}, kept connection`);
       kept.agent.destroy();
     }
   });
@@ -147,24 +153,25 @@ const CHAIN = { cert: pem("chain/certificate"), key: NEW.key, ca: pem("chain/int
 test("an intermediate authority is trusted without its root, and its sibling is not", async (context) => {
   const { http, grpc, directory, write, logged } = await start(context, mutual(), CHAIN.ca);
   const own = { cert: CHAIN.cert, key: CHAIN.key };
+
   assert.equal(await peek(http.port, own), 200);
-  assert.equal(
-    (await connectGrpc(context, grpc.port, own).call("CheckLimit", CHECK)).allowed,
-    true,
-  );
+  const decision = await connectGrpc(context, grpc.port, own).call("CheckLimit", CHECK);
+  assert.equal(decision.allowed, true);
   assert.equal(await peek(http.port, { ...own, cert: pem("chain/of-other-intermediate") }), 401);
+
   write(CHAIN);
   await logged(/loaded the changed/);
   const files = { TIDEGATE_CA: "ca", TIDEGATE_CERT: "cert", TIDEGATE_KEY: "key" };
   const url = `https://127.0.0.1:${http.port}`;
   const { code, stderr } = await runHere(["check", "api", "other", "--url", url], files, directory);
-  assert.deepEqual([code, stderr], [0, ""]);
+  assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
 });
 
 test("peers may have an intermediate authority", async (context) => {
   const node = await httpTransport({ listen: "127.0.0.1:0", members: [], tls: CHAIN });
   context.onTestFinished(() => node.close());
   node.serve(async (bytes) => bytes);
+
   assert.equal(String(await node.request(node.address, Buffer.from("hi"))), "hi");
 });
 
@@ -174,6 +181,7 @@ test("probes and metrics need neither a token nor a certificate", async (context
     for (const { port } of [http, admin]) assert.equal((await send(port, path)).status, 200);
   }
   assert.equal((await send(admin.port, "/metrics")).status, 200);
+
   const { channel } = connectGrpc(context, grpc.port, {});
   const same = (bytes: Buffer) => bytes;
   const error = await new Promise((resolve) => {
@@ -185,20 +193,21 @@ test("probes and metrics need neither a token nor a certificate", async (context
 test("renewed files apply to new connections and the metric; open connections stay", async (context) => {
   const { http, grpc, admin, write, logged } = await start(context, mutual(), OLD.ca);
   const expiry = async (ca: string) => {
-    return /expiry_timestamp_seconds\{port="grpc"\} (\d+)/.exec(
-      (await send(admin.port, "/metrics", { ca })).text,
-    )![1];
+    const metrics = await send(admin.port, "/metrics", { ca });
+    return /expiry_timestamp_seconds\{port="grpc"\} (\d+)/.exec(metrics.text)![1];
   };
   const before = await expiry(OLD.ca);
   const agent = new Agent({ keepAlive: true });
   const open = connectGrpc(context, grpc.port, OLD);
   await open.call("CheckLimit", CHECK);
   await peek(http.port, { ...OLD, agent });
+
   write(NEW);
   await logged(/^loaded the changed/);
   // These clients do not trust the new certificate, so they cannot have connected again.
   await open.call("CheckLimit", CHECK);
   assert.equal(await peek(http.port, { ...OLD, agent }), 200);
+
   await connectGrpc(context, grpc.port, NEW).call("CheckLimit", CHECK);
   assert.equal(await peek(http.port, NEW), 200);
   assert.equal(await peek(http.port, { ...OLD, ca: NEW.ca }), 401);
@@ -208,8 +217,10 @@ test("renewed files apply to new connections and the metric; open connections st
 for (const wrong of [{ key: NEW.key }, { ca: "" }, { cert: "half" }]) {
   test(`a wrong ${Object.keys(wrong)} file is logged and changes nothing`, async (context) => {
     const { http, write, logged } = await start(context, mutual(), OLD.ca);
+
     write(wrong as Record<string, string>);
     await logged(/keeping the old ones/);
+
     assert.equal(await peek(http.port, OLD), 200);
   });
 }
@@ -227,8 +238,10 @@ test("a node sends and receives gossip with its renewed certificate", {
   }, 1_000_000);
   const section = `{ port: ${port}, members: ["${other.address}"], tls: { cert: cert, key: key, ca: ca } }`;
   const { peers, write } = await start(context, `coordination: gossip\npeers: ${section}`, OLD.ca);
+
   await assert.rejects(send(peers!.port, "/", NEW));
   assert.equal(received, 0);
+
   write(NEW);
   await eventually(async () => assert.ok(received > 0));
   assert.equal((await send(peers!.port, "/", NEW)).status, 400);
@@ -236,7 +249,8 @@ test("a node sends and receives gossip with its renewed certificate", {
 
 test("a stop closes connections without a handshake, and answers calls in flight", async (context) => {
   const store = createManualStore();
-  const [cert, key] = [join(FIXTURES, "nodes/certificate.pem"), join(FIXTURES, "nodes/key.pem")];
+  const cert = join(FIXTURES, "nodes/certificate.pem");
+  const key = join(FIXTURES, "nodes/key.pem");
   const tls = { cert, key, clientCertificate: "required" as const };
   const settings = { tls, policies: PATIENT_POLICIES };
   const { service } = await startTestService(context, settings, { store });
@@ -244,6 +258,7 @@ test("a stop closes connections without a handshake, and answers calls in flight
   const silent = connect(port, "127.0.0.1").resume();
   const status = peek(port, OLD);
   await until(() => store.waiting.length === 1);
+
   const drained = service.drain();
   await once(silent, "close");
   store.waiting[0]!.allow();
@@ -263,6 +278,7 @@ test("check and ready work with a token and mutual TLS, and name what is missing
   const check = (changed: object, url = https) => {
     return runHere(["check", "api", "k", "--url", url], { ...environment, ...changed }, FIXTURES);
   };
+
   assert.match((await check({})).stdout, /^allowed/);
   assert.match((await check({ TIDEGATE_TOKEN: "old" })).stderr, /unknown.*\nSet TIDEGATE_TOKEN/);
   assert.match((await check({ TIDEGATE_CA: "" })).stderr, /not trusted.*\nSet TIDEGATE_CA/);
@@ -271,7 +287,11 @@ test("check and ready work with a token and mutual TLS, and name what is missing
     (await check({ TIDEGATE_KEY: "none" })).stderr,
     /TIDEGATE_KEY must name a valid PEM/,
   );
-  assert.match((await check({}, https.replace("s", ""))).stderr, /with https:\/\/ in --url/);
+  assert.match(
+    (await check({}, https.replace("https:", "http:"))).stderr,
+    /with https:\/\/ in --url/,
+  );
+
   const ready = await runHere(["ready"], { TIDEGATE_HTTP_PORT: String(http.port) }, directory);
   assert.equal(ready.stdout, "ready\n");
 });
@@ -283,17 +303,11 @@ test("an admin certificate works for commands, but not for a page of another ori
     TIDEGATE_CERT: "callers/ops.pem",
     TIDEGATE_KEY: "callers/key.pem",
   };
-  const args = [
-    "block",
-    "api",
-    "k",
-    "--reason",
-    "test",
-    "--json",
-    "--url",
-    `https://127.0.0.1:${admin.port}`,
-  ];
+  const url = `https://127.0.0.1:${admin.port}`;
+  const args = ["block", "api", "k", "--reason", "test", "--json", "--url", url];
+
   assert.match((await runHere(args, environment, FIXTURES)).stdout, /"caller":"ops"/);
+
   const options = {
     cert: pem("callers/ops"),
     key: NEW.key,
@@ -308,6 +322,7 @@ test("a reload asks for a restart after a changed setting of TLS, but not after 
     await service.reload(await loadConfiguration({ environment, directory }));
     return JSON.stringify(log.lines).includes("restart to apply");
   };
+
   write(NEW);
   assert.equal(await restartsWith({}), false);
   assert.equal(await restartsWith({ TIDEGATE_TLS_CLIENT_CERTIFICATE: "optional" }), true);

@@ -1,3 +1,5 @@
+// How a command without --url finds the service on this machine.
+
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -13,16 +15,20 @@ test("commands find the ports of the file and the variables, and unblock ends on
   writeFileSync(join(directory, "tidegate.yaml"), `ports: { http: ${http.port} }`);
   const run = (line: string) =>
     runHere(line.split(" "), { TIDEGATE_ADMIN_PORT: `${admin.port}` }, directory);
+
   for (const key of ["eve", "ev*"]) {
     await run(`block api ${key} --reason abuse`);
     assert.equal((await run("check api eve")).code, 1);
-    if (key !== "eve")
+    if (key !== "eve") {
       assert.match((await run("unblock api eve --reason sorry")).stderr, /blocked as "ev\*"/);
+    }
     assert.equal((await run(`unblock api ${key} --reason sorry`)).stderr, "");
     assert.equal((await run("check api eve")).code, 0);
   }
+
   await run("block api 192.0.2.0/24 --reason abuse");
   assert.equal((await run("unblock api 192.0.2.0/24 --reason sorry")).stderr, "");
+
   await run("override set api ann --unlimited --reason launch");
   assert.match((await run("unblock api ann --reason typo")).stdout, /found none/);
 });
@@ -30,14 +36,24 @@ test("commands find the ports of the file and the variables, and unblock ends on
 test("a command warns if a wrong setting may lead it to another service", async (t) => {
   const { port } = (await startNode(t)).service.addresses.admin;
   const directory = temporaryFolder("admin");
-  for (const [file, variables, problem] of [
-    ["ports: [", {}, "tidegate.yaml cannot be read"],
-    [`ports: { admin: ${port} }`, { TIDEGATE_ADMIN_PORT: "80a" }, "TIDEGATE_ADMIN_PORT is invalid"],
-    ["", { TIDEGATE_CONFIG: "missing.yaml" }, "missing.yaml cannot be read"],
+  for (const { file, variables, problem } of [
+    { file: "ports: [", variables: {}, problem: "tidegate.yaml cannot be read" },
+    {
+      file: `ports: { admin: ${port} }`,
+      variables: { TIDEGATE_ADMIN_PORT: "80a" },
+      problem: "TIDEGATE_ADMIN_PORT is invalid",
+    },
+    {
+      file: "",
+      variables: { TIDEGATE_CONFIG: "missing.yaml" },
+      problem: "missing.yaml cannot be read",
+    },
   ] as const) {
     writeFileSync(join(directory, "tidegate.yaml"), file);
     const environment = { TIDEGATE_ADMIN_PORT: `${port}`, ...variables };
+
     const { code, stderr } = await runHere(["nodes"], environment, directory);
+
     assert.match(stderr, new RegExp(`${problem}, so this command tries http://127.0.0.1:${port}`));
     assert.equal(code, 0);
   }
@@ -50,10 +66,13 @@ test("serve --port prints the variables for other commands, and names the option
   t.onTestFinished(() => {
     child.kill();
   });
+
   const line = await eventually(() => /export (.+)\n/.exec(stdout())![1]!);
   const variables = Object.fromEntries(line.split(" ").map((pair) => pair.split("=")));
-  for (const command of ["check api eve", "explain api eve", "ready"])
+  for (const command of ["check api eve", "explain api eve", "ready"]) {
     assert.equal((await runHere(command.split(" "), variables)).code, 0, command);
+  }
+
   const { stderr } = await start(["serve", "--port", variables.TIDEGATE_HTTP_PORT]).ended;
   assert.match(stderr, /choose another port with --port/);
 });

@@ -17,42 +17,44 @@ test("--version prints the package's version", async () => {
 test("help lists every command with examples, also without a command", async () => {
   const help = await runHere(["--help"]);
   assert.equal(help.code, 0);
-  for (const word of [
-    "serve",
-    "check",
-    "config",
-    "explain",
-    "Examples:",
-    "TIDEGATE_DEFAULT_POLICY",
-  ]) {
-    assert.ok(help.stdout.includes(word), word);
-  }
+  const words = ["serve", "check", "config", "explain", "Examples:", "TIDEGATE_DEFAULT_POLICY"];
+  for (const word of words) assert.ok(help.stdout.includes(word), word);
+
   assert.deepEqual(await runHere([]), help);
 });
 
 // The exit code is never 1, which means a denial for `check`.
-const mistakes: readonly (readonly [string, readonly string[], RegExp])[] = [
-  ["unknown command", ["chek"], /unknown command 'chek'\n\(Did you mean check\?\)/],
-  ["unknown option", ["serve", "--prot", "1"], /unknown option '--prot'/],
-  ["no key", ["check", "api"], /missing required argument 'key'/],
-  ["too many arguments", ["check", "api", "a", "b"], /too many arguments/],
-  [
-    "cost",
-    ["check", "api", "a", "--cost", "-1"],
-    /It must be a whole number from 0 to 999999999999999/,
-  ],
-  ["cost of a fraction", ["check", "api", "a", "--cost", "1.5"], /whole number from 0/],
-  [
-    "url",
-    ["check", "api", "a", "--url", "localhost:8080"],
-    /--url must be a URL without user or password, such as http/,
-  ],
-  ["config alone", ["config"], /check \[options\] <file>/],
+const MISTAKES = [
+  {
+    name: "unknown command",
+    args: ["chek"],
+    expected: /unknown command 'chek'\n\(Did you mean check\?\)/,
+  },
+  { name: "unknown option", args: ["serve", "--prot", "1"], expected: /unknown option '--prot'/ },
+  { name: "no key", args: ["check", "api"], expected: /missing required argument 'key'/ },
+  { name: "too many arguments", args: ["check", "api", "a", "b"], expected: /too many arguments/ },
+  {
+    name: "cost",
+    args: ["check", "api", "a", "--cost", "-1"],
+    expected: /It must be a whole number from 0 to 999999999999999/,
+  },
+  {
+    name: "cost of a fraction",
+    args: ["check", "api", "a", "--cost", "1.5"],
+    expected: /whole number from 0/,
+  },
+  {
+    name: "url",
+    args: ["check", "api", "a", "--url", "localhost:8080"],
+    expected: /--url must be a URL without user or password, such as http/,
+  },
+  { name: "config alone", args: ["config"], expected: /check \[options\] <file>/ },
 ];
 
-for (const [name, args, expected] of mistakes) {
+for (const { name, args, expected } of MISTAKES) {
   test(`a usage error exits with 2: ${name}`, async () => {
     const { code, stderr, stdout } = await runHere(args);
+
     assert.match(stderr, expected);
     assert.deepEqual({ code, stdout }, { code: 2, stdout: "" });
   });
@@ -63,6 +65,7 @@ test("an old Node.js gets an error with the required version before other code l
   const outcome = await execute(["--version"], {
     nodeOptions: ["--import", `data:text/javascript,${encodeURIComponent(pretend)}`],
   });
+
   assert.equal(outcome.code, 2);
   assert.match(
     outcome.stderr,

@@ -9,6 +9,9 @@ import { readSeries } from "../telemetry/read-series.ts";
 import { start } from "./support.ts";
 
 const PREFIX = "ratelimit_service_rate_limit_";
+const RULES_FILE = "ratelimit/config/config.yaml";
+
+type Addresses = Record<"http" | "grpc" | "admin" | "prometheus", { host: string; port: number }>;
 
 /** A limit whose window does not end during a test. */
 export const limit = (count: number) =>
@@ -21,9 +24,7 @@ export async function startRatelimit(
   variables: Record<string, string> = {},
   args = ["ratelimit"],
 ) {
-  const directory = writeFiles({
-    "ratelimit/config/config.yaml": rules,
-  });
+  const directory = writeFiles({ [RULES_FILE]: rules });
   const environment = {
     RUNTIME_ROOT: directory,
     RUNTIME_SUBDIRECTORY: "ratelimit",
@@ -40,17 +41,16 @@ export async function startRatelimit(
   context.onTestFinished(() => {
     running.child.kill("SIGKILL");
   });
-  const addresses: Record<
-    "http" | "grpc" | "admin" | "prometheus",
-    { host: string; port: number }
-  > = await eventually(() => {
+
+  const addresses: Addresses = await eventually(() => {
     const started = /^.*"started".*$/m.exec(running.stderr());
     assert.ok(started, running.stderr());
     return JSON.parse(started[0]).addresses;
   });
   const url = (frontend: keyof typeof addresses) => `http://127.0.0.1:${addresses[frontend].port}`;
-  const health = async () => (await fetch(`${url("http")}/healthcheck`)).status;
   await eventually(async () => assert.ok((await fetch(`${url("http")}/readyz`)).ok));
+
+  const health = async () => (await fetch(`${url("http")}/healthcheck`)).status;
   /** Sends text/plain, as `fetch` does by default. */
   const post = (body: object) =>
     fetch(`${url("http")}/json`, { method: "POST", body: JSON.stringify(body) });
@@ -60,6 +60,6 @@ export async function startRatelimit(
     const own = [...readSeries(text)].filter(([name]) => name.startsWith(PREFIX));
     return Object.fromEntries(own.map(([name, value]) => [name.slice(PREFIX.length), value]));
   };
-  const file = join(directory, "ratelimit/config/config.yaml");
+  const file = join(directory, RULES_FILE);
   return { ...running, addresses, url, health, post, counts, file };
 }

@@ -4,6 +4,10 @@ import assert from "node:assert/strict";
 import { test } from "vitest";
 import { stopSignal } from "../../src/cli/stop-signal.ts";
 
+/** A repeated signal within this time counts as the same keypress. */
+const SAME_KEYPRESS_MS = 250;
+
+/** Returns a fake process whose signals `stopSignal` handles. `exits` has the codes with which it was ended. */
 function listen(hasTerminal = true) {
   const handlers = new Map<string, () => void>();
   const exits: number[] = [];
@@ -23,6 +27,7 @@ function listen(hasTerminal = true) {
   ).then(() => {
     stopped = true;
   });
+
   return {
     exits,
     state,
@@ -40,32 +45,43 @@ for (const signal of ["SIGINT", "SIGTERM"]) {
   test(`the first ${signal} stops, the second exits with 1 at once`, async () => {
     const process = listen();
     assert.equal(process.isStopped(), false);
+
     await process.send(signal);
-    assert.deepEqual([process.isStopped(), process.exits], [true, []]);
-    await process.send(signal, 251);
+    assert.equal(process.isStopped(), true);
+    assert.deepEqual(process.exits, []);
+
+    await process.send(signal, SAME_KEYPRESS_MS + 1);
     assert.deepEqual(process.exits, [1]);
   });
 }
 
 test("a second SIGINT that npm forwards counts as the same keypress", async () => {
   const process = listen();
+
   await process.send("SIGINT");
-  await process.send("SIGINT", 250);
-  assert.deepEqual([process.isStopped(), process.exits], [true, []]);
+  await process.send("SIGINT", SAME_KEYPRESS_MS);
+
+  assert.equal(process.isStopped(), true);
+  assert.deepEqual(process.exits, []);
 });
 
 test("a different signal always counts as a second one", async () => {
   const process = listen();
+
   await process.send("SIGTERM");
   await process.send("SIGINT");
+
   assert.deepEqual(process.exits, [1]);
 });
 
 test("SIGHUP reloads, but stops if the terminal was closed", async () => {
   for (const hasTerminal of [true, false]) {
     const process = listen(hasTerminal);
+
     await process.send("SIGHUP");
-    assert.deepEqual([process.isStopped(), process.state.reloads], [false, 1]);
+    assert.equal(process.isStopped(), false);
+    assert.equal(process.state.reloads, 1);
+
     process.state.hasTerminal = false;
     await process.send("SIGHUP");
     assert.equal(process.isStopped(), hasTerminal);

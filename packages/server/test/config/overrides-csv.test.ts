@@ -26,6 +26,7 @@ test("the example of the documentation has two customers", async () => {
   const blocks = codeBlocks("docs/configuration.md");
   const index = blocks.findIndex(({ language }) => language === "csv");
   const yaml = blocks[index - 1]!.code.replace("customers.csv", "c.csv");
+
   assert.equal(accepted(await load(blocks[index]!.code, yaml)).policies.api!.overrides!.length, 2);
 });
 
@@ -38,6 +39,7 @@ for (const [writer, csv] of Object.entries({
 })) {
   test(`the rows that ${writer} writes follow the overrides of the policy`, async () => {
     const { overrides, ...others } = accepted(await load(csv)).policies.api!;
+
     assert.deepEqual(overrides, [
       { key: "2001:db8::/32", blocked: true },
       { key: "007", plan: "pro" },
@@ -47,40 +49,81 @@ for (const [writer, csv] of Object.entries({
   });
 }
 
-const H = CSV_HEADER;
-
-for (const [name, csv, expected] of [
-  ["an empty file", "", /^c.csv:1:1: the first line must name .* the file is empty$/],
-  ["no header", "a,pro,\n", /^c.csv:1:1: the first line must name .*, got "a,pro,"$/],
-  ["an unknown column", "key,plan,untill\n", /^c.csv:1:1: the first line must name/],
-  ["a short row", `${H}a,pro,\nb,pr`, /^c.csv:3:1: the row must have 3 fields .*, got 2$/],
-  ["an open quote", `${H}\n"a,pro,\nb,pro,\n`, /^c.csv:3:1: not valid CSV: put quotes/],
-  ["Latin-1", Buffer.from(`${H}\u00fc,pro,\n`, "latin1"), /^c.csv:2:1: the file must be in UTF-8/],
-  ["an unknown plan", `${H}"a\r\nb",pro,\r\nc,pr0,`, /^c.csv:4:1: plan must be .*"pr0".*mean.*pro/],
-  ["an empty key", `${H},pro,`, /^c.csv:2:1: key must be a key or pattern/],
-  ["a day without a time", `${H}a,pro,2099-01-01`, /^c.csv:2:1: until must be a time with its/],
-  [
-    "a repeated key",
-    `${H}a,pro,\na,pro,`,
-    /^c.csv:3:1: key "a" is .* first as the row at c.csv:2$/,
-  ],
-  ["a key of the YAML", `${H}2001:DB8::/32,pro,`, /^c.csv:2:1: .* policies.api.overrides\[0\]$/],
+for (const { name, csv, expected } of [
+  {
+    name: "an empty file",
+    csv: "",
+    expected: /^c.csv:1:1: the first line must name .* the file is empty$/,
+  },
+  {
+    name: "no header",
+    csv: "a,pro,\n",
+    expected: /^c.csv:1:1: the first line must name .*, got "a,pro,"$/,
+  },
+  {
+    name: "an unknown column",
+    csv: "key,plan,untill\n",
+    expected: /^c.csv:1:1: the first line must name/,
+  },
+  {
+    name: "a short row",
+    csv: `${CSV_HEADER}a,pro,\nb,pr`,
+    expected: /^c.csv:3:1: the row must have 3 fields .*, got 2$/,
+  },
+  {
+    name: "an open quote",
+    csv: `${CSV_HEADER}\n"a,pro,\nb,pro,\n`,
+    expected: /^c.csv:3:1: not valid CSV: put quotes/,
+  },
+  {
+    name: "Latin-1",
+    csv: Buffer.from(`${CSV_HEADER}\u00fc,pro,\n`, "latin1"),
+    expected: /^c.csv:2:1: the file must be in UTF-8/,
+  },
+  {
+    name: "an unknown plan",
+    csv: `${CSV_HEADER}"a\r\nb",pro,\r\nc,pr0,`,
+    expected: /^c.csv:4:1: plan must be .*"pr0".*mean.*pro/,
+  },
+  {
+    name: "an empty key",
+    csv: `${CSV_HEADER},pro,`,
+    expected: /^c.csv:2:1: key must be a key or pattern/,
+  },
+  {
+    name: "a day without a time",
+    csv: `${CSV_HEADER}a,pro,2099-01-01`,
+    expected: /^c.csv:2:1: until must be a time with its/,
+  },
+  {
+    name: "a repeated key",
+    csv: `${CSV_HEADER}a,pro,\na,pro,`,
+    expected: /^c.csv:3:1: key "a" is .* first as the row at c.csv:2$/,
+  },
+  {
+    name: "a key of the YAML",
+    csv: `${CSV_HEADER}2001:DB8::/32,pro,`,
+    expected: /^c.csv:2:1: .* policies.api.overrides\[0\]$/,
+  },
 ] as const) {
   test(`reports ${name} with its line`, async () => {
     const problems = rejected(await load(csv));
+
     assert.equal(problems.length, 1, problems.join("\n"));
     assert.match(problems[0]!, expected);
   });
 }
 
 test("a missing file is reported at its setting, and is watched", async () => {
-  const loaded = await load(H, YAML.replace("c.csv", "d.csv"));
+  const loaded = await load(CSV_HEADER, YAML.replace("c.csv", "d.csv"));
+
   assert.match(rejected(loaded).join(), /^tidegate.yaml:5:20: .*overridesFile .*no such file$/);
   assert.match(loaded.versions.join(), /d\.csv,missing$/);
 });
 
 test("only the first hundred problems are listed", async () => {
-  const problems = rejected(await load(H + "a,gold,\n".repeat(150)));
+  const problems = rejected(await load(CSV_HEADER + "a,gold,\n".repeat(150)));
+
   assert.equal(problems.length, 101);
   assert.equal(problems[0], "c.csv has 150 problems; the first 100 are listed");
 });
@@ -88,9 +131,10 @@ test("only the first hundred problems are listed", async () => {
 test("warnings name the line of a row", async () => {
   const forwardAuth = "forwardAuth: { web: { policy: api, key: ip } }";
   const { warnings } = await load(
-    `${H}192.0.2.1,pro,2020-01-01T00:00:00Z\nann,pro,`,
+    `${CSV_HEADER}192.0.2.1,pro,2020-01-01T00:00:00Z\nann,pro,`,
     YAML + forwardAuth,
   );
+
   assert.match(warnings.join("\n"), /^the row at c.csv:2 has no effect, because it ended/m);
   assert.match(warnings.join("\n"), /^the row at c.csv:3 has no effect on forwardAuth.web/m);
 });
@@ -105,14 +149,15 @@ test("rows that are written page by page are read back, whatever their keys are"
     { key, plan: fc.constant("pro"), until: fc.constant(UNTIL) },
     { requiredKeys: ["key", "plan"], noNullPrototype: true },
   );
+
   await fc.assert(
     fc.property(fc.array(fc.array(row)), (pages) => {
       const rows: object[] = [];
-      const bytes = Buffer.from(H + pages.map(writeCsvRows).join(""));
-      assert.equal(
-        readCsvRows(bytes, (one) => rows.push(one)),
-        undefined,
-      );
+      const bytes = Buffer.from(CSV_HEADER + pages.map(writeCsvRows).join(""));
+
+      const problem = readCsvRows(bytes, (one) => rows.push(one));
+
+      assert.equal(problem, undefined);
       assert.deepEqual(rows, pages.flat());
     }),
   );

@@ -1,12 +1,15 @@
-// Loads configurations of strings, from files in a directory that goes with the test.
+// Loads configurations from strings. Each is written to a temporary folder first.
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { formatProblem } from "tidegate-schema";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import type { Environment } from "../../src/config/environment.ts";
-import type { Configuration } from "../../src/configuration.ts";
-import { type LoadedConfiguration, loadConfiguration } from "../../src/configuration.ts";
+import {
+  type Configuration,
+  type LoadedConfiguration,
+  loadConfiguration,
+} from "../../src/configuration.ts";
 
 /** Loads bytes as the file `f.yaml`, and returns its problems, formatted. */
 export function problemsOf(content: string | Uint8Array): Promise<string[]> {
@@ -21,8 +24,9 @@ export async function inDirectory<T>(
   work: (directory: string) => Promise<T>,
 ): Promise<T> {
   const directory = temporaryFolder("config");
-  for (const [name, content] of Object.entries(files))
+  for (const [name, content] of Object.entries(files)) {
     writeFileSync(join(directory, name), content);
+  }
   return await work(directory);
 }
 
@@ -46,6 +50,6 @@ export function rejected(loaded: LoadedConfiguration): string[] {
   return "problems" in loaded ? loaded.problems.map(formatProblem) : [];
 }
 
-/** The smallest policies, for strings about something else. */
+/** The smallest valid `policies` section, for tests of other settings. */
 export const POLICIES =
   "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }\n";

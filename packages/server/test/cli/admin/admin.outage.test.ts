@@ -15,6 +15,7 @@ import { runHere } from "../support.ts";
 
 beforeAll(extendTimeouts);
 
+/** Starts a node with an override for the key "raised", stops its Redis, and waits until the commands report that. */
 async function startOutage(context: Scope) {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
@@ -26,6 +27,7 @@ async function startOutage(context: Scope) {
     const { stdout, stderr } = await runHere([...line.split(" "), "--url", url]);
     return stdout + stderr;
   };
+
   await eventually(() => node.override({ key: "raised", limits: bucket(500) }));
   await redis.stop();
   await eventually(async () => {
@@ -37,6 +39,7 @@ async function startOutage(context: Scope) {
     assert.doesNotMatch(await run("nodes"), /problem:/);
     assert.match(await run("top"), /"ann" \(store outage\).*Redis did not answer/s);
   });
+
   return { redis, node, policies, url, run };
 }
 
@@ -67,18 +70,14 @@ describe("an outage", { skip: withoutRedis }, () => {
   test("the lines of a rejected block work in the file, also after a raised limit", async () => {
     const { redis, node, policies, url } = outage;
     for (const key of ['abuser: "#1"', "raised"]) {
-      const { stderr } = await runHere([
-        "block",
-        "api",
-        key,
-        "--for=1h",
-        "--reason=x",
-        "--url",
-        url,
-      ]);
+      const args = ["block", "api", key, "--for=1h", "--reason=x", "--url", url];
+      const { stderr } = await runHere(args);
       assert.match(stderr, /Nothing was changed: Redis is unavailable\.\n *To block the key now/);
+
+      // Paste the printed lines into the configuration.
       const { overrides } = parse(stderr.slice(stderr.indexOf("policies:"))).policies.api;
       assert.equal((await node.check(key)).allowed, true);
+
       const { ports } = TEST_CONFIGURATION;
       const edited = { ...policies, api: { ...policies.api, overrides } };
       const configuration = await createConfiguration({
@@ -103,6 +102,7 @@ describe("an outage", { skip: withoutRedis }, () => {
     const { redis, node } = outage;
     const again = await startRedis({ port: redis.port });
     context.onTestFinished(() => again.stop());
+
     await eventually(async () => {
       const { revision } = await node.overrides();
       await node.override({ key: "raised", unlimited: true, revision });
@@ -118,13 +118,15 @@ test("neither a batch nor an undo lifts a later block of the file", async (conte
     node.batch({ set: [{ key: "ann", limits: bucket(capacity) }], author: "billing" });
   const limitOf = async () => (await node.check("ann")).limit;
   const undoLast = async () => node.undo((await node.changes())[0]!);
-  const write = async (overrides: object[]) => {
+  const writeFile = async (overrides: object[]) => {
     const settings = { ports: TEST_CONFIGURATION.ports, policies: { api: { ...api, overrides } } };
     await node.service.reload({ configuration: await createConfiguration(settings) });
   };
+
   await raise(200);
   await raise(500);
-  await write([{ key: "ann", blocked: true }]);
+
+  await writeFile([{ key: "ann", blocked: true }]);
   assert.match((await raise(600)).conflicts[0]!.detail, /from the configuration file/);
   assert.equal(await limitOf(), 0);
   await undoLast();
@@ -135,7 +137,7 @@ test("neither a batch nor an undo lifts a later block of the file", async (conte
   assert.equal(await limitOf(), 900);
   await undoLast();
   assert.equal(await limitOf(), 0, "the undo of the change that replaced the block");
-  await write([]);
+  await writeFile([]);
   assert.equal(await limitOf(), 200);
 });
 
@@ -149,6 +151,7 @@ test("under the example policies, the remedy is a new file", {
   const service = await startWithFrontends(configuration, undefined, ports);
   context.onTestFinished(() => service.drain());
   await service.ready();
+
   await redis.stop();
   const url = `http://127.0.0.1:${service.addresses.admin.port}`;
   await eventually(async () => {

@@ -1,3 +1,5 @@
+// The admin commands, one after another against one node. Each step builds on the changes before it.
+
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -18,52 +20,81 @@ test("each admin command does its work, or exits with 2 and the remedy", async (
   const url = ["--url", `http://127.0.0.1:${node.service.addresses.admin.port}`];
   const { instance } = (await node.check("a\u009b", 101)).problem;
   await node.override({ key: "z", blocked: true });
-  const steps: [line: string, output: RegExp, code?: number][] = [
-    [`explain ${instance}`, /"a\\u009b" in api.*api had 100 of 100 left/s],
-    [
-      "override set api a --limit token-bucket,capacity=500,refill=5/s --for 2h --reason r",
-      /burst of 500.* until 2/,
-    ],
-    ["explain api a", /^Allowed: .* 500 of 500 left.*by ada \(as local\)/s],
-    ["block api a --reason r", /with revision 2 \(--revision/, 2],
-    [
-      "block api a --reason r --revision 2",
-      /^Change #3: override of "a" in api: blocked.*undo 3 /s,
-    ],
-    ["override list api", /"a": blocked/],
-    ["override remove api a --reason r", /removed/],
-    ["undo 44 --reason r", /Change "44" does not exist.*tidegate changes --search/, 2],
-    ["undo 1 --reason r", /"z" in api: removed \(undoes #1\)/],
-    ["override list", /^No overrides/],
-    ["reset api a --reason r --json", /"kind":"reset"/],
-    ["policy set api --shadow --reason r", /policy api: shadow: true/],
-    ["policy set api --no-shadow --reason r --revision 7", /shadow: false/],
-    ["policy set new --file new.yaml --reason r", /policy new: 3 per 1m/],
-    ["policy list", /new +3 per 1m \(local\)/],
-    ["policy export", /- \{ algorithm: fixed-window, limit: 3, window: 1m \}/],
-    ["policy revert api --reason r", /as in the file/],
-    ["changes", /^ *#10 .*\n *#1 /s],
-    ["policy set paid --limit calendar-window,limit=1000,per=month,name=month --reason r", /paid/],
-    ["grant paid a 500 --limit month --id 7 --reason r", /#12: .*500 more for "month" until 2/],
-    ["grant paid a 500 --id 7 --reason r", /#12: /],
-    ["explain paid a", /1,500 of 1,500 left.*Grants +500 more/s],
-    ["grant paid a 5 --period-end 2099-01-01T00:00Z --reason r", /at most a month after/, 2],
-    [
-      `grant paid a 5 --period-end ${NEXT_WEEK}T12:00Z --reason r`,
-      RegExp(`${NEXT_WEEK}.*; 1,505 left`),
-    ],
-    ["grant api a 500 --reason r", /calendar window, and the policy has none/, 2],
-    ["block api a", /--reason/, 2],
-    ["override set api a --limit 500 --reason r", /such as "token-bucket capacity/, 2],
-    ["explain a --plan pro", /pass that policy before the key/, 2],
+  const steps: { line: string; output: RegExp; exitCode?: number }[] = [
+    { line: `explain ${instance}`, output: /"a\\u009b" in api.*api had 100 of 100 left/s },
+
+    // Overrides. The block of "z" is change #1.
+    {
+      line: "override set api a --limit token-bucket,capacity=500,refill=5/s --for 2h --reason r",
+      output: /burst of 500.* until 2/,
+    },
+    { line: "explain api a", output: /^Allowed: .* 500 of 500 left.*by ada \(as local\)/s },
+    { line: "block api a --reason r", output: /with revision 2 \(--revision/, exitCode: 2 },
+    {
+      line: "block api a --reason r --revision 2",
+      output: /^Change #3: override of "a" in api: blocked.*undo 3 /s,
+    },
+    { line: "override list api", output: /"a": blocked/ },
+    { line: "override remove api a --reason r", output: /removed/ },
+    {
+      line: "undo 44 --reason r",
+      output: /Change "44" does not exist.*tidegate changes --search/,
+      exitCode: 2,
+    },
+    { line: "undo 1 --reason r", output: /"z" in api: removed \(undoes #1\)/ },
+    { line: "override list", output: /^No overrides/ },
+    { line: "reset api a --reason r --json", output: /"kind":"reset"/ },
+
+    // Policies.
+    { line: "policy set api --shadow --reason r", output: /policy api: shadow: true/ },
+    { line: "policy set api --no-shadow --reason r --revision 7", output: /shadow: false/ },
+    { line: "policy set new --file new.yaml --reason r", output: /policy new: 3 per 1m/ },
+    { line: "policy list", output: /new +3 per 1m \(local\)/ },
+    { line: "policy export", output: /- \{ algorithm: fixed-window, limit: 3, window: 1m \}/ },
+    { line: "policy revert api --reason r", output: /as in the file/ },
+    { line: "changes", output: /^ *#10 .*\n *#1 /s },
+
+    // Grants.
+    {
+      line: "policy set paid --limit calendar-window,limit=1000,per=month,name=month --reason r",
+      output: /paid/,
+    },
+    {
+      line: "grant paid a 500 --limit month --id 7 --reason r",
+      output: /#12: .*500 more for "month" until 2/,
+    },
+    { line: "grant paid a 500 --id 7 --reason r", output: /#12: / },
+    { line: "explain paid a", output: /1,500 of 1,500 left.*Grants +500 more/s },
+    {
+      line: "grant paid a 5 --period-end 2099-01-01T00:00Z --reason r",
+      output: /at most a month after/,
+      exitCode: 2,
+    },
+    {
+      line: `grant paid a 5 --period-end ${NEXT_WEEK}T12:00Z --reason r`,
+      output: RegExp(`${NEXT_WEEK}.*; 1,505 left`),
+    },
+    {
+      line: "grant api a 500 --reason r",
+      output: /calendar window, and the policy has none/,
+      exitCode: 2,
+    },
+
+    // Wrong arguments.
+    { line: "block api a", output: /--reason/, exitCode: 2 },
+    {
+      line: "override set api a --limit 500 --reason r",
+      output: /such as "token-bucket capacity/,
+      exitCode: 2,
+    },
+    { line: "explain a --plan pro", output: /pass that policy before the key/, exitCode: 2 },
   ];
-  for (const [line, output, expected = 0] of steps) {
-    const { code, stdout, stderr } = await runHere(
-      [...line.split(" "), ...url],
-      { USER: "ada" },
-      directory,
-    );
-    assert.equal(code, expected, `${line}: ${stderr}`);
+
+  for (const { line, output, exitCode = 0 } of steps) {
+    const args = [...line.split(" "), ...url];
+    const { code, stdout, stderr } = await runHere(args, { USER: "ada" }, directory);
+
+    assert.equal(code, exitCode, `${line}: ${stderr}`);
     assert.match(code === 0 ? stdout : stderr, output);
   }
 });

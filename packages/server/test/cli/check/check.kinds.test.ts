@@ -7,31 +7,50 @@ import { type Asked, startFrontends } from "../../frontend-support.ts";
 import { decisionWith } from "../../service-support.ts";
 import { runHere } from "../support.ts";
 
-const A = { policy: "api", key: "user:42" };
-const NAMED = ["api", "user:42"];
+const REQUEST = { policy: "api", key: "user:42" };
+const POLICY_AND_KEY = ["api", "user:42"];
 const LEFT = "99 of 100 remaining, full again in 100 ms (api)";
 
-const QUESTIONS: readonly (readonly [
-  args: readonly string[],
-  asked: readonly [Asked, ...unknown[]],
-  said: string,
-])[] = [
-  [[...NAMED, "--cost", "0"], ["check", { ...A, cost: 0 }], `allowed, ${LEFT}`],
-  [["", "user:42"], ["check", { key: "user:42" }], `allowed, ${LEFT}`],
-  [
-    ["api", "é&=?#%", "--peek", "--cost", "2"],
-    ["peek", { policy: "api", key: "é&=?#%", cost: 2 }],
-    `would be allowed, ${LEFT}`,
-  ],
-  [["", "a", "--peek"], ["peek", { key: "a" }], `would be allowed, ${LEFT}`],
+const CALLS: readonly {
+  args: readonly string[];
+  method: Asked;
+  request: object;
+  printed: string;
+}[] = [
+  {
+    args: [...POLICY_AND_KEY, "--cost", "0"],
+    method: "check",
+    request: { ...REQUEST, cost: 0 },
+    printed: `allowed, ${LEFT}`,
+  },
+  {
+    args: ["", "user:42"],
+    method: "check",
+    request: { key: "user:42" },
+    printed: `allowed, ${LEFT}`,
+  },
+  {
+    args: ["api", "é&=?#%", "--peek", "--cost", "2"],
+    method: "peek",
+    request: { policy: "api", key: "é&=?#%", cost: 2 },
+    printed: `would be allowed, ${LEFT}`,
+  },
+  {
+    args: ["", "a", "--peek"],
+    method: "peek",
+    request: { key: "a" },
+    printed: `would be allowed, ${LEFT}`,
+  },
 ];
 
-for (const [args, asked, said] of QUESTIONS) {
-  test(`check ${args.join(" ")} calls ${asked[0]}`, async (context) => {
+for (const { args, method, request, printed } of CALLS) {
+  test(`check ${args.join(" ")} calls ${method}`, async (context) => {
     const { limiter, url } = await startFrontends(context);
+
     const outcome = await runHere(["check", ...args, "--url", url]);
-    assert.deepEqual(outcome, { code: 0, stdout: `${said}\n`, stderr: "" });
-    assert.deepEqual(limiter.calls, [asked]);
+
+    assert.deepEqual(outcome, { code: 0, stdout: `${printed}\n`, stderr: "" });
+    assert.deepEqual(limiter.calls, [[method, request]]);
   });
 }
 
@@ -44,31 +63,31 @@ const unlimited = {
   resetAfterMs: 0,
 };
 
-const ANSWERS: readonly (readonly [
-  args: readonly string[],
-  method: Asked,
-  answer: unknown,
-  code: number,
-  said: string,
-])[] = [
-  [
-    NAMED,
-    "check",
-    decisionWith({ delayMs: 250, limitName: "queue" }),
-    0,
-    "allowed after a wait of 250 ms, 99 of 100 remaining, full again in 100 ms (api, queue)",
-  ],
-  [
-    NAMED,
-    "check",
-    decisionWith({ soft: true, nearLimit: true, remaining: 0, limitName: "plan" }),
-    0,
-    "allowed, above a soft limit, 0 of 100 remaining, near the limit, full again in 100 ms (api, plan)",
-  ],
-  [
-    NAMED,
-    "check",
-    decisionWith({
+interface Output {
+  /** By default, the policy and the key. */
+  readonly args?: readonly string[];
+  /** The method of the limiter that returns the decision. By default, "check". */
+  readonly method?: Asked;
+  readonly decision: unknown;
+  readonly code: number;
+  readonly printed: string;
+}
+
+const OUTPUTS: readonly Output[] = [
+  {
+    decision: decisionWith({ delayMs: 250, limitName: "queue" }),
+    code: 0,
+    printed:
+      "allowed after a wait of 250 ms, 99 of 100 remaining, full again in 100 ms (api, queue)",
+  },
+  {
+    decision: decisionWith({ soft: true, nearLimit: true, remaining: 0, limitName: "plan" }),
+    code: 0,
+    printed:
+      "allowed, above a soft limit, 0 of 100 remaining, near the limit, full again in 100 ms (api, plan)",
+  },
+  {
+    decision: decisionWith({
       remaining: 20,
       crossed: [
         {
@@ -83,104 +102,90 @@ const ANSWERS: readonly (readonly [
         },
       ],
     }),
-    0,
-    "allowed, 20 of 100 remaining, reached 80 % of month, full again in 100 ms (api)",
-  ],
-  [
-    NAMED,
-    "check",
-    decisionWith({ ...denied, onlyHeld: true, retryAfterMs: 1_000 }),
-    1,
-    "denied, the units it needs are reserved for now, retry in 1 s (api: 0 of 100 remaining)",
-  ],
-  [
-    NAMED,
-    "check",
-    decisionWith({ shadow: true, nearLimit: true, remaining: 0 }),
-    0,
-    "allowed, only because the policy is in shadow mode, 0 of 100 remaining, full again in 100 ms (api)",
-  ],
-  [
-    NAMED,
-    "check",
-    decisionWith({ source: "fail-open", remaining: 100, resetAfterMs: 0 }),
-    0,
-    "allowed, not counted, because the store is unavailable (api)",
-  ],
-  [
-    NAMED,
-    "check",
-    decisionWith({ ...denied, source: "fail-closed", retryAfterMs: 400 }),
-    1,
-    "denied, because the store is unavailable, retry in 400 ms (api)",
-  ],
-  [
-    NAMED,
-    "check",
-    decisionWith({ source: "fallback", limit: 34, remaining: 33 }),
-    0,
-    "allowed, using this node's own count, because the store is unavailable, " +
+    code: 0,
+    printed: "allowed, 20 of 100 remaining, reached 80 % of month, full again in 100 ms (api)",
+  },
+  {
+    decision: decisionWith({ ...denied, onlyHeld: true, retryAfterMs: 1_000 }),
+    code: 1,
+    printed:
+      "denied, the units it needs are reserved for now, retry in 1 s (api: 0 of 100 remaining)",
+  },
+  {
+    decision: decisionWith({ shadow: true, nearLimit: true, remaining: 0 }),
+    code: 0,
+    printed:
+      "allowed, only because the policy is in shadow mode, 0 of 100 remaining, full again in 100 ms (api)",
+  },
+  {
+    decision: decisionWith({ source: "fail-open", remaining: 100, resetAfterMs: 0 }),
+    code: 0,
+    printed: "allowed, not counted, because the store is unavailable (api)",
+  },
+  {
+    decision: decisionWith({ ...denied, source: "fail-closed", retryAfterMs: 400 }),
+    code: 1,
+    printed: "denied, because the store is unavailable, retry in 400 ms (api)",
+  },
+  {
+    decision: decisionWith({ source: "fallback", limit: 34, remaining: 33 }),
+    code: 0,
+    printed:
+      "allowed, using this node's own count, because the store is unavailable, " +
       "33 of 34 remaining, full again in 100 ms (api)",
-  ],
-  [
-    NAMED,
-    "check",
-    decisionWith({ ...denied, source: "fallback", limit: 34 }),
-    1,
-    "denied, using this node's own count, because the store is unavailable, " +
+  },
+  {
+    decision: decisionWith({ ...denied, source: "fallback", limit: 34 }),
+    code: 1,
+    printed:
+      "denied, using this node's own count, because the store is unavailable, " +
       "retry in 2 s (api: 0 of 34 remaining)",
-  ],
-  [
-    NAMED,
-    "check",
-    decisionWith({ source: "credit" }),
-    0,
-    "allowed, estimated by this node, 99 of 100 remaining, full again in 100 ms (api)",
-  ],
-  [
-    NAMED,
-    "check",
-    decisionWith({ ...denied, source: "credit" }),
-    1,
-    "denied, estimated by this node, retry in 2 s (api: 0 of 100 remaining)",
-  ],
-  [NAMED, "check", decisionWith(unlimited), 0, "allowed, no limit (api)"],
-  [
-    NAMED,
-    "check",
-    decisionWith({ ...blocked, retryAfterMs: 90_000 }),
-    1,
-    "denied, the key is blocked for 1 m 30 s (api)",
-  ],
-  [
-    [...NAMED, "--peek"],
-    "peek",
-    decisionWith({ ...blocked, retryAfterMs: null }),
-    1,
-    "would be denied, the key is blocked (api)",
-  ],
-  [
-    [...NAMED, "--cost", "200"],
-    "check",
-    decisionWith({ ...blocked, retryAfterMs: null, resetAfterMs: 90_000 }),
-    1,
-    "denied, the key is blocked for 1 m 30 s; after that, 200 is above its limits (api)",
-  ],
-  [
-    [...NAMED, "--cost", "200"],
-    "check",
-    decisionWith({ ...denied, retryAfterMs: null }),
-    1,
-    "denied, and retrying will not help: 200 is above the limit of 100 (api)",
-  ],
+  },
+  {
+    decision: decisionWith({ source: "credit" }),
+    code: 0,
+    printed: "allowed, estimated by this node, 99 of 100 remaining, full again in 100 ms (api)",
+  },
+  {
+    decision: decisionWith({ ...denied, source: "credit" }),
+    code: 1,
+    printed: "denied, estimated by this node, retry in 2 s (api: 0 of 100 remaining)",
+  },
+  { decision: decisionWith(unlimited), code: 0, printed: "allowed, no limit (api)" },
+  {
+    decision: decisionWith({ ...blocked, retryAfterMs: 90_000 }),
+    code: 1,
+    printed: "denied, the key is blocked for 1 m 30 s (api)",
+  },
+  {
+    args: [...POLICY_AND_KEY, "--peek"],
+    method: "peek",
+    decision: decisionWith({ ...blocked, retryAfterMs: null }),
+    code: 1,
+    printed: "would be denied, the key is blocked (api)",
+  },
+  {
+    args: [...POLICY_AND_KEY, "--cost", "200"],
+    decision: decisionWith({ ...blocked, retryAfterMs: null, resetAfterMs: 90_000 }),
+    code: 1,
+    printed: "denied, the key is blocked for 1 m 30 s; after that, 200 is above its limits (api)",
+  },
+  {
+    args: [...POLICY_AND_KEY, "--cost", "200"],
+    decision: decisionWith({ ...denied, retryAfterMs: null }),
+    code: 1,
+    printed: "denied, and retrying will not help: 200 is above the limit of 100 (api)",
+  },
 ];
 
-for (const [args, method, answer, code, said] of ANSWERS) {
-  test(`check prints: ${said}`, async (context) => {
+for (const { args = POLICY_AND_KEY, method = "check", decision, code, printed } of OUTPUTS) {
+  test(`check prints: ${printed}`, async (context) => {
     const { limiter, url } = await startFrontends(context);
-    limiter.answers.set(method, answer);
+    limiter.answers.set(method, decision);
+
     const outcome = await runHere(["check", ...args, "--url", url]);
-    assert.deepEqual(outcome, { code, stdout: `${said}\n`, stderr: "" });
+
+    assert.deepEqual(outcome, { code, stdout: `${printed}\n`, stderr: "" });
   });
 }
 
@@ -191,7 +196,9 @@ test("--peek prints each limit, if there are several", async (context) => {
     { name: "plan", limit: 50_000, remaining: 50_000, resetAfterMs: 0 },
   ];
   limiter.answers.set("peek", { ...decisionWith({ limitName: "minute" }), limits });
-  const { stdout } = await runHere(["check", ...NAMED, "--peek", "--url", url]);
+
+  const { stdout } = await runHere(["check", ...POLICY_AND_KEY, "--peek", "--url", url]);
+
   assert.deepEqual(stdout.split("\n"), [
     "would be allowed, 99 of 100 remaining, full again in 100 ms (api, minute)",
     "  minute: 99 of 100 remaining, full again in 100 ms",
@@ -203,31 +210,36 @@ test("--peek prints each limit, if there are several", async (context) => {
 test("--json prints the answer of the service, with the same exit code", async (context) => {
   const { limiter, url } = await startFrontends(context);
   const answer = decisionWith({ allowed: false, retryAfterMs: 5 });
-  for (const [decision, code] of [
-    [decisionWith(), 0],
-    [answer, 1],
+  for (const { decision, code } of [
+    { decision: decisionWith(), code: 0 },
+    { decision: answer, code: 1 },
   ] as const) {
     limiter.answers.set("peek", { ...decision, limits: [] });
-    const outcome = await runHere(["check", ...NAMED, "--peek", "--json", "--url", url]);
-    assert.deepEqual(
-      [outcome.code, JSON.parse(outcome.stdout)],
-      [code, { ...decision, limits: [] }],
-    );
+
+    const outcome = await runHere(["check", ...POLICY_AND_KEY, "--peek", "--json", "--url", url]);
+
+    assert.equal(outcome.code, code);
+    assert.deepEqual(JSON.parse(outcome.stdout), { ...decision, limits: [] });
   }
 });
 
 // The exit code is never 1, which means a denial, and no request is sent.
-const MISTAKES: readonly (readonly [readonly string[], string])[] = [
-  [[...NAMED, "--cost", "-1"], "It must be a whole number from 0 to 999999999999999."],
-  [["api", "--peek"], "missing required argument 'key'"],
-  [["--peek"], "missing required argument 'policy'"],
+const MISTAKES: readonly { args: string[]; expected: string }[] = [
+  {
+    args: [...POLICY_AND_KEY, "--cost", "-1"],
+    expected: "It must be a whole number from 0 to 999999999999999.",
+  },
+  { args: ["api", "--peek"], expected: "missing required argument 'key'" },
+  { args: ["--peek"], expected: "missing required argument 'policy'" },
 ];
 
-for (const [args, expected] of MISTAKES) {
+for (const { args, expected } of MISTAKES) {
   test(`check ${args.join(" ")} is a usage error`, async (context) => {
     const { limiter, url } = await startFrontends(context);
+
     const { code, stdout, stderr } = await runHere(["check", ...args, "--url", url]);
-    assert.deepEqual([code, stdout], [2, ""]);
+
+    assert.deepEqual({ code, stdout }, { code: 2, stdout: "" });
     assert.ok(stderr.includes(expected), stderr);
     assert.deepEqual(limiter.calls, []);
   });

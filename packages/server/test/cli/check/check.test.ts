@@ -7,7 +7,8 @@ import { freePort } from "tidegate-test-support/free-port";
 import { type TestContext, test } from "vitest";
 import { runHere } from "../support.ts";
 
-async function answering(t: TestContext, status: number, body: string): Promise<string> {
+/** Starts a server that gives every request the same response, and returns its URL. */
+async function startFakeServer(t: TestContext, status: number, body: string): Promise<string> {
   const server = createServer((request, response) => {
     request.resume();
     response.writeHead(status, { connection: "close" }).end(body);
@@ -21,10 +22,12 @@ async function answering(t: TestContext, status: number, body: string): Promise<
 }
 
 test("without a running service, check prints how to start one", async (t) => {
-  const url = await answering(t, 200, "");
+  const url = await startFakeServer(t, 200, "");
   const port = new URL(url).port;
   const free = await freePort();
+
   const unused = await runHere(["check", "api", "a", "--url", `http://127.0.0.1:${free}`]);
+
   assert.deepEqual(unused, {
     code: 2,
     stdout: "",
@@ -33,6 +36,7 @@ test("without a running service, check prints how to start one", async (t) => {
       "Start the service with `tidegate serve`. " +
       "If it runs elsewhere, or with --port or --config, pass its URL with --url.\n",
   });
+
   const tls = await runHere(["check", "api", "a", "--url", `https://127.0.0.1:${port}`]);
   assert.equal(tls.code, 2);
   assert.match(
@@ -41,20 +45,22 @@ test("without a running service, check prints how to start one", async (t) => {
   );
 });
 
-const strangers: readonly (readonly [number, string])[] = [
-  [200, "<html></html>"],
-  [200, "{}"],
-  [200, "null"],
-  [200, '{"allowed":"yes","limit":1,"remaining":1,"resetAfterMs":0}'],
-  [404, "not found"],
-  [500, '{"detail":5}'],
+const FOREIGN_RESPONSES = [
+  { status: 200, body: "<html></html>" },
+  { status: 200, body: "{}" },
+  { status: 200, body: "null" },
+  { status: 200, body: '{"allowed":"yes","limit":1,"remaining":1,"resetAfterMs":0}' },
+  { status: 404, body: "not found" },
+  { status: 500, body: '{"detail":5}' },
 ];
 
-for (const [status, body] of strangers) {
+for (const { status, body } of FOREIGN_RESPONSES) {
   test(`an answer of another service is an error: ${status} ${body}`, async (t) => {
-    const url = await answering(t, status, body);
+    const url = await startFakeServer(t, status, body);
+
     const { code, stdout, stderr } = await runHere(["check", "api", "a", "--url", url]);
-    assert.deepEqual([code, stdout], [2, ""]);
+
+    assert.deepEqual({ code, stdout }, { code: 2, stdout: "" });
     const expected =
       `${url} returned ${status}, but the response is not from Tidegate. ` +
       "Is this the URL of another service?";
@@ -63,13 +69,16 @@ for (const [status, body] of strangers) {
 }
 
 test("the detail of a problem document is printed", async (t) => {
-  const url = await answering(
+  const url = await startFakeServer(
     t,
     503,
     '{"title":"x","status":503,"detail":"The store could not decide; try again."}',
   );
+
   const { code, stderr } = await runHere(["check", "api", "a", "--url", url]);
-  assert.deepEqual([code, stderr], [2, "tidegate: The store could not decide; try again.\n"]);
+
+  assert.equal(code, 2);
+  assert.equal(stderr, "tidegate: The store could not decide; try again.\n");
 });
 
 test("the limit is named if the policy has several", async (t) => {
@@ -80,21 +89,22 @@ test("the limit is named if the policy has several", async (t) => {
     limit: 1_000,
     remaining: 999,
   };
-  const url = await answering(
+  const url = await startFakeServer(
     t,
     200,
     JSON.stringify({ ...decision, retryAfterMs: 0, resetAfterMs: 59_000 }),
   );
+
   const { code, stdout } = await runHere(["check", "api", "a", "--url", url]);
-  assert.deepEqual(
-    [code, stdout],
-    [0, "allowed, 999 of 1,000 remaining, full again in 59 s (api, minute)\n"],
-  );
+
+  assert.equal(code, 0);
+  assert.equal(stdout, "allowed, 999 of 1,000 remaining, full again in 59 s (api, minute)\n");
 });
 
 test("an address with a password is rejected without printing the password", async () => {
   for (const user of ["user:hunter2@", ":hunter2@", "hunter2@"]) {
     const asked = await runHere(["check", "api", "a", "--url", `http://${user}127.0.0.1:1`]);
+
     assert.deepEqual(asked, {
       code: 2,
       stdout: "",

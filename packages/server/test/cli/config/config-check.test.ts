@@ -28,6 +28,7 @@ test("an invalid file exits with 2 and prints every problem", async () => {
   const text = "store: redis://:hunter2@h:x\npolicies: { api: { limits: [5] } }\nhots: a\n";
   await inDirectory({ "bad.yaml": text }, async (directory) => {
     const outcome = await execute(["config", "check", "bad.yaml"], { directory });
+
     assert.deepEqual(outcome, {
       code: 2,
       stdout: "",
@@ -50,7 +51,9 @@ test("environment variables are applied and listed; misspelt ones cause a warnin
     TIDEGATE_COORDINATION: "central",
     TIDEGATE_LOGLEVEL: "debug",
   };
+
   const { code, stdout, stderr } = await runHere(["config", "check", EXAMPLE], environment);
+
   assert.equal(code, 0);
   assert.match(stdout, /Store {5}rediss:\/\/\*\*\*@redis\.internal\/1\n/);
   assert.match(stdout, /Set by {4}TIDEGATE_STORE, TIDEGATE_COORDINATION\n$/);
@@ -68,6 +71,7 @@ test("the coordination and the maxOvershoot of a policy are printed", async () =
     `  hot: { coordination: hybrid, maxOvershoot: 0.005, minCredit: 5, ${bucket} }\n`;
   await inDirectory({ "own.yaml": text }, async (directory) => {
     const { stdout } = await runHere(["config", "check", `${directory}/own.yaml`]);
+
     assert.match(stdout, /api {3}10 per 1m\n +node {2}10 per 1m \(local\)\n/);
     assert.match(
       stdout,
@@ -92,7 +96,9 @@ policies: { api: { limits: [{ algorithm: fixed-window, limit: 5, window: 1s }] }
 `;
   await inDirectory({ "tidegate.yaml": text }, async (directory) => {
     const outcome = await runHere(["config", "check", "tidegate.yaml"], {}, directory);
-    assert.deepEqual([outcome.code, outcome.stderr], [0, ""]);
+
+    assert.equal(outcome.code, 0);
+    assert.equal(outcome.stderr, "");
     assert.equal(
       outcome.stdout,
       `tidegate.yaml is valid. \`tidegate serve --config tidegate.yaml\` would serve:
@@ -116,18 +122,25 @@ test("--ping exits with 2 unless Redis can decide a check", {
   await redis.client.call("ACL", "SETUSER", "reader", "on", ">pw", "~*", "+@all", "-@scripting");
   const text =
     "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }\n";
+
   await inDirectory({ "a.yaml": text }, async (directory) => {
-    for (const [store, expected] of [
-      ["", /^2 .*--ping needs a Redis/],
-      [redis.url, /^0 $/],
-      [redis.url.replace("//", "//reader:typo@"), /^2 .*redis:..[^ ]*\*\*\*@.*WRONGPASS/],
-      [redis.url.replace("//", "//reader:pw@"), /^2 .*NOPERM/],
-      [redis.url.replace(":", "+cluster:"), /^2 .*use a redis:.. URL/],
-      ["redis://127.0.0.1:1", /^2 .*ECONNREFUSED/],
-    ] as const) {
+    for (const { store, exitCode, error } of [
+      { store: "", exitCode: 2, error: /^.*--ping needs a Redis/ },
+      { store: redis.url, exitCode: 0, error: /^$/ },
+      {
+        store: redis.url.replace("//", "//reader:typo@"),
+        exitCode: 2,
+        error: /^.*redis:..[^ ]*\*\*\*@.*WRONGPASS/,
+      },
+      { store: redis.url.replace("//", "//reader:pw@"), exitCode: 2, error: /^.*NOPERM/ },
+      { store: redis.url.replace(":", "+cluster:"), exitCode: 2, error: /^.*use a redis:.. URL/ },
+      { store: "redis://127.0.0.1:1", exitCode: 2, error: /^.*ECONNREFUSED/ },
+    ]) {
       const args = ["config", "check", "a.yaml", "--ping"];
       const { code, stderr } = await runHere(args, { TIDEGATE_STORE: store }, directory);
-      assert.match(`${code} ${stderr}`, expected);
+
+      assert.equal(code, exitCode, stderr);
+      assert.match(stderr, error);
     }
   });
 });
@@ -142,10 +155,10 @@ test("--ping fails for each node of a Cluster under redis://", {
     for (const { url } of [cluster, ...cluster.nodes]) {
       const args = ["config", "check", "a.yaml", "--ping"];
       const { code, stderr } = await runHere(args, { TIDEGATE_STORE: url }, directory);
-      assert.match(
-        `${code} ${stderr}`,
-        url === cluster.url ? /^0 $/ : /^2 .*use a redis\+cluster:/,
-      );
+
+      const isClusterUrl = url === cluster.url;
+      assert.equal(code, isClusterUrl ? 0 : 2, stderr);
+      assert.match(stderr, isClusterUrl ? /^$/ : /^.*use a redis\+cluster:/);
     }
   });
 });

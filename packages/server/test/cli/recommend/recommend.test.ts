@@ -1,3 +1,5 @@
+// `tidegate recommend`, which proposes limits from an access log.
+
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -6,12 +8,16 @@ import { test } from "vitest";
 import { startNode } from "../../frontends/admin/support.ts";
 import { runHere } from "../support.ts";
 
+/** Returns `count` lines of a log, for requests of `key` in one second. */
 const lines = (count: number, key: string, second: number) =>
   `{"time":${Date.UTC(2026, 0, 31) + 1_000 * second + 500},"key":"${key}","cost":2}\n`.repeat(
     count,
   );
 
-/** 98 callers with two requests, one with 10 on each side of a full minute, and one with 100 at once. */
+/**
+ * Writes a log of 98 callers with two requests, one with 10 on each side of a full minute, and one with 100 at once.
+ * Returns a function that runs a command line in its folder.
+ */
 function prepare() {
   const directory = temporaryFolder("admin");
   const quiet = Array.from({ length: 98 }, (_, index) => lines(2, `quiet${index}`, 20 + index));
@@ -29,7 +35,11 @@ function prepare() {
 
 test("the ladder comes from the log, and its command adds a shadow policy", async (context) => {
   const page = readFileSync(new URL("../../../../../docs/admin.md", import.meta.url), "utf8");
-  const { stdout, stderr } = await prepare()(/^tidegate recommend .*/m.exec(page)![0]);
+  const documentedCommand = /^tidegate recommend .*/m.exec(page)![0];
+  const run = prepare();
+
+  const { stdout, stderr } = await run(documentedCommand);
+
   assert.match(stderr, /^warning: .* has a field "cost".*\n$/);
   assert.match(stdout, /^316 requests of 100 callers/);
   assert.match(stdout, /^ {2}100 +0 % \(0\) +0 % \(0\)$/m);
@@ -37,10 +47,13 @@ test("the ladder comes from the log, and its command adds a shadow policy", asyn
   assert.match(stdout, /^ {2}70 .* "bot\\u009b": 30 of 100$/m);
   assert.match(stdout, /^ {2}7 +2 % \(2\) +33.5 % \(106\) +"busy": 13 of 20$/m);
   assert.match(stdout, /^ {2}2 +2 % \(2\) +36.7 % \(116\)\n\n/m);
+
+  // Run the command that the output proposes.
   const node = await startNode(context);
   const words = /tidegate (policy .*)/.exec(stdout)![1]!.match(/"[^"]*"|\S+/g)!;
   const url = `http://127.0.0.1:${node.service.addresses.admin.port}`;
   await runHere([...words.map((word) => word.replaceAll('"', "")), "--url", url]);
+
   const trial = (await node.policies()).find(({ name }) => name === "api-trial");
   assert.deepEqual(trial?.definition, {
     shadow: true,
@@ -50,6 +63,7 @@ test("the ladder comes from the log, and its command adds a shadow policy", asyn
 
 test("a control character of a log reaches no terminal", async () => {
   const run = prepare();
+
   const { stdout } = await run("tidegate recommend access.log --json");
   assert.ok(stdout.includes('"bot\\u009b"'));
   assert.match((await run("tidegate recommend bot.log --time key")).stderr, /got "bot\\u009b"/);
@@ -61,6 +75,7 @@ test("each algorithm runs on the time of the log, with its costs", async () => {
   for (const [algorithm, deniedRequests] of Object.entries(expected)) {
     const options = `--json --cost cost --ladder 20 --deny 0.5 --algorithm ${algorithm}`;
     const { stdout } = await run(`tidegate recommend access.log ${options}`);
+
     assert.partialDeepStrictEqual(JSON.parse(stdout), {
       ladder: [{ units: 20, deniedRequests }],
       recommended: null,
@@ -70,18 +85,23 @@ test("each algorithm runs on the time of the log, with its costs", async () => {
 
 test("wrong input is named", async () => {
   const run = prepare();
-  for (const [line, message, expected = 2] of [
-    ["missing.log", /the log "missing.log" cannot be read/],
-    ["other.log", /line 1 is neither JSON/],
-    ["access.log --key user", /has no caller in "user"/],
-    ["access.log --cost tokens", /"access.log" has requests without the field "tokens"/, 0],
-    ["access.log --window soon", /--window must be/],
-    ["access.log --window 1d", /shorter than --window 1d/, 0],
-    ["access.log --ladder 5,x", /--ladder.*whole number/],
-    ["access.log --deny 101", /--deny.*0 to 100/],
-  ] as const) {
+  for (const { line, message, exitCode = 2 } of [
+    { line: "missing.log", message: /the log "missing.log" cannot be read/ },
+    { line: "other.log", message: /line 1 is neither JSON/ },
+    { line: "access.log --key user", message: /has no caller in "user"/ },
+    {
+      line: "access.log --cost tokens",
+      message: /"access.log" has requests without the field "tokens"/,
+      exitCode: 0,
+    },
+    { line: "access.log --window soon", message: /--window must be/ },
+    { line: "access.log --window 1d", message: /shorter than --window 1d/, exitCode: 0 },
+    { line: "access.log --ladder 5,x", message: /--ladder.*whole number/ },
+    { line: "access.log --deny 101", message: /--deny.*0 to 100/ },
+  ]) {
     const { code, stderr } = await run(`tidegate recommend ${line}`);
-    assert.equal(code, expected, line);
+
+    assert.equal(code, exitCode, line);
     assert.match(stderr, message);
   }
 });

@@ -29,19 +29,21 @@ writeFileSync(join(directory, "two.yaml"), SCENARIO);
 const readPage = () => readFileSync(join(directory, "a.html"), "utf8");
 
 async function readReport(...args: string[]): Promise<Report> {
-  return JSON.parse(
-    (await runHere(["simulate", "--json", "two.yaml", ...args], {}, directory)).stdout,
-  );
+  const { stdout } = await runHere(["simulate", "--json", "two.yaml", ...args], {}, directory);
+  return JSON.parse(stdout);
 }
 
 test("prints a table and writes the page, equal in each run", { tags: "long" }, async () => {
   const args = ["simulate", "two.yaml", "--html", "a.html"];
+
   const outcome = await execute(args, { directory });
-  assert.deepEqual([outcome.code, outcome.stderr], [0, ""]);
+  assert.equal(outcome.code, 0);
+  assert.equal(outcome.stderr, "");
   assert.match(outcome.stdout, /two nodes\n {2}2 nodes, 2 s of traffic, seed 1\n/);
   assert.match(outcome.stdout, /1 s to 1\.3 s: store refuses/);
   assert.match(outcome.stdout, /Allowed ÷ ideal +\d\.\d{3} +\d\.\d{3}\n/);
   assert.match(outcome.stdout, /Written: a\.html\n/);
+
   const page = readPage();
   const report = await readReport();
   assert.deepEqual(await readReport(), report);
@@ -51,6 +53,7 @@ test("prints a table and writes the page, equal in each run", { tags: "long" }, 
   );
   assert.deepEqual(await execute(args, { directory }), outcome);
   assert.equal(readPage(), page);
+
   const other = await readReport("--seed", "2");
   assert.equal(other.seed, 2);
   assert.notDeepEqual(other.configurations, report.configurations);
@@ -65,6 +68,7 @@ test("--list prints the scenarios of the package", async () => {
 
 test("problems of a scenario have line and column", async () => {
   writeFileSync(join(directory, "wrong.yaml"), SCENARIO.replace("count: 2", "count: 0"));
+
   assert.deepEqual(await runHere(["simulate", "wrong.yaml"], {}, directory), {
     code: 2,
     stdout: "",
@@ -76,11 +80,13 @@ test("problems of a scenario have line and column", async () => {
 
 test("a missing scenario is reported with a similar name", async () => {
   const { code, stderr } = await runHere(["simulate", "atacker"], {}, directory);
+
   assert.equal(code, 2);
   assert.equal(
     stderr,
     'tidegate: the scenario "atacker" cannot be read: there is no such file; did you mean attacker?\n',
   );
+
   const nowhere = await runHere(["simulate", "somewhere.yaml"], {}, directory);
   assert.match(
     nowhere.stderr,
@@ -94,7 +100,9 @@ test("finds a log by its path relative to the scenario", async () => {
   writeFileSync(join(directory, "inner", "replay.yaml"), text);
   const line = '192.0.2.1 - - [31/Jan/2026:12:00:00 +0000] "GET / HTTP/1.1" 200 5\n';
   writeFileSync(join(directory, "inner", "access.log"), `${line.repeat(200)}?\n`);
+
   const { code, stdout, stderr } = await runHere(["simulate", "inner/replay.yaml"], {}, directory);
+
   assert.equal(code, 0, stderr);
   assert.match(stdout, /Requests +200 +200\n/);
   assert.match(
@@ -112,6 +120,7 @@ test("without a scenario, the error names the argument", async () => {
 test("if the page cannot be written, the report is still printed", async () => {
   const args = ["simulate", "two.yaml", "--html", "not/there.html"];
   const { code, stdout, stderr } = await runHere(args, {}, directory);
+
   assert.equal(code, 2);
   assert.match(stderr, /^tidegate: --html "not\/there\.html" cannot be written: ENOENT/);
   assert.match(stdout, /Allowed ÷ ideal/);
@@ -122,6 +131,7 @@ test("a failed check sets the exit code", () => {
     ({
       configurations: results.map((held) => ({ verdicts: [{ held: true }, { held }] })),
     }) as never;
+
   assert.equal(exitCode(reportOf(true, true)), 0);
   assert.equal(exitCode(reportOf(true, false)), 1);
 });

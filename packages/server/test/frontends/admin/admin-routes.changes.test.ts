@@ -1,3 +1,5 @@
+// Changes through the admin API of one node: their effect, their record, their undo, and who may make them.
+
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -15,7 +17,7 @@ import { adminOf, assertValid, bucket, OPENAPI, startNode } from "./support.ts";
 
 const callsOf = (paths: Record<string, object>) =>
   Object.entries(paths).flatMap(([path, methods]) =>
-    Object.keys(methods).map((method) => [method.toUpperCase(), path] as const),
+    Object.keys(methods).map((method) => ({ method: method.toUpperCase(), path })),
   );
 
 test("the OpenAPI document has exactly the routes of the admin API", () => {
@@ -25,42 +27,48 @@ test("the OpenAPI document has exactly the routes of the admin API", () => {
 test("an override keeps the count, is recorded, and is undone step by step", async (context) => {
   const node = await startNode(context);
   await node.check("a", 100);
+
   const raised = await node.override({ key: "a", limits: bucket(150), author: "ada" });
   assert.equal((await node.check("a")).remaining, 49);
+
   const blocked = await node.override({ key: "a", blocked: true, revision: 1 });
   assert.equal((await node.check("a")).limitName, "blocked");
-  assert.deepEqual([raised.author, raised.caller, raised.reason], ["ada", "local", "a test"]);
-  assert.deepEqual(
-    [blocked.before, blocked.after],
-    [{ limits: [{ ...bucket(150)[0], name: "/365d" }] }, { blocked: true }],
-  );
+
+  assert.partialDeepStrictEqual(raised, { author: "ada", caller: "local", reason: "a test" });
+  assert.deepEqual(blocked.before, { limits: [{ ...bucket(150)[0], name: "/365d" }] });
+  assert.deepEqual(blocked.after, { blocked: true });
+
   await assert.rejects(node.undo(raised), /409 .* in #2: .* Undo that change first/);
   await node.undo(blocked);
   assert.equal((await node.check("a")).remaining, 48);
+
   await node.undo(raised);
   assert.partialDeepStrictEqual(await node.check("a"), { allowed: false, limit: 100 });
-  const listed = (await node.changes()).map(({ revision, undoes, conflict }) => [
+
+  const listed = (await node.changes()).map(({ revision, undoes, conflict }) => ({
     revision,
     undoes,
     conflict,
-  ]);
+  }));
   assert.deepEqual(listed, [
-    [4, raised.id, false],
-    [3, blocked.id, false],
-    [2, undefined, false],
-    [1, undefined, false],
+    { revision: 4, undoes: raised.id, conflict: false },
+    { revision: 3, undoes: blocked.id, conflict: false },
+    { revision: 2, undoes: undefined, conflict: false },
+    { revision: 1, undoes: undefined, conflict: false },
   ]);
 });
 
 test("a change never replaces one that its author has not seen", async (context) => {
   const node = await startNode(context);
   await node.override({ key: "a", blocked: true, author: "ada" });
+
   for (const seen of [{}, { revision: 0 }]) {
     await assert.rejects(
       node.override({ key: "a", unlimited: true, ...seen }),
       /409 .* by ada .* revision 1 /,
     );
   }
+
   await assert.rejects(
     node.override({ key: "a", unlimited: true, revision: 9 }),
     /409 revision must/,
@@ -71,6 +79,7 @@ test("a change never replaces one that its author has not seen", async (context)
 test("a policy can be added, replaced and reverted, and keeps its overrides", async (context) => {
   const node = await startNode(context);
   await node.override({ key: "bad-*", blocked: true });
+
   for (const policy of ["api", "constructor"]) {
     await node.call("PUT", `/policies/${policy}`, { definition: { limits: bucket(7) } });
     await node.status();
@@ -79,6 +88,7 @@ test("a policy can be added, replaced and reverted, and keeps its overrides", as
     assert.equal((await node.status()).traffic.find((one) => one.policy === policy)?.allowed, 1);
     await node.call("DELETE", `/policies/${policy}`, {});
   }
+
   assert.equal((await node.check("a")).remaining, 98);
   assert.equal((await node.check("a", 1, "constructor")).status, 404);
   await assert.rejects(node.call("DELETE", "/policies/api", {}), /404 .* edit the file/);
@@ -87,9 +97,10 @@ test("a policy can be added, replaced and reverted, and keeps its overrides", as
 test("when an override ends, that of the file applies again", async (context) => {
   const policies = { api: { ...POLICIES.api!, overrides: [{ key: "a", blocked: true }] } };
   const node = await startNode(context, { policies });
-  assert.deepEqual((await node.override({ key: "a", unlimited: true, for: "300ms" })).before, {
-    blocked: true,
-  });
+
+  const change = await node.override({ key: "a", unlimited: true, for: "300ms" });
+
+  assert.deepEqual(change.before, { blocked: true });
   await eventually(async () => assert.equal((await node.check("a")).limitName, "blocked"));
 });
 
@@ -107,42 +118,53 @@ test("a long key is blocked and reset by the hash that lists show", async (conte
   const node = await startNode(context);
   const long = "k".repeat(2_000);
   const { key } = await node.check(long, 30);
+
   const reset = await node.call("POST", "/policies/api/reset", { key });
   assert.partialDeepStrictEqual(reset.before, [{ remaining: 70 }]);
   await assert.rejects(node.undo(reset), /409 A reset cannot be undone/);
   assert.equal((await node.check(long)).remaining, 99);
+
   await node.override({ key, blocked: true });
   assert.equal((await node.check(long)).allowed, false);
 });
 
 test("a wrong change names its field, and is not recorded", async (context) => {
   const node = await startNode(context);
-  const overrides: [object, RegExp][] = [
-    [{ limits: bucket(-5) }, /400 limits\[0\].capacity must be .* got -5/],
-    [{ plan: "pro" }, /400 plan must be left out: the policy has no plans/],
-    [{ unlimited: true, only: true }, /400 only must be left out/],
-    [{}, /400 The body must be .* exactly one of/],
-    [{ blocked: true, key: "*a*" }, /400 key must be/],
-    [{ blocked: true, for: "soon" }, /400 for must be/],
-    [{ blocked: true, until: "2020-01-01T00:00:00Z" }, /400 until must be in the future/],
-    [{ blocked: true, reason: " " }, /400 reason must be/],
-    [{ blockd: true }, /400 unknown key .*blocked/],
+  const overrides: { fields: object; error: RegExp }[] = [
+    { fields: { limits: bucket(-5) }, error: /400 limits\[0\].capacity must be .* got -5/ },
+    { fields: { plan: "pro" }, error: /400 plan must be left out: the policy has no plans/ },
+    { fields: { unlimited: true, only: true }, error: /400 only must be left out/ },
+    { fields: {}, error: /400 The body must be .* exactly one of/ },
+    { fields: { blocked: true, key: "*a*" }, error: /400 key must be/ },
+    { fields: { blocked: true, for: "soon" }, error: /400 for must be/ },
+    {
+      fields: { blocked: true, until: "2020-01-01T00:00:00Z" },
+      error: /400 until must be in the future/,
+    },
+    { fields: { blocked: true, reason: " " }, error: /400 reason must be/ },
+    { fields: { blockd: true }, error: /400 unknown key .*blocked/ },
   ];
-  for (const [fields, error] of overrides)
+  for (const { fields, error } of overrides) {
     await assert.rejects(node.override({ key: "a", ...fields }), error);
-  const policies: [object, RegExp][] = [
-    [{ coordination: "hybrid" }, /400 .*coordination .*restart it with a Redis/],
-    [{ plans: { pro: bucket(0) } }, /400 definition.plans.pro\[0\].capacity must be/],
-    [{ overrides: [] }, /400 definition.overrides must be left out/],
-    [{ overridesFile: "/etc/passwd" }, /400 unknown key "overridesFile"/],
-    [{ partition: "share" }, /400 .*partition must be left out/],
+  }
+
+  const policies: { fields: object; error: RegExp }[] = [
+    { fields: { coordination: "hybrid" }, error: /400 .*coordination .*restart it with a Redis/ },
+    {
+      fields: { plans: { pro: bucket(0) } },
+      error: /400 definition.plans.pro\[0\].capacity must be/,
+    },
+    { fields: { overrides: [] }, error: /400 definition.overrides must be left out/ },
+    { fields: { overridesFile: "/etc/passwd" }, error: /400 unknown key "overridesFile"/ },
+    { fields: { partition: "share" }, error: /400 .*partition must be left out/ },
   ];
-  for (const [fields, error] of policies) {
+  for (const { fields, error } of policies) {
     await assert.rejects(
       node.call("PUT", "/policies/api", { definition: { limits: bucket(1), ...fields } }),
       error,
     );
   }
+
   await assert.rejects(node.override({ key: "a", blocked: true }, "apo"), /404 .*api/);
   assert.deepEqual(await node.changes(), []);
 });
@@ -163,11 +185,14 @@ test("the export is a valid file with the same policies", async (context) => {
   await node.call("PUT", "/policies/api", {
     definition: { limits, plans: { pro: bucket(3) }, blockFor: "1m" },
   });
-  for (const key of ["0123", "*: #", "null"])
+  for (const key of ["0123", "*: #", "null"]) {
     await node.override({ key, limits: bucket(2), for: "1d" });
+  }
+
   const text = await node.call<string>("GET", "/policies?format=yaml");
   const { policies } = accepted(await load(text));
   const other = await startNode(context, { policies });
+
   const plain = (value: object) =>
     JSON.stringify(value, (name, one) =>
       name === "origin" || name === "difference" ? undefined : one,
@@ -227,10 +252,12 @@ test("each kind of change survives a restart, and a damaged file stops the start
   await first.call("POST", "/policies/paid/grants", { key: "a", units: 5 });
   await first.undo(await first.call("POST", "/policies/paid/grants", { key: "a", units: 2 }));
   await first.service.drain();
+
   const second = await startNode(context, { data });
   assert.equal((await second.check("a")).allowed, false);
   assert.equal((await second.check("a", 1, "paid")).limit, 105);
   await second.service.drain();
+
   writeFileSync(join(data.directory, "port-0/tidegate.db"), "no database");
   await assert.rejects(startNode(context, { data }), /tidegate\.db cannot be read.* Restore it/);
 });
@@ -247,29 +274,45 @@ test("a change that cannot be saved is rejected", async (context) => {
 });
 
 test("a number that both sides of a partition have used names no change, and the ids do", async (context) => {
-  const [node, other] = [await startNode(context), await startNode(context)];
+  const node = await startNode(context);
+  const other = await startNode(context);
   const own = await node.override({ key: "a", blocked: true });
   const theirs = await other.override({ key: "b", blocked: true });
   const merged = new ChangeLog("");
   for (const one of [own, theirs]) merged.add({ ...one, wasSet: false, isSet: true });
+
   const find = (name: string) => findChange(merged, name, () => true);
   assert.throws(() => find("1"), RegExp(`${own.id} .*"a".* or ${theirs.id} .*"b"`));
   assert.equal(find(theirs.id).key, "b");
   assert.partialDeepStrictEqual(await other.undo({ id: "%231" }), { key: "b", undoesRevision: 1 });
+
   merged.compactedAt = own.at;
   assert.throws(() => find("2"), /Changes that ended before .* are deleted/);
 });
 
+/** Returns a body that the route accepts. */
+function bodyFor(method: string, path: string): object | undefined {
+  if (method === "GET") return undefined;
+
+  const hasKey = /overrides|reset|unblock|grants/.test(path) && method !== "PATCH";
+  const value = hasKey ? { blocked: true } : { definition: { limits: bucket(1) } };
+  return {
+    ...(hasKey && { key: "a" }),
+    ...(path.endsWith("grants") && { units: 1 }),
+    ...(method === "PUT" && value),
+  };
+}
+
 test("trap 20: each admin call needs the permission read or admin for its policy", async (context) => {
   const grants = {
-    check: ["check", "api"],
-    hold: ["hold", "api"],
-    other: ["admin", "login"],
-    own: ["admin", "api"],
-    reader: ["read", "api"],
-    otherReader: ["read", "login"],
+    check: { permission: "check", policy: "api" },
+    hold: { permission: "hold", policy: "api" },
+    other: { permission: "admin", policy: "login" },
+    own: { permission: "admin", policy: "api" },
+    reader: { permission: "read", policy: "api" },
+    otherReader: { permission: "read", policy: "login" },
   } as const;
-  const callers = Object.entries(grants).map(([name, [permission, policy]]) => {
+  const callers = Object.entries(grants).map(([name, { permission, policy }]) => {
     return [name, { permissions: [permission], policies: [policy], tokenHash: [hashToken(name)] }];
   });
   const node = await startNode(context, {
@@ -279,42 +322,39 @@ test("trap 20: each admin call needs the permission read or admin for its policy
   const { id } = await as("own").override({ key: "secret", blocked: true });
   const { instance } = (await node.check("secret")).problem;
   await assert.rejects(as("other").explain({ id: instance }), /403/);
-  for (const [method, template] of callsOf(ADMIN_ROUTES)) {
+
+  for (const { method, path: template } of callsOf(ADMIN_ROUTES)) {
     const path = template
       .replace("{policy}", "api")
       .replace("{id}", id)
       .replace("explain", "explain?policy=api&key=a");
-    const hasKey = /overrides|reset|unblock|grants/.test(path) && method !== "PATCH";
-    const value = hasKey ? { blocked: true } : { definition: { limits: bucket(1) } };
-    const body =
-      method === "GET"
-        ? undefined
-        : {
-            ...(hasKey && { key: "a" }),
-            ...(path.endsWith("grants") && { units: 1 }),
-            ...(method === "PUT" && value),
-          };
-    for (const token of [undefined, "unknown"])
-      await assert.rejects(as(token).call(method, path, body), /401/);
-    for (const token of ["check", "hold"])
-      await assert.rejects(as(token).call(method, path, body), /403/);
+    const callAs = (token?: string) => as(token).call(method, path, bodyFor(method, path));
+
+    for (const token of [undefined, "unknown"]) await assert.rejects(callAs(token), /401/);
+    for (const token of ["check", "hold"]) await assert.rejects(callAs(token), /403/);
+
+    // Callers of another policy may read the general lists, which then leave this policy out.
+    const isGeneralList = path === template && method === "GET";
     for (const token of ["other", "otherReader"]) {
-      const ofOther = as(token).call(method, path, body);
-      if (path === template && method === "GET")
-        assert.doesNotMatch(JSON.stringify(await ofOther), /"api"|secret/);
-      else await assert.rejects(ofOther, /403/);
+      if (isGeneralList) assert.doesNotMatch(JSON.stringify(await callAs(token)), /"api"|secret/);
+      else await assert.rejects(callAs(token), /403/);
     }
-    const ofReader = as("reader").call(method, path, body);
-    if (method === "GET") await ofReader;
-    else await assert.rejects(ofReader, /403 reader lacks the permission "(admin|reset)"/);
-    const ofOwn = as("own").call(method, path, body);
+
+    if (method === "GET") await callAs("reader");
+    else await assert.rejects(callAs("reader"), /403 reader lacks the permission "(admin|reset)"/);
+
+    const ofOwn = callAs("own");
     if (path.endsWith("grants")) await assert.rejects(ofOwn, /400 .* a calendar window/);
-    else
-      await (path === "/changes/copy" ? assert.rejects(ofOwn, /403 .* for all policies/) : ofOwn);
+    else if (path === "/changes/copy") await assert.rejects(ofOwn, /403 .* for all policies/);
+    else await ofOwn;
   }
+
   assert.doesNotMatch(await as("other").call<string>("GET", "/policies?format=yaml"), /api/);
-  const [reader, own] = [await as("reader").status(), await as("own").status()];
-  assert.deepEqual([reader.mayChange, own.mayChange, own.mayChangeAll], [[], ["api"], false]);
+  const reader = await as("reader").status();
+  const own = await as("own").status();
+  assert.deepEqual(reader.mayChange, []);
+  assert.deepEqual(own.mayChange, ["api"]);
+  assert.equal(own.mayChangeAll, false);
   assert.deepEqual(
     reader.traffic.map(({ policy }) => policy),
     ["api"],
@@ -337,12 +377,14 @@ test("the overrides of the file are not searched again for each change in force"
   const node = await startNode(context, {
     policies: { api: { ...POLICIES.api!, overrides: [written] } },
   });
+
   const counts: number[] = [];
   for (const key of "abcd") {
     reads = 0;
     await node.override({ key, blocked: true });
     counts.push(reads);
   }
+
   assert.equal(counts[3], counts[1]);
 });
 

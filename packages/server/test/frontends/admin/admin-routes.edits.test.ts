@@ -18,6 +18,7 @@ const month = (limit: number) => calendarWindow({ name: "month", limit, per: "mo
 const api = { limits: [burst(10), month(100)] };
 const RAISE = "policy set api --reason r --limit token-bucket,capacity=50,refill=1/d";
 
+/** Starts a node. `deploy` reloads it with another policy "api"; `limits` returns the sizes of a key's limits. */
 async function setUp(t: TestContext, settings: object = {}) {
   const { store, policies } = await createConfiguration({
     policies: { api },
@@ -43,9 +44,11 @@ async function setUp(t: TestContext, settings: object = {}) {
 
 test("a raised limit leaves later plans and the other limits to the file", async (t) => {
   const { run, deploy, limits, problems, changes } = await setUp(t);
+
   assert.match((await run(`${RAISE},name=bust`)).stderr, /matches none of the policy's limits/);
   assert.match((await run(`${RAISE},name=burst --dry-run`)).stdout, /50.* instead of .*10/);
   assert.deepEqual(await changes(), []);
+
   await run(`${RAISE},name=burst`);
   assert.deepEqual((await changes())[0]!.after, {
     edits: [{ from: burst(10), to: burst(50) }],
@@ -56,12 +59,16 @@ test("a raised limit leaves later plans and the other limits to the file", async
       ],
     },
   });
+
   await deploy({ limits: [burst(10), month(200)], plans: { pro: [month(5_000)] } });
-  assert.deepEqual([await limits(), await limits({ plan: "pro" })], [[50, 200], [5_000]]);
+  assert.deepEqual(await limits(), [50, 200]);
+  assert.deepEqual(await limits({ plan: "pro" }), [5_000]);
   assert.doesNotMatch(await problems(), /policy api/);
+
   await deploy({ limits: [month(200)] });
   assert.deepEqual(await limits(), [200]);
   assert.match(await problems(), /change #1 edits a limit or unit that policy api no longer has/);
+
   await run(`${RAISE},name=other --only --revision 1`);
   assert.deepEqual(await limits(), [50]);
 });
@@ -70,8 +77,10 @@ test("a form that was opened before a deployment does not undo it", async (t) =>
   const { call, deploy, limits } = await setUp(t);
   const save = () =>
     call("PUT", "/policies/api", { base: api, definition: { limits: [burst(50), month(100)] } });
+
   await deploy({ limits: [month(200)] });
   await assert.rejects(save(), /409 A limit that you edited no longer exists/);
+
   await deploy({ limits: [burst(10), month(200)] });
   await save();
   assert.deepEqual(await limits(), [50, 200]);
@@ -81,6 +90,7 @@ test("an override of a limit or unit that does not exist is reported, also after
   const { override, deploy, problems } = await setUp(t);
   const set = async (key: string, more: object) =>
     (await override({ key, limits: [burst(50, more)] })).summary;
+
   assert.match(await set("a", { name: "bust" }), /but the policy has no limit "bust"/);
   await assert.rejects(set("b", { unit: "token" }), /unit must be left out/);
   assert.match(
@@ -89,6 +99,7 @@ test("an override of a limit or unit that does not exist is reported, also after
   );
   assert.doesNotMatch(await set("c", {}), /but/);
   assert.equal(await problems(), "");
+
   await deploy({ limits: [month(100)] });
   assert.match(
     await problems(),
@@ -101,6 +112,7 @@ test("the command finds a denied key by a part of it, and a block does not end i
   const key = "192.0.2.1 ada@example.com";
   for (const cost of [10, 1]) await check(key, cost);
   await override({ key, blocked: true });
+
   const { stdout } = await run("explain ada@example.com");
   assert.match(
     stdout,
@@ -126,6 +138,7 @@ test("the permission reset allows a reset in its policies, and no other change",
   const { port } = (await startNode(t, { access: access! })).service.addresses.admin;
   const support = adminOf(port, "support");
   const key = { key: "ada" };
+
   assert.equal((await support.call("POST", "/policies/api/reset", key)).caller, "support");
   await assert.rejects(support.call("POST", "/policies/login/reset", key), /403/);
   await assert.rejects(support.override({ ...key, unlimited: true }), /403/);
@@ -142,16 +155,20 @@ test("a small sliding window, which is a log, keeps its count through edits, an 
   const left = async () =>
     (await explain({ ...request, cost: "0" })).limits.map(({ remaining }) => remaining);
   const sliding = (limit: number) => slidingWindow({ limit, window: "30d" });
+
   await deploy({ limits: [sliding(10), month(100)] });
   await check("ada", 3);
   await run("policy set api --reason r --limit sliding-window,limit=50,window=30d");
   await check("ada", 1);
   assert.deepEqual(await left(), [46, 96]);
+
   await deploy({ limits: [month(100), sliding(10)] });
   assert.deepEqual(await left(), [96, 46]);
   await check("ada", 1);
+
   await run("undo 1 --reason r");
   assert.deepEqual(await left(), [95, 5]);
+
   await override({ key: "ada", limits: [sliding(30)] });
   assert.deepEqual(await left(), [95, 25]);
   assert.doesNotMatch(await problems(), /policy api/);
@@ -166,12 +183,15 @@ test("a deployment cannot redirect a saved override, nor can an export", async (
   const set = [{ key: "bob", limits: [per("1d", 900)] }];
   await batch({ set });
   const both = async () => [...(await limits()), ...(await limits({ key: "bob" }))];
+
   await deploy({ limits: [per("1d", 100), per("1m", 5)] });
   assert.deepEqual(await both(), [100, 900, 100, 900]);
   assert.doesNotMatch(await problems(), /policy api/);
+
   const unmatched = { key: "eve", limits: [per("1h", 1)] };
   await assert.rejects(override(unmatched), /400 limits must match .*"\/1d" or "\/1m"/);
   await assert.rejects(batch({ set: [unmatched] }), /400 set\[0\].limits must match/);
+
   // Saved beside the daily limit, they must not follow to it.
   for (const key of ["ada", "bob"]) await override({ key, limits: [per("1m", 900)], revision: 2 });
   await deploy({ limits: [per("1d", 100)] });
@@ -187,6 +207,7 @@ test("a change of the policy cannot redirect an override of the file", async (t)
     overrides: [{ key: "ada", limits: [per("1m", 900)] }],
   });
   assert.deepEqual(await limits(), [900, 5]);
+
   const { stdout } = await run(
     "policy set api --reason r --only --limit sliding-window,limit=5,window=1d",
   );
@@ -198,9 +219,11 @@ test("a change of the policy cannot redirect an override of the file", async (t)
 test("override set replaces the limit with its period, and shows it before and after", async (t) => {
   const { deploy, limits, run } = await setUp(t);
   await deploy({ limits: [tokenBucket({ capacity: 100, refill: "100/m" }), per("1h", 2_000)] });
+
   const { stdout } = await run(
     "override set api ada --reason r --limit token-bucket,capacity=1000,refill=100/m",
   );
+
   assert.match(
     stdout,
     /api: burst of 1,000, .*still in force: about 2,000.*\nIt replaces: burst of 100,/,
@@ -214,6 +237,7 @@ test("policy set keeps the options that are not given, and removes an empty one"
   const daily = { algorithm: "fixed-window", limit: 1, window: "1d" };
   await deploy({ limits: [monthly, { ...daily, start: "first-request" }] });
   const saved = async () => (await policies())[0]!.definition.limits;
+
   await run(
     "policy set api --reason r --limit fixed-window,limit=2,window=1d --limit calendar-window,limit=3,per=month",
   );
@@ -221,6 +245,7 @@ test("policy set keeps the options that are not given, and removes an empty one"
     { ...monthly, limit: 3 },
     { ...daily, limit: 2, start: "first-request" },
   ]);
+
   await run("policy set api --reason r --revision 1 --limit fixed-window,name=/1d,start=");
   assert.deepEqual((await saved())[1], { ...daily, limit: 2 });
 });
@@ -232,17 +257,23 @@ test("override set keeps the billing day, and both commands accept the name that
     limits: [burst(10), monthly],
     plans: { pro: [{ ...monthly, timeZone: "Asia/Seoul" }] },
   });
-  for (const [key, options, expected] of [
-    ["a", "per=month --plan pro", /with 5 per month from day 15 in Asia.Seoul/],
-    ["b", "per=month", /api: 5 per month from day 15 in UTC/],
-    ["c", "name=api-month,startsOn=", /api: 5 per month in Asia.Tokyo/],
-    ["d", "per=month --only", /only 5 per month in UTC/],
+
+  for (const { key, options, expected } of [
+    {
+      key: "a",
+      options: "per=month --plan pro",
+      expected: /with 5 per month from day 15 in Asia.Seoul/,
+    },
+    { key: "b", options: "per=month", expected: /api: 5 per month from day 15 in UTC/ },
+    { key: "c", options: "name=api-month,startsOn=", expected: /api: 5 per month in Asia.Tokyo/ },
+    { key: "d", options: "per=month --only", expected: /only 5 per month in UTC/ },
   ] as const) {
     const { stdout, stderr } = await run(
       `override set api ${key} --reason r --limit calendar-window,limit=5,${options}`,
     );
     assert.match(stdout + stderr, expected);
   }
+
   await run("policy set api --reason r --limit calendar-window,name=api-month,limit=3");
   assert.deepEqual(await limits(), [10, 3]);
 });
@@ -250,7 +281,7 @@ test("override set keeps the billing day, and both commands accept the name that
 const tenPerSecond = tokenBucket({ capacity: 10, refill: "10/s" });
 const slow = (capacity: number) => [tokenBucket({ capacity, refill: "1/d" })];
 
-for (const hasRedis of [false, true])
+for (const hasRedis of [false, true]) {
   test(`overrides follow the only limit ${hasRedis ? "on Redis" : "in memory"}`, {
     skip: hasRedis && withoutRedis,
   }, async (t) => {
@@ -270,18 +301,20 @@ for (const hasRedis of [false, true])
     const node = await setUp(t, settings());
     await node.override({ key: "ada", limits: slow(50) });
     await node.batch({ set: [{ key: "vip-*", limits: slow(60) }] });
+
     let used = 0;
+    /** Asserts that each override still replaces the only limit, and has kept its count. Takes a unit of each. */
     const assertFollowed = async ({ check, limits, problems } = node) => {
       used += 1;
-      for (const [key, size] of Object.entries({ ada: 50, "vip-1": 60, file: 70 }))
-        assert.deepEqual(
-          [await limits({ key }), (await check(key)).remaining],
-          [[size], size - used],
-          key,
-        );
+      for (const [key, size] of Object.entries({ ada: 50, "vip-1": 60, file: 70 })) {
+        assert.deepEqual(await limits({ key }), [size], key);
+        assert.equal((await check(key)).remaining, size - used, key);
+      }
       assert.doesNotMatch(await problems(), /policy api/);
     };
+
     await assertFollowed();
+
     const { stdout } = await node.run(
       "policy set api --reason r --limit token-bucket,refill=600/m",
     );
@@ -289,23 +322,29 @@ for (const hasRedis of [false, true])
     await assertFollowed();
     assert.doesNotMatch((await node.run("policy export")).stdout, /Left out/);
     await node.run("undo 3 --reason r");
+
     for (const change of [{ name: "burst" }, { refill: "600/m" }]) {
       await node.deploy(settings(change).policies.api);
       await assertFollowed();
     }
+
     await node.undo(await node.override({ key: "ada", blocked: true, revision: 4 }));
     await assertFollowed();
+
     if (redis === undefined) return;
     // This node has never had the earlier file.
     const later = await setUp(t, settings({ refill: "600/m" }));
     await eventually(async () => assert.deepEqual(await later.limits(), [50]));
     await assertFollowed(later);
   });
+}
 
 test("an edit follows the only limit of the file, and is reported because it hides the new one", async (t) => {
   const { deploy, run, policies, problems } = await setUp(t);
   await deploy({ limits: [tenPerSecond] });
+
   await run("policy set api --reason r --limit token-bucket,capacity=50");
+
   await deploy({ limits: [{ ...tenPerSecond, name: "burst", refill: "600/m" }] });
   assert.deepEqual((await policies())[0]!.definition.limits, [
     { ...tenPerSecond, name: "burst", capacity: 50 },
@@ -319,28 +358,32 @@ test("the commands warn of a fresh limit, and not of new numbers or an added lim
     limits: [per("1m", 10)],
     plans: { pro: [per("1m", 99)], daily: [per("1d", 99)] },
   });
+
   await assert.rejects(
     override({ key: "a", plan: "daily", keepCounts: true }),
     /409 This change hands out/,
   );
   assert.deepEqual(await changes(), []);
-  for (const [line, isFresh] of [
-    ["override set api a --plan pro", false],
-    ["override set api b --plan daily", true],
-    ["override set api b --limit sliding-window,limit=500,window=1d", false],
-    ["override set api c --limit sliding-log,limit=50,window=1m", false],
-    ["override set api d* --limit fixed-window,limit=50,window=1m", true],
-    ["override set api d1 --limit fixed-window,limit=60,window=1m", false],
-    ["override set api d2 --unlimited", false],
-    ["override set api e --limit fixed-window,name=more,limit=5,window=1s", false],
-    ["policy set api --limit sliding-window,limit=50 --dry-run", false],
-    ["policy set api --limit sliding-window,window=1h --dry-run", true],
-    ["policy set api --limit sliding-window,window=1h", true],
+
+  for (const { line, isFresh } of [
+    { line: "override set api a --plan pro", isFresh: false },
+    { line: "override set api b --plan daily", isFresh: true },
+    { line: "override set api b --limit sliding-window,limit=500,window=1d", isFresh: false },
+    { line: "override set api c --limit sliding-log,limit=50,window=1m", isFresh: false },
+    { line: "override set api d* --limit fixed-window,limit=50,window=1m", isFresh: true },
+    { line: "override set api d1 --limit fixed-window,limit=60,window=1m", isFresh: false },
+    { line: "override set api d2 --unlimited", isFresh: false },
+    { line: "override set api e --limit fixed-window,name=more,limit=5,window=1s", isFresh: false },
+    { line: "policy set api --limit sliding-window,limit=50 --dry-run", isFresh: false },
+    { line: "policy set api --limit sliding-window,window=1h --dry-run", isFresh: true },
+    { line: "policy set api --limit sliding-window,window=1h", isFresh: true },
   ] as const) {
     const { code, stderr } = await run(`${line} --reason r`);
-    assert.deepEqual([code, stderr.includes("hands out a fresh limit")], [0, isFresh], line);
+    assert.equal(code, 0, line);
+    assert.equal(stderr.includes("hands out a fresh limit"), isFresh, line);
   }
-  assert.equal((await changes()).length, 9);
+
+  assert.equal((await changes()).length, 9, "all lines but the two dry runs");
 });
 
 test("in a terminal, a fresh limit is saved only after a yes", async (t) => {
@@ -348,8 +391,10 @@ test("in a terminal, a fresh limit is saved only after a yes", async (t) => {
   const line = `policy set api --limit calendar-window,name=month,per=day --reason r --url ${url}`;
   const output = { write() {} };
   const context = { environment: {}, directory: ".", stdout: output, stderr: output };
+
   for (const isYes of [false, true]) {
     const code = await runCommand(line.split(" "), { ...context, confirm: async () => isYes });
-    assert.deepEqual([code, (await changes()).length], isYes ? [0, 1] : [2, 0]);
+    assert.equal(code, isYes ? 0 : 2);
+    assert.equal((await changes()).length, isYes ? 1 : 0);
   }
 });

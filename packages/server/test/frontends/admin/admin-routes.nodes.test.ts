@@ -25,24 +25,24 @@ const timers: Timers = {
   after: (ms, work) => systemTimers.after(ms === TIMEOUT_MS ? 30 * ms : ms, work),
 };
 
-/** Returns a function that starts three nodes. */
+/** Starts the store that the nodes share. Peers have none. */
+function startStore(kind: string) {
+  if (kind === "gossip") return undefined;
+  return kind === "Redis" ? startRedis() : startRedisCluster();
+}
+
+/** Returns a function that starts three nodes. If it is called again, they find the data of the earlier ones. */
 async function prepare(context: TestContext, kind: string): Promise<() => Promise<Node[]>> {
   const directory = temporaryFolder("admin");
-  const redis =
-    kind === "gossip" ? undefined : await (kind === "Redis" ? startRedis() : startRedisCluster());
+  const redis = await startStore(kind);
   context.onTestFinished(() => redis?.stop());
+
   return async () => {
     const nodes: Node[] = [];
     for (const [index, gossip] of (await gossipOf(3)).entries()) {
       const data = { directory: join(directory, `${index}`), counts: false };
-      const asPeer = { ...gossip, data };
-      nodes.push(
-        await startNode(
-          context,
-          { policies, ...(redis ? { store: redis.url } : asPeer) },
-          { timers },
-        ),
-      );
+      const settings = redis ? { store: redis.url } : { ...gossip, data };
+      nodes.push(await startNode(context, { policies, ...settings }, { timers }));
     }
     await onAll(nodes, async (node) => assert.equal((await node.status()).nodes.length, 3));
     return nodes;
@@ -75,20 +75,25 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
         onAll(nodes, async (node) =>
           assert.equal((await node.check("acme", 1, "paid")).limit, limit),
         );
+
       await nodes[0]!.call("PUT", "/policies/paid", {
         definition: { limits: month(1_000), plans: { pro: month(50_000) } },
       });
       await allHave(1_000);
+
       await Promise.all(nodes.map((node) => grant(node, { id: "order-1" })));
       await grant(nodes[1]!, { units: 7, limit: "month" });
       await allHave(1_507);
       await assert.rejects(grant(nodes[2]!, { id: "order-1", units: 1 }), /400 id must be unique/);
+
       await nodes[0]!.undo(await nodes[0]!.override({ key: "acme", blocked: true }, "paid"));
       await nodes[0]!.override({ key: "acme", plan: "pro" }, "paid");
       await allHave(50_507);
+
       await Promise.all(nodes.map(({ service }) => service.drain()));
       nodes = await start();
       await allHave(50_507);
+
       const { grants } = await nodes[2]!.explain({ policy: "paid", key: "acme" });
       await nodes[2]!.undo(grants!.find(({ grantId }) => grantId === "order-1")!);
       await assert.rejects(grant(nodes[2]!, { id: "order-1" }), /400 id .* was taken back/);
@@ -102,13 +107,17 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
     async (context) => {
       const start = await prepare(context, kind);
       const first = await start();
+
       const change = await first[1]!.override({ key: "a", blocked: true });
       await onAll(first, async (node) => assert.ok(await isBlocked(node, "a")));
       const { instance } = (await first[0]!.check("a")).problem;
+
       await Promise.all(first.map(({ service }) => service.drain()));
       const second = await start();
-      for (const node of second)
+      for (const node of second) {
         assert.equal((await node.explain({ id: instance })).override?.origin?.id, change.id);
+      }
+
       await second[2]!.undo(change);
       await onAll(second, async (node) => assert.equal((await node.check("a")).allowed, true));
     },
@@ -118,24 +127,26 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
     `${kind}: admins on three nodes lose no change, and overwrite none unnoticed`,
     options,
     async (context) => {
-      const nodes = await (await prepare(context, kind))();
+      const start = await prepare(context, kind);
+      const nodes = await start();
+
       await Promise.all(
         Array.from({ length: 15 }, (_, index) =>
           nodes[index % 3]!.override({ key: `k${index}`, blocked: true }),
         ),
       );
+
       const race = await Promise.allSettled(
         nodes.map((node) => node.override({ key: "a", blocked: true })),
       );
       const accepted = race.filter(({ status }) => status === "fulfilled").length;
       // On a busy machine, peers may lose each other as in a partition.
       if (kind !== "gossip") assert.equal(accepted, 1);
+
       await onAll(nodes, async (node) => {
         const changes = await node.changes();
-        assert.deepEqual(
-          [changes.length, changes.filter(({ conflict }) => conflict).length],
-          [15 + accepted, accepted - 1],
-        );
+        assert.equal(changes.length, 15 + accepted);
+        assert.equal(changes.filter(({ conflict }) => conflict).length, accepted - 1);
       });
     },
   );
@@ -144,8 +155,13 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
     `${kind}: traffic adds up over the nodes, and a reset clears the counts of each`,
     options,
     async (context) => {
-      const nodes = await (await prepare(context, kind))();
-      for (const node of nodes) for (const key of ["a", "a", "b"]) await node.check(key, 60, "own");
+      const start = await prepare(context, kind);
+      const nodes = await start();
+
+      // Each node has its own 100 units for a key, and so denies the second request of "a".
+      for (const node of nodes) {
+        for (const key of ["a", "a", "b"]) await node.check(key, 60, "own");
+      }
       await onAll(nodes, async (node) => {
         assert.partialDeepStrictEqual((await node.status()).traffic.at(-1), {
           allowed: 6,
@@ -158,6 +174,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
           ],
         });
       });
+
       await nodes[0]!.call("POST", "/policies/own/reset", { key: "a" });
       await onAll(nodes, async (node) =>
         assert.equal((await node.check("a", 0, "own")).remaining, 100),
@@ -172,6 +189,7 @@ test("while Redis is down, changes stay and new ones are rejected; an empty Redi
   const redis = await startRedis();
   const node = await startNode(context, { policies, store: redis.url });
   await node.override({ key: "a", blocked: true });
+
   await redis.stop();
   await assert.rejects(node.override({ key: "b", blocked: true }), /503 Nothing was changed/);
   assert.ok(await isBlocked(node, "a"));
@@ -184,11 +202,13 @@ test("while Redis is down, changes stay and new ones are rejected; an empty Redi
       /^Redis is down since 20.*Z: `api`.* allows? all requests/,
     ),
   );
+
   const empty = await startRedis({ port: redis.port });
   context.onTestFinished(() => empty.stop());
   await eventually(async () =>
     assert.match((await empty.client.zrange("tidegate:{admin}:log", "0", "-1")).join(), /blocked/),
   );
+
   await node.service.drain();
   assert.ok(await isBlocked(await startNode(context, { policies, store: empty.url }), "a"));
 });
@@ -203,11 +223,13 @@ test("if Redis evicts the log or its digest, a node writes it back and reports i
     const node = await startNode(context, { policies, store: redis.url });
     await node.override({ key, blocked: true });
     assert.deepEqual((await node.status()).nodes.at(-1)!.problems, []);
+
     await redis.client.del(key);
     await eventually(async () => assert.equal(await redis.client.exists(...keys), 2));
     assert.match(JSON.stringify(node.log.lines), /"warn".*Redis has lost the change log/);
     await node.service.drain();
   }
+
   const restarted = await startNode(context, { policies, store: redis.url });
   for (const key of keys) assert.ok(await isBlocked(restarted, key));
 });
@@ -222,6 +244,7 @@ test("a new node that finds a damaged change is not ready without it", {
   const log = "tidegate:{admin}:log";
   await redis.client.multi().del(log).zadd(log, 1, "text").exec();
   await redis.client.set("tidegate:{admin}:nodes", "text");
+
   // The wait ends when the old node has written the change back, however busy the machine is.
   const after: Timers["after"] = (ms, work) => {
     if (ms !== WRITE_BACK_MS) return systemTimers.after(ms, work);
@@ -229,7 +252,9 @@ test("a new node that finds a damaged change is not ready without it", {
     return () => undefined;
   };
   const ports = { timers: { ...systemTimers, after } };
+
   const fresh = await startNode(context, { policies, store: redis.url }, ports);
+
   assert.equal((await fresh.check("a")).allowed, false);
   assert.match(JSON.stringify(fresh.log.lines), /"warn".*or it was damaged/);
   await eventually(async () => assert.equal((await fresh.status()).nodes.length, 2));

@@ -11,34 +11,45 @@ test("a batch changes plans below blocks and other limits, and replaces only its
   await node.override({ key: "c1", blocked: true, author: "billing" });
   await node.override({ key: "c2", limits: bucket(3), author: "Grace" });
   await node.override({ key: "c3", limits: bucket(3), author: "billing" });
-  const limits = () => Promise.all(keysOf(4).map(node.limitOf));
+  // The limit of a blocked key is 0, that of the policy 1, and that of the plan "pro" 5.
+  const limits = async () => {
+    const [c0, c1, c2, c3] = await Promise.all(keysOf(4).map(node.limitOf));
+    return { c0, c1, c2, c3 };
+  };
   const batch = (fields: object) => node.batch({ ...fields, author: "billing" });
+
   assert.deepEqual((await batch({ set: onPlan("pro", keysOf(4)) })).conflicts, []);
-  assert.deepEqual(await limits(), [0, 0, 3, 5]);
+  assert.deepEqual(await limits(), { c0: 0, c1: 0, c2: 3, c3: 5 });
+
   const set = keysOf(4).map((key) => ({ key, limits: bucket(7) }));
   const { conflicts, revision } = await batch({ set });
-  assert.deepEqual(await limits(), [0, 0, 3, 7]);
+  assert.deepEqual(await limits(), { c0: 0, c1: 0, c2: 3, c3: 7 });
   assert.match(
     conflicts.map(({ detail }) => detail).join(),
     /c0.*file.*c1.*blocked.*c2.*by Grace: burst of 3/,
   );
+
   await assert.rejects(batch({ set, revision: 1 }), /409 .* was changed by Grace/);
   assert.match(
     (await batch({ remove: keysOf(4), revision })).conflicts[0]!.detail,
     /until you edit the file/,
   );
-  assert.deepEqual(await limits(), [0, 0, 3, 1]);
+  assert.deepEqual(await limits(), { c0: 0, c1: 0, c2: 3, c3: 1 });
+
   await batch({ set, revision: (await node.overrides()).revision });
-  assert.deepEqual(await limits(), [7, 7, 7, 7]);
+  assert.deepEqual(await limits(), { c0: 7, c1: 7, c2: 7, c3: 7 });
 });
 
 test("an ended block in a batch keeps the plan, and lifts a block only with a revision", async (context) => {
   const node = await start(context);
   await node.batch({ set: onPlan("pro", ["a"]) });
   const set = [{ key: "a", blocked: true, until: "2020-01-01T00:00:00Z" }];
+
   assert.equal((await node.batch({ set })).changed, 0);
+
   const { revision } = await node.override({ key: "a", blocked: true });
   assert.equal((await node.batch({ set })).conflicts.length, 1);
+
   await node.batch({ set, revision });
   assert.equal(await node.limitOf("a"), 5);
 });
@@ -50,7 +61,9 @@ test("a plan that does not fit the key's limits in the file is reported, and lef
     plans,
     overrides: [{ key: "a", plan: "pro", limits: [named("own")] }],
   });
+
   await node.batch({ set: onPlan("wide", ["a"]) });
+
   assert.equal(await node.limitOf("a"), 3);
   assert.match(
     (await node.status()).nodes[0]!.problems.join(),
@@ -64,8 +77,10 @@ test("a block takes no plan away, and an upgrade during it applies afterwards", 
   await node.batch({ set: onPlan("pro", ["a", "b"]), author: "billing" });
   await node.override({ key: "a", blocked: true, for: "2m" });
   const block = await node.override({ key: "b", blocked: true });
+
   await node.batch({ set: onPlan("team", ["a"]), author: "billing" });
   assert.match((await node.changes())[0]!.summary, /plan team, but only after the other override/);
+
   const yaml = await node.call<string>("GET", "/policies?format=yaml");
   assert.match(yaml, /# Left out: 1 .*key: a, plan: team.*key: b, blocked/s);
   const definition = { ...api, plans: { team: bucket(9) } };
@@ -73,9 +88,11 @@ test("a block takes no plan away, and an upgrade during it applies afterwards", 
     node.call("PUT", "/policies/api", { definition }),
     /overrides\.b\.plan must be team/,
   );
+
   await node.undo(block);
   // It costs more than the policy's own limit, and a block hands over to the plan without a gap.
   assert.ok((await node.check("a", 3)).retryAfterMs! > 0);
+
   node.timers.advance(121_000);
   await eventually(async () =>
     assert.partialDeepStrictEqual((await node.overrides()).overrides, [
@@ -83,9 +100,12 @@ test("a block takes no plan away, and an upgrade during it applies afterwards", 
       { key: "b", plan: "pro" },
     ]),
   );
+
   await assert.rejects(remove({ key: "a" }), /404 .* is only a plan/);
   await remove({ key: "a", plan: true });
-  assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [1, 5]);
+  assert.equal(await node.limitOf("a"), 1);
+  assert.equal(await node.limitOf("b"), 5);
+
   for (const effect of [
     { plan: "team" },
     { limits: bucket(7) },
@@ -115,10 +135,12 @@ test("a raised limit keeps the other limits of the key's plan, from the file or 
   await node.override({ key: "b", plan: "pro", for: "1m" });
   const limitsOf = async (key: string) =>
     (await node.explain({ policy: "api", key })).limits.map(({ limit }) => limit);
+
   for (const key of ["a", "b"]) {
     await node.override({ key, limits: [burst(50)], for: "1h" });
     assert.deepEqual(await limitsOf(key), [50, 1_000]);
   }
+
   node.timers.advance(61_000);
   await eventually(async () => assert.deepEqual(await limitsOf("b"), [50, 2]));
 });
@@ -127,19 +149,24 @@ test("a batch replaces and removes its own limits, also if they cover a plan", a
   const node = await start(context);
   await node.batch({ set: onPlan("pro", ["a", "b"]) });
   await node.batch({ set: ["a", "b"].map((key) => ({ key, limits: bucket(99) })) });
+
   await node.batch({ set: onPlan("pro", ["a"]), remove: ["b"] });
-  assert.deepEqual([await node.limitOf("a"), await node.limitOf("b")], [5, 1]);
+
+  assert.equal(await node.limitOf("a"), 5);
+  assert.equal(await node.limitOf("b"), 1);
 });
 
 test("a covered plan cannot be removed from the policy, and an undo restores it", async (context) => {
   const node = await start(context);
   await node.batch({ set: onPlan("pro", ["a"]) });
   await node.override({ key: "a", blocked: true, revision: 1 });
+
   const definition = { ...api, plans: { team: bucket(9) } };
   await assert.rejects(
     node.call("PUT", "/policies/api", { definition }),
     /400 .*overrides\.a\.plan must be team/,
   );
+
   await node.undo(await node.override({ key: "a", plan: "team", revision: 2 }));
   await node.call("DELETE", "/policies/api/overrides", { key: "a" });
   assert.equal(await node.limitOf("a"), 5);
@@ -149,7 +176,9 @@ test("a block that has moved to the file stays when its change is removed", asyn
   const node = await start(context, { overrides: [{ key: "a", blocked: true }] });
   await node.batch({ set: onPlan("pro", ["a"]), revision: 0 });
   await node.override({ key: "a", blocked: true, revision: 1 });
+
   await node.call("DELETE", "/policies/api/overrides", { key: "a" });
+
   assert.equal(await node.limitOf("a"), 0);
 });
 
@@ -158,6 +187,7 @@ test("the export has a block of the file that is lifted for a while, and no plan
   await node.override({ key: "a", unlimited: true, for: "1h" });
   await node.override({ key: "b", plan: "pro", for: "1m" });
   await node.override({ key: "b", blocked: true, for: "1h", revision: 2 });
+
   assert.match(
     await node.call<string>("GET", "/policies?format=yaml"),
     /key: a, blocked.*\n.*key: b, blocked/,
@@ -176,6 +206,7 @@ test("a batch removes the overrides of a policy that is gone", async (context) =
   const batch = (fields: object) => node.call("PATCH", "/policies/old/overrides", fields);
   await batch({ set: onPlan("pro", ["a", "b"]) });
   await node.call("DELETE", "/policies/old", {});
+
   assert.partialDeepStrictEqual(await batch({ remove: ["a", "b"] }), { changed: 2 });
   await assert.rejects(batch({ set: onPlan("pro", ["a"]) }), /404/);
 });
@@ -190,6 +221,7 @@ test("explain shows a limit of 0 as no block, and only denies a cost in its unit
   } as const;
   const node = await start(context, { limits: [...bucket(3), images] });
   const asked = { policy: "api", key: "a" };
+
   assert.match((await node.explain(asked)).summary, /^Allowed/);
   const { summary } = await node.explain({ ...asked, cost: "1" });
   assert.equal(summary, 'Denied: the limit "images" has 0 of 0 left. Retrying will not help.');

@@ -1,3 +1,5 @@
+// The metrics and the probes of the admin port.
+
 import assert from "node:assert/strict";
 import { fixedWindow } from "tidegate";
 import { InMemory } from "tidegate/internal";
@@ -13,6 +15,7 @@ import { readSeries } from "../../telemetry/read-series.ts";
 test("metrics count every request exactly once", async (context) => {
   const { service, http, grpc } = await startTestService(context);
   const admin = createHttpClient(service.addresses.admin.port);
+
   for (const key of ["a", "a", "a", "b"]) {
     await http("POST", "/v1/check", { policy: "login", key });
   }
@@ -26,6 +29,7 @@ test("metrics count every request exactly once", async (context) => {
   await grpc.call("GetStatus", { policy: "api", key: "d" });
   await http("GET", "/v1/status?policy=api&key=d");
   await http("POST", "/v1/check", { policy: "nope", key: "e" });
+
   const answer = await admin("GET", "/metrics");
   assert.equal(answer.status, 200);
   assert.equal(answer.headers["content-type"], "text/plain; version=0.0.4; charset=utf-8");
@@ -68,6 +72,7 @@ test("a second scrape does not count anything twice", async (context) => {
   const { service, http } = await startTestService(context);
   const admin = createHttpClient(service.addresses.admin.port);
   const series = 'rate_limiter_request_total{policy="api",allowed="true",source="local"}';
+
   for (const count of [1, 2]) {
     await http("POST", "/v1/check", { policy: "api", key: "a" });
     assert.equal(readSeries((await admin("GET", "/metrics")).text).get(series), count);
@@ -78,22 +83,25 @@ test("metrics are sent in the text format, and compressed if the caller accepts 
   const { service } = await startTestService(context);
   const admin = createHttpClient(service.addresses.admin.port);
   const accept = "application/openmetrics-text;version=1.0.0;q=0.7,text/plain;version=0.0.4;q=0.4";
+
   const plain = await admin("GET", "/metrics", undefined, { headers: { accept } });
   assert.equal(plain.headers["content-type"], "text/plain; version=0.0.4; charset=utf-8");
   assert.match(plain.text, /^# TYPE rate_limiter_hits_total counter$/m);
   assert.match(plain.text, /^# TYPE rate_limiter_active_clients gauge$/m);
   assert.ok(!plain.text.includes("# EOF"));
+
   const encodings = [
-    ["gzip", "gzip"],
-    ["deflate, gzip;q=0.5", "gzip"],
-    ["gzip;q=0", undefined],
-    ["br", undefined],
+    { encoding: "gzip", expected: "gzip" },
+    { encoding: "deflate, gzip;q=0.5", expected: "gzip" },
+    { encoding: "gzip;q=0", expected: undefined },
+    { encoding: "br", expected: undefined },
   ] as const;
-  for (const [encoding, expected] of encodings) {
+  for (const { encoding, expected } of encodings) {
     const headers = { "accept-encoding": encoding };
     const answer = await admin("GET", "/metrics", undefined, { headers });
     assert.equal(answer.headers["content-encoding"], expected, encoding);
   }
+
   const response = await fetch(`http://127.0.0.1:${service.addresses.admin.port}/metrics`);
   assert.equal(response.headers.get("content-encoding"), "gzip");
   assert.match(await response.text(), /^rate_limiter_build_info\{version="\d/m);
@@ -108,19 +116,18 @@ test("evictions from the memory store are counted", async (context) => {
   const { service, http } = await startTestService(context, { policies }, { store });
   const admin = createHttpClient(service.addresses.admin.port);
   const check = (policy: string, key: string) => http("POST", "/v1/check", { policy, key });
+
   for (const key of ["a", "b", "c"]) await check("roomy", key);
   // Keys that have been denied are being limited, so none of them makes room for the third.
   for (const key of ["a", "a", "b", "b", "c"]) await check("tight", key);
+
   const series = readSeries((await admin("GET", "/metrics")).text);
-  const counts = ["evictions", "overflow"].map((what) => {
-    return ["roomy", "tight"].map((policy) => {
-      return series.get(`rate_limiter_memory_${what}_total{policy="${policy}"}`);
-    });
+  const countsOf = (metric: string) => ({
+    roomy: series.get(`rate_limiter_memory_${metric}_total{policy="roomy"}`),
+    tight: series.get(`rate_limiter_memory_${metric}_total{policy="tight"}`),
   });
-  assert.deepEqual(counts, [
-    [1, 0],
-    [0, 1],
-  ]);
+  assert.deepEqual(countsOf("evictions"), { roomy: 1, tight: 0 });
+  assert.deepEqual(countsOf("overflow"), { roomy: 0, tight: 1 });
 });
 
 test("the admin port serves metrics and probes only", async (context) => {
@@ -128,21 +135,25 @@ test("the admin port serves metrics and probes only", async (context) => {
   const { service, log } = await startTestService(context, {}, { store });
   await until(() => log.lines.some(({ message }) => message === "the store is available"));
   const admin = createHttpClient(service.addresses.admin.port);
+
   const alive = await admin("GET", "/healthz");
-  assert.deepEqual([alive.status, alive.json], [200, { alive: true }]);
+  assert.equal(alive.status, 200);
+  assert.deepEqual(alive.json, { alive: true });
+
   const ready = await admin("GET", "/readyz");
   const { circuits, ...body } = ready.json as { circuits: { node: string; state: string }[] };
+  assert.equal(ready.status, 200);
+  assert.deepEqual(body, { ready: true, store: "reachable", draining: false });
   assert.deepEqual(
-    [ready.status, body],
-    [200, { ready: true, store: "reachable", draining: false }],
+    circuits.map(({ node, state }) => ({ node, state })),
+    [{ node: "", state: "closed" }],
   );
-  assert.deepEqual(
-    circuits.map(({ node, state }) => [node, state]),
-    [["", "closed"]],
-  );
+
   const head = await admin("HEAD", "/metrics");
-  assert.deepEqual([head.status, head.text], [200, ""]);
+  assert.equal(head.status, 200);
+  assert.equal(head.text, "");
   assert.equal((await admin("GET", "/v1/status")).status, 404);
   const post = await admin("POST", "/metrics", {});
-  assert.deepEqual([post.status, post.headers.allow], [405, "GET, HEAD"]);
+  assert.equal(post.status, 405);
+  assert.equal(post.headers.allow, "GET, HEAD");
 });

@@ -9,6 +9,7 @@ import { bucket, startNode } from "./support.ts";
 const ENVOY = "envoy: { files: edge.yaml }\n";
 const EXPORT = "/policies?format=yaml";
 
+/** Loads `yaml` beside a file of Envoy's rules with this `limit`, and a CSV file of overrides. */
 function load(yaml: string, limit = 5) {
   const rule = `{ key: user, rate_limit: { unit: minute, requests_per_unit: ${limit} } }`;
   const files = {
@@ -29,19 +30,24 @@ for (const own of [POLICIES, ""]) {
   test(`after an export, envoy.files still decide, ${own ? "beside" : "without"} other policies`, async (context) => {
     const node = await startNode(context, await settingsOf(own + ENVOY));
     await node.override({ key: "ann", blocked: true }, "edge.user");
+
     const text = await node.call<string>("GET", EXPORT);
     assert.match(text, /# Left out: 2 policies of envoy.files/);
+
     const loaded = await load(text + ENVOY, 9);
     const { policies } = accepted(loaded);
     assert.partialDeepStrictEqual(policies["edge.user"]!.limits, [{ limit: 9 }]);
-    assert.deepEqual([Object.hasOwn(policies, "api"), loaded.warnings], [own !== "", []]);
+    assert.equal(Object.hasOwn(policies, "api"), own !== "");
+    assert.deepEqual(loaded.warnings, []);
   });
 }
 
 test("an imported policy that was replaced at run time is exported, and its file is reported", async (context) => {
   const node = await startNode(context, await settingsOf(ENVOY));
   await node.call("PUT", "/policies/edge.user", { definition: { limits: bucket(7) } });
+
   const loaded = await load((await node.call<string>("GET", EXPORT)) + ENVOY, 9);
+
   assert.deepEqual(accepted(loaded).policies["edge.user"]!.limits, bucket(7));
   assert.match(
     loaded.warnings.join(),
@@ -52,6 +58,7 @@ test("an imported policy that was replaced at run time is exported, and its file
 test("a policy that only adds options to an imported limit gets a warning once the limits differ", async () => {
   const limits = "[{ algorithm: fixed-window, limit: 5, window: 1m }]";
   const yaml = `policies: { edge.user: { limits: ${limits}, shadow: true } }\n${ENVOY}`;
+
   assert.deepEqual((await load(yaml)).warnings, []);
   assert.equal((await load(yaml, 9)).warnings.length, 1);
 });
@@ -59,8 +66,10 @@ test("a policy that only adds options to an imported limit gets a warning once t
 test("the rows of a small overridesFile stay in a file", async (context) => {
   const plans = `plans: { pro: ${JSON.stringify(bucket(9))} }, overridesFile: billing.csv, limits`;
   const node = await startNode(context, await settingsOf(POLICIES.replace("limits", plans)));
+
   const text = await node.call<string>("GET", EXPORT);
   assert.match(text, /overridesFile: api.overrides.csv\n +# .*"billing.csv", keep that name/);
+
   const { policies } = accepted(await load(text.replace("api.overrides.csv", "billing.csv")));
   assert.deepEqual(policies.api!.overrides, [{ key: "ann", plan: "pro" }]);
 });

@@ -1,4 +1,4 @@
-// A service with a client for its admin API. The client holds every response against the OpenAPI document.
+// A service with a client for its admin API. The client validates requests and responses against the OpenAPI document.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -19,6 +19,7 @@ type Content = { content: Record<string, { schema: { $ref: string } }> };
 export const OPENAPI: {
   paths: Record<string, Record<string, { responses: { 200: Content }; requestBody?: Content }>>;
 } = JSON.parse(readFileSync(new URL("../../../admin-openapi.json", import.meta.url), "utf8"));
+
 // Many files compile these schemas, and use each only a few times.
 const ajv = new Ajv2020({
   strict: false,
@@ -31,6 +32,7 @@ const ajv = new Ajv2020({
 /** In the test of an upgrade, earlier versions answer too. They lack the fields that were added since. */
 const isUpgrade = () => process.env.TIDEGATE_TEST_UPGRADE_FROM !== undefined;
 
+/** Asserts that a request or response body matches its schema. */
 export function assertValid({ content }: Content, value: unknown): void {
   assert.ok(
     ajv.validate(`admin${content["application/json"]!.schema.$ref}`, value),
@@ -38,10 +40,20 @@ export function assertValid({ content }: Content, value: unknown): void {
   );
 }
 
+/** Returns the entry of the OpenAPI document for a call. */
+function findOperation(method: string, path: string) {
+  const template = path
+    .split("?")[0]!
+    .replace(/(?<=policies\/)[^/]+/, "{policy}")
+    .replace(/(?<=changes\/)[^/]+/, "{id}");
+  return OPENAPI.paths[template]![method.toLowerCase()]!;
+}
+
 /** Returns a client that resolves to the body, or rejects with the status and the detail. */
 export function adminOf(port: number, token?: string) {
   const http = createHttpClient(port);
   const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
+
   async function call<Body = ChangeEntry>(
     method: string,
     path: string,
@@ -53,15 +65,13 @@ export function adminOf(port: number, token?: string) {
       headers: { ...headers, ...length },
     });
     if (status !== 200) throw new Error(`${status} ${(json as { detail: string }).detail}`);
-    const template = path
-      .split("?")[0]!
-      .replace(/(?<=policies\/)[^/]+/, "{policy}")
-      .replace(/(?<=changes\/)[^/]+/, "{id}");
-    const { responses, requestBody } = OPENAPI.paths[template]![method.toLowerCase()]!;
+
+    const { responses, requestBody } = findOperation(method, path);
     if (json !== undefined && !isUpgrade()) assertValid(responses[200], json);
     if (body !== undefined) assertValid(requestBody!, body);
     return (json ?? text) as Body;
   }
+
   return {
     call,
     status: () => call<ServiceStatus>("GET", "/status"),
@@ -78,6 +88,7 @@ export function adminOf(port: number, token?: string) {
   };
 }
 
+/** Starts a service and waits until it is ready. Returns it with its admin client, and a `check` over HTTP. */
 export async function startNode(...given: Parameters<typeof startTestService>) {
   const started = await startTestService(...given);
   await started.service.ready();
