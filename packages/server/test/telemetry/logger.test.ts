@@ -15,7 +15,9 @@ test("log lines are JSON on standard error, filtered by level, and complete at e
     process.exit(0);
   `;
   const flags = ["--conditions=@tidegate/source", "--input-type=module", "--eval", program];
+
   const { stdout, stderr } = await promisify(execFile)(process.execPath, flags);
+
   assert.equal(stdout, "");
   const lines = stderr.trim().split("\n");
   assert.equal(lines.length, 1);

@@ -5,7 +5,11 @@ import { watchProcess } from "../../src/telemetry/process-metrics.ts";
 
 test("the first scrape has the processor time since the start of the process", async () => {
   const { user, system } = process.cpuUsage();
-  const metrics = await watchProcess("0.1.0")();
+  const usedSeconds = (user + system) / 1e6;
+  const scrape = watchProcess("0.1.0");
+
+  const metrics = await scrape();
+
   const { samples } = metrics.find(({ name }) => name === "process_cpu_seconds_total")!;
-  assert.ok((samples as Sample[])[0]!.value >= (user + system) / 1e6);
+  assert.ok((samples as Sample[])[0]!.value >= usedSeconds);
 });

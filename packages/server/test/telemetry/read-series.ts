@@ -1,6 +1,6 @@
-// Reads metrics for tests.
+// Reads the metrics that the service exposes in the text format of Prometheus.
 
-/** Reads the text format. Returns the value of each series by its full name. */
+/** Returns the value of each series by its name with its labels, such as `requests_total{policy="api"}`. */
 export function readSeries(text: string): Map<string, number> {
   const series = new Map<string, number>();
   for (const line of text.split("\n")) {

@@ -16,10 +16,15 @@ const PARENT = "b7ad6b7169203331";
 const headers = { traceparent: `00-${TRACE}-${PARENT}-01`, tracestate: "shop=1" };
 const CHECK = { policy: "api", key: "hunter2" };
 
+// The numbers of OTLP.
+const SPAN_KIND_SERVER = 2;
+const STATUS_CODE_ERROR = 2;
+
 interface Span {
   readonly attributes: readonly { readonly key: string; readonly value: object }[];
 }
 
+/** Starts a service, and a collector that records the bodies that it receives. */
 async function start(context: TestContext, settings: Partial<Configuration> = {}, ports = {}) {
   const collector = { status: 200, bodies: [] as string[] };
   const server = createServer(async (request, response) => {
@@ -28,6 +33,7 @@ async function start(context: TestContext, settings: Partial<Configuration> = {}
   });
   await once(server.listen(0, "127.0.0.1"), "listening");
   const tracingUrl = `http://127.0.0.1:${(server.address() as AddressInfo).port}/v1/traces`;
+
   const timers = createManualTimers();
   const started = await startTestService(
     context,
@@ -37,6 +43,7 @@ async function start(context: TestContext, settings: Partial<Configuration> = {}
   context.onTestFinished(() => {
     server.close();
   });
+
   /** Stops the service, and returns its spans with their attributes as fields. */
   const spans = async () => {
     started.grpc.close();
@@ -53,16 +60,18 @@ async function start(context: TestContext, settings: Partial<Configuration> = {}
 
 test("each call is a child of the caller's span, with the decision and without the key", async (context) => {
   const { http, grpc, spans, collector } = await start(context);
+
   await http("GET", "/v1/status?policy=api&key=hunter2", undefined, { headers });
   await grpc.call("CheckLimit", { ...CHECK, id: "hunter2", cost: 101 }, headers);
   await grpc.call("CheckLimits", { requests: [CHECK, { ...CHECK, cost: 101 }] }, headers);
   await http("POST", "/v1/check", { ...CHECK, policy: "hunter2" }, { headers });
   await assert.rejects(grpc.call("CheckLimit", { ...CHECK, policy: "hunter2" }, headers));
+
   const child = {
     traceId: TRACE,
     parentSpanId: PARENT,
     traceState: "shop=1",
-    kind: 2,
+    kind: SPAN_KIND_SERVER,
   };
   assert.partialDeepStrictEqual(await spans(), [
     { ...child, name: "GET /v1/status", "tidegate.policy": "api", "tidegate.source": "local" },
@@ -76,11 +85,13 @@ test("each call is a child of the caller's span, with the decision and without t
 
 test("a fault of the service marks the span as an error", async (context) => {
   const { http, grpc, spans } = await start(context, {}, { store: createManualStore() });
+
   await http("POST", "/v1/refund", CHECK, { headers });
   await assert.rejects(grpc.call("Refund", CHECK, headers));
+
   assert.deepEqual(
     (await spans()).map(({ status }) => status.code),
-    [2, 2],
+    [STATUS_CODE_ERROR, STATUS_CODE_ERROR],
   );
 });
 
@@ -88,6 +99,7 @@ test("there is no span without a valid, sampled trace of an accepted caller", as
   const { http, grpc, spans } = await start(context, {
     access: { anonymous: { permissions: ["check"] }, callers: {} },
   });
+
   for (const sent of [{}, { traceparent: "wrong" }, { traceparent: `00-${TRACE}-${PARENT}-00` }]) {
     assert.equal((await http("POST", "/v1/check", CHECK, { headers: sent })).status, 200);
     await grpc.call("CheckLimit", CHECK, sent);
@@ -95,6 +107,7 @@ test("there is no span without a valid, sampled trace of an accepted caller", as
   await assert.rejects(
     grpc.call("CheckLimit", CHECK, { ...headers, authorization: "Bearer wrong" }),
   );
+
   assert.deepEqual(await spans(), []);
 });
 
@@ -102,12 +115,14 @@ test("a failing collector is logged once, and checks go on", {
   tags: "long",
 }, async (context) => {
   const { grpc, collector, log, spans } = await start(context);
+
   for (const [index, status] of [404, 404, 200].entries()) {
     collector.status = status;
     await grpc.call("CheckLimit", CHECK, headers);
     await eventually(async () => assert.equal(collector.bodies.length, index + 1));
   }
   await spans();
+
   const lines = log.lines.filter(({ message }) => message.includes("tracing.url"));
   assert.deepEqual(
     lines.map(({ level }) => level),

@@ -30,6 +30,7 @@ function problemsOf(text: string): string[] {
 
 test("a scenario is read", () => {
   const read = readScenario("s.yaml", new TextEncoder().encode(RIGHT));
+
   assert.ok("scenario" in read, JSON.stringify(read));
   const { scenario } = read;
   assert.equal(scenario.name, "example");
@@ -104,7 +105,9 @@ test("a log is replaced with its requests, with a note about unreadable lines", 
     assert.equal(path, "a.csv");
     return new TextEncoder().encode(`ms,key\n${good}later,c\n`);
   };
+
   const read = readScenario("s.yaml", new TextEncoder().encode(REPLAY), load);
+
   assert.ok("scenario" in read, JSON.stringify(read));
   const [stream] = read.scenario.traffic;
   assert.deepEqual(Object.keys(stream!), ["cost", "requests"]);
@@ -141,6 +144,7 @@ const wrongLogs: readonly (readonly [written: string, said: RegExp])[] = [
     /^s.yaml:5:34: traffic\[0\].start must be left out/,
   ],
 ];
+
 for (const [written, said] of wrongLogs) {
   test(`rejects a log with ${written}`, () => {
     const load = (path: string) => {
@@ -148,7 +152,9 @@ for (const [written, said] of wrongLogs) {
       return new TextEncoder().encode(path === "bad.csv" ? "time,key\n1" : "time,key\n1,a");
     };
     const text = REPLAY.replace("log: a.csv, cost: 2", written);
+
     const read = readScenario("s.yaml", new TextEncoder().encode(text), load);
+
     assert.ok("problems" in read);
     assert.equal(read.problems.length, 1, read.problems.map(formatProblem).join("\n"));
     assert.match(formatProblem(read.problems[0]!), said);
@@ -161,6 +167,7 @@ test("all problems are reported together, in the order of the file", () => {
       .replace("capacity: 5", "capacity: none")
       .replace("at: 2s", "at: soon"),
   );
+
   assert.deepEqual(
     problems.map((problem) => problem.split(":")[1]),
     ["3", "9", "15"],
@@ -173,7 +180,9 @@ test("aliases cannot make a file grow without a bound", () => {
     const items = new Array(10).fill(`*a${depth - 1}`).join(", ");
     lines.push(`a${depth}: &a${depth} [${items}]`);
   }
+
   const problems = problemsOf(lines.join("\n"));
+
   assert.equal(problems.length, 1, problems.join("\n").slice(0, 2_000));
   assert.match(problems[0]!, /at most \d+ levels and \d+ keys and values: check its aliases/);
 });

@@ -22,15 +22,18 @@ function scaled({ traffic, ...scenario }: Scenario): Scenario {
     ...scenario,
     traffic: traffic.map((stream) => {
       const { keys = [], rate = 0, burst } = stream;
-      const many =
-        "count" in keys && keys.count >= SCALE ? { ...keys, count: keys.count / SCALE } : keys;
-      if (rate === 0)
-        return { ...stream, burst: { ...burst!, requests: burst!.requests / SCALE }, keys: many };
-      return { ...stream, rate: rate / SCALE, keys: many };
+      const hasManyKeys = "count" in keys && keys.count >= SCALE;
+      const scaledKeys = hasManyKeys ? { ...keys, count: keys.count / SCALE } : keys;
+      if (rate === 0) {
+        const scaledBurst = { ...burst!, requests: burst!.requests / SCALE };
+        return { ...stream, burst: scaledBurst, keys: scaledKeys };
+      }
+      return { ...stream, rate: rate / SCALE, keys: scaledKeys };
     }),
   };
 }
 
+/** Simulates a scenario, asserts that all its checks held, and returns the report of each configuration by name. */
 async function run(
   name: string,
   { whole = false } = {},
@@ -63,10 +66,11 @@ test("every scenario of the package is valid and has a description", () => {
 test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults", {
   tags: "long",
 }, async () => {
-  for (const { name, timeline, messagesPerEnvoySecond } of Object.values(
-    await run("envoy-quota", { whole: true }),
-  )) {
+  const reports = await run("envoy-quota", { whole: true });
+
+  for (const { name, timeline, messagesPerEnvoySecond } of Object.values(reports)) {
     for (const second of [30, 75]) {
+      // The timeline has two entries for each second. In 30 seconds, the limit allows 30,000 units.
       const units = timeline.allowedUnits
         .slice(2 * second, 2 * (second + 30))
         .reduce((sum, one) => sum + one);
@@ -81,7 +85,9 @@ test("envoy-quota: 1, 5 and 50 Envoys use the limit, also 15 s after the faults"
 
 test("redis-killed: each onStoreFailure has a different cost", { tags: "long" }, async () => {
   const { deny, allow, local, share, "hybrid, share": hybrid } = await run("redis-killed");
-  assert.ok(deny!.allowedOverIdeal! < 0.9 && deny!.deniedEarlyUnits > 0.1 * deny!.units);
+
+  assert.ok(deny!.allowedOverIdeal! < 0.9);
+  assert.ok(deny!.deniedEarlyUnits > 0.1 * deny!.units);
   assert.ok(allow!.allowedOverIdeal! > 1.1);
   assert.ok(local!.allowedOverIdeal! > 1.1);
   assert.equal(local!.falseDenials.requests, 0);
@@ -98,6 +104,7 @@ test("failover: the units of the lost half second are allowed again", {
   const { "central, deny": central, "hybrid, deny": hybrid } = await run("failover", {
     whole: true,
   });
+
   const { detail } = central!.verdicts.find(({ check }) => check === "bound")!;
   const lost = Number(/plus (\d+) units lost in a failover/.exec(detail)![1]);
   assert.ok(lost > 200 && lost < 300, `half a second of 500 a second: ${lost}`);
@@ -109,6 +116,7 @@ test("notifications: hybrid calls the store rarely, and stays within its oversho
   tags: "long",
 }, async () => {
   const { central, hybrid, local } = await run("notifications");
+
   assert.ok(Math.abs(central!.allowedOverIdeal! - 1) < 0.01);
   assert.ok(hybrid!.allowedOverIdeal! <= 1.25 && hybrid!.allowedOverIdeal! > 0.97);
   assert.ok(local!.allowedOverIdeal! > 1.5);
@@ -119,6 +127,7 @@ test("attacker: the store has little load, and other users lose nothing", {
   tags: "long",
 }, async () => {
   const { central, hybrid, gossip, local } = await run("attacker");
+
   const attacker = central!.traffic[1];
   assert.ok(central!.sources.cache! > attacker!.units / 2, "denials are known");
   assert.ok(central!.storeCalls < central!.requests / 2);
@@ -144,15 +153,19 @@ test("gossip-partition: each side allows the whole limit or its share, then the 
   const runs = await run("gossip-partition");
   const { "every 0.1 s": tenth, "every 1 s": second, "every 5 s": five } = runs;
   const share = runs["every 0.1 s, share"]!;
+
   for (const one of [tenth!, share]) {
     assert.ok(Math.abs(ratio(one, 5, 20) - 1) < 0.01, `${one.name} before: ${ratio(one, 5, 20)}`);
     assert.ok(Math.abs(ratio(one, 45, 60) - 1) < 0.01, `${one.name} after: ${ratio(one, 45, 60)}`);
   }
+
   assert.ok(Math.abs(ratio(tenth!, 25, 40) - 2) < 0.1, `two sides: ${ratio(tenth!, 25, 40)}`);
   assert.ok(Math.abs(ratio(share, 25, 40) - 1) < 0.1, `their shares: ${ratio(share, 25, 40)}`);
+
   assert.ok(tenth!.messages.sentBytes > 5 * second!.messages.sentBytes);
   // The early reports at the start of the flood weigh more with a long interval.
   assert.ok(second!.messages.sentBytes > 2 * five!.messages.sentBytes);
+
   const errorBefore = (report: ConfigurationReport) =>
     Math.max(...[0, 5, 10, 15].map((from) => Math.abs(ratio(report, from, from + 5) - 1)));
   for (const [shorter, longer] of [
@@ -163,14 +176,17 @@ test("gossip-partition: each side allows the whole limit or its share, then the 
     assert.ok(errorBefore(longer) > errorBefore(shorter), `${longer.name} is less accurate`);
     assert.ok(longer.allowedUnits < shorter.allowedUnits, `${longer.name} allows less in total`);
   }
-  assert.ok(ratio(second!, 20, 25) < 1.1 && ratio(second!, 30, 40) > 1.9, "detected later");
+  assert.ok(ratio(second!, 20, 25) < 1.1, "with a longer interval, the partition is found later");
+  assert.ok(ratio(second!, 30, 40) > 1.9);
 });
 
 test("regions: a remote store adds latency, gossip does not, and weights keep the limit", {
   tags: "long",
 }, async () => {
   const { central, gossip, "gossip, by weight": weighted } = await run("regions");
-  assert.ok(central!.latencyMs.p99 > 80 && central!.sources.fallback! > 0);
+
+  assert.ok(central!.latencyMs.p99 > 80);
+  assert.ok(central!.sources.fallback! > 0);
   assert.equal(gossip!.latencyMs.max, 0);
   assert.ok(ratio(gossip!, 20, 30) > 1.5, "each region has the whole limit");
   assert.ok(Math.abs(ratio(weighted!, 22, 30) - 1) < 0.05, `${ratio(weighted!, 22, 30)}`);
@@ -186,6 +202,7 @@ test("model-budgets: users keep their tokens, and the agent gets its budget", {
   tags: "long",
 }, async () => {
   const { tokens, "tokens and calls": bounded } = await run("model-budgets", { whole: true });
+
   const [users, agent] = tokens!.traffic;
   assert.equal(users!.allowedUnits, users!.units);
   assert.ok(agent!.allowedUnits >= 180_000 && agent!.allowedUnits < 0.1 * agent!.units);

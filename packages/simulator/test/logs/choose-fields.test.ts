@@ -1,3 +1,5 @@
+// Which fields of a log are taken for the time and the caller, and when the user is warned or asked.
+
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import type { LogFields } from "../../src/logs/choose-fields.ts";
@@ -22,11 +24,12 @@ test("fields are chosen by their values", () => {
     host: "10.0.0.1",
     peer: `192.0.2.${n % 2}`,
   }));
+
   const { callers, startMs, durationMs, doubts } = read(text);
-  assert.deepEqual(
-    [[...callers.keys()], startMs, durationMs],
-    [["192.0.2.0", "192.0.2.1"], NOON_MS, 9],
-  );
+
+  assert.deepEqual([...callers.keys()], ["192.0.2.0", "192.0.2.1"]);
+  assert.equal(startMs, NOON_MS);
+  assert.equal(durationMs, 9);
   assert.match(doubts.join(), /IP addresses in "peer"/);
   assert.equal(read(text, { key: "key" }).callers.size, 10);
   assert.equal(read(text, { key: "none" }).callers.size, 1);
@@ -34,7 +37,7 @@ test("fields are chosen by their values", () => {
 
 test("an ambiguous log is rejected with its candidates", () => {
   const time = NOON_MS;
-  const cases: [(n: number) => object, RegExp][] = [
+  const cases: [line: (n: number) => object, expected: RegExp][] = [
     [() => ({ time, key: "a", ip: "192.0.2.1" }), /--key: address \("192.0.2.1"\), key \("a"\)/],
     [(n) => ({ time, from: `192.0.2.${n}`, to: `10.0.0.${n}` }), /--key: from .*, to /],
     [() => ({ time, key: "a.pdf", user: "a" }), /--key: .*user \("a"\)/],
@@ -45,6 +48,7 @@ test("an ambiguous log is rejected with its candidates", () => {
     [() => ({ ip: "192.0.2.1", ms: 2, when: "noon" }), /--time: .*ms/],
     [() => ({ ip: "192.0.2.1", created: time, seen: time }), /--time: created .*, seen /],
   ];
+
   for (const [line, expected] of cases) {
     const log = readLog(Buffer.from(jsonLines(line)));
     assert.match("wrong" in log ? log.wrong : "read", expected);
@@ -75,10 +79,11 @@ for (const [logger, lines] of Object.entries({
   "pino-http": [{ req }, { req }, { req, ...completed }],
   "pino-http with quietReqLogger": [{ reqId }, { reqId, req, ...completed }],
   "Fastify with pino's serializer": [{ reqId, req }, { reqId }, { reqId, ...completed }],
-}))
+})) {
   test(`a request counts once in the log of ${logger}`, () => {
     assert.deepEqual([...read(pinoLines(lines)).callers], [["192.0.2.1", 1]]);
   });
+}
 
 test("a key that also counts other messages gets a warning", () => {
   const text = pinoLines([{ reqId, req }, { reqId }]);

@@ -3,6 +3,7 @@ import { test } from "vitest";
 import { parseInstant } from "../../src/logs/parse-instant.ts";
 
 const NOON_MS = 1_769_860_800_000;
+
 for (const [written, ms] of [
   ["2026-01-31T12:00:00Z", NOON_MS],
   ["2026-01-31 13:00:00.25+01:00", NOON_MS + 250],

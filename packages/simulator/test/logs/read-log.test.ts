@@ -22,18 +22,20 @@ function read(text: string, fields?: LogFields) {
   return log;
 }
 
-const tuples = (log: ReturnType<typeof read>) => {
-  return [...log.requests].map(({ atMs, key, cost }) => [atMs, key, cost]);
+const requestsOf = (log: ReturnType<typeof read>) => {
+  return [...log.requests].map(({ atMs, key, cost }) => ({ atMs, key, cost }));
 };
 
 test("access log: callers of one second are spread, offsets apply, empty lines are skipped", () => {
   const log = read(COMBINED);
-  assert.deepEqual(tuples(log), [
-    [0, "192.0.2.1", 1],
-    [605, "192.0.2.2", 1],
-    [2_231, "2001:db8::/64", 1],
+
+  assert.deepEqual(requestsOf(log), [
+    { atMs: 0, key: "192.0.2.1", cost: 1 },
+    { atMs: 605, key: "192.0.2.2", cost: 1 },
+    { atMs: 2_231, key: "2001:db8::/64", cost: 1 },
   ]);
-  assert.deepEqual([log.lines, log.skipped], [3, 0]);
+  assert.equal(log.lines, 3);
+  assert.equal(log.skipped, 0);
 });
 
 const REQUEST = '"GET /a?b=1 HTTP/1.1"';
@@ -158,6 +160,7 @@ test("rejects other formats with a remedy, not with a wrong caller", () => {
     `79a5 bucket ${AT} 192.0.2.1 - 3E57 REST.GET - ${REQUEST} 200 - 5 - 7 - "-" "curl/8" -`,
     "Jan 31 12:00:00 host sshd[1]: Connection from 192.0.2.1 port 5, time 3",
   ];
+
   for (const text of others) {
     const log = readLog(new TextEncoder().encode(text));
     assert.match(
@@ -180,21 +183,25 @@ test("warns if all requests come from a few private addresses, as behind two pro
     parse(stream, { log: "a.log" });
     return notes.join();
   };
+
   assert.match(notesFor("10.0.0", 2), /come from 10.0.0.0 or 10.0.0.1; if that is a proxy/);
   assert.match(notesFor("198.51.100", 2), /if that is a proxy/);
   assert.match(notesFor("172.70.1", 50), /100 % .* Cloudflare's proxies/);
   assert.match(notesFor("198.51.100", 200), /a key of its own/);
-  assert.equal(notesFor("10.0.0", 20) + notesFor("198.51.100", 5), "");
+  assert.equal(notesFor("10.0.0", 20), "");
+  assert.equal(notesFor("198.51.100", 5), "");
 });
 
 test("access log: other fields can be key and cost; the path has no query", () => {
   const [first, second] = COMBINED.split("\n");
   const keysOf = (text: string, key: string) => {
-    return tuples(read(text, { key })).map(([, found]) => found);
+    return requestsOf(read(text, { key })).map((request) => request.key);
   };
+
   assert.deepEqual(keysOf(`${first}\n${second}`, "path"), ["/a", "/b"]);
   assert.deepEqual(keysOf(second!, "user"), ["jane doe"]);
   assert.deepEqual(keysOf(`${first}\n${second}`, "method"), ["GET", "POST"]);
+
   const costs = read(`${first}\n${second}`, { cost: "bytes" });
   assert.deepEqual(
     [...costs.requests].map(({ cost }) => cost),
@@ -210,46 +217,66 @@ test("JSON lines: nested fields, costs and unsorted times", () => {
   ];
   const text = lines.map((line) => JSON.stringify(line)).join("\n");
   const log = read(text, { time: "ts", key: "user.id", cost: "tokens" });
-  assert.deepEqual(tuples(log), [
-    [0, "b", 1],
-    [500, "7", 30],
-    [750, "b", 4],
+
+  assert.deepEqual(requestsOf(log), [
+    { atMs: 0, key: "b", cost: 1 },
+    { atMs: 500, key: "7", cost: 30 },
+    { atMs: 750, key: "b", cost: 4 },
   ]);
 });
 
 test("CSV: a header, quotes and CRLF line ends", () => {
   const text = 'key,time,note\r\n"a, ""b""",1.5,x\r\nc,2,"y"\r\n';
-  assert.deepEqual(tuples(read(text, { key: "key" })), [
-    [0, 'a, "b"', 1],
-    [500, "c", 1],
+
+  assert.deepEqual(requestsOf(read(text, { key: "key" })), [
+    { atMs: 0, key: 'a, "b"', cost: 1 },
+    { atMs: 500, key: "c", cost: 1 },
   ]);
 });
 
-test("a gzip file is unpacked, and text that is not UTF-8 is read", () => {
+test("a gzip file is unpacked", () => {
   const packed = readLog(gzipSync(COMBINED));
-  assert.ok("requests" in packed && packed.requests.length === 3);
+
+  assert.ok("requests" in packed);
+  assert.equal(packed.requests.length, 3);
+});
+
+test("text that is not UTF-8 is read", () => {
   const latin1 = Buffer.from(
     'a - M\u00fcller [31/Jan/2026:12:00:00 +0000] "GET / H" 200 1',
     "latin1",
   );
+
   const log = readLog(latin1, { key: "user" });
+
   assert.ok("requests" in log);
   assert.equal([...log.requests][0]!.key, "M\u00fcller");
+});
+
+test("a broken gzip file is rejected", () => {
   const broken = readLog(Uint8Array.of(0x1f, 0x8b, 1, 2));
+
   assert.match(
     "wrong" in broken ? broken.wrong : "",
     /^must be a text file of at most .* or a gzip file of one$/,
   );
 });
 
-test("a few unreadable lines are skipped; too many are an error that names the first", () => {
-  const good = (count: number) => '{"time":1,"key":"a"}\n'.repeat(count);
-  const log = read(`${good(100)}nonsense\n${good(100)}`);
-  assert.deepEqual([log.lines, log.skipped, log.requests.length], [201, 1, 200]);
+const goodLines = (count: number) => '{"time":1,"key":"a"}\n'.repeat(count);
+
+test("a few unreadable lines are skipped", () => {
+  const log = read(`${goodLines(100)}nonsense\n${goodLines(100)}`);
+
+  assert.equal(log.lines, 201);
+  assert.equal(log.skipped, 1);
+  assert.equal(log.requests.length, 200);
   assert.match(log.firstSkipped!, /^line 101 is neither JSON nor in a format of Apache/);
-  const wrongs: readonly (readonly [string, RegExp])[] = [
+});
+
+test("too many unreadable lines are an error that names the first", () => {
+  const wrongs: readonly (readonly [text: string, expected: RegExp])[] = [
     [
-      `${good(50)}{"time":1,"ke\n`,
+      `${goodLines(50)}{"time":1,"ke\n`,
       /^has 1 of 51 lines that cannot be read, more than 1 %; line 51 is ne/,
     ],
     ['\n{"time":"soon","key":"a"}', /line 2 has no time in "time" such as .*, got "soon"$/],
@@ -261,10 +288,14 @@ test("a few unreadable lines are skipped; too many are an error that names the f
     ["[]", /line 1 is neither/],
     ["", /^has no requests$/],
   ];
+
   for (const [text, expected] of wrongs) {
     const wrong = readLog(new TextEncoder().encode(text), { cost: "cost", key: "key" });
     assert.match("wrong" in wrong ? wrong.wrong : "nothing", expected);
   }
+});
+
+test("a row of a table must have the columns of its header", () => {
   for (const text of ['time,key\n1,"a', "time,key\n1", "time,key\n1,a,b"]) {
     const wrong = readLog(new TextEncoder().encode(text));
     assert.match(
@@ -292,9 +323,11 @@ test("the prefix of a runtime or of syslog never becomes the caller", () => {
       ...PREFIXES.map((prefix) => prefix + line),
       divided,
       JSON.stringify({ log: `${line}\n` }),
-    ])
+    ]) {
       assert.deepEqual([...read(text).callers], [["192.0.2.1", 1]], `${name}: ${text}`);
+    }
   }
+
   const [, line] = servers[0]!;
   assert.deepEqual([...read(`any other prefix ${line}`).callers], [["192.0.2.1", 1]]);
   assert.equal(read(`${PREFIXES[2]}message repeated 3 times: [ ${line}]`).requests.length, 3);
@@ -311,15 +344,18 @@ test("the other messages of a server are skipped, however many they are", () => 
     '{"ts":1769860800.5,"msg":"serving"}',
   ];
   const { requests, skipped, start } = read(`${others.join("\n")}\n${COMBINED}`);
-  assert.deepEqual([requests.length, skipped, start], [3, 5, "2026-01-31T12:00:00.000+01:00"]);
+
+  assert.equal(requests.length, 3);
+  assert.equal(skipped, 5);
+  assert.equal(start, "2026-01-31T12:00:00.000+01:00");
 });
 
 test("a guess about callers, times or costs is reported", () => {
   const elapsed = read("ms,caller\n0,a\n1500,a");
-  assert.deepEqual(
-    [[...elapsed.requests][1]!.atMs, elapsed.start, elapsed.doubts],
-    [1_500, undefined, []],
-  );
+  assert.equal([...elapsed.requests][1]!.atMs, 1_500);
+  assert.equal(elapsed.start, undefined);
+  assert.deepEqual(elapsed.doubts, []);
+
   assert.match(read("time,key\n0,a").doubts.join(), /read as seconds/);
   assert.match(read("ms\n0").doubts.join(), /names no callers/);
   assert.match(read("ms,key,cost\n0,a,7").doubts.join(), /has a field "cost"/);
@@ -334,8 +370,9 @@ test("neither a file of grep, nor a virtual host, nor a line of Go is the caller
     `/var/log/nginx/access.log.2.gz:${line}`,
     `my.log.example:443 ${line}`,
     '{"ts":1769860800.5,"caller":"web/main.go:90","ip":"192.0.2.1"}',
-  ])
+  ]) {
     assert.equal([...read(text).requests][0]!.key, "192.0.2.1");
+  }
 });
 
 test("IP addresses in a chosen field are counted as the middleware counts them", () => {
@@ -354,10 +391,12 @@ test("a stream may be cut at any byte, and each file has its own header", async 
   async function* open(file: string) {
     for (const byte of files[file]!) yield Uint8Array.of(byte);
   }
+
   const log = await streamLog(["a", "empty", "b"], open, {});
   assert.ok("requests" in log);
   assert.deepEqual([...log.callers.keys()], ["M\u00fcller", "b"]);
   assert.match(log.firstSkipped!, /^line 3 of b has no caller/);
+
   assert.deepEqual(await streamLog(["a", "cut"], open, {}), {
     wrong: "cannot be read: unexpected end of file",
     file: "cut",
@@ -373,7 +412,12 @@ test("a wholly unsorted log of several runs is sorted stably, each time it is it
   );
   const log = read(`ms,key,n\n${rows.join("\n")}`, { time: "ms", cost: "n" });
   const expected = rows.sort((a, b) => a[0] - b[0]).join();
-  for (const pass of ["first", "second"]) assert.ok(tuples(log).join() === expected, pass);
+
+  for (const pass of ["first", "second"]) {
+    const found = [...log.requests].map(({ atMs, key, cost }) => `${atMs},${key},${cost}`);
+    // assert.equal would print megabytes if it failed.
+    assert.ok(found.join() === expected, pass);
+  }
 });
 
 test("--nodes rejects a log above its bound, with a remedy", async () => {

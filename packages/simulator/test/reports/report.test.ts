@@ -38,14 +38,18 @@ function run(): Promise<Report> {
 test("the HTML page is complete, loads no other file, and escapes names", async () => {
   const report = await run();
   const page = writePage(report);
+
   assert.ok(page.startsWith("<!doctype html>") && page.endsWith("</html>\n"));
   assert.ok(!page.includes("<b>"), "names are escaped");
   assert.ok(!/<script|<link|<img|url\((?!#)|https?:/.test(page), "no resources");
   assert.match(page, /prefers-color-scheme: dark/);
-  for (const width of [960, 380])
-    assert.equal(page.split(`<svg viewBox="0 0 ${width}`).length - 1, 2);
+  for (const width of [960, 380]) {
+    const charts = page.split(`<svg viewBox="0 0 ${width}`).length - 1;
+    assert.equal(charts, 2, `charts of the width ${width}`);
+  }
   assert.equal(page.match(/<p>Limits: burst of \d+, refilled at \d+\/s<\/p>/g)!.length, 2);
-  assert.equal(page.match(/<rect class="fault" x/g)!.length, 12);
+  // Three faults, in two widths of the charts of two configurations.
+  assert.equal(page.match(/<rect class="fault" x/g)!.length, 3 * 2 * 2);
   assert.match(page, /store refuses \(1 s to 1.5 s\); crash, node 2 \(2 s to 2.01 s\)/);
   assert.ok(!/NaN|Infinity|undefined|null/.test(page), "all that is drawn is known");
   assert.equal(page, writePage(report));
@@ -58,12 +62,13 @@ test("the table has a column for each configuration, and rare rows only if neede
   assert.ok(labels.includes("Decided by fail-open") && labels.includes("Allowed ÷ ideal, one"));
   assert.ok(!labels.includes("Never answered"));
   for (const { values, label } of rows) assert.equal(values.length, 2, label);
-  const said = formatReport(report);
-  assert.match(said, /2 nodes, 3 s of traffic, seed 1/);
-  assert.match(said, /2\.9 s: clock step, nodes 1, 2, \+5 ms/);
-  assert.match(said, /Coordination +central +local\n/);
+
+  const text = formatReport(report);
+  assert.match(text, /2 nodes, 3 s of traffic, seed 1/);
+  assert.match(text, /2\.9 s: clock step, nodes 1, 2, \+5 ms/);
+  assert.match(text, /Coordination +central +local\n/);
   const { requests } = report.configurations[0]!;
-  assert.match(said, new RegExp(`Requests +${requests} +${requests}\n`));
+  assert.match(text, new RegExp(`Requests +${requests} +${requests}\n`));
 });
 
 test("figures are formatted: none as 0, large ones with separators", async () => {
@@ -72,6 +77,7 @@ test("figures are formatted: none as 0, large ones with separators", async () =>
   const worstSecond = { second: 1, allowedUnits: 2_561, idealUnits: 0, over: 2_561 };
   const rows = createRows({ ...report, configurations: [{ ...central!, worstSecond }, local!] });
   const valuesOf = (label: string) => rows.find((row) => row.label === label)!.values;
+
   assert.match(valuesOf("Store calls per request")[0]!, /^0\.\d{3}$/);
   assert.equal(valuesOf("Store calls per request")[1], "0");
   assert.equal(valuesOf("Worst second over ideal")[0], "+256,000 % at 1 s");
@@ -79,11 +85,12 @@ test("figures are formatted: none as 0, large ones with separators", async () =>
 
 test("a narrow terminal gets several tables", async () => {
   const report = await run();
-  const say = (columns: number) => formatReport(report, columns).split("\n");
-  const whole = say(Number.POSITIVE_INFINITY);
+  const linesIn = (columns: number) => formatReport(report, columns).split("\n");
+  const whole = linesIn(Number.POSITIVE_INFINITY);
   const width = Math.max(...whole.map((line) => line.length));
-  assert.deepEqual(say(width), whole);
-  const narrow = say(width - 1);
+  assert.deepEqual(linesIn(width), whole);
+
+  const narrow = linesIn(width - 1);
   assert.ok(narrow.every((line) => line.length < width));
   const heads = narrow.filter((line) => line.startsWith(" ".repeat(20)));
   assert.deepEqual(
@@ -92,7 +99,7 @@ test("a narrow terminal gets several tables", async () => {
   );
   const requests = narrow.filter((line) => line.startsWith("  Requests "));
   assert.equal(requests.length, 2);
-  assert.deepEqual(say(10), narrow, "one column is the least");
+  assert.deepEqual(linesIn(10), narrow, "one column is the least");
 });
 
 /** Returns the same report with a failed check. */
@@ -104,18 +111,20 @@ function fail(report: Report): Report {
 
 test("the table and the page show each check and its failures", async () => {
   const report = await run();
-  const say = (one: Report) => formatReport(one);
-  assert.match(say(report), /Check: bound +held +held\n/);
-  assert.ok(!say(report).includes("FAILED"));
+
+  assert.match(formatReport(report), /Check: bound +held +held\n/);
+  assert.ok(!formatReport(report).includes("FAILED"));
   assert.match(
     writePage(report),
     /<span class="word held">held<\/span> <span>local, answers: 0 requests/,
   );
   assert.ok(!writePage(report).includes('class="word failed"'));
+
   const failed = fail(report);
-  assert.match(say(failed), /Check: bound +FAILED at 1\.5 s +held\n/);
-  assert.match(say(failed), /Check: answers +– +held\n/);
-  assert.ok(say(failed).includes(`  FAILED ${HOSTILE}, bound: too <much>\n`));
+  const failedText = formatReport(failed);
+  assert.match(failedText, /Check: bound +FAILED at 1\.5 s +held\n/);
+  assert.match(failedText, /Check: answers +– +held\n/);
+  assert.ok(failedText.includes(`  FAILED ${HOSTILE}, bound: too <much>\n`));
   assert.match(
     writePage(failed),
     /<span class="word failed">failed<\/span> .*, bound: too &#60;much&#62;/,
@@ -129,6 +138,7 @@ test("the page has the conclusion first, then charts, then numbers", async () =>
     /With \d+ requests to 2 nodes in 3 s and 3 faults, .*<figure>.*<table>/s,
   );
   assert.match(writePage(fail(report)), /failed the check “bound”/);
+
   const pageOf = (...allowed: number[]) => {
     const configurations = allowed.map((units) => ({
       ...report.configurations[0]!,
@@ -140,6 +150,7 @@ test("the page has the conclusion first, then charts, then numbers", async () =>
     }));
     return writePage({ ...report, configurations });
   };
+
   assert.match(
     pageOf(500, 1_020, 1_300),
     /“c1020” came closest .*\(2 % more\), and “c500” .*\(50 % less\)/,
@@ -157,16 +168,17 @@ test("the chart works if the ideal allows nothing", async () => {
     traffic: [{ rate: 5, arrivals: "constant", cost: 50, keys: ["a"] }],
     configurations: { central: { limits } },
   });
+
   assert.equal(report.configurations[0]!.allowedOverIdeal, null);
   assert.ok(!/NaN|Infinity|undefined/.test(writePage(report)));
   assert.match(formatReport(report), /Allowed ÷ ideal +–/);
 });
 
-for (const [max, count, ticks] of [
-  [1, 4, [0, 0.5, 1]],
-  [40, 10, [0, 5, 10, 15, 20, 25, 30, 35, 40]],
-  [1_720, 4, [0, 500, 1_000, 1_500]],
-  [0.3, 4, [0, 0.1, 0.2, 0.3]],
+for (const { max, count, ticks } of [
+  { max: 1, count: 4, ticks: [0, 0.5, 1] },
+  { max: 40, count: 10, ticks: [0, 5, 10, 15, 20, 25, 30, 35, 40] },
+  { max: 1_720, count: 4, ticks: [0, 500, 1_000, 1_500] },
+  { max: 0.3, count: 4, ticks: [0, 0.1, 0.2, 0.3] },
 ] as const) {
   test(`the ticks up to ${max}`, () => assert.deepEqual(createTicks(max, count), ticks));
 }
@@ -179,14 +191,19 @@ test("gossip messages are a row of the table", async () => {
     traffic: [{ rate: 100, keys: ["a"] }],
     configurations: { central: { limits }, gossip: { limits, coordination: "gossip" } },
   });
+
   const [central, gossip] = report.configurations;
   assert.deepEqual(central!.messages, { sent: 0, sentBytes: 0, arrived: 0, arrivedBytes: 0 });
+
   const { sent, sentBytes } = gossip!.messages;
   const rowOf = (label: string) => createRows(report).find((row) => row.label === label)!.values;
   const number = (text: string) => Number(text.replaceAll(",", ""));
+  const nodeSeconds = 3 * 2;
+  const messageRate = number(rowOf("Messages per node per second")[1]!);
+  const byteRate = number(rowOf("Bytes per node per second")[1]!);
   assert.equal(rowOf("Messages per node per second")[0], "0");
-  assert.ok(Math.abs(number(rowOf("Messages per node per second")[1]!) / (sent / 6) - 1) < 0.01);
-  assert.ok(Math.abs(number(rowOf("Bytes per node per second")[1]!) / (sentBytes / 6) - 1) < 0.01);
+  assert.ok(Math.abs(messageRate / (sent / nodeSeconds) - 1) < 0.01);
+  assert.ok(Math.abs(byteRate / (sentBytes / nodeSeconds) - 1) < 0.01);
   assert.ok(writePage(report).includes("Bytes per node per second"));
 });
 
@@ -197,16 +214,21 @@ test("the names of faults fit into the chart without overlap", () => {
   });
   const long = Array.from({ length: 100 }, (_, index) => 2 * index);
   faults.push({ fault: "crash", fromMs: 0, untilMs: 1, nodes: long });
+
   const names = placeNames(faults, { left: 60, right: 960, x: (ms) => 60 + ms * 0.09 });
+
   assert.equal(names.length, faults.length);
   assert.equal(linesOf(names), 6);
   const shown = names.filter(({ line }) => line !== undefined);
   assert.ok(shown.length > 10 && shown.length < faults.length);
+
+  const characterWidth = 7;
   for (const one of names) {
-    assert.ok(one.x >= 60 && one.x + 7 * one.words.length <= 960, one.words);
+    const right = one.x + characterWidth * one.words.length;
+    assert.ok(one.x >= 60 && right <= 960, one.words);
     for (const other of shown) {
       if (one === other || one.line !== other.line || other.x < one.x) continue;
-      assert.ok(other.x > one.x + 7 * one.words.length, `${one.words} at ${one.x}, ${other.x}`);
+      assert.ok(other.x > right, `${one.words} at ${one.x}, ${other.x}`);
     }
   }
   assert.equal(placeNames(faults.slice(0, 1), { left: 60, right: 960, x: () => 60 })[0]!.line, 0);
@@ -226,6 +248,7 @@ test("requested units are in the chart, or their maximum is written there", asyn
     assert.match(page, />units\/s<\/text>/);
     return /<text[^>]*>(↑ [^<]*)</.exec(page)?.[1];
   };
+
   assert.equal(await draw(50), undefined);
   assert.equal(await draw(2_000), "↑ requested: up to 2,000/s");
 });
@@ -245,6 +268,7 @@ test("the options of a fault are described", async () => {
       { fault: "clock-step", at: "5s", nodes: [1], stepMs: -20 },
     ],
   });
+
   assert.deepEqual(faults.map(describeFault), [
     "store refuses, comes back empty",
     "store hangs",
@@ -259,6 +283,7 @@ test("a partition is described by its sides", () => {
   const times = { fault: "partition", fromMs: 0, untilMs: 1 };
   const nodes = [1, 2, 3, 5, 4];
   const sides = [[1, 2, 3, 5], [4]];
+
   assert.equal(
     describeFault({ ...times, nodes, sides, lost: "both" }),
     "partition, nodes 1 to 3, 5 | 4",

@@ -11,17 +11,18 @@ const isValid = new Ajv({ allowUnionTypes: true }).compile(schema);
 const shipped = (name: string) => parse(Buffer.from(loadShippedScenario(name)).toString());
 
 test("the shipped scenarios fit the JSON Schema", () => {
-  for (const name of listScenarios())
+  for (const name of listScenarios()) {
     assert.ok(isValid(shipped(name)), `${name}: ${JSON.stringify(isValid.errors)}`);
+  }
 });
 
-for (const [change, fits] of [
-  [{ traffic: [{ log: "a.log", fields: { key: "user" }, from: 0 }] }, true],
-  [{ faults: [{ fault: "reload", at: 0 }] }, true],
-  [{ sed: 1 }, false],
-  [{ duration: 10 }, false],
-  [{ traffic: [{ rate: 1, keys: { count: 0 } }] }, false],
-  [{ faults: [{ fault: "reload", at: "1s", for: "1s" }] }, false],
+for (const { change, fits } of [
+  { change: { traffic: [{ log: "a.log", fields: { key: "user" }, from: 0 }] }, fits: true },
+  { change: { faults: [{ fault: "reload", at: 0 }] }, fits: true },
+  { change: { sed: 1 }, fits: false },
+  { change: { duration: 10 }, fits: false },
+  { change: { traffic: [{ rate: 1, keys: { count: 0 } }] }, fits: false },
+  { change: { faults: [{ fault: "reload", at: "1s", for: "1s" }] }, fits: false },
 ] as const) {
   test(`${JSON.stringify(change)} ${fits ? "fits" : "does not fit"}`, () => {
     assert.equal(isValid({ ...shipped("attacker"), ...change }), fits);

@@ -14,7 +14,10 @@ const right: Scenario = {
   configurations: { central: { limits } },
 };
 
-const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
+/** A change to the valid scenario, and the one problem that it causes. */
+type WrongCase = readonly [change: Record<string, unknown>, field: string, message: RegExp];
+
+const wrong: readonly WrongCase[] = [
   [{ name: 1 }, "name", /^name must be a name of 1 to 120 characters, got 1$/],
   [{ duration: "long" }, "duration", /^duration must be a duration such as/],
   [{ duration: "2d" }, "duration", /^duration must be a duration of at most 1d, got "2d"/],
@@ -264,7 +267,9 @@ const wrong: readonly (readonly [Record<string, unknown>, string, RegExp])[] = [
 for (const [change, field, message] of wrong) {
   test(`invalid: ${JSON.stringify(change).slice(0, 90)}`, async () => {
     const scenario = { ...right, ...change } as Scenario;
+
     const result = validateScenario(scenario);
+
     assert.ok("problems" in result);
     assert.deepEqual(
       result.problems.map((problem) => problem.field),
@@ -283,6 +288,7 @@ test("all problems are reported together", () => {
     network: { loss: -1 },
     configurations: { a: { limits, timeout: "2s", onStoreFailure: "maybe" as "deny" } },
   });
+
   assert.ok("problems" in result);
   assert.deepEqual(
     result.problems.map(({ field }) => field),
@@ -304,6 +310,7 @@ test("an invalid part does not hide the problems between other parts", () => {
     configurations: { a: { limits, minCredit: 5, maxOvershoot: 0.5 } },
     faults: [{ fault: "crash" }, { fault: "reload", at: "11s" }],
   } as Scenario);
+
   assert.ok("problems" in result);
   assert.deepEqual(result.problems.map(({ field }) => field).sort(), [
     "configurations.a.maxOvershoot",
@@ -343,6 +350,7 @@ for (const nodes of [{ count: 0 }, { cuont: 6 }, 3, { regions: { eu: 2, us: 0 } 
         { fault: "partition", at: 0, for: "1s", sides: ["eu", "us"] },
       ],
     } as Scenario);
+
     assert.ok("problems" in result);
     const others = result.problems.filter(({ field }) => !field.startsWith("nodes"));
     assert.deepEqual(
@@ -357,20 +365,31 @@ for (const nodes of [{ count: 0 }, { cuont: 6 }, 3, { regions: { eu: 2, us: 0 } 
 
 test("a valid scenario is accepted", () => {
   assert.ok("checked" in validateScenario(right));
+});
+
+test("faults of one kind may overlap on different nodes, and may follow each other", () => {
   const faults = [
     { fault: "crash", at: 0, for: "1s", nodes: [1] },
     { fault: "crash", at: 0, for: "1s", nodes: [2, 3] },
     { fault: "crash", at: "1s", for: "1s" },
   ] as const;
+
   assert.ok("checked" in validateScenario({ ...right, faults }));
+});
+
+test("the sides of a partition are regions or lists of nodes", () => {
   const nodes = { regions: { eu: 2, us: 1 } };
   const sides = [
     { fault: "partition", at: 0, for: "2s", sides: ["eu", [3]], store: 1 },
     { fault: "partition", at: "1s", for: "2s", sides: [[1], [2]], lost: "back" },
   ] as const;
+
   const placed = validateScenario({ ...right, nodes, faults: sides });
+
   assert.ok("checked" in placed, JSON.stringify(placed));
   assert.deepEqual(placed.checked.regions, ["eu", "eu", "us"]);
   const [first] = placed.checked.faults;
-  assert.deepEqual([first?.sides, first?.storeSide, first?.lost], [[[1, 2], [3]], 1, "both"]);
+  assert.deepEqual(first?.sides, [[1, 2], [3]]);
+  assert.equal(first?.storeSide, 1);
+  assert.equal(first?.lost, "both");
 });

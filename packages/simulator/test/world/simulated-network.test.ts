@@ -35,9 +35,11 @@ const SECOND_US = 1_000_000;
 test("a message arrives after its latency, with the content at the time of sending", async () => {
   const { time, network, nodes } = createNodes(2);
   const bytes = Uint8Array.of(7);
+
   nodes[0]!.transport.send("node-2", bytes);
   bytes[0] = 9;
   await time.runUntil(SECOND_US);
+
   assert.deepEqual(nodes[1]!.received, [{ message: 7, atUs: 1_000 }]);
   assert.deepEqual(nodes[0]!.received, []);
   assert.deepEqual(nodes[0]!.transport.members(), ["node-1", "node-2"]);
@@ -46,10 +48,14 @@ test("a message arrives after its latency, with the content at the time of sendi
 
 test("messages are lost and duplicated at the given rates", async () => {
   const { time, network, nodes } = createNodes(2, { loss: 0.2, duplication: 0.1 });
+
   for (let turn = 0; turn < 10_000; turn += 1) nodes[0]!.send(1, 1);
   await time.runUntil(SECOND_US);
   const { sent, sentBytes, arrived, arrivedBytes } = network.messages;
-  assert.deepEqual([sent, sentBytes, arrivedBytes], [10_000, 30_000, 3 * arrived]);
+
+  assert.equal(sent, 10_000);
+  assert.equal(sentBytes, 3 * sent);
+  assert.equal(arrivedBytes, 3 * arrived);
   assert.ok(Math.abs(arrived - 0.8 * 1.1 * 10_000) < 200, `${arrived} of 10,000`);
   assert.equal(nodes[1]!.received.length, arrived);
 });
@@ -66,20 +72,25 @@ test("only messages that are held back are overtaken", async () => {
     assert.equal(order.length, 200);
     return order.filter((message, index) => message < (order[index - 1] ?? 0)).length;
   };
+
   assert.equal(await overtakes({}), 0);
   assert.ok((await overtakes({ reordering: 0.1, reorderingMs: 50 })) > 10);
   assert.ok((await overtakes({ jitterMs: 5 })) > 10, "jitter alone does it as well");
 });
 
+/** The side of each node. Node 3 is with the store, and node 4 belongs to neither side. */
 const HALVES: readonly (number | undefined)[] = [0, 0, 1, undefined];
-for (const [lost, blocked] of [
-  ["both", ["1>3", "2>3", "3>1", "3>2"]],
-  ["forward", ["1>3", "2>3"]],
-  ["back", ["3>1", "3>2"]],
+
+// "1>3" is a message from node 1 to node 3.
+for (const { lost, blocked } of [
+  { lost: "both", blocked: ["1>3", "2>3", "3>1", "3>2"] },
+  { lost: "forward", blocked: ["1>3", "2>3"] },
+  { lost: "back", blocked: ["3>1", "3>2"] },
 ] as const) {
   test(`partition, ${lost}: lost messages, and delivery after it heals`, async () => {
     const { time, network, nodes } = createNodes(4);
     const partition: NetworkPartition = { sideOf: HALVES, storeSide: 1, lost };
+    /** Sends a message between all pairs of nodes, and returns those that do not arrive. */
     const missing = async () => {
       for (const node of nodes) node.received.length = 0;
       for (const [from, node] of nodes.entries()) {
@@ -92,13 +103,18 @@ for (const [lost, blocked] of [
         });
       });
     };
+
     network.partitions.add(partition);
     assert.deepEqual(await missing(), blocked);
-    const isCut = (node: number, direction: "request" | "response") => {
+
+    const isCutFromStore = (node: number, direction: "request" | "response") => {
       return network.travelUs(node, direction) === undefined;
     };
-    assert.deepEqual([isCut(0, "request"), isCut(2, "request")], [lost !== "back", false]);
-    assert.deepEqual([isCut(0, "response"), isCut(3, "response")], [lost !== "forward", false]);
+    assert.equal(isCutFromStore(0, "request"), lost !== "back");
+    assert.equal(isCutFromStore(2, "request"), false);
+    assert.equal(isCutFromStore(0, "response"), lost !== "forward");
+    assert.equal(isCutFromStore(3, "response"), false);
+
     network.partitions.delete(partition);
     assert.deepEqual(await missing(), []);
   });
@@ -108,8 +124,10 @@ test("latency is higher between regions, and to the store in the first region", 
   const regions = ["eu", "eu", "us"];
   const betweenRegions = { latencyMs: 80, jitterMs: 0 };
   const { time, network, nodes } = createNodes(3, { regions, betweenRegions, jitterMs: 0 });
+
   for (const node of [1, 2]) nodes[0]!.send(node, 1);
   await time.runUntil(SECOND_US);
+
   assert.equal(nodes[1]!.received[0]!.atUs, 1_000);
   assert.equal(nodes[2]!.received[0]!.atUs, 80_000);
   assert.equal(network.travelUs(1, "request"), 1_000);
@@ -118,11 +136,13 @@ test("latency is higher between regions, and to the store in the first region", 
 
 test("messages to closed or unknown nodes are lost", async () => {
   const { time, network, nodes } = createNodes(2);
+
   nodes[0]!.send(1, 1);
   nodes[1]!.transport.close();
   nodes[0]!.send(1, 2);
   nodes[0]!.transport.send("nobody", Uint8Array.of(3));
   await time.runUntil(SECOND_US);
+
   assert.deepEqual(nodes[1]!.received, []);
   assert.deepEqual(network.messages, { sent: 3, sentBytes: 7, arrived: 0, arrivedBytes: 0 });
 });
@@ -140,9 +160,11 @@ test("a paused node receives its messages when it resumes", async () => {
   };
   const sender = open(0, (work) => work());
   open(1, (work) => waiting.push(work));
+
   sender.send("node-1", Uint8Array.of(5));
   await time.runUntil(SECOND_US);
   assert.deepEqual(received, []);
+
   for (const work of waiting) work();
   assert.deepEqual(received, [5]);
 });
@@ -157,6 +179,7 @@ test("the same seed gives the same network, and a partition changes no message o
     await time.runUntil(SECOND_US);
     return nodes[2]!.received;
   };
+
   const first = await run(1, false);
   assert.deepEqual(await run(1, false), first);
   assert.deepEqual(await run(1, true), first);

@@ -41,7 +41,7 @@ const bucket = createPolicy("bucket", {
   limits: [tokenBucket({ capacity: 1_000, refill: "7/s" })],
 });
 
-/** Takes a unit of a key, and records the remaining units of the store. */
+/** Takes a unit of a key. */
 function take({ time, store }: Fixture, atMs: number, key = "a"): void {
   time.nowUs = START_US + 1_000 * atMs;
   const work = ({ memory }: SimulatedStoreState) => memory.check({ policy: bucket, key, cost: 1 });
@@ -69,7 +69,9 @@ test("the promoted replica has all writes up to an instant, and none after it", 
     take(failing, atMs, atMs % 20 === 0 ? "a" : "b");
     if (atMs <= 2_500) take(whole, atMs, atMs % 20 === 0 ? "a" : "b");
   }
+
   failOver(failing, 3_000);
+
   for (const key of ["a", "b", "c"]) {
     assert.deepEqual(peek(failing, 3_001, key), peek(whole, 3_001, key));
   }
@@ -84,24 +86,32 @@ test("the promoted replica has all writes up to an instant, and none after it", 
 
 test("several failovers lose the right writes, even after the store lost all its data", () => {
   const failing = storeOf([1_800, 1_100, 2_200, 2_100]);
-  const whole = storeOf([]);
+
+  // The first failover loses the write at 1,900 ms.
   for (const atMs of [100, 900, 1_000, 1_700, 1_900]) take(failing, atMs);
   failOver(failing, 2_000);
-  for (const atMs of [100, 900, 1_000, 1_700]) take(whole, atMs);
-  assert.deepEqual(peek(failing, 2_000), peek(whole, 2_000));
+  const afterFirst = storeOf([]);
+  for (const atMs of [100, 900, 1_000, 1_700]) take(afterFirst, atMs);
+  assert.deepEqual(peek(failing, 2_000), peek(afterFirst, 2_000));
+
+  // The second goes back further than the first.
   take(failing, 2_050);
   failOver(failing, 2_100);
-  const first = storeOf([]);
-  for (const atMs of [100, 900, 1_000]) take(first, atMs);
-  assert.deepEqual(peek(failing, 2_100), peek(first, 2_100));
+  const afterSecond = storeOf([]);
+  for (const atMs of [100, 900, 1_000]) take(afterSecond, atMs);
+  assert.deepEqual(peek(failing, 2_100), peek(afterSecond, 2_100));
+
+  // The third keeps only what was written after the store came back empty.
   take(failing, 2_150);
   failing.store.beginOutage("store-refuses");
   failing.store.endOutage("empty");
   take(failing, 2_200);
   failOver(failing, 2_300);
-  const empty = storeOf([]);
-  take(empty, 2_200);
-  assert.deepEqual(peek(failing, 2_300), peek(empty, 2_300));
+  const afterThird = storeOf([]);
+  take(afterThird, 2_200);
+  assert.deepEqual(peek(failing, 2_300), peek(afterThird, 2_300));
+
+  // The fourth goes back to before that loss, and nothing returns.
   take(failing, 2_350);
   failOver(failing, 2_400);
   assert.equal(peek(failing, 2_400).remaining, 1_000);
@@ -110,12 +120,15 @@ test("several failovers lose the right writes, even after the store lost all its
 test("registrations of nodes are lost in a failover too", () => {
   const failing = storeOf([500]);
   const { store, time } = failing;
+  /** Returns the number of nodes that the store then knows. */
   const announce = (atMs: number, name: string) => {
     time.nowUs = START_US + 1_000 * atMs;
     return store.execute((state) => state.announce(name, 5_000, "api"))[0]![1];
   };
+
   announce(0, "first");
   assert.equal(announce(800, "second"), 2);
+
   failOver(failing, 1_000);
   assert.equal(announce(1_100, "third"), 2);
 });
@@ -131,13 +144,15 @@ test("the promoted server needs the scripts again, which costs a call and a roun
       answeredUs = time.nowUs;
     });
     await time.runUntil(startUs + 100_000);
-    return [store.calls - before, (answeredUs - startUs) / 1_000];
+    return { calls: store.calls - before, tookMs: (answeredUs - startUs) / 1_000 };
   };
-  assert.deepEqual(await ask(), [1, 2]);
+  assert.deepEqual(await ask(), { calls: 1, tookMs: 2 });
+
   store.beginOutage("store-hangs");
   store.endOutage("replica");
-  assert.deepEqual(await ask(), [2, 4]);
-  assert.deepEqual(await ask(), [1, 2]);
+
+  assert.deepEqual(await ask(), { calls: 2, tookMs: 4 });
+  assert.deepEqual(await ask(), { calls: 1, tookMs: 2 });
 });
 
 const window = [fixedWindow({ limit: 100, window: "1h" })];
@@ -160,7 +175,9 @@ async function run(
 
 test("central: a failover repeats exactly the allowed requests of the lost time", async () => {
   const failover = { fault: "store-refuses", at: "1500ms", for: "500ms", loses: "1s" } as const;
+
   const { allowedUnits, verdicts } = await run({ limits: window }, [failover]);
+
   assert.equal(allowedUnits, 150);
   assert.deepEqual(verdicts[0], {
     check: "bound",
@@ -172,7 +189,9 @@ test("central: a failover repeats exactly the allowed requests of the lost time"
 test("hybrid: a failover repeats at most the units debited in the lost time", async () => {
   const failover = { fault: "store-hangs", at: "1500ms", for: "500ms", loses: "1s" } as const;
   const hybrid = { limits: window, coordination: "hybrid" } as const;
+
   const { allowedUnits, verdicts } = await run(hybrid, [failover]);
+
   const { held, detail } = verdicts[0]!;
   const lost = Number(/plus (\d+) units lost in a failover/.exec(detail)![1]);
   assert.ok(held, detail);
@@ -183,7 +202,7 @@ test("hybrid: a failover repeats at most the units debited in the lost time", as
 /** Judges units of one key, allowed by a store that fails over after 5 s without its last second. */
 function judge(
   coordination: "central" | "hybrid",
-  allowed: readonly (readonly [atMs: number, units: number])[],
+  allowed: readonly { readonly atMs: number; readonly units: number }[],
   lostUnits: ReadonlyMap<string, number> = new Map(),
 ) {
   const result = validateScenario({
@@ -201,7 +220,8 @@ function judge(
     units: () => ({ units: 0, allowedUnits: 0, idealUnits: 0 }),
     isWithin: () => false,
   });
-  for (const [atMs, cost] of allowed) {
+
+  for (const { atMs, units: cost } of allowed) {
     const source = coordination === "central" ? "store" : "credit";
     checkers.answered({
       request: { atUs: 1_000 * atMs, stream: 0, key: "a", units: cost, node: 0 },
@@ -211,6 +231,7 @@ function judge(
       decidedUs: START_US + 1_000 * atMs,
     } as unknown as DecidedRequest);
   }
+
   const nodes: SimulatedNode[] = [];
   const totals = { allowedUnits: 0, idealUnits: 0, lostUnits };
   return checkers.verdicts(nodes, totals).find(({ check }) => check === "bound")!;
@@ -218,23 +239,28 @@ function judge(
 
 test("central: one unit more than the lost ones is detected, before and after the failover", () => {
   const before = [
-    [4_000, 60],
-    [4_001, 40],
-  ] as const;
-  assert.ok(judge("central", [...before, [7_000, 40]]).held);
+    { atMs: 4_000, units: 60 },
+    { atMs: 4_001, units: 40 },
+  ];
+
+  const onlyLostUnits = judge("central", [...before, { atMs: 7_000, units: 40 }]);
+  const oneMoreAfter = judge("central", [...before, { atMs: 7_000, units: 41 }]);
+  const oneMoreBefore = judge("central", [...before, { atMs: 5_000, units: 1 }]);
+
+  assert.ok(onlyLostUnits.held);
   assert.equal(
-    judge("central", [...before, [7_000, 41]]).detail,
+    oneMoreAfter.detail,
     '"a" was allowed 1 unit beyond limit simulated on all nodes together, plus 40 units lost in a failover',
   );
-  const early = judge("central", [...before, [5_000, 1]]);
-  assert.deepEqual([early.held, early.atMs], [false, 5_000]);
+  assert.partialDeepStrictEqual(oneMoreBefore, { held: false, atMs: 5_000 });
 });
 
 test("hybrid: the allowance is the lost units of the same key, and of no other", () => {
   const asked = [
-    [4_500, 150],
-    [7_000, 30],
-  ] as const;
+    { atMs: 4_500, units: 150 },
+    { atMs: 7_000, units: 30 },
+  ];
+
   assert.ok(judge("hybrid", asked, new Map([["simulated:a", 30]])).held);
   assert.ok(!judge("hybrid", asked, new Map([["simulated:a", 29]])).held);
   assert.ok(!judge("hybrid", asked, new Map([["simulated:b", 30]])).held);

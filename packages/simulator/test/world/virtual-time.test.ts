@@ -10,20 +10,22 @@ import { createSeededRandom, createWeighted } from "../../src/world/seeded-rando
 test("events run in order of time, and simultaneous ones in the order they were scheduled", async () => {
   const time = new VirtualTime(1_000);
   const random = createSeededRandom(5);
-  const ran: [number, number][] = [];
   const planned = Array.from({ length: 500 }, (_, order) => {
-    return [1_000 + Math.floor(random.next() * 50), order] as [number, number];
+    return { atUs: 1_000 + Math.floor(random.next() * 50), order };
   });
-  for (const [atUs, order] of planned) {
-    time.at(atUs, () => {
-      assert.equal(time.nowUs, atUs);
-      ran.push([atUs, order]);
+  const ran: typeof planned = [];
+  for (const event of planned) {
+    time.at(event.atUs, () => {
+      assert.equal(time.nowUs, event.atUs);
+      ran.push(event);
     });
   }
+
   await time.runUntil(2_000);
+
   assert.deepEqual(
     ran,
-    planned.toSorted(([one, first], [other, second]) => one - other || first - second),
+    planned.toSorted((a, b) => a.atUs - b.atUs || a.order - b.order),
   );
   assert.equal(time.nowUs, 2_000);
 });
@@ -39,7 +41,9 @@ test("the consequences of an event run before the next event", async () => {
     })();
   });
   time.at(2, () => told.push("second"));
+
   await time.runUntil(2);
+
   assert.deepEqual(told, ["first", "of the same instant", "second"]);
 });
 
@@ -52,16 +56,18 @@ test("a timer can be cancelled, even if its process was paused when it was due",
     else work();
   });
   const ran: string[] = [];
-  const early = loop.after(1, () => ran.push("cancelled before"));
-  const late = loop.after(2, () => ran.push("cancelled while down"));
+  const cancelEarly = loop.after(1, () => ran.push("cancelled before"));
+  const cancelLate = loop.after(2, () => ran.push("cancelled while down"));
   loop.after(2, () => ran.push("due while down"));
   loop.afterTick(() => ran.push("tick"));
-  early();
+
+  cancelEarly();
   await time.runUntil(1_500);
   isDown = true;
   await time.runUntil(3_000);
   assert.deepEqual(ran, ["tick"]);
-  late();
+
+  cancelLate();
   for (const work of waiting) work();
   assert.deepEqual(ran, ["tick", "due while down"]);
 });
@@ -75,7 +81,10 @@ test("a limiter uses virtual time", async () => {
     internal: { timer: loop, scheduler: loop },
   });
   const isAllowed = async () => (await limiter.check({ policy: "api", key: "a" })).allowed;
-  assert.deepEqual([await isAllowed(), await isAllowed()], [true, false]);
+
+  assert.equal(await isAllowed(), true);
+  assert.equal(await isAllowed(), false);
+
   await time.runUntil(3_600_000_000);
   assert.equal(await isAllowed(), true);
 });
@@ -85,6 +94,7 @@ test("the random streams of a seed differ, and each is reproducible", () => {
     const random = createSeededRandom(seed, stream);
     return Array.from({ length: 8 }, () => random.next());
   };
+
   assert.deepEqual(draw(1, 2), draw(1, 2));
   const all = [draw(1, 1), draw(1, 2), draw(2, 1), draw(2, 2)].map((numbers) => numbers.join());
   assert.equal(new Set(all).size, 4);
@@ -93,7 +103,9 @@ test("the random streams of a seed differ, and each is reproducible", () => {
 test("weights are respected, and a weight of 0 is never drawn", () => {
   const counts = [0, 0, 0];
   const draw = createWeighted([3, 0, 1], createSeededRandom(9));
+
   for (let index = 0; index < 8_000; index += 1) counts[draw()]! += 1;
+
   assert.equal(counts[1], 0);
   assert.ok(Math.abs(counts[0]! / 8_000 - 0.75) < 0.02, `${counts[0]}`);
 });
@@ -101,13 +113,15 @@ test("weights are respected, and a weight of 0 is never drawn", () => {
 test("quantiles are correct within 1 %, and never exceed the maximum", () => {
   const histogram = new LatencyHistogram();
   assert.deepEqual(histogram.report(), { p50: 0, p99: 0, p999: 0, max: 0 });
+
   for (let latencyUs = 0; latencyUs < 10_000; latencyUs += 1) histogram.add(latencyUs);
   const { p50, p99, p999, max } = histogram.report();
-  for (const [found, right] of [
-    [p50, 5],
-    [p99, 9.9],
-    [p999, 9.99],
-  ] as const)
-    assert.ok(Math.abs(found - right) <= 0.01 * right && found <= max, `${found} for ${right}`);
+  for (const { found, exact } of [
+    { found: p50, exact: 5 },
+    { found: p99, exact: 9.9 },
+    { found: p999, exact: 9.99 },
+  ]) {
+    assert.ok(Math.abs(found - exact) <= 0.01 * exact && found <= max, `${found} for ${exact}`);
+  }
   assert.equal(max, 9.999);
 });
