@@ -1,5 +1,5 @@
-// Trap 19, doubles: at 1.7e15 microseconds a step is a quarter. 999 trillion units, windows of a century and millions
-// of units a second are decided beside exact integers, and nothing drifts. Buckets have their own oracle beside this.
+// Trap 19: at today's 1.7e15 microseconds, doubles lie a quarter apart. Here 999 trillion units, windows of a century
+// and long runs are compared with exact integers, and nothing drifts. The tests of the buckets do the same for them.
 
 import assert from "node:assert/strict";
 import {
@@ -16,13 +16,20 @@ import { test } from "vitest";
 import { MAX_UNITS } from "../../src/options/options.ts";
 import { ceilDivide } from "../support/bucket-oracle.ts";
 import { numbersOf } from "../support/numbers-of.ts";
-import { createOpenKey, createTestKey } from "../support/test-key.ts";
+import { createOpenKey, createTestKey, type OpenKey } from "../support/test-key.ts";
 import { boundaryFrom, START_US } from "../support/traffic.ts";
 
 const CENTURY_MS = 36_500 * 86_400_000;
 /** Three windows of these 95 years end before 2^53 microseconds. */
 const LONGEST_MS = 3_000_000_000_000;
-const EXACT = 2 ** 52;
+const EXACT_BELOW = 2 ** 52;
+
+/** Sets the counts of a sliding window. The current window is the second since the epoch. Returns its end. */
+function setCounts(key: OpenKey, windowUs: number, counts: { current: number; previous: number }) {
+  const startUs = windowUs;
+  key.numbers.set([startUs, counts.current, counts.previous]);
+  return startUs + windowUs;
+}
 
 /** A counter with units in the previous window, and the remaining time of its window. */
 const weighedArbitrary = fc
@@ -38,6 +45,7 @@ const weighedArbitrary = fc
       fc.integer({ min: 1, max: MAX_UNITS }),
       fc.integer({ min: MAX_UNITS - 100, max: MAX_UNITS }),
     ),
+    /** The share of the window that is left, in trillionths. */
     part: fc.bigInt({ min: 0n, max: 1_000_000_000_000n }),
     /** Distance from an instant at which a whole number of units counts. Rounding errors show there. */
     beside: fc.option(fc.integer({ min: -2, max: 2 })),
@@ -53,19 +61,21 @@ const weighedArbitrary = fc
 
 test("sliding window: weights are exact up to units × microseconds = 2^52, and off by at most one above", async () => {
   const seen = { exact: 0, large: 0, off: 0 };
+
   await fc.assert(
     fc.property(weighedArbitrary, ({ windowMs, units, leftUs }) => {
       const limit = slidingWindow({ limit: MAX_UNITS, window: `${windowMs}ms` });
       const { windowUs } = numbersOf(limit);
       const key = createOpenKey(limit);
-      const start = windowUs;
-      key.numbers.set([start, 0, units]);
+      const endUs = setCounts(key, windowUs, { current: 0, previous: units });
       if (leftUs === 0) return;
-      const used = key.used(start + windowUs - leftUs);
+
+      const used = key.used(endUs - leftUs);
+
       const exact = Number(ceilDivide(BigInt(units) * BigInt(leftUs), BigInt(windowUs)));
       assert.ok(Math.abs(used - exact) <= 1, `${used} for ${exact}`);
       assert.ok(used > 0 && used <= units, "never nothing before the window is over, never more");
-      if (units * windowUs < EXACT) {
+      if (units * windowUs < EXACT_BELOW) {
         assert.equal(used, exact);
         seen.exact += 1;
       } else {
@@ -79,6 +89,7 @@ test("sliding window: weights are exact up to units × microseconds = 2^52, and 
       examples: [[{ windowMs: LONGEST_MS, units: 999_999_925, leftUs: 1_000 * LONGEST_MS }]],
     },
   );
+
   assert.ok(
     seen.exact > sized(1_000) && seen.large > sized(1_000) && seen.off > 0,
     JSON.stringify(seen),
@@ -95,6 +106,7 @@ test("sliding window: waits are exact to the microsecond, for all numbers", asyn
     /** Difference between the limit and the units of the previous window. */
     more: fc.oneof(fc.constant(0), fc.integer({ min: 1, max: 1_000 })),
   });
+
   await fc.assert(
     fc.property(weighedArbitrary, askedArbitrary, (weighed, { cost, taken, more }) => {
       const { windowMs, units, leftUs } = weighed;
@@ -103,9 +115,11 @@ test("sliding window: waits are exact to the microsecond, for all numbers", asyn
         window: `${windowMs}ms`,
       });
       const key = createOpenKey(limit);
-      const start = numbersOf(limit).windowUs;
-      key.numbers.set([start, Math.floor((units * taken) / 4), units]);
-      const now = start + numbersOf(limit).windowUs - Math.max(leftUs, 1);
+      const counts = { current: Math.floor((units * taken) / 4), previous: units };
+      const endUs = setCounts(key, numbersOf(limit).windowUs, counts);
+      const now = endUs - Math.max(leftUs, 1);
+
+      // Check the first of two costs that has to wait.
       const part = Math.min(Math.ceil((units * cost) / 1_000), units);
       for (const asked of [part, Math.max(limit.limit - units, 1)]) {
         const wait = key.waitUs(now, asked);
@@ -129,10 +143,11 @@ test("sliding window: waits are exact to the microsecond, for all numbers", asyn
       ],
     },
   );
+
   assert.ok(waited > sized(1_000), `${waited} denials were waited for`);
 });
 
-const LARGE: [string, Limit, number][] = [
+const LARGE: [name: string, limit: Limit, maxResetDays: number][] = [
   ["fixed window", fixedWindow({ limit: MAX_UNITS, window: `${CENTURY_MS}ms` }), 36_500],
   ["sliding window", slidingWindow({ limit: MAX_UNITS, window: `${CENTURY_MS}ms` }), 2 * 36_500],
   ["sliding log", slidingLog({ limit: 1_000_000, window: `${CENTURY_MS}ms` }), 36_500],
@@ -143,6 +158,7 @@ for (const [name, limit, days] of LARGE) {
   test(`${name}: the largest limit is filled exactly by a thousand uneven requests`, () => {
     const key = createTestKey([limit]);
     let left = numbersOf(limit).limit;
+
     for (let part = 1; part < 1_000; part += 1) {
       key.clock.setUs(key.clock.now() + 1);
       const cost = Math.floor((left * (part % 7)) / 1_000) + 1;
@@ -151,11 +167,13 @@ for (const [name, limit, days] of LARGE) {
       assert.equal(decision.allowed, true);
       assert.equal(decision.remaining, left);
     }
+
     assert.equal(key.check(left + 1).allowed, false);
     const last = key.check(left);
     assert.equal(last.remaining, 0);
     assert.equal(key.check(1).allowed, false);
     assert.ok(last.resetAfterMs <= days * 86_400_000, `${last.resetAfterMs}`);
+
     key.clock.advanceMs(last.resetAfterMs - 1);
     assert.ok(key.peek(0).remaining < numbersOf(limit).limit, "1 ms before");
     key.clock.advanceMs(1);
@@ -163,27 +181,29 @@ for (const [name, limit, days] of LARGE) {
   });
 }
 
-/** Limits under constant load, the number of windows, and the units that each allows in all. */
-const LONG: [string, Limit, number, number][] = [
-  ["fixed window", fixedWindow({ limit: 3, window: "7ms" }), 7_000, 3 * 10_000],
-  ["sliding window", slidingWindow({ limit: 3, window: "7ms" }), 7_000, 3 + 2 * 9_999],
-  ["sliding log", slidingLog({ limit: 3, window: "7ms" }), 7_000, 3 * 10_000],
+const WINDOWS = 10_000;
+const WINDOW_US = 7_000;
+
+/** Limits under constant load, and the units that each allows in all those windows. */
+const LONG: [name: string, limit: Limit, total: number][] = [
+  ["fixed window", fixedWindow({ limit: 3, window: "7ms" }), 3 * WINDOWS],
+  ["sliding window", slidingWindow({ limit: 3, window: "7ms" }), 3 + 2 * (WINDOWS - 1)],
+  ["sliding log", slidingLog({ limit: 3, window: "7ms" }), 3 * WINDOWS],
   // Two at once, and then 3 in each 7 ms.
-  ["leaky bucket", leakyBucket({ queue: 1, rate: "3/7ms" }), 7_000, 2 + 3 * 10_000 - 1],
+  ["leaky bucket", leakyBucket({ queue: 1, rate: "3/7ms" }), 2 + 3 * WINDOWS - 1],
 ];
 
-for (const [name, limit, windowUs, total] of LONG) {
+for (const [name, limit, total] of LONG) {
   test(`${name}: no drift over ten thousand windows of seven milliseconds`, () => {
     const key = createOpenKey(limit);
-    const start = boundaryFrom(
-      fixedWindow({ limit: 1, window: `${windowUs / 1_000}ms` }),
-      START_US,
-    );
-    const end = start + 10_000 * windowUs;
+    const start = boundaryFrom(fixedWindow({ limit: 1, window: "7ms" }), START_US);
+    const end = start + WINDOWS * WINDOW_US;
+
     let allowed = 0;
     for (let now = start; now < end; now += Math.max(key.waitUs(now, 1), 1)) {
       while (allowed <= total && key.take(now, 1)) allowed += 1;
     }
+
     assert.equal(allowed, total);
   });
 }

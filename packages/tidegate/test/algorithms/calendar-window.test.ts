@@ -17,6 +17,8 @@ import { type AllowedRequest, busiestSpan, replay, trafficArbitrary } from "../s
 const SPRING = 27 * DAY + 23 * HOUR;
 const AUTUMN = 237 * DAY + 22 * HOUR;
 
+// Columns: time in ms since Sunday, 1 March 2026, cost, then the expected allowed, remaining, retryAfterMs and
+// resetAfterMs.
 runSteps(
   "calendar window: days of 23 and of 25 hours",
   [calendarWindow({ limit: 3, per: "day", timeZone: "Europe/Berlin" })],
@@ -142,7 +144,8 @@ test("calendar window: a local day, week or month allows at most the limit, any 
   tags: "long",
 }, async () => {
   let beyond = 0;
-  let odd = 0;
+  let withClockChange = 0;
+
   await fc.assert(
     fc.property(
       ruleArbitrary,
@@ -151,28 +154,31 @@ test("calendar window: a local day, week or month allows at most the limit, any 
       (rule, start, traffic) => {
         const limit = calendarWindow(rule);
         const allowed = allowedFrom(limit, start, traffic);
+
         const perWindow = new Map<string, number>();
         for (const { at, cost } of allowed) {
           const name = windowOf(rule.per, rule.timeZone, at);
           perWindow.set(name, (perWindow.get(name) ?? 0) + cost);
         }
         for (const [name, sum] of perWindow) assert.ok(sum <= rule.limit, `${sum} in ${name}`);
+
         const max = busiestSpan(allowed, SHORTEST_US[rule.per]);
         assert.ok(max <= 2 * rule.limit);
         if (max > rule.limit) beyond += 1;
-        if (allowed.some(({ at }) => isOdd(numbersOf(limit), at))) odd += 1;
+        if (allowed.some(({ at }) => hasClockChange(numbersOf(limit), at))) withClockChange += 1;
       },
     ),
     { numRuns: sized(400, 100) },
   );
+
   assert.ok(beyond > sized(40), `${beyond} histories had more than the limit in a window's length`);
-  assert.ok(odd > sized(40), `${odd} histories took from windows in which the clocks change`);
+  assert.ok(withClockChange > sized(40), `${withClockChange} histories met a clock change`);
 });
 
 /** Whether the window of an instant is not of whole days. */
-function isOdd(limit: CalendarWindowLimit, us: number): boolean {
-  const boundaries = limit.calendar.boundariesAround(us);
-  return (boundaries[2]! - boundaries[1]!) % DAY_US !== 0;
+function hasClockChange(limit: CalendarWindowLimit, us: number): boolean {
+  const [, startUs, endUs] = limit.calendar.boundariesAround(us);
+  return (endUs! - startUs!) % DAY_US !== 0;
 }
 
 function allowedFrom(limit: Limit, start: number, traffic: Parameters<typeof replay>[0]) {
@@ -185,8 +191,7 @@ function allowedFrom(limit: Limit, start: number, traffic: Parameters<typeof rep
   return allowed;
 }
 
-/** Zone, period, a window's start and its end: the whole hours in it. */
-const WINDOWS: [string, Period, string, string, number][] = [
+const WINDOWS: [timeZone: string, per: Period, start: string, end: string, hours: number][] = [
   ["Europe/Berlin", "day", "2024-03-30T23:00:00Z", "2024-03-31T22:00:00Z", 23],
   ["Europe/Berlin", "day", "2024-10-26T22:00:00Z", "2024-10-27T23:00:00Z", 25],
   ["America/New_York", "day", "2024-03-10T05:00:00Z", "2024-03-11T04:00:00Z", 23],
@@ -205,18 +210,23 @@ const WINDOWS: [string, Period, string, string, number][] = [
 for (const [timeZone, per, start, end, hours] of WINDOWS) {
   test(`calendar window: the limit in a ${per} of ${hours} hours in ${timeZone}, and again right after it`, () => {
     const key = createTestKey([calendarWindow({ limit: 5, per, timeZone })]);
-    const [startUs, endUs] = [Date.parse(start) * 1_000, Date.parse(end) * 1_000];
+    const startUs = Date.parse(start) * 1_000;
+    const endUs = Date.parse(end) * 1_000;
     assert.equal((endUs - startUs) / HOUR_US, hours, "the table's row");
+
     key.clock.setUs(startUs - 1);
     assert.ok(key.check(5).allowed, "the last of the window before");
+
     key.clock.setUs(startUs);
     const first = key.check(4);
     assert.ok(first.allowed, "nine within a microsecond");
     assert.equal(first.resetAfterMs, hours * 3_600_000);
     assert.equal(key.check(2).retryAfterMs, hours * 3_600_000);
+
     key.clock.setUs(endUs - 1);
     assert.ok(key.check(1).allowed);
     assert.equal(key.check(1).retryAfterMs, 1, "the last microsecond belongs to it");
+
     key.clock.setUs(endUs);
     assert.ok(key.check(5).allowed, "and the first after it does not");
     assert.equal(key.check(1).allowed, false);

@@ -1,5 +1,8 @@
 // A limit changes while a key is in use. A raised limit offers the difference at once, a lowered one denies until
 // enough units have returned, and another algorithm or window has a count of its own.
+//
+// A row is a check: time in ms, cost, then the expected allowed, remaining, retryAfterMs, resetAfterMs and any delayMs.
+// A row of limits replaces those of the policy.
 
 import {
   calendarWindow,
@@ -106,6 +109,7 @@ runSteps(
 
 const jobs = (limit: number, ttl = "30s") => concurrency({ limit, ttl });
 
+// Columns: time in ms, call, permit id, units, then the expected done, remaining, retryAfterMs and resetAfterMs.
 runPermitSteps(
   "concurrency: raised, then lowered, and with a shorter ttl for new permits",
   [jobs(3)],

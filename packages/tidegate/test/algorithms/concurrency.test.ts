@@ -15,6 +15,7 @@ import { START_US } from "../support/traffic.ts";
 
 const jobs = concurrency({ limit: 3, ttl: "30s" });
 
+// Columns: time in ms, call, permit id, units, then the expected done, remaining, retryAfterMs and resetAfterMs.
 runPermitSteps(
   "concurrency: a permit is held until its release, or for a ttl after it was acquired or extended",
   [jobs],
@@ -83,7 +84,7 @@ interface Step {
   /** Index of the permit, and its units. */
   readonly id: number;
   readonly cost: number;
-  /** By how many thousandths of a ttl the clock is off from then on; 0 for hardly any. */
+  /** A step of the clock, in thousandths of a ttl. Mostly it is 0. */
   readonly stepped: number;
 }
 
@@ -146,7 +147,7 @@ const unitsOf = (held: ReadonlyMap<number, Held>) => {
 };
 
 /** Picks the id of a held permit, or sometimes one that may not be held. */
-function whose(held: ReadonlyMap<number, Held>, id: number): number {
+function pickId(held: ReadonlyMap<number, Held>, id: number): number {
   const ids = [...held.keys()];
   return id < 9 && ids.length > 0 ? ids[id % ids.length]! : id;
 }
@@ -162,24 +163,38 @@ function backAt(held: ReadonlyMap<number, Held>, missing: number): number {
   return Number.POSITIVE_INFINITY;
 }
 
+/** Removes the permits whose ttl has ended, and returns their number. */
+function dropExpired(held: Map<number, Held>, nowUs: number): number {
+  const sizeBefore = held.size;
+  for (const [id, { endsUs }] of held) {
+    if (endsUs <= nowUs) held.delete(id);
+  }
+  return sizeBefore - held.size;
+}
+
+/** Asserts that the random histories have met each situation often enough. */
+function assertOftenSeen(seen: Record<string, number>): void {
+  for (const [what, count] of Object.entries(seen)) {
+    assert.ok(count > sized(150), `${what} ${count} times`);
+  }
+}
+
 test("concurrency: a permit is held until its release or the end of its ttl; never more than the limit", async () => {
-  const seen = { denied: 0, crashed: 0, extended: 0, full: 0 };
+  const seen = { denied: 0, expired: 0, extended: 0, full: 0 };
+
   await fc.assert(
     fc.property(ruleArbitrary, stepsArbitrary, (rule, steps) => {
       const limit = concurrency({ ...rule, ttl: `${rule.ttl}ms` });
+      const ttlUs = numbersOf(limit).windowUs;
       const { clock, acquire, change, peek } = createHolders(limit);
       const held = new Map<number, Held>();
+
       for (const { thousandths, us, act, id, cost } of steps) {
-        clock.setUs(
-          clock.now() + Math.floor((thousandths * numbersOf(limit).windowUs) / 1_000) + us,
-        );
+        clock.setUs(clock.now() + Math.floor((thousandths * ttlUs) / 1_000) + us);
         const now = clock.now();
-        for (const [other, { endsUs }] of held) {
-          if (endsUs > now) continue;
-          held.delete(other);
-          seen.crashed += 1;
-        }
-        const endsUs = now + numbersOf(limit).windowUs;
+        seen.expired += dropExpired(held, now);
+
+        const endsUs = now + ttlUs;
         if (act === "acquire") {
           const again = held.has(id);
           const missing = unitsOf(held) + cost - rule.limit;
@@ -192,7 +207,7 @@ test("concurrency: a permit is held until its release or the end of its ttl; nev
             seen.denied += 1;
           }
         } else if (act !== "pass") {
-          const which = whose(held, id);
+          const which = pickId(held, id);
           const { done } = change(act, which);
           assert.equal(done, held.has(which));
           if (act === "release") held.delete(which);
@@ -201,6 +216,7 @@ test("concurrency: a permit is held until its release or the end of its ttl; nev
             seen.extended += 1;
           }
         }
+
         const { remaining, resetAfterMs } = peek(0);
         assert.equal(remaining, rule.limit - unitsOf(held));
         const last = Math.max(now, ...[...held.values()].map((one) => one.endsUs));
@@ -210,40 +226,46 @@ test("concurrency: a permit is held until its release or the end of its ttl; nev
     }),
     { numRuns: sized(600, 150) },
   );
-  for (const [what, count] of Object.entries(seen))
-    assert.ok(count > sized(150), `${what} ${count} times`);
+
+  assertOftenSeen(seen);
 });
 
 test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends no ttl early", async () => {
   const seen = { steppedBack: 0, kept: 0, waited: 0 };
+
   await fc.assert(
     fc.property(ruleArbitrary, stepsArbitrary, fc.boolean(), (rule, steps, forward) => {
       const limit = concurrency({ ...rule, ttl: `${rule.ttl}ms` });
+      const ttlUs = numbersOf(limit).windowUs;
       const { clock, acquire, change, peek } = createHolders(limit);
       const held = new Map<number, Held>();
       let trueUs = 0;
       let lastId = 0;
+
       for (const { thousandths, us, act, id, cost, stepped } of steps) {
-        const passedUs = Math.floor((thousandths * numbersOf(limit).windowUs) / 1_000) + us;
+        const passedUs = Math.floor((thousandths * ttlUs) / 1_000) + us;
         trueUs += passedUs;
         clock.setUs(clock.now() + passedUs);
+
         // A denial, unlike a peek, brings the state to now.
         const before = acquire(0, rule.limit + 1).decision.remaining;
-        const stepUs = Math.floor((stepped * numbersOf(limit).windowUs) / 1_000);
+        const stepUs = Math.floor((stepped * ttlUs) / 1_000);
         if (stepUs < 0 || forward) clock.setUs(clock.now() + stepUs);
         const { remaining } = acquire(0, rule.limit + 1).decision;
         if (stepUs <= 0) assert.equal(remaining, before, "a step back frees nothing");
         if (stepUs < 0 && remaining < rule.limit) seen.steppedBack += 1;
-        for (const [other, { endsUs }] of held) if (endsUs <= trueUs) held.delete(other);
+
+        dropExpired(held, trueUs);
         if (act === "acquire") {
           lastId += 1;
           const { done } = acquire(lastId, cost);
-          if (done) held.set(lastId, { cost, endsUs: trueUs + numbersOf(limit).windowUs });
+          if (done) held.set(lastId, { cost, endsUs: trueUs + ttlUs });
         } else if (act === "release") {
-          const which = whose(held, id);
+          const which = pickId(held, id);
           change("release", which);
           held.delete(which);
         }
+
         // A step forward ends ttls early, since they are counted on that clock. A step back never does.
         if (!forward) {
           assert.ok(peek(0).remaining <= rule.limit - unitsOf(held));
@@ -256,13 +278,14 @@ test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends
         }
         assert.ok(peek(0).resetAfterMs <= rule.ttl);
       }
+
       clock.advanceMs(rule.ttl);
       assert.equal(peek(rule.limit).allowed, true, "all of them are back after a ttl");
     }),
     { numRuns: sized(400, 100) },
   );
-  for (const [what, count] of Object.entries(seen))
-    assert.ok(count > sized(150), `${what} ${count} times`);
+
+  assertOftenSeen(seen);
 });
 
 test("concurrency: lost permits return after exactly one ttl, also after a step back of an hour", () => {
@@ -270,9 +293,11 @@ test("concurrency: lost permits return after exactly one ttl, also after a step 
     const { clock, acquire, peek } = createHolders(concurrency({ limit: 5, ttl: "30s" }));
     for (let id = 0; id < 5; id += 1) assert.ok(acquire(id, 1).done);
     assert.equal(acquire(5, 1).done, false);
+
     clock.advanceMs(stepMs);
     assert.equal(peek(1).retryAfterMs, 30_000);
     assert.equal(acquire(5, 1).decision.retryAfterMs, 30_000);
+
     clock.advanceMs(29_999);
     assert.equal(peek(1).allowed, false);
     clock.advanceMs(1);

@@ -13,6 +13,7 @@ import { boundaryFrom, busiestSpan, START_US, trafficArbitrary } from "../suppor
 
 const window = fixedWindow({ limit: 3, window: "1m" });
 
+// Columns: time in ms, cost, then the expected allowed, remaining, retryAfterMs and resetAfterMs.
 runSteps(
   "fixed window: at most the limit from one boundary to the next",
   [window],
@@ -69,28 +70,33 @@ const ruleArbitrary = fc.record({
 });
 
 test("fixed window: each window allows at most the limit, any span of n windows n + 1 times that", async () => {
-  let beyond = 0;
+  let historiesAboveLimit = 0;
+
   await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = fixedWindow(rule);
+      const { windowUs } = numbersOf(limit);
       const allowed = allowedRequestsOf([limit], traffic);
+
       const perWindow = new Map<number, number>();
       for (const { at, cost } of allowed) {
-        const index = Math.floor(at / numbersOf(limit).windowUs);
+        const index = Math.floor(at / windowUs);
         perWindow.set(index, (perWindow.get(index) ?? 0) + cost);
       }
       for (const sum of perWindow.values()) assert.ok(sum <= rule.limit);
+
       for (const windows of [1, 2, 5]) {
-        const max = busiestSpan(allowed, windows * numbersOf(limit).windowUs);
+        const max = busiestSpan(allowed, windows * windowUs);
         assert.ok(max <= (windows + 1) * rule.limit, `${max} in ${windows} windows`);
-        if (windows === 1 && max > rule.limit) beyond += 1;
+        if (windows === 1 && max > rule.limit) historiesAboveLimit += 1;
       }
     }),
     { numRuns: sized(600, 150) },
   );
+
   assert.ok(
-    beyond > sized(100),
-    `${beyond} histories had more than the limit in a window's length`,
+    historiesAboveLimit > sized(100),
+    `${historiesAboveLimit} histories had more than the limit in a window's length`,
   );
 });
 
@@ -100,10 +106,13 @@ test("fixed window: bursts around a boundary can get twice the limit, and n + 1 
       const limit = fixedWindow(rule);
       const key = createTestKey([limit]);
       const boundary = boundaryFrom(limit, START_US);
+
+      // The last microsecond of one window, and the first of each that follows.
       const instants = [boundary - 1];
       for (let index = 0; index < windows; index += 1) {
         instants.push(boundary + index * numbersOf(limit).windowUs);
       }
+
       for (const instant of instants) {
         key.clock.setUs(instant);
         assert.ok(key.check(rule.limit).allowed);

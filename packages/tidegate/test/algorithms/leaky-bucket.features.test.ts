@@ -15,7 +15,10 @@ function create(options: Partial<PolicyOptions>) {
 test("schedule allows under a shadow policy, however long its queue is", async () => {
   const limiter = create({ shadow: true });
   await limiter.check(request);
-  assert.equal((await limiter.schedule(request, () => {}, { maxWait: "1s" })).allowed, true);
+
+  const decision = await limiter.schedule(request, () => {}, { maxWait: "1s" });
+
+  assert.equal(decision.allowed, true);
 });
 
 test("schedule takes no slot that is too late, even if the key's last charge had another plan", async () => {
@@ -24,6 +27,9 @@ test("schedule takes no slot that is too late, even if the key's last charge had
   });
   await limiter.check(request);
   await limiter.check({ ...request, plan: "bulk" });
-  assert.equal((await limiter.schedule(request, () => {}, { maxWait: "1s" })).allowed, false);
-  assert.equal((await limiter.check(request)).delayMs, 3_600_000);
+
+  const decision = await limiter.schedule(request, () => {}, { maxWait: "1s" });
+
+  assert.equal(decision.allowed, false);
+  assert.equal((await limiter.check(request)).delayMs, 3_600_000, "only the first check is ahead");
 });

@@ -19,6 +19,7 @@ import { type Burst, replay, START_US, trafficArbitrary } from "../support/traff
 
 const queue = leakyBucket({ queue: 2, rate: "1/s" });
 
+// Columns: time in ms, cost, then the expected allowed, remaining, retryAfterMs, resetAfterMs and any delayMs.
 runSteps(
   "leaky bucket: one goes, two wait, the next is denied",
   [queue],
@@ -125,7 +126,8 @@ function departuresOf(rule: Rule, traffic: readonly Burst[]) {
   const key = createTestKey([limit]);
   const oracle = createBucketOracle(rule);
   const departures: Departure[] = [];
-  let full = 0;
+  let deniedAsFull = 0;
+
   replay(traffic, limit, key.clock, (cost) => {
     const at = key.clock.now();
     const goes = oracle.take(at, cost);
@@ -133,11 +135,12 @@ function departuresOf(rule: Rule, traffic: readonly Burst[]) {
     assert.equal(decision.allowed, goes !== undefined);
     assert.equal(decision.remaining, oracle.remaining(at));
     assert.equal(decision.delayMs, goes === undefined ? 0 : oracle.msUntil(goes, at));
-    if (!decision.allowed && decision.retryAfterMs !== null) full += 1;
+
+    if (!decision.allowed && decision.retryAfterMs !== null) deniedAsFull += 1;
     if (goes === undefined || cost === 0) return;
     departures.push({ at, cost, goes, toldUs: at + decision.delayMs * 1_000 });
   });
-  return { departures, oracle, full };
+  return { departures, oracle, deniedAsFull };
 }
 
 for (const [name, rules] of [
@@ -147,14 +150,16 @@ for (const [name, rules] of [
   test(`leaky bucket: equal to exact integers, with delays, ${name}`, async () => {
     let waited = 0;
     let denied = 0;
+
     await fc.assert(
       fc.property(rules, trafficArbitrary, (rule, traffic) => {
-        const { departures, full } = departuresOf(rule, traffic);
+        const { departures, deniedAsFull } = departuresOf(rule, traffic);
         waited += departures.filter(({ at, toldUs }) => toldUs > at).length;
-        denied += full;
+        denied += deniedAsFull;
       }),
       { numRuns: sized(600, 150) },
     );
+
     assert.ok(waited > sized(600), `${waited} had to wait`);
     assert.ok(denied > sized(600), `${denied} found it full`);
   });
@@ -162,6 +167,7 @@ for (const [name, rules] of [
 
 test("leaky bucket: requests leave in order; any span passes the largest cost and the rate, within 1 ms", async () => {
   let spans = 0;
+
   await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const { departures, oracle } = departuresOf(rule, traffic);
@@ -174,45 +180,56 @@ test("leaky bucket: requests leave in order; any span passes the largest cost an
           const { goes, cost, toldUs } = departures[to]!;
           assert.ok(goes >= first.goes, "never before one that was allowed earlier");
           assert.ok(toldUs > first.toldUs - 1_000, "nor told to by a whole millisecond");
+
           sum += BigInt(cost);
           if (BigInt(cost) > largest) largest = BigInt(cost);
-          assert.ok(sum * period <= largest * period + goes - first.goes);
+
+          // Beyond the largest cost, each unit needs one period, both in exact time and in the reported delays.
+          const neededSpan = (sum - largest) * period;
           const toldSpan = BigInt(toldUs - first.toldUs + 1_000) * perUs;
-          assert.ok(sum * period <= largest * period + toldSpan);
+          assert.ok(neededSpan <= goes - first.goes);
+          assert.ok(neededSpan <= toldSpan);
           if (to > from) spans += 1;
         }
       }
     }),
     { numRuns: 200 },
   );
+
   assert.ok(spans > 2_000, `${spans} spans held more than one`);
 });
 
 test("leaky bucket: at most `queue` units wait, and a cost of 1 is denied only if that many do", async () => {
   let filled = 0;
+
   await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = queueOf(rule);
-      const single = traffic.map((burst) => ({ ...burst, share: 0, cost: 1 }));
-      for (const history of [traffic, single]) {
+      const withCostsOfOne = traffic.map((burst) => ({ ...burst, share: 0, cost: 1 }));
+      for (const history of [traffic, withCostsOfOne]) {
         const key = createTestKey([limit]);
         const oracle = createBucketOracle(rule);
         let waiting: { cost: number; goes: Scaled }[] = [];
         replay(history, limit, key.clock, (cost) => {
           const now = key.clock.now();
           const goes = oracle.take(now, cost);
-          if (key.check(cost).allowed && cost > 0) waiting.push({ cost, goes: goes! });
-          waiting = waiting.filter((one) => one.goes > BigInt(now) * oracle.perUs);
-          const units = waiting.reduce((sum, one) => sum + one.cost, 0);
+          const { allowed } = key.check(cost);
+          if (allowed && cost > 0) waiting.push({ cost, goes: goes! });
+
+          waiting = waiting.filter((request) => request.goes > BigInt(now) * oracle.perUs);
+          const units = waiting.reduce((sum, request) => sum + request.cost, 0);
           assert.ok(units <= rule.capacity - 1, `${units} wait`);
-          if (history !== single || goes !== undefined) return;
-          assert.equal(units, rule.capacity - 1, "denied while there was room");
-          filled += 1;
+
+          if (history === withCostsOfOne && goes === undefined) {
+            assert.equal(units, rule.capacity - 1, "denied while there was room");
+            filled += 1;
+          }
         });
       }
     }),
     { numRuns: sized(300, 75) },
   );
+
   assert.ok(filled > sized(200), `${filled} were denied because the queue was full`);
 });
 
@@ -221,18 +238,20 @@ test("leaky bucket: one leaves at once and `queue` wait, at exactly the rate; a 
     fc.property(ruleArbitrary, fc.integer({ min: 1, max: 200 }), (rule, max) => {
       const capacity = Math.min(rule.capacity, max);
       const burst = { windows: 0, units: 0, aligned: false, us: 0, share: 0, cost: 1 };
-      const one = departuresOf({ ...rule, capacity }, [{ ...burst, times: capacity + 1 }]);
-      assert.equal(one.departures.length, capacity);
-      assert.equal(one.full, 1);
-      const { perUs, period } = one.oracle;
-      one.departures.forEach(({ goes }, index) => {
+
+      const overfull = departuresOf({ ...rule, capacity }, [{ ...burst, times: capacity + 1 }]);
+      assert.equal(overfull.departures.length, capacity);
+      assert.equal(overfull.deniedAsFull, 1);
+      const { perUs, period } = overfull.oracle;
+      for (const [index, { goes }] of overfull.departures.entries()) {
         assert.equal(goes, BigInt(START_US) * perUs + BigInt(index) * period);
-      });
+      }
       if (capacity === 1) return;
-      // Both within the time of one unit, the bound for that span: the largest cost and 1.
-      const last = { ...burst, cost: capacity - 1, times: 1 };
-      const two = departuresOf({ ...rule, capacity }, [{ ...burst, times: 1 }, last]);
-      const [first, second] = two.departures;
+
+      // A request for all the rest leaves as a whole, one period after a single unit.
+      const rest = { ...burst, cost: capacity - 1, times: 1 };
+      const pair = departuresOf({ ...rule, capacity }, [{ ...burst, times: 1 }, rest]);
+      const [first, second] = pair.departures;
       assert.equal(second!.goes - first!.goes, period);
     }),
     { numRuns: 200 },

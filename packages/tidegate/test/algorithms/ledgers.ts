@@ -1,5 +1,5 @@
-// Ledgers: the oracles of settle and refund. For each algorithm that gives units back, they keep the units in use after
-// reservations, settlements and refunds, as a list of entries or in exact integers.
+// Ledgers: simple models that settle and refund are compared with. For each algorithm that gives units back, a ledger
+// tracks the units in use, as a list of entries or in exact integers.
 
 import assert from "node:assert/strict";
 import type { Limit } from "tidegate";
@@ -17,120 +17,127 @@ export interface Ledger {
   used(now: number): number;
 }
 
-/** Units that may still be charged. */
-function chargeable(limit: Limit, used: number, units: number): number {
-  return Math.max(Math.min(units, 2 * numbersOf(limit).limit - used), 0);
-}
+/** The `takenAt` of a refund that names no reservation. */
+const LATEST = Number.POSITIVE_INFINITY;
 
-/** Creates a ledger by window. `startOf` returns the start of a window, `weigh` the units in use of the windows. */
-function createWindowLedger(
-  startOf: (now: number) => number,
-  weigh: (counts: ReadonlyMap<number, number>, now: number) => number,
-  keepsUs: number,
-): Ledger {
-  const counts = new Map<number, number>();
-  const add = (start: number, units: number) => {
-    const count = counts.get(start) ?? 0;
-    counts.set(start, Math.max(count + units, 0));
-    return Math.min(units, Math.max(-count, units));
-  };
-  const used = (now: number) => weigh(counts, now);
-  return {
-    used,
-    take: (now, units) => add(startOf(now), units),
-    charge: (now, units) => add(startOf(now), units),
-    give(now, units, takenAt) {
-      const start = startOf(now);
-      if (takenAt !== Number.POSITIVE_INFINITY) {
-        if (startOf(takenAt) >= start - keepsUs) add(startOf(takenAt), -units);
-        return;
-      }
-      const here = Math.min(units, counts.get(start) ?? 0);
-      add(start, -here);
-      if (keepsUs > 0) add(start - keepsUs, here - units);
-    },
-  };
-}
-
-function createLogLedger(limit: Limit): Ledger {
-  const entries: { at: number; units: number }[] = [];
-  const used = (now: number) => {
-    return entries.reduce(
-      (sum, { at, units }) => sum + (now - at < numbersOf(limit).windowUs ? units : 0),
-      0,
-    );
-  };
-  return {
-    used,
-    take: (at, units) => entries.push({ at, units }),
-    charge: (at, units) => entries.push({ at, units }),
-    give(now, units, takenAt) {
-      let left = units;
-      for (const entry of [...entries].reverse()) {
-        if (now - entry.at >= numbersOf(limit).windowUs) break;
-        if (takenAt !== Number.POSITIVE_INFINITY && entry.at !== takenAt) continue;
-        const given = Math.min(left, entry.units);
-        entry.units -= given;
-        left -= given;
-      }
-    },
-  };
-}
-
-function createBucketLedger(limit: Limit, { units: perUs, periodMs }: Rule): Ledger {
-  const period = BigInt(periodMs) * 1_000n;
-  let excess = 0n;
-  let lastUs = 0;
-  const pass = (now: number) => {
-    excess -= BigInt(perUs) * BigInt(now - lastUs);
-    if (excess < 0n) excess = 0n;
-    lastUs = now;
-  };
-  const used = (now: number) => {
-    pass(now);
-    return Number(ceilDivide(excess, period));
-  };
-  const add = (now: number, units: number) => {
-    pass(now);
-    excess += BigInt(units) * period;
-    if (excess < 0n) excess = 0n;
-  };
-  return {
-    used,
-    take: add,
-    charge: (now, units) => add(now, chargeable(limit, used(now), units)),
-    give: (now, units) => add(now, -units),
-  };
-}
-
-/** Creates the ledger of a limit; `rule` is that of a bucket. */
+/** Creates the ledger of a limit. A token bucket also needs its `rule`. */
 export function createLedger(limit: Limit, rule?: Rule): Ledger {
   const { windowUs } = numbersOf(limit);
-  const startOf = (now: number) => now - (now % windowUs);
-  const countAt = (counts: ReadonlyMap<number, number>, start: number) => counts.get(start) ?? 0;
+  const alignedStartOf = (now: number) => now - (now % windowUs);
+
   switch (limit.algorithm) {
     case "token-bucket":
       assert.ok(rule !== undefined);
       return createBucketLedger(limit, rule);
     case "fixed-window":
-      return createWindowLedger(startOf, (counts, now) => countAt(counts, startOf(now)), 0);
-    case "calendar-window": {
-      const start = (now: number) => numbersOf(limit).calendar.boundariesAround(now)[1]!;
-      return createWindowLedger(start, (counts, now) => countAt(counts, start(now)), 0);
-    }
+      return createWindowLedger(alignedStartOf);
+    case "calendar-window":
+      return createWindowLedger((now) => numbersOf(limit).calendar.boundariesAround(now)[1]!);
     case "sliding-window":
-      return createWindowLedger(
-        startOf,
-        (counts, now) => {
-          const start = startOf(now);
-          const left = BigInt(start + windowUs - now) * BigInt(countAt(counts, start - windowUs));
-          return countAt(counts, start) + Number(ceilDivide(left, BigInt(windowUs)));
-        },
-        windowUs,
-      );
+      return createWindowLedger(alignedStartOf, windowUs);
     case "sliding-log":
-      return createLogLedger(limit);
+      return createLogLedger(windowUs);
     default:
       throw new Error(`${limit.algorithm} gives nothing back`);
   }
+}
+
+/**
+ * Counts the units of each window.
+ * @param startOf returns the start of the window of an instant.
+ * @param slidingUs the length of a sliding window, whose previous window counts in part. It is 0 for other windows.
+ */
+function createWindowLedger(startOf: (now: number) => number, slidingUs = 0): Ledger {
+  const countsByStart = new Map<number, number>();
+  const countAt = (start: number) => countsByStart.get(start) ?? 0;
+  const add = (start: number, units: number) => {
+    countsByStart.set(start, Math.max(countAt(start) + units, 0));
+  };
+
+  return {
+    take: (now, units) => add(startOf(now), units),
+    charge: (now, units) => add(startOf(now), units),
+
+    give(now, units, takenAt) {
+      const start = startOf(now);
+      const oldestCountedStart = start - slidingUs;
+      if (takenAt === LATEST) {
+        const fromCurrent = Math.min(units, countAt(start));
+        add(start, -fromCurrent);
+        if (slidingUs > 0) add(oldestCountedStart, fromCurrent - units);
+      } else if (startOf(takenAt) >= oldestCountedStart) {
+        add(startOf(takenAt), -units);
+      }
+    },
+
+    used(now) {
+      const start = startOf(now);
+      if (slidingUs === 0) return countAt(start);
+
+      const overlapUs = BigInt(start + slidingUs - now);
+      const previous = BigInt(countAt(start - slidingUs));
+      return countAt(start) + Number(ceilDivide(previous * overlapUs, BigInt(slidingUs)));
+    },
+  };
+}
+
+function createLogLedger(windowUs: number): Ledger {
+  const entries: { at: number; units: number }[] = [];
+
+  return {
+    take: (at, units) => entries.push({ at, units }),
+    charge: (at, units) => entries.push({ at, units }),
+
+    give(now, units, takenAt) {
+      let left = units;
+      for (const entry of entries.toReversed()) {
+        if (now - entry.at >= windowUs) break;
+        if (takenAt !== LATEST && entry.at !== takenAt) continue;
+
+        const given = Math.min(left, entry.units);
+        entry.units -= given;
+        left -= given;
+      }
+    },
+
+    used(now) {
+      const inWindow = entries.filter(({ at }) => now - at < windowUs);
+      return inWindow.reduce((sum, { units }) => sum + units, 0);
+    },
+  };
+}
+
+/** Counts in fractions of a unit, which are so small that each microsecond refills a whole number of them. */
+function createBucketLedger(limit: Limit, rule: Rule): Ledger {
+  const fractionsPerUnit = BigInt(rule.periodMs) * 1_000n;
+  const fractionsPerUs = BigInt(rule.units);
+  let usedFractions = 0n;
+  let lastUs = 0;
+
+  const addFractions = (fractions: bigint) => {
+    usedFractions += fractions;
+    if (usedFractions < 0n) usedFractions = 0n;
+  };
+  const refillUntil = (now: number) => {
+    addFractions(-fractionsPerUs * BigInt(now - lastUs));
+    lastUs = now;
+  };
+  const used = (now: number) => {
+    refillUntil(now);
+    return Number(ceilDivide(usedFractions, fractionsPerUnit));
+  };
+  const add = (now: number, units: number) => {
+    refillUntil(now);
+    addFractions(BigInt(units) * fractionsPerUnit);
+  };
+
+  return {
+    used,
+    take: add,
+    give: (now, units) => add(now, -units),
+    charge(now, units) {
+      const roomForDebt = 2 * numbersOf(limit).limit - used(now);
+      add(now, Math.max(Math.min(units, roomForDebt), 0));
+    },
+  };
 }

@@ -12,6 +12,7 @@ const BURST = { rate: "100/s", upTo: "150/s", for: "5s" };
 test("a factory returns its options with the algorithm, and JSON keeps them", async () => {
   const options = { capacity: 100, refill: "10/s" };
   assert.deepEqual(tokenBucket(options), { algorithm: "token-bucket", ...options });
+
   const identityOf = (limit: Limit) => createPolicy("api", { limits: [limit] }).identity;
   await fc.assert(
     fc.property(fc.oneof(...Object.values(limitArbitraries())), (limit) => {
@@ -24,10 +25,12 @@ test("a literal works in a policy, an override, a plan, a request and setPolicy"
   const of = (limit: number): Limit[] => [{ algorithm: "fixed-window", limit, window: "1m" }];
   const api = { limits: of(1), plans: { pro: of(2) }, overrides: [{ key: "vip", limits: of(3) }] };
   const limiter = createLimiter({ policies: { api }, defaultPolicy: "api", clock: manualClock() });
+
   assert.equal((await limiter.check({ key: "a" })).limit, 1);
   assert.equal((await limiter.check({ key: "b", plan: "pro" })).limit, 2);
   assert.equal((await limiter.check({ key: "vip" })).limit, 3);
   assert.equal((await limiter.check({ key: "a", limits: of(4) })).limit, 4);
+
   limiter.setPolicy("api", { limits: of(5) });
   assert.equal((await limiter.check({ key: "a" })).limit, 5);
 });
@@ -35,6 +38,7 @@ test("a literal works in a policy, an override, a plan, a request and setPolicy"
 test("a literal burst is two token buckets, which both count towards the maximum", () => {
   const literal: Limit = { algorithm: "burst", ...BURST };
   assert.deepEqual(validateLimit(literal), burst(BURST));
+
   const policyOf = (limits: Limit[]) => createPolicy("api", { limits });
   assert.equal(policyOf([literal]).identity, policyOf(burst(BURST)).identity);
   assert.throws(() => policyOf(new Array(5).fill(literal)), {
@@ -51,6 +55,7 @@ test("a wrong literal is rejected with its whole path", () => {
     [{ algorithm: "concurrency", limit: 1, tll: 1 }, "tll", /of policies.api.limits\[0\]; did/],
     [{ algorithm: "burst", ...BURST, upTo: "1/s" }, "upTo", /must be a rate above 100\/s/],
   ];
+
   for (const [limit, name, message] of table) {
     const field = `policies.api.limits[0].${name}`;
     assert.throws(() => createPolicy("api", { limits: [limit as Limit] }), { field, message });
@@ -62,12 +67,14 @@ for (const [algorithm, { options }] of Object.entries(ALGORITHMS)) {
     const examples = Object.entries(options).map(([name, { example }]) => [name, example]);
     const limit = { algorithm, ...Object.fromEntries(examples) };
     assert.match(describeLimit(limit), /^(about |burst of )?\d/);
+
     for (const [field, { required, min, max }] of Object.entries(options)) {
-      const check = (value: unknown) => () => validateLimit({ ...limit, [field]: value });
-      if (required) assert.throws(check(undefined), { field });
-      else check(undefined)();
-      if (min !== undefined) assert.throws(check(min - 1), { field });
-      if (max !== undefined) assert.throws(check(max + 1), { field });
+      const validateWith = (value: unknown) => validateLimit({ ...limit, [field]: value });
+      if (required) assert.throws(() => validateWith(undefined), { field });
+      else validateWith(undefined);
+
+      if (min !== undefined) assert.throws(() => validateWith(min - 1), { field });
+      if (max !== undefined) assert.throws(() => validateWith(max + 1), { field });
     }
   });
 }

@@ -24,6 +24,7 @@ import {
 
 const log = slidingLog({ limit: 3, window: "1m" });
 
+// Columns: time in ms, cost, then the expected allowed, remaining, retryAfterMs and resetAfterMs.
 runSteps(
   "sliding log: each unit returns after a window",
   [log],
@@ -100,6 +101,7 @@ const ruleArbitrary = fc.record({
 test("sliding log: any span allows at most the limit, and a request within it is never denied", async () => {
   let denied = 0;
   let full = 0;
+
   await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = slidingLog(rule);
@@ -108,18 +110,21 @@ test("sliding log: any span allows at most the limit, and a request within it is
       replay(traffic, limit, key.clock, (cost) => {
         const now = key.clock.now();
         const used = unitsBetween(allowed, now - numbersOf(limit).windowUs + 1, now + 1);
+
         const decision = key.check(cost);
         assert.equal(decision.allowed, cost === 0 || used + cost <= rule.limit);
         if (decision.allowed) allowed.push({ at: now, cost });
         else if (cost <= rule.limit) denied += 1;
         assert.equal(decision.remaining, rule.limit - used - (decision.allowed ? cost : 0));
       });
+
       const max = busiestSpan(allowed, numbersOf(limit).windowUs);
       assert.ok(max <= rule.limit, `${max} of ${rule.limit}`);
       if (max === rule.limit) full += 1;
     }),
     { numRuns: sized(600, 150) },
   );
+
   assert.ok(denied > sized(600), `${denied} were denied for now`);
   assert.ok(full > sized(300), `${full} histories had a span that held the whole limit`);
 });
@@ -135,17 +140,21 @@ test("sliding log: allows the whole limit again in every window, exactly when ea
         const allowed: AllowedRequest[] = [];
         const offsets = [0, ...thousandths].sort((a, b) => a - b);
         const units = Math.min(offsets.length, rule.limit);
+        const { windowUs } = numbersOf(limit);
+
+        // In each round, one request at each offset. The first one takes what the others leave of the limit.
         for (let round = 0; round < 3; round += 1) {
           for (let index = 0; index < units; index += 1) {
-            const into = Math.floor((numbersOf(limit).windowUs * offsets[index]!) / 1_000);
-            const at = START_US + round * numbersOf(limit).windowUs + into;
+            const offsetUs = Math.floor((windowUs * offsets[index]!) / 1_000);
+            const at = START_US + round * windowUs + offsetUs;
             const cost = index === 0 ? rule.limit - units + 1 : 1;
             if (round > 0) assert.equal(key.take(at - 1, cost), false, "a microsecond before");
             assert.ok(key.take(at, cost));
             allowed.push({ at, cost });
           }
         }
-        assert.equal(busiestSpan(allowed, numbersOf(limit).windowUs), rule.limit);
+
+        assert.equal(busiestSpan(allowed, windowUs), rule.limit);
       },
     ),
     { numRuns: 200 },
@@ -171,8 +180,13 @@ function checkLog({ log, numbers }: OpenKey, max: number) {
     assert.ok(index === 0 || log.timeAt(index) > log.timeAt(index - 1), "one entry an instant");
     sum += log.unitsAt(index);
   }
-  const ends = log.size === 0 ? [0, 0] : [log.timeAt(log.size - 1), log.timeAt(0)];
-  assert.deepEqual([...numbers], [sum, ...ends]);
+
+  const isEmpty = log.size === 0;
+  assert.equal(numbers.length, 3);
+  const [used, newestAt, oldestAt] = numbers;
+  assert.equal(used, sum);
+  assert.equal(newestAt, isEmpty ? 0 : log.timeAt(log.size - 1));
+  assert.equal(oldestAt, isEmpty ? 0 : log.timeAt(0));
 }
 
 /** Runs one operation on a log. */
@@ -223,6 +237,7 @@ function ruleOf(given: Limit) {
 test("sliding log: never more entries than units, plus one for debt, for random histories", async () => {
   let filled = 0;
   let inDebt = 0;
+
   await fc.assert(
     fc.property(
       fc.record({
@@ -235,42 +250,55 @@ test("sliding log: never more entries than units, plus one for debt, for random 
         const key = createOpenKey(slidingLog(rule));
         const taken: number[] = [];
         let now = START_US;
-        let max = 0;
+        let previousSize = 0;
         traffic.forEach((burst, index) => {
           const kind = acts[index]!;
           now = instantOf(burst, key.limit, now);
-          if (kind === "step-back")
+          if (kind === "step-back") {
             now -= Math.floor(burst.share * 3 * numbersOf(key.limit).windowUs);
+          }
+
           for (let time = 0; time < burst.times; time += 1) {
             act(key, kind, now, costOf(burst, key.limit), taken);
+
             // A log in debt has one entry more. Under a lowered limit it still has the entries of the old one, and
             // loses them over time.
-            const debt = key.numbers[0]! > numbersOf(key.limit).limit ? 1 : 0;
-            checkLog(key, Math.max(numbersOf(key.limit).limit + debt, max));
-            max = key.log.size;
-            if (key.log.size === numbersOf(key.limit).limit) filled += 1;
-            if (key.numbers[0]! > numbersOf(key.limit).limit) inDebt += 1;
-            now += kind === "take" ? 1 : 0;
+            const { limit } = numbersOf(key.limit);
+            const used = key.numbers[0]!;
+            const isInDebt = used > limit;
+            checkLog(key, Math.max(isInDebt ? limit + 1 : limit, previousSize));
+
+            previousSize = key.log.size;
+            if (key.log.size === limit) filled += 1;
+            if (isInDebt) inDebt += 1;
+            if (kind === "take") now += 1;
           }
         });
       },
     ),
     { numRuns: sized(1_000, 250) },
   );
+
   assert.ok(filled > sized(500), `${filled} times it was full of entries`);
   assert.ok(inDebt > sized(500), `${inDebt} times more than the limit was in use`);
 });
 
-test("sliding log: units taken at one instant share an entry, and all charges beyond the limit share one more", () => {
+test("sliding log: units taken at one instant share an entry", () => {
   const key = createOpenKey(slidingLog({ limit: 5, window: "1s" }));
   for (let time = 0; time < 3; time += 1) assert.ok(key.take(START_US, 1));
   assert.equal(key.log.size, 1);
+
   assert.ok(key.take(START_US + 1, 1));
   assert.ok(key.take(START_US + 2, 1));
   assert.equal(key.log.size, 3);
+});
+
+test("sliding log: all charges beyond the limit share one more entry", () => {
   const full = createOpenKey(slidingLog({ limit: 3, window: "1s" }));
   for (let time = 0; time < 3; time += 1) assert.ok(full.take(START_US + time, 1));
+
   for (const after of [400_000, 500_000]) full.charge(START_US + after, 1);
+
   assert.equal(full.log.size, 4);
   assert.equal(full.log.timeAt(3), START_US + 500_000, "of the later instant, for all its units");
   assert.equal(full.log.unitsAt(3), 2);
@@ -284,10 +312,11 @@ test("sliding log: its ring buffer keeps order while it grows, wraps, and drops 
     { arbitrary: fc.nat(20), weight: 1 },
     { arbitrary: fc.constant("clear"), weight: 1 },
   );
+
   await fc.assert(
     fc.property(fc.array(stepArbitrary, { minLength: 60, maxLength: 120 }), (steps) => {
       const log = new EntryLog();
-      const model: [number, number][] = [];
+      const model: { at: number; units: number }[] = [];
       steps.forEach((step, index) => {
         if (step === "clear" && index % 10 === 0) {
           log.clear();
@@ -299,10 +328,15 @@ test("sliding log: its ring buffer keeps order while it grows, wraps, and drops 
           log.drop(step);
           model.splice(step, 1);
         } else {
-          log.push(index, step === "push" ? 1 : 2);
-          model.push([index, step === "push" ? 1 : 2]);
+          const units = step === "push" ? 1 : 2;
+          log.push(index, units);
+          model.push({ at: index, units });
         }
-        const seen = model.map((_entry, at) => [log.timeAt(at), log.unitsAt(at)]);
+
+        const seen = model.map((_, entry) => ({
+          at: log.timeAt(entry),
+          units: log.unitsAt(entry),
+        }));
         assert.deepEqual(seen, model);
         assert.equal(log.size, model.length);
         if (model.length > 16) grown += 1;
@@ -310,9 +344,11 @@ test("sliding log: its ring buffer keeps order while it grows, wraps, and drops 
     }),
     { numRuns: sized(300, 75) },
   );
+
   assert.ok(grown > sized(300), `${grown} times it held more than 16`);
 });
 
+/** Creates a limiter whose calls lie 1 ms apart, so each has its own entry. `settle` returns the remaining units. */
 function createCounted(limit: number) {
   const clock = createManualClock();
   const limiter = createLimiter({
@@ -335,7 +371,10 @@ function createCounted(limit: number) {
 
 test("sliding log: in debt, it still returns the unused part of its newest reservation", async () => {
   const { reserve, settle } = createCounted(3);
-  const [first, second, third] = [await reserve(), await reserve(), await reserve()];
+  const first = await reserve();
+  const second = await reserve();
+  const third = await reserve();
+
   assert.equal(await settle(first, 2), 0, "4 in use");
   assert.equal(await settle(second, 0), 0, "3 in use");
   assert.equal(await settle(third, 0), 1, "2 in use");
@@ -343,12 +382,15 @@ test("sliding log: in debt, it still returns the unused part of its newest reser
 
 test("sliding log: in debt after several charges, it still returns unused reservations", async () => {
   const { reserve, settle } = createCounted(5);
-  const all = [];
-  for (let index = 0; index < 5; index += 1) all.push(await reserve());
+  const reservations = [];
+  for (let index = 0; index < 5; index += 1) reservations.push(await reserve());
+
   const actuals = [2, 2, 0, 0, 0];
   const remaining = [];
-  for (const [index, actual] of actuals.entries())
-    remaining.push(await settle(all[index]!, actual));
+  for (const [index, actual] of actuals.entries()) {
+    remaining.push(await settle(reservations[index]!, actual));
+  }
+
   assert.deepEqual(remaining, [0, 0, 0, 0, 1]);
 });
 

@@ -25,6 +25,7 @@ import {
 // Six units of the window before: one comes back every 10 seconds.
 const counter = slidingWindow({ limit: 6, window: "1m" });
 
+// Columns: time in ms, cost, then the expected allowed, remaining, retryAfterMs and resetAfterMs.
 runSteps(
   "sliding window: units of the previous window return gradually",
   [counter],
@@ -114,36 +115,42 @@ const ruleArbitrary = fc.record({
 test("sliding window: a span exceeds the limit only if the end of the earlier window was busier", async () => {
   let beyond = 0;
   let unevenly = 0;
+
   await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = slidingWindow(rule);
       const { windowUs } = numbersOf(limit);
       const allowed = allowedRequestsOf([limit], traffic);
       for (const { at } of allowed) {
-        // Of all spans that end with this allowed request the longest, [t, t + W).
+        // The longest span that ends with this request is [t, t + W). `before` is P, and `late` is A.
         const t = at - windowUs + 1;
         const start = at - (at % windowUs);
         const before = unitsBetween(allowed, start - windowUs, start);
         const late = unitsBetween(allowed, t, start);
         const sum = late + unitsBetween(allowed, start, at + 1);
         assert.ok(sum - late <= rule.limit, "in the aligned window at most the limit");
-        // 1 - f of the window before is in the span.
+
+        // The span covers 1 - f of the earlier window, so this is ceil(P (1 - f)).
         const average = Number(ceilDivide(BigInt(before) * BigInt(start - t), BigInt(windowUs)));
         const bound = rule.limit + late - average;
         assert.ok(sum <= bound, `${sum} of ${bound}`);
-        assert.ok(bound <= 2 * rule.limit && sum <= 2 * rule.limit - 1);
+        assert.ok(bound <= 2 * rule.limit);
+        assert.ok(sum <= 2 * rule.limit - 1);
+
         if (sum > rule.limit) beyond += 1;
         if (bound > rule.limit) unevenly += 1;
       }
     }),
     { numRuns: sized(1_000, 250) },
   );
+
   assert.ok(beyond > sized(100), `${beyond} spans held more than the limit`);
   assert.ok(unevenly > sized(300), `${unevenly} spans had to allow for that`);
 });
 
 test("sliding window: a span can reach L + floor(P f) to the microsecond, and so 2 L - 1", async () => {
-  let max = 0;
+  let reachedMost = 0;
+
   await fc.assert(
     fc.property(
       ruleArbitrary,
@@ -158,22 +165,25 @@ test("sliding window: a span can reach L + floor(P f) to the microsecond, and so
         const t = boundary - windowUs + intoUs;
         const before = Math.ceil((rule.limit * tenths) / 10);
         assert.ok(key.take(t, before));
+
         // The last instant of [t, t + W) is a microsecond less far into its window than t is.
         const last = t + windowUs - 1;
         const gone = Number((BigInt(before) * BigInt(intoUs - 1)) / BigInt(windowUs));
         const rest = rule.limit - before + gone;
-        assert.ok(rest === 0 || key.take(last, rest));
+        if (rest !== 0) assert.ok(key.take(last, rest));
         assert.equal(key.take(last, 1), false, "and no more");
-        if (before + rest === 2 * rule.limit - 1) max += 1;
+        if (before + rest === 2 * rule.limit - 1) reachedMost += 1;
       },
     ),
     { numRuns: sized(1_000, 250) },
   );
-  assert.ok(max > sized(40), `${max} histories reached 2 L - 1`);
+
+  assert.ok(reachedMost > sized(40), `${reachedMost} histories reached 2 L - 1`);
 });
 
 test("sliding window: after even traffic any span allows at most the limit", async () => {
   let full = 0;
+
   await fc.assert(
     fc.property(
       ruleArbitrary,
@@ -187,12 +197,15 @@ test("sliding window: after even traffic any span allows at most the limit", asy
         const key = createOpenKey(limit);
         const boundary = boundaryFrom(limit, START_US);
         const allowed: AllowedRequest[] = [];
+
         // Evenly spaced through one window, from some instant of it on.
         for (let index = 0; index < units; index += 1) {
           const at = boundary + Math.floor((windowUs * (index + offset / 1_000)) / units);
           assert.ok(key.take(at, 1));
           allowed.push({ at, cost: 1 });
         }
+
+        // Then random traffic in the next window.
         const next = boundary + windowUs;
         let now = next;
         for (const burst of traffic) {
@@ -202,6 +215,7 @@ test("sliding window: after even traffic any span allows at most the limit", asy
             if (now < next + windowUs && key.take(now, cost)) allowed.push({ at: now, cost });
           }
         }
+
         for (const { at } of allowed) {
           const sum = unitsBetween(allowed, at - windowUs + 1, at + 1);
           assert.ok(sum <= rule.limit, `${sum} of ${rule.limit}`);
@@ -211,10 +225,11 @@ test("sliding window: after even traffic any span allows at most the limit", asy
     ),
     { numRuns: sized(800, 200) },
   );
+
   assert.ok(full > sized(80), `${full} spans across the boundary held the whole limit`);
 });
 
-/** Returns when a log of the allowed requests has room for `cost` again. */
+/** Returns when an exact log of the allowed requests has at most `max` units in use. */
 function logAllowsAt(
   allowed: readonly AllowedRequest[],
   max: number,
@@ -235,6 +250,7 @@ function logAllowsAt(
 test("sliding window: of n units the m-th returns at m / n of the next window", async () => {
   let later = 0;
   let earlier = 0;
+
   await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
       const limit = slidingWindow(rule);
@@ -248,18 +264,22 @@ test("sliding window: of n units the m-th returns at m / n of the next window", 
         for (let time = 0; time < burst.times; time += 1) {
           if (key.take(now, cost)) allowed.push({ at: now, cost });
         }
+
         const wait = key.waitUs(now, cost);
         if (wait === 0 || wait === Number.POSITIVE_INFINITY) continue;
+
+        // The wait ends when the last missing unit returns. It is one of the earlier window, or else of this one.
         const start = now - (now % windowUs);
         const before = unitsBetween(allowed, start - windowUs, start);
         const count = unitsBetween(allowed, start, now + 1);
         const missing = before + count + cost - rule.limit;
-        const [from, units, index] =
+        const { from, units, index } =
           missing <= before
-            ? [start, before, missing]
-            : [start + windowUs, count, missing - before];
+            ? { from: start, units: before, index: missing }
+            : { from: start + windowUs, units: count, index: missing - before };
         const share = Number(ceilDivide(BigInt(index) * BigInt(windowUs), BigInt(units)));
         assert.equal(now + wait, from + share);
+
         const logAt = logAllowsAt(allowed, rule.limit - cost, now, windowUs);
         assert.ok(now + wait - logAt <= share, `${now + wait - logAt} us later`);
         assert.ok(logAt - now - wait < windowUs, `${logAt - now - wait} us earlier`);
@@ -269,6 +289,7 @@ test("sliding window: of n units the m-th returns at m / n of the next window", 
     }),
     { numRuns: sized(1_000, 250) },
   );
+
   assert.ok(later > sized(300), `${later} were denied for longer than by a log`);
   assert.ok(earlier > sized(100), `${earlier} were denied for a shorter time`);
 });
@@ -276,11 +297,11 @@ test("sliding window: of n units the m-th returns at m / n of the next window", 
 test("sliding window: units taken at the start of a window can return a whole window later than in a log", () => {
   const limit = slidingWindow({ limit: 10, window: "1s" });
   const boundary = boundaryFrom(limit, START_US);
-  for (const [cost, backUs] of [
-    [1, 1_100_000],
-    [5, 1_500_000],
-    [10, 2_000_000],
-  ] as const) {
+  for (const { cost, backUs } of [
+    { cost: 1, backUs: 1_100_000 },
+    { cost: 5, backUs: 1_500_000 },
+    { cost: 10, backUs: 2_000_000 },
+  ]) {
     const key = createOpenKey(limit);
     assert.ok(key.take(boundary, 10));
     assert.equal(key.waitUs(boundary + 999_999, cost), backUs - 999_999, "a log's is 1");
@@ -293,11 +314,13 @@ test("sliding window: constant load gets L - 1 per window in the long run, or 1 
     const key = createOpenKey(limit);
     const boundary = boundaryFrom(limit, START_US);
     const perWindow = Array.from({ length: 8 }, () => 0);
+
     for (let now = boundary; now < boundary + 8_000_000; ) {
       const window = Math.floor((now - boundary) / 1_000_000);
       while (perWindow[window]! <= units && key.take(now, 1)) perWindow[window]! += 1;
       now += Math.max(key.waitUs(now, 1), 1);
     }
+
     const expected =
       units === 1
         ? [1, 0, 1, 0, 1, 0, 1, 0]

@@ -1,5 +1,7 @@
 // Calendar windows: days that clock changes make longer or shorter, with instants calculated from the tz database by
 // another program (Python's zoneinfo). Then properties of every zone and instant, compared with the offsets of Intl.
+//
+// boundariesAround() returns five instants. The window of the given instant lies between those at the indexes 1 and 2.
 
 import assert from "node:assert/strict";
 import { fc } from "tidegate-test-support/fast-check";
@@ -22,8 +24,7 @@ const DAY_MS = DAY_US / 1_000;
 
 const instant = (iso: string) => Date.parse(iso) * 1_000;
 
-/** Zone, start and end of a window, its hours. */
-type Window = [string, string, string, number];
+type Window = [zone: string, start: string, end: string, hours: number];
 
 const DAYS: Window[] = [
   // Spring and autumn.
@@ -105,7 +106,7 @@ const YEARS: Window[] = [
 ];
 
 /** Windows that start on another day than the usual one. */
-const STARTS: [CalendarPeriod, CalendarStart, Window][] = [
+const STARTS: [period: CalendarPeriod, startsOn: CalendarStart, window: Window][] = [
   ["week", "sunday", ["America/New_York", "2024-03-10T05:00:00Z", "2024-03-17T04:00:00Z", 167]],
   ["week", "sunday", ["UTC", "2024-12-29T00:00:00Z", "2025-01-05T00:00:00Z", 168]],
   ["week", "saturday", ["Africa/Cairo", "2024-04-19T22:00:00Z", "2024-04-26T21:00:00Z", 167]],
@@ -139,10 +140,13 @@ for (const period of CALENDAR_PERIODS) {
     const others = STARTS.filter(([one]) => one === period).map(([, startsOn, window]) => {
       return { startsOn, window };
     });
+
     for (const { startsOn, window } of [...usual, ...others]) {
       const [zone, start, end, hours] = window;
-      const [startUs, endUs] = [instant(start), instant(end)];
+      const startUs = instant(start);
+      const endUs = instant(end);
       assert.equal((endUs - startUs) / HOUR_US, hours, `the table's row ${zone} ${start}`);
+
       for (const nowUs of [startUs, startUs + 1, (startUs + endUs) / 2, endUs - 1]) {
         const seen = createCalendar(period, zone, startsOn).boundariesAround(nowUs);
         assert.deepEqual(iso(seen.slice(1, 3)), iso([startUs, endUs]), `${zone} at ${nowUs}`);
@@ -181,6 +185,7 @@ const startArbitrary = fc.oneof(
   fc.constantFrom(...STARTS).map(([period, startsOn]) => [period, startsOn] as const),
 );
 
+/** Checks a property for random calendars, zones and instants. */
 async function everywhere(
   holds: (
     period: CalendarPeriod,
@@ -211,18 +216,19 @@ function wallUs(zone: string, us: number): number {
   return us + (sign === "+" ? offset : -offset) * SECOND_US;
 }
 
-const LENGTHS_DAYS: Readonly<Record<CalendarPeriod, readonly [number, number]>> = {
-  day: [1, 1],
-  week: [7, 7],
-  month: [28, 31],
-  year: [365, 366],
+const LENGTHS_DAYS: Readonly<Record<CalendarPeriod, { min: number; max: number }>> = {
+  day: { min: 1, max: 1 },
+  week: { min: 7, max: 7 },
+  month: { min: 28, max: 31 },
+  year: { min: 365, max: 366 },
 };
 
 test("the second window contains the instant; all have their nominal length, except for clock changes", async () => {
   await everywhere((period, zone, nowUs, startsOn) => {
     const boundaries = createCalendar(period, zone, startsOn).boundariesAround(nowUs);
     assert.ok(boundaries[1]! <= nowUs && nowUs < boundaries[2]!);
-    const [min, max] = LENGTHS_DAYS[period];
+
+    const { min, max } = LENGTHS_DAYS[period];
     for (let index = 1; index < 5; index += 1) {
       const lengthUs = boundaries[index]! - boundaries[index - 1]!;
       assert.ok(lengthUs > 0);
@@ -236,10 +242,12 @@ test("windows tile: neighbouring windows have the same boundaries", async () => 
   await everywhere((period, zone, nowUs, startsOn) => {
     const calendar = createCalendar(period, zone, startsOn);
     const here = [...calendar.boundariesAround(nowUs)];
-    assert.deepEqual([...calendar.boundariesAround(here[2]!)].slice(0, 4), here.slice(1));
-    assert.deepEqual([...calendar.boundariesAround(here[1]! - 1)].slice(1), here.slice(0, 4));
-    assert.deepEqual([...calendar.boundariesAround(here[2]! - 1)], here);
-    assert.deepEqual([...calendar.boundariesAround(here[3]!)].slice(0, 3), here.slice(2));
+    const around = (us: number) => [...calendar.boundariesAround(us)];
+
+    assert.deepEqual(around(here[2]!).slice(0, 4), here.slice(1), "in the next window");
+    assert.deepEqual(around(here[1]! - 1).slice(1), here.slice(0, 4), "in the previous window");
+    assert.deepEqual(around(here[2]! - 1), here, "at the end of this window");
+    assert.deepEqual(around(here[3]!).slice(0, 3), here.slice(2), "two windows later");
   });
 });
 
@@ -261,9 +269,11 @@ test("a window starts when the wall clock first shows 00:00 of its first date, o
       const secondBefore = wallUs(zone, startUs - SECOND_US);
       const skipped = secondBefore < midnightUs && shownUs - secondBefore > SECOND_US;
       assert.ok(shownUs === midnightUs || skipped, `${new Date(shownUs / 1_000).toJSON()}`);
+
       for (let earlier = startUs - 26 * HOUR_US; earlier < startUs; earlier += HOUR_US / 4) {
         assert.ok(wallUs(zone, earlier) < midnightUs, "shown before");
       }
+
       // Two dates if the zone skipped the first one.
       const dates = [Math.floor(secondBefore / DAY_US) + 1, midnightUs / DAY_US];
       assert.ok(dates.some((day) => isFirstDay(period, startsOn, new Date(day * DAY_MS))));
@@ -286,8 +296,10 @@ test("instants within a window return the same array, and later calls do not cha
   const calendar = createCalendar("day", "Europe/Berlin");
   const first = calendar.boundariesAround(instant("2024-03-31T12:00:00Z"));
   const copy = [...first];
+
   assert.equal(calendar.boundariesAround(first[1]!), first);
   assert.equal(calendar.boundariesAround(first[2]! - 1), first);
+
   const second = calendar.boundariesAround(first[2]!);
   assert.notEqual(second, first);
   assert.deepEqual([...first], copy);
@@ -309,6 +321,7 @@ test("time zones: every name of the platform in any case, and offsets from UTC; 
   for (const zone of [...names, "UTC+1", "GMT+8", "utc-03:30", "UTC+14", "GMT+0"]) {
     assert.ok(isTimeZone(zone), zone);
   }
+
   const rejected = [
     "",
     "+02:00",
@@ -327,9 +340,13 @@ test("time zones: every name of the platform in any case, and offsets from UTC; 
     assert.ok(!isTimeZone(value), value);
   }
   for (const value of [undefined, null, 0, {}, ["UTC"]]) assert.ok(!isTimeZone(value));
+});
+
+test("the case of a time zone's name does not change its windows", () => {
   const nowUs = instant("2024-03-31T12:00:00Z");
-  const [lower, proper] = ["europe/berlin", "Europe/Berlin"].map((zone) =>
-    createCalendar("week", zone).boundariesAround(nowUs),
-  );
+
+  const lower = createCalendar("week", "europe/berlin").boundariesAround(nowUs);
+  const proper = createCalendar("week", "Europe/Berlin").boundariesAround(nowUs);
+
   assert.deepEqual(lower, proper);
 });

@@ -23,15 +23,19 @@ const step = fc.record({
 
 test("the ends of ttls match a simple list, for random histories", async () => {
   const seen = new Set<string>();
+
   await fc.assert(
     fc.property(fc.array(step, { minLength: 1, maxLength: 60, size: "max" }), (steps) => {
       const permits = new Permits();
       let list: Held[] = [];
       let now = 0;
+
       for (const { act, id, units, instant, follows } of steps) {
         const known = list.find((held) => held.id === id);
         const found = permits.find(id);
-        assert.deepEqual([found?.units, found?.expiresAt], [known?.units, known?.expiresAt]);
+        assert.equal(found?.units, known?.units);
+        assert.equal(found?.expiresAt, known?.expiresAt);
+
         if (follows) now += instant;
         const at = follows ? now : instant;
         seen.add(`${act} ${known !== undefined}`);
@@ -52,12 +56,14 @@ test("the ends of ttls match a simple list, for random histories", async () => {
           permits.endBy(at);
           for (const held of list) held.expiresAt = Math.min(held.expiresAt, at);
         }
+
         assertSame(permits, list);
       }
     }),
     { numRuns: sized(2_000) },
   );
-  assert.equal(seen.size, 10, [...seen].join());
+
+  assert.equal(seen.size, 5 * 2, `each act with a known and an unknown id: ${[...seen].join()}`);
 });
 
 function unitsOf(list: readonly Held[]): number {
@@ -68,9 +74,10 @@ function assertSame(permits: Permits, list: readonly Held[]): void {
   const ends = list.map(({ expiresAt }) => expiresAt);
   assert.equal(permits.earliest(), list.length === 0 ? 0 : Math.min(...ends));
   assert.equal(permits.latest(), Math.max(0, ...ends));
+
   for (let missing = 1; missing <= unitsOf(list); missing += 1) {
-    const free = (instant: number) =>
+    const isEnoughFreeAt = (instant: number) =>
       unitsOf(list.filter(({ expiresAt }) => expiresAt <= instant)) >= missing;
-    assert.equal(permits.endOf(missing), Math.min(...ends.filter(free)));
+    assert.equal(permits.endOf(missing), Math.min(...ends.filter(isEnoughFreeAt)));
   }
 }

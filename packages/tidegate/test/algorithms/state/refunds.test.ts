@@ -13,15 +13,20 @@ import {
 
 /** Taken units, in order. `left` shrinks as they refill or are given back. */
 interface Taken {
-  readonly mark: number;
+  /** What the receipt of these units holds. */
+  readonly position: number;
   left: number;
 }
 
-/** Creates a bucket as a queue of microseconds, beside refunds that get only the receipts. */
+/**
+ * Creates the refunds under test, and a model beside them: a queue of all takes, each measured in the microseconds that
+ * its units need to return. The clock starts at 1,000.
+ */
 function createBoth() {
   const refunds = createRefunds();
   const queue: Taken[] = [];
   let now = 1_000;
+  /** Returns the instant by which the model has refilled the take at this index. */
   const endOf = (last: number) => {
     return queue.slice(0, last + 1).reduce((sum, { left }) => sum + left, now);
   };
@@ -39,18 +44,17 @@ function createBoth() {
       }
     },
     take(us: number) {
-      queue.push({ mark: 0, left: us });
-      const mark = recordTake(refunds, endOf(queue.length - 1));
-      queue[queue.length - 1] = { mark, left: us };
+      const position = recordTake(refunds, endOf(queue.length - 1) + us);
+      queue.push({ position, left: us });
     },
-    /** Gives back the rest of an entry, if the refunds still track it. */
+    /** Gives back the rest of a take, as far as the refunds still track it. Returns that amount. */
     give(index: number) {
       const taken = queue[index]!;
-      const known = Math.max(instantOf(refunds, taken.mark) - now, 0);
+      const known = Math.max(instantOf(refunds, taken.position) - now, 0);
       const given = Math.min(taken.left, known);
       taken.left -= given;
-      addRefund(refunds, taken.mark, given, now);
-      return { given, known };
+      addRefund(refunds, taken.position, given, now);
+      return given;
     },
   };
 }
@@ -73,10 +77,11 @@ test("units return when their receipt says, whatever was refunded for others", a
         else if (both.queue.length > 0) {
           const index = us % both.queue.length;
           const { left } = both.queue[index]!;
-          assert.equal(both.give(index).given, left, "all of what has not returned");
+          assert.equal(both.give(index), left, "all of what has not returned");
         }
-        for (const [index, { mark, left }] of both.queue.entries()) {
-          if (left > 0) assert.equal(instantOf(both.refunds, mark), both.endOf(index));
+
+        for (const [index, { position, left }] of both.queue.entries()) {
+          if (left > 0) assert.equal(instantOf(both.refunds, position), both.endOf(index));
         }
       }
     }),
@@ -85,17 +90,20 @@ test("units return when their receipt says, whatever was refunded for others", a
 });
 
 test("at most 64 refunds are stored, and beyond that units never return later than promised", () => {
+  // 211 and 500 have no common factor, so this shuffles the indexes.
   const order = Array.from({ length: 500 }, (_, index) => (index * 211) % 500);
   const both = createBoth();
   for (const index of order) both.take(1 + (index % 7));
+
   let kept = 0;
   for (const index of order) {
     const { left } = both.queue[index]!;
-    kept += left - both.give(index).given;
+    kept += left - both.give(index);
+
     assert.ok(both.refunds.positions.length <= 64);
     assert.equal(both.refunds.positions.length, both.refunds.sizes.length);
-    for (const [at, { mark, left: rest }] of both.queue.entries()) {
-      if (rest > 0) assert.ok(instantOf(both.refunds, mark) <= both.endOf(at));
+    for (const [at, { position, left: rest }] of both.queue.entries()) {
+      if (rest > 0) assert.ok(instantOf(both.refunds, position) <= both.endOf(at));
     }
   }
   assert.ok(kept <= 200, `${kept} of 1,996 units were not given back`);
@@ -106,10 +114,12 @@ test("the positions of refunds are dropped when their time has passed", () => {
   for (let index = 0; index < 40; index += 1) both.take(10);
   for (let index = 0; index < 39; index += 2) both.give(index);
   assert.ok(both.refunds.positions.length >= 19);
+
   both.pass(190);
   both.give(39);
+
   assert.deepEqual(both.refunds.positions, []);
-  assert.equal(instantOf(both.refunds, both.queue[39]!.mark), 1_190);
+  assert.equal(instantOf(both.refunds, both.queue[39]!.position), 1_190);
 });
 
 test("after a reset the positions of refunds are dropped", () => {
@@ -117,8 +127,10 @@ test("after a reset the positions of refunds are dropped", () => {
   both.take(1_000);
   both.take(1_000);
   both.give(1);
+
   // After a reset no units are in use, so the next ones begin before the refund.
   const position = recordTake(both.refunds, 1_005);
+
   assert.deepEqual(both.refunds.positions, []);
   assert.equal(instantOf(both.refunds, position), 1_005);
 });
