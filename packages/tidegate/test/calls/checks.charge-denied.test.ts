@@ -18,20 +18,35 @@ function create(options: Partial<PolicyOptions> = {}) {
 
 test("the excess is a debt, of at most the limit", async () => {
   const { limiter, charge } = create();
+
   await charge(8);
   await charge(5);
-  assert.equal((await limiter.check(request)).retryAfterMs, 4_000);
+  assert.equal((await limiter.check(request)).retryAfterMs, 4_000, "a debt of 3, and the new unit");
+
   await charge(1_000);
-  assert.equal((await limiter.check(request)).retryAfterMs, 11_000);
+  assert.equal((await limiter.check(request)).retryAfterMs, 11_000, "a debt of 10");
 });
 
-test("an override and own limits apply, and a shadow policy allows", async () => {
+test("an override applies", async () => {
   const { charge } = create({ overrides: [{ key: "bot", blocked: true }] });
+
   assert.equal((await charge(5, { key: "bot" })).limit, 0);
-  const own = await charge(5, { limits: upTo(3) });
-  assert.partialDeepStrictEqual(own, { allowed: false, limit: 3, remaining: 0 });
-  const shadow = await create({ shadow: true }).charge(11);
-  assert.partialDeepStrictEqual(shadow, { allowed: true, shadow: true, remaining: 10 });
+});
+
+test("the limits of a request apply", async () => {
+  const { charge } = create({ overrides: [{ key: "bot", blocked: true }] });
+
+  const decision = await charge(5, { limits: upTo(3) });
+
+  assert.partialDeepStrictEqual(decision, { allowed: false, limit: 3, remaining: 0 });
+});
+
+test("a shadow policy allows", async () => {
+  const { charge } = create({ shadow: true });
+
+  const decision = await charge(11);
+
+  assert.partialDeepStrictEqual(decision, { allowed: true, shadow: true, remaining: 10 });
 });
 
 test("an id is rejected, because a repeated denial would be charged again", async () => {

@@ -14,6 +14,7 @@ test("checkNow decides at once in memory, like check", async () => {
     telemetry: { onDecision: ({ allowed }) => void decided.push(allowed) },
   });
   const request = { policy: "api", key: "k" };
+
   assert.equal(limiter.checkNow(request)?.remaining, 1);
   assert.equal((await limiter.check(request)).remaining, 0);
   assert.equal(limiter.checkNow(request)?.allowed, false);
@@ -24,19 +25,20 @@ test("checkNow decides at once in memory, like check", async () => {
 test("checkNow decides a list as one", () => {
   const limiter = createLimiter({ policies: { api: { limits: LIMITS } } });
   const list = [1, 2].map((cost) => ({ policy: "api", key: `k${cost}`, cost }));
-  assert.deepEqual(
-    [limiter.checkNow(list)?.allowed, limiter.checkNow(list)?.allowed],
-    [true, false],
-  );
-  assert.equal(limiter.checkNow(list[0]!)?.allowed, true);
+
+  assert.equal(limiter.checkNow(list)?.allowed, true);
+  assert.equal(limiter.checkNow(list)?.allowed, false);
+  assert.equal(limiter.checkNow(list[0]!)?.allowed, true, "the denied list took nothing");
 });
 
 test("checkNow throws where check rejects", async () => {
   const limiter = createLimiter({ policies: { api: { limits: LIMITS } } });
+
   assert.throws(() => limiter.checkNow({ policy: "x" as string, key: "k" }), {
     code: "UNKNOWN_POLICY",
   });
   assert.throws(() => limiter.checkNow({ policy: "api", key: "" }), { field: "key" });
+
   await limiter.close();
   assert.throws(() => limiter.checkNow({ policy: "api", key: "k" }), { code: "LIMITER_CLOSED" });
 });
@@ -45,8 +47,11 @@ test("hybrid: checkNow spends credit, and takes nothing without it", async () =>
   const nodes = createHybridNodes();
   const { limiter, store } = nodes;
   const request = { policy: "api", key: "k" };
+
   assert.equal(limiter.checkNow(request), undefined);
-  assert.deepEqual([store.calls.length, await nodes.left()], [0, 1_000]);
+  assert.equal(store.calls.length, 0);
+  assert.equal(await nodes.left(), 1_000);
+
   await nodes.timer.advanceMs(3_500);
   const decision = limiter.checkNow(request);
   assert.partialDeepStrictEqual(decision, { allowed: true, source: "credit", remaining: 999 });
@@ -58,12 +63,14 @@ test("central: checkNow knows recent denials, and what an unavailable store mean
   const nodes = createHybridNodes(LIMITS, {}, { coordination: "central" });
   const { limiter, store } = nodes;
   const request = { policy: "api", key: "k" };
+
   assert.equal(limiter.checkNow(request), undefined);
   for (const allowed of [true, true, false]) {
     assert.equal((await nodes.check("k")).allowed, allowed);
   }
+
   const denial = limiter.checkNow(request);
-  assert.deepEqual([denial?.allowed, denial?.source], [false, "cache"]);
+  assert.partialDeepStrictEqual(denial, { allowed: false, source: "cache" });
   assert.equal(store.calls.length, 3);
   await nodes.close();
 });

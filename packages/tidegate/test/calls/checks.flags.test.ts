@@ -2,7 +2,6 @@
 
 import assert from "node:assert/strict";
 import {
-  type Decision,
   fixedWindow,
   type Limit,
   leakyBucket,
@@ -24,14 +23,15 @@ test("a soft limit flags the excess, and never denies", async () => {
   ];
   for (const limit of soft) {
     const { limiter } = createTestLimiter({ api: { limits: [limit] } });
-    const table: [cost: number, soft: boolean, remaining: number][] = [
-      [3, false, 2],
-      [3, true, 0],
-      [1, true, 0],
-      [0, false, 0],
-      [1_000, true, 0],
+    const table = [
+      { cost: 3, flagged: false, remaining: 2 },
+      { cost: 3, flagged: true, remaining: 0 },
+      { cost: 1, flagged: true, remaining: 0 },
+      { cost: 0, flagged: false, remaining: 0 },
+      { cost: 1_000, flagged: true, remaining: 0 },
     ];
-    for (const [cost, flagged, remaining] of table) {
+
+    for (const { cost, flagged, remaining } of table) {
       const decision = await limiter.check({ ...a, cost });
       assert.partialDeepStrictEqual(
         decision,
@@ -53,6 +53,7 @@ test("if a hard limit denies, the soft limits beside it take and flag nothing", 
     const { allowed, soft, limitName, remaining } = await limiter.check({ ...a, cost });
     return { allowed, soft, limitName, remaining };
   };
+
   assert.deepEqual(await check(4), { allowed: true, soft: false, limitName: "plan", remaining: 0 });
   assert.deepEqual(await check(3), { allowed: true, soft: true, limitName: "plan", remaining: 0 });
   assert.deepEqual(await check(2), {
@@ -74,6 +75,7 @@ test("a leaky bucket in shadow mode reports denials that the real one would not 
   for (const shadow of [false, true]) {
     const limits = [leakyBucket({ rate: "10/s", queue: 2 })];
     const { limiter, clock } = createTestLimiter({ api: { limits, shadow } });
+
     let denials = 0;
     for (let time = 0; time < 10; time += 1) {
       const decision = await limiter.check(a);
@@ -91,24 +93,31 @@ test("an excess over a soft bucket is not refunded to it", async () => {
   ];
   const { limiter } = createTestLimiter({ api: { limits } });
   const left = async () => (await limiter.peek({ ...a, cost: 0 })).remaining;
+
   await limiter.check({ ...a, cost: 8 });
   const across = await limiter.reserve({ ...a, cost: 50 });
   const beyond = await limiter.reserve({ ...a, cost: 50 });
-  assert.deepEqual([across.soft, beyond.soft, await left()], [true, true, 0]);
+  assert.equal(across.soft, true);
+  assert.equal(beyond.soft, true);
+  assert.equal(await left(), 0);
+
   await limiter.settle(beyond, 10);
   assert.equal(await left(), 0, "it took none of it");
+
   await limiter.settle(across, 1);
   assert.equal(await left(), 1, "it took 2, of which 1 was needed");
+
   const short = await limiter.reserve({ ...a, cost: 1 });
   const settlement = await limiter.settle(short, 900);
-  assert.deepEqual([settlement.limitName, settlement.remaining], ["plan", 0]);
+  assert.partialDeepStrictEqual(settlement, { limitName: "plan", remaining: 0 });
+
   await limiter.settle(await limiter.reserve({ ...a, cost: 0 }), 0);
   limiter.setPolicy("api", { limits: [tokenBucket({ capacity: 12, refill: "10/h" }), limits[1]!] });
   assert.equal(await left(), 2, "it is in no debt");
 });
 
 test("nearLimit is set from four fifths of a limit, or from the policy's share", async () => {
-  const table: [nearLimit: string | number | undefined, limit: number, near: number][] = [
+  const table: [nearLimit: string | number | undefined, limit: number, flaggedFrom: number][] = [
     [undefined, 10, 8],
     [undefined, 1, 1],
     [undefined, 4, 4],
@@ -120,13 +129,15 @@ test("nearLimit is set from four fifths of a limit, or from the policy's share",
     [0.7, 10, 7],
     [0.3, 10, 3],
   ];
-  for (const [nearLimit, limit, near] of table) {
+  for (const [nearLimit, limit, flaggedFrom] of table) {
     const limits = [fixedWindow({ limit, window: "1h" })];
     const settings = nearLimit === undefined ? {} : { nearLimit };
     const { limiter } = createTestLimiter({ api: { limits, ...settings } });
+
     const flags: boolean[] = [];
     for (let used = 1; used <= limit; used += 1) flags.push((await limiter.check(a)).nearLimit);
-    const expected = flags.map((_flag, index) => index + 1 >= near);
+
+    const expected = flags.map((_flag, index) => index + 1 >= flaggedFrom);
     assert.deepEqual(flags, expected, `${nearLimit} of ${limit}`);
     assert.equal((await limiter.check(a)).nearLimit, true, "denied");
   }
@@ -138,17 +149,19 @@ test("nearLimit considers all limits, not only the one that decided", async () =
     fixedWindow({ limit: 10, window: "1m", name: "small" }),
   ];
   const { limiter, clock } = createTestLimiter({ api: { limits, nearLimit: "90%" } });
+
   for (let minute = 0; minute < 30; minute += 1) {
     const { nearLimit } = await limiter.check({ ...a, cost: minute < 29 ? 1 : 9 });
     assert.equal(nearLimit, minute === 29);
     clock.advanceMs(60_000);
   }
+
   limiter.setPolicy("api", {
     limits: [fixedWindow({ limit: 40, window: "1h", name: "large" }), limits[1]!],
     nearLimit: "90%",
   });
-  const { limitName, nearLimit } = await limiter.peek({ ...a, cost: 0 });
-  assert.deepEqual([limitName, nearLimit], ["large", true], "38 of 40");
+  const status = await limiter.peek({ ...a, cost: 0 });
+  assert.partialDeepStrictEqual(status, { limitName: "large", nearLimit: true }, "38 of 40");
 });
 
 test("invalid flags are rejected by name", () => {
@@ -163,54 +176,40 @@ test("invalid flags are rejected by name", () => {
     [{ idTtl: "2d" }, "policies.api.idTtl"],
     [{ idTtl: 0 }, "policies.api.idTtl"],
   ];
+
   for (const [settings, field] of table) {
     const options = { api: { limits, ...settings } };
     assert.throws(() => createTestLimiter(options), { code: "INVALID_OPTION", field });
   }
+
   assert.throws(() => fixedWindow({ limit: 1, window: "1h", soft: 1 as never }), { field: "soft" });
   assert.throws(() => leakyBucket({ rate: "1/s", queue: 1, soft: true } as never), {
     message: /unknown option "soft" of leakyBucket/,
   });
 });
 
-const isShadowed = ({ allowed, shadow, retryAfterMs }: Decision) => ({
-  allowed,
-  shadow,
-  retryAfterMs,
-});
-
 test("a shadow policy decides, counts and reports, and always allows", async () => {
   const limits = [fixedWindow({ limit: 3, window: "1h" })];
   const { limiter, told } = createTestLimiter({ api: { limits, shadow: true } });
-  assert.deepEqual(isShadowed(await limiter.check({ ...a, cost: 2 })), {
-    allowed: true,
-    shadow: false,
-    retryAfterMs: 0,
-  });
-  const would = await limiter.check({ ...a, cost: 2 });
-  assert.deepEqual(isShadowed(would), { allowed: true, shadow: true, retryAfterMs: 0 });
-  assert.deepEqual([would.remaining, would.limitName], [1, "api"], "nothing was taken");
-  assert.deepEqual(isShadowed(await limiter.check({ ...a, cost: 4 })), {
-    allowed: true,
-    shadow: true,
-    retryAfterMs: 0,
-  });
-  assert.deepEqual(isShadowed(await limiter.peek({ ...a, cost: 2 })), {
-    allowed: true,
-    shadow: true,
-    retryAfterMs: 0,
-  });
-  assert.deepEqual(isShadowed(await limiter.check({ ...a, cost: 1 })), {
-    allowed: true,
-    shadow: false,
-    retryAfterMs: 0,
-  });
+  const fits = { allowed: true, shadow: false, retryAfterMs: 0 };
+  const wouldDeny = { allowed: true, shadow: true, retryAfterMs: 0 };
+
+  assert.partialDeepStrictEqual(await limiter.check({ ...a, cost: 2 }), fits);
+  assert.partialDeepStrictEqual(
+    await limiter.check({ ...a, cost: 2 }),
+    { ...wouldDeny, remaining: 1, limitName: "api" },
+    "nothing was taken",
+  );
+  assert.partialDeepStrictEqual(await limiter.check({ ...a, cost: 4 }), wouldDeny);
+  assert.partialDeepStrictEqual(await limiter.peek({ ...a, cost: 2 }), wouldDeny);
+  assert.partialDeepStrictEqual(await limiter.check({ ...a, cost: 1 }), fits);
   assert.deepEqual(
     told.map(({ shadow }) => shadow),
     [false, true, true, false],
   );
+
   const reservation = await limiter.reserve({ ...a, cost: 5 });
-  assert.deepEqual(isShadowed(reservation), { allowed: true, shadow: true, retryAfterMs: 0 });
+  assert.partialDeepStrictEqual(reservation, wouldDeny);
   const settlement = await limiter.settle(reservation, 1);
   assert.equal(settlement.settled, false, "it reserved nothing");
 });
@@ -218,15 +217,8 @@ test("a shadow policy decides, counts and reports, and always allows", async () 
 test("a shadow queue delays no request, and reports those that it would deny", async () => {
   const limits = [leakyBucket({ rate: "1/s", queue: 1 })];
   const { limiter } = createTestLimiter({ api: { limits, shadow: true } });
-  const delays: [number, boolean][] = [];
-  for (let request = 0; request < 4; request += 1) {
-    const { delayMs, shadow } = await limiter.check(a);
-    delays.push([delayMs, shadow]);
+
+  for (const shadow of [false, false, true, true]) {
+    assert.partialDeepStrictEqual(await limiter.check(a), { delayMs: 0, shadow });
   }
-  assert.deepEqual(delays, [
-    [0, false],
-    [0, false],
-    [0, true],
-    [0, true],
-  ]);
 });

@@ -11,7 +11,6 @@ import {
 } from "tidegate";
 import { test } from "vitest";
 import { createManualClock } from "../support/manual-clock.ts";
-import { splitId } from "../support/split-id.ts";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
 const a = { policy: "api", key: "a" };
@@ -27,23 +26,24 @@ function create(settings: { readonly idTtl?: string } = {}) {
     bucket: { limits: [tokenBucket({ capacity: 10, refill: "1/h" })] },
     queue: { limits: [leakyBucket({ rate: "1/s", queue: 9 })] },
   };
-  const own = createTestLimiter(policies, { clock, store });
+  const fixture = createTestLimiter(policies, { clock, store });
   const left = async (request: CheckRequest = a) => {
-    return (await own.limiter.peek({ ...request, cost: 0 })).remaining;
+    return (await fixture.limiter.peek({ ...request, cost: 0 })).remaining;
   };
-  return { ...own, left };
+  return { ...fixture, left };
 }
 
 test("a repeated request gets the same answer and is charged once, for every algorithm", async () => {
   const { limiter, clock, left } = create();
   for (const policy of ["api", "log", "bucket", "queue"]) {
-    const request = { policy, key: "a", cost: 3, id: "r1" };
+    const request = { policy, key: "a", cost: 3 };
     await limiter.check({ policy, key: "a", cost: 2 });
-    const first = await limiter.check(...splitId(request));
+    const first = await limiter.check(request, { id: "r1" });
     clock.advanceMs(500);
     await limiter.check({ policy, key: "a" });
+
     for (let time = 0; time < 3; time += 1) {
-      assert.deepEqual(await limiter.check(...splitId(request)), first, policy);
+      assert.deepEqual(await limiter.check(request, { id: "r1" }), first, policy);
     }
     assert.equal(first.delayMs, policy === "queue" ? 2_000 : 0);
     assert.equal(await left({ policy, key: "a" }), 4, policy);
@@ -53,21 +53,25 @@ test("a repeated request gets the same answer and is charged once, for every alg
 test("a repeated denial is denied again, even if there is room now", async () => {
   const { limiter, left } = create();
   await limiter.check({ ...a, cost: 9 });
-  const request = { ...a, cost: 2, id: "r1" };
-  const denied = await limiter.check(...splitId(request));
+  const request = { ...a, cost: 2 };
+  const denied = await limiter.check(request, { id: "r1" });
   assert.equal(denied.allowed, false);
+
   await limiter.reset(a);
-  assert.deepEqual(await limiter.check(...splitId(request)), denied);
+
+  assert.deepEqual(await limiter.check(request, { id: "r1" }), denied);
   assert.equal(await left(), 10);
-  assert.equal((await limiter.check(...splitId({ ...request, id: "r2" }))).allowed, true);
+  assert.equal((await limiter.check(request, { id: "r2" })).allowed, true);
 });
 
 test("an id belongs to one policy key, and can be any string", async () => {
   const { limiter, left } = create();
   const ids = ["1", "1 ", "\0", "\n", "\ud800", "a".repeat(128), "__proto__", "id:1"];
+
   for (const id of ids) await limiter.check(a, { id });
   for (const id of ids) await limiter.check(a, { id });
   assert.equal(await left(), 10 - ids.length);
+
   // Different policies, keys and ids that are equal when joined.
   for (const [key, id] of [
     ["k", "1:x"],
@@ -88,14 +92,15 @@ test("an id is remembered for a minute, or for the policy's idTtl", async () => 
     [{ idTtl: "1ms" }, 1],
   ] as const) {
     const { limiter, clock, left } = create(settings);
-    const request = { ...a, id: "r1" };
-    await limiter.check(...splitId(request));
+    await limiter.check(a, { id: "r1" });
+
     clock.setUs(clock.now() + 1_000 * ms - 1);
-    await limiter.check(...splitId(request));
+    await limiter.check(a, { id: "r1" });
     assert.equal(await left(), 9, `${ms} ms`);
+
     clock.setUs(clock.now() + 1);
-    await limiter.check(...splitId(request));
-    await limiter.check(...splitId(request));
+    await limiter.check(a, { id: "r1" });
+    await limiter.check(a, { id: "r1" });
     assert.equal(await left(), 8, "another request, and from then on remembered again");
   }
 });
@@ -110,16 +115,20 @@ test("an id that is reused with another cost or other keys is rejected without a
       'id must be unique to one request, got "r1", which was used before with another cost or other keys',
   };
   const b = { policy: "web", key: "b" };
+
   await assert.rejects(limiter.check({ ...a, cost: 3 }, { id: "r1" }), rejected);
   await assert.rejects(limiter.check({ ...a, cost: 0 }, { id: "r1" }), rejected);
   await assert.rejects(limiter.reserve({ ...a, cost: 3 }, { id: "r1" }), rejected);
   await assert.rejects(limiter.refund({ ...a, cost: 2 }, { id: "r1" }), rejected);
   await assert.rejects(limiter.check([{ ...a, cost: 2 }, b], { id: "r1" }), rejected);
+
   await limiter.check([a, b], { id: "r2" });
   await assert.rejects(limiter.check([a, { ...b, cost: 2 }], { id: "r2" }), { field: "id" });
   await assert.rejects(limiter.check([a, { ...b, key: "c" }], { id: "r2" }), { field: "id" });
   await assert.rejects(limiter.check(a, { id: "r2" }), { field: "id" });
-  assert.deepEqual([await left(), await left(b)], [7, 9]);
+
+  assert.equal(await left(a), 7);
+  assert.equal(await left(b), 9);
 });
 
 test("the same keys in another order are the same request, until all policies have dropped it", async () => {
@@ -127,17 +136,21 @@ test("the same keys in another order are the same request, until all policies ha
     api: { limits: [fixedWindow({ limit: 10, window: "1h" })], idTtl: "1s" },
     web: { limits: [fixedWindow({ limit: 10, window: "1h" })], idTtl: "5s" },
   });
-  const parts = [a, { policy: "api", key: "b", cost: 2 }, { policy: "web", key: "a" }];
-  const [first, second, third] = parts as [typeof a, typeof a, typeof a];
+  const first = a;
+  const second = { policy: "api", key: "b", cost: 2 };
+  const third = { policy: "web", key: "a" };
+  const parts = [first, second, third];
   const remaining = async () => {
     const peeks = parts.map(({ policy, key }) => limiter.peek({ policy, key, cost: 0 }));
     return (await Promise.all(peeks)).map((peeked) => peeked.remaining);
   };
+
   for (const order of [parts, [third, second, first], [second, third, first]]) {
     assert.equal((await limiter.check(order, { id: "every" })).remaining, 8);
     assert.deepEqual(await remaining(), [9, 8, 9]);
     clock.advanceMs(1_600);
   }
+
   clock.advanceMs(200);
   await limiter.check([third, second, first], { id: "every" });
   assert.deepEqual(await remaining(), [8, 6, 8], "forgotten after five seconds");
@@ -166,71 +179,78 @@ test("an invalid id is rejected by name", async () => {
 
 test("reserve, refund and lists can be repeated under their ids too", async () => {
   const { limiter, left } = create();
-  const reserve = { ...a, cost: 4, id: "reserve" };
-  const first = await limiter.reserve(...splitId(reserve));
-  assert.deepEqual(await limiter.reserve(...splitId(reserve)), first);
+  const reserve = () => limiter.reserve({ ...a, cost: 4 }, { id: "reserve" });
+  const first = await reserve();
+  assert.deepEqual(await reserve(), first);
   assert.equal(await left(), 6);
+
   await limiter.settle(first, 1);
-  assert.equal(
-    (await limiter.reserve(...splitId(reserve))).allowed,
-    true,
-    "answered again, charged no more",
-  );
+  assert.equal((await reserve()).allowed, true, "answered again, charged no more");
   assert.equal(await left(), 9);
-  const refund = { ...a, cost: 1, id: "refund" };
+
   await limiter.check({ ...a, cost: 4 });
-  for (let time = 0; time < 3; time += 1)
-    assert.equal((await limiter.refund(...splitId(refund))).remaining, 6);
-  const every = [a, { policy: "web", key: "b" }];
   for (let time = 0; time < 3; time += 1) {
-    const decision = await limiter.check(every, { id: "every" });
-    assert.deepEqual([decision.allowed, decision.remaining], [true, 5]);
+    const refunded = await limiter.refund({ ...a, cost: 1 }, { id: "refund" });
+    assert.equal(refunded.remaining, 6);
   }
-  assert.deepEqual([await left(), await left(every[1])], [5, 9]);
+
+  const b = { policy: "web", key: "b" };
+  for (let time = 0; time < 3; time += 1) {
+    const decision = await limiter.check([a, b], { id: "every" });
+    assert.partialDeepStrictEqual(decision, { allowed: true, remaining: 5 });
+  }
+  assert.equal(await left(a), 5);
+  assert.equal(await left(b), 9);
 });
 
 test("batches support ids, and peeks take nothing", async () => {
   const { limiter, left } = create();
   const request = { ...a, cost: 2, id: "r1" };
+
   const both = await limiter.checkEach([request, request, { ...request, id: "r2" }]);
   assert.deepEqual(
     both.map(({ remaining }) => remaining),
     [8, 8, 6],
   );
+
   assert.equal((await limiter.peek({ ...a, cost: 2 })).allowed, true);
   assert.equal((await limiter.peek({ ...a, cost: 9 })).allowed, false);
-  assert.equal((await limiter.check(...splitId({ ...request, id: "r3" }))).remaining, 4);
+  assert.equal((await limiter.check({ ...a, cost: 2 }, { id: "r3" })).remaining, 4);
   assert.equal(await left(), 4);
 });
 
 test("if one id in a batch is rejected, the other decisions are still reported", async () => {
   const { limiter, told } = create();
   const web = { policy: "web", key: "b" };
+
   const asked = limiter.checkEach([a, { ...a, id: "r1" }, { ...a, cost: 2, id: "r1" }, web]);
   await assert.rejects(asked, { code: "INVALID_REQUEST", field: "id" });
   assert.deepEqual(
-    told.map(({ policy, remaining }) => [policy, remaining]),
+    told.map(({ policy, remaining }) => ({ policy, remaining })),
     [
-      ["api", 9],
-      ["api", 8],
-      ["web", 9],
+      { policy: "api", remaining: 9 },
+      { policy: "api", remaining: 8 },
+      { policy: "web", remaining: 9 },
     ],
   );
 });
 
 test("after a change of limits, a repeated answer stays the same, with current numbers", async () => {
   const { limiter } = create();
-  const allowed = { ...a, cost: 6, id: "r1" };
-  const denied = { ...a, cost: 6, id: "r2" };
-  await limiter.check(...splitId(allowed));
-  await limiter.check(...splitId(denied));
+  const request = { ...a, cost: 6 };
+  const allowed = { id: "r1" };
+  const denied = { id: "r2" };
+  await limiter.check(request, allowed);
+  await limiter.check(request, denied);
+
   limiter.setPolicy("api", { limits: [fixedWindow({ limit: 100, window: "1h" })] });
-  const again = await limiter.check(...splitId(allowed));
+  const again = await limiter.check(request, allowed);
   assert.partialDeepStrictEqual(again, { allowed: true, limit: 100, remaining: 94 });
-  const still = await limiter.check(...splitId(denied));
+  const still = await limiter.check(request, denied);
   assert.partialDeepStrictEqual(still, { allowed: false, limit: 100, remaining: 94 });
+
   limiter.setPolicy("api", { limits: [fixedWindow({ limit: 3, window: "1h" })] });
-  const beyond = await limiter.check(...splitId(allowed));
+  const beyond = await limiter.check(request, allowed);
   assert.partialDeepStrictEqual(beyond, { allowed: true, remaining: 0, retryAfterMs: 0 });
 });
 
@@ -242,9 +262,13 @@ test("a repeated answer keeps the flags of shadow policies and soft limits", asy
     shadow: { limits: hard, shadow: true },
   });
   for (const policy of ["soft", "shadow"] as const) {
-    const request = { policy, key: "a", cost: 2, id: "r1" };
-    const first = await limiter.check(...splitId(request));
-    assert.deepEqual([first.allowed, first[policy]], [true, true]);
-    assert.deepEqual(await limiter.check(...splitId(request)), first);
+    const request = { policy, key: "a", cost: 2 };
+
+    const first = await limiter.check(request, { id: "r1" });
+    const repeated = await limiter.check(request, { id: "r1" });
+
+    // Each policy is named after its flag.
+    assert.partialDeepStrictEqual(first, { allowed: true, [policy]: true });
+    assert.deepEqual(repeated, first);
   }
 });

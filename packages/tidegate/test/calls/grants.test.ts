@@ -1,3 +1,5 @@
+// Grants: additional units on top of a calendar window, for one period.
+
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import {
@@ -13,6 +15,7 @@ const DAY_MS = 86_400_000;
 const quota = calendarWindow({ name: "quota", limit: 100, per: "month" });
 const request = { policy: "api", key: "acme" };
 
+/** Creates a limiter whose clock stands at the start of 30 January 2027. */
 function prepare(limits: Limit[] = [quota], plans = {}) {
   const clock = manualClock(Date.UTC(2027, 0, 30));
   const limiter: Limiter = createLimiter({ clock, policies: { api: { limits, plans } } });
@@ -28,11 +31,13 @@ test("grants add up, and an id grants once, also if it is repeated in the next p
     () => limiter.addGrant(request, { id: "a", units: 6 }),
     /this id has granted 5 units/,
   );
+
   clock.advanceMs(2 * DAY_MS);
   limiter.addGrant(request, { id: "saved", units: 5, at: "2027-01-30T00:00Z" });
   limiter.addGrant(request, { id: "a", units: 5 });
   limiter.addGrant(request, { id: "march", units: 7, at: "2027-03-01T00:00Z" });
   assert.equal(await limitNow(), 100);
+
   clock.advanceMs(28 * DAY_MS);
   assert.equal(await limitNow(), 107);
 });
@@ -40,8 +45,10 @@ test("grants add up, and an id grants once, also if it is repeated in the next p
 test("a grant lies on top of an override, and follows a limit that gets a name", async () => {
   const { limiter, limitNow } = prepare([calendarWindow({ limit: 10, per: "month" })]);
   limiter.addGrant(request, { id: "a", units: 5 });
+
   limiter.setPolicy("api", { limits: [quota] });
   assert.equal(await limitNow(), 105);
+
   limiter.setOverride("api", "ac*", { limits: [{ ...quota, limit: 200 }] });
   assert.equal(await limitNow(), 205);
 });
@@ -52,6 +59,7 @@ test("a grant can be repeated after the key has got a second window", async () =
   limiter.setOverride("api", "acme", {
     limits: [calendarWindow({ name: "day", limit: 900, per: "day" })],
   });
+
   limiter.addGrant(request, { id: "a", units: 5 });
   assert.equal(await limitNow(), 105);
 });
@@ -64,16 +72,19 @@ test("a key keeps the same limits, and so its cached denial, while many others h
     limiter.addGrant({ policy: "api", key: `${index}` }, { id: "a", units: index + 1 });
     return limiter.describe("api", `${index}`);
   });
+
   assert.equal(limiter.describe("api", "0"), described[0]);
 });
 
 const day = { ...quota, name: "daily", per: "day" } as const;
 const year = { ...quota, name: "yearly", per: "year" } as const;
 const billedOn = (startsOn: number) => ({ limits: [{ ...quota, startsOn }] });
-const [daily, monthly, yearly] = [{ plan: "day" }, { plan: "month" }, { plan: "year" }];
+const daily = { plan: "day" };
+const monthly = { plan: "month" };
+const yearly = { plan: "year" };
 
-// The grant is made on 30 January. A row has its request, its `periodEnd`, the later checks, and the days it lasts.
-for (const [name, asked, periodEnd, checked, days] of [
+// `granted` is added to the request of the grant on 30 January, and `checked` to those of the later checks.
+for (const [name, granted, periodEnd, checked, days] of [
   ["an unknown plan that is daily", {}, undefined, daily, 1],
   ["an unknown plan that is monthly", {}, undefined, monthly, 2],
   ["an unknown plan that is yearly", {}, undefined, yearly, 336],
@@ -86,14 +97,16 @@ for (const [name, asked, periodEnd, checked, days] of [
   ["a far end under a daily plan", daily, "2027-02-15T00:00Z", daily, 1],
   ["a far end under a monthly plan", monthly, "2027-06-01T00:00Z", monthly, 2],
   ["another rule that checks bring", monthly, undefined, { limits: [year] }, 0],
-] as const)
+] as const) {
   test(`a grant lasts ${days} days with ${name}`, async () => {
     const { clock, limiter, limitNow } = prepare([day], {
       day: [day],
       month: [quota],
       year: [year],
     });
-    limiter.addGrant({ ...request, ...asked }, { id: "a", units: 5, periodEnd });
+    limiter.addGrant({ ...request, ...granted }, { id: "a", units: 5, periodEnd });
+
+    // Look more than a month beyond the end, to see that the grant does not return.
     for (let passed = 0; passed < days + 35; passed += 1) {
       assert.equal(
         await limitNow({ ...checked, cost: 0 }),
@@ -103,6 +116,7 @@ for (const [name, asked, periodEnd, checked, days] of [
       clock.advanceMs(DAY_MS);
     }
   });
+}
 
 // The grant is made on 30 January. A row has the plans, the `limit`, the latest possible end, and the longest period.
 for (const [name, plans, limit, latest, period] of [
@@ -144,6 +158,7 @@ test("a grant needs a limit if any plan has several windows, whichever plan the 
 test("an expired grant can be added again, although the plans have changed since", async () => {
   const { limiter } = prepare([day, quota]);
   const ofYearlyPlan = { at: "2026-02-01T00:00Z", periodEnd: "2027-01-15T00:00Z" };
+
   limiter.addGrant(request, { id: "a", units: 5, ...ofYearlyPlan });
   const { limits } = await limiter.usage(request);
   assert.partialDeepStrictEqual(limits, [{ limit: 100 }, { limit: 100 }]);
@@ -152,13 +167,11 @@ test("an expired grant can be added again, although the plans have changed since
 test("a grant raises only the successor of its window", () => {
   const { limiter } = prepare([quota, day]);
   limiter.addGrant(request, { id: "a", units: 5, limit: "quota" });
-  for (const [limits, expected] of [
-    [
-      [year, day],
-      [105, 100],
-    ],
-    [[day], [100]],
-    [[{ ...quota, unit: "images" }], [100]],
+
+  for (const { limits, expected } of [
+    { limits: [year, day], expected: [105, 100] },
+    { limits: [day], expected: [100] },
+    { limits: [{ ...quota, unit: "images" }], expected: [100] },
   ] as const) {
     limiter.setPolicy("api", { limits });
     limiter.addGrant(request, { id: "a", units: 5, limit: "quota" });
@@ -174,6 +187,7 @@ test("a grant starts a job that waits for the next month", async () => {
   await limitNow({ cost: 100 });
   const job = limiter.schedule(request);
   await new Promise(setImmediate);
+
   limiter.addGrant(request, { id: "a", units: 1 });
   assert.equal((await job).allowed, true);
 });
@@ -181,6 +195,7 @@ test("a grant starts a job that waits for the next month", async () => {
 test("a wrong grant is rejected with its field", () => {
   const burst = tokenBucket({ name: "burst", capacity: 5, refill: "1/s" });
   const { limiter } = prepare([burst, quota, { ...quota, name: "day", per: "day" }]);
+
   for (const [wrong, expected] of [
     [{ limit: undefined }, /limit must be a calendar window: quota or day/],
     [{ limit: "burst" }, /use an override/],
@@ -190,10 +205,11 @@ test("a wrong grant is rejected with its field", () => {
     [{ periodEnd: "2027-01-29T00:00Z" }, /periodEnd must be after the time of the grant/],
     [{ until: "2027-01-31T00:00Z" }, /until is not an option.*one period.*periodEnd/],
     [{ at: "today" }, /at must be/],
-  ] as const)
+  ] as const) {
     assert.throws(
       () => limiter.addGrant(request, { id: "a", units: 1, limit: "day", ...wrong }),
       expected,
     );
+  }
   assert.equal(limiter.deleteGrant(request, "a"), false);
 });

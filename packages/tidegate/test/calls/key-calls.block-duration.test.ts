@@ -65,7 +65,9 @@ for (const [duration, ms] of [
   test(`a block for ${inspect(duration)} lasts ${ms} ms`, async () => {
     const warnings: Warning[] = [];
     const limiter = create(warnings);
+
     await limiter.block(request, duration);
+
     assert.equal((await limiter.check(request)).retryAfterMs, ms);
     assert.deepEqual(warnings, []);
   });
@@ -82,8 +84,10 @@ for (const duration of [
   test(`a block for ${inspect(duration)} is shortened to a day, with one warning`, async () => {
     const warnings: Warning[] = [];
     const limiter = create(warnings);
+
     await limiter.block(request, duration);
     assert.equal((await limiter.check(request)).retryAfterMs, DAY_MS);
+
     await limiter.block(request, "90000");
     assert.deepEqual(
       warnings.map(({ code }) => code),
@@ -106,11 +110,12 @@ test("a block without a valid time is rejected", async () => {
     Number.POSITIVE_INFINITY,
     Number.NaN,
     null,
-  ])
+  ]) {
     await assert.rejects(create().block(request, duration as never), { field: "duration" });
+  }
 });
 
-const calls: [string, string, (duration: string) => Promise<unknown>][] = [
+const calls: [call: string, field: string, use: (duration: string) => Promise<unknown>][] = [
   ["block", "duration", (duration) => create().block(request, duration)],
   ["reserve", "ttl", (ttl) => create().reserve(request, { ttl })],
   ["schedule", "ttl", (ttl) => create().schedule(request, () => "done", { ttl })],
@@ -128,7 +133,7 @@ for (const [call, field, use] of calls) {
 test("any bare number is rejected as the duration of a limit, of a policy or of an outgoing call", () => {
   const limits = [fixedWindow({ limit: 1, window: "1s" })];
   const outgoing = { limiter: create(), ...request };
-  const uses: [string, (duration: string) => unknown][] = [
+  const uses: [field: string, use: (duration: string) => unknown][] = [
     ["blockFor", (blockFor) => create().setPolicy("api", { limits, blockFor })],
     ["idTtl", (idTtl) => create().setPolicy("api", { limits, idTtl })],
     ["maxWait", (maxWait) => limitFetch({ ...outgoing, maxWait })],
@@ -140,6 +145,7 @@ test("any bare number is rejected as the duration of a limit, of a policy or of 
     ["ttl", (ttl) => concurrency({ limit: 1, ttl })],
     ["for", (duration) => burst({ rate: "1000/s", upTo: "2000/s", for: duration })],
   ];
+
   for (const [field, use] of uses) {
     const message = new RegExp(`${field} must be .* "3600s" or "3600ms", got 3600`);
     assert.throws(() => use(3_600 as never), { message });

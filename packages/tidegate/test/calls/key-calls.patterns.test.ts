@@ -21,18 +21,24 @@ for (const [key, warns] of Object.entries(WARNS)) {
       { telemetry: { onWarning: ({ code }) => void codes.push(code) } },
     );
     const request = { policy: "api", key };
-    const checkBoth = async () =>
-      (await limiter.checkEach([request, { policy: "api", key: "10.0.0.1" }])).map(
-        ({ allowed }) => allowed,
-      );
+    const checkBoth = async () => {
+      const [exact, other] = await limiter.checkEach([request, { policy: "api", key: "10.0.0.1" }]);
+      return { exactAllowed: exact?.allowed, otherAllowed: other?.allowed };
+    };
     const expected = warns ? ["TIDEGATE_EXACT_KEY"] : [];
 
     await limiter.block(request, "1m");
-    assert.deepEqual([await checkBoth(), codes.splice(0)], [[false, true], expected]);
+    assert.deepEqual(await checkBoth(), { exactAllowed: false, otherAllowed: true });
+    assert.deepEqual(codes.splice(0), expected);
+
+    // The block has ended. The other key has used its only unit of the day.
     clock.advanceMs(3_600_000);
-    assert.deepEqual([await checkBoth(), codes], [[true, false], []]);
+    assert.deepEqual(await checkBoth(), { exactAllowed: true, otherAllowed: false });
+    assert.equal(codes.length, 0);
+
     await limiter.reset(request);
     await limiter.reset(request);
-    assert.deepEqual([await checkBoth(), codes], [[true, false], expected]);
+    assert.deepEqual(await checkBoth(), { exactAllowed: true, otherAllowed: false });
+    assert.deepEqual(codes, expected);
   });
 }

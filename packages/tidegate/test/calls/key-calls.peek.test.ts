@@ -20,10 +20,14 @@ test("a peek returns the numbers of every limit, and takes nothing", async () =>
     { name: "minute", limit: 1_000, remaining: 400, resetAfterMs: 36_000 },
     { name: "hour", limit: 50_000, remaining: 49_400, resetAfterMs: HOUR_MS },
   ];
+
   const allowed = await limiter.peek(a);
-  assert.deepEqual([allowed.limitName, allowed.limits], ["minute", expected]);
+  assert.equal(allowed.limitName, "minute");
+  assert.deepEqual(allowed.limits, expected);
+
   const denied = await limiter.peek({ ...a, cost: 401 });
-  assert.deepEqual([denied.allowed, denied.limits], [false, expected]);
+  assert.equal(denied.allowed, false);
+  assert.deepEqual(denied.limits, expected);
 });
 
 test("the limit that decides has the same numbers as the decision, also for logs and permits", async () => {
@@ -34,7 +38,9 @@ test("the limit that decides has the same numbers as the decision, also for logs
   const { limiter } = createTestLimiter({ jobs: { limits: jobs } });
   const job = { policy: "jobs", key: "a" };
   await limiter.reserve({ ...job, cost: 2 });
+
   const { limits, limitName, limit, remaining, resetAfterMs } = await limiter.peek(job);
+
   assert.deepEqual(limits[0], { name: limitName, limit, remaining, resetAfterMs });
   assert.deepEqual(limits[1], { name: "held", limit: 5, remaining: 3, resetAfterMs: 10_000 });
 });
@@ -46,14 +52,15 @@ test("a key that is blocked or unlimited has the one limit that the decision nam
     { key: "vip", unlimited: true },
   ];
   const { limiter } = createTestLimiter({ tokens: { limits, overrides } });
-  for (const [key, name] of [
-    ["bad", "blocked"],
-    ["vip", "unlimited"],
+
+  for (const { key, name } of [
+    { key: "bad", name: "blocked" },
+    { key: "vip", name: "unlimited" },
   ] as const) {
     const status = await limiter.peek({ ...a, key });
     assert.deepEqual(
-      status.limits.map((one) => [one.name, one.remaining]),
-      [[name, status.remaining]],
+      status.limits.map(({ name, remaining }) => ({ name, remaining })),
+      [{ name, remaining: status.remaining }],
     );
   }
 });
@@ -63,11 +70,13 @@ test("a key that a denial has blocked still has its limits, and no other", async
   const { limiter } = createTestLimiter({ tokens: { limits, blockFor: "15m" } });
   await limiter.check(a);
   await limiter.check(a);
+
   const status = await limiter.peek(a);
+
   assert.equal(status.limitName, "blocked");
   assert.deepEqual(
-    status.limits.map(({ name, remaining }) => [name, remaining]),
-    [["minute", 0]],
+    status.limits.map(({ name, remaining }) => ({ name, remaining })),
+    [{ name: "minute", remaining: 0 }],
   );
 });
 
@@ -77,11 +86,13 @@ test("only a peek has limits", async () => {
     fixedWindow({ limit: 9, window: "1h" }),
   ];
   const { limiter } = createTestLimiter({ tokens: { limits } });
+
   const decisions = [
     await limiter.check(a),
     await limiter.check({ ...a, cost: 0 }),
     await limiter.check({ ...a, cost: 9 }),
     await limiter.refund(a),
   ];
+
   for (const decision of decisions) assert.equal("limits" in decision, false);
 });

@@ -16,8 +16,10 @@ const streams = concurrency({ name: "streams", limit: 1, ttl: "1h" });
 
 const create = (ai: PolicyOptions) => createTestLimiter({ ai });
 
+/** Returns the remaining units of each limit, in the order of the policy. */
 async function left(limiter: Limiter) {
-  return (await limiter.peek(ann)).limits.map(({ remaining }) => remaining);
+  const { limits } = await limiter.peek(ann);
+  return limits.map(({ name, remaining }) => ({ [name]: remaining }));
 }
 
 for (const coordination of ["central", "hybrid"] as const) {
@@ -26,11 +28,11 @@ for (const coordination of ["central", "hybrid"] as const) {
     const ai = { limits: [requests, tokens], shadow: true, coordination };
     const store = createSharedStore(clock);
     const { limiter } = createTestLimiter({ ai }, { clock, store: wrapStore(store) });
-    for (const shadow of [false, true]) {
-      const decision = limiter.check({ ...ann, cost: { tokens: 80 } });
-      assert.equal((await decision).shadow, shadow);
-    }
-    assert.deepEqual(await left(limiter), [9, 20]);
+
+    assert.equal((await limiter.check({ ...ann, cost: { tokens: 80 } })).shadow, false);
+    assert.equal((await limiter.check({ ...ann, cost: { tokens: 80 } })).shadow, true);
+
+    assert.deepEqual(await left(limiter), [{ requests: 9 }, { tokens: 20 }]);
   });
 }
 
@@ -48,11 +50,13 @@ test("blockFor holds under every plan and under own limits, whichever unit denie
   });
   await limiter.check({ ...ann, cost: { tokens: 80 } });
   await limiter.check({ ...ann, cost: { tokens: 80 } });
+
   clock.advanceMs(59_000);
   const blocked = { allowed: false, limitName: "blocked", retryAfterMs: 1_000 };
   const own = [fixedWindow({ unit: "bytes", limit: 5, window: "1d" })];
   assert.partialDeepStrictEqual(await limiter.check({ ...ann, plan: "flat" }), blocked);
   assert.partialDeepStrictEqual(await limiter.check({ ...ann, limits: own }), blocked);
+
   clock.advanceMs(1_000);
   assert.ok((await limiter.check({ ...ann, plan: "flat" })).allowed);
 });
@@ -64,7 +68,9 @@ test("a block that a node has cached for one unit denies a plan without it", asy
     { ai },
     { clock, store: wrapStore(createSharedStore(clock)) },
   );
-  for (const _ of [1, 2]) await limiter.check({ ...ann, cost: { tokens: 80 } });
+  await limiter.check({ ...ann, cost: { tokens: 80 } });
+  await limiter.check({ ...ann, cost: { tokens: 80 } });
+
   const blocked = { policy: "ai", limitName: "blocked", source: "cache" };
   assert.partialDeepStrictEqual(await limiter.check({ ...ann, plan: "flat" }), blocked);
 });
@@ -73,9 +79,11 @@ test("a request that waits in schedule starts no block", async () => {
   const { limiter, timer } = create({ limits: [tokens], blockFor: "1h" });
   const request = { ...ann, cost: { tokens: 80 } };
   await limiter.check(request);
+
   const waiting = limiter.schedule(request, undefined, { maxWait: "10s" });
   await timer.advanceMs(10_000);
   assert.ok((await waiting).allowed);
+
   const once = await limiter.schedule(request, undefined, { retry: false });
   assert.equal(once.limitName, "blocked");
 });
@@ -94,35 +102,42 @@ test("a check with a cost of 0 for several units writes nothing", async () => {
   const fast = tokenBucket({ name: "rate", capacity: 2, refill: "1/s" });
   const { limiter, clock } = create({ limits: [fast, tokens], plans: { slow: [slow] } });
   await limiter.check({ ...ann, plan: "slow", cost: 2 });
+
   await limiter.check({ ...ann, cost: 0 });
   clock.advanceMs(5_000);
+
   assert.equal((await limiter.check({ ...ann, cost: 0 })).remaining, 0);
 });
 
 test("a settlement releases a permit whose unit a reload has removed", async () => {
   const { limiter } = create({ limits: [streams, tokens] });
   const reservation = await limiter.reserve({ ...ann, cost: { tokens: 50 } });
+
   limiter.setPolicy("ai", { limits: [tokens] });
   await limiter.settle(reservation, { tokens: 20 });
   limiter.setPolicy("ai", { limits: [streams, tokens] });
-  assert.deepEqual(await left(limiter), [1, 80]);
+
+  assert.deepEqual(await left(limiter), [{ streams: 1 }, { tokens: 80 }]);
 });
 
 test("a reset clears a unit that a reload has removed", async () => {
   const { limiter } = create({ limits: [tokens] });
   await limiter.check({ ...ann, cost: { tokens: 50 } });
+
   limiter.setPolicy("ai", { limits: [requests] });
   await limiter.reset(ann);
   limiter.setPolicy("ai", { limits: [tokens] });
-  assert.deepEqual(await left(limiter), [100]);
+
+  assert.deepEqual(await left(limiter), [{ tokens: 100 }]);
 });
 
 test("a reservation is settled after a reload has removed its plan", async () => {
   const { limiter } = create({ limits: [tokens], plans: { trial: [tokens] } });
   const reservation = await limiter.reserve({ ...ann, plan: "trial", cost: { tokens: 50 } });
   limiter.setPolicy("ai", { limits: [tokens] });
+
   assert.ok((await limiter.settle(reservation, { tokens: 20 })).settled);
-  assert.deepEqual(await left(limiter), [80]);
+  assert.deepEqual(await left(limiter), [{ tokens: 80 }]);
 });
 
 test("a list is extended although one of its slots was allowed without the store", async () => {
@@ -133,9 +148,11 @@ test("a list is extended although one of its slots was allowed without the store
     { clock, store: wrapStore(store) },
   );
   store.endings.push("ok", "lost");
+
   const reservation = await limiter.reserve([ann, { ...ann, key: "bob" }]);
   assert.equal(reservation.parts?.[1]?.source, "fail-open");
   assert.ok(await limiter.extend(reservation));
+
   await limiter.reset(ann);
   assert.equal(await limiter.extend(reservation), false);
 });

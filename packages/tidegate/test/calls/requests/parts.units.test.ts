@@ -30,8 +30,9 @@ function create(options: Partial<PolicyOptions> = {}) {
   const store = createSharedStore(clock, { slots: true });
   const warnings: string[] = [];
   const telemetry = {
-    onWarning: ({ code }: Warning) =>
-      void (code === "TIDEGATE_STORE_FAILED" || warnings.push(code)),
+    onWarning: ({ code }: Warning) => {
+      if (code !== "TIDEGATE_STORE_FAILED") warnings.push(code);
+    },
   };
   const policies = { ai: { limits, ...options }, jobs: { limits: [limits[3]!] } };
   return {
@@ -41,9 +42,15 @@ function create(options: Partial<PolicyOptions> = {}) {
   };
 }
 
+/** Returns the remaining units of the four limits, by name. */
 async function left(limiter: Limiter, key = "ann") {
-  return (await limiter.peek({ ...ai, key })).limits.map(({ remaining }) => remaining);
+  const status = await limiter.peek({ ...ai, key });
+  assert.equal(status.limits.length, limits.length);
+  const [requests, tokens, money, streams] = status.limits.map(({ remaining }) => remaining);
+  return { requests, tokens, money, streams };
 }
+
+const UNUSED = { requests: 10, tokens: 10_000, money: 2_000, streams: 3 };
 
 test("one call reserves all units, and one settles them", async () => {
   const { limiter, store } = create();
@@ -54,18 +61,19 @@ test("one call reserves all units, and one settles them", async () => {
     ttlMs: 60_000,
     permitTtlMs: 30_000,
   });
-  assert.deepEqual(await left(limiter), [9, 8_800, 1_170, 2]);
-  assert.partialDeepStrictEqual(await limiter.settle(reservation, { tokens: 640 }), {
-    policy: "ai",
-    settled: true,
-  });
-  assert.deepEqual(await left(limiter), [9, 9_360, 1_170, 3]);
+  assert.deepEqual(await left(limiter), { requests: 9, tokens: 8_800, money: 1_170, streams: 2 });
+
+  const settlement = await limiter.settle(reservation, { tokens: 640 });
+  const leftAfterwards = { requests: 9, tokens: 9_360, money: 1_170, streams: 3 };
+  assert.partialDeepStrictEqual(settlement, { policy: "ai", settled: true });
+  assert.deepEqual(await left(limiter), leftAfterwards);
   assert.deepEqual(
     store.works.map(({ kind }) => kind),
     ["take", "settle"],
   );
+
   await limiter.settle(JSON.parse(JSON.stringify(reservation)), 0);
-  assert.deepEqual(await left(limiter), [9, 9_360, 1_170, 3], "only the first settlement counts");
+  assert.deepEqual(await left(limiter), leftAfterwards, "only the first settlement counts");
 });
 
 test("a denial by one unit takes nothing from the others", async () => {
@@ -78,15 +86,16 @@ test("a denial by one unit takes nothing from the others", async () => {
     retryAfterMs: null,
     ttlMs: 0,
   });
-  assert.deepEqual(await left(limiter), [10, 10_000, 2_000, 3]);
+  assert.deepEqual(await left(limiter), UNUSED);
 });
 
 test("a number counts for every limit, a missing unit counts 0, and a check holds no permit", async () => {
   const { limiter, warnings } = create();
   await limiter.check({ ...ai, cost: 2 });
   await limiter.check({ ...ai, cost: { tokens: 8 } });
-  assert.deepEqual(await left(limiter), [7, 9_990, 1_998, 3]);
+  assert.deepEqual(await left(limiter), { requests: 7, tokens: 9_990, money: 1_998, streams: 3 });
   assert.deepEqual(warnings, []);
+
   for (const key of ["a", "b"]) await limiter.check({ policy: "jobs", key });
   assert.deepEqual(warnings, ["TIDEGATE_NO_PERMIT_HELD"]);
 });
@@ -103,10 +112,12 @@ test("the warning about permits names the policy that has them", async () => {
     },
     telemetry: { onWarning: ({ message }) => messages.push(message) },
   });
+
   await limiter.check([
     { policy: "api", key: "vip" },
     { policy: "jobs", key: "vip" },
   ]);
+
   assert.match(messages.join(), /^A check of policy jobs limits nothing/);
 });
 
@@ -115,6 +126,7 @@ test("a cost by unit is reported if no limit of the call has a unit", async () =
   const job = { policy: "jobs", key: "ann", cost };
   await limiter.reserve([job, { ...ai, cost }]);
   assert.deepEqual(warnings, []);
+
   await limiter.reserve(job);
   assert.deepEqual(warnings, ["TIDEGATE_NO_UNIT"]);
 });
@@ -125,12 +137,14 @@ test("a misspelt unit is rejected; a unit whose limit was removed is not", async
     code: "INVALID_REQUEST",
     message: /given in tokens or microdollars, got "token".*tokens/,
   };
+
   await assert.rejects(limiter.check({ ...ai, cost: { token: 1 } }), misspelt);
   await assert.rejects(
     limiter.settle(await limiter.reserve({ ...ai, cost }), { token: 1 }),
     misspelt,
   );
   await assert.rejects(limiter.check({ ...ai, cost: { tokens: -1 } }), { field: "cost.tokens" });
+
   limiter.setPolicy("ai", { limits: limits.slice(0, 2) });
   assert.equal((await limiter.check({ ...ai, cost })).allowed, true);
 });
@@ -145,37 +159,44 @@ test("a list over two slots is settled with a cost for each request", async () =
     ["ann", "bob", "ann"],
   );
   assert.equal(await limiter.extend(reservation), true);
+
   await limiter.settle(reservation, [{ tokens: 200 }, 0, undefined]);
-  assert.deepEqual(await left(limiter), [8, 8_600, 340, 3]);
-  assert.deepEqual(await left(limiter, "bob"), [10, 10_000, 2_000, 3]);
+  assert.deepEqual(await left(limiter), { requests: 8, tokens: 8_600, money: 340, streams: 3 });
+  assert.deepEqual(await left(limiter, "bob"), UNUSED);
 });
 
 test("if another slot denies, units and permits are given back", async () => {
   const { limiter } = create();
   await limiter.block({ ...ai, key: "bob" }, "1m");
+
   const denied = await limiter.reserve(["ann", "bob"].map((key) => ({ ...ai, key, cost })));
+
   assert.partialDeepStrictEqual(denied, { allowed: false, key: "bob", limitName: "blocked" });
-  assert.deepEqual(await left(limiter), [10, 10_000, 2_000, 3]);
+  assert.deepEqual(await left(limiter), UNUSED);
 });
 
 test("refund and reset cover all units", async () => {
   const { limiter } = create();
   await limiter.reserve({ ...ai, cost });
-  for (let round = 0; round < 2; round += 1)
-    await limiter.refund({ ...ai, cost: { tokens: 200 } }, { id: "r" });
-  assert.deepEqual(await left(limiter), [10, 9_000, 1_170, 2]);
+
+  await limiter.refund({ ...ai, cost: { tokens: 200 } }, { id: "r" });
+  await limiter.refund({ ...ai, cost: { tokens: 200 } }, { id: "r" });
+  assert.deepEqual(await left(limiter), { requests: 10, tokens: 9_000, money: 1_170, streams: 2 });
+
   await limiter.reset(ai);
-  assert.deepEqual(await left(limiter), [10, 10_000, 2_000, 3]);
+  assert.deepEqual(await left(limiter), UNUSED);
 });
 
 test("a reservation is settled although an override has begun since", async () => {
   for (const override of [{ unlimited: true }, { blocked: true }]) {
     const { limiter } = create();
     const reservation = await limiter.reserve({ ...ai, cost });
+
     limiter.setPolicy("ai", { limits, overrides: [{ key: "ann", ...override }] });
     await limiter.settle(reservation, { tokens: 200 });
     limiter.setPolicy("ai", { limits });
-    assert.deepEqual(await left(limiter), [9, 9_800, 1_170, 3]);
+
+    assert.deepEqual(await left(limiter), { requests: 9, tokens: 9_800, money: 1_170, streams: 3 });
   }
 });
 
@@ -184,37 +205,37 @@ for (const ending of ["lost", "late"] as const) {
     const { limiter, store, timer, warnings } = create();
     const reservation = await limiter.reserve({ ...ai, cost });
     store.endings.push(ending, ending, ending);
-    assert.partialDeepStrictEqual(await limiter.settle(reservation, { tokens: 1_500 }), {
-      settled: false,
-      pending: true,
-    });
-    assert.equal(
-      (await limiter.settle(reservation)).pending,
-      true,
-      "a second one does not overtake it",
-    );
+
+    const first = await limiter.settle(reservation, { tokens: 1_500 });
+    assert.partialDeepStrictEqual(first, { settled: false, pending: true });
+    const second = await limiter.settle(reservation);
+    assert.equal(second.pending, true, "a second one does not overtake it");
+
     await timer.advanceMs(5_000);
-    assert.deepEqual(await left(limiter), [9, 8_500, 1_170, 3]);
-    assert.deepEqual([warnings, timer.size], [[], 0]);
+    assert.deepEqual(await left(limiter), { requests: 9, tokens: 8_500, money: 1_170, streams: 3 });
+    assert.deepEqual(warnings, []);
+    assert.equal(timer.size, 0);
   });
 }
 
 test("a settlement is given up at the end of its ttl, with a warning; closing tries a last time", async () => {
   const { limiter, store, timer, warnings, clock } = create();
-  const [short, long] = [
-    await limiter.reserve({ ...ai, cost }, { ttl: "1s" }),
-    await limiter.reserve({ ...ai, cost }),
-  ];
+  const short = await limiter.reserve({ ...ai, cost }, { ttl: "1s" });
+  const long = await limiter.reserve({ ...ai, cost });
+
   store.endings.push("lost", "lost");
   await limiter.settle(short, 0);
   await timer.advanceMs(2_000);
-  assert.deepEqual([warnings, timer.size], [["TIDEGATE_SETTLEMENT_LOST"], 0]);
+  assert.deepEqual(warnings, ["TIDEGATE_SETTLEMENT_LOST"]);
+  assert.equal(timer.size, 0);
+
   store.endings.push("lost");
   assert.equal((await limiter.settle(long, 0)).pending, true);
   await limiter.close();
   assert.equal(timer.size, 0);
+
   const other = createTestLimiter({ ai: { limits } }, { clock, store: wrapStore(store) }).limiter;
-  assert.deepEqual(await left(other), [9, 8_800, 1_170, 2]);
+  assert.deepEqual(await left(other), { requests: 9, tokens: 8_800, money: 1_170, streams: 2 });
 });
 
 test("pending settlements are bounded; one more is rejected", async () => {
@@ -224,6 +245,7 @@ test("pending settlements are bounded; one more is rejected", async () => {
   const fill = async () => {
     for (let id = 0; id < 100; id += 1) await limiter.settle({ id: `${id}`, requests });
   };
+
   await assert.rejects(fill(), { code: "STORE_UNAVAILABLE" });
 });
 
@@ -234,6 +256,7 @@ test("the strings of a pending settlement count towards that bound", async () =>
   const fill = async () => {
     for (let id = 0; id < 100; id += 1) await limiter.settle({ ...ai, id: `${id}`, cost });
   };
+
   await assert.rejects(fill(), { code: "STORE_UNAVAILABLE" });
 });
 
@@ -243,7 +266,8 @@ for (const onStoreFailure of ["allow", "deny", "local"] as const) {
     store.endings.push("late", "lost");
     assert.notEqual((await limiter.reserve({ ...ai, cost })).source, "store");
     await timer.advanceMs(5_000);
-    assert.deepEqual(await left(limiter), [10, 10_000, 2_000, 3]);
+    assert.deepEqual(await left(limiter), UNUSED);
+
     store.endings.push("late");
     await limiter.reserve({ ...ai, cost });
     await limiter.close();

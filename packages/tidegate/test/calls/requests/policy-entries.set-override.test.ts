@@ -21,14 +21,18 @@ function start(options: Partial<PolicyOptions> = {}) {
 test("an override applies at once to its keys only, until it is removed", () => {
   const { limiter, check } = start();
   check("vip-1");
+
   limiter.setOverride("api", "vip-*", { plan: "pro" });
-  assert.deepEqual([check("vip-1").remaining, check("other").limit], [3, 2]);
+  assert.equal(check("vip-1").remaining, 3);
+  assert.equal(check("other").limit, 2);
+
   limiter.setOverride("api", "vip-*", undefined);
   assert.equal(check("vip-2").limit, 2);
 });
 
 test("a dry run and a wrong override change nothing", () => {
   const { limiter, check } = start({ overrides: [{ key: "a", plan: "pro" }] });
+
   limiter.setOverride("api", "a", { blocked: true }, { dryRun: true });
   for (const dryRun of [true, false]) {
     assert.throws(() => limiter.setOverride("api", "a", { plan: "gold" }, { dryRun }), {
@@ -36,6 +40,7 @@ test("a dry run and a wrong override change nothing", () => {
     });
     assert.throws(() => limiter.setOverride("api", "10.0.0.1/8", { blocked: true }, { dryRun }));
   }
+
   assert.partialDeepStrictEqual(check("a"), { allowed: true, limit: 5 });
 });
 
@@ -43,6 +48,7 @@ test("a plan applies from the instant at which a block ends", () => {
   const { clock, limiter, check, inMs } = start();
   limiter.setOverride("api", "a", [{ blocked: true, until: inMs(500) }, { plan: "pro" }]);
   assert.partialDeepStrictEqual(check("a", 3), { allowed: false, retryAfterMs: 500 });
+
   clock.advanceMs(500);
   assert.partialDeepStrictEqual(check("a", 3), { allowed: true, limit: 5 });
 });
@@ -50,9 +56,11 @@ test("a plan applies from the instant at which a block ends", () => {
 test("no override makes the limiter compile a policy again", () => {
   const { limiter } = start();
   const before = limiter.describe("api");
+
   limiter.setOverride("api", "b", { limits: bucket(3) });
   limiter.setOverride("api", "c", { plan: "pro" });
   limiter.setOverride("api", "d", { limits: bucket(3, "tokens"), only: true });
+
   assert.equal(limiter.describe("api"), before);
 });
 
@@ -71,8 +79,10 @@ test("a reset clears a unit that only a removed override had", async () => {
   const tokens = { limits: bucket(3, "tokens"), only: true };
   limiter.setOverride("api", "a", tokens);
   check("a", 3);
+
   limiter.setOverride("api", "a", undefined);
   await limiter.reset({ policy: "api", key: "a" });
+
   limiter.setOverride("api", "a", tokens);
   assert.equal(check("a", 3).allowed, true);
 });
@@ -81,36 +91,42 @@ test("setPolicy replaces the option, and keeps the overrides of setOverride", ()
   const { limiter, check } = start({ overrides: [{ key: "a", blocked: true }] });
   limiter.setOverride("api", "b", { plan: "pro" });
   assert.throws(() => limiter.setPolicy("api", { limits: bucket(3) }), /overrides\.b\.plan/);
+
   limiter.setPolicy("api", { ...API, plans: { pro: bucket(7) } });
-  assert.deepEqual([check("a").allowed, check("b").limit], [true, 7]);
+  assert.equal(check("a").allowed, true);
+  assert.equal(check("b").limit, 7);
 });
 
 test("overrides that have ended do not pile up", () => {
   const { clock, limiter, inMs } = start();
   const compiled = compilePolicy("api", API, { coordination: "local", region: "" });
   contextOf(limiter).entries.setCompiled("api", compiled);
+
   for (let index = 0; index < 1_000; index += 1) {
     limiter.setOverride("api", `key-${index}`, { blocked: true, until: inMs(10) });
     clock.advanceMs(1);
   }
+
   assert.ok(compiled.overrides.size < 100, `${compiled.overrides.size} overrides`);
 });
 
 test("a later change of the caller's object changes no override", () => {
   for (const isOption of [false, true]) {
     const limit = { algorithm: "token-bucket" as const, capacity: 7, refill: "1/d" };
-    const [closed, raised] = [
-      { key: "a", blocked: true, unlimited: false },
-      { key: "b", limits: [limit] },
-    ];
+    const closed = { key: "a", blocked: true, unlimited: false };
+    const raised = { key: "b", limits: [limit] };
     const { limiter, check } = start(isOption ? { overrides: [closed] } : {});
     if (!isOption) limiter.setOverride("api", "a", closed);
     limiter.setOverride("api", "b", raised);
+
     Object.assign(closed, { key: "c", blocked: false, unlimited: true });
     limit.capacity = 9;
+
     assert.equal(check("a").allowed, false);
+
     limiter.setOverride("api", "a", undefined);
     assert.equal(check("a").allowed, true);
+
     limiter.setPolicy("api", API);
     assert.equal(check("b").limit, 7);
   }

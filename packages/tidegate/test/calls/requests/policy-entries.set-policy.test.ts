@@ -23,9 +23,15 @@ const a = { policy: "api", key: "a" };
 const hour = (limit: number) => [fixedWindow({ limit, window: "1h" })];
 
 function create(options: PolicyOptions = { limits: hour(10) }) {
-  const own = createTestLimiter({ api: options, web: { limits: hour(5) } });
-  const left = async () => (await own.limiter.peek({ ...a, cost: 0 })).remaining;
-  return { ...own, left };
+  const fixture = createTestLimiter({ api: options, web: { limits: hour(5) } });
+  const left = async () => (await fixture.limiter.peek({ ...a, cost: 0 })).remaining;
+  return { ...fixture, left };
+}
+
+function createWithSharedStore() {
+  const clock = createManualClock();
+  const store = wrapStore(createSharedStore(clock));
+  return createTestLimiter({ api: { limits: hour(10) } }, { clock, store });
 }
 
 /** All algorithms for checks, with room for this many units, none of which returns within a second. */
@@ -43,6 +49,7 @@ test("a raised limit has the additional units at once, and keeps the units in us
     const { limiter, left } = create({ limits: [limitOf(10)] });
     await limiter.check({ ...a, cost: 10 });
     assert.equal((await limiter.check(a)).allowed, false);
+
     limiter.setPolicy("api", { limits: [limitOf(25)] });
     assert.equal(await left(), 15, limitOf(1).algorithm);
     assert.equal((await limiter.check({ ...a, cost: 15 })).allowed, true);
@@ -54,11 +61,14 @@ test("a lowered limit has the remaining units, or denies until enough units retu
   for (const limitOf of ALGORITHMS) {
     const { limiter, left, clock } = create({ limits: [limitOf(100)] });
     await limiter.check({ ...a, cost: 30 });
+
     limiter.setPolicy("api", { limits: [limitOf(40)] });
     assert.equal(await left(), 10, limitOf(1).algorithm);
+
     limiter.setPolicy("api", { limits: [limitOf(20)] });
     const denied = await limiter.check(a);
     assert.partialDeepStrictEqual(denied, { allowed: false, remaining: 0, limit: 20 });
+
     clock.advanceMs(denied.retryAfterMs! - 1);
     assert.equal((await limiter.check(a)).allowed, false);
     clock.advanceMs(1);
@@ -69,49 +79,52 @@ test("a lowered limit has the remaining units, or denies until enough units retu
 test("added limits start unused, removed limits keep their count", async () => {
   const { limiter, left } = create();
   await limiter.check({ ...a, cost: 4 });
+
   limiter.setPolicy("api", {
     limits: [...hour(10), slidingLog({ name: "log", limit: 7, window: "1h" })],
   });
   assert.equal(await left(), 6);
   assert.equal((await limiter.check({ ...a, cost: 2 })).remaining, 4);
+
   limiter.setPolicy("api", { limits: hour(10) });
   assert.equal(await left(), 4);
+
   limiter.setPolicy("api", {
     limits: [...hour(10), slidingLog({ name: "log", limit: 3, window: "1h" })],
   });
-  const { limitName, remaining } = await limiter.peek({ ...a, cost: 0 });
-  assert.deepEqual([limitName, remaining], ["log", 1], "the log has its two units");
+  const status = await limiter.peek({ ...a, cost: 0 });
+  assert.partialDeepStrictEqual(status, { limitName: "log", remaining: 1 }, "it has its two units");
 });
 
 test("held permits are kept, and do not count in other algorithms", async () => {
   const { limiter, left } = create({ limits: [concurrency({ limit: 5, ttl: "1m" })] });
   const permit = await limiter.reserve({ ...a, cost: 3 });
+
   limiter.setPolicy("api", { limits: [concurrency({ limit: 4, ttl: "2m" })] });
   assert.equal(await left(), 1);
   assert.equal((await limiter.settle(permit)).settled, true);
+
   await limiter.reserve({ ...a, cost: 4 });
   limiter.setPolicy("api", { limits: hour(10) });
   assert.equal((await limiter.check(a)).remaining, 9);
 });
 
 test("a policy can be added at run time, and its coordination can change", async () => {
-  const clock = createManualClock();
-  const store = createSharedStore(clock);
-  const { limiter } = createTestLimiter(
-    { api: { limits: hour(10) } },
-    { clock, store: wrapStore(store) },
-  );
+  const { limiter } = createWithSharedStore();
   await assert.rejects(limiter.check({ policy: "late", key: "a" }), { code: "UNKNOWN_POLICY" });
+
   limiter.setPolicy("late", { limits: hour(3), coordination: "local" });
   const late = await limiter.check({ policy: "late", key: "a" });
-  assert.deepEqual([late.remaining, late.source], [2, "local"]);
+  assert.partialDeepStrictEqual(late, { remaining: 2, source: "local" });
+
   await limiter.check({ ...a, cost: 4 });
   limiter.setPolicy("api", { limits: hour(10), coordination: "local" });
   const local = await limiter.check(a);
-  assert.deepEqual([local.remaining, local.source], [9, "local"], "a count of its own");
+  assert.partialDeepStrictEqual(local, { remaining: 9, source: "local" }, "a count of its own");
+
   limiter.setPolicy("api", { limits: hour(10) });
   const central = await limiter.check(a);
-  assert.deepEqual([central.remaining, central.source], [5, "store"], "as it was left");
+  assert.partialDeepStrictEqual(central, { remaining: 5, source: "store" }, "as it was left");
 });
 
 test("invalid options change nothing", async () => {
@@ -134,6 +147,7 @@ test("invalid options change nothing", async () => {
     ["a b", { limits: hour(99) }, 'policies["a b"]'],
     ["new", { limits: hour(99), idTtl: "x" }, "policies.new.idTtl"],
   ];
+
   for (const [name, options, field] of table) {
     assert.throws(
       () => limiter.setPolicy(name, options as PolicyOptions),
@@ -141,6 +155,7 @@ test("invalid options change nothing", async () => {
       JSON.stringify([name, options]),
     );
   }
+
   assert.equal((await limiter.peek({ ...a, cost: 0 })).remaining, 9);
   assert.equal(limiter.describe("api").limits[0]!.limit, 10);
   assert.throws(() => limiter.describe("new"), { code: "UNKNOWN_POLICY" });
@@ -149,27 +164,30 @@ test("invalid options change nothing", async () => {
 test("overrides are replaced with their policy, and describe() shows the current ones", async () => {
   const { limiter } = create();
   const limitOf = (key?: string) => limiter.describe("api", key).limits[0]?.limit;
+
   limiter.setPolicy("api", { limits: hour(20), overrides: [{ key: "a", limits: hour(99) }] });
-  assert.deepEqual([limitOf(), limitOf("a"), limitOf("b")], [20, 99, 20]);
+  assert.equal(limitOf(), 20);
+  assert.equal(limitOf("a"), 99);
+  assert.equal(limitOf("b"), 20);
   assert.equal((await limiter.check(a)).remaining, 98);
+
   limiter.setPolicy("api", { limits: hour(20) });
-  assert.deepEqual([limitOf(), limitOf("a")], [20, 20]);
+  assert.equal(limitOf(), 20);
+  assert.equal(limitOf("a"), 20);
   assert.equal((await limiter.check(a)).remaining, 18);
+
   limiter.setPolicy("api", { limits: hour(20), shadow: true });
   assert.equal((await limiter.check({ ...a, cost: 21 })).shadow, true);
 });
 
 test("pending requests keep the limits that applied when they started", async () => {
-  const clock = createManualClock();
-  const store = createSharedStore(clock);
-  const { limiter } = createTestLimiter(
-    { api: { limits: hour(10) } },
-    { clock, store: wrapStore(store) },
-  );
+  const { limiter } = createWithSharedStore();
+
   const early = limiter.check({ ...a, cost: 8 });
   limiter.setPolicy("api", { limits: hour(5) });
   const late = limiter.check(a);
   const [first, second] = await Promise.all([early, late]);
+
   assert.partialDeepStrictEqual(first, { allowed: true, limit: 10, remaining: 2 });
   assert.partialDeepStrictEqual(second, { allowed: false, limit: 5, remaining: 0 });
 });

@@ -58,12 +58,17 @@ test("nothing stays held under an unknown id if the second attempt finds room", 
 
 test("a denial under the new id of a client starts the block", async () => {
   const { limiter, reserve } = await create();
+
   await reserve(request, {}, { awaitsPermit: true, newId: "drawn" });
+
   assert.equal((await limiter.peek(request)).limitName, "blocked");
 });
 
 test("a denial under the caller's id starts the block", async () => {
   const { limiter, reserve } = await create();
+
   const { id } = await reserve(request, { id: "mine" }, { awaitsPermit: true });
-  assert.deepEqual([id, (await limiter.peek(request)).limitName], ["mine", "blocked"]);
+
+  assert.equal(id, "mine");
+  assert.equal((await limiter.peek(request)).limitName, "blocked");
 });

@@ -6,16 +6,21 @@ import { InMemory, wrapStore } from "tidegate/internal";
 import { test } from "vitest";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createSharedStore } from "../../support/shared-store.ts";
-import { splitId } from "../../support/split-id.ts";
 import { createTestLimiter } from "../../support/test-limiter.ts";
 
 const job = { policy: "job", key: "j" };
 
+/** A permit may be released at any time, so a denial suggests this short wait instead of the rest of the ttl. */
+const RETRY_HINT_MS = 1_000;
+
 function create(limit = 3, more: ReturnType<typeof fixedWindow>[] = []) {
   const limits = [concurrency({ limit, ttl: "10s" }), ...more];
-  const own = createTestLimiter({ job: { limits }, api: { limits: more.length ? more : limits } });
-  const held = async () => limit - (await own.limiter.peek({ ...job, cost: 0 })).remaining;
-  return { ...own, held };
+  const fixture = createTestLimiter({
+    job: { limits },
+    api: { limits: more.length ? more : limits },
+  });
+  const held = async () => limit - (await fixture.limiter.peek({ ...job, cost: 0 })).remaining;
+  return { ...fixture, held };
 }
 
 test("permits are held until they are released, each once", async () => {
@@ -28,15 +33,18 @@ test("permits are held until they are released, each once", async () => {
     remaining: 1,
     limitName: "job",
   });
+
   const second = await limiter.reserve(job);
   assert.notEqual(first.id, second.id);
   const denied = await limiter.reserve(job);
-  assert.deepEqual([denied.allowed, denied.retryAfterMs], [false, 1_000]);
+  assert.partialDeepStrictEqual(denied, { allowed: false, retryAfterMs: RETRY_HINT_MS });
   assert.equal((await limiter.peek(job)).retryAfterMs, 10_000, "a peek has the end of the ttl");
+
   assert.equal((await limiter.settle(first)).settled, true);
   assert.equal((await limiter.settle(first)).settled, false, "it is held no more");
   assert.equal((await limiter.settle(denied)).settled, false, "it never was");
   assert.equal(await held(), 1);
+
   assert.equal((await limiter.reserve(job)).allowed, true);
   assert.equal((await limiter.settle({ ...job, key: "other", id: second.id })).settled, false);
   assert.equal(await held(), 2);
@@ -45,15 +53,18 @@ test("permits are held until they are released, each once", async () => {
 test("a permit expires with its ttl, unless it is extended", async () => {
   const { limiter, clock, held } = create(2);
   const kept = await limiter.reserve(job);
-  const left = await limiter.reserve(job);
+  const abandoned = await limiter.reserve(job);
+
   clock.advanceMs(9_999);
   assert.equal(await limiter.extend(kept), true);
   const denied = await limiter.reserve(job);
-  assert.deepEqual([denied.allowed, denied.retryAfterMs], [false, 1]);
+  assert.partialDeepStrictEqual(denied, { allowed: false, retryAfterMs: 1 });
+
   clock.advanceMs(1);
   assert.equal(await held(), 1, "the ttl of one has ended");
-  assert.equal(await limiter.extend(left), false, "and begins no more");
-  assert.equal((await limiter.settle(left)).settled, false);
+  assert.equal(await limiter.extend(abandoned), false, "an expired permit cannot be extended");
+  assert.equal((await limiter.settle(abandoned)).settled, false);
+
   clock.advanceMs(9_998);
   assert.equal(await held(), 1);
   clock.advanceMs(1);
@@ -64,11 +75,12 @@ test("a permit expires with its ttl, unless it is extended", async () => {
 test("a permit can take several units, or none", async () => {
   const { limiter, held } = create(5);
   const three = await limiter.reserve({ ...job, cost: 3 });
-  assert.deepEqual([three.allowed, three.remaining], [true, 2]);
+  assert.partialDeepStrictEqual(three, { allowed: true, remaining: 2 });
   assert.equal((await limiter.reserve({ ...job, cost: 3 })).allowed, false);
   assert.equal((await limiter.reserve({ ...job, cost: 2 })).allowed, true);
   const never = await limiter.reserve({ ...job, cost: 6 });
-  assert.deepEqual([never.allowed, never.retryAfterMs], [false, null]);
+  assert.partialDeepStrictEqual(never, { allowed: false, retryAfterMs: null });
+
   assert.equal(await limiter.extend(three), true);
   assert.equal((await limiter.settle(three)).settled, true);
   assert.equal(await held(), 2);
@@ -77,66 +89,48 @@ test("a permit can take several units, or none", async () => {
 
 test("acquiring again under the same id holds one permit", async () => {
   const { limiter, held } = create(2);
-  const request = { ...job, id: "worker-1" };
+  const acquire = () => limiter.reserve(job, { id: "worker-1" });
+  const reference = { ...job, id: "worker-1" };
+
   for (let time = 0; time < 3; time += 1) {
-    const permit = await limiter.reserve(...splitId(request));
-    assert.partialDeepStrictEqual(permit, { allowed: true, id: "worker-1", remaining: 1 });
+    assert.partialDeepStrictEqual(await acquire(), { allowed: true, id: "worker-1", remaining: 1 });
   }
+
   await limiter.reserve(job);
-  assert.equal(
-    (await limiter.reserve(...splitId(request))).allowed,
-    true,
-    "also where there is no room",
-  );
-  assert.equal((await limiter.settle(request)).settled, true);
-  assert.equal((await limiter.settle(request)).settled, false);
+  assert.equal((await acquire()).allowed, true, "also where there is no room");
+
+  assert.equal((await limiter.settle(reference)).settled, true);
+  assert.equal((await limiter.settle(reference)).settled, false);
   assert.equal(await held(), 1);
-  assert.equal(
-    (await limiter.reserve(...splitId(request))).allowed,
-    true,
-    "free to be taken again",
-  );
+  assert.equal((await acquire()).allowed, true, "free to be taken again");
 });
 
 test("acquiring again under the same id returns the units and the rest of the ttl", async () => {
   const { limiter, clock, held } = create(5);
-  const request = { ...job, id: "worker-1" };
-  const first = await limiter.reserve(...splitId({ ...request, cost: 3 }));
-  assert.deepEqual([first.remaining, first.ttlMs], [2, 10_000]);
-  const again = async (cost: number) => {
-    const permit = await limiter.reserve(...splitId({ ...request, cost }));
-    return { allowed: permit.allowed, held: 5 - permit.remaining, ttlMs: permit.ttlMs };
-  };
-  assert.deepEqual(await again(3), { allowed: true, held: 3, ttlMs: 10_000 });
+  const acquire = (cost: number) => limiter.reserve({ ...job, cost }, { id: "worker-1" });
+  const threeHeld = (ttlMs: number) => ({ allowed: true, remaining: 2, ttlMs });
+
+  assert.partialDeepStrictEqual(await acquire(3), { remaining: 2, ttlMs: 10_000 });
+  assert.partialDeepStrictEqual(await acquire(3), threeHeld(10_000));
+
   clock.advanceMs(4_000);
-  assert.deepEqual(await again(3), { allowed: true, held: 3, ttlMs: 6_000 });
-  assert.deepEqual(
-    await again(1),
-    { allowed: true, held: 3, ttlMs: 6_000 },
-    "whatever is asked for",
-  );
-  assert.deepEqual(
-    await again(9),
-    { allowed: true, held: 3, ttlMs: 6_000 },
-    "also what would never fit",
-  );
+  assert.partialDeepStrictEqual(await acquire(3), threeHeld(6_000));
+  assert.partialDeepStrictEqual(await acquire(1), threeHeld(6_000), "whatever is asked for");
+  assert.partialDeepStrictEqual(await acquire(9), threeHeld(6_000), "also what would never fit");
+
   clock.setUs(clock.now() + 1);
-  assert.deepEqual(await again(3), { allowed: true, held: 3, ttlMs: 5_999 }, "rounded down");
+  assert.partialDeepStrictEqual(await acquire(3), threeHeld(5_999), "rounded down");
   assert.equal(await held(), 3);
-  assert.equal(await limiter.extend(request), true);
-  assert.deepEqual(
-    await again(3),
-    { allowed: true, held: 3, ttlMs: 10_000 },
-    "extending begins it anew, and asking does not",
-  );
+
+  assert.equal(await limiter.extend({ ...job, id: "worker-1" }), true);
+  assert.partialDeepStrictEqual(await acquire(3), threeHeld(10_000), "only extending renews it");
+
   clock.setUs(clock.now() + 9_999_999);
-  assert.deepEqual(await again(3), { allowed: true, held: 3, ttlMs: 1 }, "0 would be none");
+  assert.partialDeepStrictEqual(await acquire(3), threeHeld(1), "0 would mean no permit");
+
+  // The permit expires, so the id acquires a new one.
   clock.setUs(clock.now() + 1);
-  assert.deepEqual(
-    await again(2),
-    { allowed: true, held: 2, ttlMs: 10_000 },
-    "another one, since that one has ended",
-  );
+  assert.partialDeepStrictEqual(await acquire(2), { allowed: true, remaining: 3, ttlMs: 10_000 });
   assert.equal(await held(), 2);
 });
 
@@ -146,43 +140,45 @@ test("with several concurrency limits, ttlMs is the shortest ttl", async () => {
     concurrency({ limit: 4, ttl: "3s", name: "short" }),
   ];
   const { limiter, clock } = createTestLimiter({ job: { limits } });
-  const request = { ...job, id: "a", cost: 2 };
-  const answer = async () => {
-    const permit = await limiter.reserve(...splitId(request));
-    return [await limiter.peek(job).then(({ limits }) => 4 - limits[0]!.remaining), permit.ttlMs];
+  const acquire = async () => {
+    const { ttlMs } = await limiter.reserve({ ...job, cost: 2 }, { id: "a" });
+    const status = await limiter.peek(job);
+    return { heldOfLong: 4 - status.limits[0]!.remaining, ttlMs };
   };
-  assert.deepEqual(await answer(), [2, 3_000]);
+
+  assert.deepEqual(await acquire(), { heldOfLong: 2, ttlMs: 3_000 });
   clock.advanceMs(1_000);
-  assert.deepEqual(await answer(), [2, 2_000]);
+  assert.deepEqual(await acquire(), { heldOfLong: 2, ttlMs: 2_000 });
   clock.advanceMs(3_000);
-  assert.deepEqual(await answer(), [2, 3_000], "held of the long one still");
+  assert.deepEqual(await acquire(), { heldOfLong: 2, ttlMs: 3_000 }, "only the short one is new");
 });
 
 test("the other limits of the policy are charged as by a check, and not refunded", async () => {
   const { limiter } = create(2, [fixedWindow({ limit: 3, window: "1h", name: "hourly" })]);
-  const permits: Held[] = [];
   for (let count = 0; count < 3; count += 1) {
     const permit = await limiter.reserve(job);
     assert.equal(permit.allowed, true);
     await limiter.settle(permit);
-    permits.push(permit);
   }
   const denied = await limiter.reserve(job);
-  assert.deepEqual([denied.allowed, denied.limitName], [false, "hourly"]);
+
+  assert.partialDeepStrictEqual(denied, { allowed: false, limitName: "hourly" });
   assert.equal(denied.retryAfterMs, 3_600_000);
 });
 
 test("a check needs a free permit, and holds none; it charges the other limits", async () => {
   const limits = [concurrency({ limit: 1, ttl: "10s" }), fixedWindow({ limit: 9, window: "1h" })];
   const { limiter } = createTestLimiter({ job: { limits } });
-  const allowed = async () => [
-    (await limiter.check(job)).allowed,
-    (await limiter.check([job])).allowed,
-    limiter.checkNow(job)?.allowed,
-  ];
-  assert.deepEqual(await allowed(), [true, true, true]);
+  const allowedBy = async () => ({
+    check: (await limiter.check(job)).allowed,
+    list: (await limiter.check([job])).allowed,
+    checkNow: limiter.checkNow(job)?.allowed,
+  });
+
+  assert.deepEqual(await allowedBy(), { check: true, list: true, checkNow: true });
+
   await limiter.reserve(job);
-  assert.deepEqual(await allowed(), [false, false, false]);
+  assert.deepEqual(await allowedBy(), { check: false, list: false, checkNow: false });
   assert.equal((await limiter.peek(job)).limits[1]!.remaining, 5);
 });
 
@@ -197,6 +193,7 @@ test("an invalid reference to a permit is rejected by field", async () => {
     [{ policy: "job", key: "", id: "1" }, "key"],
     [{ key: "j", id: "1" }, "policy"],
   ];
+
   for (const [held, field] of table) {
     for (const method of ["settle", "extend"] as const) {
       const call = limiter[method](held as Held);
@@ -204,9 +201,14 @@ test("an invalid reference to a permit is rejected by field", async () => {
     }
   }
   await assert.rejects(limiter.reserve(job, { id: "" }), { field: "id" });
-  const longest = { ...job, id: "\0\n\ud800".padEnd(128, "x") };
-  assert.equal((await limiter.reserve(...splitId(longest))).id, longest.id);
-  assert.equal((await limiter.settle(longest)).settled, true);
+});
+
+test("the id of a permit can be any string of 128 characters", async () => {
+  const { limiter } = create();
+  const id = "\0\n\ud800".padEnd(128, "x");
+
+  assert.equal((await limiter.reserve(job, { id })).id, id);
+  assert.equal((await limiter.settle({ ...job, id })).settled, true);
 });
 
 test("unlimited and blocked keys hold no permits", async () => {
@@ -216,43 +218,46 @@ test("unlimited and blocked keys hold no permits", async () => {
   ];
   const limits = [concurrency({ limit: 1, ttl: "10s" })];
   const { limiter } = createTestLimiter({ job: { limits, overrides } });
+
   const free = await Promise.all(
     Array.from({ length: 5 }, () => limiter.reserve({ policy: "job", key: "free" })),
   );
   for (const permit of free) {
-    assert.deepEqual([permit.allowed, permit.ttlMs], [true, 0]);
-    assert.deepEqual(
-      [await limiter.extend(permit), (await limiter.settle(permit)).settled],
-      [true, true],
-    );
+    assert.partialDeepStrictEqual(permit, { allowed: true, ttlMs: 0 });
+    assert.equal(await limiter.extend(permit), true);
+    assert.equal((await limiter.settle(permit)).settled, true);
   }
+
   const bad = await limiter.reserve({ policy: "job", key: "bad" });
-  assert.deepEqual([bad.allowed, bad.limitName], [false, "blocked"]);
-  assert.deepEqual(
-    [await limiter.extend(bad), (await limiter.settle(bad)).settled],
-    [false, false],
-  );
+  assert.partialDeepStrictEqual(bad, { allowed: false, limitName: "blocked" });
+  assert.equal(await limiter.extend(bad), false);
+  assert.equal((await limiter.settle(bad)).settled, false);
 });
 
 test("changed limits and ttls apply to new permits", async () => {
   const { limiter, clock, held } = create(3);
   const old = await limiter.reserve({ ...job, cost: 3 });
+
   limiter.setPolicy("job", { limits: [concurrency({ limit: 1, ttl: "2s" })] });
   const denied = await limiter.reserve(job);
   assert.partialDeepStrictEqual(denied, { allowed: false, remaining: 0, ttlMs: 0 });
-  assert.deepEqual([denied.retryAfterMs, denied.resetAfterMs], [1_000, 10_000]);
+  assert.partialDeepStrictEqual(denied, { retryAfterMs: RETRY_HINT_MS, resetAfterMs: 10_000 });
+
   assert.equal((await limiter.settle(old)).settled, true);
   const permit = await limiter.reserve(job);
-  assert.deepEqual([permit.allowed, permit.ttlMs], [true, 2_000]);
+  assert.partialDeepStrictEqual(permit, { allowed: true, ttlMs: 2_000 });
+
   clock.advanceMs(2_000);
-  assert.equal(await held(), 2, "one remains of one");
+  assert.equal(await held(), 2, "held() counts from the old limit of 3, and 1 is free");
 });
 
 test("reset releases all permits", async () => {
   const { limiter, held } = create(2);
   const permit = await limiter.reserve(job);
   await limiter.reserve(job);
+
   await limiter.reset(job);
+
   assert.equal(await held(), 0);
   assert.equal((await limiter.settle(permit)).settled, false);
   assert.equal(await limiter.extend(permit), false);
@@ -263,8 +268,9 @@ test("a shadow policy grants more permits than its limit, and reports it", async
   const { limiter } = createTestLimiter({ job: { limits, shadow: true } });
   const permit = await limiter.reserve(job);
   const beyond = await limiter.reserve(job);
-  assert.deepEqual([beyond.allowed, beyond.shadow, permit.shadow], [true, true, false]);
-  assert.deepEqual([beyond.ttlMs, permit.ttlMs], [0, 10_000]);
+
+  assert.partialDeepStrictEqual(permit, { shadow: false, ttlMs: 10_000 });
+  assert.partialDeepStrictEqual(beyond, { allowed: true, shadow: true, ttlMs: 0 });
   assert.equal((await limiter.settle(beyond)).settled, false, "there is nothing to release");
   assert.equal((await limiter.settle(permit)).settled, true);
 });
@@ -280,9 +286,11 @@ test("an aborted acquisition is released, unless the caller gave it an id", asyn
     controller.abort(new Error("gone"));
     await assert.rejects(call, /gone/);
   };
+
   await giveUp();
   await limiter.ping();
   assert.equal((await limiter.peek(job)).allowed, true);
+
   await giveUp("mine");
   assert.equal((await limiter.reserve(job, { id: "mine" })).allowed, true, "it may be repeated");
   assert.equal((await limiter.peek(job)).allowed, false);
@@ -301,17 +309,18 @@ test("keys that share a count get their permits back", async () => {
     concurrency({ name: "more", limit: 9, ttl: "10s" }),
   ];
   const { limiter } = createTestLimiter({ job: { limits } }, { clock, store: wrapStore(store) });
+
   const room = await limiter.reserve({ policy: "job", key: "first" });
   const shared = await limiter.reserve({ policy: "job", key: "second" });
-  assert.deepEqual([room.allowed, shared.allowed, store.size], [true, true, 2]);
+  assert.equal(room.allowed, true);
+  assert.equal(shared.allowed, true);
+  assert.equal(store.size, 2);
   assert.equal((await limiter.reserve({ policy: "job", key: "k143076" })).allowed, false);
+
   await limiter.settle(room);
   clock.advanceMs(1_000);
-  assert.equal(
-    (await limiter.reserve({ policy: "job", key: "fourth" })).allowed,
-    true,
-    "room again",
-  );
+  const fourth = await limiter.reserve({ policy: "job", key: "fourth" });
+  assert.equal(fourth.allowed, true, "room again");
   assert.equal((await limiter.settle(shared)).settled, true);
   assert.equal((await limiter.settle(shared)).settled, false);
 });
@@ -322,21 +331,25 @@ test("a permit of a key that shared a count is found by its id, even after the k
   const { limiter } = createTestLimiter({ job: { limits } }, { clock, store: wrapStore(store) });
   const room = await limiter.reserve({ policy: "job", key: "first" });
   const acquire = (key: string) => limiter.reserve({ policy: "job", key }, { id: "run-1" });
+
   const second = await acquire("second");
   assert.partialDeepStrictEqual(second, { allowed: true, remaining: 1, ttlMs: 10_000 });
   const third = await acquire("k143076");
-  assert.deepEqual([third.allowed, third.remaining], [true, 0], "not that of another key");
+  assert.partialDeepStrictEqual(third, { allowed: true, remaining: 0 }, "not that of another key");
   assert.equal((await limiter.settle(third)).settled, true);
+
   clock.advanceMs(1_000);
-  for (const released of [false, true]) {
-    if (released) (await limiter.settle(room)).settled;
-    const again = await acquire("second");
-    assert.deepEqual([again.allowed, again.ttlMs], [true, 9_000]);
-  }
+  assert.partialDeepStrictEqual(await acquire("second"), { allowed: true, ttlMs: 9_000 });
+
+  // This makes room for the key to get a count of its own.
+  await limiter.settle(room);
+  assert.partialDeepStrictEqual(await acquire("second"), { allowed: true, ttlMs: 9_000 });
   assert.equal((await limiter.settle(second)).settled, true);
   assert.equal((await limiter.settle(second)).settled, false, "it was held once");
+
   const fresh = await acquire("second");
-  assert.deepEqual([fresh.remaining, fresh.ttlMs, store.size], [1, 10_000, 1]);
+  assert.partialDeepStrictEqual(fresh, { remaining: 1, ttlMs: 10_000 });
+  assert.equal(store.size, 1);
 });
 
 test("trap 40: only a denial for lack of permits has a short hint instead of its wait", async () => {
@@ -346,8 +359,10 @@ test("trap 40: only a denial for lack of permits has a short hint instead of its
     tokenBucket({ capacity: 1, refill: "1/m" }),
   ];
   limiter.setPolicy("job", { limits });
+
   const permit = await limiter.reserve(job);
-  assert.equal((await limiter.reserve(job)).retryAfterMs, 1_000);
+  assert.equal((await limiter.reserve(job)).retryAfterMs, RETRY_HINT_MS);
+
   await limiter.settle(permit);
   assert.equal((await limiter.reserve(job)).retryAfterMs, 60_000);
   assert.equal((await limiter.reserve({ ...job, cost: 2 })).retryAfterMs, null);
@@ -360,6 +375,7 @@ test("a reservation is settled, and stays so, after a change to limits with only
     const { limiter } = createTestLimiter({ api: { limits } });
     const reservation = await limiter.reserve({ policy: "api", key: "k" });
     limiter.setPolicy("api", { limits: [permits] });
+
     assert.equal((await limiter.settle(reservation)).settled, true);
     assert.equal((await limiter.settle(reservation)).settled, true);
   }

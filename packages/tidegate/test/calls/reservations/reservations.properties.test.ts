@@ -37,6 +37,7 @@ function run(limit: Limit, history: Steps): { uses: Use[]; remaining: number } {
   const part = (cost: number) => ({ policy, key: "a", cost });
   const uses: Use[] = [];
   const open: { readonly id: string; readonly use: Use }[] = [];
+
   for (const [index, { gapMs, act, units, which, share }] of history.entries()) {
     clock.advanceMs(gapMs);
     const use = { atUs: clock.now(), units };
@@ -47,8 +48,10 @@ function run(limit: Limit, history: Steps): { uses: Use[]; remaining: number } {
       const record = { id, ttlUs: 86_400_000_000 };
       const receiptUs = record.ttlUs;
       const { done } = store.run({ kind: "take", parts: [part(units)], record, receiptUs });
-      if (done) uses.push(use);
-      if (done) open.push({ id, use });
+      if (done) {
+        uses.push(use);
+        open.push({ id, use });
+      }
     } else {
       const [settled] = open.splice(which % Math.max(open.length, 1), 1);
       if (settled === undefined) continue;
@@ -60,6 +63,7 @@ function run(limit: Limit, history: Steps): { uses: Use[]; remaining: number } {
       });
     }
   }
+
   return { uses, remaining: store.peek({ policy, key: "a", cost: 0 }).remaining };
 }
 
@@ -67,7 +71,7 @@ function usesOf(limit: Limit, history: Steps): Use[] {
   return run(limit, history).uses;
 }
 
-/** The most units that lie in one span of `windowUs`. */
+/** Returns the most units in one group. Each use has a group: all uses that belong together with it. */
 function maxIn(uses: readonly Use[], isTogether: (first: Use, other: Use) => boolean): number {
   const sums = uses.map((first) => {
     const together = uses.filter((other) => isTogether(first, other));
@@ -76,18 +80,23 @@ function maxIn(uses: readonly Use[], isTogether: (first: Use, other: Use) => boo
   return Math.max(0, ...sums);
 }
 
-for (const refill of ["10/s", "7/s", "3/2s", "100/s"]) {
+for (const { refill, perUs } of [
+  { refill: "10/s", perUs: 10 / 1_000_000 },
+  { refill: "7/s", perUs: 7 / 1_000_000 },
+  { refill: "3/2s", perUs: 3 / 2_000_000 },
+  { refill: "100/s", perUs: 100 / 1_000_000 },
+]) {
   test(`a bucket of 10 at ${refill} never allows more than it has`, async () => {
-    const [, units, seconds] = /^(\d+)\/(\d*)s$/.exec(refill)!;
-    const perUs = Number(units) / (Number(seconds || 1) * 1_000_000);
     await fc.assert(
       fc.property(steps, (history) => {
         const uses = usesOf(tokenBucket({ capacity: 10, refill }), history);
+
+        // Replay the actual costs in an ideal bucket.
         let available = 10;
-        let last = 0;
-        for (const { atUs, units: used } of uses) {
-          available = Math.min(10, available + (atUs - last) * perUs) - used;
-          last = atUs;
+        let lastUs = 0;
+        for (const { atUs, units } of uses) {
+          available = Math.min(10, available + (atUs - lastUs) * perUs) - units;
+          lastUs = atUs;
           assert.ok(available > -1e-3, `${-available} too many in use`);
         }
       }),
@@ -102,10 +111,12 @@ test("a fixed window and a log of 10 never allow more than 10", async () => {
     return Math.floor(a.atUs / windowUs) === Math.floor(b.atUs / windowUs);
   };
   const within = (a: Use, b: Use) => b.atUs >= a.atUs && b.atUs < a.atUs + windowUs;
+
   await fc.assert(
     fc.property(steps, (history) => {
       const window = usesOf(fixedWindow({ limit: 10, window: "1s" }), history);
       assert.ok(maxIn(window, sameWindow) <= 10);
+
       const log = usesOf(slidingLog({ limit: 10, window: "1s" }), history);
       assert.ok(maxIn(log, within) <= 10);
     }),
@@ -120,15 +131,17 @@ test("without passing time, the units in use are the sum of the actual costs, se
     tokenBucket({ capacity: 150, refill: "7/s" }),
     tokenBucket({ capacity: 150, refill: "10/s" }),
   ];
+
   await fc.assert(
     fc.property(steps, fc.constantFrom(...limits), (history, limit) => {
       const still = history.map((step) => ({ ...step, gapMs: 0 }));
       const { uses, remaining } = run(limit, still);
       const used = uses.reduce((sum, { units }) => sum + units, 0);
+
       // At 7/s the refill time of a unit is no whole number of microseconds, so a fraction of one may not be given
       // back.
-      const begun = limit.algorithm === "token-bucket" && numbersOf(limit).partUs > 0 ? 1 : 0;
-      assert.ok(remaining === 150 - used || remaining === 150 - used - begun, `${remaining}`);
+      const lost = limit.algorithm === "token-bucket" && numbersOf(limit).partUs > 0 ? 1 : 0;
+      assert.ok(remaining === 150 - used || remaining === 150 - used - lost, `${remaining}`);
     }),
     { numRuns: sized(5_000, 100) },
   );

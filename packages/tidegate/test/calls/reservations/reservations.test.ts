@@ -17,9 +17,9 @@ import { createTestLimiter } from "../../support/test-limiter.ts";
 const a = { policy: "api", key: "a" };
 
 function create(...limits: Limit[]) {
-  const own = createTestLimiter({ api: { limits } });
-  const left = async () => (await own.limiter.peek({ ...a, cost: 0 })).remaining;
-  return { ...own, left };
+  const fixture = createTestLimiter({ api: { limits } });
+  const left = async () => (await fixture.limiter.peek({ ...a, cost: 0 })).remaining;
+  return { ...fixture, left };
 }
 
 /** Limits of 100 that give nothing back for an hour at least. */
@@ -34,26 +34,24 @@ const HUNDREDS = [
 
 test("settling replaces the estimate with a smaller, equal or larger cost", async () => {
   for (const limit of HUNDREDS) {
-    for (const [actual, used] of [
-      [0, 0],
-      [13, 13],
-      [40, 40],
-      [70, 70],
-    ] as const) {
+    for (const actual of [0, 13, 40, 70]) {
       const { limiter, clock, left } = create(limit);
       await limiter.check({ ...a, cost: 10 });
       clock.advanceMs(1);
       const reservation = await limiter.reserve({ ...a, cost: 40 }, { ttl: "10m" });
-      assert.equal(reservation.allowed, true);
-      assert.deepEqual([reservation.requests, reservation.ttlMs], [[{ ...a, cost: 40 }], 600_000]);
+      assert.partialDeepStrictEqual(reservation, { allowed: true, ttlMs: 600_000 });
+      assert.deepEqual(reservation.requests, [{ ...a, cost: 40 }]);
       assert.equal(await left(), 50);
+
       clock.advanceMs(1);
       await limiter.check({ ...a, cost: 10 });
       clock.advanceMs(1_000);
       const settlement = await limiter.settle(reservation, actual);
-      assert.deepEqual([settlement.settled, settlement.allowed], [true, true]);
-      assert.equal(settlement.remaining, 80 - used, `${numbersOf(limit).rule}, ${actual}`);
-      assert.equal(await left(), 80 - used);
+
+      // The two checks have left 80.
+      assert.partialDeepStrictEqual(settlement, { settled: true, allowed: true });
+      assert.equal(settlement.remaining, 80 - actual, `${numbersOf(limit).rule}, ${actual}`);
+      assert.equal(await left(), 80 - actual);
     }
   }
 });
@@ -62,12 +60,15 @@ test("a check with an id can be settled, and its units refunded", async () => {
   const { limiter, clock, left } = create(tokenBucket({ capacity: 10, refill: "10/s" }));
   const first = await limiter.check({ ...a, cost: 5 }, { id: "first" });
   await limiter.check([{ ...a, cost: 5 }], { id: "second" });
-  assert.deepEqual([first.allowed, await left()], [true, 0]);
+  assert.equal(first.allowed, true);
+  assert.equal(await left(), 0);
+
   assert.equal((await limiter.settle({ ...a, id: "first" }, 0)).settled, true);
   clock.advanceMs(500);
   assert.equal((await limiter.check({ ...a, cost: 10 })).allowed, true, "all has returned");
+
   const settlement = await limiter.settle({ ...a, id: "second" }, 0);
-  assert.deepEqual([settlement.settled, settlement.remaining], [true, 0]);
+  assert.partialDeepStrictEqual(settlement, { settled: true, remaining: 0 });
 });
 
 test("settling again changes nothing, and reports that it is settled", async () => {
@@ -76,11 +77,12 @@ test("settling again changes nothing, and reports that it is settled", async () 
     const reservation = await limiter.reserve({ ...a, cost: 40 });
     assert.equal((await limiter.settle(reservation, 10)).settled, true);
     await limiter.check({ ...a, cost: 5 });
+
     for (const actual of [10, 0, 100]) {
       const again = await limiter.settle(reservation, actual);
-      assert.deepEqual(
-        [again.settled, again.remaining],
-        [true, 85],
+      assert.partialDeepStrictEqual(
+        again,
+        { settled: true, remaining: 85 },
         `${numbersOf(limit).rule}, ${actual}`,
       );
     }
@@ -92,11 +94,13 @@ test("an unsettled reservation counts in full after its ttl", async () => {
   const { limiter, clock, left } = create(fixedWindow({ limit: 100, window: "1h" }));
   const late = await limiter.reserve({ ...a, cost: 40 }, { ttl: "1m" });
   const soon = await limiter.reserve({ ...a, cost: 40 }, { ttl: "60001ms" });
+
   clock.advanceMs(60_000);
   const settlement = await limiter.settle(late, 0);
-  assert.deepEqual([settlement.settled, settlement.remaining], [false, 20]);
+  assert.partialDeepStrictEqual(settlement, { settled: false, remaining: 20 });
   assert.equal((await limiter.settle(soon, 0)).settled, true);
   assert.equal(await left(), 60);
+
   assert.equal((await limiter.settle({ ...a, id: "never" }, 7)).settled, false);
   assert.equal(await left(), 60);
 });
@@ -106,10 +110,12 @@ test("the default ttl is a minute, and it can be up to a day", async () => {
   const ttlMs = async (ttl?: string) => {
     return (await limiter.reserve(a, { ttl })).ttlMs;
   };
-  assert.deepEqual(
-    [await ttlMs(), await ttlMs("30s"), await ttlMs("5ms"), await ttlMs("1d")],
-    [60_000, 30_000, 5, 86_400_000],
-  );
+
+  assert.equal(await ttlMs(), 60_000);
+  assert.equal(await ttlMs("30s"), 30_000);
+  assert.equal(await ttlMs("5ms"), 5);
+  assert.equal(await ttlMs("1d"), 86_400_000);
+
   for (const ttl of ["", "soon", "25h", 0, -5, "1.5ms", null, {}] as never[]) {
     await assert.rejects(limiter.reserve(a, { ttl }), {
       code: "INVALID_REQUEST",
@@ -122,7 +128,8 @@ test("the default ttl is a minute, and it can be up to a day", async () => {
 test("a denied reservation takes nothing and cannot be settled", async () => {
   const { limiter, left } = create(fixedWindow({ limit: 100, window: "1h" }));
   const denied = await limiter.reserve({ ...a, cost: 101 });
-  assert.deepEqual([denied.allowed, denied.retryAfterMs], [false, null]);
+  assert.partialDeepStrictEqual(denied, { allowed: false, retryAfterMs: null });
+
   for (const actual of [0, 50]) {
     assert.equal((await limiter.settle(denied, actual)).settled, false);
   }
@@ -140,8 +147,11 @@ test("unused units of a reservation do not return after its window", async () =>
     const reservation = await limiter.reserve({ ...a, cost: 100 }, { ttl: "10m" });
     clock.advanceMs(60_000);
     await limiter.check({ ...a, cost: 30 });
+
     const settlement = await limiter.settle(reservation, 20);
-    assert.deepEqual([settlement.settled, settlement.remaining], [true, 70], numbersOf(limit).rule);
+
+    const { rule } = numbersOf(limit);
+    assert.partialDeepStrictEqual(settlement, { settled: true, remaining: 70 }, rule);
     assert.equal(await left(), 70, "the 30 of somebody else are in use");
   }
 });
@@ -152,6 +162,7 @@ test("a sliding window refunds the part of the previous window that still counts
   clock.advanceMs(90_000);
   await limiter.check({ ...a, cost: 10 });
   assert.equal(await left(), 50, "half of the 80 count");
+
   await limiter.settle(reservation, 20);
   assert.equal(await left(), 80, "half of 20");
 });
@@ -163,6 +174,7 @@ test("a bucket refunds only the units that have not returned by themselves", asy
   clock.advanceMs(5_000);
   await limiter.check({ ...a, cost: 50 });
   assert.equal(await left(), 40, "the 40 have returned, and 10 of the 20");
+
   await limiter.settle(reservation, 0);
   assert.equal(await left(), 50);
 });
@@ -171,9 +183,11 @@ test("a bucket accounts for earlier refunds, after which other units return earl
   const { limiter, clock, left } = create(tokenBucket({ capacity: 10, refill: "10/s" }));
   const first = await limiter.reserve({ ...a, cost: 5 });
   const second = await limiter.reserve({ ...a, cost: 5 });
+
   await limiter.settle(first, 0);
   clock.advanceMs(500);
   assert.equal((await limiter.check({ ...a, cost: 10 })).allowed, true, "all has returned");
+
   await limiter.settle(second, 0);
   assert.equal(await left(), 0, "the 10 in use are somebody else's");
 });
@@ -183,12 +197,14 @@ test("settling at a higher cost can put the key in debt, a bucket by at most its
     const { limiter, left } = create(limit);
     const reservation = await limiter.reserve({ ...a, cost: 50 });
     const settlement = await limiter.settle(reservation, 130);
-    assert.deepEqual([settlement.settled, settlement.remaining], [true, 0]);
+    assert.partialDeepStrictEqual(settlement, { settled: true, remaining: 0 });
     assert.equal((await limiter.check(a)).allowed, false);
+
     await limiter.refund({ ...a, cost: 30 });
     assert.equal(await left(), 0, `${numbersOf(limit).rule}: 100 of 100 are in use`);
     await limiter.refund({ ...a, cost: 1 });
     assert.equal(await left(), 1);
+
     await limiter.settle(await limiter.reserve(a), 1_000_000_000);
     const debt = limit.algorithm === "token-bucket" ? 100 : 1_000_000_000 - 1;
     await limiter.refund({ ...a, cost: debt });
@@ -209,7 +225,12 @@ test("a debt ends with its window or is refilled in time", async () => {
     const { limiter, clock } = create(limit);
     await limiter.settle(await limiter.reserve(a), 5_000);
     const { resetAfterMs, allowed } = await limiter.check(a);
-    assert.deepEqual([allowed, resetAfterMs], [false, overMs], numbersOf(limit).rule);
+    assert.deepEqual(
+      { allowed, resetAfterMs },
+      { allowed: false, resetAfterMs: overMs },
+      numbersOf(limit).rule,
+    );
+
     clock.advanceMs(overMs);
     assert.equal((await limiter.check({ ...a, cost: 10 })).allowed, true);
   }
@@ -223,34 +244,44 @@ test("a reset drops earlier refunds, and higher costs are still charged", async 
     await limiter.reset(a);
     clock.advanceMs(1);
     await limiter.check({ ...a, cost: 30 });
+
     assert.equal((await limiter.settle(less, 0)).remaining, 70, numbersOf(limit).rule);
     assert.equal((await limiter.settle(more, 15)).remaining, 65);
+
     const since = await limiter.reserve({ ...a, cost: 20 });
     assert.equal((await limiter.settle(since, 0)).remaining, 65);
     assert.equal(await left(), 65);
   }
 });
 
-test("a settlement returns the rest to a bucket whose capacity or rate has changed", async () => {
-  const raised = create(tokenBucket({ capacity: 100, refill: "100/100d" }));
-  const reservation = await raised.limiter.reserve({ ...a, cost: 40 });
-  raised.limiter.setPolicy("api", {
-    limits: [tokenBucket({ capacity: 200, refill: "100/100d" })],
-  });
-  assert.equal((await raised.limiter.settle(reservation, 10)).remaining, 190);
-  const changed = create(tokenBucket({ capacity: 100, refill: "100/100d" }));
-  const old = await changed.limiter.reserve({ ...a, cost: 40 });
-  changed.limiter.setPolicy("api", { limits: [tokenBucket({ capacity: 100, refill: "100/1d" })] });
-  const settlement = await changed.limiter.settle(old, 10);
-  assert.deepEqual([settlement.settled, settlement.remaining], [true, 90]);
+test("a settlement returns the rest to a bucket whose capacity has changed", async () => {
+  const { limiter } = create(tokenBucket({ capacity: 100, refill: "100/100d" }));
+  const reservation = await limiter.reserve({ ...a, cost: 40 });
+  limiter.setPolicy("api", { limits: [tokenBucket({ capacity: 200, refill: "100/100d" })] });
+
+  const settlement = await limiter.settle(reservation, 10);
+
+  assert.equal(settlement.remaining, 190);
+});
+
+test("a settlement returns the rest to a bucket whose rate has changed", async () => {
+  const { limiter } = create(tokenBucket({ capacity: 100, refill: "100/100d" }));
+  const reservation = await limiter.reserve({ ...a, cost: 40 });
+  limiter.setPolicy("api", { limits: [tokenBucket({ capacity: 100, refill: "100/1d" })] });
+
+  const settlement = await limiter.settle(reservation, 10);
+
+  assert.partialDeepStrictEqual(settlement, { settled: true, remaining: 90 });
 });
 
 test("a slot in a queue is not refunded, and a higher cost delays later requests", async () => {
   const { limiter } = create(leakyBucket({ rate: "1/s", queue: 9 }));
   const reservation = await limiter.reserve({ ...a, cost: 3 });
   assert.equal((await limiter.check(a)).delayMs, 3_000);
+
   assert.equal((await limiter.settle(reservation, 0)).settled, true);
   assert.equal((await limiter.check(a)).delayMs, 4_000, "those behind have been told when to go");
+
   await limiter.settle(await limiter.reserve(a), 3);
   assert.equal((await limiter.check(a)).delayMs, 8_000);
 });
@@ -259,13 +290,16 @@ test("refund returns the most recent units, and never more than the key's limit"
   for (const limit of HUNDREDS) {
     const { limiter, clock, left } = create(limit);
     assert.equal((await limiter.refund({ ...a, cost: 5 })).remaining, 100, numbersOf(limit).rule);
+
     await limiter.check({ ...a, cost: 30 });
     clock.advanceMs(1);
     await limiter.check({ ...a, cost: 30 });
     const refunded = await limiter.refund({ ...a, cost: 40 });
-    assert.deepEqual([refunded.allowed, refunded.remaining], [true, 80]);
+    assert.partialDeepStrictEqual(refunded, { allowed: true, remaining: 80 });
+
     await limiter.refund(a);
     assert.equal(await left(), 81);
+
     await limiter.refund({ ...a, cost: 1_000_000_000 });
     assert.equal(await left(), 100);
     assert.equal((await limiter.check({ ...a, cost: 101 })).allowed, false);
@@ -277,14 +311,12 @@ test("settle and refund apply to all limits of a policy", async () => {
     fixedWindow({ limit: 100, window: "1h", name: "large" }),
     slidingLog({ limit: 50, window: "1h", name: "small" }),
   ];
-  const { limiter } = create(...limits);
-  const lefts = async () => {
-    const small = (await limiter.peek({ ...a, cost: 0 })).remaining;
-    limiter.setPolicy("api", { limits: [limits[0]!] });
-    const large = (await limiter.peek({ ...a, cost: 0 })).remaining;
-    return [large, small];
-  };
+  const { limiter, left } = create(...limits);
+
   await limiter.settle(await limiter.reserve({ ...a, cost: 30 }), 12);
   await limiter.refund({ ...a, cost: 2 });
-  assert.deepEqual(await lefts(), [90, 40]);
+
+  assert.equal(await left(), 40, "of the small limit");
+  limiter.setPolicy("api", { limits: [limits[0]!] });
+  assert.equal(await left(), 90, "of the large limit");
 });

@@ -14,8 +14,10 @@ test("a reservation keeps its request, even if the caller changes that object", 
   const { limiter } = create();
   const request = { ...ann };
   const reservation = await limiter.reserve(request);
+
   Object.assign(request, { key: "bob", cost: -1 });
   const forged = { ...reservation, requests: [request] };
+
   await assert.rejects(limiter.settle(forged, 3), { code: "INVALID_REQUEST" });
   assert.partialDeepStrictEqual(await limiter.settle(reservation, 3), {
     key: "ann",
@@ -27,6 +29,7 @@ test("a reservation is settled under the limits that are in force", async () => 
   const { limiter } = create();
   const reservation = await limiter.reserve(ann);
   limiter.setPolicy("ai", { limits: upTo(50) });
+
   assert.partialDeepStrictEqual(await limiter.settle(reservation, 3), { limit: 50, remaining: 47 });
 });
 
@@ -35,7 +38,9 @@ test("an override that ends between reserve and settle no longer applies", async
   const { limiter, timer } = create({ overrides: [{ key: "ann", limits: upTo(50), until }] });
   const reservation = await limiter.reserve(ann);
   await timer.advanceMs(6_000);
-  assert.deepEqual([reservation.limit, (await limiter.settle(reservation, 3)).limit], [50, 100]);
+
+  assert.equal(reservation.limit, 50);
+  assert.equal((await limiter.settle(reservation, 3)).limit, 100);
 });
 
 for (const [code, end] of [
@@ -46,12 +51,18 @@ for (const [code, end] of [
     const { limiter } = create();
     const reservation = await limiter.reserve(ann);
     await end(limiter);
+
     await assert.rejects(limiter.settle(reservation, 3), { code });
   });
 }
 
 test("another limiter settles in its own store", async () => {
-  const [one, other] = [create().limiter, create().limiter];
-  assert.equal((await other.settle(await one.reserve(ann), 3)).settled, false);
+  const one = create().limiter;
+  const other = create().limiter;
+  const reservation = await one.reserve(ann);
+
+  const settlement = await other.settle(reservation, 3);
+
+  assert.equal(settlement.settled, false);
   assert.equal((await one.peek(ann)).remaining, 90);
 });

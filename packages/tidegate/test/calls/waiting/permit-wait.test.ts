@@ -14,6 +14,9 @@ const request = { policy: "api", key: "k" };
 const ONE = concurrency({ limit: 1, ttl: "1m", name: "one" });
 const HOURLY = fixedWindow({ limit: 1, window: "1h", name: "hourly" });
 
+/** The calls to the store of a request that waits for a permit and never gets one. */
+const TAKES_OF_FUTILE_WAIT = 4;
+
 function create(api: PolicyOptions) {
   const clock = createManualClock();
   const store = createSharedStore(clock);
@@ -26,8 +29,11 @@ function create(api: PolicyOptions) {
 test("a request that gets its permit after a wait is reported once, as allowed", async () => {
   const { limiter, told, ask, takes } = create({ limits: [ONE] });
   const held = await limiter.reserve(request);
+
   const [decision] = await Promise.all([ask(), limiter.settle(held)]);
-  assert.deepEqual([decision.allowed, takes()], [true, 3]);
+
+  assert.equal(decision.allowed, true);
+  assert.equal(takes(), 3);
   assert.deepEqual(
     told.map(({ allowed }) => allowed),
     [true, true],
@@ -37,31 +43,40 @@ test("a request that gets its permit after a wait is reported once, as allowed",
 test("a request that waits in vain is reported once, and starts the block", async () => {
   const { limiter, told, ask } = create({ limits: [ONE], blockFor: "1h" });
   const held = await limiter.reserve(request);
+
   assert.equal("provisional" in (await ask()), false);
   assert.equal(told.length, 2);
+
   await limiter.settle(held);
   assert.equal((await limiter.peek(request)).limitName, "blocked");
 });
 
 test("a denial by another limit needs one call, or two to start its block", async () => {
-  for (const [more, calls, retryAfterMs] of [
-    [{}, 1, 3_600_000],
-    [{ blockFor: "2h" }, 2, 7_200_000],
+  for (const { settings, calls, retryAfterMs } of [
+    { settings: {}, calls: 1, retryAfterMs: 3_600_000 },
+    { settings: { blockFor: "2h" }, calls: 2, retryAfterMs: 7_200_000 },
   ] as const) {
-    const { told, ask, takes } = create({ limits: [ONE, HOURLY], ...more });
+    const { told, ask, takes } = create({ limits: [ONE, HOURLY], ...settings });
     await ask();
-    assert.equal((await ask()).retryAfterMs, retryAfterMs);
-    assert.deepEqual([takes(), told.length], [1 + calls, 2]);
+
+    const denied = await ask();
+
+    assert.equal(denied.retryAfterMs, retryAfterMs);
+    assert.equal(takes(), 1 + calls);
+    assert.equal(told.length, 2);
   }
 });
 
 test("in a flood, only as many requests wait as the limit is", async () => {
   const { limiter, ask, takes } = create({ limits: [ONE] });
   await limiter.reserve(request);
+
   const first = ask();
   await settled();
   await Promise.all([first, ...Array.from({ length: 20 }, ask)]);
-  assert.equal(takes(), 1 + 4 + 20);
+
+  // The holder and each of the twenty ask the store once. Only the first request waits.
+  assert.equal(takes(), 1 + TAKES_OF_FUTILE_WAIT + 20);
 });
 
 test("a request that has waited, and now runs, leaves its slot to the next one", async () => {
@@ -70,11 +85,13 @@ test("a request that has waited, and now runs, leaves its slot to the next one",
   const work = async () => {
     const before = takes();
     await ask();
-    assert.equal(takes() - before, 4);
+    assert.equal(takes() - before, TAKES_OF_FUTILE_WAIT);
   };
+
   const [decision] = await Promise.all([
     scheduleSoon(limiter, request, work, {}),
     limiter.settle(held),
   ]);
+
   assert.equal(decision.allowed, true);
 });

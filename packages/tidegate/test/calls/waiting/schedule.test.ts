@@ -32,29 +32,37 @@ const POLICIES: Record<string, PolicyOptions> = {
   both: { limits: [concurrency({ limit: 5, ttl: "1m" }), leakyBucket({ rate: "1/s", queue: 10 })] },
 };
 
-/** Schedules work that lasts `workMs`, and records when it starts, in milliseconds. */
+/**
+ * Creates a limiter for work that lasts `workMs`. `schedule("abc", …)` schedules the jobs a, b and c. `log` gets a line
+ * for each, with its time in milliseconds: "a 100" for a start, "b denied 100", or "c MESSAGE 100" for an error.
+ */
 function create({ isShared = false, workMs = 0 } = {}) {
   const clock = createManualClock();
   const store = isShared ? createSharedStore(clock) : undefined;
-  const own = createTestLimiter(POLICIES, { clock, store: store && wrapStore(store) });
+  const fixture = createTestLimiter(POLICIES, { clock, store: store && wrapStore(store) });
   const startUs = clock.now();
   const log: string[] = [];
-  const note = (text: string) => void log.push(`${text} ${(clock.now() - startUs) / 1_000}`);
+  const note = (text: string) => {
+    log.push(`${text} ${(clock.now() - startUs) / 1_000}`);
+  };
+
   const schedule = (names: string, requests: Requests, options?: ScheduleOptions) => {
     for (const name of names) {
       const work = () => {
         note(name);
         return workMs > 0
-          ? new Promise<void>((resolve) => own.timer.after(workMs, resolve))
+          ? new Promise<void>((resolve) => fixture.timer.after(workMs, resolve))
           : undefined;
       };
-      own.limiter.schedule(requests, work, options).then(
-        ({ allowed }) => allowed || note(`${name} denied`),
+      fixture.limiter.schedule(requests, work, options).then(
+        ({ allowed }) => {
+          if (!allowed) note(`${name} denied`);
+        },
         (error: Error) => note(`${name} ${error.message}`),
       );
     }
   };
-  return { ...own, store, log, schedule };
+  return { ...fixture, store, log, schedule };
 }
 
 for (const isShared of [false, true]) {
@@ -62,8 +70,10 @@ for (const isShared of [false, true]) {
 
   test(`a leaky bucket spaces the work, also beyond its queue, ${position}`, async () => {
     const { timer, log, schedule } = create({ isShared });
+
     schedule("abcdefgh", queue);
     await timer.advanceMs(1_000);
+
     assert.deepEqual(
       log,
       [..."abcdefgh"].map((name, index) => `${name} ${100 * index}`),
@@ -73,18 +83,22 @@ for (const isShared of [false, true]) {
 
   test(`a small request does not overtake a large one; other keys do not wait, ${position}`, async () => {
     const { timer, log, schedule } = create({ isShared });
+
     schedule("ab", { ...bucket, cost: 2 });
     schedule("c", { ...bucket, cost: 3 });
     schedule("d", bucket);
     schedule("e", { ...bucket, key: "other" });
     await timer.advanceMs(1_000);
+
     assert.deepEqual(log, ["a 0", "e 0", "b 100", "c 400", "d 500"]);
   });
 
   test(`work starts as soon as this limiter releases a permit, ${position}`, async () => {
     const { timer, log, schedule } = create({ isShared, workMs: 1_234 });
+
     schedule("abcde", slots);
     await timer.advanceMs(5_000);
+
     assert.deepEqual(log, ["a 0", "b 0", "c 1234", "d 1234", "e 2468"]);
     assert.equal(timer.size, 0);
   });
@@ -93,8 +107,10 @@ for (const isShared of [false, true]) {
     const { limiter, timer, log, schedule } = create({ isShared });
     schedule("abc", queue);
     await timer.advanceMs(50);
+
     await limiter.block(queue, "4s");
     await timer.advanceMs(5_000);
+
     assert.deepEqual(log, ["a 0", "b 4050", "c 4150"]);
   });
 }
@@ -120,8 +136,10 @@ test("workers that block their key after a 429 start no call once the first 429 
     };
     return Array.from({ length: 20 }, () => limiter.schedule(queue, call));
   });
+
   await timer.advanceMs(20_000);
   await Promise.all(workers);
+
   // Three calls start in the 250 ms that the first 429 takes.
   assert.deepEqual(calls, { made: 80, banned: 3 });
 });
@@ -130,28 +148,35 @@ test("after a busy moment, jobs keep their distance", async () => {
   const { clock, timer, log, schedule } = create();
   schedule("abcd", queue);
   await settled();
+
   clock.advanceMs(900);
   await timer.advanceMs(1_000);
-  assert.deepEqual([log.join(", "), timer.size], ["a 0, b 900, c 1000, d 1100", 0]);
+
+  assert.deepEqual(log, ["a 0", "b 900", "c 1000", "d 1100"]);
+  assert.equal(timer.size, 0);
 });
 
 test("a late job holds back only its own key, for the time of its cost, and a block still applies", async () => {
   const { limiter, clock, timer, log, schedule } = create();
   schedule("abc", { ...queue, cost: 3 });
   await settled();
+
   clock.advanceMs(900);
   await timer.advanceMs(0);
   schedule("d", { ...queue, key: "other" });
   await timer.advanceMs(200);
   await limiter.block(queue, "1s");
   await timer.advanceMs(2_000);
+
   assert.deepEqual(log, ["a 0", "b 900", "d 900", "c 2100"]);
 });
 
 test("permits and a leaky bucket of one policy both apply", async () => {
   const { timer, log, schedule } = create({ workMs: 60_000 });
+
   schedule("abcdef", { policy: "both", key: "k" });
   await timer.advanceMs(130_000);
+
   assert.deepEqual(log, ["a 0", "b 1000", "c 2000", "d 3000", "e 4000", "f 60000"]);
 });
 
@@ -161,6 +186,7 @@ test("a permit that another node releases is found within a second", async () =>
   const held = await other.reserve({ ...slots, cost: 2 });
   schedule("a", slots);
   await timer.advanceMs(10_000);
+
   await other.settle(held);
   assert.deepEqual(log, []);
   await timer.advanceMs(1_000);
@@ -182,8 +208,10 @@ test("a job rejects at once if the policy for which it waits is deleted", async 
 
 test("only the head of a wait queue asks the store", async () => {
   const { timer, store, log, schedule } = create({ isShared: true });
+
   schedule("x".repeat(1_000), { policy: "hour", key: "k" });
   await timer.advanceMs(60_000);
+
   assert.equal(log.length, 1);
   assert.ok(store!.works.length < 12, `${store!.works.length} calls`);
 });
@@ -191,9 +219,11 @@ test("only the head of a wait queue asks the store", async () => {
 test("an exhausted key does not hold up other lists that share a key with it", async () => {
   const { timer, log, schedule } = create();
   const listOf = (key: string) => [bucket, { policy: "hour", key }];
+
   schedule("ab", listOf("ann"));
   schedule("c", listOf("bob"));
   await timer.advanceMs(3_600_000);
+
   assert.deepEqual(log, ["a 0", "c 0", "b 3600000"]);
 });
 
@@ -203,17 +233,21 @@ for (const [kind, request] of Object.entries({
 })) {
   test(`a list gets its turn although later requests keep both of its ${kind} busy`, async () => {
     const { timer, log, schedule } = create({ isShared: true, workMs: 300 });
-    const [left, right] = [request, { ...request, key: "other" }];
+    const left = request;
+    const right = { ...request, key: "other" };
     schedule("a", left);
     await timer.advanceMs(100);
+
     schedule("b", right);
     schedule("L", [left, right]);
     schedule("x".repeat(30), left);
     schedule("y".repeat(30), right);
     await timer.advanceMs(20_000);
+
     const position = log.findIndex((line) => line.startsWith("L"));
     assert.ok(position >= 2 && position <= 5, log.join());
-    assert.deepEqual([log.length, timer.size], [63, 0]);
+    assert.equal(log.length, 3 + 30 + 30);
+    assert.equal(timer.size, 0);
   });
 }
 
@@ -223,31 +257,44 @@ test("a list holds up a key only for as long as it has waited for it", async () 
   await limiter.check({ ...bucket, cost: 3 });
   schedule("L", [bucket, hour]);
   await timer.advanceMs(50);
+
   await limiter.check(hour);
   schedule("a", bucket);
   await timer.advanceMs(3_600_000);
+
   assert.deepEqual(log, ["a 200", "L 3600000"]);
 });
 
 test("maxWait denies at once if the wait is known to be longer, and else when it ends", async () => {
   const { timer, log, schedule } = create({ workMs: 1_000 });
+
   schedule("ab", { policy: "hour", key: "k" }, { maxWait: "1m" });
   schedule("cdef", slots, { maxWait: "300ms" });
   await timer.advanceMs(5_000);
   schedule("g", { policy: "hour", key: "k" }, { maxWait: "1m" });
   await timer.advanceMs(1_000);
-  // The unit of "a" is only held until its work ends.
-  const spent = ["b denied 1000", "c 0", "d 0", "e denied 300", "f denied 300", "g denied 5000"];
-  assert.deepEqual(log.sort(), ["a 0", ...spent]);
+
+  // Until the work of "a" ends, its unit might still be given back. Only then is the wait of "b" known.
+  assert.deepEqual(log.sort(), [
+    "a 0",
+    "b denied 1000",
+    "c 0",
+    "d 0",
+    "e denied 300",
+    "f denied 300",
+    "g denied 5000",
+  ]);
 });
 
 test("a short maxWait ends behind a long one, and a turn that is too late is not taken", async () => {
   const { limiter, timer, log, schedule } = create();
+
   schedule("ab", { policy: "hour", key: "k" });
   schedule("c", { policy: "hour", key: "k" }, { maxWait: "250ms" });
   schedule("de", queue, { maxWait: "50ms" });
   await settled();
   assert.equal((await limiter.peek(queue)).delayMs, 100);
+
   await timer.advanceMs(1_000);
   assert.deepEqual(log.sort(), ["a 0", "c denied 0", "d 0", "e denied 0"]);
 });
@@ -255,35 +302,49 @@ test("a short maxWait ends behind a long one, and a turn that is too late is not
 for (const maxWait of [0, "0ms", "0s"] as const) {
   test(`with a maxWait of ${maxWait}, requests that fit are all allowed`, async () => {
     const { log, schedule } = create({ isShared: true });
+
     schedule("abcde", bucket, { maxWait });
     await settled();
+
     assert.deepEqual(log.sort(), ["a 0", "b 0", "c 0", "d denied 0", "e denied 0"]);
   });
 }
 
 test("a request that no wait would allow is denied at once", async () => {
   const { log, schedule } = create();
+
   schedule("a", { ...queue, key: "bad" });
   schedule("b", { ...bucket, cost: 4 });
   await settled();
+
   assert.deepEqual(log, ["a denied 0", "b denied 0"]);
 });
 
 test("without retries, only the queue of a leaky bucket waits", async () => {
   const { timer, log, schedule } = create();
+
   schedule("abcdefg", queue, { retry: false });
   await timer.advanceMs(1_000);
+
   assert.deepEqual(log.sort(), ["a 0", "b 100", "c 200", "d 300", "e 400", "f 500", "g denied 0"]);
 });
 
-test("without retries, an abort ends the delay, and maxWait is rejected", async () => {
-  const { limiter, timer, log, schedule } = create();
+test("without retries, an abort ends the delay", async () => {
+  const { timer, log, schedule } = create();
   const controller = new AbortController();
   schedule("ab", queue, { retry: false, signal: controller.signal });
   await timer.advanceMs(50);
+
   controller.abort(new Error("gave up"));
   await settled();
-  assert.deepEqual([log, timer.size], [["a 0", "b gave up 50"], 0]);
+
+  assert.deepEqual(log, ["a 0", "b gave up 50"]);
+  assert.equal(timer.size, 0);
+});
+
+test("without retries, maxWait is rejected", async () => {
+  const { limiter } = create();
+
   await assert.rejects(
     limiter.schedule(queue, undefined, { retry: false, maxWait: "5ms" }),
     /maxWait.*retry: false/,
@@ -297,9 +358,11 @@ test("an abort ends the wait, and the others move up", async () => {
   schedule("bc", queue, { signal: controller.signal });
   schedule("d", queue);
   await timer.advanceMs(50);
+
   controller.abort(new Error("gave up"));
   schedule("e", queue, { signal: controller.signal });
   await timer.advanceMs(1_000);
+
   assert.deepEqual(log.sort(), ["a 0", "b gave up 50", "c gave up 50", "d 100", "e gave up 50"]);
   assert.equal(timer.size, 0);
 });
@@ -309,8 +372,10 @@ test("when the limiter closes, waiting jobs are rejected", async () => {
   schedule("ab", queue);
   schedule("cde", { policy: "hour", key: "k" });
   await settled();
+
   await limiter.close();
   await timer.advanceMs(100);
+
   const closed = "the limiter is closed 0";
   assert.deepEqual(log.sort(), ["a 0", `b ${closed}`, "c 0", `d ${closed}`, `e ${closed}`]);
   assert.equal(timer.size, 0);
@@ -325,11 +390,13 @@ test("beyond 50,000 waiting requests, one more is denied, but a key with room is
   const waiting = Promise.allSettled(
     Array.from({ length: 50_000 }, () => limiter.schedule(request)),
   );
+
   assert.partialDeepStrictEqual(await limiter.schedule(request), {
     allowed: false,
     source: "overload",
   });
   assert.equal((await limiter.schedule(bucket)).allowed, true);
+
   await limiter.close();
   await waiting;
 });

@@ -115,19 +115,27 @@ test("a steady stream of jobs below the limit builds no backlog", async () => {
   assert.equal(started.length, 100);
 });
 
-for (const [name, limits, perSecond] of [
-  ["a token bucket", [tokenBucket({ capacity: 50, refill: "350/s" })], 350],
-  [
-    "the leaky bucket of the notifications recipe",
-    [leakyBucket({ rate: "100/s", queue: 10 })],
-    100,
-  ],
-  ["a fast leaky bucket", [leakyBucket({ rate: "400/s", queue: 50 })], 400],
-  [
-    "a leaky bucket with permits",
-    [leakyBucket({ rate: "100/s", queue: 10 }), concurrency({ limit: 20, ttl: "30s" })],
-    100,
-  ],
+for (const { name, limits, perSecond } of [
+  {
+    name: "a token bucket",
+    limits: [tokenBucket({ capacity: 50, refill: "350/s" })],
+    perSecond: 350,
+  },
+  {
+    name: "the leaky bucket of the notifications recipe",
+    limits: [leakyBucket({ rate: "100/s", queue: 10 })],
+    perSecond: 100,
+  },
+  {
+    name: "a fast leaky bucket",
+    limits: [leakyBucket({ rate: "400/s", queue: 50 })],
+    perSecond: 400,
+  },
+  {
+    name: "a leaky bucket with permits",
+    limits: [leakyBucket({ rate: "100/s", queue: 10 }), concurrency({ limit: 20, ttl: "30s" })],
+    perSecond: 100,
+  },
 ] as const) {
   test(`a backlog drains at the full rate of ${name}, with one call for each job`, async () => {
     const { timer, started, counts, schedule } = createWorkers([...limits]);
