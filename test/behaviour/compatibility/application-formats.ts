@@ -28,32 +28,36 @@ export const redisOfApplications: StoredFormat<RedisDump> = {
     const limiter = createLimiter({ store: redisStore({ url }), policies });
     limiter.setOverride("orders", "bob", { unlimited: true });
     await joinDashboard(limiter, { name: "shop" });
-    return eventually(async () => {
+
+    const dumpWithOneReport = async () => {
+      // This fails until the dashboard has found the application.
       await dashboard.explain({ policy: "orders", key: "ann" });
       const { name } = (await dashboard.status()).nodes.find(({ application }) => application)!;
-      const dump = Object.entries(await dumpRedis(server, `${ADMIN}:*`));
-      return Object.fromEntries(
-        dump.filter(([key]) => !key.includes(":report:") || key.endsWith(name)),
-      );
-    }).finally(() => limiter.close());
+
+      const entries = Object.entries(await dumpRedis(server, `${ADMIN}:*`));
+      const isOtherReport = (key: string) => key.includes(":report:") && !key.endsWith(name);
+      return Object.fromEntries(entries.filter(([key]) => !isOtherReport(key)));
+    };
+    return eventually(dumpWithOneReport).finally(() => limiter.close());
   },
   async read(context, dump) {
     const server = await redisWith(context, dump);
     const { url, client } = server;
     const redis = connectRedis(url, undefined);
     context.onTestFinished(() => redis.close?.());
+
     // The recorded heartbeat has expired, so send a new one.
     const json = (await client.hvals(`${ADMIN}:publications`))[0]!;
-    assert.deepEqual(
-      await eventually(() => publish(redis, "tidegate", { json, ageMs: 0 })),
-      history,
-    );
+    const settings = await eventually(() => publish(redis, "tidegate", { json, ageMs: 0 }));
+    assert.deepEqual(settings, history);
+
     const dashboard = await startDashboard(context, url);
     await eventually(async () => {
       const { name } = await listNodeOf(server, dump);
       const { nodes } = await dashboard.status();
       assert.equal(nodes.find((node) => node.name === name)?.application, "shop");
     });
+
     const { code, definitions, summary } = await eventually(() =>
       dashboard.explain({ policy: "orders", key: "ann" }),
     );

@@ -28,13 +28,15 @@ import {
 
 export const SECRET = "the secret of the samples";
 const NOW_US = 1_000 * Date.parse(START);
+const OBJECT_COUNT = 16;
+/** A message of gossip ends with its signature. */
+const SIGNATURE_BYTES = 32;
 
 /** No call times out, however busy the machine is. */
 export function limiterOn(store: StoreProtocol) {
-  const [clock, timer] = [manualClock(new Date(START)), { after: () => () => {} }];
   const options = {
-    clock,
-    internal: { timer },
+    clock: manualClock(new Date(START)),
+    internal: { timer: { after: () => () => {} } },
     telemetry: { onWarning() {} },
     coordination: "central",
   } as const;
@@ -44,26 +46,42 @@ export function limiterOn(store: StoreProtocol) {
 /** By key: the command that writes it, and its arguments in Base64. */
 export type RedisDump = Record<string, [command: string, ...values: string[]]>;
 
+/** Returns the command that writes a key as it is now, and the arguments that follow the key. */
+async function readAsCommand(
+  client: RedisServer["client"],
+  key: string,
+): Promise<{ command: string; values: Buffer[] }> {
+  const type = await client.type(key);
+  switch (type) {
+    case "string":
+      return { command: "SET", values: [(await client.getBuffer(key))!] };
+    case "list":
+      return { command: "RPUSH", values: await client.lrangeBuffer(key, 0, -1) };
+    case "hash": {
+      const fields = Object.entries(await client.hgetallBuffer(key));
+      const values = fields.flatMap(([name, value]) => [Buffer.from(name), value]);
+      return { command: "HSET", values };
+    }
+    case "zset": {
+      const pairs = (await client.callBuffer("ZRANGE", key, 0, -1, "WITHSCORES")) as Buffer[];
+      // ZRANGE puts each score after its member, and ZADD needs it before.
+      return { command: "ZADD", values: pairs.flat().reverse() };
+    }
+    default:
+      throw new Error(`Cannot dump ${key}, whose type is ${type}.`);
+  }
+}
+
 export async function dumpRedis({ client }: RedisServer, pattern: string): Promise<RedisDump> {
   const dump: RedisDump = {};
   for (const key of (await client.keys(pattern)).sort()) {
-    const [command, values] = await {
-      string: async () => ["SET", [(await client.getBuffer(key))!]] as const,
-      list: async () => ["RPUSH", await client.lrangeBuffer(key, 0, -1)] as const,
-      async hash() {
-        const fields = Object.entries(await client.hgetallBuffer(key));
-        return ["HSET", fields.flatMap(([name, value]) => [Buffer.from(name), value])] as const;
-      },
-      async zset() {
-        const pairs = (await client.callBuffer("ZRANGE", key, 0, -1, "WITHSCORES")) as Buffer[];
-        return ["ZADD", pairs.flat().reverse()] as const;
-      },
-    }[await client.type(key)]!();
+    const { command, values } = await readAsCommand(client, key);
     dump[key] = [command, ...values.map((value) => value.toString("base64"))];
   }
   return dump;
 }
 
+/** Starts a Redis that has the keys of a dump. */
 export async function redisWith(context: Scope, dump: RedisDump = {}): Promise<RedisServer> {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
@@ -83,20 +101,27 @@ export const redisValues: StoredFormat<RedisDump> = {
     await writeStory(await limiterOnRedis(redis));
     return dumpRedis(redis, "tidegate:v*");
   },
-  read: async (context, dump) => expectStory(await limiterOnRedis(await redisWith(context, dump))),
+  async read(context, dump) {
+    const redis = await redisWith(context, dump);
+    await expectStory(await limiterOnRedis(redis));
+  },
 };
 
 /** PostgreSQL and SQLite have the same rows, without the number of a Durable Object. */
 export type ObjectRow = [object: number, name: string, state: string, expires: number];
 
+/** Opens a store on simulated Durable Objects that have the saved rows, and records the calls to them. */
 export function openObjects(saved: readonly ObjectRow[] = []) {
-  const storages = Array.from({ length: 16 }, () => createObjectStorage());
+  const storages = Array.from({ length: OBJECT_COUNT }, () => createObjectStorage());
   for (const [object, ...row] of saved) storages[object]!.sql.exec(REPLACE_ROW, ...row);
+
   const calls: [object: number, request: string, response: string][] = [];
   const answer = (object: number, body: string) => {
-    calls.push([object, body, answerCalls(storages[object]!, body, NOW_US)]);
-    return calls.at(-1)![2];
+    const response = answerCalls(storages[object]!, body, NOW_US);
+    calls.push([object, body, response]);
+    return response;
   };
+
   const rows = () =>
     storages.flatMap(({ sql }, object) =>
       sql
@@ -107,6 +132,7 @@ export function openObjects(saved: readonly ObjectRow[] = []) {
   const store = new DurableObjectStore(storages.length, async (name, body) =>
     answer(Number(name.split("-")[1]), body),
   );
+
   return { store, calls, answer, rows };
 }
 
@@ -127,11 +153,15 @@ export const objectCalls: StoredFormat<ReturnType<typeof openObjects>["calls"]> 
     return calls;
   },
   async read(_, calls) {
+    // An earlier Worker calls the objects of this version.
     const objects = openObjects();
     for (const [object, request] of calls) objects.answer(object, request);
     await expectStory(limiterOn(objects.store));
+
+    // This Worker reads the responses of earlier objects.
     const responses = calls.map(([, , response]) => response);
-    await writeStory(limiterOn(new DurableObjectStore(16, async () => responses.shift()!)));
+    const replaying = new DurableObjectStore(OBJECT_COUNT, async () => responses.shift()!);
+    await writeStory(limiterOn(replaying));
     assert.deepEqual(responses, []);
   },
 };
@@ -151,6 +181,7 @@ export function openPeer(
     send: (_: string, message: Uint8Array) => send(message.slice()),
     close() {},
   };
+
   const limiter = createLimiter({
     coordination: "gossip",
     gossip: gossip({ transport, secret: SECRET, interval: "10ms" }),
@@ -159,6 +190,7 @@ export function openPeer(
     ...(telemetry && { telemetry }),
   });
   context.onTestFinished(() => limiter.close());
+
   return { limiter, receive: (message: Uint8Array) => opened.then((receive) => receive(message)) };
 }
 
@@ -171,6 +203,7 @@ export const gossipMessages: StoredFormat<string[]> = {
       b.receive(message);
     });
     const b = openPeer(context, "b", (message) => a.receive(message));
+
     await Promise.all([a.limiter.ping(), b.limiter.ping()]);
     await writeCounts(a.limiter);
     await eventually(() => expectCounts(b.limiter));
@@ -178,13 +211,18 @@ export const gossipMessages: StoredFormat<string[]> = {
   },
   async read(context, messages) {
     const rejected: unknown[] = [];
-    const gossiped: InternalTelemetry["gossiped"] = ({ reason }) =>
-      void (reason && rejected.push(reason));
+    const gossiped: InternalTelemetry["gossiped"] = ({ reason }) => {
+      if (reason) rejected.push(reason);
+    };
     const b = openPeer(context, "b", undefined, { gossiped });
+
     for (const message of messages) await b.receive(Buffer.from(message, "base64"));
     assert.deepEqual(rejected, []);
+
     // A node counts no replayed answer. The sample of its files shows that it applies the same layout.
-    const read = messages.map((text) => readMessage(Buffer.from(text, "base64").subarray(0, -32)));
+    const read = messages.map((text) =>
+      readMessage(Buffer.from(text, "base64").subarray(0, -SIGNATURE_BYTES)),
+    );
     assert.ok(read.every(({ header }) => header.address === "a" && header.to === "b"));
     const counts = read
       .flatMap(({ deltas }) => deltas.flatMap(({ registers }) => registers))

@@ -15,10 +15,12 @@ const sample = JSON.parse(
 async function expectSpent(limiter: Limiter): Promise<void> {
   const request = { policy: "fixed", key: "ann" };
   await limiter.reserve({ ...request, cost: 4 });
+
   const { used, held } = (await limiter.usage(request)).limits[0]!;
-  assert.deepEqual({ used, held }, { used: 3, held: 6 });
+  assert.deepEqual({ used, held }, { used: 3, held: 2 + 4 });
 }
 
-test("the units of a named entry are spent: Redis", { skip: withoutRedis }, async (context) =>
-  expectSpent(await limiterOnRedis(await redisWith(context, sample.redis))),
-);
+test("the units of a named entry are spent: Redis", { skip: withoutRedis }, async (context) => {
+  const redis = await redisWith(context, sample.redis);
+  await expectSpent(await limiterOnRedis(redis));
+});

@@ -1,7 +1,7 @@
 // The samples in test/fixtures/formats: a folder for each version, with a file for each format.
 
 import { globSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { redisOfApplications } from "./application-formats.ts";
 import type { StoredFormat } from "./format.ts";
@@ -36,16 +36,11 @@ type SampleOf<Name extends FormatName> =
   (typeof FORMATS)[Name] extends StoredFormat<infer Sample> ? Sample : never;
 
 export function listSamples(): { version: string; name: FormatName }[] {
-  return globSync("*", { cwd: SAMPLES })
-    .sort()
-    .flatMap((version) =>
-      globSync("*.sample", { cwd: join(SAMPLES, version) })
-        .sort()
-        .map((file) => ({
-          version,
-          name: file.replace(/\.sample$/, "") as FormatName,
-        })),
-    );
+  const versions = globSync("*", { cwd: SAMPLES }).sort();
+  return versions.flatMap((version) => {
+    const files = globSync("*.sample", { cwd: join(SAMPLES, version) }).sort();
+    return files.map((file) => ({ version, name: basename(file, ".sample") as FormatName }));
+  });
 }
 
 export function readSample<Name extends FormatName>(name: Name, version = "0.1"): SampleOf<Name> {

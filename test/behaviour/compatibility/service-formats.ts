@@ -7,6 +7,7 @@ import { manualClock } from "tidegate";
 import { createClient } from "tidegate-client";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
+import type { RedisServer } from "tidegate-test-support/redis-server";
 import type { Scope } from "tidegate-test-support/suite-scope";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { systemTimers } from "../../../packages/control/src/base/timers.ts";
@@ -42,6 +43,7 @@ const ROWS = `SELECT 'meta/' || name AS path, value FROM meta WHERE name != 'own
   UNION ALL SELECT 'counts/' || id, page FROM counts UNION ALL SELECT 'changes/' || id, page FROM changes
   UNION ALL SELECT 'history/' || name, step FROM history`;
 
+/** Starts a service on a database that has the given rows, and connects a client. */
 export async function startWith(context: Scope, files: DataFiles = {}, settings = {}) {
   const directory = temporaryFolder("admin");
   const database = await new Database().open(join(directory, "port-0"), "");
@@ -51,6 +53,7 @@ export async function startWith(context: Scope, files: DataFiles = {}, settings 
     await database.write([`INSERT INTO ${table} VALUES (?, ${checksum} ?)`, key, text]);
   }
   await database.close();
+
   const configuration = await createConfiguration({
     ports: { http: 0, grpc: 0, admin: 0 },
     data: { directory },
@@ -61,12 +64,14 @@ export async function startWith(context: Scope, files: DataFiles = {}, settings 
     policies: POLICIES,
     ...settings,
   });
+
   // A node that reads files must not start before the time at which they were written.
   const laterMs = Object.keys(files).length > 0 ? 60_000 : 0;
   const clock = configuration.peers ? runningClock(laterMs) : manualClock(new Date(START));
   const { timers } = createClock(START);
   const started = await startNode(context, configuration, { clock, timers });
   const node = { ...started, ...adminOf(started.service.addresses.admin.port, TOKEN) };
+
   const url = `http://127.0.0.1:${node.service.addresses.http.port}`;
   const client = createClient({ url, timeout: "1m" });
   context.onTestFinished(() => client.close());
@@ -99,9 +104,11 @@ async function expectChanges({ client, changes, history, status }: Started): Pro
   await eventually(async () => {
     const { policies, gaps } = await history();
     const { allowed, denied } = policies.find(({ policy }) => policy === "added")!;
-    assert.deepEqual([allowed, denied, gaps], [2, 1, []]);
+    assert.deepEqual({ allowed, denied, gaps }, { allowed: 2, denied: 1, gaps: [] });
   });
+
   assert.equal((await changes()).length, 9);
+
   const usage = (policy: string, key: string) => client.usage({ policy, key });
   assert.equal((await usage("added", "k")).limits[0]!.limit, 77);
   assert.equal((await usage("fixed", "vip:1")).limits[0]!.limit, 77);
@@ -144,8 +151,10 @@ export const gossipFiles: StoredFormat<DataFiles> = {
     await writeCounts(node.client);
     return node.stop();
   },
-  read: async (context, files) =>
-    expectCounts((await startWith(context, files, await aloneWithGossip())).client),
+  async read(context, files) {
+    const node = await startWith(context, files, await aloneWithGossip());
+    await expectCounts(node.client);
+  },
 };
 
 /** The counts stay in the node, which has the clock of the samples. */
@@ -160,13 +169,16 @@ export const redisOfServices: StoredFormat<RedisDump> = {
     const redis = await redisWith(context);
     const node = await startWith(context, {}, withRedis(redis.url));
     await eventually(node.service.storeAnswers);
+
     await writeChanges(node);
     await node.status();
+
     const live = await eventually(async () => {
       const dump = await dumpRedis(redis, "*{admin}:*");
       assert.match(Object.keys(dump).join(), /:nodes.*:report:/);
       return dump;
     });
+
     await node.stop();
     return { ...live, ...(await dumpRedis(redis, "*{admin}:history:*")) };
   },
@@ -178,22 +190,15 @@ export const redisOfServices: StoredFormat<RedisDump> = {
   },
 };
 
-/** The list of nodes drops one that has been silent for a minute. */
-export async function listNodeOf(
-  { client }: Awaited<ReturnType<typeof redisWith>>,
-  dump: RedisDump,
-) {
+/** Lists the node of a dump's report as alive, since the list drops a node that has been silent for a minute. */
+export async function listNodeOf({ client }: RedisServer, dump: RedisDump) {
   const key = Object.keys(dump).find((one) => one.includes(":report:"))!;
   const name = key.split(":report:")[1]!;
   await client.zadd("tidegate:{admin}:nodes", Date.now(), name);
   return { key, name };
 }
 
-async function expectReport(
-  node: Started,
-  redis: Parameters<typeof listNodeOf>[0],
-  dump: RedisDump,
-) {
+async function expectReport(node: Started, redis: RedisServer, dump: RedisDump) {
   await eventually(async () => {
     const { name } = await listNodeOf(redis, dump);
     const { nodes } = await node.status();
@@ -212,6 +217,7 @@ export const clientCalls: StoredFormat<[request: string, response: string][]> = 
       return response;
     };
     const client = createClient({ url, timeout: "1m", fetch: fetchAndRecord });
+
     await writeStory(client);
     await expectStory(client);
     await client.close();
@@ -224,6 +230,7 @@ export const clientCalls: StoredFormat<[request: string, response: string][]> = 
       const { catalog: _, ...expected } = JSON.parse(response);
       assert.partialDeepStrictEqual((await http("POST", "/v1/batch", request)).json, expected);
     }
+
     await expectClientReads(calls.map(([, response]) => response));
   },
 };
@@ -254,21 +261,24 @@ const GRPC_CALLS: Record<string, object> = {
 function typesOf(method: string) {
   const root = new protobuf.Root().loadSync(PROTO_FILE, { keepCase: true });
   const { requestType, responseType } = root.lookupService("RateLimiter").methods[method]!;
-  return [requestType, responseType].map((name) => root.lookupType(`tidegate.v1.${name}`));
+  return {
+    requestType: root.lookupType(`tidegate.v1.${requestType}`),
+    responseType: root.lookupType(`tidegate.v1.${responseType}`),
+  };
 }
 
-/** The bytes of each request and response, in Base64, and the response with the names of its fields. */
-export const grpcCalls: StoredFormat<
-  [method: string, request: string, response: string, object][]
-> = {
+/** The bytes of a request and its response, in Base64, and the response with the names of its fields. */
+type GrpcCall = [method: string, request: string, response: string, decoded: object];
+
+export const grpcCalls: StoredFormat<GrpcCall[]> = {
   async record(context) {
     const { grpc } = await startWith(context);
-    const calls: [string, string, string, object][] = [];
+    const calls: GrpcCall[] = [];
     for (const [method, fields] of Object.entries(GRPC_CALLS)) {
-      const [requestType, responseType] = typesOf(method);
-      const request = Buffer.from(requestType!.encode(fields).finish());
+      const { requestType, responseType } = typesOf(method);
+      const request = Buffer.from(requestType.encode(fields).finish());
       const response = await grpc.callBytes(method, request);
-      const decoded = responseType!.decode(response).toJSON();
+      const decoded = responseType.decode(response).toJSON();
       calls.push([method, request.toString("base64"), response.toString("base64"), decoded]);
     }
     return calls;
@@ -277,8 +287,10 @@ export const grpcCalls: StoredFormat<
     const { grpc } = await startWith(context);
     for (const [method, request, earlier, expected] of calls) {
       const present = await grpc.callBytes(method, Buffer.from(request, "base64"));
-      for (const bytes of [Buffer.from(earlier, "base64"), present])
-        assert.partialDeepStrictEqual(typesOf(method)[1]!.decode(bytes).toJSON(), expected);
+      const { responseType } = typesOf(method);
+      for (const bytes of [Buffer.from(earlier, "base64"), present]) {
+        assert.partialDeepStrictEqual(responseType.decode(bytes).toJSON(), expected);
+      }
     }
   },
 };
@@ -286,13 +298,14 @@ export const grpcCalls: StoredFormat<
 /** Returns a peer whose requests go to `request`, and the function that serves those of others. */
 export function openAdminPeer(request = async (_: Uint8Array): Promise<Uint8Array> => Buffer.of()) {
   const asked: unknown[][] = [];
-  const noting =
+  const recordAs =
     (name: string) =>
     async (...given: unknown[]) =>
       asked.push([name, ...given]);
-  const replica = { read: noting("read"), write: noting("write") };
-  const node = { replica, steps: noting("steps"), report: noting("report") };
+  const replica = { read: recordAs("read"), write: recordAs("write") };
+  const node = { replica, steps: recordAs("steps"), report: recordAs("report") };
   let serve!: typeof request;
+
   const cluster = throughPeers(node as unknown as PeerNode, {
     transport: {
       address: "b",
@@ -320,6 +333,7 @@ export const peerRequests: StoredFormat<string[]> = {
       return openAdminPeer().serve(bytes);
     });
     await cluster.primary().read(5, 7);
+
     await cluster.primary().write(WRITE);
     await cluster.peerSteps!(PAGE, new Set());
     await cluster.reports();

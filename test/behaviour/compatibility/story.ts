@@ -62,10 +62,8 @@ const PERMIT = { policy: "permits", key: "job", cost: 1 };
 
 async function usageOf(limiter: Limiter, request: { policy: string; key: string; plan?: string }) {
   const { policy, key, plan } = request;
-  const [{ used = Number.NaN, held = Number.NaN } = {}] = (
-    await limiter.usage({ policy, key, plan })
-  ).limits;
-  return [used, held];
+  const { limits } = await limiter.usage({ policy, key, plan });
+  return { used: limits[0]?.used, held: limits[0]?.held };
 }
 
 /** The part of the story that gossip has. */
@@ -77,43 +75,55 @@ export async function writeCounts(limiter: Limiter, policies = DIVISIBLE): Promi
 export async function expectCounts(limiter: Limiter, policies = DIVISIBLE): Promise<void> {
   for (const policy of Object.keys(policies))
     for (const key of KEYS)
-      assert.deepEqual(await usageOf(limiter, { policy, key }), [3, 0], `${policy} ${key}`);
+      assert.deepEqual(
+        await usageOf(limiter, { policy, key }),
+        { used: 3, held: 0 },
+        `${policy} ${key}`,
+      );
 }
 
 export async function writeStory(limiter: Limiter): Promise<void> {
   await writeCounts(limiter, COUNTING);
+
   await limiter.check(ONCE, { id: "order-1" });
   await limiter.reserve(JOB, { id: "job-1", ttl: "1h" });
   await limiter.reserve(PERMIT, { id: "job-2", ttl: "1h" });
   await limiter.block({ policy: "fixed", key: "blocked" }, "1h");
+
   await limiter.check({ policy: "ai", key: "ann", cost: { tokens: 7 } });
   await limiter.check({ policy: "saas", key: "ann", cost: 4 });
   await limiter.check({ policy: "saas", key: "ann", cost: 1, plan: "pro" });
   await limiter.check({ policy: "billing", key: "ann", cost: 4 });
   await limiter.check(MOVED);
+
   // The ledger keeps the position of a refund while earlier and later units are in use.
   await limiter.check(REFUNDED);
   for (const id of ["job-3", "job-4"]) await limiter.reserve(REFUNDED, { id, ttl: "1h" });
   await limiter.settle({ id: "job-3", ttlMs: 3_600_000, requests: [REFUNDED] }, 0);
 }
 
-/** It changes the counts. */
+/** Asserts that the limiter has the counts of `writeStory`. Call it only once: it changes them. */
 export async function expectStory(limiter: Limiter): Promise<void> {
   await expectCounts(limiter, COUNTING);
+
   await limiter.check(ONCE, { id: "order-1" });
-  assert.deepEqual(await usageOf(limiter, ONCE), [2, 0], "a repeated id counts once");
-  assert.deepEqual(await usageOf(limiter, JOB), [0, 5]);
-  assert.deepEqual(await usageOf(limiter, PERMIT), [0, 1]);
+  assert.deepEqual(await usageOf(limiter, ONCE), { used: 2, held: 0 }, "a repeated id counts once");
+
+  assert.deepEqual(await usageOf(limiter, JOB), { used: 0, held: 5 });
+  assert.deepEqual(await usageOf(limiter, PERMIT), { used: 0, held: 1 });
   await limiter.settle({ id: "job-1", ttlMs: 3_600_000, requests: [JOB] }, 1);
   await limiter.settle({ id: "job-2", ttlMs: 3_600_000, requests: [PERMIT] });
-  assert.deepEqual(await usageOf(limiter, JOB), [1, 0]);
-  assert.deepEqual(await usageOf(limiter, PERMIT), [0, 0]);
+  assert.deepEqual(await usageOf(limiter, JOB), { used: 1, held: 0 });
+  assert.deepEqual(await usageOf(limiter, PERMIT), { used: 0, held: 0 });
+
   const blocked = await limiter.check({ policy: "fixed", key: "blocked" });
-  assert.deepEqual([blocked.allowed, blocked.retryAfterMs], [false, 3_600_000]);
-  assert.deepEqual(await usageOf(limiter, { policy: "ai", key: "ann" }), [7, 0]);
+  assert.partialDeepStrictEqual(blocked, { allowed: false, retryAfterMs: 3_600_000 });
+
+  assert.deepEqual(await usageOf(limiter, { policy: "ai", key: "ann" }), { used: 7, held: 0 });
   assert.equal((await limiter.usage({ policy: "saas", key: "ann" })).plan, "pro");
   const { remaining } = await limiter.check({ policy: "saas", key: "ann" });
   assert.equal(remaining, 5, "the count of a limit that was not in force");
+
   const { used, previous, periodEnd, resetAt } = (await limiter.usage(MOVED)).limits[0]!;
   assert.deepEqual(
     { used, previous, periodEnd, resetAt },
@@ -125,7 +135,8 @@ export async function expectStory(limiter: Limiter): Promise<void> {
     },
     "the units from before a move keep their end",
   );
-  assert.deepEqual(await usageOf(limiter, REFUNDED), [3, 3]);
+
+  assert.deepEqual(await usageOf(limiter, REFUNDED), { used: 3, held: 3 });
   await limiter.settle({ id: "job-4", ttlMs: 3_600_000, requests: [REFUNDED] }, 1);
-  assert.deepEqual(await usageOf(limiter, REFUNDED), [4, 0]);
+  assert.deepEqual(await usageOf(limiter, REFUNDED), { used: 4, held: 0 });
 }

@@ -43,7 +43,8 @@ describe("any client", { skip: withoutRedis }, () => {
   test("a bug of the store reaches the caller, but a TypeError of the client is an outage", async (t) => {
     const { limiter, check, warnings } = open(t, { send });
     const bug = new TypeError("a function is missing");
-    // The first is also needed to connect.
+
+    // The store also needs write() to connect.
     for (const method of ["write", "resolve"] as const) {
       const spy = vi
         .spyOn(ScriptBatch.prototype, method)
@@ -54,16 +55,19 @@ describe("any client", { skip: withoutRedis }, () => {
     assert.equal((await check()).source, "store");
     await limiter.close();
     assert.doesNotMatch(warnings.join(), /missing/);
+
     const client = { evalSha: assert.fail, sendCommand: () => Promise.reject(bug), isReady: true };
     assert.equal((await open(t, { client }).check()).source, "fail-closed");
   });
 
-  const widen = (reply: unknown): unknown =>
-    Array.isArray(reply) ? reply.map(widen) : typeof reply === "number" ? BigInt(reply) : reply;
+  const withBigInts = (reply: unknown): unknown => {
+    if (Array.isArray(reply)) return reply.map(withBigInts);
+    return typeof reply === "number" ? BigInt(reply) : reply;
+  };
 
   test("send may return bytes and big integers", async (t) => {
     const { limiter, request, check } = open(t, {
-      send: async (command, args) => widen(await redis.client.callBuffer(command, args)),
+      send: async (command, args) => withBigInts(await redis.client.callBuffer(command, args)),
     });
     assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 2 });
     await limiter.block(request, "1h");
@@ -81,8 +85,10 @@ describe("any client", { skip: withoutRedis }, () => {
             ({ message }) => new Error(message.replace("NOSCRIPT", renamed)),
           ),
       });
+
       await check();
       await redis.client.script("FLUSH");
+
       assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 });
     });
   }
@@ -92,11 +98,11 @@ describe("any client", { skip: withoutRedis }, () => {
     t.onTestFinished(async () => {
       await Promise.all(shards.map((shard) => shard.stop()));
     });
-    let texts: number[] = [];
+    let shardsSentText: number[] = [];
     const { limiter } = open(t, {
       send(command, args) {
         const shard = slotOf(args[2]!) % shards.length;
-        if (args[0] === SCRIPT.text) texts.push(shard);
+        if (args[0] === SCRIPT.text) shardsSentText.push(shard);
         return shards[shard]!.client.call(command, args);
       },
     });
@@ -105,14 +111,16 @@ describe("any client", { skip: withoutRedis }, () => {
       for (const decision of await limiter.checkEach(requests))
         assert.partialDeepStrictEqual(decision, { source: "store", remaining });
     };
+
     await limiter.check({ policy: "api", key: "first" });
-    assert.deepEqual(texts.toSorted(), [0, 1, 2], "before the first timeout begins");
+    assert.deepEqual(shardsSentText.toSorted(), [0, 1, 2], "before the first timeout begins");
     await checkEach(2);
-    assert.equal(texts.length, 3);
-    texts = [];
+    assert.equal(shardsSentText.length, 3);
+
+    shardsSentText = [];
     await Promise.all(shards.map(({ client }) => client.script("FLUSH")));
     await checkEach(1);
-    assert.deepEqual(texts.toSorted(), [0, 1, 2]);
+    assert.deepEqual(shardsSentText.toSorted(), [0, 1, 2]);
   });
 
   test("a check that sends the script's text counts under the same key, whatever the keyPrefix", async (t) => {
@@ -122,14 +130,18 @@ describe("any client", { skip: withoutRedis }, () => {
       options: { keyPrefix: "app:" },
       evalsha: () => assert.fail(),
       call(name: string, ...args: string[]) {
-        const keys = name === name.toLowerCase() ? Number(args[1]) : 0;
-        const prefixed = args.map((arg, at) => (at >= 2 && at < 2 + keys ? `app:${arg}` : arg));
+        const keyCount = name === name.toLowerCase() ? Number(args[1]) : 0;
+        // The keys follow the script and their count.
+        const isKey = (index: number) => index >= 2 && index < 2 + keyCount;
+        const prefixed = args.map((arg, index) => (isKey(index) ? `app:${arg}` : arg));
         return send(name, prefixed);
       },
     };
     const { check } = open(t, { client });
+
     await check();
     await redis.client.script("FLUSH");
+
     assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 });
   });
 
@@ -141,9 +153,12 @@ describe("any client", { skip: withoutRedis }, () => {
       return limiter.checkEach(keys.map((key) => ({ policy: "api", key })));
     };
     await checkMany(1);
+
     spy.mockClear();
     await checkMany(2);
-    assert.equal(spy.mock.calls.filter((call) => call[0] === "EVALSHA").length, 1);
+
+    const scriptCalls = spy.mock.calls.filter(([command]) => command === "EVALSHA");
+    assert.equal(scriptCalls.length, 1);
   });
 
   test("a node whose clock is hours off repeats no call with a calendar", async (t) => {
@@ -151,12 +166,12 @@ describe("any client", { skip: withoutRedis }, () => {
     const spy = vi.fn(send);
     const policies = { api: patiently({ limits: [calendarWindow({ limit: 3, per: "day" })] }) };
     const { check } = open(t, { send: spy }, { policies });
+
     assert.equal((await check()).source, "store");
-    assert.equal(
-      spy.mock.calls.filter((call) => call[1][2]!.includes("{api:") && call[0] === "EVALSHA")
-        .length,
-      1,
+    const checkCalls = spy.mock.calls.filter(
+      ([command, args]) => args[2]!.includes("{api:") && command === "EVALSHA",
     );
+    assert.equal(checkCalls.length, 1);
   });
 
   test("trap 24: a ping fails if send forgets to return the reply", async (t) => {
@@ -170,6 +185,7 @@ describe("any client", { skip: withoutRedis }, () => {
     const { limiter, check } = open(t, { client });
     assert.equal((await check()).source, "fail-closed");
     await assert.rejects(limiter.ping(), /call its connect\(\)/);
+
     await client.connect();
     await eventually(async () => assert.equal((await check()).source, "store"));
   });
@@ -211,7 +227,8 @@ describe("any client", { skip: withoutRedis }, () => {
   });
 
   test("a serverless limiter reports an outage and recovers, with no timer between its calls", async (t) => {
-    let [isDown, rejected] = [false, 0];
+    let isDown = false;
+    let rejected = 0;
     const client = upstashOver((...call) => {
       if (!isDown) return send(...call);
       rejected += 1;
@@ -222,7 +239,9 @@ describe("any client", { skip: withoutRedis }, () => {
       after(delayMs, work) {
         const cancel = systemTimer.after(delayMs, work);
         timers.add(cancel);
-        return () => timers.delete(cancel) && cancel();
+        return () => {
+          if (timers.delete(cancel)) cancel();
+        };
       },
     };
     const policies = { api: { ...api, onStoreFailure: "share" } } as const;
@@ -231,16 +250,20 @@ describe("any client", { skip: withoutRedis }, () => {
       { client },
       { internal: { timer }, policies },
     );
+
     const reservation = await limiter.reserve(request);
+
     isDown = true;
     for (let times = 0; times < 30; times += 1) assert.notEqual((await check()).source, "store");
     await limiter.reserve({ ...request, key: "other" });
     await assert.rejects(limiter.settle(reservation, 0), { code: "STORE_UNAVAILABLE" });
+
     assert.equal(warnings.length, 2);
     assert.match(warnings[0]!, /^1 call to the shared store failed \(down\)/);
     assert.match(warnings[1]!, /^Limits are not enforced as configured/);
     assert.equal(timers.size, 0);
     assert.ok(rejected < 30, "the circuit opens");
+
     isDown = false;
     await eventually(async () =>
       assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 }),

@@ -27,19 +27,25 @@ inEveryWorld("windows of applications", (world) => {
   for (const limit of [1, 3, 20, 21, 60])
     test(`an even caller just below ${limit} a minute always passes`, async () => {
       const limiter = world.open({ api: { limits: [slidingWindow({ limit, window: "1m" })] } });
+      // Up to a limit of 20, a sliding window is an exact log. Above that it estimates, which can cost one unit.
+      const gapMs = Math.ceil(limit > 20 ? 60_000 / (limit - 1) : 60_001 / limit);
+
       for (let call = 0; call < 100; call += 1) {
         assert.ok((await limiter.check(ada)).allowed, `call ${call}`);
-        await world.pass(Math.ceil(limit > 20 ? 60_000 / (limit - 1) : 60_001 / limit));
+        await world.pass(gapMs);
       }
     });
 
   for (const [name, rule] of Object.entries(RULES)) {
     test(`1 in 12 hours means that: ${name}`, async () => {
       const limiter = world.open({ api: { limits: [rule(1, "12h")] } });
+      // Start at an arbitrary time, away from the boundaries of windows.
       await world.pass(1_234_567);
       await limiter.check(ada);
+
       await world.pass(12 * 3_600_000 - 1_000);
       assert.equal((await limiter.check(ada)).retryAfterMs, 1_000);
+
       await world.pass(1_000);
       assert.ok((await limiter.check(ada)).allowed);
     });
@@ -49,38 +55,53 @@ inEveryWorld("windows of applications", (world) => {
         const limiter = world.open({ api: { limits: [rule(5, usual)] } });
         const passes = async (limit: Limit) =>
           (await limiter.check({ ...ada, limits: [limit] })).allowed;
-        const allowed = [0, 0, 0];
-        for (const minute of allowed.keys()) {
-          for (let call = 0; call < 7; call += 1)
-            if ((await passes(rule(5, "1m"))) && (await passes(rule(10, "1d"))))
-              allowed[minute]! += 1;
+
+        const allowedByMinute: number[] = [];
+        for (let minute = 0; minute < 3; minute += 1) {
+          let allowed = 0;
+          for (let call = 0; call < 7; call += 1) {
+            const passesBoth = (await passes(rule(5, "1m"))) && (await passes(rule(10, "1d")));
+            if (passesBoth) allowed += 1;
+          }
+          allowedByMinute.push(allowed);
           await world.pass(61_000);
         }
-        assert.deepEqual(allowed, [5, 5, 0]);
+
+        assert.deepEqual(allowedByMinute, [5, 5, 0]);
       });
 
     test(`other numbers for the same period continue the count: ${name}`, async () => {
       const limiter = world.open({ api: { limits: [rule(5, "1m")] } });
       await limiter.check({ ...ada, cost: 8, limits: [rule(8, "1d")] });
-      assert.equal((await limiter.check({ ...ada, limits: [rule(20, "1d")] })).remaining, 11);
+
+      const raised = await limiter.check({ ...ada, limits: [rule(20, "1d")] });
+
+      assert.equal(raised.remaining, 20 - 8 - 1);
     });
   }
 });
 
-test("only gossip rejects a window from the first request, and both it and hybrid accept a small sliding one", () => {
-  for (const [coordination, algorithm] of [
-    ["hybrid", "sliding-log"],
-    ["gossip", "sliding-window"],
-  ] as const) {
-    const open = (limit: Limit) =>
-      createLimiter({ clock: manualClock(), coordination, policies: { api: { limits: [limit] } } });
-    if (coordination === "hybrid") open(fromFirst(5, "1m"));
-    else
-      assert.throws(
-        () => open(fromFirst(5, "1m")),
-        /policies\.api\.limits.*first-request.*central/,
-      );
-    const { limits } = open(slidingWindow({ limit: 5, window: "1m" })).describe("api");
-    assert.equal(limits[0]!.algorithm, algorithm);
-  }
+function openWith(coordination: "hybrid" | "gossip", limit: Limit) {
+  return createLimiter({
+    clock: manualClock(),
+    coordination,
+    policies: { api: { limits: [limit] } },
+  });
+}
+
+test("hybrid accepts a window from the first request, and makes a small sliding one a log", () => {
+  assert.doesNotThrow(() => openWith("hybrid", fromFirst(5, "1m")));
+
+  const { limits } = openWith("hybrid", slidingWindow({ limit: 5, window: "1m" })).describe("api");
+  assert.equal(limits[0]!.algorithm, "sliding-log");
+});
+
+test("gossip rejects a window from the first request, and accepts a small sliding one", () => {
+  assert.throws(
+    () => openWith("gossip", fromFirst(5, "1m")),
+    /policies\.api\.limits.*first-request.*central/,
+  );
+
+  const { limits } = openWith("gossip", slidingWindow({ limit: 5, window: "1m" })).describe("api");
+  assert.equal(limits[0]!.algorithm, "sliding-window");
 });

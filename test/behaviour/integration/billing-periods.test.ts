@@ -11,20 +11,30 @@ const DAY_MS = 24 * HOUR_MS;
 
 const quota = (options: Partial<CalendarWindowOptions>) =>
   policyOf([calendarWindow({ name: "quota", limit: 1_000, per: "month", ...options })]);
-const [fifth, twentieth] = [quota({ startsOn: 5 }), quota({ startsOn: 20 })];
+const fifth = quota({ startsOn: 5 });
+const twentieth = quota({ startsOn: 20 });
 
+/** Returns the next midnight at which a month reaches the day `startsOn`. */
+function periodEndMs(nowMs: number, startsOn: number): number {
+  const now = new Date(nowMs);
+  const monthsAhead = now.getUTCDate() >= startsOn ? 1 : 0;
+  return Date.UTC(now.getUTCFullYear(), now.getUTCMonth() + monthsAhead, startsOn);
+}
 // Each test starts on 1 March 2026.
 inEveryStore("billing periods", ({ check, peek, pass, run }) => {
-  for (const [settledDay, left] of [
-    [4, 699],
-    [5, 700],
-  ] as const) {
+  // The one used unit belongs to the period that ends on 5 March.
+  for (const { settledDay, left } of [
+    { settledDay: 4, left: 699 },
+    { settledDay: 5, left: 700 },
+  ]) {
     test(`an estimate of 4 March is settled on the ${settledDay}th, after the billing day has moved`, async () => {
       await pass(3 * DAY_MS);
       const record = { id: "r", ttlUs: 2_000 * DAY_MS, holds: true };
       await run({ kind: "take", parts: [partOf(fifth, 90)], record, receiptUs: record.ttlUs });
+
       await pass((settledDay - 4) * DAY_MS);
       await check(twentieth, 300);
+
       const parts = [{ ...partOf(twentieth, 90), used: 1 }];
       assert.equal((await run({ kind: "settle", parts, id: "r" })).decision.remaining, left);
     });
@@ -33,9 +43,12 @@ inEveryStore("billing periods", ({ check, peek, pass, run }) => {
   test("a period begins at its time of day", async () => {
     const policy = quota({ startsOn: 1, startsAt: "14:30:05" });
     const waitMs = 14.5 * HOUR_MS + 5_000;
+
     assert.equal((await check(policy, 1_000)).resetAfterMs, waitMs);
+
     await pass(waitMs - 1);
     assert.equal((await check(policy)).retryAfterMs, 1);
+
     await pass(1);
     assert.equal((await check(policy)).resetAfterMs, 31 * DAY_MS);
   });
@@ -44,8 +57,10 @@ inEveryStore("billing periods", ({ check, peek, pass, run }) => {
     const policy = quota({ per: "day", startsAt: "02:30", timeZone: "Europe/Berlin" });
     await pass(28 * DAY_MS);
     assert.equal((await check(policy)).resetAfterMs, HOUR_MS, "29 March has no 02:30");
+
     await pass(210 * DAY_MS);
     assert.equal((await check(policy)).resetAfterMs, HOUR_MS / 2, "25 October has it twice");
+
     await pass(HOUR_MS / 2);
     assert.equal((await check(policy)).resetAfterMs, 25 * HOUR_MS);
   });
@@ -55,14 +70,19 @@ inEveryStore("billing periods", ({ check, peek, pass, run }) => {
       await pass(9 * DAY_MS);
       await check(fifth, 1_000);
       await pass((day - 10) * DAY_MS);
-      const untilFifth = (36 - day) * DAY_MS;
+
+      const untilFifth = (31 - day + 5) * DAY_MS;
       assert.equal((await peek(twentieth)).retryAfterMs, untilFifth);
       assert.equal((await check(twentieth)).retryAfterMs, untilFifth);
+
       await pass(untilFifth - 1);
       assert.equal((await check(twentieth)).retryAfterMs, 1);
+
       await pass(1);
-      const { remaining, resetAfterMs } = await check(twentieth);
-      assert.deepEqual([remaining, resetAfterMs], [999, 15 * DAY_MS]);
+      assert.partialDeepStrictEqual(await check(twentieth), {
+        remaining: 999,
+        resetAfterMs: 15 * DAY_MS,
+      });
     });
   }
 
@@ -71,11 +91,15 @@ inEveryStore("billing periods", ({ check, peek, pass, run }) => {
     await check(fifth, 400);
     await check(policyOf([tokenBucket({ name: "other", capacity: 5, refill: "5/s" })]));
     await check(twentieth, 300);
+
     assert.equal((await peek(fifth)).remaining, 300);
+
     // The period of the 300 units ends on 20 March.
     await pass(15 * DAY_MS);
-    const { remaining, resetAfterMs } = await check(fifth);
-    assert.deepEqual([remaining, resetAfterMs], [599, 11 * DAY_MS]);
+    assert.partialDeepStrictEqual(await check(fifth), {
+      remaining: 599,
+      resetAfterMs: 11 * DAY_MS,
+    });
   });
 
   test("a period of another length has a count of its own", async () => {
@@ -90,20 +114,27 @@ inEveryStore("a new billing day", ({ check, pass, run }) => {
     const paid = quota({ limit: 2_000, startsOn: 20, keepPrevious: true });
     const read = async () =>
       (await run({ kind: "usage", part: partOf(paid, 0) })).usage!.limits[0]!;
+
+    // On 10 March, one unit is used in the period that ends on 1 April. On 20 March, the key pays.
     await pass(9 * DAY_MS);
     await check(quota({}));
     await pass(10 * DAY_MS);
+
     assert.equal((await read()).periodEnd, "2026-04-20T00:00:00.000Z");
     assert.equal((await check(paid, 1_999)).remaining, 0);
     assert.equal((await check(paid, 1)).retryAfterMs, 12 * DAY_MS);
     assert.equal((await check(paid, 2)).retryAfterMs, 31 * DAY_MS);
+
+    // 1 April
     await pass(12 * DAY_MS);
     assert.equal((await read()).previous, 1);
     assert.equal((await check(paid)).allowed, true);
     assert.equal((await check(paid)).retryAfterMs, 19 * DAY_MS);
+
+    // 20 April
     await pass(19 * DAY_MS);
     const { used, previous } = await read();
-    assert.deepEqual([used, previous], [0, 2_000]);
+    assert.deepEqual({ used, previous }, { used: 0, previous: 2_000 });
   });
 
   test("after a third billing day, the units of the first two end together", async () => {
@@ -120,21 +151,25 @@ inEveryStore("a new billing day", ({ check, pass, run }) => {
       const charges: { cost: number; endMs: number }[] = [];
       const usedAt = (ms: number) =>
         charges.reduce((sum, { cost, endMs }) => sum + (endMs > ms ? cost : 0), 0);
+
       for (let step = 0; step < 300; step += 1) {
-        const [startsOn, limit] = below(2) ? [5, 60] : [20, 100];
+        const { startsOn, limit } = below(2)
+          ? { startsOn: 5, limit: 60 }
+          : { startsOn: 20, limit: 100 };
         const cost = 1 + below(40);
+
+        // The model: a cost fits now, or once enough earlier charges have ended.
         const instants = [nowMs, ...charges.map(({ endMs }) => Math.max(endMs, nowMs))];
         const waitMs = Math.min(...instants.filter((ms) => usedAt(ms) + cost <= limit)) - nowMs;
-        const date = new Date(nowMs);
-        const month = date.getUTCMonth() + Number(date.getUTCDate() >= startsOn);
-        if (waitMs === 0)
-          charges.push({ cost, endMs: Date.UTC(date.getUTCFullYear(), month, startsOn) });
+        if (waitMs === 0) charges.push({ cost, endMs: periodEndMs(nowMs, startsOn) });
+
         const { retryAfterMs, remaining } = await check(quota({ name, startsOn, limit }), cost);
         assert.deepEqual(
-          [retryAfterMs, remaining],
-          [waitMs, Math.max(limit - usedAt(nowMs), 0)],
+          { retryAfterMs, remaining },
+          { retryAfterMs: waitMs, remaining: Math.max(limit - usedAt(nowMs), 0) },
           `step ${step}`,
         );
+
         const passedMs = below(6) * DAY_MS;
         nowMs += passedMs;
         await pass(passedMs);

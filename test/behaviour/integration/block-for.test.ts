@@ -17,6 +17,8 @@ const login = { policy: "login", key: "k" };
 /** Two attempts, and one more after 30 s. */
 const limits = [tokenBucket({ capacity: 2, refill: "2/m" })];
 const hourly = fixedWindow({ limit: 5, window: "1h" });
+/** The decision at the start of a block. */
+const BLOCKED = { allowed: false, limitName: "blocked", retryAfterMs: 15 * MINUTE_MS };
 
 inEveryWorld("blockFor", (world) => {
   const open = (options: Partial<PolicyOptions> = {}) => {
@@ -37,24 +39,28 @@ inEveryWorld("blockFor", (world) => {
   test("a denial blocks its key, and denials during the block do not extend it", async () => {
     const limiter = open();
     await limiter.check({ ...login, cost: 2 });
+
     const denied = await limiter.check(login);
-    const { allowed, limitName, limit, remaining, retryAfterMs, resetAfterMs } = denied;
-    assert.deepEqual(
-      { allowed, limitName, limit, remaining },
-      { allowed: false, limitName: "blocked", limit: 0, remaining: 0 },
-    );
-    assert.deepEqual([retryAfterMs, resetAfterMs], [15 * MINUTE_MS, 15 * MINUTE_MS]);
-    for (const [passMs, leftMs] of [
-      [10 * MINUTE_MS, 5 * MINUTE_MS],
-      [5 * MINUTE_MS - 1, 1],
-    ] as const) {
+    assert.partialDeepStrictEqual(denied, {
+      ...BLOCKED,
+      limit: 0,
+      remaining: 0,
+      resetAfterMs: 15 * MINUTE_MS,
+    });
+
+    for (const { passMs, leftMs } of [
+      { passMs: 10 * MINUTE_MS, leftMs: 5 * MINUTE_MS },
+      { passMs: 5 * MINUTE_MS - 1, leftMs: 1 },
+    ]) {
       await world.pass(passMs);
       const again = await limiter.check(login);
-      assert.deepEqual([again.allowed, again.retryAfterMs], [false, leftMs]);
+      assert.partialDeepStrictEqual(again, { allowed: false, retryAfterMs: leftMs });
     }
+
     await world.pass(1);
     const passed = await limiter.check(login);
     assert.partialDeepStrictEqual(passed, { allowed: true, limitName: "login", remaining: 1 });
+
     await limiter.check(login);
     assert.equal((await limiter.check(login)).retryAfterMs, 15 * MINUTE_MS, "a new block");
   });
@@ -68,23 +74,28 @@ inEveryWorld("blockFor", (world) => {
   /** Returns how many of the checks are allowed. */
   async function send(limiter: Limiter, count: number, key = "k") {
     let allowed = 0;
-    for (let sent = 0; sent < count; sent += 1)
-      allowed += Number((await limiter.check({ ...login, key })).allowed);
+    for (let sent = 0; sent < count; sent += 1) {
+      const decision = await limiter.check({ ...login, key });
+      if (decision.allowed) allowed += 1;
+    }
     return allowed;
   }
 
   test("a sliding window blocks at the first request beyond the limit, and not for its estimate", async () => {
-    for (const [before, allowed] of [
-      [0, 100],
-      [1, 99],
-      [60, 51],
-      [100, 18],
-    ] as const) {
+    // 11 s into a minute, the estimate still counts 49/60 of the minute before.
+    for (const { before, allowed } of [
+      { before: 0, allowed: 100 },
+      { before: 1, allowed: 99 },
+      { before: 60, allowed: 51 },
+      { before: 100, allowed: 18 },
+    ]) {
       const limiter = open(sliding);
       await nextMinute(1_000);
       await send(limiter, before);
       await nextMinute(11_000);
-      assert.deepEqual([await send(limiter, 100), await isBlocked(limiter)], [allowed, false]);
+
+      assert.equal(await send(limiter, 100), allowed);
+      assert.equal(await isBlocked(limiter), false);
       assert.equal((await limiter.check(login)).limitName, "blocked");
     }
   });
@@ -94,9 +105,10 @@ inEveryWorld("blockFor", (world) => {
     await nextMinute(1_000);
     await limiter.check({ ...login, cost: 100 });
     await nextMinute(2_000);
+
     for (let sent = 0; sent < 25; sent += 1) {
       const denied = await limiter.check({ ...login, cost: 10 });
-      assert.deepEqual([denied.allowed, denied.limitName], [false, "login"]);
+      assert.partialDeepStrictEqual(denied, { allowed: false, limitName: "login" });
       await world.pass(denied.retryAfterMs!);
       assert.equal((await limiter.check({ ...login, cost: 10 })).allowed, true);
     }
@@ -104,16 +116,18 @@ inEveryWorld("blockFor", (world) => {
 
   for (const { name, limitOf } of ALGORITHMS.filter(({ name }) => name !== "leaky-bucket"))
     test(`${name}: held units start a block only in a flood, or once they are spent`, async () => {
-      for (const [denials, used, blocked] of [
-        [30, 1, false],
-        [1, 30, true],
-        [31, 1, true],
-      ] as const) {
+      for (const { denials, used, blocked } of [
+        { denials: 30, used: 1, blocked: false },
+        { denials: 1, used: 30, blocked: true },
+        { denials: 31, used: 1, blocked: true },
+      ]) {
         const limiter = open({ limits: [limitOf(30)] });
         const estimate = await limiter.reserve({ ...login, cost: 30 });
         assert.equal(await send(limiter, denials), 0);
+
         await limiter.settle(estimate, used);
         await limiter.check(login);
+
         assert.equal(await isBlocked(limiter), blocked);
       }
     });
@@ -121,16 +135,20 @@ inEveryWorld("blockFor", (world) => {
   test("a denial before a block does not show the store's own fields", async () => {
     const limiter = open();
     await limiter.reserve({ ...login, cost: 2 });
+
     const denial = await limiter.check(login);
-    assert.deepEqual([denial.allowed, "mayStartBlock" in denial], [false, false]);
+    assert.equal(denial.allowed, false);
+    assert.equal("mayStartBlock" in denial, false);
   });
 
   test("a limit that denies for longer than the block decides the time to retry", async () => {
     const limiter = open({ limits: [fixedWindow({ limit: 1, window: "1d" })] });
     await limiter.check(login);
+
     const denied = await limiter.check(login);
     assert.equal(denied.limitName, "login");
     assert.ok(denied.retryAfterMs! > 15 * MINUTE_MS);
+
     await world.pass(denied.retryAfterMs!);
     assert.equal((await limiter.check(login)).allowed, true);
   });
@@ -139,11 +157,13 @@ inEveryWorld("blockFor", (world) => {
     const limiter = open();
     await limiter.check({ ...login, cost: 2 });
     assert.equal((await limiter.peek(login)).retryAfterMs, 30_000, "by the limit alone");
+
     await limiter.check(login);
     const peeked = await limiter.peek(login);
-    assert.deepEqual([peeked.limitName, peeked.retryAfterMs], ["blocked", 15 * MINUTE_MS]);
+    assert.partialDeepStrictEqual(peeked, { limitName: "blocked", retryAfterMs: 15 * MINUTE_MS });
+
     await limiter.reset(login);
-    assert.deepEqual((await limiter.check(login)).remaining, 1);
+    assert.equal((await limiter.check(login)).remaining, 1);
   });
 
   test("a cost of 0 is denied while its key is blocked, and starts no block", async () => {
@@ -151,6 +171,7 @@ inEveryWorld("blockFor", (world) => {
     const peeked = { ...login, cost: 0 };
     await limiter.check({ ...login, cost: 2 });
     assert.equal((await limiter.check(peeked)).allowed, true, "used up, but not blocked");
+
     await limiter.check(login);
     for (const ask of [
       () => limiter.check(peeked),
@@ -158,9 +179,9 @@ inEveryWorld("blockFor", (world) => {
       () => limiter.reserve(peeked),
       () => limiter.check([peeked, { policy: "other", key: "k" }]),
     ]) {
-      const { allowed, limitName, retryAfterMs } = await ask();
-      assert.deepEqual([allowed, limitName, retryAfterMs], [false, "blocked", 15 * MINUTE_MS]);
+      assert.partialDeepStrictEqual(await ask(), BLOCKED);
     }
+
     await world.pass(15 * MINUTE_MS);
     assert.equal((await limiter.check(peeked)).allowed, true);
   });
@@ -170,9 +191,11 @@ inEveryWorld("blockFor", (world) => {
     const reservation = await limiter.reserve({ ...login, cost: 1 });
     await limiter.check(login);
     assert.equal((await limiter.reserve({ ...login, cost: 2 })).retryAfterMs, 15 * MINUTE_MS);
+
     await limiter.settle(reservation, 0);
     await limiter.refund(login);
     assert.equal((await limiter.check(login)).retryAfterMs, 15 * MINUTE_MS);
+
     await world.pass(15 * MINUTE_MS);
     assert.equal((await limiter.check({ ...login, cost: 2 })).allowed, true);
   });
@@ -184,11 +207,16 @@ inEveryWorld("blockFor", (world) => {
       { ...login, key: "free" },
     ];
     await limiter.check({ ...login, cost: 2 });
+
     const denied = await limiter.check([...others, login]);
-    assert.deepEqual([denied.key, denied.limitName], ["k", "blocked"]);
-    assert.equal(denied.retryAfterMs, 15 * MINUTE_MS);
+    assert.partialDeepStrictEqual(denied, {
+      key: "k",
+      limitName: "blocked",
+      retryAfterMs: 15 * MINUTE_MS,
+    });
+
     const free = await limiter.check(others);
-    assert.deepEqual([free.allowed, free.remaining], [true, 1]);
+    assert.partialDeepStrictEqual(free, { allowed: true, remaining: 1 });
   });
 
   test("costs above the limit and soft limits start no block", async () => {
@@ -198,7 +226,7 @@ inEveryWorld("blockFor", (world) => {
     assert.equal((await limiter.check({ ...login, cost: 3 })).retryAfterMs, null);
     for (const soft of [false, true]) {
       const decision = await limiter.check(login);
-      assert.deepEqual([decision.allowed, decision.soft], [true, soft]);
+      assert.partialDeepStrictEqual(decision, { allowed: true, soft });
     }
   });
 
@@ -206,8 +234,8 @@ inEveryWorld("blockFor", (world) => {
     const limiter = await openBlocked({ shadow: true });
     await world.pass(10 * MINUTE_MS);
     const decision = await limiter.check(login);
-    assert.deepEqual([decision.allowed, decision.shadow], [true, true]);
-    assert.equal(decision.limitName, "blocked");
+    assert.partialDeepStrictEqual(decision, { allowed: true, shadow: true, limitName: "blocked" });
+
     await world.pass(5 * MINUTE_MS);
     assert.equal((await limiter.check(login)).shadow, false);
   });
@@ -219,10 +247,11 @@ inEveryWorld("blockFor", (world) => {
         { key: "free", unlimited: true },
       ],
     });
-    for (const [key, blocked] of [
-      ["vip", true],
-      ["free", false],
-    ] as const) {
+
+    for (const { key, blocked } of [
+      { key: "vip", blocked: true },
+      { key: "free", blocked: false },
+    ]) {
       await limiter.check({ ...login, key });
       assert.equal((await limiter.check({ ...login, key })).limitName === "blocked", blocked, key);
     }
@@ -231,6 +260,7 @@ inEveryWorld("blockFor", (world) => {
   test("a running block stays as it is, whatever the policy becomes", async () => {
     const limiter = await openBlocked();
     await world.pass(MINUTE_MS);
+
     for (const options of [
       { limits, blockFor: "1h" },
       { limits, blockFor: "5m" },
@@ -246,19 +276,24 @@ inEveryWorld("blockFor", (world) => {
     const limiter = await openBlocked();
     await world.pass(-60 * MINUTE_MS);
     assert.equal((await limiter.check(login)).retryAfterMs, 15 * MINUTE_MS);
+
     await world.pass(15 * MINUTE_MS);
     assert.equal((await limiter.check(login)).allowed, true);
+    // Restore the clock for the tests that follow.
     await world.pass(45 * MINUTE_MS);
   });
 
   test("permits can be released and extended while their key is blocked", async () => {
     const limiter = open({ limits: [concurrency({ limit: 1, ttl: "1h" })] });
     const permit = await limiter.reserve(login);
+
     assert.equal((await limiter.reserve(login)).allowed, false);
     assert.equal(await limiter.extend(permit), true);
     assert.equal((await limiter.settle(permit)).settled, true);
+
     const blocked = await limiter.reserve(login);
-    assert.deepEqual([blocked.allowed, blocked.retryAfterMs], [false, 15 * MINUTE_MS]);
+    assert.partialDeepStrictEqual(blocked, { allowed: false, retryAfterMs: 15 * MINUTE_MS });
+
     await world.pass(15 * MINUTE_MS);
     assert.equal((await limiter.reserve(login)).allowed, true);
   });

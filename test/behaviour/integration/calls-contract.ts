@@ -16,6 +16,9 @@ import { patiently } from "tidegate-test-support/patient";
 import { test } from "vitest";
 import { AGES, AWKWARD, limitsOf, type OpenLimiter, policiesOf } from "./contract-policies.ts";
 
+/** An unlimited key reports this as remaining. */
+const UNLIMITED = 999_999_999_999_999;
+
 /**
  * Runs the contract of the calls.
  * @param suite separates the policies of stores that share a server.
@@ -31,11 +34,14 @@ export function callsContract(open: OpenLimiter, suite: number): void {
         const { blocked, limits } = await limiter.usage(request);
         return { blocked, used: limits.map(({ used }) => used) };
       };
+
       await limiter.check({ ...request, cost: 20 });
       await limiter.block(request, "1h");
       assert.equal((await limiter.check(request)).allowed, false);
+
       await limiter.reset(request, { limit: "burst" });
       assert.deepEqual(await read(), { blocked: true, used: [20, 0] });
+
       await limiter.unblock(request);
       assert.equal((await limiter.check({ ...request, cost: 20 })).allowed, true);
       assert.deepEqual(await read(), { blocked: false, used: [40, 20] });
@@ -45,7 +51,9 @@ export function callsContract(open: OpenLimiter, suite: number): void {
   test("every algorithm allows exactly its limit under concurrent requests", async () => {
     for (const limit of limitsOf(20)) {
       const { limiter, request } = limiterOf([limit]);
+
       const decisions = await Promise.all(Array.from({ length: 60 }, () => limiter.check(request)));
+
       const name = limit.algorithm;
       assert.equal(decisions.filter(({ allowed }) => allowed).length, 20, name);
       assert.deepEqual(
@@ -53,6 +61,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
         Array.from({ length: 20 }, (_, index) => 19 - index),
         name,
       );
+
       const denied = decisions.at(-1)!;
       assert.ok(denied.retryAfterMs! > 1_000 && denied.resetAfterMs >= denied.retryAfterMs!, name);
       assert.equal((await limiter.check({ ...request, cost: 21 })).retryAfterMs, null);
@@ -79,20 +88,22 @@ export function callsContract(open: OpenLimiter, suite: number): void {
   test("a queue returns each request's waiting time", async () => {
     const { limiter, request } = limiterOf([leakyBucket({ rate: "1/1d", queue: 2 })]);
     const day = 86_400_000;
+
     const [first, second, third, denied] = await Promise.all(
       [1, 2, 3, 4].map(() => limiter.check(request)),
     );
+
     assert.equal(first!.delayMs, 0);
-    for (const [decision, days] of [
-      [second!, 1],
-      [third!, 2],
-    ] as const) {
+    for (const { decision, days } of [
+      { decision: second!, days: 1 },
+      { decision: third!, days: 2 },
+    ]) {
       assert.ok(decision.delayMs > days * day - 5_000 && decision.delayMs <= days * day);
     }
-    assert.deepEqual([denied!.allowed, denied!.delayMs], [false, 0]);
+    assert.partialDeepStrictEqual(denied, { allowed: false, delayMs: 0 });
   });
 
-  test("decisions report soft limits, near limits and shadow mode", async () => {
+  test("decisions report soft limits and near limits", async () => {
     const soft = limiterOf([fixedWindow({ limit: 5, window: AGES, soft: true })]);
     const flags: unknown[] = [];
     for (const cost of [3, 1, 3]) {
@@ -100,15 +111,20 @@ export function callsContract(open: OpenLimiter, suite: number): void {
       const { allowed, nearLimit, remaining } = decision;
       flags.push({ allowed, soft: decision.soft, nearLimit, remaining });
     }
+
     assert.deepEqual(flags, [
       { allowed: true, soft: false, nearLimit: false, remaining: 2 },
       { allowed: true, soft: false, nearLimit: true, remaining: 1 },
       { allowed: true, soft: true, nearLimit: true, remaining: 0 },
     ]);
+  });
+
+  test("decisions report shadow mode", async () => {
     const shadow = limiterOf([slidingLog({ limit: 1, window: AGES })], { shadow: true });
     await shadow.limiter.check(shadow.request);
+
     const beyond = await shadow.limiter.check(shadow.request);
-    assert.deepEqual([beyond.allowed, beyond.shadow], [true, true]);
+    assert.partialDeepStrictEqual(beyond, { allowed: true, shadow: true });
   });
 
   test("overrides have their own limits, also in a batch with other keys", async () => {
@@ -122,10 +138,12 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     ];
     const { limiter, policy } = limiterOf([fixedWindow({ limit: 1, window: AGES })], { overrides });
     const keys = ["log", "log", "log", "vip:1", "vip:2", "vip:1", "free", "k", "k"];
+
     const decisions = await limiter.checkEach(keys.map((key) => ({ policy, key })));
+
     assert.deepEqual(
       decisions.map(({ allowed, remaining }) => (allowed ? remaining : "denied")),
-      [1, 0, "denied", 6, 6, 5, 999_999_999_999_999, 0, "denied"],
+      [1, 0, "denied", 6, 6, 5, UNLIMITED, 0, "denied"],
     );
   });
 
@@ -136,17 +154,18 @@ export function callsContract(open: OpenLimiter, suite: number): void {
       { key: "sm*", limits: [slidingLog({ limit: 2, window: AGES })] },
     ];
     const { limiter, policy } = limiterOf(limitsOf(5).slice(0, 1), { overrides });
-    for (const [key, fits] of [
-      ["late", 5],
-      ["small", 2],
-    ] as const) {
+
+    for (const { key, fits } of [
+      { key: "late", fits: 5 },
+      { key: "small", fits: 2 },
+    ]) {
       const request = { policy, key };
       for (const call of ["check", "peek", "reserve"] as const) {
         const ends = await limiter[call]({ ...request, cost: fits });
-        assert.deepEqual([ends.allowed, ends.limitName], [false, "blocked"], call);
+        assert.partialDeepStrictEqual(ends, { allowed: false, limitName: "blocked" }, call);
         assert.ok(ends.retryAfterMs! > 1_000_000_000, `${call}: ${ends.retryAfterMs}`);
         const never = await limiter[call]({ ...request, cost: fits + 1 });
-        assert.deepEqual([never.allowed, never.retryAfterMs], [false, null], call);
+        assert.partialDeepStrictEqual(never, { allowed: false, retryAfterMs: null }, call);
       }
     }
   });
@@ -160,30 +179,37 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     });
     const parts = [..."abcdefgh"].map((key) => ({ policy, key, cost: 3 }));
     const every = [...parts, { ...log.request, cost: 2 }, { ...parts[0]!, cost: 1 }];
+
     const first = await both.check(every);
-    assert.deepEqual([first.allowed, first.key, first.remaining], [true, "a", 6]);
+    assert.partialDeepStrictEqual(first, { allowed: true, key: "a", remaining: 6 });
+
     await limiter.check({ policy, key: "h", cost: 5 });
     const denied = await both.check(every);
-    assert.deepEqual([denied.allowed, denied.key, denied.remaining], [false, "h", 2]);
+    assert.partialDeepStrictEqual(denied, { allowed: false, key: "h", remaining: 2 });
     const lefts = await Promise.all([..."abcdefgh"].map((key) => left(key)));
     assert.deepEqual(lefts, [6, 7, 7, 7, 7, 7, 7, 2], "nothing is taken from any");
     assert.equal(await log.left(), 8);
+
     const never = await both.check([...every, { policy, key: "z", cost: 11 }]);
-    assert.deepEqual([never.key, never.retryAfterMs], ["z", null]);
+    assert.partialDeepStrictEqual(never, { key: "z", retryAfterMs: null });
   });
 
   test("concurrent requests for several keys never exceed a limit, and only allowed ones count", async () => {
     const { limiter, policy, left } = limiterOf([slidingLog({ limit: 12, window: AGES })]);
     const keys = ["a", "b", "c", "d"];
+
+    // Each request leaves out one of the keys, in turn.
     const decisions = await Promise.all(
       Array.from({ length: 60 }, (_, index) => {
         const others = keys.filter((_key, at) => at !== index % 4);
         return limiter.check(others.map((key) => ({ policy, key })));
       }),
     );
+
     const used = keys.map((_key, at) => {
       return decisions.filter(({ allowed }, index) => allowed && index % 4 !== at).length;
     });
+
     for (const [at, key] of keys.entries()) {
       assert.ok(used[at]! <= 12, `${used[at]} of ${key}`);
       assert.equal(await left(key), 12 - used[at]!, key);
@@ -197,19 +223,24 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     });
     const { limiter, policy, left } = limiterOf(logs);
     const requests = Array.from({ length: 256 }, (_, index) => ({ policy, key: `k${index}` }));
+
     for (const id of ["1", "1", "2", "3"]) {
       assert.equal((await limiter.check(requests, { id })).allowed, true, id);
     }
+
     assert.equal((await limiter.check(requests)).allowed, false);
-    assert.deepEqual([await left("k0"), await left("k255")], [0, 0]);
+    assert.equal(await left("k0"), 0);
+    assert.equal(await left("k255"), 0);
   });
 
   test("chargeDenied charges a denied cost in the same step, also after a cached denial", async () => {
     for (const limit of limitsOf(1_000)) {
       const { limiter, request, left } = limiterOf([limit]);
       const charge = (cost: number) => limiter.check({ ...request, cost }, { chargeDenied: true });
+
       assert.equal((await charge(900)).remaining, 100);
       assert.equal((await limiter.check({ ...request, cost: 500 })).allowed, false);
+
       const [charged, next] = await Promise.all([charge(500), limiter.check(request)]);
       assert.partialDeepStrictEqual(charged, { allowed: false, remaining: 0 }, limit.algorithm);
       assert.equal(next.allowed, false, limit.algorithm);
@@ -241,26 +272,29 @@ export function callsContract(open: OpenLimiter, suite: number): void {
       const { limiter, request, left } = limiterOf([limit]);
       const name = limit.algorithm;
       await limiter.check({ ...request, cost: 10 });
+
       const asks = Array.from({ length: 4 }, () => limiter.reserve({ ...request, cost: 20 }));
       const reservations = await Promise.all(asks);
       assert.equal((await limiter.reserve({ ...request, cost: 20 })).allowed, false);
       assert.equal(await left(), 10, name);
+
       const settled = await Promise.all(
         [0, 5, 20, 25].map((actual, index) => limiter.settle(reservations[index]!, actual)),
       );
       assert.ok(settled.every((one) => one.settled));
       assert.equal(await left(), 100 - 10 - 50, name);
+
       await Promise.all(reservations.map((one) => limiter.settle(one, 0)));
       assert.equal(await left(), 40, `${name}: settled again`);
+
       assert.equal((await limiter.refund({ ...request, cost: 10 })).remaining, 50, name);
+
       const debt = await limiter.settle(await limiter.reserve(request), 1_000_000);
-      assert.deepEqual([debt.settled, debt.remaining], [true, 0]);
+      assert.partialDeepStrictEqual(debt, { settled: true, remaining: 0 });
       assert.equal((await limiter.check(request)).allowed, false);
-      assert.equal(
-        (await limiter.refund({ ...request, cost: 1_000_000_000 })).remaining,
-        100,
-        name,
-      );
+
+      const refunded = await limiter.refund({ ...request, cost: 1_000_000_000 });
+      assert.equal(refunded.remaining, 100, name);
     }
   });
 
@@ -274,19 +308,22 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     for (const limit of soft) {
       const { limiter, policy, left } = limiterOf([limit]);
       const name = limit.algorithm;
-      for (const [actual, remaining] of [
-        [8, 0],
-        [6, 0],
-        [5, 0],
-        [3, 2],
-        [0, 5],
-      ] as const) {
+      for (const { actual, remaining } of [
+        { actual: 8, remaining: 0 },
+        { actual: 6, remaining: 0 },
+        { actual: 5, remaining: 0 },
+        { actual: 3, remaining: 2 },
+        { actual: 0, remaining: 5 },
+      ]) {
         const key = `settled${actual}`;
         const reservation = await limiter.reserve({ policy, key, cost: 8 });
-        assert.deepEqual([reservation.allowed, reservation.soft, await left(key)], [true, true, 0]);
+        assert.partialDeepStrictEqual(reservation, { allowed: true, soft: true });
+        assert.equal(await left(key), 0);
+
         const settled = await limiter.settle(reservation, actual);
-        assert.deepEqual([settled.settled, settled.remaining], [true, remaining], name);
+        assert.partialDeepStrictEqual(settled, { settled: true, remaining }, name);
       }
+
       const request = { policy, key: "refunded" };
       assert.equal((await limiter.check({ ...request, cost: 3 })).remaining, 2);
       assert.equal((await limiter.check({ ...request, cost: 4 })).remaining, 0, "2 were there");
@@ -300,9 +337,11 @@ export function callsContract(open: OpenLimiter, suite: number): void {
   test("a reservation can be settled until it expires, and counts in full afterwards", async () => {
     const { limiter, request, left } = limiterOf([tokenBucket({ capacity: 9, refill: "1/1d" })]);
     const reservation = await limiter.reserve({ ...request, cost: 5 }, { ttl: "60ms" });
+
     await eventually(async () => {
       assert.equal((await limiter.settle(reservation, 5)).settled, false);
     });
+
     assert.equal((await limiter.settle(reservation, 0)).settled, false);
     assert.equal(await left(), 4);
     assert.equal((await limiter.settle({ ...request, id: "none" }, 0)).settled, false);
@@ -311,6 +350,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
   test("a repeated id gets the same decision and is charged once, whatever its characters", async () => {
     for (const limit of limitsOf(100)) {
       const { limiter, request, left } = limiterOf([limit]);
+
       const asks = Array.from({ length: 8 }, () =>
         limiter.check({ ...request, cost: 3 }, { id: "r" }),
       );
@@ -318,19 +358,24 @@ export function callsContract(open: OpenLimiter, suite: number): void {
       for (const answer of answers) assert.deepEqual(answer, answers[0], limit.algorithm);
       assert.deepEqual(await limiter.check({ ...request, cost: 3 }, { id: "r" }), answers[0]);
       assert.equal(await left(), 97);
+
       await assert.rejects(limiter.check({ ...request, cost: 4 }, { id: "r" }), {
         code: "INVALID_REQUEST",
         field: "id",
       });
+
       for (const id of [...AWKWARD, ...AWKWARD]) await limiter.check(request, { id });
       assert.equal(await left(), 97 - AWKWARD.length);
+
       await assert.rejects(limiter.refund({ ...request, cost: 3 }, { id: "r" }), { field: "id" });
       assert.equal((await limiter.check({ ...request, key: "other" }, { id: "r" })).remaining, 99);
     }
   });
 
   test("an id expires", async () => {
-    const { limiter, request, left } = limiterOf(limitsOf(9).slice(1, 2), { idTtl: "60ms" });
+    const { limiter, request, left } = limiterOf([fixedWindow({ limit: 9, window: AGES })], {
+      idTtl: "60ms",
+    });
     await limiter.check(request, { id: "r" });
     await eventually(async () => {
       await limiter.check(request, { id: "r" });
@@ -338,18 +383,25 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     });
   });
 
-  test("reset clears logs and permits, and earlier reservations give nothing back", async () => {
-    const { limiter, request, left } = limiterOf(limitsOf(10).slice(3, 4));
+  test("reset clears a log, and earlier reservations give nothing back", async () => {
+    const { limiter, request, left } = limiterOf([slidingLog({ limit: 10, window: AGES })]);
     const reservation = await limiter.reserve({ ...request, cost: 8 });
+
     await limiter.reset(request);
     assert.equal(await left(), 10);
+
     await limiter.check({ ...request, cost: 6 });
     assert.equal((await limiter.settle(reservation, 0)).remaining, 4);
-    const held = limiterOf([concurrency({ limit: 1, ttl: "1h" })]);
-    const permit = await held.limiter.reserve(held.request);
-    await held.limiter.reset(held.request);
-    assert.equal(await held.left(), 1);
-    assert.equal((await held.limiter.settle(permit)).settled, false);
+  });
+
+  test("reset clears permits, which then cannot be settled", async () => {
+    const { limiter, request, left } = limiterOf([concurrency({ limit: 1, ttl: "1h" })]);
+    const permit = await limiter.reserve(request);
+
+    await limiter.reset(request);
+
+    assert.equal(await left(), 1);
+    assert.equal((await limiter.settle(permit)).settled, false);
   });
 
   test("a change between any two algorithms keeps the count, or leaves it for an undo", async () => {
@@ -359,14 +411,13 @@ export function callsContract(open: OpenLimiter, suite: number): void {
         const { limiter, policy, request, left } = limiterOf([before]);
         await limiter.check({ ...request, cost: 4 });
         const name = `${before.algorithm} to ${after.algorithm}`;
+
         limiter.setPolicy(policy, patiently({ limits: [after] }));
         const isKept = familyOf(before.algorithm) === familyOf(after.algorithm);
         assert.equal(await left(), isKept ? 16 : 20, name);
-        assert.equal(
-          (await limiter.check({ ...request, cost: 3 })).remaining,
-          isKept ? 13 : 17,
-          name,
-        );
+        const { remaining } = await limiter.check({ ...request, cost: 3 });
+        assert.equal(remaining, isKept ? 13 : 17, name);
+
         limiter.setPolicy(policy, patiently({ limits: [before] }));
         assert.equal(await left(), isKept ? 3 : 6, `${name} and back`);
       }

@@ -23,7 +23,9 @@ import {
 } from "../../../packages/tidegate/test/support/manual-clock.ts";
 
 const MIDNIGHT_US = Date.UTC(2026, 2, 1) * 1_000;
-const [MINUTE, HOUR, DAY] = [60_000, 3_600_000, 86_400_000];
+const MINUTE = 60_000;
+const HOUR = 60 * MINUTE;
+const DAY = 24 * HOUR;
 
 const sliding = (limit: number, ms: number) => slidingWindow({ limit, window: `${ms}ms` });
 const fixed = (limit: number, ms: number) => fixedWindow({ limit, window: `${ms}ms` });
@@ -35,7 +37,7 @@ const bucket = (capacity: number, ms: number) =>
 const WINDOWS = [sliding, fixed, fromFirst, log];
 const KINDS = [...WINDOWS, bucket];
 
-/** As in a limiter, small sliding windows become logs. */
+/** Returns a function that gives the policy for a request's plan or limits. Small sliding windows become logs. */
 function chooserOf(limits: Limit[], plans: Record<string, Limit[]> = {}) {
   const base = { ...readBase("api", { limits }), isExact: true };
   const read = readLimits("api", "limits", limits);
@@ -54,22 +56,32 @@ async function openKey(openStore: OpenStore) {
   const place = openStore(clock);
   await place.clear();
   const store = place.open();
+
   async function setTime(ms: number) {
     clock.setUs(MIDNIGHT_US + 1_000 * ms);
     await place.setClock?.();
   }
-  async function check(ms: number, policy: Policy, cost = 1, consume = true) {
+
+  async function check(ms: number, policy: Policy, cost = 1) {
     await setTime(ms);
-    return store[consume ? "check" : "peek"]({ policy, key: "k", cost });
+    return store.check({ policy, key: "k", cost });
   }
+
+  async function peek(ms: number, policy: Policy, cost: number) {
+    await setTime(ms);
+    return store.peek({ policy, key: "k", cost });
+  }
+
   /** Uses the policies in turn, and returns the number of allowed requests. */
   async function send(policies: Policy[], { count = 0, from = 0, every = 0 }) {
     let allowed = 0;
-    for (let sent = 0; sent < count; sent += 1)
-      if ((await check(from + sent * every, policies[sent % policies.length]!)).allowed)
-        allowed += 1;
+    for (let sent = 0; sent < count; sent += 1) {
+      const decision = await check(from + sent * every, policies[sent % policies.length]!);
+      if (decision.allowed) allowed += 1;
+    }
     return allowed;
   }
+
   async function reserve(ms: number, policy: Policy, cost: number) {
     await setTime(ms);
     const record = { id: "r", ttlUs: 1_000 * MINUTE, holds: true };
@@ -80,9 +92,11 @@ async function openKey(openStore: OpenStore) {
       receiptUs: record.ttlUs,
     });
   }
+
   const settle = (policy: Policy, used: number) =>
     store.run({ kind: "settle", id: "r", parts: [{ policy, key: "k", cost: 0, used }] });
-  return { check, send, reserve, settle };
+
+  return { check, peek, send, reserve, settle };
 }
 
 export function changedLimitsContract(numRuns: number, openStore: OpenStore): void {
@@ -97,9 +111,11 @@ function idsContract(openStore: OpenStore): void {
     test(`a request's 10 a day become 25, beside a rule for the minute: ${kind.name}`, async () => {
       const { send } = await openKey(openStore);
       const choose = chooserOf([fixed(100, HOUR)]);
+
       const allowed = [];
       for (const limit of [kind(10, DAY), kind(5, MINUTE), kind(25, DAY)])
         allowed.push(await send([choose({ limits: [limit] })], { count: 26, from: 12 * HOUR }));
+
       assert.deepEqual(allowed, [10, 5, 15]);
     });
   }
@@ -117,15 +133,13 @@ function idsContract(openStore: OpenStore): void {
   });
 
   test("limits keep their counts if their order and numbers change at once", async () => {
-    const { check } = await openKey(openStore);
+    const { check, peek } = await openKey(openStore);
     await check(HOUR, policyOf(bucket(10, MINUTE), sliding(20, DAY)), 7);
     await check(2 * HOUR, policyOf(bucket(10, MINUTE), sliding(20, DAY)), 2);
-    const { limits } = await check(
-      2 * HOUR,
-      policyOf(fixed(100, HOUR), sliding(100, DAY), bucket(100, MINUTE)),
-      0,
-      false,
-    );
+
+    const changed = policyOf(fixed(100, HOUR), sliding(100, DAY), bucket(100, MINUTE));
+    const { limits } = await peek(2 * HOUR, changed, 0);
+
     assert.deepEqual(
       limits!.map(({ remaining }) => remaining),
       [100, 91, 98],
@@ -149,16 +163,18 @@ function idsContract(openStore: OpenStore): void {
   });
 
   test("two buckets that get names and capacities at once keep their own levels", async () => {
-    const { check } = await openKey(openStore);
+    const { check, peek } = await openKey(openStore);
     const [fast, slow] = [bucket(10, MINUTE), bucket(20, DAY)];
     await check(0, policyOf(fast, slow), 7);
     await check(MINUTE, policyOf(fast, slow), 2);
+
     const named = [slow, fast].map((limit, index) => ({
       ...limit,
       capacity: 100,
       name: `n${index}`,
     }));
-    const { limits } = await check(MINUTE, policyOf(...named), 0, false);
+    const { limits } = await peek(MINUTE, policyOf(...named), 0);
+
     assert.deepEqual(
       limits!.map(({ remaining }) => remaining),
       [91, 98],
@@ -170,8 +186,10 @@ function idsContract(openStore: OpenStore): void {
       for (const period of [MINUTE, DAY]) {
         const { check } = await openKey(openStore);
         await check(12.5 * HOUR, policyOf(kind(100, HOUR)), 80);
+
         const changed = (await check(12.5 * HOUR, policyOf(kind(150, period)))).remaining;
         const undone = (await check(12.5 * HOUR, policyOf(kind(120, HOUR)))).remaining;
+
         const expected =
           kind === bucket ? { changed: 69, undone: 38 } : { changed: 149, undone: 39 };
         assert.deepEqual({ changed, undone }, expected, `${kind.name}, ${period}`);
@@ -181,25 +199,37 @@ function idsContract(openStore: OpenStore): void {
 }
 
 function lockoutContract(openStore: OpenStore): void {
-  const downgrades: [name: string, large: Limit, small: Limit, waitMs: number][] = [
-    ["its capacity and rate fall", bucket(1_000, 10_000), bucket(10, 10_000), 1_000],
-    [
-      "only its capacity falls",
-      { ...bucket(10, 10_000), capacity: 1_000 },
-      bucket(10, 10_000),
-      1_000,
-    ],
-    ["the plan for the night ends", bucket(10_000, HOUR), bucket(100, HOUR), 36_000],
+  const downgrades = [
+    {
+      name: "its capacity and rate fall",
+      large: bucket(1_000, 10_000),
+      small: bucket(10, 10_000),
+      waitMs: 1_000,
+    },
+    {
+      name: "only its capacity falls",
+      large: { ...bucket(10, 10_000), capacity: 1_000 },
+      small: bucket(10, 10_000),
+      waitMs: 1_000,
+    },
+    {
+      name: "the plan for the night ends",
+      large: bucket(10_000, HOUR),
+      small: bucket(100, HOUR),
+      waitMs: 36_000,
+    },
   ];
-  for (const [name, large, small, waitMs] of downgrades) {
+  for (const { name, large, small, waitMs } of downgrades) {
     test(`an empty bucket waits for one unit if ${name}, and an undo does not fill it`, async () => {
       const { check } = await openKey(openStore);
       const choose = chooserOf([small], { large: [large] });
       const [usual, raised] = [choose({}), choose({ plan: "large" })];
+
       assert.equal((await check(0, raised, raised.maxCost)).allowed, true);
       assert.equal((await check(0, usual)).retryAfterMs, waitMs);
       assert.equal((await check(0, raised)).allowed, false);
       assert.equal((await check(0, usual)).retryAfterMs, waitMs);
+
       assert.equal((await check(waitMs, usual)).allowed, true);
       assert.equal((await check(waitMs, usual)).allowed, false);
     });
@@ -220,17 +250,19 @@ function lockoutContract(openStore: OpenStore): void {
       const { check } = await openKey(openStore);
       await check(9 * HOUR, policyOf(kind(1_000, 30 * DAY)), 1_000);
       const { remaining } = await check(6 * DAY + 9 * HOUR, policyOf(kind(1_000, DAY)));
+      // The bucket has refilled a fifth in six days. A window of another length starts empty.
       assert.equal(remaining, kind === bucket ? 199 : 999, kind.name);
     }
   });
 
   test("after a sliding 10 a day was 50 for an hour, a key is served 25 hours later", async () => {
     for (const from of [0, 9 * HOUR, 22 * HOUR]) {
-      const { check } = await openKey(openStore);
+      const { check, peek } = await openKey(openStore);
       const usual = policyOf(sliding(10, DAY));
       await check(from, usual);
       await check(from, policyOf(sliding(50, DAY)), 20);
-      assert.equal((await check(from + HOUR, usual, 1, false)).allowed, false);
+
+      assert.equal((await peek(from + HOUR, usual, 1)).allowed, false);
       assert.equal((await check(from + 25 * HOUR, usual)).allowed, true);
     }
   });
@@ -238,10 +270,8 @@ function lockoutContract(openStore: OpenStore): void {
   test("a key under plans of 10 and of 100 a minute gets its 4 a minute", async () => {
     const { send } = await openKey(openStore);
     const choose = chooserOf([sliding(10, MINUTE)], { pro: [sliding(100, MINUTE)] });
-    assert.equal(
-      await send([choose({}), choose({ plan: "pro" })], { count: 240, every: 15_000 }),
-      240,
-    );
+    const policies = [choose({}), choose({ plan: "pro" })];
+    assert.equal(await send(policies, { count: 240, every: 15_000 }), 240);
   });
 
   test("in a rolling deployment from 10/s to 30/s, a key gets its 6/s", async () => {
@@ -262,36 +292,52 @@ function lockoutContract(openStore: OpenStore): void {
 
 function settlementContract(openStore: OpenStore): void {
   const usual = bucket(100_000, MINUTE);
-  const cases: [
-    name: string,
-    before: Limit,
-    after: Limit,
-    estimate: number,
-    used: number,
-    left: number,
-  ][] = [
-    ["a faster bucket", usual, { ...usual, refill: "200000/m" }, 64_000, 500, 99_500],
-    ["a slower bucket", usual, { ...usual, refill: "1000/h" }, 64_000, 500, 99_500],
-    ["a larger bucket", usual, { ...usual, capacity: 200_000 }, 64_000, 500, 199_500],
-    ["a smaller bucket, until it is full", usual, bucket(10_000, MINUTE), 64_000, 500, 10_000],
-    ["a sliding window that was a log", sliding(20, MINUTE), sliding(30, MINUTE), 15, 5, 25],
-    ["a sliding window that became a log", sliding(30, MINUTE), sliding(20, MINUTE), 15, 5, 15],
+  const ofBucket = { before: usual, estimate: 64_000, used: 500 };
+  const ofWindow = { estimate: 15, used: 5 };
+  const cases = [
+    { name: "a faster bucket", ...ofBucket, after: { ...usual, refill: "200000/m" }, left: 99_500 },
+    { name: "a slower bucket", ...ofBucket, after: { ...usual, refill: "1000/h" }, left: 99_500 },
+    { name: "a larger bucket", ...ofBucket, after: { ...usual, capacity: 200_000 }, left: 199_500 },
+    {
+      name: "a smaller bucket, until it is full",
+      ...ofBucket,
+      after: bucket(10_000, MINUTE),
+      left: 10_000,
+    },
+    {
+      name: "a sliding window that was a log",
+      ...ofWindow,
+      before: sliding(20, MINUTE),
+      after: sliding(30, MINUTE),
+      left: 25,
+    },
+    {
+      name: "a sliding window that became a log",
+      ...ofWindow,
+      before: sliding(30, MINUTE),
+      after: sliding(20, MINUTE),
+      left: 15,
+    },
   ];
-  for (const [name, before, after, estimate, used, left] of cases) {
+  for (const { name, before, after, estimate, used, left } of cases) {
     test(`the rest of an estimate comes back to ${name}`, async () => {
-      const { check, reserve, settle } = await openKey(openStore);
+      const { peek, reserve, settle } = await openKey(openStore);
+
       await reserve(5_000, policyOf(before), estimate);
       await settle(policyOf(after), used);
-      assert.equal((await check(5_000, policyOf(after), 0, false)).remaining, left);
+
+      assert.equal((await peek(5_000, policyOf(after), 0)).remaining, left);
     });
   }
 
   test("the rest of an estimate frees no units of a new window", async () => {
     const { check, reserve, settle } = await openKey(openStore);
     const hourly = policyOf(fixed(100, HOUR));
+
     await reserve(0, policyOf(fixed(100, MINUTE)), 60);
     await check(0, hourly, 80);
     await settle(hourly, 5);
+
     assert.equal((await check(0, hourly)).remaining, 19);
   });
 }
@@ -330,14 +376,18 @@ function historiesContract(numRuns: number, openStore: OpenStore): void {
   test("a caller who keeps every limit that was ever in force is not denied", async () => {
     const property = fc.property(changes, steps, async ({ all, maxChanges }, history) => {
       // The level of a bucket with a long period can fill one with a short period.
-      fc.pre(new Set(all.filter(({ kind }) => kind === bucket).map(({ ms }) => ms)).size <= 1);
+      const bucketPeriods = new Set(all.filter(({ kind }) => kind === bucket).map(({ ms }) => ms));
+      fc.pre(bucketPeriods.size <= 1);
+
       const { check } = await openKey(openStore);
       const policies = all.map(({ kind, units, ms }) => policyOf(kind(units, ms)));
       // The estimate of a sliding window can count a unit for one more window.
       const estimates = all.filter(({ kind, units }) => kind === sliding && units > 20);
       const lateMs = Math.max(0, ...estimates.map(({ ms }) => ms));
+
       const taken: number[] = [];
-      let [now, turn] = [0, 0];
+      let now = 0;
+      let turn = 0;
       for (const { gapMs, cost, isChange } of history) {
         now += gapMs;
         if (isChange && turn < maxChanges && taken.length > 5) turn += 1;
@@ -347,6 +397,7 @@ function historiesContract(numRuns: number, openStore: OpenStore): void {
         taken.push(...Array(cost).fill(now));
       }
     });
+
     await fc.assert(property, { numRuns });
   });
 
@@ -354,7 +405,7 @@ function historiesContract(numRuns: number, openStore: OpenStore): void {
     for (const kind of [sliding, fixed]) {
       const { send } = await openKey(openStore);
       const policies = [policyOf(bucket(30, 1_000)), policyOf(kind(25, 1_000))];
-      assert.equal(await send(policies, { count: 100 }), 55, kind.name);
+      assert.equal(await send(policies, { count: 100 }), 30 + 25, kind.name);
     }
   });
 
@@ -363,9 +414,11 @@ function historiesContract(numRuns: number, openStore: OpenStore): void {
       const policies = all.map(({ kind, units }) => policyOf(kind(units, 1_000)));
       const { send } = await openKey(openStore);
       const larger = Math.max(...all.map(({ units }) => units));
+
       assert.ok((await send(policies, { count: 3 * larger, from })) <= larger);
       assert.ok((await send(policies, { count: 120, from, every: 16 })) <= 2 * larger);
     });
+
     await fc.assert(property, { numRuns: Math.ceil(numRuns / 5) });
   });
 }

@@ -40,13 +40,18 @@ describe("close() during lists on a Cluster", { skip: withoutRedis }, () => {
       }));
       const sender = { policy: "sender", key: "shop" };
       await limiter.peek(sender);
+
       const answers = recipients.map((recipient) => limiter[call]([sender, recipient]));
       await limiter.close();
+
       const decisions = await Promise.all(answers);
       const statuses = await Promise.all(recipients.map((recipient) => reader.peek(recipient)));
       const allowed = decisions.filter(({ allowed }) => allowed);
       const charged = statuses.filter(({ allowed }) => !allowed);
-      assert.deepEqual([allowed.length, charged.length], [10, 10]);
+      assert.deepEqual(
+        { allowed: allowed.length, charged: charged.length },
+        { allowed: 10, charged: 10 },
+      );
     });
   }
 });

@@ -49,33 +49,40 @@ describe("the count of nodes", { skip: withoutRedis, concurrent: true }, () => {
       for (let worker = 0; worker < 5; worker += 1)
         openNode(t, store, { jobs: share, common: share });
       const web = openNode(t, store, { api: share, common: share });
+
       vi.spyOn(protocolOf(store), "peek").mockImplementation(() =>
         Promise.reject(new TidegateError("STORE_UNAVAILABLE", "down")),
       );
       const shareOf = async (policy: string) => (await web.peek({ policy, key: "k" })).limit;
-      await eventually(async () => assert.equal(await shareOf("common"), 20));
+
+      await eventually(async () => assert.equal(await shareOf("common"), 120 / 6));
       assert.equal(await shareOf("api"), 120);
     });
 
     test(`${name}: a node announces the policies that it has now`, async (t) => {
       const store = await createStore(t);
       const remote = protocolOf(store) as SharedTestStore;
-      const has = (rosters: Record<string, number>) =>
+      /** Waits for these numbers of nodes. A roster is the names of a node's policies that divide a limit. */
+      const expectRosters = (rosters: Record<string, number>) =>
         eventually(async () =>
           assert.deepEqual(Object.fromEntries(await remote.announce("0", 0, "")), rosters),
         );
       const node = openNode(t, store, { b: share, a: share, c: share, plain: { limits } });
       const other = openNode(t, store, { a: share, b: share, c: share });
+
+      // A node whose announcement expires at once.
       await eventually(() => remote.announce("crashed", 1, "z"));
-      await has({ "a:b:c": 2 });
+      await expectRosters({ "a:b:c": 2 });
+
       node.deletePolicy("a");
       node.setPolicy("b", { limits, onStoreFailure: "local" });
       node.setPolicy("c", { limits, coordination: "local" });
       node.setPolicy("d", { limits, coordination: "hybrid", maxOvershoot: 0.25 });
-      await has({ "a:b:c": 1, d: 1 });
+      await expectRosters({ "a:b:c": 1, d: 1 });
+
       node.deletePolicy("d");
       await other.close();
-      await has({});
+      await expectRosters({});
     });
   }
 
@@ -84,12 +91,14 @@ describe("the count of nodes", { skip: withoutRedis, concurrent: true }, () => {
       const codes: string[] = [];
       const telemetry = { onWarning: ({ code }: Warning) => codes.push(code) };
       const policies = { api: { limits, onStoreFailure } };
+
       await createLimiter({
         store: await STORES.SQLite(),
         expectedNodes: 3,
         policies,
         telemetry,
       }).close();
+
       assert.equal(codes.includes("TIDEGATE_NOTHING_TO_DIVIDE"), onStoreFailure === "local");
     }
   });

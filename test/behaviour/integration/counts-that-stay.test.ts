@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { calendarWindow, concurrency, fixedWindow, slidingLog, tokenBucket } from "tidegate";
 import { test } from "vitest";
+import type { Policy } from "../../../packages/tidegate/src/policy/policy.ts";
 import { withChoice } from "../../../packages/tidegate/test/support/with-choice.ts";
 import { ALGORITHMS } from "../traps/worlds.ts";
 import { inEveryStore, partOf, policyOf } from "./every-store.ts";
@@ -18,11 +19,13 @@ const daily = calendarWindow({ name: "daily", limit: 1_000, per: "day" });
 inEveryStore("peeks", ({ check, peek, run, pass }) => {
   test("trap 33: a peek under other limits frees no caller", async () => {
     await check(throttle, 3);
+
     for (const read of [() => peek(fast), () => check(fast, 0)]) {
-      assert.equal((await read()).remaining, 97);
+      assert.equal((await read()).remaining, 100 - 3);
       await pass(5_000);
-      assert.equal((await read()).remaining, 97, "the first peek has converted nothing");
+      assert.equal((await read()).remaining, 100 - 3, "the first peek has converted nothing");
     }
+
     assert.equal((await check(throttle)).retryAfterMs, DAY_MS - 10_000);
   });
 
@@ -30,49 +33,60 @@ inEveryStore("peeks", ({ check, peek, run, pass }) => {
     test(`a peek drops no expired units: ${name}`, async () => {
       const policy = policyOf([limitOf(3)]);
       await check(policy, 3);
+
       await pass(overMs);
       assert.equal((await peek(policy)).remaining, 3);
+
       await pass(-overMs);
       assert.equal((await check(policy)).allowed, false);
     });
   }
 
   test("usage names the choice of the last charge, unless it has its own", async () => {
-    const chosen = async (policy: typeof fast) =>
+    const chosen = async (policy: Policy) =>
       (await run({ kind: "usage", part: partOf(policy) })).usage!.chosen;
     const choice = '[{"name":"a=b;c|d@e","refill":"1/d, 100% !"}]';
     const [own, pro] = [withChoice(throttle, choice), withChoice(fast, "pro")];
+
     await check(own, 2);
     assert.equal(await chosen(fast), choice);
     assert.equal(await chosen(throttle), choice, "under the same rules");
     assert.equal(await chosen(pro), "");
+
     await check(pro, 101);
     await check(pro, 0);
     await run({ kind: "give", part: partOf(fast, 1), takenAt: Number.POSITIVE_INFINITY });
     assert.equal(await chosen(fast), choice, "none of these is a charge");
+
     await check(pro);
     assert.equal(await chosen(throttle), "pro");
+
     await check(fast);
     assert.equal(await chosen(fast), "");
   });
 });
 
 inEveryStore("absent limits", ({ check, peek, run, pass }) => {
-  const remainingOf = async (policy: typeof fast) => {
-    return (await peek(policy)).limits!.map(({ remaining }) => remaining);
+  /** Returns the remaining units of each limit, in the policy's order. */
+  const remainingOf = async (policy: Policy) => {
+    const { limits } = await peek(policy);
+    return limits!.map(({ remaining }) => remaining);
   };
 
   test("trap 34: an override and its undo keep a quota, until it expires or is reset", async () => {
     const policy = policyOf([burst, daily]);
     const override = policyOf([tokenBucket({ capacity: 500, refill: "50/s" })]);
+
     await check(policy, 200);
     await check(override);
     await pass(60_000);
     assert.deepEqual(await remainingOf(policy), [300, 800]);
+
     await check(policy);
     await check(override);
     await pass(DAY_MS);
     assert.deepEqual(await remainingOf(policy), [300, 1_000]);
+
     await check(policy, 200);
     await check(override);
     await run({ kind: "reset", part: partOf(override) });
@@ -83,7 +97,9 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     const minute = fixedWindow({ name: "minute", limit: 50, window: "1m" });
     await check(policyOf([daily]), 40);
     assert.deepEqual(await remainingOf(policyOf([minute, daily])), [50, 960]);
+
     assert.equal((await check(policyOf([minute]))).remaining, 49);
+
     const lowered = { ...daily, limit: 100 };
     assert.deepEqual(await remainingOf(policyOf([minute, lowered])), [49, 60], "an absent name");
   });
@@ -96,9 +112,11 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
         await run({ kind: "reset", part: partOf(slow) });
         await check(slow, 3);
         const { retryAfterMs } = await check(slow);
+
         for (const other of [slidingLog({ limit: 9, window: "1s" }), { ...burst, name: undefined }])
           await check(policyOf([{ ...other, ...named }]));
         await pass(2_000);
+
         assert.equal((await check(slow)).retryAfterMs, retryAfterMs! - 2_000);
       }
     });
@@ -109,16 +127,18 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     const other = policyOf([concurrency({ name: "other", limit: 5, ttl: "1h" })]);
     for (const permit of ["a", "b"]) await run({ kind: "take", parts: [partOf(jobs, 2)], permit });
     await run({ kind: "take", parts: [partOf(other, 1)], permit: "c" });
+
     assert.deepEqual(await remainingOf(jobs), [1]);
+
     assert.ok((await run({ kind: "settle", parts: [partOf(other)], id: "a" })).done);
     assert.deepEqual(await remainingOf(jobs), [3]);
   });
 
-  const reserve = (policy: typeof fast, cost: number, id = "r") => {
+  const reserve = (policy: Policy, cost: number, id = "r") => {
     const record = { id, ttlUs: 3_600_000_000 };
     return run({ kind: "take", parts: [partOf(policy, cost)], record, receiptUs: record.ttlUs });
   };
-  const settle = (policy: typeof fast, cost: number, id = "r") => {
+  const settle = (policy: Policy, cost: number, id = "r") => {
     return run({ kind: "settle", parts: [{ ...partOf(policy), used: cost }], id });
   };
 
@@ -126,9 +146,11 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     const hourly = fixedWindow({ name: "hourly", limit: 500, window: "1h" });
     const after = policyOf([hourly, daily, burst]);
     await reserve(policyOf([burst, daily]), 200);
+
     await check(after, 50);
     await settle(after, 20);
-    assert.deepEqual(await remainingOf(after), [450, 930, 230]);
+
+    assert.deepEqual(await remainingOf(after), [500 - 50, 1_000 - 50 - 20, 300 - 50 - 20]);
   });
 
   test("a settlement after an undo frees no units from before the change", async () => {
@@ -136,8 +158,10 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     await check(quota("1d"), 8);
     await check(quota("1s"), 1);
     await pass(2_000);
+
     await reserve(quota("1s"), 8);
     await settle(quota("1d"), 0);
+
     assert.deepEqual(await remainingOf(quota("1d")), [2]);
   });
 
@@ -145,13 +169,17 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     const [before, between] = [policyOf([daily, burst]), policyOf([daily])];
     await reserve(before, 200, "first");
     await settle(before, 0, "first");
+
     await reserve(before, 100);
     await reserve(between, 2, "other");
     await settle(between, 1, "other");
+
     await pass(10_000);
     await check(before, 300);
+
     await settle(before, 0);
-    assert.equal((await remainingOf(before))[1], 0);
+    const [, burstLeft] = await remainingOf(before);
+    assert.equal(burstLeft, 0);
   });
 
   test("a caller who varies limits cannot push a count out, before or after it", async () => {
@@ -159,11 +187,14 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
       for (let days = 10; days < 50; days += 1)
         await check(policyOf([slidingLog({ name, limit: 1, window: `${days}d` })]));
     };
+
     await vary("before");
     await check(policyOf([daily]), 999);
     await vary("after");
+
     await pass(DAY_MS / 2);
     assert.equal((await check(policyOf([daily]))).allowed, false);
+
     await pass(100 * DAY_MS);
     assert.deepEqual(await remainingOf(policyOf([daily])), [1_000]);
   });
@@ -173,10 +204,12 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
       return policyOf([tokenBucket({ capacity: 1_000, refill: `${rate}/m` })]);
     };
     await check(bucketAt(600), 1_000);
+
     for (let second = 1; second < 60; second += 1) {
       await pass(1_000);
       await check(bucketAt(600 + second));
     }
+
     const { remaining } = await peek(bucketAt(660));
     assert.ok(remaining > 400 && remaining < 600, `${remaining} units`);
   });

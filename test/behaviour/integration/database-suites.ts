@@ -39,6 +39,7 @@ function onClock(database: () => RowDatabase, clock: Clock) {
   const expiries = new Map<string, number>();
   let expiredUs = 0;
   const isLive = (name: string) => 1_000_000 * expiries.get(name)! >= expiredUs;
+
   const clocked: RowDatabase = {
     name: "the database",
     timeoutMs: 1_000,
@@ -53,6 +54,7 @@ function onClock(database: () => RowDatabase, clock: Clock) {
       return database().transact(transaction);
     },
   };
+
   async function setClock(us = clock.now()) {
     expiredUs = us;
   }
@@ -72,18 +74,23 @@ export function onDatabase(openEmpty: () => Promise<RowDatabase>) {
   });
 }
 
+/** Declares the tests that compare a database with the memory store, on `numRuns` random histories each. */
 export function equalsMemory(numRuns: number, other: (clock: Clock) => ComparedStore): void {
   changedLimitsContract(numRuns, other);
   describe("unblock and reset", () => {
     const clock = createServerClock();
     const store = other(clock);
-    const setClock = async () => void (await store.setClock?.());
+    const setClock = async () => {
+      await store.setClock?.();
+    };
     beforeEach(() => store.clear().then(setClock));
     resetContract(worldOf(clock, () => bareStore(store.open()), setClock));
   });
+
   for (const [name, histories] of Object.entries(HISTORIES)) {
     test(`the database decides as memory does, field by field: ${name}`, async () => {
-      assert.ok((await holdEqual(other, histories, { numRuns })) > numRuns);
+      const comparedAnswers = await holdEqual(other, histories, { numRuns });
+      assert.ok(comparedAnswers > numRuns);
     });
   }
 }
@@ -95,19 +102,26 @@ export async function raceWithKills(database: FleetDatabase, calls: number): Pro
   try {
     await runRounds(fleet, calls, async (round) => {
       const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
-      let [sent, denied] = [0, 0];
+      let sent = 0;
+      let denied = 0;
+
       await race(fleet, round, async (random, place) => {
         const policies = new Set([random.pick(names), random.pick(names), random.pick(names)]);
         const key = () => `key-${random.below(3)}`;
         const list = [...policies].map((policy) => ({ policy, key: key(), cost: 1 + (sent % 2) }));
-        const options = { id: `call-${sent++}` };
+        const options = { id: `call-${sent}` };
+        sent += 1;
+
         const ask = () => insist(place, (at) => fleet.call(at, "check", list, options));
-        if (!(await askFor(ledger, list, ask)).allowed) denied += 1;
+        const { allowed } = await askFor(ledger, list, ask);
+        if (!allowed) denied += 1;
       });
+
       assert.ok(denied > 0, `${denied} denied`);
       for (const [index, { policy, key, limit, low, high }] of ledger.accounts.entries()) {
         const { remaining } = await fleet.call(index % FLEET_SIZE, "peek", { policy, key });
-        assert.deepEqual([low, high], [limit - remaining, limit - remaining], `${policy}:${key}`);
+        const used = limit - remaining;
+        assert.deepEqual({ low, high }, { low: used, high: used }, `${policy}:${key}`);
       }
     });
   } finally {

@@ -20,7 +20,7 @@ import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-suppor
 import { sized } from "tidegate-test-support/size";
 import { type TestContext, test } from "vitest";
 
-const HISTORIES = sized(2_000, 40);
+const RUNS_PER_ALGORITHM = sized(2_000, 40);
 const SEEDS = JSON.parse(
   readFileSync(new URL("../../fixtures/differential-seeds.json", import.meta.url), "utf8"),
 ) as { algorithm: AlgorithmName; seed: number; restarts: boolean; numRuns?: number }[];
@@ -47,31 +47,29 @@ test("memory and Redis decide alike after many refunds", {
   tags: "long",
   skip: withoutRedis,
 }, async (context) => {
-  await holdEqual(await startOwnRedis(context), withSomeEdges(BUSY_REFUNDS), {
-    numRuns: sized(300),
-  });
+  const server = await startOwnRedis(context);
+  await holdEqual(server, withSomeEdges(BUSY_REFUNDS), { numRuns: sized(300) });
 });
 
 test("memory and Redis decide lists of plain policies alike", {
   skip: withoutRedis,
 }, async (context) => {
-  await holdEqual(await startOwnRedis(context), withEdges(withPlainLists(BUSY_REFUNDS)), {
-    numRuns: sized(100, 6),
-  });
+  const server = await startOwnRedis(context);
+  await holdEqual(server, withEdges(withPlainLists(BUSY_REFUNDS)), { numRuns: sized(100, 6) });
 });
 
 test("memory and Redis keep the same counts, blocks and choices while limits change", {
   skip: withoutRedis,
 }, async (context) => {
-  await holdEqual(await startOwnRedis(context), withSomeEdges(withLists(CHANGING_LIMITS)), {
-    numRuns: sized(500, 20),
-  });
+  const server = await startOwnRedis(context);
+  await holdEqual(server, withSomeEdges(withLists(CHANGING_LIMITS)), { numRuns: sized(500, 20) });
 });
 
 test("memory and Redis end the same units while periods move", {
   skip: withoutRedis,
 }, async (context) => {
-  await holdEqual(await startOwnRedis(context), MOVING_PERIODS, { numRuns: sized(200, 20) });
+  const server = await startOwnRedis(context);
+  await holdEqual(server, MOVING_PERIODS, { numRuns: sized(200, 20) });
 });
 
 test("memory and Redis give waiters the same turns", { skip: withoutRedis }, async (context) => {
@@ -87,13 +85,10 @@ for (const algorithm of ALGORITHMS) {
     skip: withoutRedis,
   }, async (context) => {
     const server = await startOwnRedis(context);
-    const answers = await holdEqual(
-      server,
-      withEdges(withLists(historyArbitrary(algorithm, true))),
-      {
-        numRuns: HISTORIES,
-      },
-    );
-    assert.ok(answers > HISTORIES, `${answers} answers were compared`);
+    const histories = withEdges(withLists(historyArbitrary(algorithm, true)));
+
+    const answers = await holdEqual(server, histories, { numRuns: RUNS_PER_ALGORITHM });
+
+    assert.ok(answers > RUNS_PER_ALGORITHM, `${answers} answers were compared`);
   });
 }

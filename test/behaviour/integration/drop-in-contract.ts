@@ -21,6 +21,7 @@ type StartNode = (t: TestContext, options: DropInOptions, max: number) => Promis
 
 export const userOf = ({ headers }: { headers?: Record<string, unknown> }) => String(headers?.user);
 
+/** Starts a Redis behind a proxy that can fail, and counts the warnings about stores that share their counts. */
 async function startScene(t: TestContext) {
   t.onTestFinished(extendTimeouts());
   const redis = await startRedis();
@@ -32,10 +33,12 @@ async function startScene(t: TestContext) {
   return {
     proxy,
     createStore: () => redisStore({ url: `redis://127.0.0.1:${proxy.port}` }),
-    reports: () => mock.calls.filter((call) => /share their counts/.test(`${call[0]}`)).length,
+    sharingWarnings: () =>
+      mock.calls.filter((call) => /share their counts/.test(`${call[0]}`)).length,
   };
 }
 
+/** Sends requests one after the other, and returns their statuses, such as "200 429". */
 async function statuses(url: string, times: number, user = "ann"): Promise<string> {
   const seen: number[] = [];
   while (seen.length < times) seen.push((await fetch(url, { headers: { user } })).status);
@@ -44,27 +47,33 @@ async function statuses(url: string, times: number, user = "ann"): Promise<strin
 
 export function hostContract(start: StartNode): void {
   test("a count lasts for its window, and belongs to its prefix, whatever the limit is", async (t) => {
-    const { createStore, reports } = await startScene(t);
+    const { createStore, sharingWarnings } = await startScene(t);
     const node = (prefix: string, max: number) => start(t, { store: createStore(), prefix }, max);
+
     assert.equal(await statuses(await node("a", 3), 3), "200 200 200");
     assert.equal(await statuses(await node("b", 2), 3), "200 200 429");
-    assert.equal(reports(), 0);
+    assert.equal(sharingWarnings(), 0);
+
     const { status, headers } = await fetch(await node("a", 2), { headers: { user: "ann" } });
-    assert.deepEqual([status, Math.round(Number(headers.get("retry-after")) / 600)], [429, 6]);
-    assert.equal(reports(), 1);
+    assert.equal(status, 429);
+    const retryAfterSeconds = Number(headers.get("retry-after"));
+    assert.equal(Math.round(retryAfterSeconds / 600), 6, "an hour, to the nearest ten minutes");
+    assert.equal(sharingWarnings(), 1);
   });
 
-  for (const [onStoreFailure, expected] of [
-    ["error", "500 500 500"],
-    ["allow", "200 200 200"],
-    ["local", "200 200 429"],
+  for (const { onStoreFailure, expected } of [
+    { onStoreFailure: "error", expected: "500 500 500" },
+    { onStoreFailure: "allow", expected: "200 200 200" },
+    { onStoreFailure: "local", expected: "200 200 429" },
   ] as const) {
     test(`"${onStoreFailure}" answers during an outage, and Redis is not charged for it`, async (t) => {
       const { proxy, createStore } = await startScene(t);
       const url = await start(t, { store: createStore(), prefix: "a", onStoreFailure }, 2);
       assert.equal(await statuses(url, 1), "200");
+
       await proxy.turn({ kind: "refuse" });
       assert.equal(await statuses(url, 3), expected);
+
       await proxy.turn({ kind: "pass" });
       // Only Redis can deny a user whose limit another node has used up.
       const other = await start(t, { store: createStore(), prefix: "a" }, 2);
@@ -79,6 +88,7 @@ export function hostContract(start: StartNode): void {
 }
 
 export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "rateLimit">): void {
+  /** Starts an app that runs `work` for each request, and answers 401 at /wrong. `more` is for rateLimit(). */
   async function start(
     t: TestContext,
     options: DropInOptions,
@@ -92,9 +102,11 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
     const app = express().set("env", "test").use(limit);
     app.use((req, res) => work().then(() => res.sendStatus(req.path === "/wrong" ? 401 : 200)));
     const { url, close } = await listen(app);
+
     t.onTestFinished(async () => {
       await Promise.all([close(), store.shutdown()]);
     });
+
     /** Sends a request, and waits until its hit is removed. */
     async function skipped(path: string) {
       decrement.mockClear();
@@ -110,6 +122,7 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
   test("a changed window has a count of its own", async (t) => {
     const store = (await startScene(t)).createStore();
     assert.equal(await statuses((await start(t, { store, prefix: "a" }, 2)).url, 1), "200");
+
     const { url } = await start(t, { store, prefix: "a" }, 2, { windowMs: 2 * HOUR_MS });
     assert.equal(await statuses(url, 3), "200 200 429");
   });
@@ -120,10 +133,13 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
       await proxy.turn({ kind });
       const options = { store: createStore(), prefix: "a", onStoreFailure: "local" } as const;
       const { url, limit, skipped } = await start(t, options, 1, { skipSuccessfulRequests: true });
+
       await skipped("/");
       assert.equal(await statuses(`${url}/wrong`, 2), "401 429");
+
       await limit.resetKey("ann");
       await skipped("/");
+
       const failing = await start(t, { ...options, prefix: "b" }, 1, { skipFailedRequests: true });
       await failing.skipped("/wrong");
       assert.equal(await statuses(failing.url, 1), "200");
@@ -141,6 +157,7 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
       { skipSuccessfulRequests: true },
       fail,
     );
+
     await skipped("/");
     limit.resetKey("ann");
     await assert.rejects(async () => limit.resetKey("ann"), { code: "STORE_UNAVAILABLE" });
@@ -170,29 +187,34 @@ export function fastifyContract(
   );
 
   test("routes and rateLimit() have their own numbers, bans and skipOnError", async (t) => {
-    const { proxy, createStore, reports } = await startScene(t);
+    const { proxy, createStore, sharingWarnings } = await startScene(t);
     const { app } = await create(
       t,
       { store: createStore(), prefix: "a" },
       { global: false, skipOnError: true },
     );
+
     const numbers = { max: async () => 1, ban: 1, timeWindow: 2 * HOUR_MS };
     const route = (more = {}) => ({ config: { rateLimit: { ...numbers, ...more } } });
     app.get("/route", route(), ok);
     app.get("/function", route(hasWindowFunctions ? { timeWindow: () => 2 * HOUR_MS } : {}), ok);
     for (const groupId of ["", "named"])
       app.get(`/hook${groupId}`, { preHandler: app.rateLimit({ ...numbers, groupId }) }, ok);
+
     assert.throws(() => app.get("/wrong", route({ timeWindow: "an hour" }), ok), {
       field: "timeWindow",
     });
-    assert.equal(reports(), 0);
+    assert.equal(sharingWarnings(), 0);
+
     app.rateLimit(numbers);
-    assert.equal(reports(), 1);
+    assert.equal(sharingWarnings(), 1);
+
     const url = await serve(app);
     for (const path of ["/route", "/function", "/hook", "/hooknamed"]) {
       assert.equal((await fetch(url + path)).headers.get("x-ratelimit-reset"), "7200", path);
       assert.equal(await statuses(url + path, 3), "200 429 403", path);
     }
+
     await proxy.turn({ kind: "refuse" });
     assert.equal(await statuses(`${url}/route`, 1), "200");
   });

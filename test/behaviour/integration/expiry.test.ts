@@ -40,7 +40,7 @@ type Call = (store: StoreProtocol, part: Part) => Promise<unknown>;
 function run(commandOf: (part: Part) => Command): Call {
   return async (store, part) => {
     const { decision, done, usage } = await store.run(commandOf(part));
-    return [{ ...decision, source: undefined }, done, usage?.limits];
+    return { decision: { ...decision, source: undefined }, done, limits: usage?.limits };
   };
 }
 
@@ -63,25 +63,37 @@ const cancel = run((part) => ({ kind: "settle", parts: [{ ...part, used: 0 }], i
 const reset = run((part) => ({ kind: "reset", part }));
 const block = run((part) => ({ kind: "block", part, forUs: 2 * DAY_US }));
 
-/** A key and its policy. Then its call at the start, and those in the last millisecond of each day. */
-const STORIES: (readonly [string, Part["policy"], ...Call[]])[] = [
+interface Story {
+  key: string;
+  policy: Part["policy"];
+  /** The call at the start, and then one for the last millisecond of each day. */
+  calls: Call[];
+}
+
+const STORIES: Story[] = [
   ...LIMITS.flatMap((limit, index) => {
-    const [name, policy] = [`${limit.algorithm} ${index}`, policyOf([limit])];
+    const key = `${limit.algorithm} ${index}`;
+    const policy = policyOf([limit]);
     const [first, second] = policy.hasPermits ? [acquire, acquire] : [check, take];
     return [
-      [name, policy, first, second, read, read],
-      [`absent ${name}`, policy, second, checkOther, read],
-    ] as const;
+      { key, policy, calls: [first, second, read, read] },
+      { key: `absent ${key}`, policy, calls: [second, checkOther, read] },
+    ];
   }),
-  ["id", slow, repeat, read, repeat],
-  ["reservation", slow, reserve, read, settle],
-  ["extended reservation", slow, reserve, extend, read, settle],
+  { key: "id", policy: slow, calls: [repeat, read, repeat] },
+  { key: "reservation", policy: slow, calls: [reserve, read, settle] },
+  { key: "extended reservation", policy: slow, calls: [reserve, extend, read, settle] },
   // The key must remember its reset, or the old reservation would return the new unit.
-  ["reset", slow, both(reserve, reset), both(check, cancel)],
-  ["reset beside a count", slow, both(reserve, both(reset, checkOther)), both(check, cancel)],
-  ["block", brief, block, check, check],
+  { key: "reset", policy: slow, calls: [both(reserve, reset), both(check, cancel)] },
+  {
+    key: "reset beside a count",
+    policy: slow,
+    calls: [both(reserve, both(reset, checkOther)), both(check, cancel)],
+  },
+  { key: "block", policy: brief, calls: [block, check, check] },
 ];
 
+/** Runs all stories side by side, and compares each answer with that of a memory store that never sweeps. */
 async function tellStories(store: StoreProtocol, setClock?: () => Promise<unknown>) {
   const memory = new InMemory({ clock, sweepSlots: 0 });
   for (const day of [0, 1, 2, 3]) {
@@ -89,7 +101,8 @@ async function tellStories(store: StoreProtocol, setClock?: () => Promise<unknow
     await setClock?.();
     // Databases sweep after a write.
     await store.check({ policy: brief, key: "sweep", cost: 1 });
-    for (const [key, policy, ...calls] of STORIES) {
+
+    for (const { key, policy, calls } of STORIES) {
       const callOn = (side: StoreProtocol) => calls[day]?.(side, { policy, key, cost: 1 });
       assert.deepEqual(await callOn(store), await callOn(memory), `${key}, day ${day}`);
     }
@@ -99,9 +112,8 @@ async function tellStories(store: StoreProtocol, setClock?: () => Promise<unknow
 test("no key expires early in Redis", { skip: withoutRedis }, async (context) => {
   const server = await startRedis();
   context.onTestFinished(() => server.stop());
-  await tellStories(openManualRedis(server, clock, "expiry"), () =>
-    setRedisClock(server, clock.now()),
-  );
+  const store = openManualRedis(server, clock, "expiry");
+  await tellStories(store, () => setRedisClock(server, clock.now()));
 });
 
 test("no row expires early in SQLite", () =>

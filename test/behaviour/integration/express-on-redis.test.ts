@@ -70,10 +70,12 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
       times.push(performance.now());
       res.send("sent");
     });
+
     const startMs = performance.now();
     const responses = await Promise.all(
       Array.from({ length: 14 }, (_, at) => fetch(urls[at % 2]!)),
     );
+
     const statuses = responses.map(({ status }) => status);
     assert.equal(statuses.filter((status) => status === 200).length, times.length);
     // Ten fit in the queue at once; more follow if their turn comes while others are still being sent.
@@ -94,19 +96,24 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
       handled += 1;
       res.write("and so on");
     });
+
     const abort = new AbortController();
     const long = await Promise.all(urls.map((url) => fetch(url, { signal: abort.signal })));
     assert.deepEqual(
       long.map(({ status }) => status),
       [200, 200],
     );
+
+    // The permits stay held for longer than their ttl.
     const began = performance.now();
     await eventually(async () => {
       const denied = await fetch(urls[0]!);
-      assert.deepEqual([denied.status, denied.headers.get("retry-after")], [429, "1"]);
+      assert.equal(denied.status, 429);
+      assert.equal(denied.headers.get("retry-after"), "1");
       assert.ok(performance.now() - began > 1.5 * TTL_MS);
     });
     assert.equal(handled, 2);
+
     abort.abort();
     await Promise.allSettled(long.map((response) => response.text()));
     await eventually(async () => {
@@ -122,16 +129,16 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
         res.sendStatus(req.method === "POST" ? 503 : 200);
       },
     );
+
     for (let times = 0; times < 3; times += 1) {
       const failed = await fetch(urls[times % 2]!, { method: "POST" });
-      assert.deepEqual(
-        [failed.status, failed.headers.get("ratelimit")?.slice(0, 12)],
-        [503, '"orders";r=3'],
-      );
+      assert.equal(failed.status, 503);
+      assert.match(failed.headers.get("ratelimit") ?? "", /^"orders";r=3/);
       await eventually(async () => {
         assert.equal((await peek({ policy: "orders", key: "k" })).remaining, 5);
       });
     }
+
     await fetch(urls[0]!);
     await fetch(urls[1]!);
     assert.equal((await peek({ policy: "orders", key: "k" })).remaining, 1);

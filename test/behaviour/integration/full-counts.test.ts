@@ -26,21 +26,24 @@ inEveryStore("spent units", ({ check, peek, run, pass }) => {
   for (const rule of RULES) {
     const upTo = (limit: number, soft = false) =>
       policyOf([{ ...rule, limit, soft, name: "quota" } as Limit]);
+    /** Reads the count under a limit that is too high to cut it off. */
     const used = async () => 1_000_000 - (await peek(upTo(1_000_000))).remaining;
 
     test(`a soft limit counts its overage: ${rule.algorithm}`, async () => {
       const soft = upTo(10_000, true);
       for (let time = 0; time < 4; time += 1) await check(soft, 3_000);
-      assert.equal(await used(), 12_000);
+      assert.equal(await used(), 4 * 3_000);
+
       await reserve(soft, 500, "less");
       await reserve(soft, 500, "more");
       await settle(soft, 100, "less");
       await settle(soft, 20_000, "more");
-      assert.equal(await used(), 32_100);
+      assert.equal(await used(), 12_000 + 100 + 20_000);
     });
 
     test(`a raise hands out no units that were charged afterwards: ${rule.algorithm}`, async () => {
       await charge(upTo(1_000), 5_000);
+
       assert.equal((await check(upTo(3_000))).allowed, false);
       assert.equal(await used(), 5_000);
     });
@@ -48,7 +51,8 @@ inEveryStore("spent units", ({ check, peek, run, pass }) => {
     test(`a raised limit takes over a whole settlement: ${rule.algorithm}`, async () => {
       await reserve(upTo(1_000), 1, "job");
       await settle(upTo(1_000), 5_000, "job");
-      assert.equal((await check(upTo(9_000))).remaining, 3_999);
+
+      assert.equal((await check(upTo(9_000))).remaining, 9_000 - 5_000 - 1);
     });
 
     test(`the largest costs cannot overflow a count: ${rule.algorithm}`, async () => {
@@ -57,6 +61,7 @@ inEveryStore("spent units", ({ check, peek, run, pass }) => {
         await check(upTo(10, true), MAX_UNITS);
         assert.equal((await check(upTo(10))).allowed, false);
       }
+
       await pass(31 * DAY_MS);
       assert.equal((await check(upTo(10))).remaining, 9);
     });
@@ -65,8 +70,10 @@ inEveryStore("spent units", ({ check, peek, run, pass }) => {
   test("a bucket keeps its floor", async () => {
     const bucket = (capacity: number, soft = false) =>
       policyOf([tokenBucket({ capacity, refill: "1/h", soft })]);
+    // A soft bucket stops at 0, and a charge leaves a debt of at most one capacity.
     await check(bucket(10, true), 50);
     assert.equal((await peek(bucket(100))).remaining, 90);
+
     await charge(bucket(10), 50);
     assert.equal((await peek(bucket(100))).remaining, 80);
   });
@@ -76,6 +83,8 @@ inEveryStore("spent units", ({ check, peek, run, pass }) => {
     for (let time = 1; time <= 500; time += 1) {
       await pass(500);
       await check(log(3));
+
+      // The window is full after 200 requests. From then on, read every twentieth count.
       if (time < 200 || time % 20 > 0) continue;
       const used = 1_000 - (await peek(log(1_000))).remaining;
       assert.ok(used >= 200 && used <= 202, `${used} units after ${time} requests`);

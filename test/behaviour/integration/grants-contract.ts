@@ -5,10 +5,10 @@ import { calendarWindow, concurrency, rateLimitHeaders, tokenBucket } from "tide
 import { test } from "vitest";
 import { type OpenLimiter, policiesOf } from "./contract-policies.ts";
 
-const month = (limit: number) => [calendarWindow({ name: "month", limit, per: "month" })];
 const quota = (limit: number, per: "day" | "month" | "year", name?: string) => [
   calendarWindow({ name, limit, per }),
 ];
+const month = (limit: number) => quota(limit, "month", "month");
 
 /** @param suite separates the policies of stores that share a server. */
 export function grantsContract(open: OpenLimiter, suite: number): void {
@@ -20,13 +20,13 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
     });
     await limiter.check({ ...request, cost: 1_000 });
     assert.equal((await limiter.check(request)).allowed, false);
+
     limiter.addGrant(request, { id: "a", units: 500 });
     const decision = await limiter.check({ ...request, cost: 500 });
     assert.partialDeepStrictEqual(decision, { allowed: true, limit: 1_500, remaining: 0 });
-    assert.match(
-      JSON.stringify(rateLimitHeaders(decision, limiter.describe(policy, request.key))),
-      /q=1500/,
-    );
+    const headers = rateLimitHeaders(decision, limiter.describe(policy, request.key));
+    assert.match(JSON.stringify(headers), /q=1500/);
+
     assert.equal((await limiter.check(request)).allowed, false);
     assert.equal(await left("other"), 1_000);
 
@@ -36,6 +36,7 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
     assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [
       { limit: 50_500, granted: 500, used: 1_501 },
     ]);
+
     limiter.deleteGrant(request, "a");
     assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [
       { limit: 50_000, used: 1_501 },
@@ -43,38 +44,54 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
     assert.throws(() => limiter.addGrant(request, { id: "a", units: 500 }), /was taken back/);
   });
 
-  for (const [change, free, pro] of [
-    ["another name", quota(1_000, "month", "free"), quota(50_000, "month", "pro")],
-    ["a year for a month", quota(1_000, "month"), quota(50_000, "year")],
-    ["a month for a day", quota(1_000, "day", "free"), quota(50_000, "month", "pro")],
-  ] as const)
+  for (const { change, free, pro } of [
+    {
+      change: "another name",
+      free: quota(1_000, "month", "free"),
+      pro: quota(50_000, "month", "pro"),
+    },
+    { change: "a year for a month", free: quota(1_000, "month"), pro: quota(50_000, "year") },
+    {
+      change: "a month for a day",
+      free: quota(1_000, "day", "free"),
+      pro: quota(50_000, "month", "pro"),
+    },
+  ])
     test(`a grant follows an upgrade to a plan with ${change}`, async () => {
       const { limiter, request } = limiterOf(free, { plans: { pro } });
       // On a store's real clock, only a grant of the month's first day shows that it outlasts midnight.
       const at = (await limiter.usage({ ...request, plan: "pro" })).limits[0]!.periodStart;
       limiter.addGrant(request, { id: "a", units: 500, at });
+
       assert.equal((await limiter.check({ ...request, plan: "pro", cost: 50_500 })).allowed, true);
       assert.equal((await limiter.check({ ...request, plan: "pro" })).allowed, false);
     });
 
-  for (const [change, limits] of [
-    ["the limit loses its name", quota(1_000, "month")],
-    ["the billing day moves", [{ ...month(1_000)[0]!, startsOn: new Date().getUTCDate() }]],
-  ] as const)
+  for (const { change, limits } of [
+    { change: "the limit loses its name", limits: quota(1_000, "month") },
+    {
+      change: "the billing day moves",
+      limits: [{ ...month(1_000)[0]!, startsOn: new Date().getUTCDate() }],
+    },
+  ])
     test(`used and granted units both stay if ${change}`, async () => {
       const { limiter, policy, request, left } = limiterOf(month(1_000));
       const at = (await limiter.usage(request)).limits[0]!.periodStart;
       limiter.addGrant(request, { id: "a", units: 500, at });
       await limiter.check({ ...request, cost: 1_200 });
+
       limiter.setPolicy(policy, { limits });
-      assert.equal(await left(), 300);
+
+      assert.equal(await left(), 1_000 + 500 - 1_200);
     });
 
   test("usage shows that a grant after a trial leaves nothing", async () => {
     const { limiter, policy, request } = limiterOf(month(5_000));
     await limiter.check({ ...request, cost: 3_000 });
+
     limiter.setPolicy(policy, { limits: month(1_000) });
     limiter.addGrant(request, { id: "a", units: 500 });
+
     assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [
       { granted: 500, used: 3_000, remaining: 0 },
     ]);
@@ -86,8 +103,10 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
     const permits = concurrency({ limit: 9, ttl: "1m" });
     const { limiter, policy, request } = limiterOf([bucket(5, 10), permits]);
     await limiter.reserve({ ...request, cost: 2 });
+
     limiter.setOverride(policy, "vip", { limits: [bucket(7, 10)] });
     limiter.setPolicy(policy, { limits: [bucket(5, 20), permits] });
+
     assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 3);
     assert.equal(limiter.describe(policy, "vip").limits[0]!.limit, 7);
   });

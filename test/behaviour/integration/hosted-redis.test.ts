@@ -34,6 +34,7 @@ async function start(t: TestContext, options?: Parameters<typeof startRedis>[0])
   return server;
 }
 
+/** Opens a limiter. `counts` waits until Redis answers it, and `fails` until it fails open and warns of the reason. */
 function open(t: TestContext, options: RedisStoreOptions) {
   const warnings: string[] = [];
   const limiter = createLimiter({
@@ -54,7 +55,7 @@ function open(t: TestContext, options: RedisStoreOptions) {
   };
 }
 
-/** Ends TLS, and passes only connections with the right name on. The others get HTTP, as from Traefik. */
+/** A proxy that terminates TLS and routes by server name. Other names get an HTTP error, as from Traefik. */
 async function routeByName(t: TestContext, port: number): Promise<number> {
   const proxy = createServer({ cert: pem("certificate"), key: pem("key") }, (socket) => {
     socket.on("error", () => {});
@@ -79,7 +80,9 @@ async function startHosted(t: TestContext, kind: string) {
     await server.client.config("SET", "cluster-announce-ip", "127.0.0.1");
     await server.client.call("CLUSTER", "ADDSLOTSRANGE", 0, 16_383);
   }
+
   if (kind !== "+sentinel") return { server, url: `${base}:${port}` };
+
   const file = join(temporaryFolder("sentinel"), "sentinel.conf");
   writeFileSync(file, `sentinel monitor main 127.0.0.1 ${port} 2\n`);
   const sentinel = await start(t, { first: [file, "--sentinel"] });
@@ -112,15 +115,19 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrent: tru
       const password = async () => (typeof token === "string" ? token : Promise.reject(token));
       const { counts, fails } = open(t, { url, tls, password });
       await counts();
+
       token = "second";
       await rotate(server, token);
       await counts();
+
+      // While no new token can be read, a limiter uses its last one. A new limiter has none.
       token = new Error("the vault is sealed");
       await rotate(server, "second");
       await counts();
       await open(t, { url, tls, password }).fails(
         /password could not be read: the vault is sealed/,
       );
+
       await rotate(server, "third");
       await fails(/./);
       token = "third";
@@ -147,9 +154,8 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrent: tru
   });
 
   test("a name that leads to another server is a fault of TLS", async (t) => {
-    await open(t, { url: `rediss://127.0.0.1:${await routeByName(t, 1)}`, tls }).fails(
-      /TLS failed/,
-    );
+    const port = await routeByName(t, 1);
+    await open(t, { url: `rediss://127.0.0.1:${port}`, tls }).fails(/TLS failed/);
   });
 
   test("the service reads its password file anew, for both of its connections", {
@@ -164,8 +170,10 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrent: tru
       redis: { passwordFile: ${JSON.stringify(file)} }
       policies: { api: { limits: [{ algorithm: fixed-window, limit: 9, window: 1s }] } }`);
     t.onTestFinished(service.stop);
+
     writeFileSync(file, "second\n");
     await rotate(server, "second");
+
     await eventually(async () => {
       const clients = String(await server.client.call("CLIENT", "LIST"));
       assert.equal(clients.match(/cmd=eval\w* user=app/g)?.length, 2);
@@ -193,22 +201,37 @@ describe("hosted Redis: settings and clients", { skip: withoutRedis }, () => {
     const wrapped = open(t, {
       client: { call: client.call.bind(client), evalsha: client.evalsha.bind(client) },
     });
+
     await Promise.all([plain.counts(), wrapped.counts()]);
+
     const isWarned = ({ warnings }: typeof plain) => warnings.join().includes("charged twice");
-    assert.deepEqual([plain, wrapped].map(isWarned), [false, true]);
+    assert.equal(isWarned(plain), false);
+    assert.equal(isWarned(wrapped), true);
   });
 
   test("wrong options are rejected without their passwords", () => {
     const password = () => "secret";
-    for (const [options, message] of [
-      [{ client: createClient().legacy() }, /pass the client on which you have called legacy/],
-      [{ client: createClient(), password }, /^password must be left out with a client/],
-      [
-        { url: "redis://:secret@host", password },
-        /^password must be left out if the url has a password$/,
-      ],
-      [{ url: "redis://host", password: "secret" }, /^password must be a function(?!.*secret)/],
-    ] as const)
+    const cases = [
+      {
+        options: { client: createClient().legacy() },
+        message: /pass the client on which you have called legacy/,
+      },
+      {
+        options: { client: createClient(), password },
+        message: /^password must be left out with a client/,
+      },
+      {
+        options: { url: "redis://:secret@host", password },
+        message: /^password must be left out if the url has a password$/,
+      },
+      {
+        options: { url: "redis://host", password: "secret" },
+        message: /^password must be a function(?!.*secret)/,
+      },
+    ];
+
+    for (const { options, message } of cases) {
       assert.throws(() => redisStore(options as never), { message });
+    }
   });
 });

@@ -20,7 +20,7 @@ import { beforeAll, describe, test } from "vitest";
 
 const bucket = tokenBucket({ name: "bucket", capacity: 10_000, refill: "1/d" });
 const log = (limit: number) => slidingLog({ limit, window: "1h" });
-const FIVE = {
+const ALLOWING_FIVE = {
   log: [log(5)],
   mixed: [bucket, log(5)],
   units: [{ ...bucket, unit: "tokens" }, log(5)],
@@ -28,7 +28,7 @@ const FIVE = {
   first: [bucket, fixedWindow({ limit: 5, window: "1h", start: "first-request" })],
 };
 const LIMITS = {
-  ...FIVE,
+  ...ALLOWING_FIVE,
   plain: [bucket],
   jobs: [bucket, concurrency({ limit: 5, ttl: "1h" })],
   soft: [bucket, { ...log(5), soft: true }],
@@ -46,6 +46,7 @@ async function setUp(scope: Scope) {
       timeout: "1s",
       onStoreFailure: "local",
     };
+
   // Limiters with the same URL would share their counts in an outage.
   const nodes: Limiter[] = ["127.0.0.1", "localhost"].map((host) =>
     createLimiter({
@@ -85,40 +86,50 @@ describe("limits that take no credit are exact", { skip: withoutRedis }, () => {
   };
 
   test("after a plan that memory decided, and under an override", async () => {
-    for (const policy of Object.keys(FIVE))
-      for (const [key, expected] of [
-        ["ada", 5],
-        ["vip-1", 9],
-      ] as const)
-        assert.equal((await flood((node) => node.check({ policy, key }))).length, expected, policy);
+    for (const policy of Object.keys(ALLOWING_FIVE)) {
+      for (const { key, limit } of [
+        { key: "ada", limit: 5 },
+        { key: "vip-1", limit: 9 },
+      ]) {
+        const allowed = await flood((node) => node.check({ policy, key }));
+        assert.equal(allowed.length, limit, policy);
+      }
+    }
   });
 
   test("a denied list takes nothing from its bucket", async () => {
     const list = ["plain", "mixed"].map((policy) => ({ policy, key: "bob" }));
-    assert.equal((await flood((node) => node.check(list))).length, 5);
-    assert.equal((await nodes[0]!.peek({ ...list[0]!, cost: 0 })).remaining, 9_995);
+
+    const allowed = await flood((node) => node.check(list));
+
+    assert.equal(allowed.length, 5);
+    assert.equal((await nodes[0]!.peek({ ...list[0]!, cost: 0 })).remaining, 10_000 - 5);
   });
 
   test("settled permits are free for all nodes", async () => {
     const reserve = (node: Limiter) => node.reserve({ policy: "jobs", key: "ada" });
     const held = await flood(reserve);
     assert.equal(held.length, 5);
+
     for (const reservation of held) await nodes[0]!.settle(reservation);
     assert.equal((await flood(reserve)).length, 5);
   });
 
   test("a soft limit marks the requests beyond it", async () => {
     const allowed = await flood((node) => node.check({ policy: "soft", key: "ada" }));
-    assert.deepEqual([allowed.length, allowed.filter(({ soft }) => soft).length], [40, 35]);
+
+    assert.equal(allowed.length, 40);
+    assert.equal(allowed.filter(({ soft }) => soft).length, 40 - 5);
   });
 
   test("in an outage, each node counts alone", async () => {
     await redis.stop();
-    for (const policy of Object.keys(FIVE)) {
+
+    for (const policy of Object.keys(ALLOWING_FIVE)) {
       const allowed = await flood((node) => node.check({ policy, key: "eve" }));
       assert.deepEqual(
         allowed.map(({ source }) => source),
-        Array(10).fill("fallback"),
+        Array(2 * 5).fill("fallback"),
         policy,
       );
     }

@@ -14,17 +14,21 @@ import { startWatched } from "tidegate-test-support/sentinel";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { describe, type TestContext, test } from "vitest";
 
+/** Runs idle-limiter.ts, calls `meanwhile` after its first check, and asserts that it ends by itself. */
 async function runToEnd(t: TestContext, args: string[], meanwhile?: () => unknown): Promise<void> {
   const program = ["--conditions=@tidegate/source", `${import.meta.dirname}/idle-limiter.ts`];
   const child = spawn(process.execPath, [...program, ...args], { timeout: 60_000 });
   t.onTestFinished(() => {
     child.kill();
   });
+
   const exit = once(child, "exit");
   await Promise.race([once(child.stdout, "data"), exit]);
   await meanwhile?.();
   child.stdin.end();
-  assert.deepEqual(await exit, [0, null]);
+
+  const [code, signal] = await exit;
+  assert.deepEqual({ code, signal }, { code: 0, signal: null });
 }
 
 test("on Redis", { skip: withoutRedis }, async (t) => {
@@ -73,8 +77,10 @@ describe("on other stores, and in outages", {
     });
     const limiter = createLimiter({ store: redisStore({ url: redis.url }), policies });
     t.onTestFinished(() => limiter.close());
+
     const program = ["--conditions=@tidegate/source", `${import.meta.dirname}/indebted-job.ts`];
     await promisify(execFile)(process.execPath, [...program, redis.url], { timeout: 60_000 });
+
     assert.equal((await limiter.peek({ policy: "api", key: "ann" })).remaining, 0);
   });
 });

@@ -26,6 +26,7 @@ const OPTIONS = [
   { keyPrefix: "app:", enableAutoPipelining: true },
 ];
 
+const SLOT_COUNT = 16_384;
 const bucket = tokenBucket({ capacity: 3, refill: "7/d" });
 
 /** Declares the tests, within a `describe`. @param load returns a version of ioredis. */
@@ -76,20 +77,24 @@ export function ioredisOptions(
           for (const decision of await limiter.checkEach(requests))
             assert.partialDeepStrictEqual(decision, { source: "store", allowed: true, remaining });
         };
-        const redirections = async () => {
+
+        const readRedirections = async () => {
           const stats = await Promise.all(servers.map(({ client }) => client.info("errorstats")));
           return stats.map((text) => /errorstat_MOVED:count=\d+/.exec(text)?.[0]);
         };
-        const before = await redirections();
+
+        const before = await readRedirections();
         await checkEach(2);
         const names = await Promise.all(servers.map(({ client }) => client.keys("*")));
         const name = redisKey(`${options.keyPrefix ?? ""}tidegate`, "api", requests[0]!.key);
         assert.ok(names.flat().includes(name), name);
         // See findings/ioredis-string-numbers-lose-slots.sh.
-        if (!options.stringNumbers) assert.deepEqual(await redirections(), before);
+        if (!options.stringNumbers) assert.deepEqual(await readRedirections(), before);
+
         await Promise.all(servers.map((server) => server.client.script("FLUSH")));
         await checkEach(1);
         await checkEach(0);
+
         // The answer for a blocked key has a string among its numbers.
         await limiter.block(requests[0]!, "1000d");
         const blocked = await limiter.peek(requests[0]!);
@@ -101,7 +106,7 @@ export function ioredisOptions(
   /** Returns the slot of a key, its node, and another node. */
   function placeOf(key: string) {
     const slot = slotOf(redisKey("tidegate", "api", key));
-    const place = Math.floor((3 * slot) / 16_384);
+    const place = Math.floor((3 * slot) / SLOT_COUNT);
     return { slot, owner: cluster.nodes[place]!, other: cluster.nodes[(place + 1) % 3]! };
   }
 
@@ -123,24 +128,27 @@ export function ioredisOptions(
       const limits = [tokenBucket({ capacity: 1_000, refill: "1/d" })];
       const limiter = open(t, client, { limits }, 1);
       await limiter.ping();
+
       const setSlot = async (node: RedisServer, state: string, peer: RedisServer) =>
         node.client.call("CLUSTER", "SETSLOT", slot, state, await peer.client.cluster("MYID"));
       await setSlot(other, "IMPORTING", owner);
       await setSlot(owner, "MIGRATING", other);
+
       // Each check is a call of its own, and they compete for ASKING.
       const checks = Array.from({ length: 50 }, () => limiter.check(request));
       const seen = (await Promise.all(checks)).map((one) => `${one.source} ${one.remaining}`);
       // ioredis does not catch the errors of its own ASKING, so that must be answered before the client disconnects.
       await Promise.all(client.nodes().map((node) => node.ping()));
       for (const node of [owner, other]) await node.client.cluster("SETSLOT", slot, "STABLE");
+
       assert.deepEqual(
         seen.sort(),
-        seen.map((_, index) => `store ${950 + index}`),
+        seen.map((_, index) => `store ${1_000 - 50 + index}`),
       );
     });
   }
 
-  /** Returns a client as modules export it that connect on first use. */
+  /** Wraps a client in a Proxy, as modules do that connect on first use. */
   const wrapped = (client: Ioredis.Redis) =>
     new Proxy({} as Ioredis.Redis, {
       get: (_, name: "get") => client[name]?.bind?.(client) ?? client[name],
@@ -180,18 +188,22 @@ export function ioredisOptions(
     const limiter = open(t, client, { limits: [bucket] });
     const request = requestsOf(t, 1)[0]!;
     await limiter.check(request);
+
     await redis.client.replicaof("127.0.0.1", 1);
-    const { source, remaining } = await limiter.check(request);
-    assert.deepEqual([source, remaining], ["store", 1]);
+
+    assert.partialDeepStrictEqual(await limiter.check(request), { source: "store", remaining: 1 });
   });
 
   for (const kind of ["a server", "a wrapped client", "a Cluster"]) {
     test(`${kind} with default options charges a check once if its reply is lost`, async (t) => {
       const request = requestsOf(t, 1)[0]!;
       const server = kind === "a Cluster" ? placeOf(request.key).owner : redis;
+      // While this is positive, the proxy cuts the connection at a command with the key. Each such command lowers it.
       let cuts = 0;
       const heard = (piece: Buffer) => {
-        const isCut = piece.includes(request.key) && cuts-- > 0;
+        const hasKey = piece.includes(request.key);
+        const isCut = hasKey && cuts > 0;
+        if (hasKey) cuts -= 1;
         void proxy.turn({ kind: isCut ? "cut" : "pass" });
       };
       const proxy = await startFaultProxy({ target: server.port, heard });
@@ -199,7 +211,9 @@ export function ioredisOptions(
       const client = server === redis ? new Redis(proxy.port) : clusterThrough(server, proxy.port);
       const given = kind === "a wrapped client" ? wrapped(client as Ioredis.Redis) : client;
       const limiter = open(t, given, { limits: [bucket] });
+
       assert.equal((await limiter.check(request)).remaining, 2);
+
       cuts = 1;
       const { source } = await limiter.check(request);
       const { remaining } = await eventually(async () => {
@@ -207,7 +221,8 @@ export function ioredisOptions(
         assert.equal(decision.source, "store");
         return decision;
       });
-      assert.deepEqual([source, remaining], ["fail-closed", 1]);
+      assert.deepEqual({ source, remaining }, { source: "fail-closed", remaining: 1 });
+
       // The application's own commands are still sent again.
       cuts = 1;
       assert.equal(await client.exists(`{api:${request.key}}`), 0);
@@ -223,18 +238,23 @@ export function ioredisOptions(
     t.onTestFinished(() => proxy.stop());
     const client = new Redis(proxy.port);
     await client.ping();
+
     const limiter = open(t, client, { limits: [bucket] });
     const request = requestsOf(t, 1)[0]!;
+
     assert.equal((await limiter.check(request)).source, "store");
-    // So the long text does not count against the timeout of the check.
-    assert.equal(Buffer.concat(pieces).toString().split(request.key).length, 2);
+    // The check is sent only once, so the script's long text does not count against its timeout.
+    const timesSent = Buffer.concat(pieces).toString().split(request.key).length - 1;
+    assert.equal(timesSent, 1);
   });
 
   test("the reply to plain checks is packed", async (t) => {
     const client = new Redis(redis.url);
     const limiter = open(t, client, { limits: [bucket] });
     const sent = vi.spyOn(client, "sendCommand");
+
     await limiter.check(requestsOf(t, 1)[0]!);
+
     const index = sent.mock.calls.findLastIndex(([command]) =>
       `${command.args[2]}`.includes(t.task.name),
     );
@@ -246,6 +266,7 @@ export function ioredisOptions(
       return slidingWindow({ limit: 5, window: `${index + 1}d` });
     });
     const limiter = open(t, new Redis(redis.url), { limits }, 1_000);
+
     for (const decision of await limiter.checkEach(requestsOf(t, 400)))
       assert.partialDeepStrictEqual(decision, { source: "store", remaining: 4 });
   });

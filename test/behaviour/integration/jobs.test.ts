@@ -38,11 +38,13 @@ async function open(t: TestContext, kind: string) {
   const store = memoryStore({ clock });
   const warnings: Warning[] = [];
   const telemetry = { onWarning: (warning: Warning) => void warnings.push(warning) };
+
   // A job needs up to three calls before it starts or sleeps again.
   const timer = createManualTimer(clock, async () => {
     for (let call = 0; call < 6; call += 1)
       await limiter.peek(UNITS).then(() => new Promise(setImmediate));
   });
+
   const service =
     kind === "client" && (await serve(t, { policies, access }, { store: protocolOf(store) }));
   const create = (singleton: string): Limiter => {
@@ -59,6 +61,7 @@ async function open(t: TestContext, kind: string) {
     t.onTestFinished(() => created.close());
     return created;
   };
+
   const [limiter, other] = [create("jobs"), create("other")];
   const left = async (request: typeof UNITS) =>
     (await other.peek({ ...request, cost: 0 })).remaining;
@@ -76,6 +79,7 @@ async function start(limiter: Limiter, requests: Requests) {
   return { ...(await started.promise), result, finish };
 }
 
+/** Schedules a job, and asserts that close() rejects it before it starts. */
 const neverRuns = (limiter: Limiter, requests: Requests, retry = true) =>
   assert.rejects(
     limiter.schedule(requests, () => assert.fail("the job ran"), { retry }),
@@ -89,29 +93,40 @@ for (const kind of ["library", "client"]) {
       const [first, second] = [await start(limiter, PERMIT), await start(limiter, UNITS)];
       const waiting = [neverRuns(limiter, PERMIT), neverRuns(limiter, PERMIT)];
       await timer.advanceMs(0);
+
       const closed = limiter.close({ timeout: "1m" });
       await Promise.all([...waiting, neverRuns(limiter, UNITS)]);
+
       assert.equal(await limiter.extend(first.held), true);
       await limiter.block(PACED, "1m");
       assert.equal((await limiter.peek(PACED)).allowed, false);
       await limiter.settle(second.held, 4);
+
       for (const job of [first, second]) job.finish("done");
       await closed;
-      assert.deepEqual([await left(PERMIT), await left(UNITS)], [1, 5]);
+
+      assert.equal(await left(PERMIT), 1);
+      assert.equal(await left(UNITS), 9 - 4);
       assert.partialDeepStrictEqual(await first.result, { value: "done" });
-      assert.deepEqual([first.signal.aborted, warnings, timer.size], [false, [], 0]);
+      assert.equal(first.signal.aborted, false);
+      assert.deepEqual(warnings, []);
+      assert.equal(timer.size, 0);
       await assert.rejects(limiter.peek(UNITS), CLOSED);
     });
 
     for (const moment of ["is in flight", "waits for its slot"]) {
       test(`gives back a reservation that ${moment}`, async (t) => {
         const { limiter, timer, left } = await open(t, kind);
-        if (moment !== "is in flight") await limiter.check(PACED);
+        const waitsForSlot = moment === "waits for its slot";
+        if (waitsForSlot) await limiter.check(PACED);
         const job = neverRuns(limiter, [PACED, PERMIT, UNITS], false);
-        if (moment !== "is in flight")
-          await eventually(async () => assert.equal(await left(PERMIT), 0));
+        if (waitsForSlot) await eventually(async () => assert.equal(await left(PERMIT), 0));
+
         await Promise.all([limiter.close({ timeout: "1m" }), job]);
-        assert.deepEqual([await left(PERMIT), await left(UNITS), timer.size], [1, 9, 0]);
+
+        assert.equal(await left(PERMIT), 1);
+        assert.equal(await left(UNITS), 9);
+        assert.equal(timer.size, 0);
       });
     }
 
@@ -119,13 +134,18 @@ for (const kind of ["library", "client"]) {
       test(`aborts a job after a timeout of ${timeout}, releases its permit and keeps its charge`, async (t) => {
         const { limiter, timer, left, warnings } = await open(t, kind);
         const job = await start(limiter, [PERMIT, UNITS]);
+
         await limiter.close({ timeout });
+
         assert.equal(job.signal.reason.code, CLOSED.code);
-        assert.deepEqual([await left(PERMIT), await left(UNITS), timer.size], [1, 8, 0]);
+        assert.equal(await left(PERMIT), 1);
+        assert.equal(await left(UNITS), 8);
+        assert.equal(timer.size, 0);
         assert.deepEqual(
           warnings.map(({ code }) => code),
           timeout === 0 ? [] : ["TIDEGATE_CLOSE_TIMEOUT"],
         );
+
         job.finish("late");
         assert.partialDeepStrictEqual(await job.result, { value: "late" });
       });
@@ -148,15 +168,19 @@ for (const kind of ["library", "client"]) {
   test(`the ${kind} keeps jobs apart whose slots became due in a busy moment`, async (t) => {
     const { limiter, clock, timer } = await open(t, kind);
     await limiter.check(PACED);
-    const [startUs, starts] = [clock.now(), [] as number[]];
+    const startUs = clock.now();
+    const starts: number[] = [];
     const work = () => starts.push((clock.now() - startUs) / 1_000);
     const jobs = [1, 2].map(() => limiter.schedule(PACED, work));
     await eventually(() => assert.ok(timer.size > 0));
+
+    // The process is busy for 5 s, in which both slots become due.
     clock.advanceMs(5_000);
     await timer.advanceMs(0);
     await jobs[0];
     await timer.advanceMs(1_000);
     await jobs[1];
+
     assert.deepEqual(starts, [5_000, 6_000]);
   });
 }

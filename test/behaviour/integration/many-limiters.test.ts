@@ -22,6 +22,7 @@ async function setUp(t: TestContext) {
   t.onTestFinished(redis.stop);
   const codes: string[] = [];
   const telemetry = { onWarning: ({ code }: { code: string }) => codes.push(code) };
+
   function open(
     { store = redisStore({ url: redis.url }), ...options }: Partial<LimiterOptions> = {},
     more?: Partial<PolicyOptions>,
@@ -31,29 +32,34 @@ async function setUp(t: TestContext) {
     t.onTestFinished(() => limiter.close());
     return limiter;
   }
-  /** A ping follows the first announcement on its connection. */
-  async function nodesOf(limiters: Limiter[]) {
+
+  /** Returns the number of nodes in Redis. It pings first, since a ping follows a limiter's first announcement. */
+  async function countNodes(limiters: Limiter[]) {
     for (const limiter of [...limiters, ...limiters]) await eventually(() => limiter.ping());
     return redis.client.zcount("tidegate:nodes", 0, "+inf");
   }
-  return { redis, codes, open, nodesOf };
+
+  return { redis, codes, open, countNodes };
 }
 
+/** Sends 120 checks through the limiters in turn, which is 20 more than the limit. */
 async function countAllowed(limiters: Limiter[], key: string) {
   let allowed = 0;
-  for (let call = 0; call < 120; call += 1)
-    if ((await limiters[call % limiters.length]!.check({ policy: "api", key })).allowed)
-      allowed += 1;
+  for (let call = 0; call < 120; call += 1) {
+    const decision = await limiters[call % limiters.length]!.check({ policy: "api", key });
+    if (decision.allowed) allowed += 1;
+  }
   return allowed;
 }
 
 describe("many limiters in one process", { skip: withoutRedis }, () => {
   for (const stores of ["one store", "a store each"])
     test(`are one node, and allow the whole limit once in an outage: ${stores}`, async (t) => {
-      const { redis, codes, open, nodesOf } = await setUp(t);
+      const { redis, codes, open, countNodes } = await setUp(t);
       const store = stores === "one store" ? redisStore({ url: redis.url }) : undefined;
       const limiters = Array.from({ length: sized(8, 2) }, () => open({ store }));
-      assert.equal(await nodesOf(limiters), 1);
+      assert.equal(await countNodes(limiters), 1);
+
       await redis.stop();
       assert.equal(await countAllowed(limiters, "through all"), 100);
       assert.equal(await countAllowed(limiters.slice(-1), "through one"), 100);
@@ -68,15 +74,18 @@ describe("many limiters in one process", { skip: withoutRedis }, () => {
     const store = redisStore({ send });
     const limiters = Array.from({ length: 8 }, () => open({ store }));
     await countAllowed(limiters, "before");
+
     send.mockImplementation(() => Promise.reject(new Error("no route")));
     await Promise.all(limiters.map((limiter) => limiter.check({ policy: "api", key: "ada" })));
     await Promise.all(limiters.map((limiter) => limiter.close()));
+
     assert.equal(codes.filter((code) => code === "TIDEGATE_STORE_FAILED").length, 1);
   });
 
   test("count apart in an outage if their clients differ in keyPrefix", async (t) => {
     const { redis, open } = await setUp(t);
     await redis.stop();
+
     for (const keyPrefix of ["one:", "other:"]) {
       const client = redis.client
         .duplicate({ keyPrefix, retryStrategy: () => null })
@@ -86,28 +95,30 @@ describe("many limiters in one process", { skip: withoutRedis }, () => {
   });
 
   test("further limiters on a store send nothing, and the node leaves with the last", async (t) => {
-    const { redis, open, nodesOf } = await setUp(t);
+    const { redis, open, countNodes } = await setUp(t);
     const sent = vi.fn((command: string, args: string[]) => redis.client.call(command, args));
     const store = redisStore({ send: sent });
     for (const _ of ["first", "again"]) {
       const first = open({ store });
-      assert.equal(await nodesOf([first]), 1);
+      assert.equal(await countNodes([first]), 1);
+
       sent.mockClear();
       const others = Array.from({ length: 200 }, () => open({ store }));
       await first.close();
-      assert.equal(await nodesOf(others.slice(0, 1)), 1);
+      assert.equal(await countNodes(others.slice(0, 1)), 1);
       assert.ok(sent.mock.calls.length < 50, `${sent.mock.calls.length} commands`);
+
       await Promise.all(others.map((limiter) => limiter.close()));
-      await eventually(async () => assert.equal(await nodesOf([]), 0));
+      await eventually(async () => assert.equal(await countNodes([]), 0));
     }
   });
 
   test("a second limiter with credit for the same policy is a node, and one that only watches is none", async (t) => {
-    const { open, nodesOf } = await setUp(t);
-    assert.equal(await nodesOf([open({ internal: { onlyWatches: true } })]), 0);
+    const { open, countNodes } = await setUp(t);
+    assert.equal(await countNodes([open({ internal: { onlyWatches: true } })]), 0);
     const credit = { coordination: "hybrid", maxOvershoot: 0.25 } as const;
-    assert.equal(await nodesOf([open(), open({}, credit)]), 1);
-    assert.equal(await nodesOf([open({}, credit)]), 2);
+    assert.equal(await countNodes([open(), open({}, credit)]), 1);
+    assert.equal(await countNodes([open({}, credit)]), 2);
   });
 
   test("with cacheDenials: false, an emptied Redis allows a denied key at once", async (t) => {

@@ -1,4 +1,4 @@
-// The takes of waiters, in memory and on Redis.
+// Fairness among waiters, in memory and on Redis: the oldest one keeps a position at the key, and younger ones yield.
 
 import assert from "node:assert/strict";
 import { tokenBucket } from "tidegate";
@@ -6,65 +6,76 @@ import { test } from "vitest";
 import { inEveryStore, partOf, policyOf } from "./every-store.ts";
 
 const api = policyOf([tokenBucket({ capacity: 5, refill: "1/s" })]);
+/** A waiter yields until the next try of the older one, but for 5 ms at least and for this long at most. */
+const YIELDS_MS = 100;
+const ALLOWED = 0;
 
 inEveryStore("waiters", ({ check, run, pass }) => {
   let permits = 0;
-  /** Returns the time to retry. */
+  /** Takes units for the waiter `id`, and returns its time to retry. A denial keeps its position for `keepMs`. */
   async function ask(
     id: string,
-    waitedMs: number,
-    cost: number,
-    { keepMs = 5_000, headStartMs = 250 } = {},
+    { waitedMs = 0, cost = 1, keepMs = 5_000, headStartMs = 250 } = {},
   ) {
     const waiter = { id, waitedUs: 1_000 * waitedMs, headStartUs: 1_000 * headStartMs };
     const parts = [{ ...partOf(api, cost), keepUs: 1_000 * keepMs }];
     permits += 1;
-    return (await run({ kind: "take", parts, permit: `p${permits}`, waiter })).decision
-      .retryAfterMs;
+    const { decision } = await run({ kind: "take", parts, permit: `p${permits}`, waiter });
+    return decision.retryAfterMs;
   }
 
   test("only a waiter of another limiter that is younger by the head start yields", async () => {
     await check(api, 1);
-    await ask("old", 1_000, 5);
-    assert.equal(await ask("young", 749, 1), 100);
-    assert.deepEqual([await ask("young", 750, 1), await ask("old", 0, 1)], [0, 0]);
+    await ask("old", { waitedMs: 1_000, cost: 5 });
+
+    assert.equal(await ask("young", { waitedMs: 749, cost: 1 }), YIELDS_MS);
+    assert.equal(await ask("young", { waitedMs: 750, cost: 1 }), ALLOWED);
+    assert.equal(await ask("old", { waitedMs: 0, cost: 1 }), ALLOWED);
   });
 
   test("without a head start, every younger waiter yields", async () => {
     await check(api, 1);
-    await ask("old", 1_000, 5, { headStartMs: 0 });
-    assert.deepEqual([await ask("young", 999, 1), await ask("young", 1_000, 1)], [100, 0]);
+    await ask("old", { waitedMs: 1_000, cost: 5, headStartMs: 0 });
+
+    assert.equal(await ask("young", { waitedMs: 999, cost: 1 }), YIELDS_MS);
+    assert.equal(await ask("young", { waitedMs: 1_000, cost: 1 }), ALLOWED);
   });
 
   test("a take of a cost that never fits only records its waiter", async () => {
     const waiter = { id: "old", waitedUs: 1_000_000, headStartUs: 0 };
     await run({ kind: "take", parts: [{ ...partOf(api, 6), keepUs: 5_000_000 }], waiter });
-    assert.deepEqual([await ask("young", 0, 1), await ask("old", 1_000, 5)], [100, 0]);
+
+    assert.equal(await ask("young", { waitedMs: 0, cost: 1 }), YIELDS_MS);
+    assert.equal(await ask("old", { waitedMs: 1_000, cost: 5 }), ALLOWED);
   });
 
   test("an older waiter takes the position, and a younger one does not", async () => {
     await check(api, 1);
-    await ask("a", 1_000, 5);
-    await ask("b", 2_000, 5);
-    await ask("c", 0, 5);
-    assert.equal(await ask("a", 1_000, 1), 100);
+    await ask("a", { waitedMs: 1_000, cost: 5 });
+    await ask("b", { waitedMs: 2_000, cost: 5 });
+    await ask("c", { waitedMs: 0, cost: 5 });
+
+    assert.equal(await ask("a", { waitedMs: 1_000, cost: 1 }), YIELDS_MS);
   });
 
   test("an allowed request frees the position", async () => {
     await check(api, 1);
-    await ask("old", 1_000, 5);
-    await ask("old", 1_000, 1);
-    assert.equal(await ask("young", 0, 1), 0);
+    await ask("old", { waitedMs: 1_000, cost: 5 });
+    await ask("old", { waitedMs: 1_000, cost: 1 });
+
+    assert.equal(await ask("young", { waitedMs: 0, cost: 1 }), ALLOWED);
   });
 
   test("a position ends 250 ms after the stated time, and a time of 0 keeps none", async () => {
     await check(api, 1);
-    await ask("old", 1_000, 5, { keepMs: 40 });
-    assert.equal(await ask("young", 0, 1), 40);
+    await ask("old", { waitedMs: 1_000, cost: 5, keepMs: 40 });
+    assert.equal(await ask("young", { waitedMs: 0, cost: 1 }), 40);
+
     await pass(289);
-    assert.equal(await ask("young", 0, 1), 5);
+    assert.equal(await ask("young", { waitedMs: 0, cost: 1 }), 5);
+
     await pass(1);
-    await ask("old", 1_000, 5, { keepMs: 0 });
-    assert.equal(await ask("young", 0, 1), 0);
+    await ask("old", { waitedMs: 1_000, cost: 5, keepMs: 0 });
+    assert.equal(await ask("young", { waitedMs: 0, cost: 1 }), ALLOWED);
   });
 });

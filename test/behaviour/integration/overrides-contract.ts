@@ -14,7 +14,8 @@ async function unitsAllowed(
   cost: number,
 ): Promise<number> {
   const checks = Array.from({ length: 30 }, () => limiter.check({ ...request, cost }));
-  return cost * (await Promise.all(checks)).filter(({ allowed }) => allowed).length;
+  const allowed = (await Promise.all(checks)).filter(({ allowed }) => allowed);
+  return cost * allowed.length;
 }
 
 /** @param suite separates the policies of stores that share a server. */
@@ -27,7 +28,9 @@ export function overridesContract(open: OpenLimiter, suite: number): void {
       const burst = tokenBucket({ capacity: 20, refill: "20/s" });
       const { limiter, policy, request } = limiterOf([burst]);
       limiter.setOverride(policy, "k", { limits: [tokenBucket({ capacity: 400, refill })] });
+
       limiter.setPolicy(policy, { limits: [per("1d", 100), burst], timeout: "1s" });
+
       assert.equal(await unitsAllowed(limiter, request, 10), 100, refill);
     }
   });
@@ -38,8 +41,10 @@ export function overridesContract(open: OpenLimiter, suite: number): void {
       const { limiter, policy, request } = limiterOf([bucket]);
       limiter.setOverride(policy, "k*", { limits: [tokenBucket({ capacity: 25, refill: "1/d" })] });
       await limiter.check({ ...request, cost: 5 });
+
       limiter.setPolicy(policy, { limits: [{ ...bucket, ...change }], timeout: "1s" });
-      assert.equal(await unitsAllowed(limiter, request, 1), 20);
+
+      assert.equal(await unitsAllowed(limiter, request, 1), 25 - 5);
     }
   });
 
@@ -47,25 +52,22 @@ export function overridesContract(open: OpenLimiter, suite: number): void {
     for (const window of ["1m", "1h", "1d"]) {
       const { limiter, policy, request } = limiterOf([per(window, 100)]);
       limiter.setOverride(policy, "k", { limits: [per("1m", 15)] });
-      assert.equal(
-        await unitsAllowed(limiter, { ...request, limits: [per("1d", 10)] }, 1),
-        10,
-        window,
-      );
-      assert.equal(
-        await unitsAllowed(limiter, { ...request, limits: [per("1m", 5)] }, 1),
-        15,
-        window,
-      );
+
+      const daily = { ...request, limits: [per("1d", 10)] };
+      assert.equal(await unitsAllowed(limiter, daily, 1), 10, window);
+      const perMinute = { ...request, limits: [per("1m", 5)] };
+      assert.equal(await unitsAllowed(limiter, perMinute, 1), 15, window);
     }
   });
 
   test("a larger bucket replaces the bucket, although it takes as long to fill as another limit", async () => {
     const bucket = (capacity: number) => tokenBucket({ capacity, refill: "100/m" });
     const { limiter, policy, request } = limiterOf([bucket(100), per("1h", 2_000)]);
+
     limiter.setOverride(policy, "k", { limits: [bucket(1_000)] });
+
     assert.equal(await unitsAllowed(limiter, request, 100), 1_000);
     const { limit, used } = (await limiter.usage(request)).limits[1]!;
-    assert.deepEqual([limit, used], [2_000, 1_000]);
+    assert.deepEqual({ limit, used }, { limit: 2_000, used: 1_000 });
   });
 }

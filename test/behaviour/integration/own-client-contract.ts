@@ -68,7 +68,7 @@ export function nodeRedisClients(redis: typeof NodeRedis) {
   } satisfies Record<string, OpenClient>;
 }
 
-/** Returns the server of a key, and the port at which a client finds that server, if it is another one. */
+/** Starts servers, and returns the `owner` of a key. A client of a Cluster or of Sentinels begins at port `entry`. */
 async function startServers(kind: string, name: string) {
   if (kind === "sentinel") {
     const { master, sentinel, stop } = await startWatched(60_000);
@@ -76,6 +76,7 @@ async function startServers(kind: string, name: string) {
   }
   if (kind === "cluster") {
     const { nodes, stop } = await startRedisCluster();
+    // Each of the three nodes has a third of the slots.
     const place = Math.floor((3 * slotOf(name)) / 16_384);
     return { owner: nodes[place]!, entry: nodes[(place + 1) % 3]!.port, stop };
   }
@@ -105,16 +106,19 @@ export function outageContract(
         .then(close)
         .finally(() => Promise.all([proxy.stop(), stop()]));
     });
+
     const request = { policy: "login", key: "ann" };
-    const remaining = () =>
+    const waitForRemaining = () =>
       eventually(async () => {
         const decision = await limiter.peek({ ...request, cost: 0 });
         assert.equal(decision.source, "store");
         return decision.remaining;
       });
-    await remaining();
+
+    await waitForRemaining();
     await limiter.check(request);
     await eventually(async () => assert.equal(await owner.client.exists(name), 1));
+
     await proxy.turn({ kind: "refuse" });
     // A call in flight when the connection closes may always be charged, so the first one costs nothing.
     await limiter.peek(request);
@@ -122,7 +126,8 @@ export function outageContract(
       assert.equal((await limiter.check(request)).source, "fail-open");
     // The outage outlasts the last check.
     await limiter.peek(request);
+
     await proxy.turn({ kind: "pass" });
-    assert.equal(await remaining(), 4);
+    assert.equal(await waitForRemaining(), 4);
   });
 }

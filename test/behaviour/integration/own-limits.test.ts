@@ -12,14 +12,18 @@ const api = {
   limits: limitsOf(1),
   overrides: [{ key: "bot", blocked: true }],
 };
-const [TWO, FIVE] = [limitsOf(2), limitsOf(5)];
+const TWO = limitsOf(2);
+const FIVE = limitsOf(5);
 
-/** Returns the key, the result and the remaining units of each part. */
-async function parts(limiter: Limiter, ...requests: CheckRequest[]): Promise<string> {
+/** Checks a list, and describes the decision of each part, such as "ann allowed with 3 left". */
+async function checkList(limiter: Limiter, ...requests: CheckRequest[]): Promise<string> {
   const { parts: decisions = [] } = await limiter.check(requests);
   return decisions
     .filter((decision) => decision !== undefined)
-    .map(({ key, allowed, remaining }) => `${key} ${allowed} ${remaining}`)
+    .map(
+      ({ key, allowed, remaining }) =>
+        `${key} ${allowed ? "allowed" : "denied"} with ${remaining} left`,
+    )
     .sort()
     .join(", ");
 }
@@ -38,21 +42,28 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
       policies: { ...patient({ api }), node: { limits: FIVE, coordination: "local" } },
     });
     context.onTestFinished(() => limiter.close().then(() => redis?.stop()));
-    const [small, large] = [
-      { key: "ann", limits: TWO },
-      { key: "ann", limits: FIVE },
-    ];
+    const small = { key: "ann", limits: TWO };
+    const large = { key: "ann", limits: FIVE };
+
     assert.equal((await limiter.check({ ...small, cost: 2 })).allowed, true);
     assert.equal((await limiter.check(small)).allowed, false);
     assert.equal((await limiter.peek(large)).remaining, 3);
     assert.equal((await limiter.refund(large)).remaining, 4);
-    assert.equal(await parts(limiter, large, { key: "bob" }), "ann true 3, bob true 0");
-    assert.equal(await parts(limiter, large, { key: "bob" }), "ann true 3, bob false 0");
-    assert.match(await parts(limiter, large, { key: "bob" }), /bob false 0/);
+
     assert.equal(
-      await parts(limiter, large, { policy: "node", key: "cat" }),
-      "ann true 2, cat true 4",
+      await checkList(limiter, large, { key: "bob" }),
+      "ann allowed with 3 left, bob allowed with 0 left",
     );
+    assert.equal(
+      await checkList(limiter, large, { key: "bob" }),
+      "ann allowed with 3 left, bob denied with 0 left",
+    );
+    assert.match(await checkList(limiter, large, { key: "bob" }), /bob denied with 0 left/);
+    assert.equal(
+      await checkList(limiter, large, { policy: "node", key: "cat" }),
+      "ann allowed with 2 left, cat allowed with 4 left",
+    );
+
     assert.equal((await limiter.check({ ...large, key: "bot" })).allowed, false);
     assert.equal(limiter.describe("api", "ann", { limits: FIVE }).limits[0]!.limit, 5);
   });
@@ -69,6 +80,13 @@ test("each part has a decision while the store is down", async (context) => {
     { policy: "open", key: "a" },
     { policy: "own", key: "b", cost: 2 },
   ];
-  assert.equal(await parts(limiter, ...requests), "a true 5, b true 0");
-  assert.equal(await parts(limiter, ...requests), "a true 5, b false 0");
+
+  assert.equal(
+    await checkList(limiter, ...requests),
+    "a allowed with 5 left, b allowed with 0 left",
+  );
+  assert.equal(
+    await checkList(limiter, ...requests),
+    "a allowed with 5 left, b denied with 0 left",
+  );
 });

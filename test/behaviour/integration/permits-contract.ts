@@ -8,6 +8,8 @@ import { test } from "vitest";
 import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import { AGES, AWKWARD, limitsOf, type OpenLimiter, policiesOf } from "./contract-policies.ts";
 
+const HOUR_MS = 3_600_000;
+
 /**
  * Runs the contract of permits.
  * @param suite separates the policies of stores that share a server.
@@ -22,10 +24,12 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
   test("the permits of a removed limit return with its name", async () => {
     const { limiter, policy, request, left } = limiterOf([permitsNamed("jobs")]);
     const old = await limiter.reserve(request);
+
     for (const limits of [[log, permitsNamed()], [permitsNamed()], [permitsNamed("jobs")]]) {
       limiter.setPolicy(policy, { limits, timeout: "1s" });
       await limiter.reserve({ ...request, cost: 6 });
     }
+
     assert.equal(await left(), 4);
     assert.equal((await limiter.settle(old)).settled, true);
   });
@@ -33,6 +37,7 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
   test("permits stay held if another concurrency limit is put before theirs", async () => {
     const { limiter, policy, request } = limiterOf([log, permitsNamed()]);
     const permit = await limiter.reserve(request);
+
     limiter.setPolicy(policy, { limits: [permitsNamed("first"), permitsNamed()], timeout: "1s" });
     assert.equal((await limiter.settle(permit)).settled, true);
   });
@@ -40,10 +45,12 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
   test("permits never exceed their limit and are released once, whatever their ids", async () => {
     const limits = [concurrency({ limit: 5, ttl: "1h" }), slidingLog({ limit: 100, window: AGES })];
     const { limiter, policy, request, left } = limiterOf(limits);
+
     const permits = await Promise.all(Array.from({ length: 12 }, () => limiter.reserve(request)));
     const held = permits.filter(({ allowed }) => allowed);
     assert.equal(held.length, 5);
-    assert.deepEqual(permits.at(-1)!.limitName, `${policy}-concurrency`);
+    assert.equal(permits.at(-1)!.limitName, `${policy}-concurrency`);
+
     const twice = await Promise.all(
       held.flatMap((one) => [limiter.settle(one), limiter.settle(one)]),
     );
@@ -52,23 +59,20 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
       [1, 1, 2, 2, 3, 3, 4, 4, 5, 5],
     );
     assert.equal(await left(), 5);
+
     const three = await limiter.reserve({ ...request, cost: 3 }, { id: "three" });
-    assert.deepEqual([three.allowed, three.remaining], [true, 2]);
+    assert.partialDeepStrictEqual(three, { allowed: true, remaining: 2 });
     assert.equal((await limiter.reserve({ ...request, cost: 3 }, { id: "three" })).remaining, 2);
     assert.equal(await limiter.extend(three), true);
     assert.equal((await limiter.settle(three)).settled, true);
+
     for (const id of AWKWARD) {
       const permit = { ...request, id };
-      assert.equal((await limiter.reserve(...splitId(permit))).allowed, true, JSON.stringify(id));
-      assert.deepEqual(
-        [
-          await limiter.extend(permit),
-          (await limiter.settle(permit)).settled,
-          await limiter.extend(permit),
-        ],
-        [true, true, false],
-        JSON.stringify(id),
-      );
+      const name = JSON.stringify(id);
+      assert.equal((await limiter.reserve(...splitId(permit))).allowed, true, name);
+      assert.equal(await limiter.extend(permit), true, name);
+      assert.equal((await limiter.settle(permit)).settled, true, name);
+      assert.equal(await limiter.extend(permit), false, name);
     }
   });
 
@@ -82,29 +86,31 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
       const own = { ...request, key: `k${index}`, id };
       const cost = 1 + (index % 4);
       const first = await limiter.reserve(...splitId({ ...own, cost }));
-      assert.deepEqual([5 - first.remaining, first.ttlMs], [cost, 3_600_000], JSON.stringify(id));
+      assert.equal(first.remaining, 5 - cost, JSON.stringify(id));
+      assert.equal(first.ttlMs, HOUR_MS, JSON.stringify(id));
+
       for (const asked of [cost, 1, 9]) {
         const again = await limiter.reserve(...splitId({ ...own, cost: asked }));
-        assert.deepEqual([again.allowed, 5 - again.remaining], [true, cost], JSON.stringify(id));
-        assert.ok(again.ttlMs <= 3_600_000 && again.ttlMs > 3_000_000, `${again.ttlMs}`);
+        assert.partialDeepStrictEqual(
+          again,
+          { allowed: true, remaining: 5 - cost },
+          JSON.stringify(id),
+        );
+        assert.ok(again.ttlMs <= HOUR_MS && again.ttlMs > 3_000_000, `${again.ttlMs}`);
       }
       assert.equal(await left(own.key), 5 - cost);
     }
+
     const held = { ...request, id: "a" };
-    await limiter.reserve(...splitId(held));
-    await eventually(async () => {
-      assert.ok((await limiter.reserve(...splitId(held))).ttlMs < 3_600_000, "the ttl runs on");
-    });
+    const acquireTtlMs = async () => (await limiter.reserve(...splitId(held))).ttlMs;
+    await acquireTtlMs();
+    await eventually(async () => assert.ok((await acquireTtlMs()) < HOUR_MS, "the ttl runs on"));
+
     limiter.setPolicy(policy, patiently({ limits: [concurrency({ limit: 5, ttl: "3h" })] }));
-    assert.ok(
-      (await limiter.reserve(...splitId(held))).ttlMs <= 7_200_000,
-      "the ttl of the time of its grant",
-    );
+    assert.ok((await acquireTtlMs()) <= 2 * HOUR_MS, "the ttl of the time of its grant");
+
     assert.equal(await limiter.extend(held), true);
-    assert.ok(
-      (await limiter.reserve(...splitId(held))).ttlMs > 7_200_000,
-      "a new permit has the new ttl",
-    );
+    assert.ok((await acquireTtlMs()) > 2 * HOUR_MS, "a new permit has the new ttl");
   });
 
   test("trap 10: a permit whose holder crashed returns when its ttl ends, also after an extension", async () => {
@@ -112,15 +118,15 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
     const both = () => Promise.all([limiter.reserve(request), limiter.reserve(request)]);
     let [gone, kept] = await both();
     assert.equal((await limiter.reserve(request)).allowed, false);
+
     await eventually(async () => {
       // A busy machine may extend it too late. Then both ttls have ended.
       if (!(await limiter.extend(kept))) [gone, kept] = await both();
       assert.equal(await left(), 1);
     });
-    assert.deepEqual(
-      [await limiter.extend(gone), (await limiter.settle(gone)).settled],
-      [false, false],
-    );
+
+    assert.equal(await limiter.extend(gone), false);
+    assert.equal((await limiter.settle(gone)).settled, false);
     assert.equal((await limiter.settle(kept)).settled, true);
     assert.equal(await left(), 2);
   });
@@ -129,16 +135,19 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
     const held = (limit: number) => concurrency({ limit, ttl: "1h" });
     const { limiter, policy, request, left } = limiterOf([held(5)]);
     const permit = await limiter.reserve({ ...request, cost: 3 });
+
     limiter.setPolicy(
       policy,
       patiently({ limits: [held(4), slidingLog({ limit: 9, window: AGES })] }),
     );
     assert.equal(await left(), 1);
     await limiter.reserve(request);
+
     limiter.setPolicy(policy, patiently({ limits: [held(2)] }));
     assert.equal((await limiter.reserve(request)).allowed, false);
     assert.equal((await limiter.settle(permit)).settled, true);
     assert.equal(await left(), 1);
+
     limiter.setPolicy(policy, patiently({ limits: limitsOf(10).slice(0, 1) }));
     assert.equal((await limiter.check(request)).remaining, 9);
     limiter.setPolicy(policy, patiently({ limits: [held(2)] }));

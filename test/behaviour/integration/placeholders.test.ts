@@ -13,10 +13,11 @@ import { RotatingPassword } from "../../../packages/tidegate/src/stores/redis/co
 
 const VALUE = `\${PASSWORD:-S3CRET-default}`;
 const ENCODED = encodeURIComponent(VALUE);
+/** An error that names the problem, and does not show the secret. */
 const REJECTED = /^(?!.*S3CRET).*has a placeholder/s;
 
 test("finds the placeholders of Compose, Spring, Kubernetes, Helm, GitHub and shells", () => {
-  for (const rest of [
+  const afterDollar = [
     "{A}",
     "{A:-x}",
     "{A:?set it}",
@@ -26,9 +27,13 @@ test("finds the placeholders of Compose, Spring, Kubernetes, Helm, GitHub and sh
     "(cat a)",
     "MY_SECRET",
     "K8S_SECRET",
-  ])
-    for (const value of [`$${rest}`, `$${rest}\n`, `Bearer $${rest}`, `new,$${rest},old`])
+  ];
+  for (const rest of afterDollar) {
+    for (const value of [`$${rest}`, `$${rest}\n`, `Bearer $${rest}`, `new,$${rest},old`]) {
       assert.ok(hasPlaceholder(value), value);
+    }
+  }
+
   for (const value of [`prod-\${SECRET}-1`, '"$(SECRET)"', "{{ .Values.secret }}"])
     assert.ok(hasPlaceholder(value), value);
 });
@@ -45,7 +50,7 @@ test("a random secret may contain a dollar sign", () => {
     assert.ok(!hasPlaceholder(value), value);
 });
 
-test("the library and the client reject a placeholder, and do not show it", async () => {
+test("the stores reject a placeholder, and do not show it", () => {
   for (const value of [VALUE, ENCODED]) {
     for (const url of [
       `redis://:${value}@h`,
@@ -63,37 +68,57 @@ test("the library and the client reject a placeholder, and do not show it", asyn
     }
   }
   assert.throws(() => postgresStore({ config: { password: VALUE } }), REJECTED);
+});
+
+test("the client rejects a placeholder as its token", () => {
   assert.throws(() => createClient({ url: "http://h", token: VALUE }), REJECTED);
+});
+
+test("gossip rejects a placeholder among its secrets", () => {
   const transport = { address: "a:1", open() {}, send() {}, members() {}, close() {} } as never;
   for (const secret of [VALUE, ["0123456789abcdef", VALUE]])
     assert.throws(() => gossip({ transport, secret }), REJECTED);
+});
+
+test("a placeholder from a password function is a failure", async () => {
   const password = new RotatingPassword(() => VALUE);
   await password.refresh();
   assert.match(password.failure!, REJECTED);
 });
 
 test("the command rejects a placeholder, and does not show it", async () => {
-  for (const [text, environment] of [
-    [`peers:\n  secret: ${VALUE}`, {}],
-    [`history:\n  secret: ${VALUE}`, {}],
-    [`store: redis://:${VALUE}@h`, {}],
-    ["store: redis://h\nredis: { passwordFile: password }", {}],
-    [`envoy: { xds: { url: "http://h:1", headers: { authorization: "Bearer ${VALUE}" } } }`, {}],
-    [
-      "access: { callers: { shop: { tokenVariable: SHOP, permissions: [check] } } }",
-      { SHOP: VALUE },
-    ],
-    ["tracing: { url: http://h }", { OTEL_EXPORTER_OTLP_HEADERS: `key=${VALUE}` }],
-    ["", { TIDEGATE_ADMIN_TOKEN: VALUE }],
-    ["", { TIDEGATE_HISTORY_SECRET: VALUE }],
-    ["coordination: gossip", { TIDEGATE_PEERS_SECRET: `0123456789abcdef,${VALUE}` }],
-    ["", { TIDEGATE_STORE: `redis://:${ENCODED}@h` }],
-  ] as const) {
+  const cases: { text?: string; environment?: Record<string, string> }[] = [
+    { text: `peers:\n  secret: ${VALUE}` },
+    { text: `history:\n  secret: ${VALUE}` },
+    { text: `store: redis://:${VALUE}@h` },
+    { text: "store: redis://h\nredis: { passwordFile: password }" },
+    {
+      text: `envoy: { xds: { url: "http://h:1", headers: { authorization: "Bearer ${VALUE}" } } }`,
+    },
+    {
+      text: "access: { callers: { shop: { tokenVariable: SHOP, permissions: [check] } } }",
+      environment: { SHOP: VALUE },
+    },
+    {
+      text: "tracing: { url: http://h }",
+      environment: { OTEL_EXPORTER_OTLP_HEADERS: `key=${VALUE}` },
+    },
+    { environment: { TIDEGATE_ADMIN_TOKEN: VALUE } },
+    { environment: { TIDEGATE_HISTORY_SECRET: VALUE } },
+    {
+      text: "coordination: gossip",
+      environment: { TIDEGATE_PEERS_SECRET: `0123456789abcdef,${VALUE}` },
+    },
+    { environment: { TIDEGATE_STORE: `redis://:${ENCODED}@h` } },
+  ];
+
+  for (const { text = "", environment = {} } of cases) {
     await inDirectory({ "a.yaml": POLICIES + text, password: VALUE }, async (directory) => {
       const { code, stderr } = await runHere(["config", "check", "a.yaml"], environment, directory);
       assert.match(stderr, REJECTED);
       assert.equal(code, 2);
     });
   }
+
   assert.match((await runHere(["check", "api", "k"], { TIDEGATE_TOKEN: VALUE })).stderr, REJECTED);
 });

@@ -1,3 +1,5 @@
+// The store on PostgreSQL with a password function that fails. The server is a stub that only asks for the password.
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { type AddressInfo, createServer } from "node:net";
@@ -20,6 +22,7 @@ test("a password that cannot be fetched is an outage, although fetch throws a Ty
   t.onTestFinished(() => {
     server.close();
   });
+
   const { address: host, port } = server.address() as AddressInfo;
   const password = () => Promise.reject(new TypeError("fetch failed"));
   const limiter = createLimiter({
@@ -28,6 +31,7 @@ test("a password that cannot be fetched is an outage, although fetch throws a Ty
     telemetry: { onWarning() {} },
   });
   t.onTestFinished(() => limiter.close());
+
   assert.equal((await limiter.check({ policy: "api", key: "ada" })).source, "fallback");
   await eventually(() =>
     assert.rejects(limiter.ping(), { code: "STORE_UNAVAILABLE", message: /fetch failed/ }),

@@ -22,7 +22,12 @@ async function startServer(t: TestContext, args: string[] = []) {
   return server;
 }
 
-async function delay(t: TestContext, target: number, roundTripMs: number): Promise<string> {
+/** Starts a proxy that delays the data for a port, and returns its address. */
+async function startDelayProxy(
+  t: TestContext,
+  target: number,
+  roundTripMs: number,
+): Promise<string> {
   const proxy = await startFaultProxy({ target });
   t.onTestFinished(() => proxy.stop());
   await proxy.turn({ kind: "delay", ms: roundTripMs / 2 });
@@ -61,27 +66,38 @@ describe("a distant Redis", { skip: withoutRedis }, () => {
       ...files,
     ]);
     await server.client.config("SET", "requirepass", "secret");
-    const url = `rediss://:secret@${await delay(t, port, 220)}`;
+    const url = `rediss://:secret@${await startDelayProxy(t, port, 220)}`;
     const { limiter, warnings } = open(t, { url, tls: { ca: readFileSync(pem("ca"), "utf8") } });
-    assert.deepEqual([(await limiter.check(request)).source, warnings], ["store", []]);
+
+    const { source } = await limiter.check(request);
+
+    assert.equal(source, "store");
+    assert.deepEqual(warnings, []);
   });
 
   test("is reached if its first answer takes as long as through a tunnel at 270 ms", {
     tags: "long",
   }, async (t) => {
     const { port } = await startServer(t);
-    const { limiter } = open(t, { url: `redis://${await delay(t, port, 2 * 270)}` });
+    const { limiter } = open(t, { url: `redis://${await startDelayProxy(t, port, 2 * 270)}` });
+
     await eventually(async () => assert.equal((await limiter.check(request)).source, "store"));
   });
 
   test("is called far in the first warning", async (t) => {
     t.onTestFinished(extendTimeouts());
     const { port } = await startServer(t);
-    const { limiter, warnings } = open(t, { url: `redis://${await delay(t, port, 250)}` }, "50ms");
+    const { limiter, warnings } = open(
+      t,
+      { url: `redis://${await startDelayProxy(t, port, 250)}` },
+      "50ms",
+    );
+
     await eventually(() => {
       void limiter.check(request);
       assert.notDeepEqual(warnings, []);
     });
+
     assert.match(warnings[0]!.message, /answered after \d+ ms.* far away/);
   });
 
@@ -91,12 +107,13 @@ describe("a distant Redis", { skip: withoutRedis }, () => {
     // After a pause of the process, the store would test its connection with further scripts.
     vi.useFakeTimers({ toFake: ["Date"], now: Date.now() });
     const { limiter } = open(t, { url });
+
     for (const _ of [1, 2]) await limiter.check(request);
-    const calls = [...(await client.info("commandstats")).matchAll(/_eval\w*:calls=(\d+)/g)];
-    assert.equal(
-      calls.reduce((sum, [, count]) => sum + Number(count), 0),
-      7,
-    );
+
+    const stats = await client.info("commandstats");
+    const counts = [...stats.matchAll(/_eval\w*:calls=(\d+)/g)].map(([, count]) => Number(count));
+    const scriptCalls = counts.reduce((sum, count) => sum + count, 0);
+    assert.equal(scriptCalls, 7, "the two checks, and the calls with which the store starts");
   });
 
   test("is reported if it has the role of KeyDB's active replicas", async (t) => {
@@ -109,6 +126,7 @@ describe("a distant Redis", { skip: withoutRedis }, () => {
           : reply;
       },
     });
+
     await limiter.check(request);
     await eventually(() => assert.equal(warnings[0]?.code, "TIDEGATE_REDIS_ACTIVE_ACTIVE"));
   });

@@ -67,6 +67,7 @@ async function startCluster(t: TestContext) {
   return cluster;
 }
 
+/** Each of the three primaries has a third of the 16,384 slots. */
 function primaryOf(slot: number): number {
   return [5_461, 10_922, 16_384].findIndex((end) => slot < end);
 }

@@ -19,12 +19,15 @@ test("a long tick leaves time to send a lost script again", {
   const limiter = createLimiter({ store, policies: { api }, telemetry: { onWarning() {} } });
   context.onTestFinished(() => limiter.close().then(() => server.stop()));
   const check = async () => (await limiter.check({ policy: "api", key: "k" })).source;
+
   // A busy machine may time out, so it tries again. Without the store's care, every try fails.
   await eventually(async () => {
     assert.equal(await check(), "store");
+
     await server.client.script("FLUSH");
     const sources = Promise.all(Array.from({ length: 200 }, check));
     blockProcess(TIMEOUT_MS + 50);
+
     assert.deepEqual(new Set(await sources), new Set(["store"]));
   });
 });

@@ -15,7 +15,9 @@ beforeAll(extendTimeouts);
 
 const LOST = "TIDEGATE_STORE_LOST_DATA";
 const UNSAVED = "TIDEGATE_STORE_NOT_PERSISTENT";
+/** The key by which a node notices that Redis has lost data. */
 const MARK = "t:{ping}:mark";
+const DAY_US = 86_400_000_000;
 const limitsOf = (window: string) => [fixedWindow({ limit: 9, window })];
 
 async function start(context: TestContext, ...args: string[]) {
@@ -36,6 +38,7 @@ async function watch(context: TestContext, url: string, window = "1h") {
     prefix: "t",
     listeners: { all: [{ onWarning: ({ code }) => void codes.push(code) }] },
   });
+
   data.use(createPolicy("api", { limits: limitsOf(window) }));
   return async (nowUs = 0) => {
     await data.inspect(nowUs);
@@ -47,15 +50,22 @@ describe("the data of Redis", { skip: withoutRedis, concurrent: true }, () => {
   test("each node reports a loss once, also if another one was first", async (context) => {
     const { url, client } = await start(context);
     const [one, other] = [await watch(context, url), await watch(context, url)];
-    assert.deepEqual([await one(), await other(), await one()], [[], [], []]);
+    assert.deepEqual(await one(), []);
+    assert.deepEqual(await other(), []);
+    assert.deepEqual(await one(), []);
+
     await client.flushall();
-    assert.deepEqual([await one(), await one(), await other()], [[LOST], [], [LOST]]);
+    assert.deepEqual(await one(), [LOST]);
+    assert.deepEqual(await one(), [], "only once");
+    assert.deepEqual(await other(), [LOST]);
+
     const snapshot = (await client.get(MARK))!;
     await one();
     await client.set(MARK, snapshot);
     assert.deepEqual(await one(), [LOST], "an older snapshot");
+
     await client.del(MARK);
-    assert.deepEqual(await one(2 * 86_400e6), [], "the mark has expired");
+    assert.deepEqual(await one(2 * DAY_US), [], "the mark has expired");
   });
 
   test("the warning about a missing mark names eviction as a cause", async (context) => {
@@ -71,9 +81,11 @@ describe("the data of Redis", { skip: withoutRedis, concurrent: true }, () => {
       prefix: "t",
       listeners: { all: [{ onWarning: ({ message }) => void messages.push(message) }] },
     });
+
     await data.inspect(0);
     await client.del(MARK);
     await data.inspect(0);
+
     assert.match(messages.join(), /evicted keys.*noeviction/);
   });
 
@@ -81,9 +93,11 @@ describe("the data of Redis", { skip: withoutRedis, concurrent: true }, () => {
     const { url, client } = await start(context, "--maxmemory-policy", "volatile-lru");
     const inspect = await watch(context, url);
     await inspect();
+
     await client.config("SET", "maxmemory", "1");
     await eventually(async () => assert.equal(await client.exists(MARK), 0));
     await client.config("SET", "maxmemory", "0");
+
     assert.deepEqual(await inspect(), ["TIDEGATE_REDIS_EVICTS"]);
   });
 
@@ -92,21 +106,26 @@ describe("the data of Redis", { skip: withoutRedis, concurrent: true }, () => {
     context.onTestFinished(() => cluster.stop());
     const inspect = await watch(context, cluster.url, "1d");
     assert.deepEqual(await inspect(), [UNSAVED]);
+
     for (const { client } of cluster.nodes) {
       await client.flushall();
-      assert.deepEqual([await inspect(), await inspect()], [[LOST], []]);
+      assert.deepEqual(await inspect(), [LOST]);
+      assert.deepEqual(await inspect(), [], "only once");
     }
   });
 
-  for (const [name, args, window, expected] of [
-    ["no persistence", [], "1d", [UNSAVED]],
-    ["only short windows", [], "23h", []],
-    ["only snapshots", ["--save", "3600", "1"], "1d", [UNSAVED]],
-    ["an append-only file", ["--appendonly", "yes"], "1d", []],
-  ] as const) {
+  for (const { name, args, window, expected } of [
+    { name: "no persistence", args: [], window: "1d", expected: [UNSAVED] },
+    { name: "only short windows", args: [], window: "23h", expected: [] },
+    { name: "only snapshots", args: ["--save", "3600", "1"], window: "1d", expected: [UNSAVED] },
+    { name: "an append-only file", args: ["--appendonly", "yes"], window: "1d", expected: [] },
+  ]) {
     test(`the warning about persistence, with ${name}`, async (context) => {
-      const inspect = await watch(context, (await start(context, ...args)).url, window);
-      assert.deepEqual([await inspect(), await inspect()], [expected, []]);
+      const { url } = await start(context, ...args);
+      const inspect = await watch(context, url, window);
+
+      assert.deepEqual(await inspect(), expected);
+      assert.deepEqual(await inspect(), [], "only once");
     });
   }
 
@@ -115,6 +134,7 @@ describe("the data of Redis", { skip: withoutRedis, concurrent: true }, () => {
     await client.call("ACL", "SETUSER", "ann", "on", ">p", "~*", "+@all", "-config", "-info");
     const inspect = await watch(context, url.replace("//", "//ann:p@"), "1d");
     assert.deepEqual(await inspect(), []);
+
     await client.flushall();
     assert.deepEqual(await inspect(), [LOST]);
   });

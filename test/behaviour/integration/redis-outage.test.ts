@@ -26,7 +26,7 @@ import { bareStore } from "../../../packages/tidegate/test/support/bare-store.ts
 import { heapUsed } from "../../../packages/tidegate/test/support/heap-used.ts";
 import { slotOfKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 
-const options = { skip: withoutRedis };
+const needsRedis = { skip: withoutRedis };
 const LIMIT = 1_000_000;
 const limits = [fixedWindow({ limit: LIMIT, window: "36500d" })];
 const policies = { api: { limits, timeout: "1s" } };
@@ -105,13 +105,15 @@ async function startSentinel(master: RedisServer) {
   return { ...server, url: `redis+sentinel://127.0.0.1:${server.port}/main` };
 }
 
-describe("a Redis that cannot be reached", options, () => {
+describe("a Redis that cannot be reached", needsRedis, () => {
   for (const kind of ["redis://", "redis+cluster://", "redis+sentinel://"]) {
     test(`${kind} rejects in time, and closes in time`, async () => {
       const name = kind === "redis+sentinel://" ? "/main" : "";
       const limiter = open({ url: `${kind}127.0.0.1:${await freePort()}${name}` });
+
       const asked = [check(limiter), limiter.ping(), limiter.reset({ policy: "api", key: "a" })];
       await Promise.all(asked.map((work) => rejectsWithin(work, /no connection \(/)));
+
       const late = rejectsWithin(check(limiter), /no connection/);
       await closesInTime(limiter);
       await late;
@@ -119,13 +121,14 @@ describe("a Redis that cannot be reached", options, () => {
   }
 });
 
-describe("a Redis that hangs", options, () => {
+describe("a Redis that hangs", needsRedis, () => {
   test("under load: rejects in time, frees its memory, and runs fewer than half of the checks later", {
     tags: "long",
   }, async () => {
     const server = await startRedis();
     const limiter = open({ url: server.url });
     await unhurried(() => check(limiter));
+
     process.kill(server.pid, "SIGSTOP");
     // The first load fills reusable memory, the second shows whether it grows. 60,000 checks took 13 MB.
     const first = await load(limiter, { perSecond: 30_000, forMs: 1_000 });
@@ -136,6 +139,7 @@ describe("a Redis that hangs", options, () => {
       const grown = heapUsed() - before;
       assert.ok(grown < 6e6, `the heap grew by ${grown} bytes`);
     }, 5_000);
+
     process.kill(server.pid, "SIGCONT");
     // Wait until Redis has read the rest of the closed connections.
     await eventually(async () => {
@@ -144,11 +148,13 @@ describe("a Redis that hangs", options, () => {
     const { remaining } = await eventually(() =>
       limiter.peek({ policy: "api", key: "a", cost: 0 }),
     );
+
     const charged = LIMIT - 1 - remaining;
     const asked = first.asked + second.asked;
     const slowestMs = Math.max(first.slowestMs, second.slowestMs);
     assert.ok(slowestMs < TIMEOUT_MS, `${slowestMs} ms`);
     assert.ok(charged < asked / 2, `${charged} of ${asked} were charged`);
+
     await limiter.close();
     await server.stop();
   });
@@ -157,10 +163,12 @@ describe("a Redis that hangs", options, () => {
     const server = await startRedis();
     const limiter = open({ url: server.url });
     await unhurried(() => check(limiter));
+
     process.kill(server.pid, "SIGSTOP");
     const waiting = Array.from({ length: 100_000 }, () => check(limiter).catch(codeOf));
     await assert.rejects(check(limiter), /overloaded: calls are arriving faster/);
     assert.deepEqual(new Set(await Promise.all(waiting)), new Set(["STORE_UNAVAILABLE"]));
+
     process.kill(server.pid, "SIGCONT");
     assert.equal((await eventually(() => check(limiter))).allowed, true);
     await limiter.close();
@@ -170,11 +178,14 @@ describe("a Redis that hangs", options, () => {
   test("a limiter created during the hang rejects and closes in time", async () => {
     const server = await startRedis();
     process.kill(server.pid, "SIGSTOP");
+
     const limiter = open({ url: server.url });
     await rejectsWithin(check(limiter), /no connection (within 1000 ms|\(no data for 1000 ms)/);
+
     const late = rejectsWithin(check(limiter), /no (connection|answer)/);
     await closesInTime(limiter);
     await late;
+
     process.kill(server.pid, "SIGCONT");
     assert.equal(await eventually(() => server.client.dbsize()), 0);
     await server.stop();
@@ -188,21 +199,25 @@ describe("a Redis that hangs", options, () => {
     const limiter = open({ url: cluster.url });
     const keys = Array.from({ length: 40 }, (_, index) => `k${index}`);
     await unhurried(() => Promise.all(keys.map((key) => check(limiter, key))));
-    const third = keys.find((key) => slotOfKey("api", key) < 5_461)!;
-    const other = keys.find((key) => slotOfKey("api", key) > 10_923)!;
+    // Each master has a third of the 16,384 slots.
+    const hungKey = keys.find((key) => slotOfKey("api", key) < 5_461)!;
+    const healthyKey = keys.find((key) => slotOfKey("api", key) > 10_923)!;
+
     process.kill(hung!.pid, "SIGSTOP");
-    await rejectsWithin(check(limiter, third), /no (answer|connection)/);
-    assert.equal((await unhurried(() => check(limiter, other))).allowed, true);
+    await rejectsWithin(check(limiter, hungKey), /no (answer|connection)/);
+    assert.equal((await unhurried(() => check(limiter, healthyKey))).allowed, true);
+
     // The connection was closed, so the 1,000 checks wait for a new one that comes too late. The other limiter may have
     // one.
     await Promise.all([
-      rejectsWithin(check(limiter, third, 1_000), /no (answer|connection)/),
-      rejectsWithin(check(fresh, third), /no (answer|connection)/),
+      rejectsWithin(check(limiter, hungKey, 1_000), /no (answer|connection)/),
+      rejectsWithin(check(fresh, hungKey), /no (answer|connection)/),
     ]);
     await closesInTime(fresh);
+
     process.kill(hung!.pid, "SIGCONT");
     // Without a cost, because an attempt that times out may still be charged.
-    const { remaining } = await eventually(() => check(limiter, third, 0));
+    const { remaining } = await eventually(() => check(limiter, hungKey, 0));
     assert.ok(
       remaining >= LIMIT - 3,
       `${LIMIT - remaining} taken: checks that had timed out were sent`,
@@ -216,8 +231,10 @@ describe("a Redis that hangs", options, () => {
     const sentinel = await startSentinel(master);
     const limiter = open({ url: sentinel.url });
     await eventually(() => check(limiter));
+
     process.kill(master.pid, "SIGSTOP");
     await rejectsWithin(check(limiter), /no answer within .*1000 ms|no connection/);
+
     process.kill(master.pid, "SIGCONT");
     assert.ok((await eventually(() => check(limiter))).remaining >= LIMIT - 3);
     await closesInTime(limiter);
@@ -231,9 +248,11 @@ describe("a Redis that hangs", options, () => {
     // Not a bare store, which has no timeout: close() waits until the check has its answer.
     const limiter = createLimiter({ store: redisStore({ client }), policies: { api: { limits } } });
     await check(limiter);
+
     process.kill(server.pid, "SIGSTOP");
     const asked = check(limiter);
     await closesInTime(limiter);
+
     client.disconnect();
     process.kill(server.pid, "SIGCONT");
     await asked;
@@ -249,10 +268,10 @@ async function load(limiter: Limiter, rate: { perSecond: number; forMs: number }
   let asked = 0;
   let waiting = 0;
   let slowestMs = 0;
-  for (;;) {
-    const now = performance.now();
-    if (now - started > rate.forMs && waiting === 0) return { asked, slowestMs };
-    const due = now - started > rate.forMs ? asked : ((now - started) * rate.perSecond) / 1_000;
+  let now = performance.now();
+  while (now - started <= rate.forMs || waiting > 0) {
+    const elapsedMs = now - started;
+    const due = elapsedMs > rate.forMs ? asked : (elapsedMs * rate.perSecond) / 1_000;
     for (; asked < due; asked += 1) {
       waiting += 1;
       const askedMs = runningMs;
@@ -263,28 +282,33 @@ async function load(limiter: Limiter, rate: { perSecond: number; forMs: number }
       check(limiter).then(settle, settle);
     }
     await new Promise((resolve) => setImmediate(resolve));
+    now = performance.now();
   }
+  return { asked, slowestMs };
 }
 
-describe("a replica", options, () => {
+describe("a replica", needsRedis, () => {
   test("a check that it rejected is not retried on the new master", async () => {
     const [first, second] = await Promise.all([startRedis(), startRedis()]);
     const name = await startForwarder(first.port);
     const limiter = open({ url: name.url });
     // Unlike a ping, a check ends only after the test for shards, which would otherwise meet the replica first.
     await check(limiter, "other");
+
     await first.client.call("REPLICAOF", "127.0.0.1", String(second.port));
     name.leadTo(second.port);
     await rejectsWithin(check(limiter), /READONLY/);
+
     const { remaining } = await eventually(() => check(limiter));
     assert.equal(remaining, LIMIT - 1);
+
     await limiter.close();
     name.stop();
     await Promise.all([first.stop(), second.stop()]);
   });
 });
 
-describe("order", options, () => {
+describe("order", needsRedis, () => {
   test("a reset runs in call order with checks, also if Redis has lost the scripts", async (t) => {
     t.onTestFinished(extendTimeouts());
     const server = await startRedis();
@@ -318,13 +342,15 @@ describe("order", options, () => {
         reset(),
         check(limiter, "a", 1),
       ]);
-      assert.deepEqual([first.allowed, second.allowed, third.remaining], [true, true, LIMIT - 1]);
+      assert.equal(first.allowed, true);
+      assert.equal(second.allowed, true);
+      assert.equal(third.remaining, LIMIT - 1);
       await reset();
     }
   }
 });
 
-describe("a store", options, () => {
+describe("a store", needsRedis, () => {
   test("serves another limiter after the last one was closed, with a url or a client", async () => {
     const server = await startRedis();
     for (const store of [redisStore({ url: server.url }), redisStore({ client: server.client })]) {
@@ -350,11 +376,13 @@ describe("a store", options, () => {
     const first = createLimiter({ store, policies, telemetry: telemetry("first") });
     const second = createLimiter({ store, policies, telemetry: shared });
     const third = createLimiter({ store, policies, telemetry: shared });
+
     await first.ping();
     await first.close();
     await second.ping();
     await second.close();
     await third.ping();
+
     assert.deepEqual(told, ["first", "shared", "shared", "shared"]);
     await third.close();
     await server.stop();
@@ -364,13 +392,16 @@ describe("a store", options, () => {
     t.onTestFinished(extendTimeouts());
     const cluster = await startRedisCluster();
     const limiters = cluster.nodes.map((node) => open({ url: node.url }));
+
     const asked = limiters.map((limiter) => check(limiter).catch((error: Error) => error.message));
-    const said = (await Promise.all(asked)).filter((answer) => typeof answer === "string");
-    assert.ok(said.length >= 2);
+    const messages = (await Promise.all(asked)).filter((answer) => typeof answer === "string");
+    assert.ok(messages.length >= 2);
+
     const both = open({ url: cluster.nodes[0]!.url });
     const keys = ["a", "b", "c"].map((key) => ({ policy: "api", key }));
-    said.push(await both.checkEach(keys).then(String, (error: Error) => error.message));
-    for (const message of said) {
+    messages.push(await both.checkEach(keys).then(String, (error: Error) => error.message));
+
+    for (const message of messages) {
       assert.match(
         message,
         /use a redis\+cluster:\/\/ URL or a Cluster client \((MOVED|CROSSSLOT)/,
@@ -389,6 +420,7 @@ describe("a store", options, () => {
     client.on("error", () => {});
     await eventually(() => client.connect());
     const limiter = open({ client });
+
     assert.equal((await check(limiter)).remaining, LIMIT - 1);
     await limiter.close();
     await client.close();

@@ -52,12 +52,14 @@ describe("peeks in Redis", { skip: withoutRedis }, () => {
       clock.advanceMs(ms);
       return setRedisClock(server, clock.now());
     };
+
     for (const policy of POLICIES) {
       await server.client.flushdb();
       for (const permit of ["a", "b"]) {
         await passMs(40_000);
         await store.run({ kind: "take", parts: [partOf(policy, 2)], permit });
       }
+
       for (const ms of [0, 30_000, HOUR_MS, -50 * HOUR_MS]) {
         await passMs(ms);
         const writes = await countWrites();
@@ -73,17 +75,22 @@ describe("peeks in Redis", { skip: withoutRedis }, () => {
     context.onTestFinished(() => store.detach(undefined));
     await store.ping();
     const fast = policyOf([tokenBucket({ capacity: 100, refill: "100/s" })]);
-    const hoursOf = async (name: string) => {
-      return Math.round((await server.client.pttl(`life:v3:{api:k}${name}`)) / HOUR_MS);
+    /** Returns the time to live of the Redis key with this suffix, in whole hours. */
+    const hoursOf = async (suffix: string) => {
+      return Math.round((await server.client.pttl(`life:v3:{api:k}${suffix}`)) / HOUR_MS);
     };
+
     await store.check({
       policy: policyOf([slidingLog({ limit: 3, window: "5h" })]),
       key: "k",
       cost: 1,
     });
     for (let time = 0; time < 2; time += 1) await store.check({ policy: fast, key: "k", cost: 1 });
-    assert.deepEqual([await hoursOf(""), await hoursOf(":sl,18000000000")], [5, 5]);
-    await store.run({ kind: "block", part: partOf(fast), forUs: 9_000 * HOUR_MS });
+    assert.equal(await hoursOf(""), 5, "the key");
+    // The name of a log ends with its window in microseconds.
+    assert.equal(await hoursOf(":sl,18000000000"), 5, "its log");
+
+    await store.run({ kind: "block", part: partOf(fast), forUs: 9 * HOUR_MS * 1_000 });
     assert.equal(await hoursOf(""), 9);
   });
 });

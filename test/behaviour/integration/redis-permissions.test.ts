@@ -16,7 +16,12 @@ import { redisStore } from "tidegate/redis";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
 import { extendTimeouts, patient } from "tidegate-test-support/patient";
-import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
+import {
+  type RedisServer,
+  startRedis,
+  startRedisCluster,
+  withoutRedis,
+} from "tidegate-test-support/redis-server";
 import { test } from "vitest";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 
@@ -32,15 +37,21 @@ function documentedRules(): string[] {
   return block[1]!.trim().split(/\s+/);
 }
 
+/** Creates the user "tidegate" with these ACL rules. */
+async function addUser({ client }: RedisServer, rules: string[]): Promise<void> {
+  await client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...rules);
+}
+
+const withLogin = (url: string) => url.replace("://", "://tidegate:secret@");
+
 test("a Redis user with the permissions of SECURITY.md can do everything", {
   skip: withoutRedis,
 }, async (context) => {
   context.onTestFinished(extendTimeouts());
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
-  const rules = documentedRules();
-  await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...rules);
-  const url = redis.url.replace("redis://", "redis://tidegate:secret@");
+  await addUser(redis, documentedRules());
+  const url = withLogin(redis.url);
   const limiter = createLimiter({
     store: redisStore({ url }),
     policies: patient({
@@ -62,6 +73,7 @@ test("a Redis user with the permissions of SECURITY.md can do everything", {
     }),
   });
   context.onTestFinished(() => limiter.close());
+
   const key = "k";
   for (let turn = 0; turn < 5; turn += 1) {
     await limiter.check({ policy: "api", key }, { id: `${turn}` });
@@ -75,12 +87,13 @@ test("a Redis user with the permissions of SECURITY.md can do everything", {
     await limiter.refund({ policy: "mixed", key, cost: 1 });
     const permit = await limiter.reserve({ policy: "jobs", key, cost: 1 + (turn % 2) });
     await limiter.extend(permit);
-    if (turn !== 2) (await limiter.settle(permit)).settled;
+    if (turn !== 2) await limiter.settle(permit);
     await limiter.check({ policy: "hybrid", key, cost: 1 + turn });
   }
   await limiter.reset({ policy: "mixed", key });
   await limiter.ping();
   await limiter.close();
+
   const log = (await redis.client.call("ACL", "LOG")) as unknown[];
   assert.deepEqual(log, [], "nothing was rejected");
 });
@@ -91,9 +104,10 @@ test("trap 24: a ping fails without a permission that the policies need", {
   context.onTestFinished(extendTimeouts());
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
-  const url = redis.url.replace("redis://", "redis://tidegate:secret@");
+  const url = withLogin(redis.url);
   const rules = documentedRules().filter((rule) => !/^\+(rpush|zadd)$/.test(rule));
-  await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...rules);
+  await addUser(redis, rules);
+
   const ping = async (limit: Limit) => {
     const limiter = createLimiter({
       store: redisStore({ url }),
@@ -102,6 +116,7 @@ test("trap 24: a ping fails without a permission that the policies need", {
     context.onTestFinished(() => limiter.close());
     await limiter.ping();
   };
+
   await ping(slidingWindow({ limit: 90, window: "1h" }));
   const message = /lacks a permission; `redis-cli ACL LOG` names it/;
   await assert.rejects(ping(slidingLog({ limit: 3, window: "1h" })), message);
@@ -120,20 +135,21 @@ test("a user who may check, but not count the nodes, gets one warning", {
 }, async (context) => {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
-  const rules = [...documentedRules(), "-zcount"];
-  await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...rules);
+  await addUser(redis, [...documentedRules(), "-zcount"]);
   const warnings: string[] = [];
   const limits = [tokenBucket({ capacity: 9, refill: "1/s" })];
   const limiter = createLimiter({
-    store: redisStore({ url: redis.url.replace("redis://", "redis://tidegate:secret@") }),
+    store: redisStore({ url: withLogin(redis.url) }),
     policies: { api: { limits, onStoreFailure: "share", timeout: "1s" } },
     telemetry: { onWarning: ({ code, message }) => warnings.push(`${code} ${message}`) },
   });
   context.onTestFinished(() => limiter.close());
+
   await eventually(async () => {
     const [entry] = (await redis.client.call("ACL", "LOG")) as [field: "count", count: number][];
     assert.ok(entry && entry[1] >= 2, "two announcements were rejected");
   });
+
   assert.equal((await limiter.check({ policy: "api", key: "k" })).source, "store");
   assert.equal(warnings.length, 1);
   assert.match(warnings[0]!, /^TIDEGATE_NODES_NOT_COUNTED .*lacks a permission.*"share"/);
@@ -148,21 +164,21 @@ test("in a Redis Cluster the user needs the two commands that SECURITY.md adds",
   const cluster = await startRedisCluster();
   context.onTestFinished(() => cluster.stop());
   const rules = [...documentedRules(), ...added[1]!.split(" ")];
-  for (const { client } of cluster.nodes) {
-    await client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...rules);
-  }
+  for (const node of cluster.nodes) await addUser(node, rules);
+
   const limiter = createLimiter({
-    store: redisStore({ url: cluster.url.replace("://", "://tidegate:secret@") }),
+    store: redisStore({ url: withLogin(cluster.url) }),
     policies: { api: { limits: [tokenBucket({ capacity: 9, refill: "1/h" })] } },
   });
   context.onTestFinished(() => limiter.close());
+
   await eventually(async () => {
     assert.equal((await limiter.check({ policy: "api", key: "k" })).source, "store");
   });
 });
 
 /** Commands that clients send themselves: script calls and the handshake. */
-const OUTSIDE = ["eval", "evalsha", "ping"];
+const SENT_BY_CLIENTS = ["eval", "evalsha", "ping"];
 
 test("SECURITY.md lists exactly the commands of the scripts", () => {
   // Short scripts are in the TypeScript files.
@@ -175,10 +191,11 @@ test("SECURITY.md lists exactly the commands of the scripts", () => {
   const called = files
     .flatMap((text) => [...text.matchAll(/\bcall\('([A-Z]+)'/g)])
     .map((match) => match[1]!.toLowerCase());
+
   const rules = documentedRules().filter((rule) => rule.startsWith("+"));
   assert.deepEqual(
     rules.map((rule) => rule.slice(1)).sort(),
-    [...new Set([...called, ...OUTSIDE])].sort(),
+    [...new Set([...called, ...SENT_BY_CLIENTS])].sort(),
   );
 });
 
@@ -188,9 +205,10 @@ test("services with these permissions exchange changes and reports", {
 }, async (context) => {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
-  await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...documentedRules());
-  const store = redis.url.replace("redis://", "redis://tidegate:secret@");
+  await addUser(redis, documentedRules());
+  const store = withLogin(redis.url);
   const [one, other] = [await startNode(context, { store }), await startNode(context, { store })];
+
   await eventually(() => one.override({ key: "a", blocked: true }));
   await eventually(async () => {
     assert.deepEqual(
@@ -199,6 +217,7 @@ test("services with these permissions exchange changes and reports", {
     );
   });
   await other.service.drain();
+
   assert.deepEqual(await redis.client.call("ACL", "LOG"), []);
 });
 
@@ -207,16 +226,18 @@ test("an application with these permissions appears on the dashboard", {
 }, async (context) => {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
-  await redis.client.call("ACL", "SETUSER", "tidegate", "on", ">secret", ...documentedRules());
+  await addUser(redis, documentedRules());
   // The first heartbeat deletes this expired version.
   await redis.client.zadd("tidegate:{admin}:heartbeats", 1, "old");
-  const url = redis.url.replace("redis://", "redis://tidegate:secret@");
+  const url = withLogin(redis.url);
   const dashboard = await startNode(context, { store: url, applications: true });
   const policies = { shop: { limits: [tokenBucket({ capacity: 9, refill: "1/h" })] } };
   const limiter = createLimiter({ store: redisStore({ url }), policies });
   context.onTestFinished(() => limiter.close());
+
   await joinDashboard(limiter);
   await eventually(() => dashboard.explain({ policy: "shop", key: "a" }));
   await limiter.close();
+
   assert.deepEqual(await redis.client.call("ACL", "LOG"), []);
 });

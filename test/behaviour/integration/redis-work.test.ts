@@ -40,6 +40,9 @@ const policies = {
   },
 };
 
+/** The Redis key of a log ends with its window in microseconds. */
+const HOURLY_LOG = ":sl,3600000000";
+
 beforeAll(extendTimeouts);
 beforeAll(ignorePauses);
 
@@ -78,8 +81,10 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     const oldest = await reserve();
     for (let count = 0; count < 100; count += 1) await reserve();
     await server.client.config("RESETSTAT");
+
     assert.equal(await limiter.extend(oldest), true);
-    assert.equal((await limiter.settle(oldest, 1)).remaining, 798);
+    assert.equal((await limiter.settle(oldest, 1)).remaining, 999 - 100 * 2 - 1);
+
     const stats = await server.client.info("commandstats");
     assert.ok(Number(/cmdstat_lindex:calls=(\d+)/.exec(stats)![1]) < 20, stats);
     assert.match(stats, /cmdstat_zrangebyscore/);
@@ -87,12 +92,11 @@ describe("work in Redis", { skip: withoutRedis }, () => {
 
   test("a reservation that another store denies returns its slot in a leaky bucket", async () => {
     const limits = [leakyBucket({ rate: "1/h", queue: 0 })];
-    const [paced, own] = [
-      { policy: "bucket", key: "k", limits },
-      { policy: "own", key: "k" },
-    ];
+    const paced = { policy: "bucket", key: "k", limits };
+    const own = { policy: "own", key: "k" };
     limiter.setPolicy("own", { coordination: "local", limits });
     await limiter.check(own);
+
     assert.equal((await limiter.reserve([paced, own])).allowed, false);
     assert.equal((await limiter.check(paced)).allowed, true);
   });
@@ -101,6 +105,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     // After a tick with a single command, the next command would be sent on its own.
     await Promise.all(["x", "y", "z"].map((key) => limiter.peek({ policy: "log", key })));
     operations.length = 0;
+
     const asks = Array.from({ length: 20 }, (_, index) =>
       limiter.check({ policy: "log", key: `k${index}` }),
     );
@@ -114,12 +119,14 @@ describe("work in Redis", { skip: withoutRedis }, () => {
       limiter.peek({ policy: "mixed", key: "m" }),
     ]);
     assert.deepEqual(operations, ["evalsha ok"]);
+
     await Promise.all([
       limiter.check({ policy: "bucket", key: "b" }),
       limiter.check({ policy: "bucket", key: "c" }),
       limiter.check({ policy: "log", key: "b" }),
     ]);
     assert.equal(operations.length, 2);
+
     const every = Array.from({ length: 64 }, (_, index) => ({
       policy: "bucket",
       key: `e${index}`,
@@ -139,17 +146,14 @@ describe("work in Redis", { skip: withoutRedis }, () => {
       limiter.refund({ ...request, cost: 5 }),
       limiter.check({ ...request, cost: 5 }),
     ]);
+
     assert.deepEqual(
-      answers.map(({ allowed, remaining }) => [allowed, remaining]),
-      [
-        [true, 40],
-        [true, 10],
-        [true, 0],
-        [true, 30],
-        [true, 0],
-        [true, 5],
-        [true, 0],
-      ],
+      answers.map(({ allowed }) => allowed),
+      Array(7).fill(true),
+    );
+    assert.deepEqual(
+      answers.map(({ remaining }) => remaining),
+      [40, 10, 0, 30, 0, 5, 0],
     );
   });
 
@@ -164,6 +168,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
       await call();
       assert.deepEqual(operations, ["evalsha error", "eval ok"]);
     }
+
     assert.equal((await limiter.peek({ policy: "log", key: "k" })).remaining, 19);
     assert.equal((await limiter.peek({ policy: "bucket", key: "k" })).remaining, 99);
     assert.equal((await limiter.peek({ policy: "job", key: "k" })).remaining, 2);
@@ -173,6 +178,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     await limiter.check({ policy: "log", key: "known" });
     await server.client.config("SET", "maxmemory", "1");
     const names = await server.client.keys("tidegate:v3:*");
+
     try {
       for (const key of ["known", "new"]) {
         const full = { code: "STORE_UNAVAILABLE", message: /^Redis gave no answer: OOM / };
@@ -188,6 +194,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     } finally {
       await server.client.config("SET", "maxmemory", "0");
     }
+
     assert.equal((await limiter.check({ policy: "log", key: "known" })).remaining, 19);
     assert.equal((await limiter.check({ policy: "log", key: "new" }, { id: "1" })).remaining, 19);
   });
@@ -199,6 +206,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
       policies: patient({ bucket: policies.bucket }),
     });
     context.onTestFinished(() => hybrid.close());
+
     for (let round = 0; round < 6; round += 1) {
       for (const key of ["a", "b}%", "\0\n"]) {
         const held = await limiter.reserve({ policy: "job", key });
@@ -213,7 +221,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
           { id: `every${round}` },
         );
         await limiter.extend(held);
-        if (round % 2 === 0) (await limiter.settle(held)).settled;
+        if (round % 2 === 0) await limiter.settle(held);
         await limiter.settle(reserved, round);
         await limiter.settle(logged, 3 * round);
         await limiter.refund({ policy: "log", key, cost: round });
@@ -221,6 +229,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
         await hybrid.check({ policy: "bucket", key });
       }
     }
+
     const names = await server.client.keys("*");
     assert.ok(names.length > 20, names.join("\n"));
     // The limiter of the key "ping" checks the connection.
@@ -232,6 +241,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
       // -1 is no expiry, and -2 a key that has expired since.
       assert.ok(ttlMs !== -1 && ttlMs <= 86_402_000, `${name} expires in ${ttlMs} ms`);
     }
+
     for (const kind of [":sl,", ":cc", ":id:"]) {
       assert.ok(
         names.some((name) => name.includes(`}${kind}`)),
@@ -252,18 +262,21 @@ describe("work in Redis", { skip: withoutRedis }, () => {
       { policy: "log", key: "k" },
       { policy: "bucket", key: "k", cost: 101 },
     ]);
+
     assert.deepEqual(await server.client.keys("*"), []);
   });
 
   test("trap 8: denied requests with ids leave their records for ten seconds at most", async () => {
     const request = { policy: "log", key: "k" };
     await limiter.check({ ...request, cost: 20 });
+
     const costs = Array.from({ length: 200 }, (_, index) => 1 + (index % 21));
     const denials = await Promise.all(
       costs.map((cost, index) =>
         limiter.reserve({ ...request, cost }, { id: `r${index}`, ttl: "1d" }),
       ),
     );
+
     assert.ok(denials.every(({ allowed }) => !allowed));
     const names = await server.client.keys("*:id:*");
     const expiries = await Promise.all(names.map((name) => server.client.pttl(name)));
@@ -276,24 +289,23 @@ describe("work in Redis", { skip: withoutRedis }, () => {
       Array.from({ length: 300 }, () => limiter.reserve({ policy: "crowd", key: "k" })),
     );
     await server.client.config("RESETSTAT");
+
     const permit = await limiter.reserve({ policy: "crowd", key: "k" });
     await limiter.extend({ policy: "crowd", key: "k", id: "none" });
     const stats = await server.client.info("commandstats");
     assert.doesNotMatch(stats, /cmdstat_z(rev)?range(byscore)?:/);
-    assert.deepEqual(
-      [await limiter.extend(permit), (await limiter.settle(permit)).settled],
-      [true, true],
-    );
-    assert.deepEqual(
-      [await limiter.extend(several), (await limiter.settle(several)).settled],
-      [true, true],
-    );
-    assert.equal((await limiter.peek({ policy: "crowd", key: "k" })).remaining, 700);
+
+    for (const held of [permit, several]) {
+      assert.equal(await limiter.extend(held), true);
+      assert.equal((await limiter.settle(held)).settled, true);
+    }
+    assert.equal((await limiter.peek({ policy: "crowd", key: "k" })).remaining, 1_000 - 300);
   });
 
   test("a key is deleted with its last permit", async () => {
     const request = { policy: "crowd", key: "k" };
     const [first, last] = await Promise.all([limiter.reserve(request), limiter.reserve(request)]);
+
     await limiter.settle(first);
     assert.equal(await server.client.dbsize(), 2);
     await limiter.settle(last);
@@ -302,6 +314,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
 
   test("a reservation that is settled twice in one call counts once, and its record expires", async () => {
     const held = await limiter.reserve({ policy: "log", key: "k", cost: 2 }, { ttl: "1m" });
+
     const [, again] = await Promise.all([limiter.settle(held, 5), limiter.settle(held, 5)]);
     assert.equal(again.remaining, 15);
     const [record] = await server.client.keys("*:id:*");
@@ -311,14 +324,15 @@ describe("work in Redis", { skip: withoutRedis }, () => {
   test("a log never has more entries than its limit has units, also in debt", async () => {
     const name = redisKey("tidegate", "log", "k");
     for (let index = 0; index < 30; index += 1) await limiter.check({ policy: "log", key: "k" });
-    assert.equal(await server.client.llen(`${name}:sl,3600000000`), 20);
+    assert.equal(await server.client.llen(`${name}${HOURLY_LOG}`), 20);
+
     await limiter.refund({ policy: "log", key: "k", cost: 3 });
     for (let index = 0; index < 3; index += 1) {
       const reservation = await limiter.reserve({ policy: "log", key: "k" });
       await limiter.settle(reservation, 9);
     }
     assert.equal((await limiter.peek({ policy: "log", key: "k" })).remaining, 0);
-    assert.ok((await server.client.llen(`${name}:sl,3600000000`)) <= 20);
+    assert.ok((await server.client.llen(`${name}${HOURLY_LOG}`)) <= 20);
   });
 });
 
@@ -336,24 +350,28 @@ describe("work on clocks that differ", { skip: withoutRedis }, () => {
     const part = { policy, key: "k", cost: 4 };
     await setRedisClock(server, clock.now());
     await store.check({ policy, key: "k", cost: 4 });
+
     // A clock that stands still, or was stepped back, gives the same instant too.
     await Promise.all([
       store.run({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY }),
       store.check({ policy, key: "k", cost: 4 }),
     ]);
-    const name = `${redisKey("tidegate", "log", "k")}:sl,3600000000`;
+
+    const name = `${redisKey("tidegate", "log", "k")}${HOURLY_LOG}`;
     assert.equal(await server.client.llen(name), 1);
     assert.ok((await server.client.pttl(name)) > 0);
   });
 
   test("a calendar window is right near its end, for any difference between the clocks", async () => {
-    const [hourUs, midnightUs] = [3_600_000_000, Date.UTC(2026, 4, 2) * 1_000];
+    const hourUs = 3_600_000_000;
+    const midnightUs = Date.UTC(2026, 4, 2) * 1_000;
     const bucket = createPolicy("bucket", policies.bucket);
     const daily = createPolicy("daily", { limits: [calendarWindow({ limit: 5, per: "day" })] });
     const offsets = [-3, -2, -1, 0, 1, 2].flatMap((hours) => [
       hours * hourUs - 1_000,
       hours * hourUs,
     ]);
+
     for (const nodeUs of offsets) {
       for (const redisUs of offsets) {
         clock.setUs(midnightUs + nodeUs);
@@ -363,8 +381,10 @@ describe("work on clocks that differ", { skip: withoutRedis }, () => {
         const [first, second] = await Promise.all(
           [bucket, daily].map((policy) => store.check({ policy, key: "k", cost: 1 })),
         );
+
         const leftUs = redisUs < 0 ? -redisUs : 24 * hourUs - redisUs;
-        assert.deepEqual([first!.remaining, second!.resetAfterMs], [99, leftUs / 1_000]);
+        assert.equal(first!.remaining, 99);
+        assert.equal(second!.resetAfterMs, leftUs / 1_000);
       }
     }
   });
@@ -380,11 +400,13 @@ describe("work on clocks that differ", { skip: withoutRedis }, () => {
     const logged = createPolicy("logged", {
       limits: [...limits, slidingLog({ limit: 9, window: "1h" })],
     });
+
     for (const policy of [plain, logged]) {
       const decision = await store.check({ policy, key: "k", cost: 2 });
-      assert.deepEqual([decision.allowed, decision.remaining], [true, 3]);
+      assert.partialDeepStrictEqual(decision, { allowed: true, remaining: 3 });
       // The day has 23 hours in Berlin, since clocks go forward: it is 14:00 there, ten hours before midnight.
       assert.equal(decision.resetAfterMs, 10 * 3_600_000);
+
       await setRedisClock(server, redisUs + 10 * 3_600_000_000 - 1);
       assert.equal((await store.check({ policy, key: "k", cost: 4 })).allowed, false);
       await setRedisClock(server, redisUs + 10 * 3_600_000_000);

@@ -33,12 +33,20 @@ function open(options: RedisStoreOptions): Limiter {
 /** Lets a replica start at once. */
 const AT_ONCE = ["--repl-diskless-sync-delay", "0"];
 
-/** Starts a server with a replica that has received everything. */
-async function startPair(): Promise<{ master: RedisServer; replica: RedisServer }> {
+/** The first of a Cluster's three masters has a third of the 16,384 slots. */
+const FIRST_MASTER_SLOTS = 5_461;
+
+/** Starts a server with a replica that has received everything. Both stop with the test. */
+async function startPair(
+  context: TestContext,
+): Promise<{ master: RedisServer; replica: RedisServer }> {
   const master = await startRedis({ args: AT_ONCE });
   const replica = await startRedis({ args: ["--replicaof", "127.0.0.1", String(master.port)] });
   await eventually(async () => {
     assert.match(await replica.client.info("replication"), /master_link_status:up/);
+  });
+  context.onTestFinished(async () => {
+    await Promise.all([master.stop(), replica.stop()]);
   });
   return { master, replica };
 }
@@ -60,14 +68,12 @@ async function sourceOf(limiter: Limiter, key = "k"): Promise<string> {
 
 describe("replicas: 1", { skip: withoutRedis }, () => {
   test("a replica has every count before the check is answered", async (context) => {
-    const { master, replica } = await startPair();
-    context.onTestFinished(async () => {
-      await Promise.all([master.stop(), replica.stop()]);
-    });
+    const { master, replica } = await startPair(context);
     const limiter = open({ url: master.url });
     context.onTestFinished(() => limiter.close());
     const name = redisKey("tidegate", "api", "k");
     await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
+
     for (let index = 0; index < 50; index += 1) {
       // A busy machine may time out. Then there is no promise.
       if ((await sourceOf(limiter)) !== "store") continue;
@@ -77,18 +83,17 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
   });
 
   test("a busy tick stays one call, because a second would wait behind the WAIT of the first", async (context) => {
-    const { master, replica } = await startPair();
-    context.onTestFinished(async () => {
-      await Promise.all([master.stop(), replica.stop()]);
-    });
+    const { master } = await startPair(context);
     const sent = vi.spyOn(master.client, "sendCommand");
     const limiter = open({ client: master.client });
     context.onTestFinished(() => limiter.close());
     const requests = Array.from({ length: 40 }, (_, key) => ({ policy: "api", key: `${key}` }));
     await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
     await limiter.checkEach(requests);
+
     sent.mockClear();
     await limiter.checkEach(requests);
+
     const checks = sent.mock.calls.filter((call) => `${call[0].args[2]}`.includes("{api:"));
     assert.equal(checks.length, 1);
   });
@@ -109,14 +114,12 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     test(`${name}: while the replica is frozen, the failure policy answers`, {
       tags: "long",
     }, async (context) => {
-      const { master, replica } = await startPair();
-      context.onTestFinished(async () => {
-        await Promise.all([master.stop(), replica.stop()]);
-      });
+      const { master, replica } = await startPair(context);
       const { options, end } = await connect(master);
       const limiter = open(options);
       context.onTestFinished(() => limiter.close().then(end));
       await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
+
       process.kill(replica.pid, "SIGSTOP");
       for (let index = 0; index < 10; index += 1) {
         assert.equal(await sourceOf(limiter, `key-${index}`), "fail-closed");
@@ -125,6 +128,7 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
         limiter.ping(),
         /replica is down.*0 of 1 replicas confirmed the write within 250 ms/,
       );
+
       process.kill(replica.pid, "SIGCONT");
       await eventually(async () => assert.equal(await sourceOf(limiter, "new"), "store"));
     });
@@ -132,22 +136,21 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
 
   // A new connection has written nothing, so Redis 8 and Valkey would confirm at once.
   test("ioredis does not repeat a WAIT on a new connection", async (context) => {
-    const { master, replica } = await startPair();
-    context.onTestFinished(async () => {
-      await Promise.all([master.stop(), replica.stop()]);
-    });
+    const { master, replica } = await startPair(context);
     const { options, end } = await clients.ioredis(master);
     const limiter = open(options);
     context.onTestFinished(() => limiter.close().then(end));
     await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
     const sent = vi.spyOn(options.client, "sendCommand");
     const name = redisKey("tidegate", "api", "lost");
+
     process.kill(replica.pid, "SIGSTOP");
     const answer = sourceOf(limiter, "lost");
     await eventually(async () => assert.equal(await master.client.exists(name), 1));
     await master.client.call("CLIENT", "KILL", "TYPE", "normal");
     const source = await answer;
     process.kill(replica.pid, "SIGCONT");
+
     assert.equal(source, "fail-closed");
     const waits = sent.mock.calls.map((call) => call[0]).filter((one) => one.name === "WAIT");
     assert.equal(new Set(waits).size, waits.length);
@@ -160,12 +163,12 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     const limiter = open({ url: cluster.url });
     context.onTestFinished(() => limiter.close());
     const keys = Array.from({ length: 12 }, (_, index) => `key-${index}`);
-    // The first node has the first third of the slots.
-    const isFirst = (key: string) => slotOf(redisKey("tidegate", "api", key)) < 5_461;
-    const [kept, alone] = [keys.filter(isFirst), keys.filter((key) => !isFirst(key))];
-    assert.ok(kept.length > 0 && alone.length > 0);
+    const isFirst = (key: string) => slotOf(redisKey("tidegate", "api", key)) < FIRST_MASTER_SLOTS;
+    const [replicated, alone] = [keys.filter(isFirst), keys.filter((key) => !isFirst(key))];
+    assert.ok(replicated.length > 0 && alone.length > 0);
+
     await eventually(async () => {
-      for (const key of kept) assert.equal(await sourceOf(limiter, key), "store");
+      for (const key of replicated) assert.equal(await sourceOf(limiter, key), "store");
     });
     for (const key of alone) assert.equal(await sourceOf(limiter, key), "fail-closed");
   });
@@ -175,18 +178,20 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
   }, async (context) => {
     const cluster = await startRedisCluster(() => AT_ONCE);
     context.onTestFinished(() => cluster.stop());
-    const [first, kept, alone] = cluster.nodes as [RedisServer, RedisServer, RedisServer];
-    for (const master of [first, kept]) await addReplica(master, context);
+    const [first, replicated, alone] = cluster.nodes as [RedisServer, RedisServer, RedisServer];
+    for (const master of [first, replicated]) await addReplica(master, context);
     const limiter = open({ url: cluster.url });
     context.onTestFinished(() => limiter.close());
     const slotOfKey = (key: string) => slotOf(redisKey("tidegate", "api", key));
     const keys = Array.from({ length: 60 }, (_, index) => `key-${index}`);
-    const ofFirst = keys.filter((key) => slotOfKey(key) < 5_461);
+    const ofFirst = keys.filter((key) => slotOfKey(key) < FIRST_MASTER_SLOTS);
+    // A key of each master that has a replica.
     const probes = [ofFirst.pop()!, keys.find((key) => Math.floor(slotOfKey(key) / 5_462) === 1)!];
-    for (const [target, expected] of [
-      [kept, "store"],
-      [alone, "fail-closed"],
-    ] as const) {
+
+    for (const { target, expected } of [
+      { target: replicated, expected: "store" },
+      { target: alone, expected: "fail-closed" },
+    ]) {
       for (const redirection of ["ASK", "MOVED"]) {
         await eventually(async () => {
           for (const key of probes) assert.equal(await sourceOf(limiter, key), "store");
@@ -198,6 +203,7 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
         await setSlot(first, "MIGRATING", target);
         if (redirection === "MOVED")
           for (const server of [target, first]) await setSlot(server, "NODE", target);
+
         assert.equal(await sourceOf(limiter, key), expected, redirection);
       }
     }
@@ -211,7 +217,7 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
       await eventually(async () => assert.equal(await sourceOf(other, probes[0]), "store"));
     const key = ofFirst.pop()!;
     const id = await idOf(alone);
-    for (const { client } of [alone, first, kept])
+    for (const { client } of [alone, first, replicated])
       await client.call("CLUSTER", "SETSLOT", slotOfKey(key), "NODE", id);
     await first.client.call("CLIENT", "KILL", "TYPE", "normal");
     await settled();

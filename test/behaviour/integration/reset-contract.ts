@@ -1,4 +1,4 @@
-// Support ends a block or clears a limit, and the paid quota stays.
+// The contract of unblock() and reset(): they end a block or clear a limit, and the last period's total stays.
 
 import assert from "node:assert/strict";
 import { calendarWindow, tokenBucket } from "tidegate";
@@ -26,12 +26,14 @@ export function resetContract(world: World): void {
         const [burst, month] = limits.map(({ used }) => used);
         return { blocked, burst, month, previous: limits[1]?.previous };
       };
+
       await check(4_200);
-      await world.pass(
-        Date.parse((await limiter.usage(key)).limits[1]!.periodEnd!) - world.nowMs() + 1,
-      );
+      const { periodEnd } = (await limiter.usage(key)).limits[1]!;
+      await world.pass(Date.parse(periodEnd!) - world.nowMs() + 1);
       await limiter.reset(key);
       assert.deepEqual(await read(), { blocked: false, burst: 0, month: 0, previous: 4_200 });
+
+      // The second check exceeds the burst, which starts a block.
       await check(4_000);
       await check(4_000);
       assert.deepEqual(await read(), {
@@ -40,6 +42,7 @@ export function resetContract(world: World): void {
         month: 4_000,
         previous: 4_200,
       });
+
       await limiter.unblock(key);
       assert.deepEqual(await read(), {
         blocked: false,
@@ -47,14 +50,18 @@ export function resetContract(world: World): void {
         month: 4_000,
         previous: 4_200,
       });
+
       await limiter.reset(key, { limit: "burst" });
       await check(7);
       assert.deepEqual(await read(), { blocked: false, burst: 7, month: 4_007, previous: 4_200 });
+
       await limiter.reset(key, { limit: "month" });
       assert.deepEqual(await read(), { blocked: false, burst: 7, month: 0, previous: 4_200 });
+
       await check(1);
       await limiter.reset(key);
       assert.deepEqual(await read(), { blocked: false, burst: 0, month: 0, previous: 4_200 });
+
       await limiter.reset(key, { previous: true });
       await check(1);
       assert.deepEqual(await read(), { blocked: false, burst: 1, month: 1, previous: 0 });

@@ -20,7 +20,9 @@ test("the line number in an error of Redis leads to the statement that failed", 
   const redis = await startRedis();
   const client = new Redis(redis.url);
   t.onTestFinished(() => client.quit().then(() => redis.stop()));
+
   const error = await client.eval(SCRIPT.text, 1, "key", "no JSON").catch(String);
-  const number = Number(/user_script:(\d+)/.exec(String(error))?.[1]);
-  assert.match(lines[number - 1]!, /cjson\.decode\(ARGV\[1\]\)/);
+
+  const lineNumber = Number(/user_script:(\d+)/.exec(String(error))?.[1]);
+  assert.match(lines[lineNumber - 1]!, /cjson\.decode\(ARGV\[1\]\)/);
 });

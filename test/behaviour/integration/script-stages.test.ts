@@ -22,6 +22,7 @@ const LIMITS = [
   calendarWindow({ limit: 60, per: "day" }),
 ];
 
+/** The calls that hold units, repeated so that they are drawn more often. */
 const HOLDING = ["reserve", "reserve", "reserve", "settle", "settle"];
 
 const steps = fc.array(
@@ -40,16 +41,16 @@ function run(store: StoreProtocol, policy: Policy, key: string, { call, units, c
   if (call === "check") return store.check({ policy, key, cost: units });
   if (call === "list") return store.run({ kind: "take", parts: [part] });
   if (call === "reset") return store.run({ kind: "reset", part });
+
   const id = `${caller}${units % 2}`;
   const partsOf = (used?: number) =>
     (caller === "a" ? [key] : [`${key}-2`, key]).map((own) => ({ ...part, key: own, used }));
   if (call === "settle") return store.run({ kind: "settle", parts: partsOf(1), id });
-  const parts = partsOf();
+
   const record = { id, ttlUs: 2_000_000, fresh: false, holds: true };
-  // An id may have been used for another cost.
-  return Promise.resolve(store.run({ kind: "take", parts, record, receiptUs: record.ttlUs })).catch(
-    ({ code }) => code,
-  );
+  const reserved = store.run({ kind: "take", parts: partsOf(), record, receiptUs: record.ttlUs });
+  // An id may have been used for another cost. Both stages must then give the same error.
+  return Promise.resolve(reserved).catch(({ code }) => code);
 }
 
 function replace(text: string, old: string, by: string): string {
@@ -60,13 +61,16 @@ function replace(text: string, old: string, by: string): string {
 test("both stages of the script agree", { skip: withoutRedis }, async (context) => {
   const server = await startRedis();
   context.onTestFinished(() => server.stop());
-  let nowUs = 1_767_225_600_000_000;
+
+  let nowUs = Date.UTC(2026, 0, 1) * 1_000;
+  // Both scripts copy each expiry to a key of its own, where it can be compared.
   const expire = "call('PEXPIREAT', key, lastExpiryText)";
   const both = replace(
     SCRIPT.text,
     expire,
     `call('SET', key .. ':ends', lastExpiryText) ${expire}`,
   );
+  // This one skips the loop of the first stage, so the second gets all the work.
   const second = replace(
     both,
     "for position = 1, #values do",
@@ -76,21 +80,25 @@ test("both stages of the script agree", { skip: withoutRedis }, async (context) 
     return { prefix, store: openManualRedis(server, { now: () => nowUs }, prefix, text) };
   };
   const sides = [open("both", both), open("second", second)];
+
   let keys = 0;
   const limits = fc.shuffledSubarray(LIMITS, { minLength: 1, maxLength: 2 }).map(nameTwins);
   const policies = limits.map((own) => createPolicy("api", { limits: own }));
   const property = fc.property(policies, steps, async (policy, history) => {
-    const key = `k${keys++}`;
+    const key = `k${keys}`;
+    keys += 1;
     for (const step of history) {
       nowUs += step.passUs;
       await setRedisClock(server, nowUs);
       const seen = sides.map(async ({ prefix, store }) => {
         const answer = await run(store, policy, key, step);
         const name = createKeyNames(prefix, undefined)(policy.name, key);
-        return [answer, ...(await server.client.mgetBuffer(name, `${name}:ends`))];
+        const [value, expiry] = await server.client.mgetBuffer(name, `${name}:ends`);
+        return { answer, value, expiry };
       });
       assert.deepEqual(await seen[0], await seen[1]);
     }
   });
+
   await fc.assert(property, { numRuns: sized(500, 25) });
 });

@@ -10,8 +10,8 @@ import { protocolOf } from "tidegate-test-support/stores";
 import { beforeAll } from "vitest";
 import { type StoreUnderTest, storeContract } from "./store-contract.ts";
 
-const options = { skip: withoutRedis };
-const ofClients = { tags: "long", skip: withoutRedis };
+const byUrl = { skip: withoutRedis };
+const withClient = { tags: "long", skip: withoutRedis };
 
 beforeAll(extendTimeouts);
 
@@ -27,7 +27,7 @@ storeContract(
 storeContract(
   "Redis by URL",
   onServer((url) => ({ url })),
-  options,
+  byUrl,
 );
 
 storeContract(
@@ -36,7 +36,7 @@ storeContract(
     const client = new Redis(url);
     return { client, close: () => client.disconnect() };
   }),
-  ofClients,
+  withClient,
 );
 
 storeContract(
@@ -46,13 +46,13 @@ storeContract(
     await client.connect();
     return { client, close: () => client.destroy() };
   }),
-  ofClients,
+  withClient,
 );
 
 storeContract(
   "Redis Cluster by URL",
   onCluster((url) => ({ url })),
-  options,
+  byUrl,
 );
 
 storeContract(
@@ -61,7 +61,7 @@ storeContract(
     const client = new Cluster(ports.map((port) => ({ host: "127.0.0.1", port })));
     return { client, close: () => client.disconnect() };
   }),
-  ofClients,
+  withClient,
 );
 
 storeContract(
@@ -72,7 +72,7 @@ storeContract(
     await client.connect();
     return { client, close: () => client.destroy() };
   }),
-  ofClients,
+  withClient,
 );
 
 /** Connection of a test to Redis: a URL, or one client for all its stores. */

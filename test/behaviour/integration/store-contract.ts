@@ -17,7 +17,7 @@ import type { TestStore } from "tidegate-test-support/stores";
 import { afterAll, beforeAll, describe, test } from "vitest";
 import { countedKey } from "../../../packages/tidegate/src/policy/counted-key.ts";
 import { callsContract } from "./calls-contract.ts";
-import { AGES } from "./contract-policies.ts";
+import { AGES, type OpenLimiter } from "./contract-policies.ts";
 import { grantsContract } from "./grants-contract.ts";
 import { overridesContract } from "./overrides-contract.ts";
 import { permitsContract } from "./permits-contract.ts";
@@ -57,27 +57,35 @@ export function storeContract(
   options: { skip?: boolean; tags?: string },
 ): void {
   describe(`store contract: ${name}`, options, () => {
-    let under: StoreUnderTest;
+    let subject: StoreUnderTest;
     let limiters: Limiter[] = [];
     let runs = 0;
     suites += 1;
     const suite = suites;
+
     beforeAll(async () => {
-      under = await open();
+      subject = await open();
     });
     afterAll(async () => {
       await Promise.all(limiters.map((limiter) => limiter.close()));
       limiters = [];
-      await under.close();
+      await subject.close();
     });
+
+    /** Opens a limiter on one more store. It is closed with the suite. */
+    const openLimiter: OpenLimiter = (policies) => {
+      const limiter = createLimiter({
+        store: wrapStore(subject.createStore()),
+        policies: patient(policies),
+      });
+      limiters.push(limiter);
+      return limiter;
+    };
+
     /** Creates a limiter with one policy, whose name no other test uses. */
     const limiterWith = (limits: PolicyOptions["limits"], policy = `p${suite}-${runs}`) => {
       runs += 1;
-      const limiter = createLimiter({
-        store: wrapStore(under.createStore()),
-        policies: patient({ [policy]: { limits } }),
-      });
-      limiters.push(limiter);
+      const limiter = openLimiter({ [policy]: { limits } });
       return {
         limiter,
         policy,
@@ -88,7 +96,9 @@ export function storeContract(
 
     test("allows exactly the limit under concurrent requests", async () => {
       const { check } = limiterWith([fixedWindow({ limit: 50, window: AGES })]);
+
       const decisions = await Promise.all(Array.from({ length: 500 }, () => check("k")));
+
       assert.equal(decisions.filter(({ allowed }) => allowed).length, 50);
       assert.deepEqual(
         decisions.slice(0, 50).map(({ remaining }) => remaining),
@@ -102,8 +112,10 @@ export function storeContract(
       const nodes = [1, 2, 3].map(() => {
         return limiterWith([fixedWindow({ limit: 100, window: AGES })], policy);
       });
+
       const asks = Array.from({ length: 300 }, (_, index) => nodes[index % 3]!.check("k", 1));
       const decisions = await Promise.all(asks);
+
       assert.equal(decisions.filter(({ allowed }) => allowed).length, 100);
       await nodes[0]!.limiter.close();
       assert.equal((await nodes[1]!.peek("k")).allowed, false);
@@ -115,12 +127,13 @@ export function storeContract(
         tokenBucket({ capacity: 4, refill: "1/1d", name: "small" }),
       ]);
       assert.equal((await check("k", 3)).remaining, 1);
+
       const denied = await check("k", 2);
-      assert.equal(denied.allowed, false);
-      assert.equal(denied.limitName, "small");
-      assert.equal(denied.remaining, 1);
+      assert.partialDeepStrictEqual(denied, { allowed: false, limitName: "small", remaining: 1 });
+
       const seen = await peek("k", 8);
       assert.equal(seen.retryAfterMs, null);
+
       const asks = await Promise.all(Array.from({ length: 5 }, () => check("k")));
       assert.equal(asks.filter(({ allowed }) => allowed).length, 1);
       assert.equal((await peek("k", 0)).limitName, "small");
@@ -130,13 +143,11 @@ export function storeContract(
       const { check, peek } = limiterWith([tokenBucket({ capacity: 5, refill: "1/1d" })]);
       assert.deepEqual(await peek("k"), { ...(await peek("k")), remaining: 5, allowed: true });
       assert.equal((await check("k", 0)).remaining, 5);
-      const never = await check("k", 6);
-      assert.equal(never.allowed, false);
-      assert.equal(never.retryAfterMs, null);
+
+      assert.partialDeepStrictEqual(await check("k", 6), { allowed: false, retryAfterMs: null });
+
       assert.equal((await check("k", 5)).remaining, 0);
-      const peeked = await check("k", 0);
-      assert.equal(peeked.allowed, true);
-      assert.equal(peeked.remaining, 0);
+      assert.partialDeepStrictEqual(await check("k", 0), { allowed: true, remaining: 0 });
       assert.equal((await peek("k")).allowed, false);
     });
 
@@ -144,6 +155,7 @@ export function storeContract(
       const { limiter, policy } = limiterWith([fixedWindow({ limit: 1, window: AGES })]);
       const requests = AWKWARD_KEYS.map((key) => request(policy, key));
       assert.equal(new Set(AWKWARD_KEYS).size, AWKWARD_KEYS.length);
+
       const first = await limiter.checkEach(requests);
       assert.deepEqual(
         first.map(({ allowed }) => allowed),
@@ -153,6 +165,7 @@ export function storeContract(
         first.map(({ key }) => key),
         AWKWARD_KEYS.map(countedKey),
       );
+
       const second = await limiter.checkEach(requests);
       assert.deepEqual(
         second.map(({ allowed }) => allowed),
@@ -161,12 +174,11 @@ export function storeContract(
     });
 
     test("policies are separate", async () => {
-      const store = under.createStore();
       const limits = [fixedWindow({ limit: 1, window: AGES })];
       const policies = { [`a${suite}`]: { limits }, [`a${suite}.b`]: { limits } };
-      const limiter = createLimiter({ store: wrapStore(store), policies: patient(policies) });
-      limiters.push(limiter);
+      const limiter = openLimiter(policies);
       const asks = Object.keys(policies).map((policy) => request(policy, "k"));
+
       const decisions = await limiter.checkEach([...asks, ...asks]);
       assert.deepEqual(
         decisions.map(({ allowed }) => allowed),
@@ -176,6 +188,7 @@ export function storeContract(
 
     test("reset clears a key, in call order with the checks around it", async () => {
       const { limiter, policy, check } = limiterWith([fixedWindow({ limit: 1, window: AGES })]);
+
       const answers = await Promise.all([
         check("k"),
         check("k"),
@@ -183,6 +196,7 @@ export function storeContract(
         check("k"),
         check("k"),
       ]);
+
       const allowed = answers.map((answer) => answer?.allowed);
       assert.deepEqual(allowed, [true, false, undefined, true, false]);
     });
@@ -192,6 +206,7 @@ export function storeContract(
       const asked = async (limits: PolicyOptions["limits"], cost: number) => {
         return (await limiterWith(limits, policy).check("k", cost)).remaining;
       };
+
       assert.equal(await asked([tokenBucket({ capacity: 100, refill: "1/1h" })], 60), 40);
       assert.equal(await asked([tokenBucket({ capacity: 150, refill: "1/1h" })], 0), 90);
       assert.equal(await asked([tokenBucket({ capacity: 150, refill: "1/2h" })], 0), 90);
@@ -205,11 +220,12 @@ export function storeContract(
       const hour = slidingWindow({ limit: 100, window: "1h" });
       const spend = { limit: 50, window: "36499d" };
       await limiterWith([fixedWindow({ ...spend, name: "spend" }), month], policy).check("k", 7);
+
       // The month is found by its window, the other by its name.
       const named = fixedWindow({ ...spend, name: "spend" });
       const { check } = limiterWith([hour, month, named], policy);
       const denied = await check("k", 4);
-      assert.deepEqual([denied.allowed, denied.remaining], [false, 3]);
+      assert.partialDeepStrictEqual(denied, { allowed: false, remaining: 3 });
       assert.equal((await limiterWith([hour, named], policy).check("k", 0)).remaining, 43);
     });
 
@@ -222,12 +238,16 @@ export function storeContract(
         tokenBucket({ capacity: 10, refill: "2/1h" }),
       ];
       const nodes = definitions.map((limit) => limiterWith([limit], policy));
+
       let allowed = 0;
       for (let turn = 0; turn < 400; turn += 1) {
+        // An irregular order, so that no node always has the same cost.
         const node = nodes[(turn * 7 + (turn >> 3)) % nodes.length]!;
+        const cost = 1 + (turn % 4);
         if (turn % 3 === 0) await node.peek("k");
-        else if ((await node.check("k", 1 + (turn % 4))).allowed) allowed += 1 + (turn % 4);
+        else if ((await node.check("k", cost)).allowed) allowed += cost;
       }
+
       assert.ok(allowed <= 100, `${allowed} units allowed`);
       assert.ok(allowed >= 90, `${allowed} units allowed`);
     });
@@ -248,6 +268,7 @@ export function storeContract(
     test("a thousand keys in one tick", async () => {
       const { limiter, policy } = limiterWith([tokenBucket({ capacity: 2, refill: "1/1d" })]);
       const requests = Array.from({ length: 1_000 }, (_, index) => request(policy, `k${index}`));
+
       for (const expected of [1, 0]) {
         const decisions = await limiter.checkEach(requests);
         assert.deepEqual(
@@ -256,6 +277,7 @@ export function storeContract(
         );
         assert.ok(decisions.every(({ allowed, remaining }) => allowed && remaining === expected));
       }
+
       const denied = await limiter.checkEach(requests);
       assert.ok(denied.every(({ allowed }) => !allowed));
     });
@@ -263,8 +285,10 @@ export function storeContract(
     test("responds to a ping; close() settles calls in flight and rejects later ones", async () => {
       const { limiter, policy, check } = limiterWith([fixedWindow({ limit: 9, window: AGES })]);
       await limiter.ping();
+
       const asks = Array.from({ length: 5 }, () => check("k"));
       await limiter.close();
+
       const decisions = await Promise.all(asks);
       assert.ok(decisions.every(({ allowed }) => allowed));
       await assert.rejects(limiter.check(request(policy, "k")), { code: "LIMITER_CLOSED" });
@@ -278,14 +302,7 @@ export function storeContract(
       grantsContract,
       zeroLimitContract,
     ]) {
-      contract((policies) => {
-        const limiter = createLimiter({
-          store: wrapStore(under.createStore()),
-          policies: patient(policies),
-        });
-        limiters.push(limiter);
-        return limiter;
-      }, suite);
+      contract(openLimiter, suite);
     }
   });
 }

@@ -22,11 +22,23 @@ const POLICIES = {
   ],
 };
 
-/** Each line has a Redis key, the time in microseconds, a cost, `allowed`, `remaining`, and the value in hex. */
+type Columns = [
+  key: string,
+  atUs: string,
+  cost: string,
+  allowed: string,
+  remaining: string,
+  hex: string,
+];
+
+/** Each line is a check, with its decision and the value that its Redis key had afterwards. */
 const lines = readFileSync(new URL("../../fixtures/stored-values.txt", import.meta.url), "utf8")
   .trim()
   .split("\n")
-  .map((line) => line.split(" ") as [string, string, string, string, string, string]);
+  .map((line) => {
+    const [key, atUs, cost, allowed, remaining, hex] = line.split(" ") as Columns;
+    return { key, atUs, cost: Number(cost), expected: { allowed, remaining, hex } };
+  });
 
 describe("the values of an earlier version", { skip: withoutRedis }, () => {
   let server: RedisServer;
@@ -38,21 +50,24 @@ describe("the values of an earlier version", { skip: withoutRedis }, () => {
   for (const [name, limits] of Object.entries(POLICIES)) {
     test(`${name}: checks write the same bytes`, async () => {
       const policy = createPolicy(name, { limits });
-      const own = lines.filter(([key]) => key.includes(`{${name}:`));
+      const own = lines.filter(({ key }) => key.includes(`{${name}:`));
       assert.notEqual(own.length, 0);
       let nowUs = 0;
       const store = openManualRedis(server, { now: () => nowUs }, "tidegate");
-      for (const [key, atUs, cost, wasAllowed, left, hex] of own) {
+
+      for (const { key, atUs, cost, expected } of own) {
         nowUs = Number(atUs);
         await setRedisClock(server, nowUs);
-        const { allowed, remaining } = await store.check({
-          policy,
-          key: "user%1",
-          cost: Number(cost),
-        });
+
+        const { allowed, remaining } = await store.check({ policy, key: "user%1", cost });
+
         const value = await server.client.getBuffer(key);
-        const expected = [wasAllowed, left, hex];
-        assert.deepEqual([`${allowed}`, `${remaining}`, value?.toString("hex")], expected, atUs);
+        const actual = {
+          allowed: `${allowed}`,
+          remaining: `${remaining}`,
+          hex: value?.toString("hex"),
+        };
+        assert.deepEqual(actual, expected, atUs);
       }
     });
   }

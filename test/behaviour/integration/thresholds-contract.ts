@@ -7,25 +7,30 @@ import { AGES, limitsOf, type OpenLimiter, policiesOf } from "./contract-policie
 
 const thresholds = { quota: ["80%", "100%"] };
 const quota = fixedWindow({ name: "quota", limit: 100, window: AGES });
-const sharesOf = ({ crossed = [] }: Decision) => crossed.map(({ threshold }) => threshold);
+const WINDOWS_AND_LOGS = limitsOf(10).filter(({ algorithm }) => !algorithm.endsWith("bucket"));
+
+/** Returns the thresholds that a decision reports as crossed. */
+const crossedBy = ({ crossed = [] }: Decision) => crossed.map(({ threshold }) => threshold);
 
 /** @param suite separates the policies of stores that share a server. */
 export function thresholdsContract(open: OpenLimiter, suite: number): void {
   const limiterOf = policiesOf(open, `thresholds${suite}`);
 
   test("of concurrent checks, one reports each threshold of a window or a log", async () => {
-    for (const limit of limitsOf(10).filter(({ algorithm }) => !algorithm.endsWith("bucket"))) {
+    for (const limit of WINDOWS_AND_LOGS) {
       const burst = tokenBucket({ name: "burst", capacity: 11, refill: "1/1d" });
       const { limiter, request } = limiterOf([burst, { ...limit, name: "quota" }], { thresholds });
+
       const decisions = await Promise.all(Array.from({ length: 12 }, () => limiter.check(request)));
+
       const { periodStart, periodEnd } = decisions[7]!.crossed![0]!;
       assert.ok(Date.parse(periodStart) < Date.parse(periodEnd));
       const crossing = { ...request, limitName: "quota", limit: 10, periodStart, periodEnd };
       assert.deepEqual(
-        decisions.flatMap(({ crossed }, index) => (crossed ? [[index + 1, ...crossed]] : [])),
+        decisions.flatMap(({ crossed }, index) => (crossed ? [{ check: index + 1, crossed }] : [])),
         [
-          [8, { ...crossing, threshold: 0.8, used: 8 }],
-          [10, { ...crossing, threshold: 1, used: 10 }],
+          { check: 8, crossed: [{ ...crossing, threshold: 0.8, used: 8 }] },
+          { check: 10, crossed: [{ ...crossing, threshold: 1, used: 10 }] },
         ],
         limit.algorithm,
       );
@@ -33,43 +38,47 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
   });
 
   test("a denial reaches no threshold, and the true crossings follow later", async () => {
-    for (const limit of limitsOf(10).filter(({ algorithm }) => !algorithm.endsWith("bucket"))) {
+    for (const limit of WINDOWS_AND_LOGS) {
       const { limiter, request } = limiterOf([{ ...limit, name: "quota" }], { thresholds });
       const asked = { ...request, cost: 7 };
       await limiter.check(asked);
-      assert.deepEqual(sharesOf(await limiter.check({ ...request, cost: 11 })), []);
+
+      assert.deepEqual(crossedBy(await limiter.check({ ...request, cost: 11 })), []);
       const answers = [
         await limiter.peek(asked),
         await limiter.check(asked),
         await limiter.check([asked]),
         await limiter.reserve(asked),
       ];
-      assert.deepEqual(answers.map(sharesOf), [[], [], [], []], limit.algorithm);
-      assert.deepEqual(sharesOf(await limiter.check({ ...request, cost: 3 })), [0.8, 1]);
+      assert.deepEqual(answers.map(crossedBy), [[], [], [], []], limit.algorithm);
+
+      assert.deepEqual(crossedBy(await limiter.check({ ...request, cost: 3 })), [0.8, 1]);
     }
   });
 
   test("a peek and a repeated id report no crossing", async () => {
     const { limiter, request } = limiterOf([quota], { thresholds });
     const asked = { ...request, cost: 80 };
-    assert.deepEqual(sharesOf(await limiter.peek(asked)), []);
-    assert.deepEqual(sharesOf(await limiter.check(asked, { id: "a" })), [0.8]);
-    assert.deepEqual(sharesOf(await limiter.check(asked, { id: "a" })), []);
-    assert.deepEqual(sharesOf(await limiter.settle({ ...asked, id: "a" }, 100)), [1]);
+
+    assert.deepEqual(crossedBy(await limiter.peek(asked)), []);
+    assert.deepEqual(crossedBy(await limiter.check(asked, { id: "a" })), [0.8]);
+    assert.deepEqual(crossedBy(await limiter.check(asked, { id: "a" })), []);
+    assert.deepEqual(crossedBy(await limiter.settle({ ...asked, id: "a" }, 100)), [1]);
   });
 
   test("an estimate crosses no threshold, and its settlement does so once", async () => {
     const { limiter, request } = limiterOf([quota], { thresholds });
     const estimate = await limiter.reserve({ ...request, cost: 90 });
-    assert.deepEqual(sharesOf(estimate), []);
-    assert.deepEqual(sharesOf(await limiter.check({ ...request, cost: 10 })), []);
-    assert.deepEqual(sharesOf(await limiter.settle(estimate, 1)), []);
-    const [first, second] = [
-      await limiter.reserve({ ...request, cost: 69 }),
-      await limiter.reserve(request),
-    ];
-    assert.deepEqual(sharesOf(await limiter.settle(first)), [0.8]);
-    assert.deepEqual(sharesOf(await limiter.settle(first)), []);
+    assert.deepEqual(crossedBy(estimate), []);
+    assert.deepEqual(crossedBy(await limiter.check({ ...request, cost: 10 })), []);
+
+    assert.deepEqual(crossedBy(await limiter.settle(estimate, 1)), []);
+
+    const first = await limiter.reserve({ ...request, cost: 69 });
+    const second = await limiter.reserve(request);
+    assert.deepEqual(crossedBy(await limiter.settle(first)), [0.8]);
+    assert.deepEqual(crossedBy(await limiter.settle(first)), []);
+
     const { crossed } = await limiter.settle(second, 500);
     const { periodStart, periodEnd } = (await limiter.usage(request)).limits[0]!;
     assert.deepEqual(crossed, [
@@ -78,7 +87,7 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
         limitName: "quota",
         threshold: 1,
         limit: 100,
-        used: 580,
+        used: 10 + 1 + 69 + 500,
         periodStart,
         periodEnd,
       },
@@ -88,16 +97,17 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
   test("a check beside an open reservation reports its crossing", async () => {
     const { limiter, request } = limiterOf([quota], { thresholds });
     await limiter.reserve({ ...request, cost: 20 });
-    assert.deepEqual(sharesOf(await limiter.check({ ...request, cost: 79 })), []);
-    assert.deepEqual(sharesOf(await limiter.check(request)), [0.8]);
+
+    assert.deepEqual(crossedBy(await limiter.check({ ...request, cost: 79 })), []);
+    assert.deepEqual(crossedBy(await limiter.check(request)), [0.8]);
   });
 
   test("a soft limit and a charge afterwards report all thresholds that they pass", async () => {
     for (const soft of [true, false]) {
       const { limiter, request } = limiterOf([{ ...quota, soft }], { thresholds });
       const asked = { ...request, cost: 150 };
-      assert.deepEqual(sharesOf(await limiter.check(asked, { chargeDenied: !soft })), [0.8, 1]);
-      assert.deepEqual(sharesOf(await limiter.check(asked)), [], "nor does a cached denial");
+      assert.deepEqual(crossedBy(await limiter.check(asked, { chargeDenied: !soft })), [0.8, 1]);
+      assert.deepEqual(crossedBy(await limiter.check(asked)), [], "nor does a cached denial");
     }
   });
 
@@ -107,12 +117,15 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
       thresholds: { quota: [0.02], tokens: [0.8] },
     });
     const of = (key: string, tokens: number) => ({ policy, key, cost: { tokens } });
+
     assert.equal((await limiter.check([of("a", 80), of("b", 101)])).crossed, undefined);
+
     const { crossed, parts } = await limiter.check([of("a", 40), of("a", 40), of("b", 80)]);
-    const names = crossed!.map((one) => `${one.policy === policy} ${one.key} ${one.limitName}`);
-    assert.deepEqual(names.sort(), ["true a quota", "true a tokens", "true b tokens"]);
+    for (const crossing of crossed!) assert.equal(crossing.policy, policy);
+    const names = crossed!.map(({ key, limitName }) => `${key} ${limitName}`);
+    assert.deepEqual(names.sort(), ["a quota", "a tokens", "b tokens"]);
     assert.deepEqual(
-      parts!.flatMap((part) => sharesOf(part!)),
+      parts!.flatMap((part) => crossedBy(part!)),
       [],
     );
   });
@@ -121,15 +134,18 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
     const { limiter, policy, request } = limiterOf([{ ...quota, unit: "tokens" }], { thresholds });
     const held = await limiter.reserve({ ...request, cost: { tokens: 90 } });
     limiter.setOverride(policy, "k", { limits: [{ ...quota, name: "calls" }], only: true });
-    assert.deepEqual(sharesOf(await limiter.settle(held)), []);
+
+    assert.deepEqual(crossedBy(await limiter.settle(held)), []);
   });
 
   test("a threshold is crossed again after a refund or a raise", async () => {
     const plans = { pro: [{ ...quota, limit: 200 }] };
     const { limiter, request } = limiterOf([quota], { thresholds, plans });
     await limiter.check({ ...request, cost: 80 });
-    assert.deepEqual(sharesOf(await limiter.refund(request)), []);
-    assert.deepEqual(sharesOf(await limiter.check(request)), [0.8]);
-    assert.deepEqual(sharesOf(await limiter.check({ ...request, plan: "pro", cost: 80 })), [0.8]);
+
+    assert.deepEqual(crossedBy(await limiter.refund(request)), []);
+    assert.deepEqual(crossedBy(await limiter.check(request)), [0.8]);
+
+    assert.deepEqual(crossedBy(await limiter.check({ ...request, plan: "pro", cost: 80 })), [0.8]);
   });
 }

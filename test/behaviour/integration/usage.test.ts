@@ -20,38 +20,46 @@ const key = { policy: "api", key: "k" };
 const month = (limit: number) => calendarWindow({ name: "month", limit, per: "month" });
 const open = (world: World, ...limits: Limit[]) => world.open({ api: { limits } });
 
-/** Returns `used`, `held` and `remaining` of a limit. */
-async function numbersOf(limiter: Limiter, index = 0): Promise<number[]> {
-  const { used, held, remaining } = (await limiter.usage(key)).limits[index]!;
-  return [used, held, remaining];
+async function countsOf(limiter: Limiter) {
+  const { used, held, remaining } = (await limiter.usage(key)).limits[0]!;
+  return { used, held, remaining };
+}
+
+/** Returns the units of this period and of the one before. */
+async function totalsOf(limiter: Limiter) {
+  const { used, previous } = (await limiter.usage(key)).limits[0]!;
+  return { used, previous };
 }
 
 /** Moves the clock to some milliseconds after the end of the key's period. */
 async function passEnd(world: World, limiter: Limiter, afterMs: number): Promise<void> {
-  await world.pass(
-    Date.parse((await limiter.usage(key)).limits[0]!.periodEnd!) - world.nowMs() + afterMs,
-  );
+  const { periodEnd } = (await limiter.usage(key)).limits[0]!;
+  await world.pass(Date.parse(periodEnd!) - world.nowMs() + afterMs);
 }
 
 inEveryWorld("usage", (world) => {
   test("a peek has the limits of a check, and usage remembers a plan until its window ends", async () => {
     const limiter = world.open({ api: { limits: [month(10)], plans: { pro: [month(1_000)] } } });
     await limiter.check({ ...key, plan: "pro", cost: 20 });
+
     const { limits: _, ...peeked } = await limiter.peek(key);
-    assert.deepEqual([peeked.allowed, peeked.limit], [false, 10]);
+    assert.partialDeepStrictEqual(peeked, { allowed: false, limit: 10 });
     assert.deepEqual(peeked, await limiter.check(key));
-    assert.deepEqual(await numbersOf(limiter), [20, 0, 980]);
+    assert.deepEqual(await countsOf(limiter), { used: 20, held: 0, remaining: 980 });
+
     await passEnd(world, limiter, 1);
     assert.equal((await limiter.usage(key)).plan, undefined);
-    assert.deepEqual(await numbersOf(limiter), [0, 0, 10]);
+    assert.deepEqual(await countsOf(limiter), { used: 0, held: 0, remaining: 10 });
   });
 
   test("after an upgrade, the spent quota of before does not hide a plan that is idle", async () => {
     const pro = [tokenBucket({ name: "rate", capacity: 100, refill: "100/s" })];
     const limiter = world.open({ api: { limits: [month(10)], plans: { pro } } });
+
     await limiter.check({ ...key, cost: 10 });
     await limiter.check({ ...key, plan: "pro" });
     await world.pass(5_000);
+
     assert.equal((await limiter.usage(key)).plan, "pro");
   });
 
@@ -59,9 +67,11 @@ inEveryWorld("usage", (world) => {
     const daily = [calendarWindow({ name: "day", limit: 5, per: "day" })];
     const tokens = [{ ...month(900), name: "tokens", unit: "tokens" }];
     const limiter = world.open({ api: { limits: [month(10)], plans: { daily, tokens } } });
+
     await limiter.check({ ...key, plan: "daily" });
     await passEnd(world, limiter, 1);
     await limiter.check({ ...key, plan: "tokens", cost: { tokens: 7 } });
+
     assert.equal((await limiter.usage(key)).plan, "tokens");
   });
 
@@ -72,8 +82,10 @@ inEveryWorld("usage", (world) => {
       concurrency({ name: "jobs", limit: 3, ttl: "1m" }),
     ];
     const limiter = world.open({ api: { limits: [month(10)], plans: { pro } } });
+
     await limiter.check({ ...key, plan: "pro", cost: { tokens: 100 } });
     await limiter.reserve({ ...key, plan: "pro", cost: { tokens: 30 } });
+
     const startMs = world.nowMs() - (world.nowMs() % DAY_MS);
     const [periodStart, periodEnd] = [startMs, startMs + DAY_MS].map((ms) =>
       new Date(ms).toISOString(),
@@ -113,15 +125,18 @@ inEveryWorld("usage", (world) => {
     await limiter.check({ ...key, cost: 4 });
     const seen = async () => {
       const { blocked, limits } = await limiter.usage(key);
-      return [blocked, limits.map(({ used }) => used)];
+      return { blocked, used: limits.map(({ used }) => used) };
     };
+
     limiter.setOverride("api", "k", { blocked: true });
-    assert.deepEqual(await seen(), [true, [4]]);
+    assert.deepEqual(await seen(), { blocked: true, used: [4] });
+
     limiter.setOverride("api", "k", { unlimited: true });
-    assert.deepEqual(await seen(), [false, []]);
+    assert.deepEqual(await seen(), { blocked: false, used: [] });
+
     limiter.setOverride("api", "k", undefined);
     await limiter.block(key, "1s");
-    assert.deepEqual(await seen(), [true, [4]]);
+    assert.deepEqual(await seen(), { blocked: true, used: [4] });
   });
 
   for (const limit of [
@@ -133,32 +148,40 @@ inEveryWorld("usage", (world) => {
     test(`a ${limit.algorithm} in debt has room again at availableAt, and is unused at resetAt`, async () => {
       const limiter = open(world, limit);
       const read = async () => (await limiter.usage(key)).limits[0]!;
+
       for (const cost of [1, 2, 2]) {
         assert.equal((await read()).availableAt, undefined);
         await limiter.check({ ...key, cost }, { chargeDenied: true });
         await world.pass(1_000);
       }
+
       const { availableAt, resetAt } = await read();
       await world.pass(Date.parse(availableAt!) - world.nowMs() - 1);
       assert.equal((await read()).remaining, 0);
       await world.pass(1);
       assert.ok((await read()).remaining > 0);
+
       await world.pass(Date.parse(resetAt!) - world.nowMs());
       await limiter.reserve({ ...key, cost: 4 });
       const last = await read();
-      assert.deepEqual([last.held, last.availableAt, last.resetAt], [4, undefined, undefined]);
+      assert.equal(last.held, 4);
+      assert.equal(last.availableAt, undefined);
+      assert.equal(last.resetAt, undefined);
     });
 
   test("blockedUntil is the later end of a block and an override", async () => {
     const limiter = open(world, month(10));
     const after = (ms: number) => new Date(world.nowMs() + ms).toISOString();
     const until = async () => (await limiter.usage(key)).blockedUntil;
+
     await limiter.block(key, "1m");
     assert.equal(await until(), after(60_000));
+
     for (const ms of [1_000, DAY_MS]) {
       limiter.setOverride("api", "k", { blocked: true, until: after(ms) });
       assert.equal(await until(), after(Math.max(ms, 60_000)));
     }
+
     limiter.setOverride("api", "k", { blocked: true });
     assert.equal(await until(), undefined);
   });
@@ -166,9 +189,11 @@ inEveryWorld("usage", (world) => {
   test("a list is answered in order, and a mistake names its place", async () => {
     const limiter = open(world, month(1_000));
     const requests = Array.from({ length: 250 }, (_, index) => ({ ...key, key: `k${index}` }));
+
     await limiter.checkEach(requests.map((one, cost) => ({ ...one, cost })));
     const used = (await limiter.usage(requests)).map(({ limits }) => limits[0]!.used);
     assert.deepEqual(used, [...requests.keys()]);
+
     assert.deepEqual(await limiter.usage([]), []);
     await assert.rejects(limiter.usage([...requests, { ...key, key: "" }]), {
       field: "requests[250].key",
@@ -177,87 +202,92 @@ inEveryWorld("usage", (world) => {
 
   test("units are held until they are settled, and a check with an id is spent at once", async () => {
     const limiter = open(world, month(100));
-    const [first, second] = [
-      await limiter.reserve({ ...key, cost: 30 }),
-      await limiter.reserve({ ...key, cost: 20 }),
-    ];
+    const first = await limiter.reserve({ ...key, cost: 30 });
+    const second = await limiter.reserve({ ...key, cost: 20 });
+
     await limiter.check({ ...key, cost: 5 }, { id: "c" });
-    assert.deepEqual(await numbersOf(limiter), [5, 50, 45]);
+    assert.deepEqual(await countsOf(limiter), { used: 5, held: 50, remaining: 45 });
+
     await limiter.settle({ ...key, cost: 5, id: "c" }, 4);
     for (let time = 0; time < 2; time += 1) await limiter.settle(first, 10);
-    assert.deepEqual(await numbersOf(limiter), [14, 20, 66]);
+    assert.deepEqual(await countsOf(limiter), { used: 14, held: 20, remaining: 66 });
+
     await limiter.settle(second);
-    assert.deepEqual(await numbersOf(limiter), [34, 0, 66]);
+    assert.deepEqual(await countsOf(limiter), { used: 34, held: 0, remaining: 66 });
   });
 
   test("an extended reservation stays held, and an abandoned one is spent within two ttls", async () => {
     const limiter = open(world, month(100));
     const kept = await limiter.reserve({ ...key, cost: 30 }, { ttl: "10s" });
     await limiter.reserve({ ...key, cost: 7 }, { ttl: "10s" });
+
     for (let time = 0; time < 4; time += 1) {
       await world.pass(5_000);
       await limiter.extend(kept);
     }
-    assert.deepEqual(await numbersOf(limiter), [7, 30, 63]);
+
+    assert.deepEqual(await countsOf(limiter), { used: 7, held: 30, remaining: 63 });
+
     await limiter.settle(kept, 0);
-    assert.deepEqual(await numbersOf(limiter), [7, 0, 93]);
+    assert.deepEqual(await countsOf(limiter), { used: 7, held: 0, remaining: 93 });
   });
 
   test("a reservation from before a reset or the period hides no spent units", async () => {
     const limiter = open(world, fixedWindow({ limit: 100, window: "1h" }));
     await passEnd(world, limiter, -1_000);
     const early = await limiter.reserve({ ...key, cost: 30 });
+
     await world.pass(2_000);
     await limiter.check({ ...key, cost: 9 });
     const late = await limiter.reserve({ ...key, cost: 20 });
-    assert.deepEqual(await numbersOf(limiter), [9, 20, 71]);
+    assert.deepEqual(await countsOf(limiter), { used: 9, held: 20, remaining: 71 });
+
     await limiter.settle(early, 1);
-    assert.deepEqual(await numbersOf(limiter), [9, 20, 71]);
+    assert.deepEqual(await countsOf(limiter), { used: 9, held: 20, remaining: 71 });
+
     await limiter.reset(key);
     await world.pass(1);
     await limiter.reserve({ ...key, cost: 25 });
     await limiter.settle(late, 0);
-    assert.deepEqual(await numbersOf(limiter), [0, 25, 75]);
+    assert.deepEqual(await countsOf(limiter), { used: 0, held: 25, remaining: 75 });
   });
 
   test("keepPrevious shows the total of the period before, also if the key is idle", async () => {
     const limiter = open(world, calendarWindow({ limit: 100, per: "month", keepPrevious: true }));
-    const totals = async () => {
-      const { used, previous } = (await limiter.usage(key)).limits[0]!;
-      return [used, previous];
-    };
+
     await limiter.check({ ...key, cost: 40 });
     await passEnd(world, limiter, 0);
-    assert.deepEqual(await totals(), [0, 40]);
+    assert.deepEqual(await totalsOf(limiter), { used: 0, previous: 40 });
+
     await limiter.check({ ...key, cost: 3 });
-    assert.deepEqual(await totals(), [3, 40]);
+    assert.deepEqual(await totalsOf(limiter), { used: 3, previous: 40 });
+
     await passEnd(world, limiter, 0);
     await passEnd(world, limiter, -1);
     // New keys sweep the memory store.
     for (let index = 0; index < 5; index += 1)
       await limiter.check({ ...key, key: `other${index}` });
-    assert.deepEqual(await totals(), [0, 3]);
+    assert.deepEqual(await totalsOf(limiter), { used: 0, previous: 3 });
     await world.pass(1);
-    assert.deepEqual(await totals(), [0, 0]);
+    assert.deepEqual(await totalsOf(limiter), { used: 0, previous: 0 });
   });
 
   test("an estimate that is settled after its period leaves the total of that period, and no other", async () => {
     const limiter = open(world, calendarWindow({ limit: 100, per: "day", keepPrevious: true }));
-    const totals = async () => {
-      const { used, previous } = (await limiter.usage(key)).limits[0]!;
-      return [used, previous];
-    };
     const reserve = () => limiter.reserve({ ...key, cost: 48 }, { ttl: "1d" });
+
     await passEnd(world, limiter, -1);
     const [early, late] = [await reserve(), await reserve()];
+
     await world.pass(DAY_MS / 2);
     await limiter.check({ ...key, cost: 7 });
     await limiter.settle(early, 1);
-    assert.deepEqual(await totals(), [7, 49]);
+    assert.deepEqual(await totalsOf(limiter), { used: 7, previous: 49 });
+
     await limiter.extend(late);
     await passEnd(world, limiter, 0);
     assert.equal((await limiter.settle(late, 1)).settled, true);
-    assert.deepEqual(await totals(), [0, 7]);
+    assert.deepEqual(await totalsOf(limiter), { used: 0, previous: 7 });
   });
 });
 
@@ -268,19 +298,22 @@ inEveryWorld("held units", (world) => {
       const limiter = open(world, limitOf(100));
       const asked = { ...key, cost: 48 };
       const held = [await limiter.reserve(asked), await limiter.reserve(asked)];
-      const waits = async () => {
-        const decisions: Decision[] = [await limiter.peek(asked), await limiter.reserve(asked)];
-        decisions.push(
-          await limiter.check([asked, { ...key, key: "other" }]),
-          await limiter.check(asked),
-        );
-        return decisions.map(({ retryAfterMs, onlyHeld }) =>
-          onlyHeld ? retryAfterMs : retryAfterMs! > 20_000,
-        );
-      };
-      assert.deepEqual(await waits(), [1_000, 1_000, 1_000, 1_000]);
+      const askInEveryWay = async (): Promise<Decision[]> => [
+        await limiter.peek(asked),
+        await limiter.reserve(asked),
+        await limiter.check([asked, { ...key, key: "other" }]),
+        await limiter.check(asked),
+      ];
+
+      for (const decision of await askInEveryWay()) {
+        assert.partialDeepStrictEqual(decision, { onlyHeld: true, retryAfterMs: 1_000 });
+      }
+
       for (const one of held) await limiter.settle(one);
-      assert.deepEqual(await waits(), [true, true, true, true]);
+      for (const { onlyHeld, retryAfterMs } of await askInEveryWay()) {
+        assert.ok(!onlyHeld);
+        assert.ok(retryAfterMs! > 20_000, `${retryAfterMs} ms`);
+      }
     });
   }
 
@@ -289,6 +322,7 @@ inEveryWorld("held units", (world) => {
     await limiter.reserve({ ...key, cost: 10 }, { ttl: "1h" });
     await limiter.reserve({ ...key, cost: 60 }, { ttl: "1s" });
     await world.pass(5_000);
+
     assert.equal((await limiter.peek({ ...key, cost: 40 })).onlyHeld, true);
     assert.equal((await limiter.peek({ ...key, cost: 41 })).onlyHeld, undefined);
   });
@@ -297,9 +331,11 @@ inEveryWorld("held units", (world) => {
     const limiter = open(world, month(100));
     await limiter.check({ ...key, cost: 60 });
     await limiter.reserve({ ...key, cost: 30 });
+
     assert.equal((await limiter.peek({ ...key, cost: 40 })).onlyHeld, true);
     const denial = await limiter.check({ ...key, cost: 41 });
-    assert.deepEqual([denial.onlyHeld, denial.retryAfterMs], [undefined, denial.resetAfterMs]);
+    assert.equal(denial.onlyHeld, undefined);
+    assert.equal(denial.retryAfterMs, denial.resetAfterMs);
   });
 
   test("a spent limit or a block beside held units keeps its exact wait", async () => {
@@ -312,15 +348,21 @@ inEveryWorld("held units", (world) => {
     await world.pass(30_000);
     await limiter.check(key);
     await limiter.block(key, "1m");
+
     const { limitName, retryAfterMs, onlyHeld } = await limiter.check(key);
-    assert.deepEqual([limitName, retryAfterMs, onlyHeld], ["blocked", 60_000, undefined]);
+    assert.deepEqual(
+      { limitName, retryAfterMs, onlyHeld },
+      { limitName: "blocked", retryAfterMs: 60_000, onlyHeld: undefined },
+    );
   });
 
   test("a denial under an id is decided anew after its hint", async () => {
     const limiter = open(world, month(100));
     const held = await limiter.reserve({ ...key, cost: 60 });
     const ask = () => limiter.check({ ...key, cost: 60 }, { id: "a" });
-    assert.deepEqual([(await ask()).onlyHeld, (await ask()).onlyHeld], [true, true]);
+    assert.equal((await ask()).onlyHeld, true);
+    assert.equal((await ask()).onlyHeld, true, "when repeated");
+
     await limiter.settle(held, 1);
     await world.pass(1_000);
     assert.equal((await ask()).allowed, true);
@@ -329,12 +371,15 @@ inEveryWorld("held units", (world) => {
   test("schedule waits for held units within maxWait, and spends its own when the work ends", async () => {
     const limiter = open(world, month(100));
     const held = await limiter.reserve({ ...key, cost: 60 });
+
     const job = limiter.schedule({ ...key, cost: 60 }, () => "done", { maxWait: "5m" });
+    // Two round trips give the job time to be denied.
     await limiter.usage(key);
     await limiter.usage(key);
     await limiter.settle(held, 1);
+
     assert.equal((await job).allowed, true);
-    assert.deepEqual(await numbersOf(limiter), [61, 0, 39]);
+    assert.deepEqual(await countsOf(limiter), { used: 61, held: 0, remaining: 39 });
   });
 
   test("a list that another store denies holds nothing", async () => {
@@ -344,10 +389,12 @@ inEveryWorld("held units", (world) => {
     });
     await limiter.check({ ...key, cost: 5 });
     await limiter.check({ policy: "own", key: "k" });
+
     await limiter.reserve([
       { ...key, cost: 30 },
       { policy: "own", key: "k" },
     ]);
-    assert.deepEqual(await numbersOf(limiter), [5, 0, 95]);
+
+    assert.deepEqual(await countsOf(limiter), { used: 5, held: 0, remaining: 95 });
   });
 });

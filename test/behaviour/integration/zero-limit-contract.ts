@@ -15,6 +15,7 @@ import { AGES, type OpenLimiter, policiesOf } from "./contract-policies.ts";
 
 const IMAGES = { name: "images", unit: "images" };
 const CALLS = fixedWindow({ name: "calls", limit: 100, window: AGES });
+/** The denial of a cost that can never fit. */
 const NEVER = { allowed: false, limitName: "images", limit: 0, remaining: 0, retryAfterMs: null };
 const month = (limit: number) => calendarWindow({ ...IMAGES, limit, per: "month" });
 const ALGORITHMS = [
@@ -38,12 +39,14 @@ export function zeroLimitContract(open: OpenLimiter, suite: number): void {
       });
       const image = { ...request, cost: { images: 1 } };
       await limiter.reserve(image);
+
       for (const choice of [{ plan: "free" }, { limits: free }]) {
         assert.partialDeepStrictEqual(await limiter.reserve({ ...image, ...choice }), NEVER);
         assert.partialDeepStrictEqual(
           await limiter.schedule({ ...image, ...choice }, () => assert.fail()),
           NEVER,
         );
+
         const text = await limiter.reserve({ ...request, ...choice, cost: { images: 0 } });
         assert.partialDeepStrictEqual(text, {
           allowed: true,
@@ -51,10 +54,13 @@ export function zeroLimitContract(open: OpenLimiter, suite: number): void {
           nearLimit: false,
         });
       }
+
       limiter.setOverride(policy, request.key, { limits: [images(0)] });
       assert.partialDeepStrictEqual(await limiter.reserve(image), NEVER);
+
       limiter.setOverride(policy, request.key, undefined);
       const { limits } = await limiter.peek(image);
+      // One image was reserved, and two further calls had none.
       assert.partialDeepStrictEqual(limits, [{ remaining: 4 }, { remaining: 97 }]);
     });
   }
@@ -62,6 +68,7 @@ export function zeroLimitContract(open: OpenLimiter, suite: number): void {
   test("a limit of 0 is not reported as a block, and takes a grant", async () => {
     const { limiter, policy, request } = limiterOf([month(0)]);
     const denial = await limiter.check(request);
+
     assert.deepEqual(rateLimitHeaders(denial, limiter.describe(policy)), {
       "RateLimit-Policy": '"images";q=0;w=2678400',
       RateLimit: '"images";r=0',
@@ -72,6 +79,7 @@ export function zeroLimitContract(open: OpenLimiter, suite: number): void {
       blocked: false,
       limits: [{ limit: 0, used: 0 }],
     });
+
     limiter.addGrant(request, { id: "trial", units: 1 });
     assert.partialDeepStrictEqual(await limiter.check(request), { allowed: true, limit: 1 });
     assert.equal((await limiter.check(request)).allowed, false);
