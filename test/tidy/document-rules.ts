@@ -11,21 +11,32 @@ export interface Referable {
 }
 
 const FENCE = /^(```|~~~)[^\n]*\n[\s\S]*?^\1[^\n]*$/gm;
+const NPM_RUN = /\bnpm run ([\w:-]+)/g;
+const NPM_SHORTHAND = /\bnpm (start|test)\b/g;
+const NODE_FILE = /\bnode (?:--\S+ )*((?:scripts|packages|examples|bench)\/[\w./-]+)/g;
+const REPOSITORY_PATH = /^(packages|docs|scripts|test|bench|examples|\.ci)\/[\w./-]*\w$/;
 
 /** Returns relative links whose file or heading is missing. */
 export function linkProblems(path: string, text: string, { exists, read }: Referable): string[] {
   const prose = text.replace(FENCE, "").replace(/`[^`\n]*`/g, "");
-  const inline = [...prose.matchAll(/\]\(\s*<?([^)\s>]+)>?(?:\s+"[^"]*")?\s*\)/g)];
-  const defined = [...prose.matchAll(/^\[[^\]]+\]:\s*(\S+)/gm)];
-  const targets = [...inline, ...defined].map((match) => match[1]!);
+  const inlineLinks = [...prose.matchAll(/\]\(\s*<?([^)\s>]+)>?(?:\s+"[^"]*")?\s*\)/g)];
+  const definitions = [...prose.matchAll(/^\[[^\]]+\]:\s*(\S+)/gm)];
+  const targets = [...inlineLinks, ...definitions].map((match) => match[1]!);
+
   return targets.flatMap((target) => {
-    if (/^[a-z][a-z+.-]*:/.test(target)) return [];
+    const hasScheme = /^[a-z][a-z+.-]*:/.test(target);
+    if (hasScheme) return [];
+
     const [file = "", anchor] = decodeURI(target).split("#");
-    const at = file === "" ? path : posix.join(posix.dirname(path), file);
-    if (at !== path && !exists(at)) return [`links to ${target}, and there is no ${at}`];
-    if (anchor === undefined || !at.endsWith(".md")) return [];
-    const headings = anchorsOf(at === path ? text : read(at));
-    return headings.includes(anchor) ? [] : [`links to ${target}, and ${at} has no such heading`];
+    const linked = file === "" ? path : posix.join(posix.dirname(path), file);
+    if (linked !== path && !exists(linked))
+      return [`links to ${target}, and there is no ${linked}`];
+
+    if (anchor === undefined || !linked.endsWith(".md")) return [];
+    const anchors = anchorsOf(linked === path ? text : read(linked));
+    return anchors.includes(anchor)
+      ? []
+      : [`links to ${target}, and ${linked} has no such heading`];
   });
 }
 
@@ -38,6 +49,8 @@ export function anchorsOf(text: string): string[] {
       .toLowerCase()
       .replace(/[^\p{L}\p{N}\s_-]/gu, "")
       .replace(/\s/g, "-");
+
+    // Repeated headings are numbered.
     const count = seen.get(slug) ?? 0;
     seen.set(slug, count + 1);
     return count === 0 ? slug : `${slug}-${count}`;
@@ -47,28 +60,25 @@ export function anchorsOf(text: string): string[] {
 /** Returns quoted commands and files of this repository that do not exist. */
 export function commandProblems(text: string, { exists, scripts }: Referable): string[] {
   const fenced = text.match(FENCE) ?? [];
-  const quoted = [...text.replace(FENCE, "").matchAll(/`([^`\n]+)`/g)].map((match) => match[1]!);
-  const problems = [...fenced, ...quoted].flatMap((code) => {
-    const run = [...code.matchAll(/\bnpm run ([\w:-]+)/g)].map((match) => match[1]!);
-    const short = [...code.matchAll(/\bnpm (start|test)\b/g)].map((match) => match[1]!);
-    const files = [
-      ...code.matchAll(/\bnode (?:--\S+ )*((?:scripts|packages|examples|bench)\/[\w./-]+)/g),
-    ];
-    return [
-      ...[...run, ...short]
-        .filter((name) => !scripts.includes(name))
-        .map((name) => `no script is named ${name}`),
-      ...files
-        .map((match) => match[1]!)
-        .filter((file) => !exists(file))
-        .map((file) => `there is no ${file}`),
-    ];
-  });
-  const paths = quoted.filter((code) =>
-    /^(packages|docs|scripts|test|bench|examples|\.ci)\/[\w./-]*\w$/.test(code),
-  );
-  return [
-    ...problems,
-    ...paths.filter((file) => !exists(file)).map((file) => `names ${file}, which is not there`),
-  ];
+  const quoted = findAll(text.replace(FENCE, ""), /`([^`\n]+)`/g);
+
+  const problems: string[] = [];
+  for (const code of [...fenced, ...quoted]) {
+    for (const name of [...findAll(code, NPM_RUN), ...findAll(code, NPM_SHORTHAND)]) {
+      if (!scripts.includes(name)) problems.push(`no script is named ${name}`);
+    }
+    for (const file of findAll(code, NODE_FILE)) {
+      if (!exists(file)) problems.push(`there is no ${file}`);
+    }
+  }
+  for (const code of quoted) {
+    if (REPOSITORY_PATH.test(code) && !exists(code))
+      problems.push(`names ${code}, which is not there`);
+  }
+  return problems;
+}
+
+/** Returns the first group of each match. */
+function findAll(text: string, pattern: RegExp): string[] {
+  return [...text.matchAll(pattern)].map((match) => match[1]!);
 }

@@ -32,6 +32,7 @@ for (const kind of ["clone", "archive"]) {
       execFileSync("git", ["add", "kept.ts", "deleted.ts"], { cwd: root, env });
     }
     rmSync(join(root, "deleted.ts"));
+
     assert.deepEqual(allFiles(root), [".gitignore", "kept.ts", "new/größe.ts"]);
   });
 }

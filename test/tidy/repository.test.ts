@@ -24,7 +24,8 @@ const REDIS_SCRIPTS = [
 const packages = WORKSPACES.map(({ directory }) => directory);
 const manifestOf = (directory: string): Manifest => JSON.parse(read(`${directory}/package.json`));
 
-function holds(
+/** Adds a test that applies a rule to each of these files. */
+function testRule(
   name: string,
   paths: readonly string[],
   problemsOf: (path: string, text: string) => string[],
@@ -38,14 +39,14 @@ function holds(
   });
 }
 
-holds(
+testRule(
   "files and lines are short",
   files.filter(
     (path) => (isCode(path) || /\.(lua|proto|py|go)$/.test(path)) && !REDIS_SCRIPTS.includes(path),
   ),
   lengthProblems,
 );
-holds(
+testRule(
   "nothing is left unfinished, skipped or tied to one machine",
   files.filter(isText),
   (_path, text) => wordProblems(text),
@@ -53,7 +54,7 @@ holds(
 
 /** The folders of the algorithms, and the counter that the windows share. */
 const ARITHMETIC = /\/algorithms\/([\w-]+\/|window-count)/;
-holds(
+testRule(
   "an algorithm stays in its folder",
   files
     .filter((path) => /^packages\/[\w-]+\/src\/.*\.ts$/.test(path))
@@ -86,8 +87,10 @@ test("no ignored file is committed", () => {
 
 const referable = { exists, read, scripts: Object.keys(manifestOf(".").scripts ?? {}) };
 const documents = files.filter((path) => path.endsWith(".md"));
-holds("links in documents resolve", documents, (path, text) => linkProblems(path, text, referable));
-holds("commands and files quoted in documents exist", documents, (_path, text) =>
+testRule("links in documents resolve", documents, (path, text) =>
+  linkProblems(path, text, referable),
+);
+testRule("commands and files quoted in documents exist", documents, (_path, text) =>
   commandProblems(text, referable),
 );
 

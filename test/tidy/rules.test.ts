@@ -6,12 +6,15 @@ import { anchorsOf, commandProblems, linkProblems } from "./document-rules.ts";
 import { entryPointProblems } from "./entry-points.ts";
 import { algorithmProblems, lengthProblems, wordProblems } from "./file-rules.ts";
 
-/** Cases of a rule: name, input, and expected number of problems. */
-function cases(rows: readonly (readonly [string, () => string[], number])[]): void {
-  for (const [name, problems, count] of rows) {
-    test(name, () =>
-      assert.equal(problems().length, count, problems().join("\n") || "no problems"),
-    );
+type Case = readonly [name: string, findProblems: () => string[], expectedCount: number];
+
+/** Adds a test for each case of a rule. */
+function cases(rows: readonly Case[]): void {
+  for (const [name, findProblems, expectedCount] of rows) {
+    test(name, () => {
+      const problems = findProblems();
+      assert.equal(problems.length, expectedCount, problems.join("\n") || "no problems");
+    });
   }
 }
 
@@ -46,6 +49,7 @@ describe("algorithms", () => {
 });
 
 describe("words", () => {
+  // The forbidden words are written in pieces, because the rule also reads this file.
   cases([
     ["unfinished work", () => wordProblems(`// ${"TO"}${"DO"}: later`), 1],
     ["a machine's path", () => wordProblems(`see ${"/ho"}me/ann/tidegate`), 1],
@@ -70,6 +74,7 @@ describe("entry points", () => {
   const reordered = (target: Record<string, string>) =>
     Object.fromEntries(Object.entries(target).reverse());
   const sound = { ".": entryPoint("index"), "./package.json": "./package.json" };
+
   cases([
     ["sound", () => problems(sound), 0],
     ["a source that is not there", () => problems({ ...sound, "./b": entryPoint("b") }), 1],
@@ -91,6 +96,7 @@ describe("documents", () => {
   };
   const links = (text: string) => () => linkProblems("docs/b.md", text, referable);
   const commands = (text: string) => () => commandProblems(text, referable);
+
   cases([
     ["a file", links("[a](a.md) and [a](../docs/a.md)"), 0],
     ["no file", links("[a](c.md)"), 1],
@@ -110,6 +116,7 @@ describe("documents", () => {
     ["a path", commands("`scripts/start.mjs`"), 0],
     ["no path", commands("`scripts/stop.mjs`"), 1],
   ]);
+
   test("anchors match GitHub's", () => {
     assert.deepEqual(anchorsOf(texts.get("docs/a.md")!), [
       "a",

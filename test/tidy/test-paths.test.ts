@@ -24,8 +24,8 @@ test("the rule reports a test with another name, or in another folder", () => {
   const pathOf = (name: string) => `packages/p/test/${name}.test.ts`;
   const right = ["calls/take", "calls/take.lists", "calls"].map(pathOf);
   const wrong = ["calls/take-lists", "take", "call"].map(pathOf);
-  assert.deepEqual(
-    testsWithoutSubject(["packages/p/src/calls/take.ts", ...right, ...wrong]),
-    wrong,
-  );
+
+  const reported = testsWithoutSubject(["packages/p/src/calls/take.ts", ...right, ...wrong]);
+
+  assert.deepEqual(reported, wrong);
 });

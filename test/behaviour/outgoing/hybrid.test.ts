@@ -32,8 +32,11 @@ async function createHybrid(t: TestContext) {
 describe("under hybrid", { skip: withoutRedis }, () => {
   test("limitFetch rejects the policy before it sends a call", async (t) => {
     const options = { limiter: await createHybrid(t), key: "us", fetch: () => assert.fail("sent") };
+
     assert.throws(() => limitFetch({ ...options, policy: "user" }), REMEDY);
-    await assert.rejects(limitFetch({ ...options, policy: () => "user" as const })(API), REMEDY);
+
+    const withChosenPolicy = limitFetch({ ...options, policy: () => "user" as const });
+    await assert.rejects(withChosenPolicy(API), REMEDY);
   });
 
   test("limitFetch with a client pauses its own process, and reports the remedy", async (t) => {
@@ -57,25 +60,35 @@ describe("under hybrid", { skip: withoutRedis }, () => {
       fetch,
       onError,
     });
+
     await limited(API);
     await limited(API);
+
     assert.equal(fetch.mock.calls.length, 1);
     assert.match(causes.join(), /hybrid.*central/);
   });
 
   test("a model budget counts every token", async (t) => {
     const { call, inUse, reports } = setUp(t, { limiter: await createHybrid(t) });
-    await (await call(() => Response.json(usage(7, 20)))).text();
-    await eventually(async () => assert.deepEqual(await inUse(), { tokens: 27 }));
+
+    const response = await call(() => Response.json(usage(7, 20)));
+    await response.text();
+
+    await eventually(async () => assert.deepEqual(await inUse(), { tokens: 7 + 20 }));
+
     assert.deepEqual(reports, []);
   });
 
   test("the policy of a provider is rejected before a call is sent", async (t) => {
     const limiter = await createHybrid(t);
     const provider = { ...USER, key: "us" };
+
     assert.throws(() => setUp(t, { limiter, provider }).call(assert.fail), REMEDY);
+
+    // A function names its policy only when a call is made.
     const { call, reports } = setUp(t, { limiter, provider: () => provider });
-    assert.equal((await call(assert.fail)).status, 500);
+    const response = await call(assert.fail);
+    assert.equal(response.status, 500);
     assert.match(reports.join(), REMEDY);
   });
 });

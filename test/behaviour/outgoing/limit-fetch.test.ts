@@ -12,15 +12,18 @@ import { describe, type TestContext, test, vi } from "vitest";
 import { connect, serve } from "../../../packages/client/test/support.ts";
 import { CLIENTS, listen } from "../ai/clients.ts";
 
+const PERMITS = 3;
 const limits = [
-  concurrency({ name: "open", limit: 3, ttl: "10m" }),
+  concurrency({ name: "open", limit: PERMITS, ttl: "10m" }),
   tokenBucket({ name: "calls", capacity: 20, refill: "1/1d" }),
 ];
 const policies = { api: { limits } };
 const KEY = { policy: "api", key: "us" };
-const left = (remaining: number, reset = 600) => ({
+
+/** The headers by which the API reports its remaining quota. */
+const left = (remaining: number, resetSeconds = 600) => ({
   "X-RateLimit-Remaining": remaining,
-  "X-RateLimit-Reset": reset,
+  "X-RateLimit-Reset": resetSeconds,
 });
 
 /** Each returns a function that connects one more process. */
@@ -39,22 +42,27 @@ const LIMITERS: Record<string, (t: TestContext) => Promise<() => Limiter | Promi
   },
 };
 
+/** Starts an API and a limited fetch for it. The API leaves each call open until the test calls `answerAll`. */
 async function setUp(t: TestContext, kind: string, options: Partial<LimitFetchOptions> = {}) {
   const calls: { body: string; response: ServerResponse }[] = [];
-  let answer: [number, OutgoingHttpHeaders] | undefined;
+  let answer: { status: number; headers: OutgoingHttpHeaders } | undefined;
   const server = createServer(async (request, response) => {
     calls.push({ body: await text(request), response });
-    if (answer) response.writeHead(...answer).end("{}");
+    if (answer) response.writeHead(answer.status, answer.headers).end("{}");
   });
   const url = `${await listen(t, server)}/`;
+
   const join = await LIMITERS[kind]!(t);
-  const [limiter, other] = [await join(), await join()];
+  const limiter = await join();
+  const other = await join();
+
   const pauses: unknown[] = [];
   const { block } = limiter;
   const blocks = vi.spyOn(limiter, "block").mockImplementation((key, duration) => {
     pauses.push(Number.parseInt(duration, 10));
     return block(key, duration);
   });
+
   const reports: string[] = [];
   const fetch = limitFetch({
     limiter,
@@ -63,23 +71,30 @@ async function setUp(t: TestContext, kind: string, options: Partial<LimitFetchOp
     onWarning: ({ code }) => reports.push(code),
     ...options,
   });
+
   return {
     url,
     calls,
+    /** The duration of each block, in milliseconds. */
     pauses,
     blocks,
+    /** Errors, and the codes of warnings. */
     reports,
     limiter,
+    /** The limiter of another process. */
     other,
     fetch,
     answerAll(status: number, headers = {}) {
-      answer = [status, headers];
+      answer = { status, headers };
     },
+    /** Waits until a call has reached the API, and returns its open response. */
     received: (index: number) => eventually(() => calls[index]!.response),
+    /** Waits until exactly so many permits are held. */
     holds: (permits: number) =>
-      eventually(async () =>
-        assert.equal(3 - (await other.peek(KEY)).limits[0]!.remaining, permits),
-      ),
+      eventually(async () => {
+        const [open] = (await other.peek(KEY)).limits;
+        assert.equal(PERMITS - open!.remaining, permits);
+      }),
   };
 }
 
@@ -94,21 +109,29 @@ for (const kind of Object.keys(LIMITERS)) {
         served.write("a");
         const response = await pending;
         await holds(1);
+
         if (ending === "read") served.end("b");
         if (ending === "cancelled") await response.body!.cancel();
         if (ending === "aborted") abort.abort();
         if (ending === "cut") served.destroy();
         if (ending === "never read") served.write(Buffer.alloc(2 ** 21));
         await holds(0);
-        if (ending !== "read") return assert.rejects(response.text());
-        assert.deepEqual([response.clone().url, await response.text()], [url, "ab"]);
+
+        if (ending === "read") {
+          assert.equal(response.clone().url, url);
+          assert.equal(await response.text(), "ab");
+        } else {
+          await assert.rejects(response.text());
+        }
       });
 
     test("a failed call rejects, and a response without a body needs no reader", async (t) => {
       const { fetch, url, received, holds, answerAll } = await setUp(t, kind);
+
       const failed = assert.rejects(fetch(url), /fetch failed/);
       (await received(0)).destroy();
       await failed;
+
       answerAll(204);
       assert.equal((await fetch(url)).body, null);
       await holds(0);
@@ -121,12 +144,16 @@ for (const kind of Object.keys(LIMITERS)) {
         maxWait: "1m",
       });
       answerAll(200, left(5_000));
+
       const statuses = [];
-      for (const account of "aaaaaaab")
-        statuses.push(
-          (await fetch(url, { method: "POST", body: "3", headers: { account } })).status,
-        );
-      assert.deepEqual([statuses.slice(5), calls.length], [[200, 429, 200], 7]);
+      for (const account of "aaaaaaab") {
+        const response = await fetch(url, { method: "POST", body: "3", headers: { account } });
+        statuses.push(response.status);
+      }
+
+      // The 20 units of an account last for six calls. The seventh is not sent.
+      assert.deepEqual(statuses.slice(5), [200, 429, 200]);
+      assert.equal(calls.length, 7);
     });
   });
 
@@ -136,13 +163,17 @@ for (const kind of Object.keys(LIMITERS)) {
       const elsewhere = limitFetch({ limiter: other, ...KEY, maxWait: "1m" });
       const late = elsewhere(url);
       const served = await received(0);
+
+      // One call is still in flight, so a quota of 2 leaves room and a quota of 1 does not.
       answerAll(200, left(2));
       await fetch(url);
       await holds(1);
       assert.deepEqual(pauses, []);
+
       answerAll(200, left(1));
       await fetch(url);
       assert.deepEqual(pauses, [600_000]);
+
       served.writeHead(200, left(50)).end();
       await late;
       const openAi = new OpenAI({ apiKey: "key", baseURL: url, fetch: elsewhere });
@@ -156,18 +187,24 @@ for (const kind of Object.keys(LIMITERS)) {
       const served = await received(0);
       const resetAt = Date.now() + 1_000;
       await eventually(() => assert.ok(Date.now() > resetAt));
+
       answerAll(200, left(50));
       await fetch(url);
       served.writeHead(200, left(0, 1)).end();
       await late;
+
       assert.deepEqual(pauses, []);
     });
 
     test("trap 61: a pause beyond the maximum is cut and reported, and the call is not retried", async (t) => {
       const { fetch, url, pauses, reports, answerAll } = await setUp(t, kind);
       answerAll(429, { "Retry-After": 900_000 });
-      assert.equal((await fetch(url)).headers.get("retry-after"), "900000");
-      assert.deepEqual([pauses, reports], [[3_600_000], ["TIDEGATE_MAX_PAUSE"]]);
+
+      const response = await fetch(url);
+
+      assert.equal(response.headers.get("retry-after"), "900000");
+      assert.deepEqual(pauses, [3_600_000]);
+      assert.deepEqual(reports, ["TIDEGATE_MAX_PAUSE"]);
     });
 
     test("if block fails, this process still pauses, also with calls that already wait", async (t) => {
@@ -176,9 +213,11 @@ for (const kind of Object.keys(LIMITERS)) {
       });
       blocks.mockImplementation(() => Promise.reject(new Error("down")));
       answerAll(200, left(0));
+
       const responses = await Promise.all([1, 2, 3, 4].map(() => fetch(url)));
+
       assert.equal(responses[3]!.status, 429);
-      assert.ok(calls.length <= 3);
+      assert.ok(calls.length <= PERMITS);
       assert.match(reports[0]!, /Only this process pauses/);
     });
 
@@ -187,10 +226,12 @@ for (const kind of Object.keys(LIMITERS)) {
       blocks.mockImplementation(() => Promise.reject(new Error("down")));
       answerAll(200, left(0));
       await fetch(url);
+
       const rejects = () =>
         assert.rejects(fetch(url, { signal: t.signal }), { code: "LIMITER_CLOSED" });
       const waiting = rejects();
       await new Promise(setImmediate);
+
       await limiter.close();
       await Promise.all([waiting, rejects()]);
     });
@@ -198,11 +239,14 @@ for (const kind of Object.keys(LIMITERS)) {
     test("readQuota reads other headers, and its errors fail no call", async (t) => {
       const readQuota = (headers: Headers) => JSON.parse(headers.get("quota")!);
       const { fetch, url, pauses, reports, answerAll } = await setUp(t, kind, { readQuota });
+
       for (const quota of ["{", "{}", '{ "remaining": 0, "resetAfterMs": 7 }']) {
         answerAll(200, { quota });
         assert.equal((await fetch(url)).status, 200);
       }
-      assert.deepEqual([pauses, reports.length], [[7], 2]);
+
+      assert.deepEqual(pauses, [7]);
+      assert.equal(reports.length, 2);
     });
   });
 }
@@ -211,41 +255,49 @@ describe("retries of limitFetch", { concurrent: true }, () => {
   test("a denial without a usable time backs off, and ends with the API's response", async (t) => {
     const { fetch, url, calls, pauses, answerAll } = await setUp(t, "library");
     answerAll(429, { "Retry-After": 0 });
+
     const response = await fetch(url, { method: "POST", body: new Blob(["x"]) });
-    assert.deepEqual([response.status, await response.text()], [429, "{}"]);
-    assert.deepEqual(
-      [calls.map(({ body }) => body).join(""), pauses],
-      ["xxx", [1_000, 2_000, 4_000]],
-    );
+
+    assert.equal(response.status, 429);
+    assert.equal(await response.text(), "{}");
+    assert.equal(calls.map(({ body }) => body).join(""), "xxx");
+    assert.deepEqual(pauses, [1_000, 2_000, 4_000]);
   });
 
   test("trap 64: a call has its retries, although an equal one has given up", async (t) => {
     const { fetch, url, calls, answerAll } = await setUp(t, "client", { retries: 1 });
     answerAll(429, { "Retry-After-Ms": 5 });
+
     await fetch(url);
     await fetch(url);
+
     assert.equal(calls.length, 4);
   });
 
-  for (const [method, expected] of [
-    ["POST", "POST GET"],
-    ["GET", "GET GET GET"],
-  ] as const)
+  for (const { method, expected } of [
+    { method: "POST", expected: "POST GET" },
+    { method: "GET", expected: "GET GET GET" },
+  ])
     test(`a ${method} with a denial after its redirect sends ${expected}`, async (t) => {
       const { fetch, url, calls, pauses, received, answerAll } = await setUp(t, "library", {
         retries: 1,
       });
+
       const pending = fetch(url, { method });
       (await received(0)).writeHead(303, { Location: "/result" }).end();
       answerAll(429, { "Retry-After-Ms": 5 });
-      assert.deepEqual([(await pending).status, pauses[0]], [429, 5]);
+
+      assert.equal((await pending).status, 429);
+      assert.equal(pauses[0], 5);
       assert.equal(calls.map(({ response }) => response.req.method).join(" "), expected);
     });
 
   test("a Request is retried with its body and headers", async (t) => {
     const { fetch, url, calls, answerAll } = await setUp(t, "library");
     answerAll(429, { "Retry-After-Ms": 5 });
+
     await fetch(new Request(url, { method: "POST", body: "x", headers: { account: "a" } }));
+
     const seen = calls.map(({ body, response }) => ({ body, ...response.req.headers }));
     assert.deepEqual(seen, Array(3).fill({ ...seen[0], body: "x", account: "a" }));
   });
@@ -254,13 +306,15 @@ describe("retries of limitFetch", { concurrent: true }, () => {
     const { fetch, url, calls, answerAll } = await setUp(t, "library", { retries: 1 });
     answerAll(429, { "Retry-After-Ms": 5 });
     const options = new Request(url, { method: "PUT", headers: { account: "a" } });
+
     await fetch(new Request(url, { method: "POST", body: "x" }), options);
-    const seen = calls.map(({ body, response: { req } }) => [
-      req.method,
-      req.headers.account,
+
+    const seen = calls.map(({ body, response: { req } }) => ({
+      method: req.method,
+      account: req.headers.account,
       body,
-    ]);
-    assert.deepEqual(seen, Array(2).fill(["PUT", "a", "x"]));
+    }));
+    assert.deepEqual(seen, Array(2).fill({ method: "PUT", account: "a", body: "x" }));
   });
 
   test("with deniedStatus, nginx's bare 503 is a denial", async (t) => {
@@ -269,7 +323,11 @@ describe("retries of limitFetch", { concurrent: true }, () => {
       retries: 1,
     });
     answerAll(503);
-    assert.deepEqual([(await fetch(url)).status, pauses], [503, [1_000, 2_000]]);
+
+    const response = await fetch(url);
+
+    assert.equal(response.status, 503);
+    assert.deepEqual(pauses, [1_000, 2_000]);
   });
 
   for (const exempt of [{ shadow: true }, { overrides: [{ key: "us", unlimited: true }] }] as const)
@@ -277,7 +335,11 @@ describe("retries of limitFetch", { concurrent: true }, () => {
       const { fetch, url, calls, answerAll, limiter } = await setUp(t, "library");
       limiter.setPolicy("api", { limits, ...exempt });
       answerAll(429, { "Retry-After": 600 });
-      assert.deepEqual([(await fetch(url)).status, calls.length], [429, 1]);
+
+      const response = await fetch(url);
+
+      assert.equal(response.status, 429);
+      assert.equal(calls.length, 1);
     });
 
   const stream = () => ({
@@ -286,26 +348,33 @@ describe("retries of limitFetch", { concurrent: true }, () => {
     duplex: "half" as const,
   });
   const oldStream = new Stream() as unknown as string;
-  const cases: [string, number, OutgoingHttpHeaders, number, RequestInit?][] = [
-    ["GitHub's 403", 403, left(0, 1), 2],
-    ["a 403 for a missing permission", 403, left(50), 1],
-    ["a 503, which may have run", 503, { "Retry-After": 1 }, 1],
-    ["a wait beyond maxWait", 429, { "Retry-After": 600 }, 1],
-    ["a stream", 429, {}, 1, stream()],
-    ["an old stream of Node, as in form-data", 429, {}, 1, { method: "POST", body: oldStream }],
+  const cases = [
+    { name: "GitHub's 403", status: 403, headers: left(0, 1), attempts: 2 },
+    { name: "a 403 for a missing permission", status: 403, headers: left(50), attempts: 1 },
+    { name: "a 503, which may have run", status: 503, headers: { "Retry-After": 1 }, attempts: 1 },
+    { name: "a wait beyond maxWait", status: 429, headers: { "Retry-After": 600 }, attempts: 1 },
+    { name: "a stream", status: 429, headers: {}, attempts: 1, init: stream() },
+    {
+      name: "an old stream of Node, as in form-data",
+      status: 429,
+      headers: {},
+      attempts: 1,
+      init: { method: "POST", body: oldStream },
+    },
   ];
-  for (const [name, status, headers, attempts, init] of cases)
+  for (const { name, status, headers, attempts, init } of cases)
     test(`${name}: ${attempts === 1 ? "no" : "a"} retry`, async (t) => {
       const { fetch, url, calls, answerAll } = await setUp(t, "library", {
         retries: 1,
         maxWait: "5m",
       });
       answerAll(status, headers);
+
       const response = await fetch(url, init);
-      assert.deepEqual(
-        [response.status, await response.text(), calls.length],
-        [status, "{}", attempts],
-      );
+
+      assert.equal(response.status, status);
+      assert.equal(await response.text(), "{}");
+      assert.equal(calls.length, attempts);
     });
 });
 
@@ -314,7 +383,9 @@ for (const [name, connectModel] of Object.entries(CLIENTS))
     const { limiter, url, pauses, answerAll } = await setUp(t, "library");
     answerAll(200, { "x-ratelimit-remaining-requests": 0, "x-ratelimit-reset-requests": "6m0s" });
     const client = connectModel(url, { limiter, provider: KEY, onWarning() {} });
+
     for await (const _ of client.stream("Hello", t.signal));
+
     assert.deepEqual(pauses, [360_000]);
     await assert.rejects(client.ask("Hello"), /blocked/);
   });
@@ -330,7 +401,9 @@ test("a caller may change the URL, headers and parameters of a call that waits",
     init.body.set("page", page);
     return fetch(target, init);
   };
+
   await Promise.all(["1", "2"].map(getPage));
+
   const seen = calls.map(({ body, response: { req } }) => `${req.url} ${req.headers.page} ${body}`);
   assert.deepEqual(seen.sort(), ["/1 1 page=1", "/2 2 page=2"]);
 });
@@ -338,8 +411,13 @@ test("a caller may change the URL, headers and parameters of a call that waits",
 test("without a policy, limitFetch uses and pauses the defaultPolicy", async () => {
   const limiter = createLimiter({ policies, defaultPolicy: "api" });
   const fetch = async () => new Response(null, { status: 429, headers: { "Retry-After": "600" } });
+
   await limitFetch({ limiter, key: "us", fetch, retries: 0 })("https://api.example.com");
+
   assert.equal((await limiter.peek(KEY)).allowed, false);
+});
+
+test("without a policy and a defaultPolicy, limitFetch throws", () => {
   assert.throws(
     () => limitFetch({ limiter: createLimiter({ policies }), key: "us" }),
     /no defaultPolicy/,
@@ -358,6 +436,7 @@ test("a wrong option of limitFetch is rejected by name", () => {
     readQuota: 1,
     retry: 1,
   };
+
   for (const [name, value] of Object.entries(wrong))
     assert.throws(() => limitFetch({ limiter, ...KEY, [name]: value } as never), new RegExp(name));
 });
@@ -367,6 +446,8 @@ test("if nearly all permits are taken, the free one counts as a call in flight",
   limiter.setPolicy("api", { limits: [concurrency({ limit: 5, ttl: "10m" })] });
   await limiter.reserve({ ...KEY, cost: 3 });
   answerAll(200, left(4));
+
   await fetch(url);
+
   assert.deepEqual(pauses, [600_000]);
 });

@@ -32,23 +32,30 @@ test("both can replace the global fetch, also one around the other", async () =>
   const native = vi.spyOn(globalThis, "fetch").mockImplementation(async () => new Response(ANSWER));
   globalThis.fetch = limitFetch({ limiter, ...KEY, maxWait: 0 });
   globalThis.fetch = limitModelFetch({ limiter, budgets: KEY });
-  assert.deepEqual([await (await fetch(CHAT, POST)).text(), native.mock.calls.length], [ANSWER, 1]);
+
+  const response = await fetch(CHAT, POST);
+
+  assert.equal(await response.text(), ANSWER);
+  assert.equal(native.mock.calls.length, 1);
 });
 
 test("limitFetch retries and passes on a response with a stream of Node", async () => {
-  const response = await limitFetch({ limiter: open(), ...KEY, fetch: nodeFetch(429, 200) })(
-    CHAT,
-    POST,
-  );
-  assert.deepEqual([response.status, await response.text()], [200, ANSWER]);
+  const limited = limitFetch({ limiter: open(), ...KEY, fetch: nodeFetch(429, 200) });
+
+  const response = await limited(CHAT, POST);
+
+  assert.equal(response.status, 200);
+  assert.equal(await response.text(), ANSWER);
 });
 
 test("limitModelFetch counts the tokens in a stream of Node", async () => {
   const limiter = open();
-  const response = await limitModelFetch({ limiter, budgets: KEY, fetch: nodeFetch(200) })(
-    CHAT,
-    POST,
-  );
+  const limited = limitModelFetch({ limiter, budgets: KEY, fetch: nodeFetch(200) });
+
+  const response = await limited(CHAT, POST);
+
   assert.equal(await response.text(), ANSWER);
-  assert.equal((await limiter.usage(KEY)).limits.find(({ unit }) => unit)!.used, 7);
+  const usage = await limiter.usage(KEY);
+  const tokens = usage.limits.find(({ unit }) => unit)!;
+  assert.equal(tokens.used, 3 + 4);
 });

@@ -9,6 +9,7 @@ import type { Scene } from "./scene.ts";
 /** Longer than any store waits for a connection. */
 const BUSY_MS = 2_100;
 
+/** Stops the event loop, as a long computation would. */
 export function blockProcess(ms = BUSY_MS): void {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
 }
@@ -28,14 +29,17 @@ export function missFirstAddress(): void {
       blockProcess(50);
     });
   function connectByName(this: Socket, ...args: unknown[]) {
+    // `connect` gets a port, an object with a port, or Node's own array of normalized arguments.
     const [target] = args.flat();
     const { port = target } = Object(target);
     const options = { host: "localhost", port, lookup, autoSelectFamilyAttemptTimeout: 10 };
     return Reflect.apply(connect, this, [options]);
   }
+
   vi.spyOn(Socket.prototype, "connect").mockImplementationOnce(connectByName);
 }
 
+/** Asserts that the first check of a node counts, although the process is busy while the node connects. */
 export async function connectsWhileBusy(scene: Scene, prepare: () => Promise<unknown>) {
   await prepare();
   const { connect } = Socket.prototype;
@@ -45,9 +49,13 @@ export async function connectsWhileBusy(scene: Scene, prepare: () => Promise<unk
   }
   await new Promise(setImmediate);
   vi.spyOn(Socket.prototype, "connect").mockImplementationOnce(connectAndBlock);
+
   const node = scene.open();
   const [source] = await Promise.all([node.take("k"), node.limiter.ping()]);
-  assert.deepEqual([source, await node.used("k")], ["store", 1]);
+  assert.equal(source, "store");
+  assert.equal(await node.used("k"), 1);
+
   missFirstAddress();
-  assert.deepEqual([await scene.open().take("k"), await node.used("k")], ["store", 2]);
+  assert.equal(await scene.open().take("k"), "store");
+  assert.equal(await node.used("k"), 2);
 }

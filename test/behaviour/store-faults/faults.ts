@@ -32,6 +32,7 @@ export interface Outage {
 /** Brings the store to an earlier state. If that interrupts its service, it calls `meanwhile` in the gap. */
 export type Restore = (meanwhile: () => Promise<unknown>) => Promise<unknown>;
 
+/** Infers the type of a fault's effect. */
 const fault = <Effect = unknown>(definition: Fault<Effect>) => definition;
 
 /** For the rules about a span of real time. */
@@ -41,7 +42,8 @@ function elapse(ms: number): Promise<void> {
 }
 
 function isUnavailable(error: TidegateError): true {
-  assert.deepEqual([error.code, error.transient], ["STORE_UNAVAILABLE", true]);
+  assert.equal(error.code, "STORE_UNAVAILABLE");
+  assert.equal(error.transient, true);
   assert.doesNotMatch(inspect(error, { depth: 9 }), new RegExp(PASSWORD));
   return true;
 }
@@ -60,12 +62,14 @@ async function survives(node: Node, { reason, repair }: Outage): Promise<void> {
   } finally {
     await repair();
   }
+
   await node.warns("TIDEGATE_STORE_BACK");
   await node.ready();
   assert.ok((await node.used("first")) <= 1, "a call in flight may count, but only once");
   assert.equal(await node.used("during"), 0);
 }
 
+/** A node whose store is unreachable checks, refunds and resets in its own memory. */
 async function countsAlone(node: Node): Promise<void> {
   const request = { policy: "api", key: "alone" } as const;
   assert.partialDeepStrictEqual(await node.check("alone", LIMIT), {
@@ -91,6 +95,7 @@ async function outageLater(scene: Scene, cause: () => Promise<Outage>): Promise<
   await node.ready();
   await node.check("before", 5);
   assert.equal(await node.used("before"), 5);
+
   await survives(node, await cause());
   assert.equal(await node.used("before"), 5);
   assert.deepEqual(node.messagesOf("TIDEGATE_STORE_LOST_DATA"), []);
@@ -101,12 +106,14 @@ async function losesData(scene: Scene, cause: () => Promise<Restore>): Promise<v
   const earlier = scene.open();
   await earlier.ready();
   await earlier.limiter.close();
+
   const restore = await cause();
   const node = scene.open();
   await node.ready();
   await node.check("k", 5);
   assert.equal(await node.used("k"), 5);
   assert.deepEqual(node.messagesOf("TIDEGATE_STORE_LOST_DATA"), []);
+
   await restore(() => node.take("meanwhile"));
   await node.warns("TIDEGATE_STORE_LOST_DATA");
   assert.equal(await node.used("k"), 0);
@@ -189,9 +196,12 @@ export const FAULTS = {
     async run(scene, failNextUse) {
       const node = scene.open();
       assert.equal(await node.take("k"), "store");
+
       blockProcess(1_000);
       await failNextUse();
-      assert.deepEqual([await node.take("k"), await node.used("k")], ["store", 2]);
+
+      assert.equal(await node.take("k"), "store");
+      assert.equal(await node.used("k"), 2);
     },
   }),
   lostAnswer: fault({
@@ -202,11 +212,11 @@ export const FAULTS = {
       const node = scene.open();
       await node.ready();
       assert.equal(await node.used("unanswered"), 0);
+
       await loseNext();
-      assert.deepEqual(
-        [await node.take("unanswered"), await node.used("unanswered")],
-        ["fail-open", 1],
-      );
+      assert.equal(await node.take("unanswered"), "fail-open");
+      assert.equal(await node.used("unanswered"), 1);
+
       await node.limiter.close();
       assert.equal(node.messagesOf("TIDEGATE_STORE_FAILED").length, 1);
     },
@@ -246,6 +256,7 @@ export const FAULTS = {
       const nodes = Array.from({ length: 8 }, () => scene.open());
       await Promise.all(nodes.map((node) => node.ready()));
       await cause();
+
       let allowed = 0;
       const checkBoth = async (node: Node, at: number) => {
         const [hot, other] = await Promise.all([node.check("hot", LIMIT / 10), node.take(`${at}`)]);
@@ -253,6 +264,7 @@ export const FAULTS = {
         if (hot.allowed) allowed += 1;
       };
       for (let round = 0; round < 12; round += 1) await Promise.all(nodes.map(checkBoth));
+
       assert.equal(allowed, 10);
     },
   }),
@@ -272,13 +284,16 @@ export const FAULTS = {
       const unlock = await lock();
       try {
         // Five failures in different ticks would open the circuit.
-        const checks = [];
-        while (checks.push(node.check("k")) < 6) await new Promise(setImmediate);
-        for (const decision of await Promise.all([
-          ...checks,
-          checks[5]!.then(() => node.check("k")),
-        ]))
+        const checks = [node.check("k")];
+        while (checks.length < 6) {
+          await new Promise(setImmediate);
+          checks.push(node.check("k"));
+        }
+        const checkAfterwards = checks.at(-1)!.then(() => node.check("k"));
+
+        for (const decision of await Promise.all([...checks, checkAfterwards])) {
           assert.partialDeepStrictEqual(decision, { allowed: false, source: "overload" });
+        }
       } finally {
         await unlock();
       }
@@ -334,6 +349,7 @@ export const FAULTS = {
       const before = scene.open();
       await before.take("k");
       await before.limiter.close();
+
       await rewrite();
       const node = scene.open();
       await node.take("k");
@@ -347,14 +363,15 @@ export const FAULTS = {
     async run(scene, damage) {
       const node = scene.open();
       await Promise.all([node.check("k", 500), node.take("other")]);
+
       await damage();
       const [damaged, other] = await Promise.all([node.check("k"), node.take("other")]);
       assert.notEqual(damaged.remaining, LIMIT - 501);
+
       for (let count = 0; count < 10; count += 1) await node.take("k");
-      assert.deepEqual(
-        [other, await node.take("other"), await node.used("other")],
-        ["store", "store", 3],
-      );
+      assert.equal(other, "store");
+      assert.equal(await node.take("other"), "store");
+      assert.equal(await node.used("other"), 3);
     },
   }),
   idle: fault<() => unknown>({

@@ -22,6 +22,7 @@ export async function startNetwork(context: Scope, target: number, commit = /una
     },
   });
   context.onTestFinished(() => proxy.stop());
+
   let { port } = proxy;
   return {
     proxy,
@@ -31,6 +32,7 @@ export async function startNetwork(context: Scope, target: number, commit = /una
       port = target;
     },
     commit,
+    /** How many pieces of data the clients have sent. */
     pieces: () => pieces,
     heal: () => proxy.turn({ kind: "pass" }),
     /** Runs `action` once, before the next matching piece of a client is forwarded. */
@@ -44,6 +46,7 @@ export type Network = Awaited<ReturnType<typeof startNetwork>>;
 
 const delay = ({ proxy }: Network) => proxy.turn({ kind: "delay", ms: 20 });
 
+/** How to cause each fault. faults.ts says what each must return. */
 export const NETWORK_CAUSES = {
   async down({ proxy, heal }) {
     await proxy.turn({ kind: "refuse" });
@@ -59,11 +62,14 @@ export const NETWORK_CAUSES = {
   },
   busyStart: ({ bypass }) => bypass(),
   paused: ({ proxy, onNext }) => onNext(() => proxy.disconnect()),
-  lostAnswer: ({ proxy, onNext, commit, heal }) =>
-    onNext(() => {
+  lostAnswer({ proxy, onNext, commit, heal }) {
+    // Cut off the reply to the check, and heal the network as soon as the client sends again.
+    const cutReply = () => {
       onNext(heal);
       return proxy.turn({ kind: "cut" });
-    }, commit),
+    };
+    onNext(cutReply, commit);
+  },
   slow: delay,
   flood: ({ bypass }) => bypass(),
   hotKey: delay,

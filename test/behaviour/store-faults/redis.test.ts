@@ -11,6 +11,7 @@ import { REDIS_CAUSES } from "./redis-causes.ts";
 import { PASSWORD } from "./scene.ts";
 import { faultSuite } from "./suite.ts";
 
+/** Starts a Redis that writes its data to a folder, behind a proxy. */
 async function start(context: TestContext) {
   async function serve(directory: string) {
     const server = await startRedis({
@@ -19,12 +20,15 @@ async function start(context: TestContext) {
     context.onTestFinished(() => server.stop());
     return server;
   }
+
   const directory = temporaryFolder("redis");
   const server = await serve(directory);
   const network = await startNetwork(context, server.port);
+
   /** Starts another server on these files, and gives it the address. */
   const replace = async (files = temporaryFolder("redis")) =>
     network.proxy.leadTo((await serve(files)).port);
+  /** Stops the server, and replaces it by one with these files. Without files, the new one is empty. */
   const restore =
     (files?: string): Restore =>
     async (meanwhile) => {
@@ -32,6 +36,7 @@ async function start(context: TestContext) {
       await meanwhile();
       await replace(files);
     };
+
   // Until the user has a password, Redis accepts any.
   const url = () => `redis://default:${PASSWORD}@${network.address()}`;
   return {

@@ -5,7 +5,7 @@ import { createLimiter, fixedWindow, type PolicyOptions, type Store, type Warnin
 import { eventually } from "tidegate-test-support/eventually";
 
 export const LIMIT = 1_000;
-/** Of each store that has one. No warning and no error may contain it. */
+/** The password of each store that has one. No warning and no error may contain it. */
 export const PASSWORD = "sesame-4711";
 
 const limits = [fixedWindow({ limit: LIMIT, window: "36500d" })];
@@ -20,17 +20,21 @@ export class Scene {
 
   /** Creates a limiter that fails open. By default it has its own connection, as another process would. */
   open(policy: Partial<PolicyOptions> = {}, store = this.createStore()): Node {
-    this.#nodes.push(new Node(store, policy));
-    return this.#nodes.at(-1)!;
+    const node = new Node(store, policy);
+    this.#nodes.push(node);
+    return node;
   }
 
+  /** Closes all limiters, and asserts that no warning gave the password away. */
   async close(): Promise<void> {
     await Promise.all(this.#nodes.map(({ limiter }) => limiter.close()));
-    for (const { message } of this.#nodes.flatMap(({ warnings }) => warnings))
-      assert.ok(!message.includes(PASSWORD), message);
+
+    const warnings = this.#nodes.flatMap((node) => node.warnings);
+    for (const { message } of warnings) assert.ok(!message.includes(PASSWORD), message);
   }
 }
 
+/** One limiter, and the warnings that it has given. */
 export class Node {
   readonly warnings: Warning[] = [];
   readonly limiter;
@@ -74,9 +78,8 @@ export class Node {
   warns(code: string): Promise<string> {
     return eventually(async () => {
       await this.#takeAny();
-      return (
-        this.messagesOf(code)[0] ?? assert.fail(`no ${code} in ${JSON.stringify(this.warnings)}`)
-      );
+      const [message] = this.messagesOf(code);
+      return message ?? assert.fail(`no ${code} in ${JSON.stringify(this.warnings)}`);
     });
   }
 

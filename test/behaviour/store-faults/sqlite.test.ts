@@ -19,10 +19,15 @@ import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { COUNTS_FILE } from "../../../packages/tidegate/src/stores/sql/sqlite-files.ts";
 import { faultSuite } from "./suite.ts";
 
+const NOBODY_UID = 65_534;
+/** The byte in the header of a database that names the version for writers. It is 2 in WAL mode. */
+const WRITE_VERSION_OFFSET = 18;
+
 function start() {
   const parent = temporaryFolder("sqlite");
   const directory = join(parent, "limits");
   const file = join(directory, COUNTS_FILE);
+
   /** Runs SQL on another connection. Returns a function that closes it. */
   function begin(sql: string): () => void {
     mkdirSync(directory, { recursive: true });
@@ -30,6 +35,7 @@ function start() {
     database.exec(sql);
     return () => database.close();
   }
+
   const query = (sql: string) => begin(sql)();
   return { parent, file, begin, query, createStore: () => sqliteStore({ directory }) };
 }
@@ -48,7 +54,7 @@ faultSuite(
       const user = process.geteuid!();
       chmodSync(parent, 0o555);
       // Root may write anywhere.
-      if (user === 0) process.seteuid!(65_534);
+      if (user === 0) process.seteuid!(NOBODY_UID);
       function repair() {
         process.seteuid!(user);
         chmodSync(parent, 0o700);
@@ -59,7 +65,10 @@ faultSuite(
       query("PRAGMA journal_mode = WAL");
       // SQLite only reads a file whose header names a later version for writers.
       const setVersion = (version: number) =>
-        writeFileSync(file, readFileSync(file).fill(version, 18, 19));
+        writeFileSync(
+          file,
+          readFileSync(file).fill(version, WRITE_VERSION_OFFSET, WRITE_VERSION_OFFSET + 1),
+        );
       setVersion(3);
       return { reason: /readonly.*let this process write/, repair: () => setVersion(2) };
     },

@@ -11,6 +11,7 @@ export async function failsForStuckKey(
   const node = scene.open();
   await eventually(async () => assert.equal(await node.take("k"), "store"));
   const before = await node.used("k");
+
   const unlock = await lock();
   try {
     // More failures than would open the circuit.
@@ -24,6 +25,7 @@ export async function failsForStuckKey(
   } finally {
     await unlock();
   }
+
   assert.equal(await node.used("k"), before);
   await eventually(async () => assert.equal(await node.take("k"), "store"));
 }

@@ -18,7 +18,7 @@ interface Elsewhere {
   readonly test: string;
 }
 
-/** For each fault: a function that causes it, or the reason why its rule does not apply. */
+/** For each fault: a function that causes it, the reason why its rule does not apply, or its test elsewhere. */
 export type Causes<Site> = {
   readonly [Key in Name]:
     | ((site: Site) => EffectOf<Key> | Promise<EffectOf<Key>>)
@@ -41,8 +41,9 @@ export function faultSuite<Site extends { createStore(): Store }>(
     cause: causes[name],
   }));
 
-  function add({ title, pace, run, cause }: (typeof rows)[number]): void {
+  function addTest({ title, pace, run, cause }: (typeof rows)[number]): void {
     if (typeof cause !== "function") return;
+
     const tags = pace === "waits" || pace === "heavy" ? slowTags : [];
     test(`${store}: ${title}`, { tags }, async (context) => {
       if (pace === "patient") context.onTestFinished(extendTimeouts());
@@ -52,20 +53,32 @@ export function faultSuite<Site extends { createStore(): Store }>(
     });
   }
 
-  for (const row of rows) if (row.pace !== "waits") add(row);
+  for (const row of rows) if (row.pace !== "waits") addTest(row);
   describe(`${store}: faults that take seconds`, { concurrent: true }, () => {
     runAtMost(4);
-    for (const row of rows) if (row.pace === "waits") add(row);
+    for (const row of rows) if (row.pace === "waits") addTest(row);
   });
 
   test(`${store}: the table of the docs matches the suite`, () => {
     const lines = read("docs/store-faults.md").match(/(?<=^\| ).*(?= \|$)/gm)!;
     const [head, ...body] = lines.map((line) => line.split(" | "));
-    assert.deepEqual(
-      body.map((cells) => [cells[0], cells[1], cells[head!.indexOf(store)]]),
-      rows.map(({ title, rule, cause }) => [title, rule, typeof cause === "string" ? cause : "✓"]),
-    );
-    for (const { cause } of rows)
-      if (typeof cause === "object") assert.ok(read(cause.file).includes(cause.test), cause.test);
+    const column = head!.indexOf(store);
+
+    const documented = body.map((cells) => ({
+      title: cells[0],
+      rule: cells[1],
+      cell: cells[column],
+    }));
+    const tested = rows.map(({ title, rule, cause }) => ({
+      title,
+      rule,
+      cell: typeof cause === "string" ? cause : "✓",
+    }));
+    assert.deepEqual(documented, tested);
+
+    for (const { cause } of rows) {
+      const isTestedElsewhere = typeof cause === "object";
+      if (isTestedElsewhere) assert.ok(read(cause.file).includes(cause.test), cause.test);
+    }
   });
 }

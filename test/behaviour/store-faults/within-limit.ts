@@ -17,6 +17,7 @@ export async function servesWithinLimit(
   const nodes = Array.from({ length: NODES }, () => scene.open({ limits }));
   await Promise.all(nodes.map((node) => node.ready()));
   await delay();
+
   let counted = 0;
   const checkAll = async (node: Node) => {
     for (let round = 0; round < ROUNDS; round += 1) {
@@ -27,11 +28,11 @@ export async function servesWithinLimit(
     }
   };
   await Promise.all(nodes.map(checkAll));
+
   await eventually(async () => {
     const { used } = (await nodes[0]!.limiter.usage({ policy: "api", key: "org" })).limits[0]!;
-    assert.ok(
-      counted > 0 && used >= counted && used <= ROUNDS * nodes.length,
-      `${used} of ${counted}`,
-    );
+    assert.ok(counted > 0, "every check failed open");
+    assert.ok(used >= counted, `${used} units are used, but ${counted} were counted`);
+    assert.ok(used <= NODES * ROUNDS, `${used} units are used, more than there were checks`);
   });
 }

@@ -24,8 +24,10 @@ const POLICIES = {
   local: { limits, onStoreFailure: "local" },
   opener: { limits },
 } as const;
-const ANSWERS = ["allow", "deny", "local"] as const;
+/** Each of these policies is named after its `onStoreFailure`. */
+const FAILURE_POLICIES = ["allow", "deny", "local"] as const;
 
+/** Returns the remaining units, which must come from the store. */
 const left = async (limiter: Limiter, request: { policy: string; key: string }) => {
   const { remaining, source } = await limiter.peek({ ...request, cost: 0 });
   assert.equal(source, "store");
@@ -34,12 +36,13 @@ const left = async (limiter: Limiter, request: { policy: string; key: string }) 
 
 describe("a store that fails on command", () => {
   test("trap 4: a call that timed out is not retried by itself, and a retry under its id is charged once", async () => {
-    for (const policy of ANSWERS) {
+    for (const policy of FAILURE_POLICIES) {
       const { limiter, store, expire } = createGuardedLimiter(POLICIES);
       await settled();
       store.set("hung");
       store.calls.length = 0;
       const request = { policy, key: "k", cost: 10 };
+
       const calls = [
         limiter.check(request, { id: "c" }),
         limiter.check([request], { id: "e" }),
@@ -48,17 +51,19 @@ describe("a store that fails on command", () => {
       await expire();
       await Promise.all(calls);
       assert.deepEqual(store.calls, ["take", "take", "take"], policy);
+
       store.thaw();
       store.set("up");
       assert.equal(await left(limiter, request), 70, "late requests are charged once");
+
       const again = [
         await limiter.check(request, { id: "c" }),
         await limiter.check([request], { id: "e" }),
         await limiter.reserve(request, { id: "r" }),
       ];
       assert.deepEqual(
-        again.map(({ remaining, source }) => [remaining, source]),
-        [90, 80, 70].map((remaining) => [remaining, "store"]),
+        again.map(({ remaining, source }) => ({ remaining, source })),
+        [90, 80, 70].map((remaining) => ({ remaining, source: "store" })),
       );
       assert.equal(await left(limiter, request), 70, policy);
     }
@@ -69,6 +74,7 @@ describe("a store that fails on command", () => {
     const request = { policy: "allow", key: "k" };
     await limiter.check({ ...request, cost: 99 });
     const told = await limiter.check({ ...request, cost: 2 });
+
     await timer.advanceMs(500);
     const cached: Decision = await limiter.check({ ...request, cost: 50 });
     assert.deepEqual(cached, {
@@ -77,8 +83,10 @@ describe("a store that fails on command", () => {
       resetAfterMs: HOUR_MS - 500,
       source: "cache",
     });
+
     await goDown();
     assert.equal((await limiter.check({ ...request, cost: 2 })).source, "cache");
+
     const raised = [fixedWindow({ limit: 200, window: "1h" })];
     limiter.setPolicy("allow", { limits: raised });
     assert.deepEqual(brief(await limiter.check({ ...request, cost: 2 })), {
@@ -97,14 +105,17 @@ describe("a store that fails on command", () => {
     // Until the report of the first failures is over.
     await timer.advanceMs(1_500);
     store.calls.length = 0;
+
     for (let second = 0; second < 3_600; second += 1) {
-      for (const policy of ANSWERS) await limiter.check({ policy, key: `k${second}` });
+      for (const policy of FAILURE_POLICIES) await limiter.check({ policy, key: `k${second}` });
       await timer.advanceMs(1_000);
       assert.ok(timer.size <= 2, `${timer.size} timers: a probe, an announcement`);
     }
+
     // With the shortest jitter there is a probe every 250 ms, after three earlier ones.
     assert.ok(store.calls.length <= 4 * 3_600 + 3, `${store.calls.length} calls`);
-    assert.deepEqual([new Set(store.calls), store.hanging], [new Set(["ping"]), 0]);
+    assert.deepEqual(new Set(store.calls), new Set(["ping"]));
+    assert.equal(store.hanging, 0);
   });
 });
 
@@ -126,24 +137,28 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
   test("trap 4: a request answered by the failure policy is charged once if retried under its id", async () => {
     const server = await startRedis();
     const { limiter } = await open(server);
+
     process.kill(server.pid, "SIGSTOP");
-    const requests = ANSWERS.map((policy) => ({ policy, key: "k", cost: 10, id: "c" }));
+    const requests = FAILURE_POLICIES.map((policy) => ({ policy, key: "k", cost: 10, id: "c" }));
     const sources = { allow: "fail-open", deny: "fail-closed", local: "fallback" };
     const decisions = await limiter.checkEach(requests);
     assert.deepEqual(
       decisions.map(({ source }) => source),
-      ANSWERS.map((answer) => sources[answer]),
+      FAILURE_POLICIES.map((policy) => sources[policy]),
     );
+
     process.kill(server.pid, "SIGCONT");
     for (const request of requests) {
       for (let time = 0; time < 3; time += 1) {
         await eventually(async () => {
           const { source, remaining } = await limiter.check(...splitId(request));
-          assert.deepEqual([source, remaining], ["store", 90], request.policy);
+          assert.equal(source, "store", request.policy);
+          assert.equal(remaining, 90, request.policy);
         });
       }
       assert.equal(await eventually(() => left(limiter, splitId(request)[0])), 90);
     }
+
     await limiter.close();
     await server.stop();
   });
@@ -151,10 +166,11 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
   test("trap 6: its denials stay in force while it is stopped, until the limit is raised", async () => {
     const server = await startRedis();
     const { limiter } = await open(server);
-    for (const policy of ANSWERS) {
+    for (const policy of FAILURE_POLICIES) {
       await limiter.check({ policy, key: "k", cost: 100 });
       assert.equal((await limiter.check({ policy, key: "k" })).allowed, false);
     }
+
     process.kill(server.pid, "SIGSTOP");
     await eventually(async () => {
       const { source } = await limiter.check({ policy: "opener", key: "k" });
@@ -164,7 +180,8 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
         /unavailable .*; next probe/,
       );
     });
-    for (const policy of ANSWERS) {
+
+    for (const policy of FAILURE_POLICIES) {
       const decision = await limiter.check({ policy, key: "k" });
       assert.partialDeepStrictEqual(decision, { allowed: false, source: "cache", limit: 100 });
       limiter.setPolicy(policy, {
@@ -173,13 +190,16 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
       });
       assert.equal((await limiter.check({ policy, key: "k" })).source, "fail-open");
     }
+
     process.kill(server.pid, "SIGCONT");
     await eventually(async () => {
-      for (const policy of ANSWERS) {
+      for (const policy of FAILURE_POLICIES) {
         const { remaining, source } = await limiter.peek({ policy, key: "k", cost: 0 });
-        assert.deepEqual([remaining, source], [100, "store"]);
+        assert.equal(remaining, 100);
+        assert.equal(source, "store");
       }
     });
+
     await limiter.close();
     await server.stop();
   });
@@ -191,19 +211,22 @@ describe("a Redis that is stopped", { skip: withoutRedis }, () => {
     await eventually(() =>
       assert.rejects(limiter.refund({ policy: "opener", key: "k" }), /unavailable .*; next probe/),
     );
+
     calls.length = 0;
     const asked = sized(20_000);
     for (let index = 0; index < asked; index += 1) {
-      const policy = ANSWERS[index % 3]!;
+      const policy = FAILURE_POLICIES[index % 3]!;
       const { source } = await limiter.check({ policy, key: `k${index}` });
       assert.notEqual(source, "store");
     }
     const checks = calls.filter((operation) => /^eval/.test(operation));
     assert.ok(checks.length < 100, `${checks.length} calls for ${asked} checks`);
+
     process.kill(server.pid, "SIGCONT");
     await eventually(async () => {
       assert.equal((await limiter.check({ policy: "opener", key: "k" })).source, "store");
     });
+
     await limiter.close();
     await server.stop();
   });

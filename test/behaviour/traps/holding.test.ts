@@ -32,6 +32,7 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
       job: { limits: [concurrency({ limit: 5, ttl: "1h" })] },
     }),
   });
+
   try {
     const reservation = await limiter.reserve({ ...request, cost: 10 }, { ttl: "1h" });
     const [kept, given] = await Promise.all([limiter.reserve(job), limiter.reserve(job)]);
@@ -48,6 +49,7 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
       release: () => limiter.settle(given).then(orReject),
       schedule: () => limiter.schedule(job, async () => (worked += 1), { retry: false }),
     };
+
     restoreTimeouts();
     process.kill(server.pid, "SIGSTOP");
     // Run all calls twice: first on the hanging connection, then without one. Redis resumes only after all have ended.
@@ -57,6 +59,7 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
       }
     }
     assert.equal(worked, 0, "no work runs without a permit");
+
     process.kill(server.pid, "SIGCONT");
     for (const call of Object.values(calls)) await eventually<unknown>(call);
     extendTimeouts();
@@ -64,18 +67,14 @@ test("trap 14: while Redis hangs, calls for units and permits end by themselves 
     await eventually(async () => {
       assert.match(await server.client.info("clients"), /connected_clients:2\r/);
     });
-    assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 93, "4 and 3 were taken");
+
+    const left = async () => (await limiter.peek({ ...request, cost: 0 })).remaining;
+    assert.equal(await left(), 93, "4 and 3 were taken");
     assert.equal((await limiter.settle(reservation, 0)).settled, true);
-    assert.equal(
-      (await limiter.peek({ ...request, cost: 0 })).remaining,
-      93,
-      "it was settled once",
-    );
+    assert.equal(await left(), 93, "it was settled once");
     assert.equal(worked, 1);
-    assert.deepEqual(
-      [await limiter.extend(kept), (await limiter.settle(given)).settled],
-      [true, false],
-    );
+    assert.equal(await limiter.extend(kept), true);
+    assert.equal((await limiter.settle(given)).settled, false, "it is released already");
   } finally {
     await limiter.close();
     await server.stop();
@@ -104,6 +103,7 @@ inEveryWorld("holding", (world) => {
       );
       assert.ok(reservations.every(({ allowed }) => allowed));
       await world.pass(overMs / 4);
+
       // The disconnected holder keeps settling. Every call arrives, and every response is lost.
       lost = true;
       for (let time = 0; time < 3; time += 1) {
@@ -115,9 +115,11 @@ inEveryWorld("holding", (world) => {
       for (const reservation of reservations) {
         assert.equal((await limiter.settle(reservation, 1_000_000)).settled, true);
       }
+
       const denied = await limiter.check(request);
       assert.equal(denied.allowed, false, "used units count");
       assert.ok(denied.retryAfterMs! <= 2 * overMs, `${denied.retryAfterMs} ms`);
+
       await world.pass(2 * overMs);
       assert.equal((await limiter.check({ ...request, cost: 10 })).allowed, true, "no lock-out");
     });
@@ -125,11 +127,14 @@ inEveryWorld("holding", (world) => {
     test(`trap 17: a reservation that expired in a partition is not charged again: ${name}`, async () => {
       const limiter = world.open({ api: { limits: [limitOf(10)] } });
       const reservation = await limiter.reserve({ ...request, cost: 10 }, { ttl: "1m" });
+
       await world.pass(10 * 86_400_000);
+
       assert.equal((await limiter.settle(reservation, 1_000_000)).settled, false);
       assert.equal((await limiter.settle(reservation, 0)).settled, false);
       const { allowed, remaining } = await limiter.check({ ...request, cost: 4 });
-      assert.deepEqual([allowed, remaining], [true, 6], "the limit is as if never used");
+      assert.equal(allowed, true);
+      assert.equal(remaining, 6, "the limit is as if never used");
     });
   }
 
@@ -138,6 +143,7 @@ inEveryWorld("holding", (world) => {
     const policies = { job: { limits: [concurrency({ limit: 2, ttl: "1m" })] } };
     const limiter = world.openLossy(policies, () => lost);
     const [first, second] = await Promise.all([limiter.reserve(job), limiter.reserve(job)]);
+
     // Only the responses are lost: the first holder's calls arrive.
     lost = true;
     for (let time = 0; time < 100; time += 1) {
@@ -145,19 +151,20 @@ inEveryWorld("holding", (world) => {
       await assert.rejects(limiter.reserve(job, { id: `${time}` }), { transient: true });
     }
     lost = false;
+
     await world.pass(30_000);
     assert.equal(await limiter.extend(first), true);
+
     await world.pass(30_000);
     const other = await limiter.reserve(job);
     assert.equal(other.allowed, true, "the ttl of the second is over");
     const denied = await limiter.reserve(job);
-    assert.deepEqual(
-      [denied.allowed, (await limiter.peek(job)).retryAfterMs],
-      [false, 30_000],
-      "one ttl, from then",
-    );
+    assert.equal(denied.allowed, false);
+    assert.equal((await limiter.peek(job)).retryAfterMs, 30_000, "one ttl, from then");
+
     await world.pass(30_000);
     assert.equal((await limiter.reserve(job)).allowed, true);
+
     for (const permit of [first, second]) {
       assert.equal(await limiter.extend(permit), false);
       assert.equal((await limiter.settle(permit)).settled, false);
@@ -166,35 +173,48 @@ inEveryWorld("holding", (world) => {
   });
 });
 
+const CLOCK_STEPS_MS = [-5_000, -3_600_000, 5_000, 61_000];
+
+/** The units left of 10, after 6 were reserved, the clock took each of these steps, and 4 were given back. */
+const LEFT_AFTER_STEPS = [
+  { name: "token-bucket", bySettling: [7, 4, 8, 10], byRefund: [7, 4, 8, 10] },
+  { name: "fixed-window", bySettling: [8, 8, 8, 10], byRefund: [8, 8, 8, 10] },
+  { name: "sliding-window", bySettling: [8, 8, 8, 9], byRefund: [8, 8, 8, 9] },
+  // After the step all entries carry the clock's new time, so those of the reservation cannot be identified.
+  { name: "sliding-log", bySettling: [8, 4, 8, 10], byRefund: [8, 8, 8, 10] },
+  { name: "leaky-bucket", bySettling: [3, 0, 4, 10], byRefund: [3, 0, 4, 10] },
+  { name: "calendar-window", bySettling: [8, 8, 8, 8], byRefund: [8, 8, 8, 8] },
+];
+
 inEveryWorld("holding over a stepped clock", (world) => {
-  for (const [name, ...rows] of [
-    ["token-bucket", [7, 7], [4, 4], [8, 8], [10, 10]],
-    ["fixed-window", [8, 8], [8, 8], [8, 8], [10, 10]],
-    ["sliding-window", [8, 8], [8, 8], [8, 8], [9, 9]],
-    // After the step all entries carry the clock's new time, so those of the reservation cannot be identified.
-    ["sliding-log", [8, 8], [4, 8], [8, 8], [10, 10]],
-    ["leaky-bucket", [3, 3], [0, 0], [4, 4], [10, 10]],
-    ["calendar-window", [8, 8], [8, 8], [8, 8], [8, 8]],
-  ] as const) {
+  for (const { name, bySettling, byRefund } of LEFT_AFTER_STEPS) {
     test(`trap 15: a clock step between taking and giving back fills no limit above its maximum: ${name}`, async () => {
       const { limitOf } = ALGORITHMS.find((one) => one.name === name)!;
       // A smaller sliding window would be a log.
       const more = name === "sliding-window" ? 20 : 0;
-      for (const [index, stepMs] of [-5_000, -3_600_000, 5_000, 61_000].entries()) {
-        const lefts: number[] = [];
+
+      for (const [index, stepMs] of CLOCK_STEPS_MS.entries()) {
         for (const isSettled of [true, false]) {
           const limiter = world.open({ api: { limits: [limitOf(10 + more)] } });
           await world.pass(30_000);
           const reservation = await limiter.reserve({ ...request, cost: 6 }, { ttl: "10m" });
+
           await world.pass(stepMs);
           const { remaining } = isSettled
             ? await limiter.settle(reservation, 2)
             : await limiter.refund({ ...request, cost: 4 });
-          lefts.push(remaining - more);
+
+          const expected = isSettled ? bySettling : byRefund;
+          assert.equal(
+            remaining - more,
+            expected[index],
+            `${isSettled ? "settled" : "refunded"} after ${stepMs} ms`,
+          );
           assert.equal((await limiter.check({ ...request, cost: remaining + 1 })).allowed, false);
+
+          // The next case starts at the same instant.
           await world.pass(-stepMs - 30_000);
         }
-        assert.deepEqual(lefts, rows[index], `${stepMs} ms`);
       }
     });
   }
@@ -205,13 +225,16 @@ inEveryWorld("holding over a stepped clock", (world) => {
     const named = { ...request, cost: 1, id: "r" };
     const early = await limiter.reserve({ ...request, cost: 2 }, { ttl: "1m" });
     await limiter.check(...splitId(named));
+
     await world.pass(-3_600_000);
     await limiter.check(...splitId(named));
     assert.equal(await left(), 7, "after a step back it is still the same request");
+
     await world.pass(3_600_000 + 59_999);
     assert.equal((await limiter.settle(early, 1)).settled, true, "in its last millisecond");
     await limiter.check(...splitId(named));
     assert.equal(await left(), 8);
+
     const late = await limiter.reserve({ ...request, cost: 2 }, { ttl: "1m" });
     await world.pass(60_000);
     assert.equal((await limiter.settle(late, 0)).settled, false, "stepped over its end");
@@ -220,17 +243,19 @@ inEveryWorld("holding over a stepped clock", (world) => {
   });
 
   test("trap 15: a permit can be released and extended after a clock step, unless its ttl ended", async () => {
-    for (const [stepMs, isHeld] of [
-      [-1, true],
-      [-3_600_000, true],
-      [59_999, true],
-      [60_000, false],
-    ] as const) {
+    for (const { stepMs, isHeld } of [
+      { stepMs: -1, isHeld: true },
+      { stepMs: -3_600_000, isHeld: true },
+      { stepMs: 59_999, isHeld: true },
+      { stepMs: 60_000, isHeld: false },
+    ]) {
       const limiter = world.open({ job: { limits: [concurrency({ limit: 2, ttl: "1m" })] } });
       const [first, second] = await Promise.all([limiter.reserve(job), limiter.reserve(job)]);
+
       await world.pass(stepMs);
       assert.equal(await limiter.extend(first), isHeld, `${stepMs} ms`);
       assert.equal((await limiter.settle(second)).settled, isHeld, `${stepMs} ms`);
+
       await world.pass(59_999);
       assert.equal((await limiter.peek(job)).remaining, isHeld ? 1 : 2, "one ttl from then");
       await world.pass(1);
@@ -247,6 +272,7 @@ inEveryWorld("more permits than the script reads at once", (world) => {
       await limiter.reserve(job);
       await world.pass(10);
     }
+
     // The 35th permit was taken 60 ms ago.
     assert.equal((await limiter.reserve({ ...job, cost: 35 })).retryAfterMs, 940);
   });

@@ -36,13 +36,16 @@ const request = { policy: "api", key: "a" };
 
 const POLICIES = patient({ api: { limits: [fixedWindow({ limit: 100, window: "36500d" })] } });
 
+/** Opens a limiter that collects its warnings. `check` returns the source and the remaining units: "store 99". */
 function open(context: TestContext, options: RedisStoreOptions) {
   const warnings: Warning[] = [];
   const limiter = createLimiter({
     store: redisStore(options),
     telemetry: {
-      // The servers of tests save nothing.
-      onWarning: (warning) => void (warning.code.endsWith("_PERSISTENT") || warnings.push(warning)),
+      onWarning(warning) {
+        // The servers of tests save nothing.
+        if (!warning.code.endsWith("_PERSISTENT")) warnings.push(warning);
+      },
     },
     policies: {
       ...POLICIES,
@@ -88,13 +91,16 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
       redis.destroy();
       await Promise.all([server.stop(), cluster.stop()]);
     });
+
     for (const remaining of [99, 98, 97]) {
       // In the Cluster, these keys are on different nodes.
       const answers = await Promise.all(all.flatMap(({ check }) => [..."abcd"].map(check)));
-      assert.deepEqual(answers, new Array(16).fill(`store ${remaining}`));
-      if (remaining === 97) break;
-      freezeAndLoseConnections([server, ...cluster.nodes]);
+      assert.deepEqual(answers, new Array(4 * all.length).fill(`store ${remaining}`));
+
+      const isLastRound = remaining === 97;
+      if (!isLastRound) freezeAndLoseConnections([server, ...cluster.nodes]);
     }
+
     assert.deepEqual(
       all.flatMap(({ warnings }) => warnings),
       [],
@@ -109,7 +115,9 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     context.onTestFinished(() => server.stop());
     context.onTestFinished(() => limiter.close().then(() => client.disconnect()));
     assert.equal((await limiter.check(request)).source, "store");
+
     await Promise.all([once(client, "reconnecting"), closeOthers(server)]);
+
     assert.equal((unwrapStore(store) as SharedTestStore).remote.connecting(), undefined);
   });
 
@@ -118,18 +126,23 @@ describe("a connection that Redis has closed", { skip: withoutRedis }, () => {
     // The store would take a slow tick on a busy machine for a pause of the process, and add an attempt.
     vi.useFakeTimers({ toFake: ["Date"], now: Date.now() });
     let attempts = 0;
-    const clusterRetryStrategy = () => ++attempts && 200;
+    const clusterRetryStrategy = () => {
+      attempts += 1;
+      return 200;
+    };
     const client = new Cluster([cluster.nodes[0]!.port], { clusterRetryStrategy });
     client.on("error", () => {});
     const store = redisStore({ client });
     const limiter = createLimiter({ store, policies: POLICIES, telemetry: { onWarning() {} } });
     context.onTestFinished(() => limiter.close().then(() => client.disconnect()));
     assert.equal((await limiter.check(request)).source, "store");
+
     const lost = new Promise((resolve) => client.once("reconnecting", resolve));
     const waited = lost
       .then(() => (unwrapStore(store) as SharedTestStore).remote.connecting())
       .then(() => attempts);
     await cluster.stop();
+
     assert.equal(await waited, 2);
   });
 });
@@ -144,15 +157,20 @@ describe("Sentinels", { skip: withoutRedis }, () => {
       assert.match(String(await sentinel.client.call("CLIENT", "LIST")), / sub=1 /);
       assert.equal((await replica.client.keys("*{api:a}")).length, 1);
     });
+
     // The Sentinel cannot demote the old primary or close its connections, however long this test takes.
     await master.client.call("ACL", "SETUSER", "default", "-slaveof", "-replicaof", "-client");
     await eventually(() => sentinel.client.call("SENTINEL", "FAILOVER", "main"));
+
     await eventually(() => assert.equal(warnings[0]?.code, "TIDEGATE_REDIS_FAILOVER"));
     assert.match(warnings[0]!.message, new RegExp(`:${master.port} to 127.0.0.1:${replica.port}`));
-    assert.deepEqual([await check(), await check("b")], ["store 98", "store 99"]);
+    assert.equal(await check(), "store 98");
+    assert.equal(await check("b"), "store 99");
     const counts = [master, replica].map(async ({ client }) => (await client.keys("*:b}")).length);
-    assert.deepEqual(await Promise.all(counts), [0, 1]);
+    const [onOldPrimary, onNewPrimary] = await Promise.all(counts);
+    assert.deepEqual({ onOldPrimary, onNewPrimary }, { onOldPrimary: 0, onNewPrimary: 1 });
 
+    // A client that may not subscribe would miss the next failover, and says so.
     await sentinel.client.call("ACL", "SETUSER", "default", "-subscribe");
     const refused = open(context, { url });
     await eventually(() => assert.match(refused.warnings[0]!.message, /\+subscribe/));
@@ -175,19 +193,23 @@ describe("Sentinels", { skip: withoutRedis }, () => {
     const isSubscribed = async () =>
       assert.match(String(await server.client.call("CLIENT", "LIST")), / sub=1 /);
     await eventually(isSubscribed);
+
+    // While its pings are answered, the subscription stays.
     for (const _ of [1, 2, 3]) {
       const ping = vi.spyOn(Redis.prototype, "ping");
       await timer.advanceMs(15_000);
       await ping.mock.results[0]!.value;
       ping.mockRestore();
     }
-    assert.deepEqual([proxy.accepted, warnings], [1, []]);
+    assert.equal(proxy.accepted, 1);
+    assert.deepEqual(warnings, []);
 
     await proxy.turn({ kind: "drop", percent: 100 });
     await timer.advanceMs(30_000);
     assert.match(warnings.join(), /^No Sentinel has answered.*may be stale/);
     await timer.advanceMs(15_000);
     assert.equal(warnings.length, 1);
+
     await proxy.turn({ kind: "pass" });
     await eventually(() => assert.equal(proxy.accepted, 2));
     await eventually(isSubscribed);
@@ -212,24 +234,20 @@ test("a slot that stays in migration is the reason in the log", {
   const cluster = await startRedisCluster();
   context.onTestFinished(() => cluster.stop());
   const { limiter, warnings } = open(context, { url: cluster.url });
+
+  // Begin to move the key's slot to the next node. Each of the three nodes has a third of the 16,384 slots.
   const slot = slotOf(redisKey("tidegate", "log", "a"));
-  const place = Math.floor((3 * slot) / 16_384);
-  const [from, to] = [cluster.nodes[place]!.client, cluster.nodes[(place + 1) % 3]!.client];
-  await to.call(
-    "CLUSTER",
-    "SETSLOT",
-    slot,
-    "IMPORTING",
-    String(await from.call("CLUSTER", "MYID")),
-  );
-  await from.call(
-    "CLUSTER",
-    "SETSLOT",
-    slot,
-    "MIGRATING",
-    String(await to.call("CLUSTER", "MYID")),
-  );
-  assert.equal((await limiter.check({ policy: "log", key: "a" })).source, "fail-open");
+  const owner = Math.floor((3 * slot) / 16_384);
+  const from = cluster.nodes[owner]!.client;
+  const to = cluster.nodes[(owner + 1) % 3]!.client;
+  const fromId = String(await from.call("CLUSTER", "MYID"));
+  await to.call("CLUSTER", "SETSLOT", slot, "IMPORTING", fromId);
+  const toId = String(await to.call("CLUSTER", "MYID"));
+  await from.call("CLUSTER", "SETSLOT", slot, "MIGRATING", toId);
+
+  const decision = await limiter.check({ policy: "log", key: "a" });
+
+  assert.equal(decision.source, "fail-open");
   const { code, message } = await eventually(() => warnings[0] ?? assert.fail("no warning"));
   assert.equal(code, "TIDEGATE_STORE_FAILED");
   assert.match(message, /slot is moving.*TRYAGAIN/);

@@ -42,6 +42,7 @@ test("trap 11: an option that nothing implements is rejected as unknown at every
     concurrency: () => concurrency(extra({ limit: 1, ttl: "1s" })),
     burst: () => burst(extra({ rate: "1/s", upTo: "2/s", for: "1s" })),
   };
+
   for (const [where, call] of Object.entries(table)) {
     assert.throws(call, (error: TidegateError) => {
       assert.equal(error.code, "INVALID_OPTION", where);
@@ -53,6 +54,7 @@ test("trap 11: an option that nothing implements is rejected as unknown at every
 
 test("trap 22: a limit that is negative, fractional or too large is rejected, and so is an empty bucket", () => {
   assert.throws(() => tokenBucket({ capacity: 0, refill: "1/s" }), { field: "capacity" });
+
   for (const limit of [-1, 1.5, Number.NaN, Number.POSITIVE_INFINITY, 1e15, "5", null] as never[]) {
     const table = [
       () => tokenBucket({ capacity: limit, refill: "1/s" }),
@@ -86,23 +88,25 @@ inEveryWorld("invalid and impossible requests", (world) => {
             { ...request, key: "l" },
           ]),
       };
+
       for (const [call, ask] of Object.entries(calls)) {
-        const nothing = await ask(0);
-        assert.deepEqual([nothing.allowed, nothing.retryAfterMs], [true, 0], `${name}, ${call}`);
-        const never = await ask(6);
-        assert.deepEqual([never.allowed, never.retryAfterMs], [false, null], `${name}, ${call}`);
-        assert.equal(
-          (await limiter.peek({ ...request, cost: 0 })).remaining,
-          5,
-          `${name}, ${call}`,
-        );
+        const label = `${name}, ${call}`;
+
+        const free = await ask(0);
+        assert.equal(free.allowed, true, label);
+        assert.equal(free.retryAfterMs, 0, label);
+
+        const aboveLimit = await ask(6);
+        assert.equal(aboveLimit.allowed, false, label);
+        assert.equal(aboveLimit.retryAfterMs, null, label);
+
+        const { remaining } = await limiter.peek({ ...request, cost: 0 });
+        assert.equal(remaining, 5, label);
       }
+
       await limiter.check({ ...request, cost: 5 });
-      assert.equal(
-        (await limiter.check({ ...request, cost: 0 })).allowed,
-        true,
-        `${name}, used up`,
-      );
+      const freeWhenUsedUp = await limiter.check({ ...request, cost: 0 });
+      assert.equal(freeWhenUsedUp.allowed, true, `${name}, used up`);
     }
   });
 
@@ -111,6 +115,7 @@ inEveryWorld("invalid and impossible requests", (world) => {
       api: { limits },
       job: { limits: [concurrency({ limit: 1, ttl: "1m" })] },
     });
+
     for (const key of ["", "x".repeat(1_000_000)]) {
       const rejected = { code: "INVALID_REQUEST", field: "key" };
       await assert.rejects(limiter.check({ policy: "api", key }), rejected);
@@ -120,15 +125,19 @@ inEveryWorld("invalid and impossible requests", (world) => {
         field: "requests[0].key",
       });
     }
+
     for (const key of ["\0", "\n", "a\0b\r\nc", "\0".repeat(1_024)]) {
+      // An id has at most 128 characters.
       const id = key.slice(0, 128);
       const request = { policy: "api", key, id };
       assert.equal((await limiter.check(...splitId(request))).remaining, 4);
       assert.equal((await limiter.check(...splitId(request))).remaining, 4);
       assert.equal((await limiter.check([{ policy: "api", key }])).remaining, 3);
+
       const permit = { policy: "job", key, id };
       assert.equal((await limiter.reserve(...splitId(permit))).allowed, true);
       assert.equal((await limiter.settle(permit)).settled, true);
+
       await limiter.reset({ policy: "api", key });
       assert.equal((await limiter.peek({ policy: "api", key })).remaining, 5);
     }

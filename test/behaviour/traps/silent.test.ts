@@ -16,7 +16,7 @@ import { describe, type TestContext, test } from "vitest";
 const limits = [fixedWindow({ limit: 100, window: "36500d" })];
 const request = { policy: "api", key: "a" };
 
-/** Opens a port whose connections lead to `target` after `open()`. */
+/** Opens a port that accepts connections, but forwards them to `target` only when `open()` is called. */
 async function startGate(context: TestContext, target: number) {
   const waiting: Socket[] = [];
   const ends = new Set<Socket>();
@@ -80,7 +80,9 @@ describe("a first check", { skip: withoutRedis }, () => {
         const cluster = isCluster ? await startRedisCluster() : undefined;
         const server = cluster === undefined ? await startRedis() : cluster.nodes[0]!;
         context.onTestFinished(() => (cluster ?? server).stop());
-        // A busy machine may still time out after that. So one of several attempts must succeed.
+
+        // The gate stays shut for 100 ms. A busy machine may still time out after that, so one of several attempts
+        // must succeed.
         await eventually(async () => {
           const gate = await startGate(context, server.port);
           const limiter = createLimiter({
@@ -88,12 +90,14 @@ describe("a first check", { skip: withoutRedis }, () => {
             policies: { api: { limits, coordination } },
           });
           context.onTestFinished(() => limiter.close());
+
           const startedMs = performance.now();
           const first = Promise.all(
             [1, 2, 3].map(() => limiter.check({ ...request, key: `${gate.port}` })),
           );
           await eventually(() => assert.ok(performance.now() - startedMs > 100));
           gate.open();
+
           assert.deepEqual(
             (await first).map(({ source }) => source),
             ["store", "store", "store"],
@@ -104,7 +108,10 @@ describe("a first check", { skip: withoutRedis }, () => {
   }
 });
 
-/** Collects the process warnings of Tidegate. On a busy machine, Redis may also be slow. It saves nothing. */
+/**
+ * Collects the process warnings of Tidegate. It leaves out those about a slow Redis, which a busy machine causes, and
+ * the one about persistence, because the servers of tests save nothing.
+ */
 function collectWarnings(context: TestContext): Warning[] {
   const warnings: Warning[] = [];
   const add = ({ name, code = "", message }: Error & { code?: string }) => {
@@ -122,7 +129,9 @@ describe("a library without access to Redis", { skip: withoutRedis }, () => {
     const url = `redis://127.0.0.1:${await freePort()}`;
     const limiter = createLimiter({ store: redisStore({ url }), policies: { api: { limits } } });
     context.onTestFinished(() => limiter.close());
+
     await limiter.check(request);
+
     await eventually(() => assert.match(warnings[0]!.message, /ECONNREFUSED.*Check .* URL/));
   });
 });

@@ -7,6 +7,7 @@ import { splitId } from "../../../packages/tidegate/test/support/split-id.ts";
 import { ALGORITHMS, inEveryWorld } from "./worlds.ts";
 
 const request = { policy: "api", key: "k" };
+const OVER_A_YEAR_MS = 400 * 86_400_000;
 
 inEveryWorld("time", (world) => {
   for (const { name, limitOf, overMs } of ALGORITHMS) {
@@ -18,6 +19,8 @@ inEveryWorld("time", (world) => {
       await world.pass(1_234);
       const denied = await limiter.check({ ...request, cost: 4 });
       assert.equal(denied.allowed, false);
+
+      // While time passes, both waits keep ending at the same instant.
       const resets: number[] = [];
       let passedMs = 0;
       for (const stepMs of [0, 1, 700, 13, 2_000]) {
@@ -27,12 +30,14 @@ inEveryWorld("time", (world) => {
         if (!peeked.allowed) assert.equal(peeked.retryAfterMs! + passedMs, denied.retryAfterMs);
         resets.push(peeked.resetAfterMs + passedMs);
       }
-      assert.deepEqual(new Set(resets).size, 1, resets.join(" "));
+      assert.equal(new Set(resets).size, 1, resets.join(" "));
+
       await world.pass(denied.retryAfterMs! - passedMs - 1);
       assert.equal((await limiter.check({ ...request, cost: 4 })).allowed, false, "1 ms before");
       await world.pass(1);
       const allowed = await limiter.check({ ...request, cost: 4 });
       assert.equal(allowed.allowed, true, "exactly then");
+
       await world.pass(allowed.resetAfterMs);
       assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 7, "as if never used");
     });
@@ -48,26 +53,30 @@ inEveryWorld("time", (world) => {
           { allowed: false, limitName: "api", limit: 5, remaining: 0 },
         );
       }
+
       limiter.setPolicy("api", { limits: [limitOf(8)] });
       const allowed = await limiter.check(request);
       assert.partialDeepStrictEqual(allowed, { allowed: true, limit: 8, remaining: 2 });
+
       limiter.setPolicy("api", { limits: [limitOf(8), { ...limitOf(6), name: "new" }] });
       await limiter.check({ ...request, cost: 2 });
       const denied = await limiter.check({ ...request, cost: 5 });
-      assert.deepEqual(
-        [denied.limitName, denied.limit, denied.remaining],
-        [limiter.describe("api").limits[0]!.name, 8, 0],
-      );
+      assert.equal(denied.limitName, limiter.describe("api").limits[0]!.name);
+      assert.equal(denied.limit, 8);
+      assert.equal(denied.remaining, 0);
     });
 
     test(`trap 7: a reloaded limit applies at once and keeps the consumption: ${name}`, async () => {
       const limiter = open(limitOf(10));
       await limiter.check({ ...request, cost: 6 });
+
       limiter.setPolicy("api", { limits: [limitOf(8)] });
       const lowered = await limiter.check({ ...request, cost: 3 });
       assert.partialDeepStrictEqual(lowered, { allowed: false, limit: 8, remaining: 2 });
+
       limiter.setPolicy("api", { limits: [limitOf(50)] });
       assert.equal((await limiter.check({ ...request, cost: 3 })).remaining, 41);
+
       limiter.setPolicy("api", { limits: [limitOf(1)] });
       assert.equal((await limiter.check(request)).allowed, false);
     });
@@ -79,26 +88,28 @@ inEveryWorld("time", (world) => {
           await limiter.reset(request);
           await limiter.check({ ...request, cost: 600 });
           const id = `${ask.name}-${cost}`;
-          const named = [
-            { ...request, cost },
-            ask === limiter.check ? { id } : { id, ttl: "1d" },
-          ] as const;
-          const denied = await ask(...named);
+          const options = ask === limiter.check ? { id } : ({ id, ttl: "1d" } as const);
+          const askWithId = () => ask({ ...request, cost }, options);
+
+          const denied = await askWithId();
+
           assert.equal(denied.allowed, false);
+
           await world.pass(denied.retryAfterMs! - 1);
-          assert.equal((await ask(...named)).allowed, false, "1 ms before");
+          assert.equal((await askWithId()).allowed, false, "1 ms before");
           await world.pass(1);
-          const allowed = await ask(...named);
+          const allowed = await askWithId();
           assert.equal(allowed.allowed, true, "exactly then");
-          assert.deepEqual(await ask(...named), allowed, "charged once");
+          assert.deepEqual(await askWithId(), allowed, "charged once");
         }
       }
     });
 
     test(`trap 15: a clock step allows no flood and locks nobody out: ${name}`, async () => {
-      for (const backMs of [1, 5_000, 59_999, 3_600_000, 400 * 86_400_000]) {
+      for (const backMs of [1, 5_000, 59_999, 3_600_000, OVER_A_YEAR_MS]) {
         const limiter = open(limitOf(6));
         await limiter.check({ ...request, cost: 6 });
+
         await world.pass(-backMs);
         const denied = await limiter.check(request);
         assert.equal(denied.allowed, false, `${backMs} ms back: no flood`);
@@ -106,25 +117,31 @@ inEveryWorld("time", (world) => {
           denied.retryAfterMs! <= 2 * overMs,
           `${denied.retryAfterMs} ms after ${backMs} ms back`,
         );
+
         await world.pass(2 * overMs);
         assert.equal((await limiter.check({ ...request, cost: 6 })).allowed, true, "no lock-out");
         await world.pass(backMs + 1_000);
       }
+
+      // A step forward, and back again.
       const limiter = open(limitOf(6));
       await limiter.check({ ...request, cost: 6 });
-      await world.pass(400 * 86_400_000);
+
+      await world.pass(OVER_A_YEAR_MS);
       assert.equal((await limiter.check({ ...request, cost: 6 })).allowed, true, "a long pause");
       assert.equal((await limiter.check(request)).allowed, false, "which saves nothing up");
-      await world.pass(-400 * 86_400_000);
+
+      await world.pass(-OVER_A_YEAR_MS);
       assert.equal((await limiter.check(request)).allowed, false, "and is not had twice");
     });
   }
 
   test("trap 28: a denial that no wait ends is remembered under its id for ten seconds", async () => {
-    const [{ limitOf }] = ALGORITHMS as [(typeof ALGORITHMS)[number]];
+    const { limitOf } = ALGORITHMS[0]!;
     const limiter = world.open({ api: { limits: [limitOf(5)] } });
     const named = { ...request, cost: 6, id: "r" };
     assert.equal((await limiter.check(...splitId(named))).retryAfterMs, null);
+
     limiter.setPolicy("api", { limits: [limitOf(10)] });
     await world.pass(1_000);
     assert.equal((await limiter.check(...splitId(named))).retryAfterMs, 9_000);
@@ -137,13 +154,15 @@ inEveryWorld("time", (world) => {
   test("trap 15: a clock step neither frees a permit early nor keeps it forever", async () => {
     const limiter = world.open({ job: { limits: [concurrency({ limit: 1, ttl: "1m" })] } });
     const job = { policy: "job", key: "k" };
-    for (const backMs of [1, 30_000, 3_600_000, 400 * 86_400_000]) {
+    for (const backMs of [1, 30_000, 3_600_000, OVER_A_YEAR_MS]) {
       const permit = await limiter.reserve(job);
       assert.equal(permit.allowed, true);
+
       await world.pass(-backMs);
       const denied = await limiter.reserve(job);
       assert.equal(denied.allowed, false, `${backMs} ms back`);
       assert.ok(denied.resetAfterMs <= 120_000, `${denied.resetAfterMs} ms`);
+
       await world.pass(denied.resetAfterMs);
       assert.equal(await limiter.extend(permit), false, "its ttl has ended");
       await world.pass(backMs);
@@ -155,6 +174,7 @@ inEveryWorld("time", (world) => {
       const limiter = world.open({ api: { limits: [limitOf(10)] } });
       const reservation = await limiter.reserve({ ...request, cost: 6 }, { ttl: "1d" });
       const named = await limiter.check({ ...request, cost: 1 }, { id: "r" });
+
       await world.pass(-5_000);
       assert.deepEqual(await limiter.check({ ...request, cost: 1 }, { id: "r" }), named, name);
       assert.equal((await limiter.settle(reservation, 2)).settled, true);

@@ -47,9 +47,10 @@ export interface World {
 export function inEveryWorld(name: string, tests: (world: World) => void): void {
   describe(`${name}, in memory`, () => {
     const clock = createServerClock();
-    const stores = () => new InMemory({ clock });
-    tests(worldOf(clock, stores, async () => {}));
+    const createStore = () => new InMemory({ clock });
+    tests(worldOf(clock, createStore, async () => {}));
   });
+
   describe(`${name}, in Redis`, { skip: withoutRedis }, () => {
     const clock = createServerClock();
     let server: RedisServer;
@@ -59,23 +60,30 @@ export function inEveryWorld(name: string, tests: (world: World) => void): void 
       await setRedisClock(server, clock.now());
     });
     afterAll(() => server.stop());
-    const stores = () => {
+
+    const createStore = () => {
       opened += 1;
       return bareStore(openManualRedis(server, clock, `world${opened}`));
     };
-    tests(worldOf(clock, stores, async () => void (await setRedisClock(server, clock.now()))));
+    const passTimeOn = async () => {
+      await setRedisClock(server, clock.now());
+    };
+    tests(worldOf(clock, createStore, passTimeOn));
   });
 }
 
+/** @param onClockMoved tells a store with a clock of its own about the new time. */
 export function worldOf(
   clock: ManualClock,
   createStore: () => TestStore,
-  moved: () => Promise<void>,
+  onClockMoved: () => Promise<void>,
 ): World {
+  // This timer never fires, so the limiters do nothing in the background.
   const timer = { after: () => () => {} };
   const open = (store: TestStore, policies: Readonly<Record<string, PolicyOptions>>) => {
     return createLimiter({ store: wrapStore(store), clock, internal: { timer }, policies });
   };
+
   return {
     open: (policies) => open(createStore(), policies),
     openLossy: (policies, isLost) => {
@@ -84,7 +92,7 @@ export function worldOf(
     nowMs: () => clock.now() / 1_000,
     async pass(milliseconds) {
       clock.advanceMs(milliseconds);
-      await moved();
+      await onClockMoved();
     },
   };
 }
@@ -108,12 +116,16 @@ function loseAnswers(store: StoreProtocol, isLost: () => boolean): StoreProtocol
   });
 }
 
-/** A limit of each algorithm for checks, and the longest time until it is as if never used. */
-export const ALGORITHMS: readonly {
+interface Algorithm {
   readonly name: string;
+  /** Returns a limit of this size. */
   readonly limitOf: (limit: number) => Limit;
+  /** The longest time until the limit is as if never used. */
   readonly overMs: number;
-}[] = [
+}
+
+/** All algorithms but that of permits. */
+export const ALGORITHMS: readonly Algorithm[] = [
   {
     name: "token-bucket",
     limitOf: (limit) => tokenBucket({ capacity: limit, refill: `${limit}/m` }),

@@ -21,53 +21,70 @@ export async function checkBlock(page: string, block: CodeBlock, previous?: Code
   const { language, flags, code } = block;
   for (const flag of Object.keys(flags)) assert.ok(FLAGS.includes(flag), `unknown flag ${flag}`);
   if (language === "sh") checkScript(code);
+
   if (flags.test !== undefined) {
     assert.ok(read(flags.test).includes(basename(page)), `${flags.test} does not read this page`);
   } else if (flags.from !== undefined) {
     const unindented = (text: string) => text.replace(/^[ \t]+/gm, "");
     assert.ok(unindented(read(flags.from)).includes(unindented(code)), `not in ${flags.from}`);
   } else if ("untested" in flags) {
-    const notes = read(page)
-      .split("\n\n")
-      .filter((text) => /not\s+tested,\s+because/.test(text));
-    const isQuoted = [...notes.join().matchAll(/`(.+?)`/g)].some(([, name]) =>
-      code.includes(name!),
-    );
-    assert.ok(isQuoted, 'the page must quote the command, and say "not tested, because"');
+    assertPageExplainsUntested(page, code);
   } else if ("output" in flags) {
     const runs = previous && CODE.includes(previous.language) && !isExempt(previous);
     assert.ok(runs, "the block above this output does not run");
-  } else if (language === "json") JSON.parse(code);
-  else if (language === "yaml") await checkConfiguration(code);
-  else {
+  } else if (language === "json") {
+    JSON.parse(code);
+  } else if (language === "yaml") {
+    await checkConfiguration(code);
+  } else {
     assert.ok(CODE.includes(language), `no test for "${language}"`);
     // It would change the packages of this repository.
     assert.ok(!/^npm (i|install|ci)\b/m.test(code), "an installation needs a test in test/outside");
   }
 }
 
+function assertPageExplainsUntested(page: string, code: string): void {
+  const paragraphs = read(page).split("\n\n");
+  const notes = paragraphs.filter((text) => /not\s+tested,\s+because/.test(text));
+  const quoted = [...notes.join().matchAll(/`(.+?)`/g)].map(([, name]) => name!);
+
+  const isQuoted = quoted.some((name) => code.includes(name));
+  assert.ok(isQuoted, 'the page must quote the command, and say "not tested, because"');
+}
+
+/** Loads a configuration of the service. Adds the tokens, certificates and policies that a page leaves out. */
 async function checkConfiguration(code: string): Promise<void> {
   const variables = [...code.matchAll(/tokenVariable: (\w+)/g)];
   const tokens = variables.map(([, name]) => [name, `a-long-token-for-${name}`]);
   const withFixtures = code.replace(/[\w./-]+\.pem/g, (file) => {
-    return `${ROOT}test/fixtures/tls/nodes/${/key|ca/.exec(file)?.[0] ?? "certificate"}.pem`;
+    const kind = /key|ca/.exec(file)?.[0] ?? "certificate";
+    return `${ROOT}test/fixtures/tls/nodes/${kind}.pem`;
   });
   const policies = /^policies:/m.test(code) ? "" : POLICIES;
+
   accepted(await load(withFixtures + policies, Object.fromEntries(tokens)));
 }
 
+/** Checks the syntax of a shell script, and the arguments of each `tidegate` command in it. */
 function checkScript(code: string): void {
   execFileSync("bash", ["-n"], { input: code, stdio: "pipe" });
+
   for (const [, line] of code.replaceAll("\\\n", "").matchAll(COMMAND)) {
-    const words = [...line!.matchAll(/(["'])(.*?)\1|\S+/g)].map((word) => word[2] ?? word[0]);
+    const words = splitWords(line!);
     const silent = { write: () => true };
     const context = { environment: {}, directory: ROOT, stdout: silent, stderr: silent };
     withoutActions(createProgram(context, () => {})).parse(words, { from: "user" });
   }
 }
 
+/** Splits a command line at spaces outside quotes, and removes the quotes. */
+function splitWords(line: string): string[] {
+  return [...line.matchAll(/(["'])(.*?)\1|\S+/g)].map(([word, , quoted]) => quoted ?? word);
+}
+
 type Command = ReturnType<typeof createProgram>;
 
+/** Makes a command and its subcommands parse their arguments, but do nothing. */
 function withoutActions(command: Command): Command {
   command.commands.forEach(withoutActions);
   return command.commands.length === 0 ? command.action(() => {}) : command;

@@ -11,8 +11,7 @@ test("docs/README.md lists every page", () => {
   const pages = allFiles().filter((path) =>
     /^docs\/(?!contributing|design|measurements|README).*\.md$/.test(path),
   );
-  assert.deepEqual(
-    pages.filter((page) => !listed.includes(page)),
-    [],
-  );
+
+  const unlisted = pages.filter((page) => !listed.includes(page));
+  assert.deepEqual(unlisted, []);
 });

@@ -13,6 +13,7 @@ import { test } from "vitest";
 const PAGE = readFileSync(new URL("../../../docs/middleware.md", import.meta.url), "utf8");
 const ROUTES = ["/orders/:id", "/users/:id"];
 
+/** Returns the options of a middleware that allows one request, with the `key` from the framework's row of the page. */
 function optionsOf(framework: string, clientIp: unknown) {
   const [, code] = new RegExp(`^\\| ${framework}.* \\| \`(.*clientIp.*)\``, "m").exec(PAGE)!;
   const api = { limits: [tokenBucket({ capacity: 1, refill: "1/h" })] };
@@ -22,8 +23,12 @@ function optionsOf(framework: string, clientIp: unknown) {
 
 async function assertCountsByRoute(url: string): Promise<void> {
   const statuses = [];
-  for (const path of ["/orders/1", "/orders/2?a", "/users/1", "/unknown"])
-    statuses.push((await fetch(url + path)).status);
+  for (const path of ["/orders/1", "/orders/2?a", "/users/1", "/unknown"]) {
+    const response = await fetch(url + path);
+    statuses.push(response.status);
+  }
+
+  // The second order shares the count of the first.
   assert.deepEqual(statuses, [200, 429, 200, 404]);
 }
 
@@ -33,6 +38,7 @@ test("Express counts by route", async (t) => {
   for (const route of ROUTES) app.get(route, limit, (_req, res) => res.end());
   const server = app.listen(0);
   t.onTestFinished(() => server.close().closeAllConnections());
+
   await assertCountsByRoute(`http://127.0.0.1:${(server.address() as AddressInfo).port}`);
 });
 
@@ -41,5 +47,6 @@ test("Fastify counts by route", async (t) => {
   await app.register(forFastify.rateLimit(optionsOf("Fastify", forFastify.clientIp)));
   for (const route of ROUTES) app.get(route, async () => "");
   t.onTestFinished(() => app.close());
+
   await assertCountsByRoute(await app.listen({ host: "127.0.0.1", port: 0 }));
 });

@@ -20,21 +20,27 @@ export function isExempt({ flags }: CodeBlock): boolean {
   return "test" in flags || "from" in flags || "untested" in flags;
 }
 
+/** Returns the output that the page shows for a block, given the block after it. */
 export function outputOf(next: CodeBlock | undefined): string | undefined {
   return next !== undefined && "output" in next.flags ? next.code : undefined;
 }
 
+/** Each block starts a program, unless its flag "continued" adds it to the one before. */
 export function programsOf(page: string, blocks: readonly CodeBlock[]): Program[] {
   const programs: Program[] = [];
   for (const [index, block] of blocks.entries()) {
     const { language, flags, code, line } = block;
     if (!["ts", "js"].includes(language) || isExempt(block)) continue;
+
     if (!("continued" in flags) || programs.length === 0) {
       const extension = /= require\(/.test(code) ? `c${language}` : language;
       programs.push({ file: `${page}/${flags.file ?? `line-${line}.${extension}`}`, code: "" });
     }
+
     const program = programs.at(-1)!;
-    program.code += "\n".repeat(line + 1 - program.code.split("\n").length) + code;
+    const padding = "\n".repeat(line + 1 - program.code.split("\n").length);
+    program.code += padding + code;
+
     const output = outputOf(blocks[index + 1]);
     if (output !== undefined) program.output = (program.output ?? "") + output;
   }
@@ -64,11 +70,15 @@ export function compile(directory: string, programs: readonly Program[]): string
     },
     files: programs.map(({ file }) => file),
   };
+
   writePrograms(directory, programs);
   writeFileSync(join(directory, "tsconfig.json"), JSON.stringify(project));
   writeFileSync(join(directory, "package.json"), '{ "type": "module" }');
   symlinkSync(join(ROOT, "node_modules"), join(directory, "node_modules"));
+
   const args = [join(ROOT, "node_modules/typescript/bin/tsc"), "--pretty", "false"];
   const { status, stdout, stderr } = spawnSync(process.execPath, args, { cwd: directory });
-  return status === 0 ? [] : `${stdout}${stderr}`.trim().split(/\n(?! )/);
+  if (status === 0) return [];
+  // The further lines of an error are indented.
+  return `${stdout}${stderr}`.trim().split(/\n(?! )/);
 }

@@ -14,18 +14,18 @@ interface Recipe {
 const ada = { policy: "api", key: "ada" };
 /** Each calendar, with the starts of three periods in 2027, in UTC. */
 const CALENDARS = [
-  [{}, ["01-01T00", "02-01T00", "03-01T00"]],
-  [{ timeZone: "Europe/Berlin" }, ["01-31T23", "02-28T23", "03-31T22"]],
-  [{ timeZone: "America/Los_Angeles" }, ["02-01T08", "03-01T08", "04-01T07"]],
-  [{ startsOn: 31 }, ["01-31T00", "02-28T00", "03-31T00"]],
+  { calendar: {}, starts: ["01-01T00", "02-01T00", "03-01T00"] },
+  { calendar: { timeZone: "Europe/Berlin" }, starts: ["01-31T23", "02-28T23", "03-31T22"] },
+  { calendar: { timeZone: "America/Los_Angeles" }, starts: ["02-01T08", "03-01T08", "04-01T07"] },
+  { calendar: { startsOn: 31 }, starts: ["01-31T00", "02-28T00", "03-31T00"] },
   // In UTC, two of these periods start in March.
-  [
-    { startsOn: 30, startsAt: "20:00", timeZone: "America/New_York" },
-    ["01-31T01", "03-01T01", "03-31T00"],
-  ],
+  {
+    calendar: { startsOn: 30, startsAt: "20:00", timeZone: "America/New_York" },
+    starts: ["01-31T01", "03-01T01", "03-31T00"],
+  },
 ] as const;
 
-for (const [calendar, starts] of CALENDARS)
+for (const { calendar, starts } of CALENDARS)
   describe(`rollover with the calendar ${JSON.stringify(calendar)}`, () => {
     const startMs = (period: number) => Date.parse(`2027-${starts[period]}:00Z`);
 
@@ -49,24 +49,30 @@ for (const [calendar, starts] of CALENDARS)
 
     test("a new customer gets nothing extra, and each period carries over once", async (t) => {
       const { runJob } = await signUpAda(t);
-      for (const [period, limit] of [100, 200, 300].entries())
-        for (const hours of [1, 2, 24, 27 * 24])
+
+      // The recipe grants 100 units in each period, and none is used.
+      for (const [period, limit] of [100, 200, 300].entries()) {
+        for (const hours of [1, 2, 24, 27 * 24]) {
           assert.equal(await runJob(period, 60 * hours), limit);
+        }
+      }
     });
 
-    for (const [outcome, used, limit] of [
-      ["fails", 0, 200],
-      ["uses 30", 30, 170],
-      ["uses all", 80, 120],
-      ["expires", undefined, 120],
-    ] as const)
+    for (const { outcome, used, limit } of [
+      { outcome: "fails", used: 0, limit: 200 },
+      { outcome: "uses 30", used: 30, limit: 170 },
+      { outcome: "uses all", used: 80, limit: 120 },
+      { outcome: "expires", used: undefined, limit: 120 },
+    ])
       test(`a reservation of 80 is open at midnight, and ${outcome}`, async (t) => {
         const { limiter, runJob } = await signUpAda(t);
         await runJob(1, -1);
         const reservation = await limiter.reserve({ ...ada, cost: 80 }, { ttl: "5m" });
+
         await runJob(1, 0);
         await runJob(1, 3);
         if (used !== undefined) await limiter.settle(reservation, used);
+
         assert.equal(await runJob(1, 60), limit);
       });
   });

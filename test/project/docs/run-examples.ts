@@ -25,6 +25,7 @@ function adapt(script: string): string {
 /** Rejects if an example fails, or prints another output than the page shows. */
 export async function runExamples(page: string, blocks: readonly CodeBlock[]) {
   const programs = programsOf(page, blocks);
+  // All programs are written, since they may import each other. Only tests and those with an output are run.
   const runnable = programs.filter(({ code, output }) => output || code.includes('"node:test"'));
   const scripts = blocks.flatMap((block, index) =>
     block.language === "sh" && !isExempt(block)
@@ -32,9 +33,12 @@ export async function runExamples(page: string, blocks: readonly CodeBlock[]) {
       : [],
   );
   const allCode = [...runnable, ...scripts].map(({ code }) => code).join();
-  if (withoutRedis && (allCode.includes(REDIS) || allCode.match(DEMO))) return;
+  const needsRedis = allCode.includes(REDIS);
+  const runsDemo = allCode.match(DEMO) !== null;
+  if (withoutRedis && (needsRedis || runsDemo)) return;
+
   const yaml = blocks.find(({ flags }) => flags.file === "tidegate.yaml")?.code;
-  const redis = allCode.includes(REDIS) ? await startRedis() : undefined;
+  const redis = needsRedis ? await startRedis() : undefined;
   const service = NEEDS_SERVICE.test(allCode)
     ? await startTidegate(yaml ?? read("packages/server/tidegate.example.yaml"))
     : undefined;
@@ -45,6 +49,7 @@ export async function runExamples(page: string, blocks: readonly CodeBlock[]) {
     8081: service?.grpcPort,
     8082: service?.adminPort,
   });
+
   const run = async (code: string, output: string | undefined) => {
     const stdout = await terminal.run(code);
     if (output !== undefined) assert.equal(stdout.trim(), output.trim());
@@ -55,6 +60,7 @@ export async function runExamples(page: string, blocks: readonly CodeBlock[]) {
     for (const { file, code } of programs) await terminal.write(`programs/${file}`, code);
     for (const { language, flags, code } of blocks)
       if (language === "yaml" && flags.file) await terminal.write(flags.file, code);
+
     for (const { file, output } of runnable)
       await run(`node --conditions=@tidegate/source programs/${file}`, output);
     for (const { code, output } of scripts) await run(code, output);

@@ -13,17 +13,17 @@ const LIMIT = 1_000_000;
 const POLICIES = ["central", "hybrid"] as const;
 const CLIENTS = 4;
 
-const configure = (url: string) => `
-store: ${url}
-policies:
-${POLICIES.map(
-  (coordination) => `
+const configurePolicy = (coordination: string) => `
   ${coordination}:
     coordination: ${coordination}
     onStoreFailure: deny
     timeout: 1s
-    limits: [{ algorithm: token-bucket, capacity: ${LIMIT}, refill: 1/50m }]`,
-).join("")}`;
+    limits: [{ algorithm: token-bucket, capacity: ${LIMIT}, refill: 1/50m }]`;
+
+const configure = (url: string) => `
+store: ${url}
+policies:
+${POLICIES.map(configurePolicy).join("")}`;
 
 /**
  * Upgrades two services from one release to another and back, and checks that every request was counted once.
@@ -42,6 +42,7 @@ export async function upgradeAndRollBack(
     context.onTestFinished(() => service.stop());
     return service;
   };
+
   const services = [await start(former), await start(former)];
   for (const policy of POLICIES) {
     const { allowed } = await ask(services[0]!, { policy, key: "limited", cost: LIMIT });
@@ -49,6 +50,7 @@ export async function upgradeAndRollBack(
   }
 
   const traffic = startTraffic(services);
+  // Replace one service at a time: first by the next release, then by the former one again.
   for (const release of [next, former]) {
     for (const position of services.keys()) {
       await traffic.flows();
@@ -61,22 +63,32 @@ export async function upgradeAndRollBack(
   const allowed = await traffic.stop();
 
   for (const policy of POLICIES) {
-    const left = LIMIT - allowed[policy];
-    const key = "busy";
-    // A node pays its debt in the background.
-    for (const service of services) {
-      await eventually(async () => {
-        const query = new URLSearchParams({ policy, key });
-        const response = await fetch(`http://127.0.0.1:${service.httpPort}/v1/status?${query}`);
-        assert.equal(((await response.json()) as Answer).remaining, left, policy);
-      });
-    }
-    const rest = await ask(services[1]!, { policy, key, cost: left });
-    assert.equal(rest.allowed, true, `${policy}: the rest of the limit can be used`);
-    // Under hybrid, the other node may still have credit.
-    const over = await ask(services[policy === "hybrid" ? 1 : 0]!, { policy, key });
-    assert.equal(over.allowed, false, `${policy}: nothing goes over the limit`);
+    await assertUnitsLeft(services, policy, LIMIT - allowed[policy]);
   }
+}
+
+/** Asserts that the services report so many units for the key "busy", and allow exactly those. */
+async function assertUnitsLeft(
+  services: readonly TidegateProcess[],
+  policy: string,
+  left: number,
+): Promise<void> {
+  const key = "busy";
+
+  // A node pays its debt in the background.
+  for (const service of services) {
+    await eventually(async () => {
+      const query = new URLSearchParams({ policy, key });
+      const response = await fetch(`http://127.0.0.1:${service.httpPort}/v1/status?${query}`);
+      assert.equal(((await response.json()) as Answer).remaining, left, policy);
+    });
+  }
+
+  const rest = await ask(services[1]!, { policy, key, cost: left });
+  assert.equal(rest.allowed, true, `${policy}: the rest of the limit can be used`);
+  // Under hybrid, the other node may still have credit.
+  const over = await ask(services[policy === "hybrid" ? 1 : 0]!, { policy, key });
+  assert.equal(over.allowed, false, `${policy}: nothing goes over the limit`);
 }
 
 interface Answer {
@@ -105,6 +117,7 @@ function startTraffic(services: readonly TidegateProcess[]) {
   const allowed = { central: 0, hybrid: 0 };
   let answered = 0;
   let stopped = false;
+
   const client = async (position: number) => {
     for (let turn = position; !stopped; turn += 1) {
       const policy = POLICIES[turn % 2]!;
@@ -120,9 +133,11 @@ function startTraffic(services: readonly TidegateProcess[]) {
       answered += 1;
     }
   };
+
   const clients = Promise.all(Array.from({ length: CLIENTS }, (_, position) => client(position)));
   // Reported by stop().
   clients.catch(() => {});
+
   return {
     /** Resolves after some more answers. */
     async flows() {

@@ -16,6 +16,7 @@ function reformat(code: string): string {
   const gaps = [" -- return end)\n", "\t", " --[=[ ' ]]\n ]=]", "\r\n", " "];
   const lexer = luaparse.parse(code, { wait: true });
   const parts: string[] = [];
+
   for (let token = lexer.lex(); token.type !== luaparse.tokenTypes.EOF; token = lexer.lex()) {
     const text = code.slice(...token.range);
     // Lua allows no line break before the arguments of a call.
@@ -27,8 +28,10 @@ function reformat(code: string): string {
 test("the layout and the comments of the files do not change the script", {
   tags: "long",
 }, () => {
-  const files = Object.entries<string>(readSources()).map(([path, code]) => [path, reformat(code)]);
-  assert.equal(link(Object.fromEntries(files), MAIN, USAGE).text, SCRIPT.text);
+  const sources = Object.entries<string>(readSources());
+  const reformatted = Object.fromEntries(sources.map(([path, code]) => [path, reformat(code)]));
+
+  assert.equal(link(reformatted, MAIN, USAGE).text, SCRIPT.text);
 });
 
 test("the first stage has no function, and no table for a limit, a state or a mode", () => {
@@ -40,16 +43,18 @@ test("calls, constants, copies and named arguments cost nothing", () => {
   const code = `local WIDTH = 2
     local function f(key, mode) if mode.isShort then key = 1 end return key .. string.rep('d', WIDTH + 1) end
     local key = KEYS[1] local a = f(key, { isShort = WIDTH > 2 }) return a`;
+
   assert.equal(
     link({ "main.lua": code }, "main.lua").text,
     "local key = KEYS[1]\nlocal a = key .. 'ddd'\nreturn a",
   );
 });
 
+// Pieces of Lua for the cases below.
 const names = (count: number) => Array.from({ length: count }, (_, at) => `v${at}`).join();
-const F = "local function f() end";
+const EMPTY_F = "local function f() end";
 const MODULE = "local A = {} function A.f() end";
-const KIND = `${F} local function k() return { arity = 0, create = f } end`;
+const KIND = `${EMPTY_F} local function k() return { arity = 0, create = f } end`;
 const PLAIN = "local g, at = ARGV, 1 local kind, limit = plainLimit(g, at, { k = k })";
 
 /** By the text of main.lua: the text of a.lua, with a fault in line 2, and a part of the message. */
@@ -66,9 +71,9 @@ const REJECTED: Record<string, [code: string, message: string][]> = {
     ["\nreturn 1", "only its module"],
     ["\nif KEYS then return end", "cannot return early"],
     ["local B = require('b')\nB.late[1] = 1", "late does not exist yet"],
-    [`${F}\nif f() then end`, "cannot inline f here"],
-    [`${F}\npcall(f)`, "cannot inline f here"],
-    [`\n${F} f = nil`, "cannot inline a function here"],
+    [`${EMPTY_F}\nif f() then end`, "cannot inline f here"],
+    [`${EMPTY_F}\npcall(f)`, "cannot inline f here"],
+    [`\n${EMPTY_F} f = nil`, "cannot inline a function here"],
     ["local function f()\nf() end f()", "recursive call"],
     ["\nlocal function f(...) end f()", "function with `...`"],
     ["local function f() repeat\nreturn until true end f()", "`return` in a loop"],
@@ -91,6 +96,9 @@ const REJECTED: Record<string, [code: string, message: string][]> = {
   ],
 };
 
+/** Such as "a.lua:2: The problem. The remedy." */
+const PLACE_PROBLEM_AND_REMEDY = /^a\.lua:2: .+\. [A-Z].+\.$/;
+
 for (const [main, cases] of Object.entries(REJECTED)) {
   test(`${main}: unsupported Lua is rejected with its file, its line and a remedy`, () => {
     for (const [code, part] of cases) {
@@ -100,7 +108,7 @@ for (const [main, cases] of Object.entries(REJECTED)) {
         "a.lua": code,
       };
       const matches = ({ message }: Error) =>
-        /^a\.lua:2: .+\. [A-Z].+\.$/.test(message) && message.includes(part);
+        PLACE_PROBLEM_AND_REMEDY.test(message) && message.includes(part);
       assert.throws(() => link(files, "main.lua"), matches, code);
     }
   });
@@ -113,6 +121,7 @@ test("the files that require a module share its fields", () => {
     "deep/b.lua":
       "local A = require('a') local B = {} function B.add() A.count = A.count + 1 end return B",
   };
+
   assert.equal(
     link(files, "main.lua").text,
     "local count = #KEYS\ncount = count + 1\nreturn count",

@@ -1,4 +1,4 @@
-// A change chooses its tests of other programs.
+// Which tests of test/outside run for a change, and which files count as changed.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -11,6 +11,7 @@ const { ALWAYS, BY_CHANGE, chooseOutsideTests } = await import(
   `${ROOT}scripts/testing/outside-tests.mjs`
 );
 
+/** The tests that run for every change. */
 const fixed: string[] = chooseOutsideTests([]);
 const addedBy = (path: string): string[] =>
   chooseOutsideTests([path]).filter((file: string) => !fixed.includes(file));
@@ -20,11 +21,11 @@ test("each path in the table exists", () => {
     (name) => `test/outside/${name}`,
   );
   const files = allFiles();
-  for (const start of [...Object.keys(BY_CHANGE), ...tests])
-    assert.ok(
-      files.some((file) => file.startsWith(start)),
-      start,
-    );
+
+  for (const prefix of [...Object.keys(BY_CHANGE), ...tests]) {
+    const exists = files.some((file) => file.startsWith(prefix));
+    assert.ok(exists, prefix);
+  }
 });
 
 test("an unknown change runs the fixed set", () => {
@@ -48,7 +49,9 @@ for (const [path, names] of Object.entries({
 
 test("a change has the commits of its branch, and the files that are not committed yet", () => {
   const cwd = temporaryFolder("changes");
+
   assert.deepEqual(findChangedFiles("", cwd), []);
+
   const script = `git init -q -b main
     commit() { git add .; git -c user.name=Ada -c user.email=ada@example.com commit -qm change; }
     echo 1 > old; echo 2 > edited; commit; git branch topic
@@ -56,6 +59,7 @@ test("a change has the commits of its branch, and the files that are not committ
     git switch -q topic; mv old moved; commit
     echo 3 > edited; touch 'not added'`;
   execFileSync("sh", ["-ec", script], { cwd, env: { PATH: process.env.PATH } });
+
   assert.deepEqual(findChangedFiles("main", cwd), ["edited", "moved", "old", "not added"]);
   assert.deepEqual(findChangedFiles("", cwd), ["edited", "not added"]);
 });
