@@ -20,6 +20,7 @@ export async function askFor<Answer extends { readonly allowed: boolean }>(
     taking.unanswered();
     throw error;
   }
+
   if (answer.allowed) taking.allowed(answer);
   else taking.denied(answer);
   return answer;
@@ -50,13 +51,15 @@ export async function checkAccounts(
   let exact = 0;
   for (const { policy, key, limit, low, high } of ledger.accounts) {
     const units = await unitsInRedis(client, policy, key);
-    const said = `${policy}:${key} has ${units} in use, where the answers add up to ${low} to ${high}`;
-    assert.ok(low <= units && units <= high, said);
+    const problem = `${policy}:${key} has ${units} in use, where the answers add up to ${low} to ${high}`;
+    assert.ok(low <= units && units <= high, problem);
+
     await eventually(async () => {
       const { remaining } = await fleet.call(0, "peek", { policy, key });
       assert.equal(remaining, Math.max(limit - units, 0), `peek of ${policy}:${key}`);
     });
     await checkEntries(client, policy, key);
+
     sum += units;
     if (low === high) exact += 1;
   }

@@ -56,6 +56,7 @@ export class EdgeFinder {
   readonly #clock: ManualClock;
   /** The instants of the steps so far, the latest first. */
   readonly #instants: number[];
+  /** The latest step with an id, and the end of its record. */
   #recorded: { readonly step: Step; readonly endUs: number } | undefined;
 
   constructor(history: History, store: StoreProtocol, clock: ManualClock) {
@@ -67,12 +68,14 @@ export class EdgeFinder {
 
   /** Sets the clock to the instant of a step. Returns the step with the costs at which it aims. */
   goTo(drawn: Step): Step {
-    const [recorded, retry] = [this.#recorded, drawn.aims?.retry];
+    const recorded = this.#recorded;
+    const retry = drawn.aims?.retry;
     if (recorded !== undefined && retry !== undefined) {
       this.#recorded = undefined;
       this.#clock.setUs(recorded.endUs + retry.offset);
       return recorded.step;
     }
+
     const step = this.#aim(drawn);
     const ttlUs = RECORD_US[step.act];
     if (ttlUs !== undefined) this.#recorded = { step, endUs: this.#clock.now() + ttlUs };
@@ -83,14 +86,16 @@ export class EdgeFinder {
     const { time, cost, others } = step.aims ?? {};
     const { policies, other } = this.#history;
     const policy = policies[step.policy]!;
+
     const nowUs = this.#clock.now();
-    const gapUs = time === undefined ? step.gapUs : this.#edge(time, policy, step) - nowUs;
+    const gapUs = time === undefined ? step.gapUs : this.#findEdgeUs(time, policy, step) - nowUs;
     this.#clock.setUs(nowUs + (Math.abs(gapUs) > LONGEST_GAP_US ? step.gapUs : gapUs));
     this.#instants.unshift(this.#clock.now());
+
     return {
       ...step,
-      cost: this.#cost(cost, policy, step),
-      others: step.others.map((one) => ({ ...one, cost: this.#cost(others, other, one) })),
+      cost: this.#aimCost(cost, policy, step),
+      others: step.others.map((one) => ({ ...one, cost: this.#aimCost(others, other, one) })),
     };
   }
 
@@ -98,13 +103,18 @@ export class EdgeFinder {
     return this.#store.peek({ policy, key, cost }) as Required<Decision>;
   }
 
-  #edge({ kind, pick, offset }: NonNullable<Aims["time"]>, policy: Policy, step: Step): number {
+  #findEdgeUs(
+    { kind, pick, offset }: NonNullable<Aims["time"]>,
+    policy: Policy,
+    step: Step,
+  ): number {
     const nowUs = this.#clock.now();
     const windows = policy.limits.map(({ windowUs }) => Math.ceil(windowUs));
     const windowUs = choose(windows, pick);
+
     switch (kind) {
       case "reported":
-        return this.#reportedEdge(pick, policy, step) + offset;
+        return this.#findReportedEdgeUs(pick, policy, step) + offset;
       case "window":
         return nowUs - (nowUs % windowUs) + windowUs + offset;
       case "since": {
@@ -113,24 +123,30 @@ export class EdgeFinder {
         const spanUs = choose([...own, ...own, ...RECORD_SPANS_US], pick);
         return choose(this.#instants.slice(0, 3), pick) + spanUs + offset;
       }
-      case "beyond":
-        return nowUs + Math.ceil((1 + (pick % 8) / 4) * Math.max(...windows)) + 1;
+      case "beyond": {
+        // From 1 to 2.75 times the longest window.
+        const factor = 1 + (pick % 8) / 4;
+        return nowUs + Math.ceil(factor * Math.max(...windows)) + 1;
+      }
     }
   }
 
   /** Returns the exact end of the wait for the step's cost, or that of a limit's count. */
-  #reportedEdge(pick: number, policy: Policy, { key, cost }: Step): number {
+  #findReportedEdgeUs(pick: number, policy: Policy, { key, cost }: Step): number {
     const nowUs = this.#clock.now();
     const waitsAfter = (us: number) => {
       this.#clock.setUs(nowUs + us);
       const { retryAfterMs, limits } = this.#peek(policy, key, cost);
       return [retryAfterMs ?? 0, ...limits.map(({ resetAfterMs }) => resetAfterMs)];
     };
+
     const waits = [...waitsAfter(0).entries()].filter(([, ms]) => ms > 0);
     if (waits.length === 0) return nowUs;
     const [index, ms] = choose(waits, pick);
-    // The wait is rounded up to milliseconds. A search finds the microsecond in which it falls.
-    let [before, after] = [0, 1_000];
+
+    // The wait is rounded up to milliseconds. A binary search finds the microsecond in which it falls.
+    let before = 0;
+    let after = 1_000;
     while (after - before > 1) {
       const middle = (before + after) >> 1;
       if (waitsAfter(middle)[index]! < ms) after = middle;
@@ -139,8 +155,9 @@ export class EdgeFinder {
     return nowUs + 1_000 * (ms - 1) + after;
   }
 
-  #cost(aim: Aims["cost"], policy: Policy, { key, cost }: Step["others"][number]): number {
+  #aimCost(aim: Aims["cost"], policy: Policy, { key, cost }: Step["others"][number]): number {
     if (aim === undefined) return cost;
+
     const { limit, remaining } = choose(this.#peek(policy, key, 0).limits, aim.pick);
     const aimed = (aim.kind === "left" ? remaining : limit) + aim.offset;
     return Math.min(Math.max(aimed, 0), MAX_UNITS);

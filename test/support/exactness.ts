@@ -16,7 +16,8 @@ const LIMIT = 1_000;
 const WINDOW_US = 60_000_000;
 /** The bucket refills at 10/s: so slowly that checks one after another empty it, even on a busy machine. */
 const PERIOD_US = 100_000;
-const OPENING = 900;
+/** The cost of the first check of the bucket. */
+const OPENING_COST = 900;
 const CONFIGURATION = `
 coordination: central
 policies:
@@ -90,6 +91,7 @@ export async function showExactness(
       stops.unshift(() => client.close());
       checks.push(client.check);
     }
+
     let turn = 0;
     const world: World = {
       check(policy, key, cost) {
@@ -103,6 +105,7 @@ export async function showExactness(
       async state(policy, key) {
         const value = await redis.client.getBuffer(`tidegate:v3:{${policy}:${key}}`);
         if (value === null) throw new Error(`Redis holds nothing for ${policy}:${key}`);
+        // The numbers are doubles, and follow the text of the rule.
         const at = value.indexOf("|") + 1;
         return [value.readDoubleLE(at), value.readDoubleLE(at + 8)];
       },
@@ -118,38 +121,48 @@ export async function showExactness(
  * minute. If it still crosses into the next one, that minute's count is read from Redis.
  */
 async function showWindow(world: World, options: ExactnessOptions): Promise<ExactnessResult> {
+  const twoWindowsMs = (2 * WINDOW_US) / 1_000;
   await eventually(async () => {
-    const left = WINDOW_US - ((await world.nowUs()) % WINDOW_US);
-    if (left < options.roomMs * 1_000) throw new Error("the minute never had room");
-  }, WINDOW_US / 500);
-  const first = Math.floor((await world.nowUs()) / WINDOW_US);
-  const run = await hit(world, "window", "exact", options);
-  const [startUs, recorded] = await world.state("window", "exact");
-  const last = startUs / WINDOW_US;
-  const expected = last === first ? LIMIT : (last - first) * LIMIT + recorded;
+    const leftUs = WINDOW_US - ((await world.nowUs()) % WINDOW_US);
+    if (leftUs < options.roomMs * 1_000) throw new Error("the minute never had room");
+  }, twoWindowsMs);
+
+  const firstWindow = Math.floor((await world.nowUs()) / WINDOW_US);
+  const run = await sendRequests(world, "window", "exact", options);
+
+  const [lastStartUs, lastCount] = await world.state("window", "exact");
+  const endedWindows = lastStartUs / WINDOW_US - firstWindow;
+  const recorded = endedWindows * LIMIT + lastCount;
   return {
     limit: "fixed window",
     ...run,
-    expected,
-    recorded: (last - first) * LIMIT + recorded,
-    account: `${last - first + 1} window(s) of ${LIMIT} by Redis' clock`,
+    expected: endedWindows === 0 ? LIMIT : recorded,
+    recorded,
+    account: `${endedWindows + 1} window(s) of ${LIMIT} by Redis' clock`,
   };
 }
 
 /**
  * A bucket that never fills up allows LIMIT + floor((t - t0) / PERIOD_US) units between its first check at t0 and a
- * denial at t. The first check takes OPENING units, so that the bucket cannot be full before the others arrive; t0 is
- * then in Redis. No response contains t, but it lies between two readings of the clock. So the run ends with checks
+ * denial at t. The first check takes OPENING_COST units, so that the bucket cannot be full before the others arrive; t0
+ * is then in Redis. No response contains t, but it lies between two readings of the clock. So the run ends with checks
  * until one is denied between two readings of the same period.
  */
 async function showBucket(world: World, options: ExactnessOptions): Promise<ExactnessResult> {
-  if (!(await world.check("bucket", "exact", OPENING))) throw new Error("a full bucket denied");
-  const [firstTat] = await world.state("bucket", "exact");
-  const startUs = firstTat - OPENING * PERIOD_US;
-  const run = await hit(world, "bucket", "exact", { ...options, requests: options.requests - 1 });
-  let { requests, allowed, unanswered } = run;
-  requests += 1;
-  allowed += OPENING;
+  const isOpened = await world.check("bucket", "exact", OPENING_COST);
+  if (!isOpened) throw new Error("a full bucket denied");
+  // Redis stores the instant at which the bucket is full again.
+  const [firstFullAtUs] = await world.state("bucket", "exact");
+  const startUs = firstFullAtUs - OPENING_COST * PERIOD_US;
+
+  const run = await sendRequests(world, "bucket", "exact", {
+    ...options,
+    requests: options.requests - 1,
+  });
+  let requests = run.requests + 1;
+  let allowed = run.allowed + OPENING_COST;
+  let unanswered = run.unanswered;
+
   let expected: number | undefined;
   while (expected === undefined) {
     const before = Math.floor(((await world.nowUs()) - startUs) / PERIOD_US);
@@ -160,7 +173,8 @@ async function showBucket(world: World, options: ExactnessOptions): Promise<Exac
     else if (taken) allowed += 1;
     else if (before === after) expected = LIMIT + before;
   }
-  const [tat] = await world.state("bucket", "exact");
+
+  const [fullAtUs] = await world.state("bucket", "exact");
   return {
     limit: "token bucket",
     errors: run.errors,
@@ -169,12 +183,13 @@ async function showBucket(world: World, options: ExactnessOptions): Promise<Exac
     allowed,
     unanswered,
     expected,
-    recorded: (tat - startUs) / PERIOD_US,
+    recorded: (fullAtUs - startUs) / PERIOD_US,
     account: `${LIMIT} + ${expected - LIMIT} refilled by Redis' clock`,
   };
 }
 
-async function hit(
+/** Sends all requests of a run, and counts their outcomes. */
+async function sendRequests(
   world: World,
   policy: string,
   key: string,
@@ -185,6 +200,7 @@ async function hit(
   let unanswered = 0;
   let errors = 0;
   const started = performance.now();
+
   async function worker(): Promise<void> {
     while (sent < options.requests) {
       sent += 1;
@@ -197,6 +213,7 @@ async function hit(
       }
     }
   }
+
   await Promise.all(Array.from({ length: options.concurrency }, worker));
   const seconds = (performance.now() - started) / 1_000;
   return { requests: sent, errors, allowed, unanswered, seconds };
@@ -219,6 +236,7 @@ function openClient(port: number) {
   const { RateLimiter } = (proto.tidegate as { v1: { RateLimiter: unknown } }).v1 as {
     RateLimiter: new (address: string, credentials: unknown) => CheckLimit;
   };
+
   const client = new RateLimiter(`127.0.0.1:${port}`, grpc.credentials.createInsecure());
   return {
     check(policy: string, key: string, cost = 1): Promise<boolean | undefined> {

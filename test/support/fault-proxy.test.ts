@@ -9,22 +9,23 @@ import { createManualTimer } from "../../packages/tidegate/test/support/manual-t
 import { eventually } from "./eventually.ts";
 import { type FaultProxy, startFaultProxy } from "./fault-proxy.ts";
 
-/** Data received by a client, and whether its connection is closed. */
+/** A client of the proxy. */
 interface Caller {
   readonly socket: Socket;
+  /** All data that it has received. */
   readonly heard: string;
-  readonly isOver: boolean;
+  readonly isClosed: boolean;
 }
 
 function call(port: number): Caller {
   const socket = connect(port, "127.0.0.1");
-  const caller = { socket, heard: "", isOver: false };
+  const caller = { socket, heard: "", isClosed: false };
   socket.on("data", (piece) => {
     caller.heard += piece;
   });
   socket.on("error", () => {});
   socket.on("close", () => {
-    caller.isOver = true;
+    caller.isClosed = true;
   });
   return caller;
 }
@@ -33,8 +34,8 @@ async function hears(caller: Caller, text: string): Promise<void> {
   await eventually(() => assert.equal(caller.heard, text));
 }
 
-async function isOver(caller: Caller): Promise<void> {
-  await eventually(() => assert.equal(caller.isOver, true));
+async function closes(caller: Caller): Promise<void> {
+  await eventually(() => assert.equal(caller.isClosed, true));
 }
 
 describe("a fault proxy", () => {
@@ -45,8 +46,10 @@ describe("a fault proxy", () => {
   });
   const clock = createManualClock();
   const timer = createManualTimer(clock);
+  /** All data that clients have sent to the proxy. */
   let asked = "";
   let proxy: FaultProxy;
+
   beforeAll(async () => {
     echo.listen(0, "127.0.0.1");
     await once(echo, "listening");
@@ -71,12 +74,16 @@ describe("a fault proxy", () => {
     const caller = call(proxy.port);
     caller.socket.write("a");
     await hears(caller, "aa");
+
     await proxy.turn({ kind: "delay", ms: 200 });
     caller.socket.write("b");
     await eventually(() => assert.equal(timer.size, 1));
+
+    // The next piece has no delay of its own, but must not overtake the one before.
     await proxy.turn({ kind: "pass" });
     caller.socket.write("c");
     await eventually(() => assert.equal(timer.size, 2));
+
     await timer.advanceMs(199);
     assert.equal(caller.heard, "aa");
     await timer.advanceMs(1);
@@ -88,27 +95,30 @@ describe("a fault proxy", () => {
     const caller = call(proxy.port);
     caller.socket.write("a");
     await hears(caller, "aa");
+
     await proxy.turn({ kind: "drop", percent: 100 });
     const before = asked.length;
     caller.socket.write("b");
     await eventually(() => assert.equal(asked.length, before + 1));
+
     await proxy.turn({ kind: "pass" });
     caller.socket.write("c");
     const other = call(proxy.port);
     other.socket.write("d");
     await hears(other, "dd");
     assert.equal(caller.heard, "aa");
-    assert.equal(caller.isOver, false);
+    assert.equal(caller.isClosed, false);
     caller.socket.destroy();
     other.socket.destroy();
   });
 
   test("closes a connection in the middle of a reply", async () => {
     const caller = call(proxy.port);
+
     await proxy.turn({ kind: "cut" });
     caller.socket.write("abcd");
-    await isOver(caller);
-    assert.equal(caller.heard, "abcd");
+    await closes(caller);
+    assert.equal(caller.heard, "abcd", "half of the echo");
     await proxy.turn({ kind: "pass" });
   });
 
@@ -116,20 +126,24 @@ describe("a fault proxy", () => {
     const caller = call(proxy.port);
     caller.socket.write("a");
     await hears(caller, "aa");
+
     await proxy.turn({ kind: "mute" });
-    await isOver(caller);
+    await closes(caller);
+
     const other = call(proxy.port);
     const before = asked.length;
     other.socket.write("b");
     await eventually(() => assert.equal(asked.length, before + 1));
+
     await proxy.turn({ kind: "pass" });
     const third = call(proxy.port);
     third.socket.write("c");
     await hears(third, "cc");
     assert.equal(other.heard, "");
+
     proxy.disconnect();
-    await isOver(other);
-    await isOver(third);
+    await closes(other);
+    await closes(third);
   });
 
   test("refuses connections, and listens on the same port afterwards", async () => {
@@ -137,12 +151,15 @@ describe("a fault proxy", () => {
     caller.socket.write("a");
     await hears(caller, "aa");
     const { port } = proxy;
+
     await proxy.turn({ kind: "refuse" });
-    await isOver(caller);
+    await closes(caller);
+
     const refused = connect(port, "127.0.0.1");
     const [error] = await once(refused, "error");
     assert.equal(error.code, "ECONNREFUSED");
     assert.equal(proxy.isListening, false);
+
     await proxy.turn({ kind: "pass" });
     assert.equal(proxy.port, port);
     assert.equal(proxy.isListening, true);
@@ -157,6 +174,7 @@ describe("a fault proxy", () => {
     other.listen(0, "127.0.0.1");
     await once(other, "listening");
     const { port } = other.address() as { port: number };
+
     proxy.leadTo(port);
     await hears(call(proxy.port), "elsewhere");
     other.close();

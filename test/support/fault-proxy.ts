@@ -56,12 +56,12 @@ export interface FaultProxyOptions {
 
 /** Starts a proxy on a free port. It forwards everything at first. */
 export async function startFaultProxy(options: FaultProxyOptions): Promise<FaultProxy> {
-  const proxy = new FaultyLine(options);
+  const proxy = new TcpFaultProxy(options);
   await proxy.listen();
   return proxy;
 }
 
-class FaultyLine implements FaultProxy {
+class TcpFaultProxy implements FaultProxy {
   port = 0;
   accepted = 0;
   weather: Weather = { kind: "pass" };
@@ -91,6 +91,7 @@ class FaultyLine implements FaultProxy {
     const server = createServer((socket) => this.#accept(socket));
     server.listen(this.port, "127.0.0.1");
     await once(server, "listening");
+
     const address = server.address();
     if (address === null || typeof address === "string") throw new Error("no port");
     this.port = address.port;
@@ -115,6 +116,7 @@ class FaultyLine implements FaultProxy {
   async stop(): Promise<void> {
     const server = this.#server;
     if (server === undefined) return;
+
     this.#server = undefined;
     const closed = once(server, "close");
     server.close();
@@ -122,6 +124,7 @@ class FaultyLine implements FaultProxy {
     await closed;
   }
 
+  /** Draws whether to lose a piece. */
   loses(percent: number): boolean {
     return this.#random.below(100) < percent;
   }
@@ -133,66 +136,81 @@ class FaultyLine implements FaultProxy {
   }
 }
 
+/** One direction of a link. */
+interface Direction {
+  /** A mute proxy does not connect to the server. */
+  readonly to: Socket | undefined;
+  readonly isReply: boolean;
+  /** The pieces that wait for a timer, the oldest first. */
+  readonly delayed: Buffer[];
+}
+
 /** Follows the delayed replies of a server that has closed the connection. */
 const END = Buffer.alloc(0);
 
+/** The connection of one client, and the proxy's own connection to the server for it. */
 class Link {
-  readonly #proxy: FaultyLine;
-  readonly #ends: readonly Socket[];
-  readonly #ended: () => void;
+  readonly #proxy: TcpFaultProxy;
+  readonly #sockets: readonly Socket[];
+  readonly #onEnd: () => void;
   /** True if a piece was lost, or the connection was accepted to be ignored. */
-  #silent: boolean;
-  #over = false;
+  #isSilent: boolean;
+  #hasEnded = false;
 
-  constructor(proxy: FaultyLine, near: Socket, target: number, ended: () => void) {
+  constructor(proxy: TcpFaultProxy, client: Socket, target: number, onEnd: () => void) {
     this.#proxy = proxy;
-    this.#ended = ended;
-    this.#silent = proxy.weather.kind === "mute";
-    const far = this.#silent ? undefined : connect(target, "127.0.0.1");
-    this.#ends = far === undefined ? [near] : [near, far];
-    for (const end of this.#ends) {
-      end.setNoDelay(true);
+    this.#onEnd = onEnd;
+    this.#isSilent = proxy.weather.kind === "mute";
+
+    const server = this.#isSilent ? undefined : connect(target, "127.0.0.1");
+    this.#sockets = server === undefined ? [client] : [client, server];
+    for (const socket of this.#sockets) {
+      socket.setNoDelay(true);
       // A "close" event follows each error.
-      end.on("error", () => {});
+      socket.on("error", () => {});
     }
-    const lateReplies: Buffer[] = [];
-    near.on("data", this.#carryTo(far, false, [])).on("close", () => this.end());
-    far?.on("data", this.#carryTo(near, true, lateReplies)).on("close", () => {
+
+    const requests: Direction = { to: server, isReply: false, delayed: [] };
+    client.on("data", (piece: Buffer) => this.#forward(piece, requests));
+    client.on("close", () => this.end());
+
+    const replies: Direction = { to: client, isReply: true, delayed: [] };
+    server?.on("data", (piece: Buffer) => this.#forward(piece, replies));
+    server?.on("close", () => {
       // As in TCP, the end does not overtake the last reply, which may give the reason for it.
-      if (lateReplies.length === 0) this.end();
-      else lateReplies.push(END);
+      if (replies.delayed.length === 0) this.end();
+      else replies.delayed.push(END);
     });
   }
 
   end(): void {
-    if (this.#over) return;
-    this.#over = true;
-    for (const end of this.#ends) end.destroy();
-    this.#ended();
+    if (this.#hasEnded) return;
+    this.#hasEnded = true;
+    for (const socket of this.#sockets) socket.destroy();
+    this.#onEnd();
   }
 
-  /** Returns a function that forwards the pieces of one direction, in order. */
-  #carryTo(target: Socket | undefined, isReply: boolean, late: Buffer[]): (piece: Buffer) => void {
-    return (piece) => {
-      const { weather, timer, heard } = this.#proxy;
-      if (!isReply) heard?.(piece);
-      if (target === undefined || this.#loses(weather)) return;
-      if (weather.kind === "cut" && isReply) {
-        target.write(piece.subarray(0, Math.ceil(piece.length / 2)), () => this.end());
-        this.#silent = true;
-      } else if (weather.kind === "delay" || late.length > 0) {
-        late.push(piece);
-        timer.after(weather.kind === "delay" ? weather.ms : 0, () => {
-          const first = late.shift();
-          if (first !== undefined && !this.#over) target.write(first);
-          if (late[0] === END) target.end(() => this.end());
-        });
-      } else target.write(piece);
-    };
-  }
+  #forward(piece: Buffer, { to, isReply, delayed }: Direction): void {
+    const { weather, timer, heard } = this.#proxy;
+    if (!isReply) heard?.(piece);
+    if (to === undefined) return;
 
-  #loses(weather: Weather): boolean {
-    if (weather.kind === "drop" && this.#proxy.loses(weather.percent)) this.#silent = true;
-    return this.#silent;
+    if (weather.kind === "drop" && this.#proxy.loses(weather.percent)) this.#isSilent = true;
+    if (this.#isSilent) return;
+
+    if (weather.kind === "cut" && isReply) {
+      to.write(piece.subarray(0, Math.ceil(piece.length / 2)), () => this.end());
+      this.#isSilent = true;
+    } else if (weather.kind === "delay" || delayed.length > 0) {
+      // Each timer sends the oldest piece, so the order stays when the delay changes.
+      delayed.push(piece);
+      timer.after(weather.kind === "delay" ? weather.ms : 0, () => {
+        const oldest = delayed.shift();
+        if (oldest !== undefined && !this.#hasEnded) to.write(oldest);
+        if (delayed[0] === END) to.end(() => this.end());
+      });
+    } else {
+      to.write(piece);
+    }
   }
 }

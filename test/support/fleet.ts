@@ -93,6 +93,7 @@ export async function startFleet(
   const { url } = store;
   const workers = Array.from({ length: FLEET_SIZE }, () => startWorker(url));
   let asked = 0;
+
   const fleet: Fleet = {
     get asked() {
       return asked;
@@ -114,9 +115,12 @@ export async function startFleet(
     },
     async clear() {
       await Promise.all(workers.map((_worker, position) => fleet.call(position, "renew")));
-      if ("clear" in store) await store.clear();
-      else
-        for (const { client } of "nodes" in store ? store.nodes : [store]) await client.flushall();
+      if ("clear" in store) {
+        await store.clear();
+      } else {
+        const servers = "nodes" in store ? store.nodes : [store];
+        for (const { client } of servers) await client.flushall();
+      }
     },
     async stop() {
       await Promise.all(
@@ -127,6 +131,7 @@ export async function startFleet(
       );
     },
   };
+
   try {
     await fleet.ready();
   } catch (error) {
@@ -161,13 +166,15 @@ class Worker {
   readonly gone: Promise<number>;
   readonly #child: ChildProcess;
   readonly #pending = new Map<number, Pending>();
-  #asks: Ask[] = [];
+  /** The calls of this tick, which are sent in one message. */
+  #batch: Ask[] = [];
   #lastId = 0;
   #isGone = false;
-  #sent = () => {};
+  #afterSend = () => {};
 
   constructor(child: ChildProcess) {
     this.#child = child;
+
     // Read the last messages of the process first: their calls are answered.
     this.gone = Promise.all([once(child, "exit"), once(child, "disconnect")]).then(() => {
       running.delete(child);
@@ -175,12 +182,14 @@ class Worker {
       for (const { reject } of this.#pending.values()) reject(killedError());
       return this.#pending.size;
     });
+
     this.ready = Promise.race([
       once(child, "message").then(() => {}),
       this.gone.then(() => Promise.reject(new Error("the worker ended before it was ready"))),
     ]);
     // A worker may be killed before it is ready. That is an error only for callers that wait for it.
     this.ready.catch(() => {});
+
     child.on("message", (answers: Answer[]) => {
       for (const answer of answers) this.#settle(answer);
     });
@@ -191,14 +200,17 @@ class Worker {
     return new Promise((resolve, reject) => {
       this.#lastId += 1;
       this.#pending.set(this.#lastId, { resolve, reject });
-      if (this.#asks.push({ id: this.#lastId, method, args }) > 1) return;
-      setImmediate(() => {
-        // If sending fails the worker is ending, and the calls stay unanswered.
-        this.#child.send(this.#asks, () => {});
-        this.#asks = [];
-        this.#sent();
-      });
+
+      this.#batch.push({ id: this.#lastId, method, args });
+      if (this.#batch.length === 1) setImmediate(() => this.#sendBatch());
     });
+  }
+
+  #sendBatch(): void {
+    // If sending fails the worker is ending, and the calls stay unanswered.
+    this.#child.send(this.#batch, () => {});
+    this.#batch = [];
+    this.#afterSend();
   }
 
   /** Resolves when the signal is sent. See Fleet.kill. */
@@ -209,7 +221,7 @@ class Worker {
         resolve();
       };
       if (amidUs === undefined) kill();
-      else this.#sent = () => spin(amidUs, kill);
+      else this.#afterSend = () => spin(amidUs, kill);
     });
   }
 

@@ -30,10 +30,14 @@ export function createPacedStore({ slots = 1 } = {}) {
   const calls: (() => void)[] = [];
   const seen = new Set<string>();
   let isPaced = true;
+
   const later = <Answer>(work: () => Answer) =>
-    new Promise<Answer>((resolve) =>
-      isPaced ? calls.push(() => resolve(work())) : resolve(work()),
-    );
+    new Promise<Answer>((resolve) => {
+      const answer = () => resolve(work());
+      if (isPaced) calls.push(answer);
+      else answer();
+    });
+
   const store: StandIn = {
     check: (part) => later(() => ({ ...memory.check(part), source: "store" as const })),
     peek: (part) => later(() => ({ ...memory.peek(part), source: "store" as const })),
@@ -48,10 +52,12 @@ export function createPacedStore({ slots = 1 } = {}) {
     attach() {},
     detach() {},
   };
+
   return {
     store: asShared(store),
     clock,
     timer,
+    /** One function for each call that waits, which answers it. */
     calls,
     /** The keys of all calls that have reached the limiter. */
     seen,
@@ -80,22 +86,28 @@ export async function assertFloodIsLimited(
   arrival: (key: string) => Promise<unknown> = settled,
 ): Promise<void> {
   const allowed = { flood: 0, quiet: 0 };
-  let open = 0;
+  let inFlight = 0;
   const send = async (kind: keyof typeof allowed, keys: readonly string[]) => {
-    open += 1;
-    const answers = await ask(keys).finally(() => (open -= 1));
+    inFlight += 1;
+    const answers = await ask(keys).finally(() => {
+      inFlight -= 1;
+    });
     assert.equal(answers.length, keys.length);
     allowed[kind] += answers.filter(Boolean).length;
   };
+
   const sent: Promise<void>[] = [];
   for (let round = 0; round < ROUNDS; round += 1) {
     const quiet = Array.from({ length: QUIET_KEYS / ROUNDS }, (_, at) => `quiet-${round}-${at}`);
-    sent.push(send("flood", Array(2 * CAPACITY * ROUND_MS).fill(FLOODER)), send("quiet", quiet));
+    const flood = Array<string>(2 * CAPACITY * ROUND_MS).fill(FLOODER);
+    sent.push(send("flood", flood), send("quiet", quiet));
     await arrival(quiet.at(-1)!);
     await paced.advanceMs(ROUND_MS);
   }
-  while (open > 0) await paced.advanceMs(1);
+
+  while (inFlight > 0) await paced.advanceMs(1);
   await Promise.all(sent);
+
   assert.equal(allowed.flood, FLOOD_LIMIT);
   assert.ok(allowed.quiet >= 0.99 * QUIET_KEYS, `${allowed.quiet} quiet keys were allowed`);
 }

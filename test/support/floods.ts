@@ -2,7 +2,7 @@
 
 import { connect, type Socket } from "node:net";
 import { gzipSync } from "node:zlib";
-import { FRAME, PREFACE, SETTING } from "../../packages/server/src/net/http2/frames.ts";
+import { FLAG, FRAME, PREFACE, SETTING } from "../../packages/server/src/net/http2/frames.ts";
 import { literal } from "../../packages/server/src/net/http2/hpack.ts";
 import { frame, head, prefixedWith } from "../../packages/server/test/net/http2/raw-client.ts";
 
@@ -48,12 +48,14 @@ export const FLOODS: Readonly<Record<string, Flood>> = {
       ]);
       const message = gzipSync(name);
       const padded = Buffer.concat([message, Buffer.alloc(21_000 - message.length)]);
-      const bytes = prefixedWith(1, padded);
+      const compressedFlag = 1;
+      const bytes = prefixedWith(compressedFlag, padded);
       const call = (id: number) => [
         head(id, "/grpc.health.v1.Health/Check", literal("grpc-encoding", "gzip")),
         frame(FRAME.data, 0, id, bytes.subarray(0, 16_000)),
-        frame(FRAME.data, 1, id, bytes.subarray(16_000)),
+        frame(FRAME.data, FLAG.endStream, id, bytes.subarray(16_000)),
       ];
+      // The streams of a client have odd ids.
       return http2(times(100, (index) => Buffer.concat(call(2 * index + 1))));
     },
   },
@@ -98,6 +100,7 @@ export async function flood({ connections, input }: Flood, port: number): Promis
   const bytes = Buffer.from(input());
   const sockets: Socket[] = [];
   const sent: Promise<unknown>[] = [];
+
   while (sockets.length < connections) {
     // In groups, so that the queue of the listening socket does not overflow.
     const group = Array.from({ length: Math.min(100, connections - sockets.length) }, () => {
@@ -108,6 +111,7 @@ export async function flood({ connections, input }: Flood, port: number): Promis
     });
     await Promise.all(group);
   }
+
   await Promise.all(sent);
   return sockets;
 }

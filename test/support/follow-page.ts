@@ -10,11 +10,13 @@ import { Terminal } from "./terminal.ts";
 /** `block` returns the first block of the page that contains a text. */
 type Steps = (terminal: Terminal, block: (text: string) => string) => Promise<void>;
 
+/** Runs the steps in a new terminal. If a port was taken meanwhile, it starts again. */
 export async function followPage(page: string, steps: Steps, tries = 3): Promise<void> {
   const blocks = codeBlocks(page);
   const testFile = relative(ROOT, expect.getState().testPath!);
   const unused = new Set(blocks.filter(({ flags }) => flags.test === testFile));
   const terminal = new Terminal();
+
   try {
     await steps(terminal, (text) => {
       const block = blocks.find(({ code }) => code.includes(text));
@@ -29,5 +31,6 @@ export async function followPage(page: string, steps: Steps, tries = 3): Promise
   } finally {
     await terminal.stop();
   }
+
   for (const { line } of unused) assert.fail(`${page}:${line}: no step uses this block`);
 }

@@ -9,18 +9,23 @@ import { createServer } from "node:net";
 const FIRST = 12_000;
 const COUNT = 10_000;
 
+/** Processes start at different places, so that they seldom try the same ports. */
 let next = (process.pid * 97) % COUNT;
 
 /** Returns a free TCP port of the loopback. No other call returns it while this process runs, in any process. */
 export async function freePort(): Promise<number> {
   for (let tries = 0; tries < COUNT; tries += 1) {
-    const port = FIRST + (next++ % COUNT);
+    const port = FIRST + (next % COUNT);
+    next += 1;
     if ((await claim(port)) && (await isFree(port))) return port;
   }
   throw new Error(`no port from ${FIRST} to ${FIRST + COUNT - 1} is free`);
 }
 
-/** A UDP socket is the lock, because the system releases it with its process. */
+/**
+ * Locks a port against other test processes. The lock is a UDP socket in the range above, because the system releases
+ * it with its process.
+ */
 async function claim(port: number): Promise<boolean> {
   const lock = createSocket("udp4").unref();
   try {

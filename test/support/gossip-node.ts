@@ -67,11 +67,13 @@ export async function startNode(
   const received: string[] = [];
   const rejected: string[] = [];
   const lost: string[] = [];
+
   if (!clusters.has(context)) {
     const members = await freeAddresses(5);
     clusters.set(context, { members, unused: [...members] });
   }
   const { members, unused } = clusters.get(context)!;
+
   const transport = await httpTransport({
     listen: unused.shift() ?? "127.0.0.1:0",
     members,
@@ -85,6 +87,7 @@ export async function startNode(
     },
   });
   context.onTestFinished(() => transport.close());
+
   const open = () => {
     void transport.open((message) => received.push(Buffer.from(message).toString()), maxBytes);
   };

@@ -38,6 +38,15 @@ export interface Step {
   readonly aims?: Aims | undefined;
 }
 
+/**
+ * The operation of a step. `askOf` in hold-equal.ts runs each. The less obvious ones:
+ * - "named": a check under an id.
+ * - "every": takes a list of parts, and "undo" gives back one of them.
+ * - "whole": checks a list through a limiter, and "again" repeats the last such list.
+ * - "borrow": takes units with a receipt, or gives back some of an earlier take.
+ * - "acquire", "release" and "extend": the calls of a permit.
+ * - "hold", "wait", "end", "prolong" and "debt": the calls of a list with a unit, see `listCommand`.
+ */
 export type Act =
   | "check"
   | "peek"
@@ -69,6 +78,8 @@ export interface History {
   readonly other: Policy;
   readonly steps: readonly Step[];
 }
+
+// Recorded seeds depend on the shape of these arbitraries. Another order, weight or value replays other histories.
 
 const capacityArbitrary = fc.oneof(
   { arbitrary: fc.integer({ min: 1, max: 20 }), weight: 4 },
@@ -133,17 +144,20 @@ const calendarStartArbitrary = fc
  * @param isLatest whether to include rules that older seeds do not contain.
  */
 function limitArbitraries(name: fc.Arbitrary<{ readonly name?: string }>, isLatest: boolean) {
+  /** Draws a rule with a name. With `isLatest`, one rule in six comes from `latest`. */
   const named = <Rule>(rule: fc.Arbitrary<Rule>, latest = rule) => {
     const own = isLatest
       ? fc.oneof({ arbitrary: rule, weight: 5 }, { arbitrary: latest, weight: 1 })
       : rule;
     return fc.tuple(own, name).map(([one, names]) => ({ ...one, ...names }));
   };
+
   const windowRule = named(windowRuleArbitrary, hugeWindowArbitrary);
   const rate = named<{ capacity: number; units: number; per: string }>(
     rateArbitrary,
     hugeRateArbitrary,
   );
+
   return {
     "token-bucket": fc
       .tuple(rate, softArbitrary)
@@ -182,11 +196,13 @@ const NAMED = limitArbitraries(
 
 export const ALGORITHMS = Object.keys(UNNAMED) as AlgorithmName[];
 
-const NOT_HELD = ALGORITHMS.filter((algorithm) => algorithm !== "concurrency");
+const ALGORITHMS_FOR_CHECKS = ALGORITHMS.filter((algorithm) => algorithm !== "concurrency");
 
 /** Limits of any algorithm for checks, so not of permits. */
 function checkedLimits(arbitraries: typeof NAMED): fc.Arbitrary<Limit> {
-  return fc.oneof(...NOT_HELD.map((algorithm): fc.Arbitrary<Limit> => arbitraries[algorithm]));
+  return fc.oneof(
+    ...ALGORITHMS_FOR_CHECKS.map((algorithm): fc.Arbitrary<Limit> => arbitraries[algorithm]),
+  );
 }
 
 type Blocks = fc.Arbitrary<Pick<PolicyOptions, "blockFor">>;
@@ -221,6 +237,7 @@ function haveDifferentNames(limits: readonly Limit[]): boolean {
   return new Set(names).size === names.length;
 }
 
+/** The time before a step, in microseconds: from none to 40 days, or back by up to two hours. */
 const gapArbitrary = fc.oneof(
   { arbitrary: fc.constant(0), weight: 3 },
   { arbitrary: fc.integer({ min: 1, max: 2_000 }), weight: 2 },
@@ -243,16 +260,41 @@ const latestCostArbitrary = fc.oneof(
   { arbitrary: fc.constantFrom(1_999_999_999_999, MAX_UNITS), weight: 1 },
 );
 
+// An act is listed several times to draw it more often.
 const CHECKED_ACTS: readonly Act[] = [
-  ...(["check", "check", "check", "check", "peek", "reset", "refund", "named"] as const),
-  ...(["every", "undo", "reserve", "settle", "settle"] as const),
+  "check",
+  "check",
+  "check",
+  "check",
+  "peek",
+  "reset",
+  "refund",
+  "named",
+  "every",
+  "undo",
+  "reserve",
+  "settle",
+  "settle",
 ];
 const HELD_ACTS: readonly Act[] = [
-  ...(["acquire", "acquire", "acquire", "release", "extend", "peek", "reset"] as const),
+  "acquire",
+  "acquire",
+  "acquire",
+  "release",
+  "extend",
+  "peek",
+  "reset",
 ];
 /** Operations that older seeds do not contain. */
 const LIMITER_ACTS: readonly Act[] = [
-  ...(["restart", "whole", "whole", "again", "borrow", "borrow", "borrow", "borrow"] as const),
+  "restart",
+  "whole",
+  "whole",
+  "again",
+  "borrow",
+  "borrow",
+  "borrow",
+  "borrow",
 ];
 
 function stepsArbitrary(acts: readonly Act[], cost: fc.Arbitrary<number>): fc.Arbitrary<Step[]> {
@@ -285,14 +327,17 @@ export function historyArbitrary(
   const blocks = restarts ? SOME_BLOCKS : NO_BLOCKS;
   const checkedLimit = checkedLimits(arbitraries);
   const own: fc.Arbitrary<Limit> = arbitraries[algorithm];
-  const held = algorithm === "concurrency";
+  const hasPermits = algorithm === "concurrency";
+
   const alone = own.map((limit) => [limit]);
   const mixed = fc
     .tuple(own, fc.array(checkedLimit, { maxLength: 2 }), fc.nat(2))
     .map(([limit, rest, at]) => [...rest.slice(0, at), limit, ...rest.slice(at)]);
-  const acts = held ? HELD_ACTS : CHECKED_ACTS;
-  const restart: readonly Act[] = held ? ["restart"] : LIMITER_ACTS;
-  const changed = held ? mixed : fc.array(checkedLimit, { minLength: 1, maxLength: 3 });
+
+  const acts = hasPermits ? HELD_ACTS : CHECKED_ACTS;
+  const restart: readonly Act[] = hasPermits ? ["restart"] : LIMITER_ACTS;
+  const changed = hasPermits ? mixed : fc.array(checkedLimit, { minLength: 1, maxLength: 3 });
+
   return fc.record({
     policies: fc.tuple(
       policyArbitrary("api", fc.oneof(alone, mixed), blocks),
@@ -343,16 +388,18 @@ export const BUSY_REFUNDS: fc.Arbitrary<History> = fc
  * Keys whose limits change with almost every step, with blocks and choices. Some get more inactive counts than they
  * keep apart.
  */
-export const CHANGING_LIMITS: fc.Arbitrary<History> = fc.boolean().chain((held) => {
-  const lists = fc.array(checkedLimits(NAMED), { minLength: held ? 0 : 1, maxLength: 4 });
+export const CHANGING_LIMITS: fc.Arbitrary<History> = fc.boolean().chain((hasPermits) => {
+  const lists = fc.array(checkedLimits(NAMED), { minLength: hasPermits ? 0 : 1, maxLength: 4 });
   const withPermits = fc.tuple(NAMED.concurrency, lists).map((both) => both.flat());
   const others = lists.filter(({ length }) => length > 0);
-  const limits = held ? fc.oneof({ arbitrary: withPermits, weight: 4 }, others) : lists;
+  const limits = hasPermits ? fc.oneof({ arbitrary: withPermits, weight: 4 }, others) : lists;
+
   const choices = fc.constantFrom("", "", "pro", '!@|;,% [{"a":"b=c"}]');
   const policy = fc
     .tuple(policyArbitrary("api", limits, SOME_BLOCKS), choices)
     .map(([one, choice]) => policyOf("api", optionsOf(one), choice));
-  const acts = held ? HELD_ACTS : [...CHECKED_ACTS, "borrow" as const];
+
+  const acts = hasPermits ? HELD_ACTS : [...CHECKED_ACTS, "borrow" as const];
   const step = fc.record({
     gapUs: fc.oneof({ arbitrary: fc.nat(20_000), weight: 9 }, gapArbitrary),
     act: fc.constantFrom<Act>(...acts, ...acts.filter((act) => act !== "reset"), "peek", "block"),
@@ -361,6 +408,7 @@ export const CHANGING_LIMITS: fc.Arbitrary<History> = fc.boolean().chain((held) 
     id: fc.nat(3),
     others: fc.array(fc.record({ key: keyArbitrary, cost: fc.nat(2) }), { maxLength: 2 }),
   });
+
   return fc.record({
     policies: fc.array(policy, { minLength: 12, maxLength: 12 }),
     other: policyArbitrary("web", others, NO_BLOCKS),
@@ -373,11 +421,13 @@ export const CHANGING_LIMITS: fc.Arbitrary<History> = fc.boolean().chain((held) 
 
 const writtenOptions = new WeakMap<Policy, PolicyOptions>();
 
+/** Creates a policy of a history, and remembers its options for `optionsOf`. */
 export function policyOf(name: string, drawn: PolicyOptions, choice = ""): Policy {
   // Windows and logs of an even size have thresholds. That draws no number, so the kept seeds stay valid.
   const { limits, limitNames } = createPolicy(name, drawn);
   const watched = limitNames.filter((_, at) => isQuota(limits[at]!) && limits[at]!.limit % 2 === 0);
   const thresholds = Object.fromEntries(watched.map((own) => [own, [0.5, 1]]));
+
   const options = { ...drawn, thresholds };
   const policy = withChoice(createPolicy(name, options), choice);
   writtenOptions.set(policy, options);

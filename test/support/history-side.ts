@@ -9,14 +9,14 @@ import type { Command, Outcome, Part } from "../../packages/tidegate/src/ports/s
 import { bareStore } from "../../packages/tidegate/test/support/bare-store.ts";
 import type { ManualClock } from "../../packages/tidegate/test/support/manual-clock.ts";
 import { withChoice } from "../../packages/tidegate/test/support/with-choice.ts";
-import type { History, Step } from "./histories.ts";
-import { optionsOf } from "./histories.ts";
+import { type History, optionsOf, type Step } from "./histories.ts";
 import type { StoreProtocol } from "./stores.ts";
 
 /** A group of checks under one id. */
-interface Whole {
+interface CheckedList {
   readonly policy: number;
   readonly requests: readonly CheckRequest[];
+  /** Whether each key has a slot of its own, as in a Cluster. */
   readonly inSlots: boolean;
 }
 
@@ -33,7 +33,7 @@ export class Side {
   readonly #openStore: () => StoreProtocol;
   /** The last group that took units, to be given back. */
   #taken: { readonly parts: Part[]; readonly outcome: Outcome } | undefined;
-  #whole: Whole | undefined;
+  #lastList: CheckedList | undefined;
   /** The oldest comes first. */
   readonly #borrowed = new Set<Borrowed>();
   #node: Node;
@@ -77,11 +77,14 @@ export class Side {
 
   /** Gives back the first part that took units. It may be as old as a reservation. */
   async giveBackTaken(): Promise<Outcome | undefined> {
-    const { parts, outcome } = this.#taken ?? { parts: [], outcome: undefined };
-    const index = outcome?.receipts.findIndex((receipt) => receipt !== undefined) ?? -1;
-    const receipt = outcome?.receipts[index];
+    const taken = this.#taken;
     this.#taken = undefined;
-    if (outcome === undefined || receipt === undefined) return undefined;
+    if (taken === undefined) return undefined;
+
+    const { parts, outcome } = taken;
+    const index = outcome.receipts.findIndex((receipt) => receipt !== undefined);
+    const receipt = outcome.receipts[index];
+    if (receipt === undefined) return undefined;
     return this.store.run({ kind: "give", part: parts[index]!, takenAt: outcome.at, receipt });
   }
 
@@ -90,15 +93,18 @@ export class Side {
     const { key, cost } = step;
     const policy = this.policies[step.policy]!;
     if (!policy.plain) return undefined;
+
     const oldest = [...this.#borrowed].find(
       (taken) => taken.key === key && taken.receipt.marks.length === policy.limits.length,
     );
     if (oldest !== undefined && index % 2 === 0) {
       this.#borrowed.delete(oldest);
       const { takenAt, receipt } = oldest;
-      const part = { policy, key, cost: Math.ceil((receipt.cost * (1 + (index % 3))) / 3) };
+      const thirds = 1 + (index % 3);
+      const part = { policy, key, cost: Math.ceil((receipt.cost * thirds) / 3) };
       return this.store.run({ kind: "give", part, takenAt, receipt });
     }
+
     const parts = [{ policy, key, cost }];
     const outcome = await this.store.run({ kind: "take", parts, receiptUs: 4_000_000 });
     const [receipt] = outcome.receipts;
@@ -115,10 +121,11 @@ export class Side {
       const requests = parts.map(({ policy, key, cost }) => {
         return { policy: policy.name, key, cost: cost % 3 };
       });
-      this.#whole = { policy: step.policy, requests, inSlots: step.id > 1 };
+      this.#lastList = { policy: step.policy, requests, inSlots: step.id > 1 };
     }
-    if (this.#whole === undefined) return undefined;
-    const { policy, requests, inSlots } = this.#whole;
+
+    if (this.#lastList === undefined) return undefined;
+    const { policy, requests, inSlots } = this.#lastList;
     return this.#limiterOf(policy, inSlots).check(requests, { id: "r0" });
   }
 
@@ -146,12 +153,12 @@ interface Node {
 }
 
 function openNode(history: History, store: StoreProtocol): Node {
-  const again = (policy: Policy) =>
+  const parseAgain = (policy: Policy) =>
     withChoice(createPolicy(policy.name, optionsOf(policy)), policy.choice);
   return {
     store,
-    policies: history.policies.map(again),
-    other: again(history.other),
+    policies: history.policies.map(parseAgain),
+    other: parseAgain(history.other),
     limiters: new Map(),
   };
 }
@@ -169,49 +176,68 @@ function splitByKey(store: StoreProtocol): StoreProtocol {
  * takes are retries. Settlements may have other parts than their take, in another order.
  */
 export function listCommand(side: Side, step: Step, index: number): Command {
-  const { act, key, others, cost } = step;
+  const { act } = step;
   const id = `p${step.id % 2}`;
+  const parts = [...partsOf(side, step), unitPartOf(side, step)];
+
+  if (act === "debt") return { kind: "take", parts, chargeDenied: index % 2 === 0 };
+  if (act === "hold") return holdCommand(parts, step, id);
+  if (act === "wait") return waitCommand(holdCommand(parts, step, id), step, index);
+
+  if (index % 3 === 0) parts.reverse();
+  if (act === "prolong") return { kind: "extend", parts, id };
+
+  // One part in four is settled without a true cost.
+  const settled = parts.map((part, at) =>
+    (index + at) % 4 === 0 ? part : { ...part, used: part.cost },
+  );
+  return { kind: "settle", parts: settled, id };
+}
+
+/** Returns a part for the unit "tokens" of the step's policy. It has the limits of the history's other policy. */
+function unitPartOf(side: Side, { policy, key, others }: Step): Part {
   // The units of a policy have its settings.
-  const { shadow, blockUs } = side.policies[step.policy]!;
+  const { shadow, blockUs } = side.policies[policy]!;
   const identity = `${side.other.identity}/tokens ${shadow} ${blockUs}`;
   const plain = side.other.plain && blockUs === 0;
   const unit = { ...side.other, name: "api/tokens", identity, shadow, blockUs, plain };
-  const parts = [...partsOf(side, step), { policy: unit, key, cost: others.length }];
-  if (act === "debt") return { kind: "take", parts, chargeDenied: index % 2 === 0 };
-  if (act === "hold" || act === "wait") {
-    const few = parts.map((part, at) => ({
-      ...part,
-      cost: at === 0 ? Math.min(cost, 2) : 2 - (at % 3),
-    }));
-    const record = { id, ttlUs: 10_000_000, holds: true };
-    const take = { kind: "take", parts: few, record, permit: id, receiptUs: record.ttlUs } as const;
-    if (act === "hold") return take;
-    // Waiters of three limiters. Most have new records, so that no old answer is repeated.
-    const keepUs = (at: number) => [10_000_000, 20_000, 0, undefined][(step.id + at) % 4];
-    const waitedUs = [0, 250_000, 5_000_000][others.length]!;
-    const waiter = { id: `w${index % 3}`, waitedUs, headStartUs: index % 2 === 0 ? 250_000 : 0 };
-    const waiting = few.map((part, at) => ({
-      ...part,
-      keepUs: part.policy.shadow ? undefined : keepUs(at),
-    }));
-    const own = index % 4 === 1 ? take : { ...take, record: { ...record, id: `w${index}` } };
-    return { ...own, parts: waiting, waiter };
-  }
-  if (index % 3 === 0) parts.reverse();
-  if (act === "prolong") return { kind: "extend", parts, id };
-  const kept = parts.map((part, at) =>
-    (index + at) % 4 === 0 ? part : { ...part, used: part.cost },
-  );
-  return { kind: "settle", parts: kept, id };
+  return { policy: unit, key, cost: others.length };
 }
 
-/** Parts of different policy keys. */
+/** Reserves the parts under an id, with costs of at most 2. */
+function holdCommand(parts: readonly Part[], { cost }: Step, id: string) {
+  const cheapParts = parts.map((part, at) => ({
+    ...part,
+    cost: at === 0 ? Math.min(cost, 2) : 2 - (at % 3),
+  }));
+  const record = { id, ttlUs: 10_000_000, holds: true };
+  return { kind: "take", parts: cheapParts, record, permit: id, receiptUs: record.ttlUs } as const;
+}
+
+/** Turns a reservation into the take of a waiter, from one of three limiters. */
+function waitCommand(hold: ReturnType<typeof holdCommand>, step: Step, index: number): Command {
+  const waitedUs = [0, 250_000, 5_000_000][step.others.length]!;
+  const waiter = { id: `w${index % 3}`, waitedUs, headStartUs: index % 2 === 0 ? 250_000 : 0 };
+
+  const keepUs = (at: number) => [10_000_000, 20_000, 0, undefined][(step.id + at) % 4];
+  const parts = hold.parts.map((part, at) => ({
+    ...part,
+    keepUs: part.policy.shadow ? undefined : keepUs(at),
+  }));
+
+  // Most waiters have new records, so that no old answer is repeated.
+  const record = index % 4 === 1 ? hold.record : { ...hold.record, id: `w${index}` };
+  return { ...hold, parts, record, waiter };
+}
+
+/** Returns the parts of a step's list. No two of them have the same policy and key. */
 function partsOf(side: Side, { others, key, cost, policy }: Step): Part[] {
-  const part: Part = { policy: side.policies[policy]!, key, cost };
-  const parts = [part, ...others.map((other) => ({ policy: side.other, ...other }))];
-  const names = parts.map((one) => `${one.policy.name}:${one.key}`);
-  if (others.length === 2) parts.push({ ...part, key: key === "a" ? "b" : "a" });
-  return parts.filter(
-    (_part, index) => index >= names.length || names.indexOf(names[index]!) === index,
-  );
+  const first: Part = { policy: side.policies[policy]!, key, cost };
+  const drawn = [first, ...others.map((other) => ({ policy: side.other, ...other }))];
+  const names = drawn.map((part) => `${part.policy.name}:${part.key}`);
+  const parts = drawn.filter((_part, index) => names.indexOf(names[index]!) === index);
+
+  // The longest lists also have the second key of the step's own policy.
+  if (others.length === 2) parts.push({ ...first, key: key === "a" ? "b" : "a" });
+  return parts;
 }

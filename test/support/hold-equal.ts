@@ -21,6 +21,15 @@ import type { StoreProtocol } from "./stores.ts";
 /** An operation that runs on both sides. */
 export type Ask = (side: Side) => Promise<unknown>;
 
+/** The operations that run at one instant, and their results in memory. */
+interface Tick {
+  readonly asks: readonly Ask[];
+  readonly expected: unknown[];
+  readonly us: number;
+  /** Names the tick in a failure. */
+  readonly label: string;
+}
+
 /** A store that is compared with the memory store. */
 export interface ComparedStore {
   open(): StoreProtocol;
@@ -38,6 +47,7 @@ export async function holdEqual(
   const clock = createServerClock();
   let answers = 0;
   const store = typeof other === "function" ? other(clock) : await onRedis(other, clock);
+
   const property = fc.property(histories, async (history) => {
     answers += await compareHistory(store, history, clock);
   });
@@ -61,31 +71,37 @@ async function onRedis(server: RedisServer, clock: ManualClock): Promise<Compare
 }
 
 /** Runs a history in a memory store that deletes no key. Returns the operations of each tick, with their results. */
-async function runInMemory(history: History, clock: ManualClock) {
+async function runInMemory(history: History, clock: ManualClock): Promise<Tick[]> {
   const kept = new InMemory({ clock, sweepSlots: 0 });
   const memory = new Side(history, clock, () => kept);
-  const ticks: { asks: readonly Ask[]; expected: unknown[]; us: number; label: string }[] = [];
+  const ticks: Tick[] = [];
+
   async function run(asks: readonly Ask[], label: string): Promise<void> {
     const expected = [];
     for (const ask of asks) expected.push(await answerOf(ask, memory));
     ticks.push({ asks, expected, us: clock.now(), label });
   }
+
   clock.setUs(START_US);
   const edges = new EdgeFinder(history, kept, clock);
   for (const [index, drawn] of history.steps.entries()) {
     const step = edges.goTo(drawn);
     const asks = step.act === "restart" ? [(side: Side) => side.restart()] : asksOf(step, index);
     await run(asks, `step ${index}, ${step.act}`);
+
     // A wrong write may change no answer of its own step.
-    if (step.aims?.peeks || index === history.steps.length - 1)
-      await run(peeksAfter(step), `the peeks after step ${index}`);
+    const isLast = index === history.steps.length - 1;
+    if (step.aims?.peeks || isLast) await run(peeksAfter(step), `the peeks after step ${index}`);
   }
+
   await memory.close();
   return ticks;
 }
 
+/** Asserts that a store gives the same results as memory. Returns their number. */
 async function compareHistory(store: ComparedStore, history: History, clock: ManualClock) {
   const ticks = await runInMemory(history, clock);
+
   /** Returns whether the leftovers were equal too. They must be if no key expires. */
   async function replay({ expires }: { expires: boolean }): Promise<boolean> {
     clock.setUs(START_US);
@@ -93,6 +109,7 @@ async function compareHistory(store: ComparedStore, history: History, clock: Man
     const shown = expires ? withoutLeftovers : (results: unknown) => results;
     let isEqual = true;
     await store.clear();
+
     for (const [index, { asks, expected, us, label }] of ticks.entries()) {
       clock.setUs(us);
       // A key stays if the clock will step back to before its expiry, because memory would count it again.
@@ -106,10 +123,13 @@ async function compareHistory(store: ComparedStore, history: History, clock: Man
       isEqual = false;
       assert.deepEqual(shown(actual), shown(expected), `${label}, at ${us} us`);
     }
+
     await other.close();
     return isEqual;
   }
-  if (!(await replay({ expires: true }))) await replay({ expires: false });
+
+  const wereLeftoversEqual = await replay({ expires: true });
+  if (!wereLeftoversEqual) await replay({ expires: false });
   return ticks.flatMap(({ asks }) => asks).length;
 }
 
@@ -127,6 +147,7 @@ export const START_US = Date.UTC(2026, 6, 1, 12, 34, 56, 789) * 1_000;
 async function loadScripts(server: RedisServer, clock: ManualClock): Promise<void> {
   clock.setUs(START_US);
   await setRedisClock(server, clock.now());
+
   const store = openManualRedis(server, clock, "differential");
   const policy = createPolicy("load", { limits: [tokenBucket({ capacity: 1, refill: "1/s" })] });
   const part = { policy, key: "load", cost: 1 };
@@ -138,18 +159,27 @@ function withoutSource(decision: Decision | undefined): object {
   return { ...decision, source: undefined, parts: decision?.parts?.map(withoutSource) };
 }
 
-/** Returns a result without the fields in which the stores may differ. */
+/** Returns a result without the fields in which the stores may differ. For an error, it returns the message. */
 export async function answerOf(ask: Ask, side: Side): Promise<unknown> {
   try {
     const answer = await ask(side);
     if (answer === undefined) return undefined;
     if (!("decision" in (answer as object))) return withoutSource(answer as Decision);
-    const { decision, done, receipts, held, levels, usage } = answer as Outcome;
-    // A denial was done at no instant.
-    const at = done ? (answer as Outcome).at : undefined;
-    const decisions = (answer as Outcome).decisions.map(withoutSource);
-    const more = { held, levels, at, usage: usage && { ...usage, source: undefined } };
-    return { ...decision, source: undefined, decisions, done, receipts, ...more };
+
+    const outcome = answer as Outcome;
+    const { decision, done, receipts, held, levels, usage } = outcome;
+    return {
+      ...decision,
+      source: undefined,
+      decisions: outcome.decisions.map(withoutSource),
+      done,
+      receipts,
+      held,
+      levels,
+      // A denial was done at no instant.
+      at: done ? outcome.at : undefined,
+      usage: usage && { ...usage, source: undefined },
+    };
   } catch (error) {
     return (error as Error).message;
   }
@@ -180,6 +210,7 @@ export function asksOf(step: Step, index: number): Ask[] {
   return asks;
 }
 
+/** Returns the operation of a step. Its `id` and `cost` also choose among the variants of an act. */
 function askOf(step: Step, index: number): Ask {
   const { key, cost, id } = step;
   const run = (workOf: (part: Part) => Command): Ask => {
@@ -187,15 +218,15 @@ function askOf(step: Step, index: number): Ask {
       return store.run(workOf({ policy: policies[step.policy]!, key, cost }));
     };
   };
+
   switch (step.act) {
     case "check":
+      if (id === 3) return run((part) => ({ kind: "take", parts: [part], chargeDenied: true }));
+      return async ({ store, policies }) =>
+        store.check({ policy: policies[step.policy]!, key, cost });
     case "peek":
-      return async ({ store, policies }) => {
-        const policy = policies[step.policy]!;
-        if (step.act === "check" && id === 3)
-          return store.run({ kind: "take", parts: [{ policy, key, cost }], chargeDenied: true });
-        return store[step.act === "check" ? "check" : "peek"]({ policy, key, cost });
-      };
+      return async ({ store, policies }) =>
+        store.peek({ policy: policies[step.policy]!, key, cost });
     case "reset":
       return run((part) => {
         const only = id < 2 ? undefined : cost % part.policy.limits.length;
@@ -203,6 +234,7 @@ function askOf(step: Step, index: number): Ask {
       });
     case "block":
       if (cost % 3 === 0) return run((part) => ({ kind: "unblock", part }));
+      // From a millisecond to a second.
       return run((part) => ({ kind: "block", part, forUs: 10 ** (3 + id) }));
     case "refund":
       return run((part) => ({

@@ -4,7 +4,7 @@
 import assert from "node:assert/strict";
 
 /** Tolerance for adjustments of the system clock, in milliseconds. */
-const CLOCK_MS = 10;
+const CLOCK_TOLERANCE_MS = 10;
 
 /** One held permit. */
 export interface Hold {
@@ -31,27 +31,28 @@ export class Holds {
   begin(cost: number, askedMs: number): Hold {
     const hold = { cost, until: this.#endOf(askedMs) };
     this.#holds.add(hold);
-    this.#check();
-    const kept = (held: boolean) => {
-      const early = Math.ceil(hold.until - performance.now());
-      assert.ok(held || early <= 0, `a permit was lost ${early} ms before its ttl ended`);
+    this.#assertWithinLimit();
+
+    const assertNotLostEarly = (held: boolean) => {
+      const earlyMs = Math.ceil(hold.until - performance.now());
+      assert.ok(held || earlyMs <= 0, `a permit was lost ${earlyMs} ms before its ttl ended`);
     };
     return {
       extended: (held, askedAgainMs) => {
-        kept(held);
+        assertNotLostEarly(held);
         if (held) hold.until = this.#endOf(askedAgainMs);
-        this.#check();
+        this.#assertWithinLimit();
       },
       ending: () => this.#holds.delete(hold),
-      ended: kept,
+      ended: assertNotLostEarly,
     };
   }
 
   #endOf(askedMs: number): number {
-    return askedMs + this.#ttlMs - CLOCK_MS;
+    return askedMs + this.#ttlMs - CLOCK_TOLERANCE_MS;
   }
 
-  #check(): void {
+  #assertWithinLimit(): void {
     const now = performance.now();
     let units = 0;
     for (const { cost, until } of this.#holds) if (until > now) units += cost;

@@ -61,7 +61,7 @@ export class Ledger {
   take(entries: readonly Entry[]): Taking {
     const flights = entries.map((entry): Flight => {
       const account = this.#accountOf(entry);
-      change(account, 0, entry.cost);
+      change(account, { high: entry.cost });
       const { low: min, high: max } = account;
       const flight = { account, cost: entry.cost, min, max };
       account.flights.add(flight);
@@ -70,24 +70,24 @@ export class Ledger {
     const end = () => {
       for (const flight of flights) flight.account.flights.delete(flight);
     };
+
     return {
       allowed(decision) {
         end();
         for (const { account, cost, min } of flights) {
           const { policy, key, limit } = account;
-          const said = `${cost} of ${policy}:${key}, where at least ${min} of ${limit} were in use`;
-          if (cost > 0 && min + cost > limit) fail(`allowed ${said}`, decision);
-          change(account, cost, 0);
+          const request = `${cost} of ${policy}:${key}, where at least ${min} of ${limit} were in use`;
+          if (cost > 0 && min + cost > limit) fail(`allowed ${request}`, decision);
+          change(account, { low: cost });
         }
       },
       denied(decision) {
         end();
-        const bound = flights.some(({ account, cost, max }) => cost > 0 && max > account.limit);
-        const said = flights.map(({ account, cost, max }) => {
-          return `${cost} of ${account.policy}:${account.key} (at most ${max} of ${account.limit} with it)`;
-        });
-        if (!bound) fail(`denied ${said.join(", ")}`, decision);
-        for (const { account, cost } of flights) change(account, 0, -cost);
+        const mayHaveBeenFull = flights.some(
+          ({ account, cost, max }) => cost > 0 && max > account.limit,
+        );
+        if (!mayHaveBeenFull) fail(`denied ${flights.map(describeFlight).join(", ")}`, decision);
+        for (const { account, cost } of flights) change(account, { high: -cost });
       },
       unanswered: end,
     };
@@ -98,20 +98,21 @@ export class Ledger {
     const account = this.#accountOf(entry);
     const flight = { account, cost: 0, min: account.low, max: account.high };
     account.flights.add(flight);
+
     return (units) => {
       account.flights.delete(flight);
       const { policy, key } = account;
       const { min, max } = flight;
-      const said = `${units} units of ${policy}:${key} in use, and not ${min} to ${max}`;
-      assert.ok(min <= units && units <= max, said);
+      const problem = `${units} units of ${policy}:${key} in use, and not ${min} to ${max}`;
+      assert.ok(min <= units && units <= max, problem);
     };
   }
 
   /** Records that units are about to be given back. Call the returned function when that is done. */
   give(entry: Entry): () => void {
     const account = this.#accountOf(entry);
-    change(account, -entry.cost, 0);
-    return () => change(account, 0, -entry.cost);
+    change(account, { low: -entry.cost });
+    return () => change(account, { high: -entry.cost });
   }
 
   /** Records that a reservation is about to be settled. Call the returned function when that is done. */
@@ -119,8 +120,10 @@ export class Ledger {
     const account = this.#accountOf(entry);
     const less = Math.min(actual - entry.cost, 0);
     const more = Math.max(actual - entry.cost, 0);
-    change(account, less, more);
-    return () => change(account, more, less);
+
+    // Until the settlement is answered, either the reserved or the actual cost may count.
+    change(account, { low: less, high: more });
+    return () => change(account, { low: more, high: less });
   }
 
   #accountOf({ policy, key }: Pick<Entry, "policy" | "key">): OpenAccount {
@@ -134,11 +137,19 @@ export class Ledger {
   }
 }
 
+function describeFlight({ account, cost, max }: Flight): string {
+  return `${cost} of ${account.policy}:${account.key} (at most ${max} of ${account.limit} with it)`;
+}
+
 function fail(problem: string, decision: object): never {
   assert.fail(`${problem}. The decision: ${JSON.stringify(decision)}`);
 }
 
-function change(account: OpenAccount, low: number, high: number): void {
+/** Adds to the bounds of an account, and widens those of its requests in flight. */
+function change(
+  account: OpenAccount,
+  { low = 0, high = 0 }: { low?: number; high?: number },
+): void {
   account.low += low;
   account.high += high;
   for (const flight of account.flights) {

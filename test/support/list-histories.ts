@@ -3,6 +3,7 @@
 import { fc } from "./fast-check.ts";
 import type { Act, History } from "./histories.ts";
 
+/** The act on a list that replaces an act on a single key. */
 const FOR_LISTS: Partial<Record<Act, Act>> = {
   reserve: "hold",
   every: "hold",
@@ -20,8 +21,9 @@ export function withPlainLists(histories: fc.Arbitrary<History>): fc.Arbitrary<H
   return histories.map((history) => ({
     ...history,
     steps: history.steps.map((step, index) => {
-      const others = [{ key: "a", cost: 1 + step.id }];
-      return index % 16 === 15 ? step : { ...step, act: "debt", others };
+      const keepsItsAct = index % 16 === 15;
+      if (keepsItsAct) return step;
+      return { ...step, act: "debt", others: [{ key: "a", cost: 1 + step.id }] };
     }),
   }));
 }
@@ -31,7 +33,8 @@ export function withLists(histories: fc.Arbitrary<History>): fc.Arbitrary<Histor
   const lists = histories.map((history) => ({
     ...history,
     steps: history.steps.map((step, index) => {
-      return index % 5 === 4 ? step : { ...step, act: FOR_LISTS[step.act] ?? step.act };
+      const keepsItsAct = index % 5 === 4;
+      return keepsItsAct ? step : { ...step, act: FOR_LISTS[step.act] ?? step.act };
     }),
   }));
   return fc.oneof(histories, lists);
@@ -43,7 +46,8 @@ export function withWaiters(histories: fc.Arbitrary<History>): fc.Arbitrary<Hist
     ...history,
     steps: history.steps.map((step, index) => {
       const act = FOR_LISTS[step.act] ?? step.act;
-      return { ...step, act: index % 5 < 4 && (act === "hold" || act === "check") ? "wait" : act };
+      const waits = index % 5 < 4 && (act === "hold" || act === "check");
+      return { ...step, act: waits ? "wait" : act };
     }),
   }));
 }

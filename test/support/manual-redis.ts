@@ -50,17 +50,24 @@ export function openManualRedis(
 const expireAt = (key: string, ms: string) =>
   `call('PEXPIRE', ${key}, '3600000') call('ZADD', '${EXPIRIES_KEY}', ${ms}, ${key})`;
 
-const MANUAL_CLOCK = [
-  [/time\[1\] \* 1000000 \+ time\[2\]/g, `tonumber(redis.call('GET', '${CLOCK_KEY}'))`],
-  [/call\('PEXPIREAT', key, (\w+)\)/g, expireAt("key", "$1")],
-  [/(call\('SET', ([^,]+), .*), 'PX', (.*)\)/g, `$1) ${expireAt("$2", "now / 1000 + $3")}`],
-] as const;
+/** The edits that make a script read the time from CLOCK_KEY, and record its expiries in EXPIRIES_KEY. */
+const CLOCK_EDITS = [
+  {
+    pattern: /time\[1\] \* 1000000 \+ time\[2\]/g,
+    replacement: `tonumber(redis.call('GET', '${CLOCK_KEY}'))`,
+  },
+  { pattern: /call\('PEXPIREAT', key, (\w+)\)/g, replacement: expireAt("key", "$1") },
+  {
+    pattern: /(call\('SET', ([^,]+), .*), 'PX', (.*)\)/g,
+    replacement: `$1) ${expireAt("$2", "now / 1000 + $3")}`,
+  },
+];
 const MANUAL_SCRIPT = onManualClock(SCRIPT.text);
 
 /** Returns the script with the manual clock. Its keys expire by that clock too. */
 export function onManualClock(script: string): Script {
   let text = script;
-  for (const [pattern, replacement] of MANUAL_CLOCK) {
+  for (const { pattern, replacement } of CLOCK_EDITS) {
     assert.notEqual(text.search(pattern), -1, `the script has ${pattern}`);
     text = text.replaceAll(pattern, replacement);
   }
@@ -80,8 +87,10 @@ export async function sendTimeAlong(
     script.replace(readsTime, "$& time[1], time[2] = 0, table.remove(ARGV)");
   assert.match(SCRIPT.text, readsTime);
   const sha = String(await client.script("LOAD", withTime(SCRIPT.text)));
+
   const send = client.sendCommand.bind(client);
   client.sendCommand = (command, stream) => {
+    // The first argument of EVALSHA is the hash of a script, and that of EVAL is its text.
     const first = String(command.args[0]);
     const replaced = first === SCRIPT.sha ? sha : withTime(first);
     if (replaced !== first) command.args = [replaced, ...command.args.slice(1), `${clock.now()}`];

@@ -8,12 +8,15 @@ import { SQLITE_TABLE } from "../../packages/tidegate/src/stores/rows/sqlite-sta
 export function createObjectStorage(sweeps = true): ObjectStorage {
   const database = new DatabaseSync(":memory:");
   database.exec(SQLITE_TABLE);
+
   function exec(query: string, ...values: (string | number)[]) {
     const statement = database.prepare(query);
-    const reads = query.startsWith("SELECT");
-    const isSkipped = reads || (!sweeps && query.includes("expires <"));
-    const rowsWritten = isSkipped ? 0 : Number(statement.run(...values).changes);
+    // A SELECT runs only when its rows are read.
+    const isRead = query.startsWith("SELECT");
+    const isSkippedSweep = !sweeps && query.includes("expires <");
+    const rowsWritten = isRead || isSkippedSweep ? 0 : Number(statement.run(...values).changes);
     return { rowsWritten, toArray: () => statement.all(...values) };
   }
+
   return { sql: { exec }, transactionSync: (work) => work() };
 }

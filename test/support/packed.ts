@@ -32,17 +32,15 @@ export const PACKAGE_NAMES = PACKAGES.map(({ folder }) => folder);
 
 /** Frameworks that build with Vite would take these for their own. */
 const SET_BY_VITEST = /^(VITEST.*|TEST|MODE|BASE_URL|DEV|PROD|SSR)$/;
+const SET_BY_NPM = /^(npm_(package|lifecycle)_|npm_config_(local_prefix|prefix)$|INIT_CWD$)/;
+/** The extra certificates stay, since a machine may need them to reach the registry. */
+const FOR_NODE = /^NODE_(?!EXTRA_CA)/;
+const FOR_THIS_REPOSITORY = /^(TIDEGATE|GITHUB)_/;
+const LEFT_OUT = [SET_BY_VITEST, SET_BY_NPM, FOR_NODE, FOR_THIS_REPOSITORY];
 
 /** The environment without the variables that npm, the test runner and CI set for this repository. */
 export const userEnvironment = Object.fromEntries(
-  Object.entries(process.env).filter(
-    ([name]) =>
-      !/^(npm_(package|lifecycle)_|npm_config_(local_prefix|prefix)$|INIT_CWD$|NODE_(?!EXTRA_CA))/.test(
-        name,
-      ) &&
-      !/^(TIDEGATE|GITHUB)_/.test(name) &&
-      !SET_BY_VITEST.test(name),
-  ),
+  Object.entries(process.env).filter(([name]) => !LEFT_OUT.some((pattern) => pattern.test(name))),
 );
 
 /** Writes a tarball of each package into a directory. Returns their paths by the names above. */
@@ -55,6 +53,7 @@ export async function packPackages(
     const known = new Set(readdirSync(directory));
     const options = { cwd: new URL(`packages/${name}`, ROOT), env: userEnvironment };
     await run("npm", ["pack", "--pack-destination", directory], options);
+
     const made = readdirSync(directory).find((file) => file.endsWith(".tgz") && !known.has(file));
     assert.ok(made, `npm pack made a tarball of packages/${name}`);
     tarballs.set(name, join(directory, made));

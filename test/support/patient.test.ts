@@ -8,6 +8,7 @@ import { systemTimer } from "../../packages/tidegate/src/runtime/system.ts";
 import { extendTimeouts } from "./patient.ts";
 
 test("an extended timeout of 1 s lasts 30 s", (t) => {
+  // Each timer fires at once, and its delay is added up.
   let totalMs = 0;
   vi.spyOn(systemTimer, "after").mockImplementation((delayMs: number, work: () => void) => {
     totalMs += delayMs;
@@ -15,6 +16,7 @@ test("an extended timeout of 1 s lasts 30 s", (t) => {
     return () => {};
   });
   t.onTestFinished(extendTimeouts());
+
   const turns: (() => void)[] = [];
   const scheduler = { afterTick: (work: () => void) => void turns.push(work) };
   const timing = {
@@ -23,7 +25,9 @@ test("an extended timeout of 1 s lasts 30 s", (t) => {
     scheduler,
     store: { connecting: () => undefined },
   };
+
   new Timeout(1_000, timing).openCohort().add({ hasQueued: false, giveUp() {} });
   turns[0]!();
+
   assert.equal(totalMs, 30_000);
 });

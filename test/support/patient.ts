@@ -25,19 +25,23 @@ export function extendTimeouts(): () => void {
   const extend = (ms: number) => (DELAYS_MS.includes(ms) ? FACTOR * ms : ms);
   const patientTimer: Timer = { after: (delayMs, ...rest) => after(extend(delayMs), ...rest) };
   Object.assign(systemTimer, patientTimer);
+
   // The time to repeat a call, as after NOSCRIPT, is read from the clock.
   const { requireTime } = ScriptCalls.prototype;
   ScriptCalls.prototype.requireTime = function (call) {
     requireTime.call(this, { ...call, timeoutMs: extend(call.timeoutMs) });
   };
+
   // So is the time for which a call may wait for a locked row.
   const { patienceMs } = SqlStore.prototype;
   SqlStore.prototype.patienceMs = (call) => extend(patienceMs(call));
+
   // And the time after which the holder of a row counts as stuck.
   const { findStuck } = LockHolders.prototype;
   LockHolders.prototype.findStuck = function (holders, from, to) {
     return findStuck.call(this, holders, from / FACTOR, to / FACTOR);
   };
+
   return () => {
     Object.assign(LockHolders.prototype, { findStuck });
     Object.assign(SqlStore.prototype, { patienceMs });
@@ -68,11 +72,9 @@ export function ignorePauses(): () => void {
 export function patient<Name extends string>(
   policies: Readonly<Record<Name, PolicyOptions>>,
 ): Record<Name, PolicyOptions> {
-  const all = Object.entries<PolicyOptions>(policies);
-  return Object.fromEntries(all.map(([name, options]) => [name, patiently(options)])) as Record<
-    Name,
-    PolicyOptions
-  >;
+  const entries = Object.entries<PolicyOptions>(policies);
+  const patientEntries = entries.map(([name, options]) => [name, patiently(options)]);
+  return Object.fromEntries(patientEntries) as Record<Name, PolicyOptions>;
 }
 
 /** Returns policy options with the longest timeout, which allow nothing after it. */

@@ -26,8 +26,9 @@ export interface PostgresServer {
   stop(): Promise<void>;
 }
 
+const NOBODY = 65_534;
 /** None of the programs runs as root. */
-const USER = process.getuid!() === 0 ? { uid: 65_534, gid: 65_534, cwd: tmpdir() } : {};
+const USER = process.getuid!() === 0 ? { uid: NOBODY, gid: NOBODY, cwd: tmpdir() } : {};
 
 function createFolder(): string {
   const folder = mkdtempSync(join(tmpdir(), "tidegate-postgres-"));
@@ -68,9 +69,10 @@ async function serveData(folder: string, settings: readonly string[]): Promise<P
   return serve("postgres", [...data, ...all.flatMap((one) => ["-c", one])], { folder, port });
 }
 
-/** It passes each transaction to any of three connections. */
+/** Starts a PgBouncer that passes each transaction to any of three connections. */
 export async function startPgBouncer(server: PostgresServer): Promise<PostgresServer> {
-  const [folder, port] = [createFolder(), await freePort()];
+  const folder = createFolder();
+  const port = await freePort();
   const file = join(folder, "pgbouncer.ini");
   const lines = [
     "[databases]",
@@ -97,7 +99,8 @@ export async function startPgpool(
   standby: PostgresServer,
   settings: readonly string[],
 ): Promise<PostgresServer> {
-  const [folder, port] = [createFolder(), await freePort()];
+  const folder = createFolder();
+  const port = await freePort();
   const file = join(folder, "pgpool.conf");
   const folderSettings = ["socket_dir", "pcp_socket_dir", "logdir", "memqcache_oiddir"];
   const lines = [
@@ -123,6 +126,7 @@ export async function startPgpool(
   return serve("pgpool", ["--dont-detach", "--config-file", file], { folder, port });
 }
 
+/** Runs a program that speaks PostgreSQL's protocol, and waits until it answers a query. */
 async function serve(program: string, args: string[], place: { folder: string; port: number }) {
   const url = `postgres://postgres@127.0.0.1:${place.port}/postgres`;
   let child: ChildProcess;
@@ -135,16 +139,20 @@ async function serve(program: string, args: string[], place: { folder: string; p
     return once(child, "spawn");
   };
   const isRunning = () => child.exitCode === null && child.signalCode === null;
+
   const server: PostgresServer = {
     url,
     port: place.port,
     async query(sql) {
       const client = new pg.Client(url).on("error", () => {});
       await client.connect();
-      return [await client.query(sql).finally(() => client.end())].flat().at(-1)!.rows;
+      const results = await client.query(sql).finally(() => client.end());
+      // Several statements give an array of results.
+      return [results].flat().at(-1)!.rows;
     },
     signal(name) {
       if (!isRunning()) return;
+
       // A stopped server starts no further process, and keeps its list of children.
       child.kill("SIGSTOP");
       // Each process of PostgreSQL has a process group of its own.
@@ -185,6 +193,7 @@ async function serve(program: string, args: string[], place: { folder: string; p
       await rm(place.folder, { recursive: true });
     },
   };
+
   await server.start();
   return server;
 }

@@ -66,20 +66,25 @@ export async function race(
   const before = fleet.asked;
   const firstKilled = createSeededRandom(seed).below(FLEET_SIZE);
   let attempts = 0;
+  // The kills that left calls unanswered.
   let hits = 0;
   let isKilling = false;
   let failed = false;
+
   const killIfDue = async (position: number) => {
     // Kill one after the other, so that their replacements live for a while.
     const isDue = hits < kills && fleet.asked - before >= ((hits + 1) * calls) / (kills + 1);
-    if (!isDue || isKilling || position !== (firstKilled + attempts) % FLEET_SIZE) return;
+    const isItsTurn = position === (firstKilled + attempts) % FLEET_SIZE;
+    if (!isDue || isKilling || !isItsTurn) return;
+
     isKilling = true;
     const unanswered = await fleet.kill(position, (attempts % KILLS) * LATER_US);
     if (unanswered > 0) hits += 1;
     attempts += 1;
-    failed ||= attempts === MAX_ATTEMPTS;
+    if (attempts === MAX_ATTEMPTS) failed = true;
     isKilling = false;
   };
+
   const lane = async (position: number, random: SeededRandom) => {
     while ((fleet.asked - before < calls || hits < kills) && !failed) {
       try {
@@ -87,16 +92,21 @@ export async function race(
         void killIfDue(position);
         await done;
       } catch (error) {
-        failed ||= !(error instanceof Unanswered);
+        if (!(error instanceof Unanswered)) failed = true;
         if (failed) throw error;
       }
     }
   };
+
   const lanes = Array.from({ length: FLEET_SIZE * LANES_EACH }, (_, index) => {
-    return lane(index % FLEET_SIZE, createSeededRandom(seed ^ Math.imul(index + 1, 0x9e3779b1)));
+    // The golden ratio in 32 bits spreads the seeds of the lanes.
+    const laneSeed = seed ^ Math.imul(index + 1, 0x9e3779b1);
+    return lane(index % FLEET_SIZE, createSeededRandom(laneSeed));
   });
+
   const ended = await Promise.allSettled(lanes);
   await fleet.ready();
+
   for (const one of ended) if (one.status === "rejected") throw one.reason;
   assert.equal(hits, kills, "the killed processes had calls in flight");
 }
@@ -114,8 +124,10 @@ export async function askSeveral<T>(
 ): Promise<T> {
   const startMs = performance.now();
   const answers = await Promise.all(positions.map((position) => insist(position, ask)));
+
   const mayHaveExpired = performance.now() - startMs >= DENIAL_TTL_MS;
-  const kept = answers.filter((answer) => !mayHaveExpired || Object(answer).allowed !== false);
+  const isDenial = (answer: unknown) => Object(answer).allowed === false;
+  const kept = mayHaveExpired ? answers.filter((answer) => !isDenial(answer)) : answers;
   for (const answer of kept) assert.deepEqual(answer, kept[0]);
   return kept[0] ?? answers[0]!;
 }

@@ -42,7 +42,7 @@ interface StartOptions {
   readonly port?: number;
 }
 
-/** Starts one server. */
+/** Starts one server. It makes five attempts, because another program may take the port first. */
 export async function startRedis(options: StartOptions = {}): Promise<RedisServer> {
   for (let attempt = 1; ; attempt += 1) {
     try {
@@ -60,24 +60,13 @@ async function startOn(port: number, options: StartOptions): Promise<RedisServer
   const { args = [], first = [], under = [] } = options;
   const directory = mkdtempSync(join(tmpdir(), "tidegate-redis-"));
   const [command, ...rest] = [...under, process.env.TIDEGATE_REDIS_SERVER ?? DEFAULT_SERVER];
-  const child = spawn(
-    command,
-    [
-      ...rest,
-      ...first,
-      "--port",
-      String(port),
-      "--bind",
-      "127.0.0.1",
-      "--save",
-      "",
-      "--dir",
-      directory,
-      ...args,
-    ],
-    { stdio: ["ignore", "pipe", "pipe"] },
-  );
+  const address = ["--port", String(port), "--bind", "127.0.0.1"];
+  const storage = ["--save", "", "--dir", directory];
+  const child = spawn(command, [...rest, ...first, ...address, ...storage, ...args], {
+    stdio: ["ignore", "pipe", "pipe"],
+  });
   running.add(child);
+
   let output = "";
   child.stdout.on("data", (data) => {
     output += data;
@@ -89,6 +78,7 @@ async function startOn(port: number, options: StartOptions): Promise<RedisServer
     child.once("exit", () => resolve());
     child.once("error", () => resolve());
   }).then(() => running.delete(child));
+
   if (child.pid === undefined) {
     await exited;
     rmSync(directory, { recursive: true, force: true });
@@ -97,6 +87,7 @@ async function startOn(port: number, options: StartOptions): Promise<RedisServer
         "that need it out with TIDEGATE_TEST_WITHOUT_REDIS=1",
     );
   }
+
   const client = new Redis({ port, host: "127.0.0.1", lazyConnect: true, retryStrategy: () => 20 });
   client.on("error", () => {});
   const stop = async () => {
@@ -105,11 +96,12 @@ async function startOn(port: number, options: StartOptions): Promise<RedisServer
     await exited;
     rmSync(directory, { recursive: true, force: true });
   };
+
   try {
     await eventually(async () => {
       if (!running.has(child)) throw new Error(`redis-server ended: ${output}`);
-      if (!/Ready to accept connections|Sentinel ID is/.test(output))
-        throw new Error("not ready yet");
+      const isReady = /Ready to accept connections|Sentinel ID is/.test(output);
+      if (!isReady) throw new Error("not ready yet");
     });
     await client.connect();
   } catch (error) {
@@ -140,6 +132,7 @@ export async function startRedisCluster(
   const stop = async () => {
     await Promise.all(nodes.map((node) => node.stop()));
   };
+
   try {
     for (let place = 0; place < MASTERS; place += 1) {
       options.push({ args: [...(await clusterArgs()), ...argsOf(place)] });
@@ -150,6 +143,7 @@ export async function startRedisCluster(
     await stop();
     throw error;
   }
+
   const hosts = nodes.map((node) => `127.0.0.1:${node.port}`).join(",");
   const restart = async (place: number) => {
     nodes[place] = await startRedis({ ...options[place], port: nodes[place]!.port });
@@ -171,6 +165,7 @@ async function joinNodes(nodes: readonly RedisServer[]): Promise<void> {
     await node.client.call("CLUSTER", "ADDSLOTSRANGE", String(from), String(to));
     if (node !== first) await meet(node, first!);
   }
+
   await eventually(async () => {
     for (const node of nodes) {
       const info = String(await node.client.call("CLUSTER", "INFO"));
@@ -184,6 +179,7 @@ async function joinNodes(nodes: readonly RedisServer[]): Promise<void> {
 
 /** Joins a node to the Cluster of another one. */
 export async function meet(node: RedisServer, other: RedisServer): Promise<void> {
+  // The reply is a name and a value: as an array in RESP2, and as a map in RESP3.
   const config = (await other.client.config("GET", "cluster-port")) as unknown;
   const busPort = Array.isArray(config) ? config[1] : Object.values(config as object)[0];
   await node.client.call("CLUSTER", "MEET", "127.0.0.1", String(other.port), String(busPort));

@@ -22,6 +22,7 @@ export async function startWatched(downAfterMs: number): Promise<Watched> {
     const replication = await replica.client.info("replication");
     if (!replication.includes("master_link_status:up")) throw new Error(replication);
   });
+
   const directory = temporaryFolder("sentinel");
   const file = join(directory, "sentinel.conf");
   writeFileSync(
@@ -36,6 +37,7 @@ sentinel failover-timeout main ${3 * downAfterMs}
     const replicas = (await sentinel.client.call("SENTINEL", "REPLICAS", "main")) as unknown[];
     if (replicas.length === 0) throw new Error("the Sentinel has not found the replica");
   });
+
   const stop = async () => {
     await sentinel.stop();
     await Promise.all([master.stop(), replica.stop()]);

@@ -25,11 +25,16 @@ export async function assertDeniedListsHurtNobody(send: SendList): Promise<void>
     const answers = Array.from({ length }, (_, index) => send(keysOf(`${index}`)));
     return (await Promise.all(answers)).filter(Boolean).length;
   };
+
+  // A bot floods the endpoint. Its denied lists must leave room there for the other users.
   const [bot, others] = await Promise.all([
     countAllowed(300, () => ({ endpoint: "search", user: "bot" })),
     countAllowed(30, (user) => ({ endpoint: "search", user })),
   ]);
+
+  // 400 recipients are at their limit. Their denied lists must leave the channel's 700 units to the other 600.
   await countAllowed(400, (recipient) => ({ recipient }));
   const sent = await countAllowed(1_000, (recipient) => ({ recipient, channel: "mail" }));
+
   assert.deepEqual({ bot, others, sent }, { bot: 5, others: 30, sent: 600 });
 }

@@ -22,21 +22,26 @@ export const ADA = { policy: "api", key: "ada" };
  */
 export function rowsOf(page: string, notRun: readonly string[] = []) {
   const text = readFileSync(join(ROOT, page), "utf8");
+  // A row that is followed by a line of dashes is the head of its table.
   const cells = [...text.matchAll(/^\| (.+?) \|.*\n(?!\|-)/gm)].map(([, cell]) => cell!);
   const tested = [...notRun];
+
   test(`each row of ${page} has a test`, async () => {
     // Runs when the file has added all its tests.
     await Promise.resolve();
     assert.deepEqual(tested.toSorted(), cells.toSorted());
   });
-  return (own: string | string[], run: (t: TestContext) => Promise<void>) => {
-    tested.push(...[own].flat());
-    test([own].flat().join("; "), run);
+
+  return (firstCells: string | string[], run: (t: TestContext) => Promise<void>) => {
+    const rows = [firstCells].flat();
+    tested.push(...rows);
+    test(rows.join("; "), run);
   };
 }
 
 /** Imports the first code block of a page. */
 export function importWrapper(page: string) {
+  // A module in a data: URL can import only by absolute URLs.
   const code = codeBlocks(page)[0]!.code.replace(/"(tidegate[\w/]*)"/g, (_, name) =>
     JSON.stringify(import.meta.resolve(name)),
   );

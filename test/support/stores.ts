@@ -30,6 +30,7 @@ export function asShared<T extends StandIn>(store: T): T & SharedTestStore {
     nodeOf: () => "",
   };
   for (const [name, value] of Object.entries(defaults)) Object(store)[name] ??= value;
+
   const remote = store as T & RemoteStore;
   const shared = shareStore(remote);
   const open: SharedStore["open"] = (context) =>

@@ -36,6 +36,7 @@ export class Terminal {
   readonly ports: Record<string, number> = {};
   readonly #stops = new Set<() => Promise<unknown>>();
 
+  /** Replaces the usual ports in a text. Each gets a free port at its first use. */
   async withPorts(text: string): Promise<string> {
     for (const [port] of text.matchAll(PORT)) this.ports[port] ??= await freePort();
     return text.replace(PORT, (port) => String(this.ports[port]));
@@ -84,12 +85,20 @@ export class Terminal {
       env,
       detached: true,
     });
+
     const output = { standard: "", all: "" };
-    child.stdout.on("data", (text) => (output.standard += text));
-    for (const stream of [child.stdout, child.stderr])
-      stream.setEncoding("utf8").on("data", (text) => (output.all += text));
+    child.stdout.on("data", (text) => {
+      output.standard += text;
+    });
+    for (const stream of [child.stdout, child.stderr]) {
+      stream.setEncoding("utf8").on("data", (text) => {
+        output.all += text;
+      });
+    }
+
     const closed = once(child, "close").then(([status]) => status);
     this.#stops.add(() => {
+      // The end of its input kills the process group.
       child.stdin.destroy();
       return closed;
     });

@@ -54,8 +54,8 @@ export async function startTidegate(
       return await startOnce(yaml, pollMs, [...nodeOptions, command, "serve"]);
     } catch (error) {
       // Another test may have taken the free port by now.
-      if (tried === 3 || !String(error).includes("another program already listens there"))
-        throw error;
+      const isPortTaken = String(error).includes("another program already listens there");
+      if (tried === 3 || !isPortTaken) throw error;
     }
   }
 }
@@ -89,8 +89,11 @@ async function startOnce(
   const directory = mkdtempSync(join(tmpdir(), "tidegate-service-"));
   const file = join(directory, "tidegate.yaml");
   writeFileSync(file, yaml);
+
   const httpPort = port ?? (await freePort());
-  const [grpcPort, adminPort] = [await freePort(), await freePort()];
+  const grpcPort = await freePort();
+  const adminPort = await freePort();
+
   const startedMs = performance.now();
   const child = spawn(process.execPath, [...command, "--config", file], {
     stdio: ["ignore", "ignore", "pipe"],
@@ -106,6 +109,7 @@ async function startOnce(
   child.stderr.on("data", (data) => {
     log += data;
   });
+
   const exited = new Promise<void>((resolve) => child.once("exit", () => resolve())).then(() => {
     running.delete(child);
     rmSync(directory, { recursive: true, force: true });
@@ -118,8 +122,11 @@ async function startOnce(
     child.kill("SIGTERM");
     return exited;
   };
+
+  const probedPort = command.at(-1) === "dashboard" ? adminPort : httpPort;
+  /** Throws while the service starts. Returns false if it has ended. */
   const whenReady = async () => {
-    const ready = await isReady(command.at(-1) === "dashboard" ? adminPort : httpPort);
+    const ready = await isReady(probedPort);
     if (!ready && running.has(child)) throw new Error(`tidegate is not ready: ${log}`);
     return ready;
   };
@@ -128,6 +135,7 @@ async function startOnce(
     throw error;
   });
   if (!ready) throw new Error(`tidegate ended: ${log}`);
+
   const readyMs = performance.now() - startedMs;
   return {
     pid: child.pid!,

@@ -7,6 +7,8 @@ import type { Cluster, Redis } from "ioredis";
 /** A client that belongs to the test. */
 export type RedisReader = Redis | Cluster;
 
+const DOUBLE_BYTES = 8;
+
 /** Longer than any race, and far shorter than the refill time of a unit. */
 const RACE_US = 600_000_000;
 
@@ -22,6 +24,7 @@ export async function unitsInRedis(
 ): Promise<number> {
   const value = await client.getBuffer(nameOf(policy, key));
   if (value === null) return 0;
+
   const atMs = await nowMs(client);
   const units = new Set(limitsIn(value).map((limit) => unitsOf(limit, atMs * 1_000)));
   assert.equal(units.size, 1, `the limits of ${policy}:${key} hold ${[...units].join(" and ")}`);
@@ -36,18 +39,23 @@ export async function checkEntries(
 ): Promise<void> {
   const name = nameOf(policy, key);
   const value = await client.getBuffer(name);
+
   for (const { rule, numbers } of limitsIn(value ?? Buffer.of())) {
-    let there = 0;
-    if (rule[0] === "sl") {
-      const log = await client.lrangeBuffer(`${name}:${rule.join(",")}`, 0, -1);
-      for (const entry of log) there += entry.readDoubleLE(8);
-    } else if (rule[0] === "cc") {
-      const permits = await client.zrange(`${name}:${rule.join(",")}`, "0", "-1");
-      for (const permit of permits) there += Number.parseInt(String(permit), 10);
+    const [kind] = rule;
+    const entriesKey = `${name}:${rule.join(",")}`;
+    let units = 0;
+    if (kind === "sl") {
+      // The second double of an entry is its units.
+      const log = await client.lrangeBuffer(entriesKey, 0, -1);
+      for (const entry of log) units += entry.readDoubleLE(DOUBLE_BYTES);
+    } else if (kind === "cc") {
+      // A permit begins with its units.
+      const permits = await client.zrange(entriesKey, "0", "-1");
+      for (const permit of permits) units += Number.parseInt(String(permit), 10);
     } else {
       continue;
     }
-    assert.equal(there, numbers[0], `units in the entries of ${policy}:${key}`);
+    assert.equal(units, numbers[0], `units in the entries of ${policy}:${key}`);
   }
 }
 
@@ -62,34 +70,47 @@ function nameOf(policy: string, key: string): string {
 }
 
 interface StoredLimit {
+  /** The kind of the limit, and then its parameters. */
   readonly rule: readonly string[];
   readonly numbers: readonly number[];
 }
 
-const WIDTHS: Readonly<Record<string, number>> = { tb: 2, lb: 2, fw: 2, sw: 3, sl: 3, cc: 4 };
+/** How many numbers each kind of limit stores. */
+const WIDTHS: Readonly<Record<string, number>> = {
+  tb: 2, // token bucket
+  lb: 2, // leaky bucket
+  fw: 2, // fixed window
+  sw: 3, // sliding window
+  sl: 3, // sliding log
+  cc: 4, // concurrency
+};
 
+/** Parses a value: the rules of its limits, joined by ";", then "|", and then the numbers of each limit as doubles. */
 function limitsIn(value: Buffer): StoredLimit[] {
   const end = value.indexOf("|");
   if (end === -1) return [];
+
+  const limits: StoredLimit[] = [];
   let at = end + 1;
-  return value
-    .toString("latin1", 0, end)
-    .split(";")
-    .map((text) => {
-      // The rule of a limit with a name is "name=rule".
-      const rule = text.slice(text.indexOf("=") + 1).split(",");
-      const numbers = Array.from({ length: WIDTHS[rule[0]!]! }, (_, index) => {
-        return value.readDoubleLE(at + 8 * index);
-      });
-      at += 8 * numbers.length;
-      return { rule, numbers };
+  for (const text of value.toString("latin1", 0, end).split(";")) {
+    // The rule of a limit with a name is "name=rule".
+    const rule = text.slice(text.indexOf("=") + 1).split(",");
+    const numbers = Array.from({ length: WIDTHS[rule[0]!]! }, (_, index) => {
+      return value.readDoubleLE(at + DOUBLE_BYTES * index);
     });
+    limits.push({ rule, numbers });
+    at += DOUBLE_BYTES * numbers.length;
+  }
+  return limits;
 }
 
 function unitsOf({ rule: [kind, period, units], numbers }: StoredLimit, nowUs: number): number {
   if (kind === "fw" || kind === "sw") return numbers[1]!;
   if (kind === "sl" || kind === "cc") return numbers[0]!;
+
+  // A bucket stores the instant at which it is full again.
+  const fullAtUs = numbers[0]!;
   const unitUs = Number(period) / Number(units);
   assert.ok(unitUs > 10 * RACE_US, "a race is over before a unit returns");
-  return Math.max(Math.ceil((numbers[0]! - nowUs - RACE_US) / unitUs), 0);
+  return Math.max(Math.ceil((fullAtUs - nowUs - RACE_US) / unitUs), 0);
 }
