@@ -75,7 +75,6 @@ describe("under hybrid", { skip: withoutRedis }, () => {
     await response.text();
 
     await eventually(async () => assert.deepEqual(await inUse(), { tokens: 7 + 20 }));
-
     assert.deepEqual(reports, []);
   });
 

@@ -220,7 +220,6 @@ inEveryWorld("counting", (world) => {
     assert.equal((await limiter.peek({ policy: "job", key: "k" })).remaining, 1);
     await retryAfterLosses(() => limiter.extend(permit));
     assert.equal((await settleAfterLosses(permit)).settled, false, "it is released already");
-
     assert.equal((await limiter.peek({ policy: "job", key: "k" })).remaining, 2);
   });
 

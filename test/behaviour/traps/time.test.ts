@@ -92,7 +92,6 @@ inEveryWorld("time", (world) => {
           const askWithId = () => ask({ ...request, cost }, options);
 
           const denied = await askWithId();
-
           assert.equal(denied.allowed, false);
 
           await world.pass(denied.retryAfterMs! - 1);
