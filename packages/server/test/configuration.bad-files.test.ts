@@ -157,12 +157,14 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
     text: `${POLICIES}store: { redis: x }\n`,
     problems: [`2:8: store must be ${STORES}, got a map`],
   },
-  ...["postgresql://u:secret@h/db", "sqlite:limits.db"].map((url): [string, string, string] => [
-    `store of the library: ${url}`,
-    `${POLICIES}store: ${url}\n`,
-    `2:8: store cannot be a database: only the library has that store, in "tidegate/${/postgres|sqlite/.exec(url)}"; ` +
-      "use Redis, or use memory, which the service can save to disk",
-  ]),
+  ...["postgresql://u:secret@h/db", "sqlite:limits.db"].map((url) => ({
+    name: `store of the library: ${url}`,
+    text: `${POLICIES}store: ${url}\n`,
+    problems: [
+      `2:8: store cannot be a database: only the library has that store, in "tidegate/${/postgres|sqlite/.exec(url)}"; ` +
+        "use Redis, or use memory, which the service can save to disk",
+    ],
+  })),
   {
     name: "unsupported store",
     text: `${POLICIES}store: mysql://u:secret@h/db\n`,
