@@ -161,7 +161,8 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
     name: `store of the library: ${url}`,
     text: `${POLICIES}store: ${url}\n`,
     problems: [
-      `2:8: store cannot be a database: only the library has that store, in "tidegate/${/postgres|sqlite/.exec(url)}"; ` +
+      "2:8: store cannot be a database: only the library has that store, " +
+        `in "tidegate/${/postgres|sqlite/.exec(url)}"; ` +
         "use Redis, or use memory, which the service can save to disk",
     ],
   })),
