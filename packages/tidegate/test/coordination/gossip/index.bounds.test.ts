@@ -42,7 +42,7 @@ function createNode() {
     random,
     instance: "00000000000000aa",
     region: "",
-    maxBytes: 1_812, // Three active keys.
+    maxBytes: 1_902, // Three active keys.
     telemetry: {
       count: (name) => void counted.push(name),
       gossipWatched: (given) => {
