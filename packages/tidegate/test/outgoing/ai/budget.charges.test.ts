@@ -161,7 +161,8 @@ describe("charges", () => {
       const received = await call(respond, request, path);
 
       assert.equal(await received.text(), text);
-      assert.deepEqual(await inUse(), { ...charged, streams: 0 });
+      // The entries are compared, so that the limits must also be in the order of the policy.
+      assert.deepEqual(Object.entries(await inUse()), Object.entries({ ...charged, streams: 0 }));
     });
   }
 
