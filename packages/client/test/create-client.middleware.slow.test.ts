@@ -20,21 +20,19 @@ afterAll(async () => {
 });
 const scope = suiteScope();
 
+/** Serves a limiter over HTTP, once, and returns a client of that service. */
 async function clientOf(limiter: Limiter): Promise<Limiter> {
-  if (!clients.has(limiter)) {
-    const options = optionsOf.get(limiter)!;
-    const { url, access } = await startFrontends(scope, { limiter }, options);
-    access.update(ALL_PERMISSIONS);
-    clients.set(
-      limiter,
-      createClient({
-        url,
-        timeout: "1m",
-        internal: { timer: options.internal!.timer!, clock: options.clock },
-      }),
-    );
-  }
-  return clients.get(limiter)!;
+  const existing = clients.get(limiter);
+  if (existing) return existing;
+
+  const options = optionsOf.get(limiter)!;
+  const { url, access } = await startFrontends(scope, { limiter }, options);
+  access.update(ALL_PERMISSIONS);
+
+  const internal = { timer: options.internal!.timer!, clock: options.clock };
+  const client = createClient({ url, timeout: "1m", internal });
+  clients.set(limiter, client);
+  return client;
 }
 
 testMiddleware({
@@ -63,26 +61,35 @@ test("the first request of a key waits in the queue of its override", async (t) 
   );
   await request(connect(t, { url }));
   const timers = vi.spyOn(systemTimer, "after");
-  assert.equal((await request(connect(t, { url }))).status, 200);
-  assert.equal(timers.mock.calls.filter((call) => call[0] === 37).length, 1);
+
+  const response = await request(connect(t, { url }));
+
+  assert.equal(response.status, 200);
+  const waitsOfOverride = timers.mock.calls.filter(([delayMs]) => delayMs === 37);
+  assert.equal(waitsOfOverride.length, 1);
 });
 
 test("a request queues for half a second in the client, but the release of its permit for longer", async (t) => {
   const limiter = connect(t, { url: (await serve(t)).url });
   const add = vi.spyOn(CallQueue.prototype, "add");
+
   await request(limiter);
   await request(limiter, "jobs");
   await limiter.close();
-  assert.deepEqual(
-    add.mock.calls.map((call) => call[4]),
-    [500, 500, undefined],
-  );
+
+  // The last argument of add() is maxQueueMs. The calls are a check, a reservation and its release.
+  const maxQueueTimes = add.mock.calls.map((call) => call[4]);
+  assert.deepEqual(maxQueueTimes, [500, 500, undefined]);
 });
 
 test("a middleware answers although the client has never reached the service", async (t) => {
   const url = `unix:${socketPath()}`;
+
   const allowed = await request(connect(t, { url }));
-  assert.deepEqual([allowed.status, allowed.headers.get("ratelimit")], [200, null]);
+  assert.equal(allowed.status, 200);
+  assert.equal(allowed.headers.get("ratelimit"), null);
+
   const denied = await request(connect(t, { url, onServiceFailure: "deny" }));
-  assert.deepEqual([denied.status, denied.headers.get("retry-after")], [503, "1"]);
+  assert.equal(denied.status, 503);
+  assert.equal(denied.headers.get("retry-after"), "1");
 });

@@ -30,13 +30,17 @@ const policies: Record<string, PolicyOptions> = {
   api,
   search: { limits: upTo(5), coordination: "local" },
 };
+/** Returns the first limit that the policy "api" has for a key, or 0 if the key is blocked. */
 const limitOf = (limiter: Limiter, key: string) =>
   limiter.describe("api", key).limits[0]?.limit ?? 0;
-const reaches = (limiter: Limiter, key: string, limit: number) =>
+const waitForLimit = (limiter: Limiter, key: string, limit: number) =>
   eventually(() => assert.equal(limitOf(limiter, key), limit));
 const allows = async (limiter: Limiter, key: string, policy = "api", cost = 1) =>
   (await limiter.check({ policy, key, cost })).allowed;
+const sumAllowed = (tallies: readonly { allowed: number }[]) =>
+  tallies.reduce((sum, { allowed }) => sum + allowed, 0);
 
+/** Starts a Redis and the operator's service. `create` returns a limiter, and `join` one that has joined. */
 async function setUp(t: TestContext) {
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());
@@ -46,6 +50,7 @@ async function setUp(t: TestContext) {
     await Promise.all(limiters.map((limiter) => limiter.close()));
   });
   await eventually(async () => assert.ok(await admin.service.storeAnswers()));
+
   const warnings: string[] = [];
   const create = (
     options: Partial<LimiterOptions> = {},
@@ -54,16 +59,21 @@ async function setUp(t: TestContext) {
     const telemetry = {
       onWarning: ({ message }: { message: string }) => void warnings.push(message),
     };
-    limiters.push(
-      createLimiter<string>({ policies, store: redisStore(store), telemetry, ...options }),
-    );
-    return limiters.at(-1)!;
+    const limiter = createLimiter<string>({
+      policies,
+      store: redisStore(store),
+      telemetry,
+      ...options,
+    });
+    limiters.push(limiter);
+    return limiter;
   };
   const join = async (...args: Parameters<typeof create>) => {
     const limiter = create(...args);
     await joinDashboard(limiter, { name: `app-${redis.port}-${limiters.length}` });
     return limiter;
   };
+
   return {
     redis,
     admin,
@@ -76,9 +86,8 @@ async function setUp(t: TestContext) {
     warns: (pattern: RegExp) => eventually(() => assert.match(warnings.join("\n"), pattern)),
     async history() {
       const names = await redis.client.keys("*:history:60-*");
-      return (await Promise.all((await redis.client.mget(names)).map(unpack))).flatMap(
-        ({ tallies }) => tallies,
-      );
+      const steps = await Promise.all((await redis.client.mget(names)).map(unpack));
+      return steps.flatMap(({ tallies }) => tallies);
     },
   };
 }
@@ -90,12 +99,14 @@ describe("changes of an operator", together, () => {
   test("blocks, plans and their undo arrive, and those of other policies are ignored", async (t) => {
     const { join, set, undo, redis, warnings } = await setUp(t);
     const both = [await join(), await join({}, { client: redis.client })];
+
     await set("eve", { blocked: true }, "other");
     await set("ada", { plan: "pro" });
     const block = await set("eve", { blocked: true });
-    for (const limiter of both) await reaches(limiter, "eve", 0);
+    for (const limiter of both) await waitForLimit(limiter, "eve", 0);
+
     await undo(block);
-    for (const limiter of both) await reaches(limiter, "eve", 5);
+    for (const limiter of both) await waitForLimit(limiter, "eve", 5);
     assert.deepEqual(
       both.map((limiter) => limitOf(limiter, "ada")),
       [50, 50],
@@ -109,16 +120,19 @@ describe("changes of an operator", together, () => {
     const hourly = (capacity: number) => tokenBucket({ capacity, refill: "1/h" });
     limiter.setOverride("api", "bob", { limits: [hourly(30)] });
     await set("ada", { limits: [hourly(40)] });
-    await reaches(limiter, "ada", 40);
+    await waitForLimit(limiter, "ada", 40);
     const sizes = () =>
       ["ada", "bob"].flatMap((key) =>
         limiter.describe("api", key).limits.map(({ limit }) => limit),
       );
+
     limiter.setPolicy("api", { limits: [hourly(2)] });
     assert.deepEqual(sizes(), [40, 30]);
+
     limiter.setPolicy("api", { limits: upTo(5) });
     limiter.setPolicy("api", { limits: [hourly(2), ...upTo(5)] });
     assert.deepEqual(sizes(), [2, 40, 2, 30]);
+
     limiter.setPolicy("api", { limits: [hourly(2), tokenBucket({ capacity: 3, refill: "1/s" })] });
     assert.deepEqual(sizes(), [2, 3, 2, 3]);
     await warns(/change #1 overrides the limit "\/1d"/);
@@ -129,7 +143,9 @@ describe("changes of an operator", together, () => {
     const { join, set, admin, redis } = await setUp(t);
     await set("eve", { blocked: true });
     await admin.service.drain();
+
     assert.equal(await allows(await join(), "eve"), false);
+
     await redis.client.flushall();
     await eventually(async () => assert.equal(await redis.client.zcard("tidegate:{admin}:log"), 1));
     assert.equal(await allows(await join(), "eve"), false);
@@ -146,6 +162,7 @@ describe("changes of an operator", together, () => {
       await limiter.ping();
       assert.match(warnings.join(), /appendonly no/);
     }, 150_000);
+
     await redis.stop();
     await assert.rejects(limiter.ping());
     const empty = await startRedis({ port: redis.port });
@@ -155,6 +172,7 @@ describe("changes of an operator", together, () => {
       await limiter.ping();
       assert.match(warnings.join(), /Redis has lost data/);
     }, 150_000);
+
     await limiter.close();
     const steps = await empty.client.mget(await empty.client.keys("*:history:60-*"));
     assert.match(JSON.stringify(await Promise.all(steps.map(unpack))), /"kind":"loss"/);
@@ -163,69 +181,81 @@ describe("changes of an operator", together, () => {
   test("if Redis hangs at the start, the application starts, warns and catches up", async (t) => {
     const { join, set, redis, warns } = await setUp(t);
     await set("eve", { blocked: true });
+
     process.kill(redis.pid, "SIGSTOP");
     const both = await Promise.all([join(), join({}, { client: redis.client })]).finally(() =>
       process.kill(redis.pid, "SIGCONT"),
     );
+
     await warns(/do not apply until Redis is reachable/);
-    for (const limiter of both) await reaches(limiter, "eve", 0);
+    for (const limiter of both) await waitForLimit(limiter, "eve", 0);
   });
 
   test("a reset reaches counts in memory and under a hashTag, and a new process does not repeat it", async (t) => {
     const { join, admin, redis } = await setUp(t);
     const store = { url: redis.url, hashTag: () => "all" };
     const limiter = await join({}, store);
+
     for (const policy of ["api", "search"]) {
-      assert.deepEqual(
-        [await allows(limiter, "ada", policy, 5), await allows(limiter, "ada", policy)],
-        [true, false],
-      );
+      assert.equal(await allows(limiter, "ada", policy, 5), true);
+      assert.equal(await allows(limiter, "ada", policy), false);
+
       await admin.call("POST", `/policies/${policy}/reset`, { key: "ada" });
       await eventually(async () => assert.ok(await allows(limiter, "ada", policy, 5)));
     }
+
     assert.equal(await allows(await join({}, store), "ada"), false);
   });
 });
 
 describe("code below the changes", together, () => {
-  for (const [blocked, key] of [
-    ["eve", "eve"],
-    ["org:*", "org:eve"],
-    ["192.0.2.0/24", "192.0.2.7"],
-  ] as const)
+  for (const { blocked, key } of [
+    { blocked: "eve", key: "eve" },
+    { blocked: "org:*", key: "org:eve" },
+    { blocked: "192.0.2.0/24", key: "192.0.2.7" },
+  ])
     test(`code cannot lift the block of ${blocked}, and its override applies afterwards`, async (t) => {
       const { create, set, undo } = await setUp(t);
       const limiter = create();
       limiter.setOverride("api", key, { limits: upTo(7) });
       await joinDashboard(limiter);
       assert.equal(limitOf(limiter, key), 7);
+
       const block = await set(blocked, { blocked: true });
-      await reaches(limiter, key, 0);
+      await waitForLimit(limiter, key, 0);
+
       for (const override of [{ unlimited: true }, undefined, { plan: "pro" }]) {
         limiter.setOverride("api", key, override);
         assert.equal(await allows(limiter, key), false);
       }
+
       limiter.setPolicy("api", { ...api, limits: upTo(9) });
       await limiter.reset({ policy: "api", key });
-      assert.deepEqual([await allows(limiter, key), limitOf(limiter, "bob")], [false, 9]);
+      assert.equal(await allows(limiter, key), false);
+      assert.equal(limitOf(limiter, "bob"), 9);
+
       const deployed = create({
         policies: { api: { ...api, overrides: [{ key, unlimited: true }] } },
       });
       await joinDashboard(deployed);
       assert.equal(await allows(deployed, key), false);
+
       await undo(block);
-      await reaches(limiter, key, 50);
+      await waitForLimit(limiter, key, 50);
     });
 
   test("a pattern of the code yields to a block only for the keys that both match", async (t) => {
     const { join, set } = await setUp(t);
     const limiter = await join();
     limiter.setOverride("api", "*:admin", { plan: "pro" });
+
     await set("b:ada:admin", { limits: upTo(7) });
     await set("b:*", { blocked: true });
-    await reaches(limiter, "b:eve", 0);
-    const limits = ["a:admin", "b:admin", "b:ada:admin"].map((key) => limitOf(limiter, key));
-    assert.deepEqual(limits, [50, 0, 7]);
+
+    await waitForLimit(limiter, "b:eve", 0);
+    assert.equal(limitOf(limiter, "a:admin"), 50);
+    assert.equal(limitOf(limiter, "b:admin"), 0);
+    assert.equal(limitOf(limiter, "b:ada:admin"), 7);
   });
 
   test("a changed policy outlives a hot reload, until it is reverted", async (t) => {
@@ -233,26 +263,33 @@ describe("code below the changes", together, () => {
     asDevServer(t);
     const limiter = await join({ singleton: "app" });
     await set("eve", { blocked: true });
+
     await admin.call("PUT", "/policies/api", { definition: { ...api, limits: upTo(30) } });
-    await reaches(limiter, "bob", 30);
+    await waitForLimit(limiter, "bob", 30);
+
     await join({ singleton: "app", policies: { api: { ...api, limits: upTo(8) } } });
-    assert.deepEqual([limitOf(limiter, "bob"), limitOf(limiter, "eve")], [30, 0]);
+    assert.equal(limitOf(limiter, "bob"), 30);
+    assert.equal(limitOf(limiter, "eve"), 0);
     assert.throws(() => limiter.describe("search"), { code: "UNKNOWN_POLICY" });
     await warns(/policy api was edited in the code, but a change/);
+
     await admin.call("DELETE", "/policies/api", {});
-    await reaches(limiter, "bob", 8);
+    await waitForLimit(limiter, "bob", 8);
   });
 
   test("a change that does not fit the code is reported, and fails no call", async (t) => {
     const { join, admin, warns } = await setUp(t);
     const limiter = await join();
     await admin.call("PUT", "/policies/api", { definition: { limits: upTo(30) } });
-    await reaches(limiter, "bob", 30);
+    await waitForLimit(limiter, "bob", 30);
+
     assert.throws(() => limiter.setOverride("api", "ada", { plan: "por" }), {
       code: "INVALID_OPTION",
     });
+
     limiter.setOverride("api", "ada", { plan: "pro" });
-    assert.deepEqual([limitOf(limiter, "ada"), limitOf(limiter, "bob")], [50, 5]);
+    assert.equal(limitOf(limiter, "ada"), 50);
+    assert.equal(limitOf(limiter, "bob"), 5);
     await warns(/change #1 could not be applied/);
   });
 });
@@ -261,12 +298,15 @@ describe("traffic of an application", together, () => {
   test("the status has the node and its denials, until it closes", async (t) => {
     const { join, admin } = await setUp(t);
     const limiter = await join();
+
     for (let count = 0; count < 7; count += 1) await allows(limiter, "eve");
+
     await eventually(async () => {
       const { traffic, nodes } = await admin.status();
       assert.partialDeepStrictEqual(traffic[0]!.mostDenied, [{ key: "eve", denied: 2 }]);
       assert.equal(nodes.filter(({ application }) => application).length, 1);
     });
+
     await limiter.close();
     await eventually(async () => assert.equal((await admin.status()).nodes.length, 1));
   });
@@ -274,12 +314,11 @@ describe("traffic of an application", together, () => {
   test("limiters that close together all reach the history", async (t) => {
     const { join, history } = await setUp(t);
     const all = await Promise.all(Array.from({ length: 12 }, () => join()));
+
     await Promise.all(all.map((limiter) => allows(limiter, "ada", "search")));
     await Promise.all(all.map((limiter) => limiter.close()));
-    assert.equal(
-      (await history()).reduce((sum, { allowed }) => sum + allowed, 0),
-      12,
-    );
+
+    assert.equal(sumAllowed(await history()), 12);
   });
 
   test("a process without the secret records no keys if the dashboard wants them hashed", async (t) => {
@@ -288,12 +327,14 @@ describe("traffic of an application", together, () => {
       "tidegate:{admin}:history-settings",
       '{"enabled":true,"keep":604800000,"keys":"hashed"}',
     );
+
     const limiter = await join();
     await allows(limiter, "ada");
     await limiter.close();
+
     assert.deepEqual(
-      (await history()).map(({ allowed, keys }) => [allowed, keys]),
-      [[1, []]],
+      (await history()).map(({ allowed, keys }) => ({ allowed, keys })),
+      [{ allowed: 1, keys: [] }],
     );
     await warns(/set TIDEGATE_HISTORY_SECRET/);
   });
@@ -309,6 +350,7 @@ describe("traffic of an application", together, () => {
     const args = ["--conditions=@tidegate/source", "--input-type=module", "-e", script];
     const run = (url: string, env = {}) =>
       promisify(execFile)(process.execPath, [...args, url], { env, timeout: 60_000 });
+
     for (const url of [redis.url, "redis://127.0.0.1:1"])
       assert.equal((await run(url)).stdout, "joined\n");
     await assert.rejects(
@@ -334,10 +376,12 @@ describe("other clients and copies", together, () => {
       const client = new Redis(redis.url, { stringNumbers: true });
       t.onTestFinished(() => client.disconnect());
       await set("eve", { blocked: true });
+
       const limiter = await join({}, storeOf(client));
-      await reaches(limiter, "eve", 0);
+      await waitForLimit(limiter, "eve", 0);
       await allows(limiter, "ada");
       await limiter.close();
+
       assert.deepEqual(
         (await history()).map(({ allowed }) => allowed),
         [1],
@@ -370,19 +414,16 @@ describe("other clients and copies", together, () => {
     const { create, set, admin, history } = await setUp(t);
     const limiter = create();
     await set("eve", { blocked: true });
+
     await Promise.all([copy.joinDashboard(limiter), joinDashboard(limiter)]);
     limiter.setOverride("api", "ada", { plan: "pro" });
     await admin.call("PUT", "/policies/api", { definition: { ...api, limits: upTo(30) } });
-    await reaches(limiter, "bob", 30);
-    assert.deepEqual(
-      [await allows(limiter, "eve"), await allows(limiter, "ada", "api", 50)],
-      [false, true],
-    );
+    await waitForLimit(limiter, "bob", 30);
+    assert.equal(await allows(limiter, "eve"), false);
+    assert.equal(await allows(limiter, "ada", "api", 50), true);
+
     await limiter.close();
-    assert.equal(
-      (await history()).reduce((sum, { allowed }) => sum + allowed, 0),
-      1,
-    );
+    assert.equal(sumAllowed(await history()), 1);
   });
 });
 

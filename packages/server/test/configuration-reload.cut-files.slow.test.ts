@@ -54,8 +54,8 @@ envoy:
     - { domain: edge, policy: login }
 `;
 
-const rejectionsOf = (...all: Parameters<typeof findRejections>) =>
-  inSlices(findRejections(...all), systemTimers);
+const rejectionsOf = (...args: Parameters<typeof findRejections>) =>
+  inSlices(findRejections(...args), systemTimers);
 
 async function serve(context: TestContext, text: string) {
   const started = await serveFiles(context, { "tidegate.yaml": text });
@@ -70,8 +70,10 @@ async function serve(context: TestContext, text: string) {
 }
 
 test("a file that is cut after any line does not apply at once", async () => {
-  const lines = (RULES + ACCESS).trimEnd().split("\n");
-  for (const whole of [lines, lines.slice(0, RULES.split("\n").length - 1)]) {
+  const withAccess = (RULES + ACCESS).trimEnd().split("\n");
+  const withoutAccess = RULES.trimEnd().split("\n");
+
+  for (const whole of [withAccess, withoutAccess]) {
     const applied = accepted(await load(whole.join("\n")));
     let valid = 0;
     for (let count = 1; count < whole.length; count += 1) {
@@ -80,7 +82,7 @@ test("a file that is cut after any line does not apply at once", async () => {
       valid += 1;
       assert.notDeepEqual(await rejectionsOf(applied, cut.configuration, true), [], whole[count]);
     }
-    assert.ok(valid > 10);
+    assert.ok(valid > 10, `only ${valid} cut files were valid`);
   }
 });
 
@@ -88,14 +90,18 @@ test("other numbers, another algorithm and more rules apply at once", async () =
   const next = RULES.replace("limit: 1,", "limit: 2,")
     .replace("token-bucket, capacity: 9, refill: 9/s", "token-bucket, capacity: 5, refill: 5/s")
     .replace("fixed-window, limit: 9, window: 1h", "token-bucket, capacity: 9, refill: 1/h");
-  const [before, after] = [accepted(await load(RULES)), accepted(await load(next + ACCESS))];
+  const before = accepted(await load(RULES));
+  const after = accepted(await load(next + ACCESS));
+
   assert.deepEqual(await rejectionsOf(before, after, true), []);
 });
 
 test("a reload never removes access, also if an earlier reload has added it", async (context) => {
   const { admin, reload, log } = await serve(context, RULES);
+
   await reload(RULES + ACCESS);
   await reload(RULES);
+
   await assert.rejects(admin.policies(), /401/);
   assert.match(JSON.stringify(log.lines), /not applied: access is missing; .*restart/);
 });
@@ -104,6 +110,7 @@ test("TIDEGATE_ADMIN_TOKEN does not hide that access is missing", async () => {
   const environment = { TIDEGATE_ADMIN_TOKEN: "0123456789abcdef" };
   const open = accepted(await load(RULES, environment));
   const closed = accepted(await load(RULES + ACCESS, environment));
+
   assert.match((await rejectionsOf(closed, open)).join(), /^access is missing/);
   assert.deepEqual(await rejectionsOf(open, open), []);
 });
@@ -130,10 +137,12 @@ for (const end of ["the file has settled", "SIGHUP"]) {
     const headers = { "x-forwarded-for": "192.0.2.1" };
     const askForwardAuth = async () =>
       (await http("GET", "/forward-auth/web", undefined, { headers })).status;
+
     writeFileSync(join(source.directory, "tidegate.yaml"), RULES.replace(/forwardAuth:\n.*\n/, ""));
     await applyNext(POLL_FILES_MS);
     assert.match(await problems(), /it removes forwardAuth.web, and may be half written/);
     assert.equal(await askForwardAuth(), 429);
+
     if (end === "SIGHUP") follower.reload();
     await applyNext(end === "SIGHUP" ? 0 : POLL_FILES_MS);
     assert.equal(await askForwardAuth(), 404);
@@ -145,10 +154,13 @@ test("the blocks of a renamed policy are reported until it returns, or they are 
   const { admin, reload, problems } = await serve(context, POLICIES);
   const block = await admin.override({ key: "bad", blocked: true });
   const renamed = POLICIES.replace("api", "shop");
+
   await reload(renamed);
   assert.match(await problems(), /^policy api no longer exists, so its blocks and overrides \(1\)/);
+
   await reload(POLICIES);
   assert.equal(await problems(), "");
+
   await reload(renamed);
   await admin.undo(block);
   assert.equal(await problems(), "");

@@ -24,13 +24,16 @@ async function serve(context: TestContext, directory: string) {
   context.onTestFinished(() => {
     running.child.kill("SIGKILL");
   });
-  const { addresses } = await eventually(() =>
-    JSON.parse(/.*"started".*/.exec(running.stderr())![0]),
-  );
+
+  const { addresses } = await eventually(() => {
+    const startedLine = /.*"started".*/.exec(running.stderr())![0];
+    return JSON.parse(startedLine);
+  });
   const admin = adminOf(addresses.admin.port);
   const http = createHttpClient(addresses.http.port);
   const take = async (cost: number, key = "a") =>
     (await http("POST", "/v1/check", { policy: "api", key, cost })).json as Decision;
+
   return {
     ...running,
     ...admin,
@@ -48,6 +51,7 @@ test("a changed file applies and keeps the counts; a wrong or missing one change
   const directory = temporaryFolder("admin");
   const file = join(directory, "tidegate.yaml");
   const service = await serve(context, directory);
+
   writeFileSync(file, fileWith(10));
   await service.hasLeft(10);
   assert.deepEqual(
@@ -55,12 +59,15 @@ test("a changed file applies and keeps the counts; a wrong or missing one change
     ["api"],
   );
   await service.take(4);
+
   writeFileSync(file, fileWith("many"));
   await service.shows(/not applied: tidegate.yaml:4:46: policies.api.limits\[0\].capacity/);
   await eventually(() => assert.match(service.stderr(), /"warn".*tidegate.yaml:4:46/));
+
   rmSync(file);
   await service.shows(/no such file/);
   await service.hasLeft(6);
+
   writeFileSync(file, `${fileWith(20)}maxMemory: 8MiB\n`);
   service.child.kill("SIGHUP");
   await service.hasLeft(16);
@@ -69,6 +76,7 @@ test("a changed file applies and keeps the counts; a wrong or missing one change
 
 test("a swapped link is a change, as in a ConfigMap", async (context) => {
   const directory = temporaryFolder("admin");
+  // Kubernetes writes each version to a new folder, and then swaps the link "..data".
   const mount = (capacity: number) => {
     mkdirSync(join(directory, `..${capacity}`));
     writeFileSync(join(directory, `..${capacity}`, "tidegate.yaml"), fileWith(capacity));
@@ -78,6 +86,7 @@ test("a swapped link is a change, as in a ConfigMap", async (context) => {
   mount(10);
   symlinkSync("..data/tidegate.yaml", join(directory, "tidegate.yaml"));
   const service = await serve(context, directory);
+
   for (const capacity of [20, 30]) {
     mount(capacity);
     await service.hasLeft(capacity);
@@ -98,16 +107,21 @@ test("changes survive a kill, and are reported if they hide or no longer fit the
   });
   await killed.override({ key: "bad", blocked: true });
   killed.child.kill("SIGKILL");
+
   const service = await serve(context, directory);
   writeFileSync(file, fileWith(20));
   await service.shows(/policy api was edited in the file, but a change by local replaces it/);
   await service.hasLeft(50);
+
   await service.undo(change);
   await service.hasLeft(20);
+
+  // A policy has at most eight limits, so the override with a ninth no longer fits.
   const eight = Array.from({ length: 8 }, (_, at) => ({ ...bucket(20)[0], name: `n${at}` }));
   writeFileSync(file, JSON.stringify({ policies: { api: { limits: eight } } }));
   await service.shows(new RegExp(`^change #${unfit.revision} could not be applied`));
   assert.equal((await service.explain({ policy: "api", key: "bad" })).allowed, false);
+
   await service.undo(unfit);
   await service.shows(/^$/);
 });

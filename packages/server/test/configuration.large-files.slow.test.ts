@@ -42,11 +42,17 @@ test("a large value arrives unchanged, and in many steps", () => {
   ]);
   const value = { first: undefined, lists: [[], list, 1], names, last: Number.POSITIVE_INFINITY };
   const { port1, port2 } = new MessageChannel();
+
   sendPieces(port2, value);
   const steps = receivePieces(port1);
-  let [step, count] = [steps.next(), 0];
-  for (; !step.done; step = steps.next()) count += 1;
+  let count = 0;
+  let step = steps.next();
+  while (!step.done) {
+    count += 1;
+    step = steps.next();
+  }
   port1.close();
+
   assert.deepEqual(step.value, value);
   assert.ok(count >= 60, `${count} steps`);
 });
@@ -55,7 +61,9 @@ test("the worker thread loads the same configuration as this thread", async () =
   const count = sized(100_000, 2_000);
   const files = withRows(CSV_HEADER + linesOf(count, (index) => `org:${index},pro,`));
   const options = { directory: writeFiles(files), environment: { TIDEGATE_REGION: "eu" } };
+
   const loaded = await loadAside(options);
+
   assert.equal(accepted(loaded).policies.api!.overrides!.length, count);
   assert.deepEqual(loaded, await loadConfiguration(options));
 });
@@ -76,6 +84,7 @@ test("the import of thousands of Envoy rules is a valid file", async () => {
   const directory = writeFiles({
     "e.yaml": `domain: edge\ndescriptors:\n${linesOf(count, rule)}`,
   });
+
   const { stdout } = await runHere(["config", "import", "e.yaml"], {}, directory);
   assert.equal(Object.keys(accepted(await load(stdout)).policies).length, count + 1);
 });
@@ -83,10 +92,11 @@ test("the import of thousands of Envoy rules is a valid file", async () => {
 test("a CSV file that is cut after any character takes no plan or end from a customer", async () => {
   const loadRows = (rows: string) =>
     inDirectory(withRows(rows), (directory) => loadConfiguration({ environment: {}, directory }));
-  for (const [header, old, added] of [
-    ["key,plan\n", "a,pro\nb,pro-plus", "x,pro\ny,pro\nz,pro\n"],
-    [CSV_HEADER, "a,pro,2099-01-01T00:00:00Z", "x,pro,\n"],
-  ] as const) {
+
+  for (const { header, old, added } of [
+    { header: "key,plan\n", old: "a,pro\nb,pro-plus", added: "x,pro\ny,pro\nz,pro\n" },
+    { header: CSV_HEADER, old: "a,pro,2099-01-01T00:00:00Z", added: "x,pro,\n" },
+  ]) {
     const applied = accepted(await loadRows(header + old));
     const whole = header + added + old;
     for (let length = header.length; length <= whole.length; length += 1) {
@@ -104,15 +114,18 @@ test("a CSV file that is cut after any character takes no plan or end from a cus
 test("files that have not changed since their load are not loaded again", async () => {
   const directory = writeFiles(withRows(CSV_HEADER));
   const { versions } = await loadConfiguration({ environment: {}, directory });
-  let [poll, changes] = [() => undefined as unknown, 0];
+  let poll = (): unknown => undefined;
+  let changes = 0;
   const every = (ms: number, work: () => void) => {
     assert.equal(ms, POLL_FILES_MS);
     poll = work;
     return () => undefined;
   };
   watchFiles(new Map(versions), { every }, () => changes++);
+
   for (const _ of [1, 2, 3]) await poll();
   assert.equal(changes, 0);
+
   writeFileSync(join(directory, "c.csv"), `${CSV_HEADER}a,pro,`);
   for (const _ of [1, 2, 3]) await poll();
   assert.equal(changes, 1);
@@ -125,9 +138,11 @@ test("an edited CSV file applies while the service runs, and a wrong one does no
     const response = await http("POST", "/v1/check", { policy: "api", key: "ann", cost: 0 });
     assert.partialDeepStrictEqual(response.json, { limit });
   };
+
   writeFileSync(join(source.directory, "c.csv"), "key,plan\nann,gold");
   await eventually(() => assert.match(JSON.stringify(log.lines), /not applied: c.csv:2:1: plan/));
   await assertLimit(5);
+
   writeFileSync(join(source.directory, "c.csv"), "key,plan\nann,pro-plus");
   await eventually(() => assertLimit(9));
 });

@@ -55,6 +55,7 @@ async function send({ http, grpc }: Node): Promise<Decision[]> {
   return answers.flatMap((answer) => Object(answer).decisions);
 }
 
+/** Returns the number of requests that a node has decided on credit, by its metrics. */
 async function countCredit({ service }: Node): Promise<number> {
   const { text } = await createHttpClient(service.adminPort)("GET", "/metrics");
   return [...readSeries(text)]
@@ -86,10 +87,12 @@ describe("services with credit", { skip: withoutRedis }, () => {
         decisions.push(...(await Promise.all(nodes.map(send))).flat());
     };
     const onCredit = () => decisions.filter(({ source }) => source === "credit").length;
+
     await load(25);
     let inMetrics = 0;
     for (const node of nodes) inMetrics += await countCredit(node);
     assert.equal(inMetrics, onCredit() + nodes.length, "with one check of each start");
+
     // SIGKILL comes right after an answer, so the service still has debts.
     await load(5);
     await nodes.pop()!.service.stop();
@@ -99,6 +102,7 @@ describe("services with credit", { skip: withoutRedis }, () => {
       decisions.filter(({ policy, allowed }) => allowed && policy === name).length;
     const bucket = await eventually(async () => {
       await load(10);
+      // The capacity, and a refill of one unit in 5 ms.
       const limit = 4_000 + (performance.now() - startMs) / 5;
       assert.ok(countAllowed("bucket") >= limit, "the survivors use the whole refill");
       return limit;
@@ -110,6 +114,7 @@ describe("services with credit", { skip: withoutRedis }, () => {
       context.annotate(result);
       assert.ok(passed >= limit && passed <= bound, result);
     }
+
     const calls = (await scriptCalls(redis)) - callsBefore;
     const result = `${decisions.length} requests, ${onCredit()} on credit, ${calls} calls to Redis`;
     context.annotate(result);
@@ -124,6 +129,7 @@ describe("services with credit", { skip: withoutRedis }, () => {
       assert.equal(found.source, "credit");
       return found;
     });
+
     assert.partialDeepStrictEqual(explanation, {
       allowed: false,
       estimated: true,
@@ -138,8 +144,10 @@ describe("services with credit", { skip: withoutRedis }, () => {
       used += 1;
       assert.equal((await leaving.ask("check", "plan")).source, "credit");
     });
+
     leaving.grpc.close();
     await leaving.service.drain();
+
     assert.equal((await other.ask("peek", "plan")).remaining, 3_000 - used);
   });
 });

@@ -29,6 +29,7 @@ import {
 } from "./service-support.ts";
 import { readSeries } from "./telemetry/read-series.ts";
 
+/** Sends one request for each key, and returns whether each was allowed. */
 type Ask = (keys: readonly string[]) => Promise<readonly boolean[]>;
 type Frontend = (context: TestContext, addresses: Service["addresses"]) => Ask;
 
@@ -54,9 +55,12 @@ function grpcFrontend(path: string, messageOf: (key: string) => Buffer[]): Front
       socket.write(
         Buffer.concat([frame(FRAME.windowUpdate, 0, 0, Buffer.of(1, 0, 0, 0)), ...calls]),
       );
+
       const answers = () => frames.filter(({ type }) => type === FRAME.data);
       while (answers().length < keys.length) await once(socket, "data");
       socket.destroy();
+
+      // The message follows gRPC's prefix of five bytes, and 8 is the tag of its first field.
       return answers().map(({ payload }) => payload[5] === 8 && payload[6] === 1);
     };
 }
@@ -74,8 +78,10 @@ function httpFrontend(requestOf: (key: string, head: string) => string, answer: 
   return (_context, { http }) =>
     async (keys) => {
       const connections = Map.groupBy(keys, (_, index) => Math.floor(index / PIPELINED));
-      const answers = Array.from(connections.values(), (own) => {
-        const requests = own.map((key, index) => requestOf(key, headOf(index === own.length - 1)));
+      const answers = Array.from(connections.values(), (batch) => {
+        const requests = batch.map((key, index) =>
+          requestOf(key, headOf(index === batch.length - 1)),
+        );
         return pipeline(http.port, requests.join(""), answer);
       });
       return (await Promise.all(answers)).flat();
@@ -127,6 +133,7 @@ async function start(context: TestContext, options: Partial<PolicyOptions>, time
     { key: "user", policy: "api" },
     { key: "site", policy: "site" },
   ];
+
   const started = await startTestService(
     context,
     {
@@ -148,6 +155,7 @@ async function start(context: TestContext, options: Partial<PolicyOptions>, time
     },
     { store: paced.store, timers },
   );
+
   // This runs before the service stops, which needs real time.
   context.onTestFinished(() => {
     Object.assign(systemTimer, { after });
@@ -194,6 +202,7 @@ for (const onStoreFailure of ["allow", "deny", "local"] as const) {
       coordination: "local",
     });
     const url = `http://127.0.0.1:${service.addresses.http.port}`;
+
     // Stands for a service that answers one batch of 100 in 25 ms.
     const replies: (() => void)[] = [];
     let isPaced = false;
@@ -214,6 +223,7 @@ for (const onStoreFailure of ["allow", "deny", "local"] as const) {
     });
     context.onTestFinished(() => client.close());
     await client.ping();
+
     isPaced = true;
     const keys = [...Array(3_000).fill(FLOODER), "quiet"];
     let isOver = false;
@@ -228,8 +238,10 @@ for (const onStoreFailure of ["allow", "deny", "local"] as const) {
     }
     isPaced = false;
     for (const reply of replies) reply();
+
     const all = await decisions;
     assert.deepEqual(new Set(all.map(({ source }) => source)), new Set(["local"]));
+    // The flooder's limit, and the quiet key.
     assert.equal(all.filter(({ allowed }) => allowed).length, FLOOD_LIMIT + 1);
     assert.equal(all.at(-1)!.allowed, true);
   });
@@ -239,14 +251,17 @@ test("trap 25: shed calls are denials with their own source, and are counted and
   const timers = createManualTimers();
   const { paced, service, http, log } = await start(context, { coordination: "central" }, timers);
   const requests = Array.from({ length: 1_000 }, (_, key) => ({ policy: "api", key: `${key}` }));
+
   const answer = http("POST", "/v1/check-each", { requests });
   await until(() => paced.calls.length === 500);
   await paced.advanceMs(50, 2);
+
   const { status, text: body } = await answer;
   assert.equal(status, 200);
   const isShed = ({ allowed, retryAfterMs, source }: Decision) =>
     !allowed && retryAfterMs === 1_000 && source === "overload";
   assert.equal(JSON.parse(body).decisions.filter(isShed).length, 900);
+
   const admin = createHttpClient(service.addresses.admin.port);
   const series = readSeries((await admin("GET", "/metrics")).text);
   assert.equal(series.get('rate_limiter_shed_total{kind="calls"}'), 900);
@@ -256,13 +271,14 @@ test("trap 25: shed calls are denials with their own source, and are counted and
   );
   assert.match((await admin("GET", "/admin/v1/status")).text, /is overloaded/);
   assert.match((await admin("GET", "/admin/v1/history")).text, /"deniedBy":\{"\(overload\)":900\}/);
+
   for (let times = 0; times < 5; times += 1) timers.advance(10_000);
   const lines = log.lines.filter(({ message }) => message.includes("overloaded"));
   assert.deepEqual(
-    lines.map(({ level, fields }) => [level, fields]),
+    lines.map(({ level, fields }) => ({ level, fields })),
     [
-      ["warn", { calls: 900, connections: 0 }],
-      ["info", {}],
+      { level: "warn", fields: { calls: 900, connections: 0 } },
+      { level: "info", fields: {} },
     ],
   );
 });

@@ -20,6 +20,8 @@ import { listen } from "../../behaviour/ai/clients.ts";
 
 const CHAT = "chat/completions";
 const ORG = { policy: "org", key: "acme" };
+/** The price of an answer of the stand-in model: 20 new input tokens at 1, 10 cached at 0.1, and 12 of output at 5. */
+const PRICE_OF_CALL = 81;
 const headers = { authorization: "Bearer key-of-ada", "anthropic-beta": "costly" };
 const post = (url: string, path: string, fields: object) =>
   fetch(`${url}/v1/${path}`, {
@@ -28,12 +30,15 @@ const post = (url: string, path: string, fields: object) =>
     body: JSON.stringify({ model: "small", ...fields }),
   });
 
+/** Starts a gateway and its model. `received` has the requests that the gateway has forwarded. */
 async function start(context: TestContext, upstream: object = {}, clock?: Clock) {
   const limiter: Limiter = createLimiter<string>({ policies, clock });
   context.onTestFinished(() => limiter.close());
+
   const received: { headers: IncomingHttpHeaders; body: object }[] = [];
   const model = createModelServer();
   const settings = standInSettings(await listen(context, model));
+
   const send = fetch;
   vi.spyOn(globalThis, "fetch").mockImplementation((url, init = {}) => {
     if (String(url).startsWith(settings.upstreams[0]!.url))
@@ -43,6 +48,7 @@ async function start(context: TestContext, upstream: object = {}, clock?: Clock)
       });
     return send(url, init);
   });
+
   const upstreams = [{ ...settings.upstreams[0], ...upstream }];
   const gateway = createGateway(limiter, readSettings({ ...settings, upstreams }));
   return { url: await listen(context, gateway), limiter, gateway, model, received };
@@ -52,28 +58,35 @@ test("the gateway forwards no request whose cost it cannot bound", async (contex
   const { url } = await start(context);
   const nested = (depth: number): object[] =>
     depth === 0 ? [] : [{ role: "user", content: nested(depth - 1) }];
-  for (const [fields, status] of [
-    [{ tools: [{ type: "function" }] }, 200],
-    [{ include: [], background: false, previous_response_id: null }, 200],
-    [{ max_output_tokens: undefined, max_tokens: 5 }, 400],
-    [{ max_output_tokens: -1 }, 400],
-    [{ max_output_tokens: "5" }, 400],
-    [{ background: true }, 400],
-    [{ n: 4 }, 400],
-    [{ service_tier: "priority" }, 400],
-    [{ previous_response_id: "resp_1" }, 400],
-    [{ tools: [{ type: "web_search" }] }, 400],
-    [{ input: [{ id: "msg_1" }] }, 400],
-    [{ input: [{ role: "user", content: [{ type: "input_file", file_id: "f" }] }] }, 400],
-    [{ input: [{ type: "additional_tools", role: "developer", tools: [] }] }, 400],
-    [{ input: [{ role: "user", content: [{ type: "input_audio" }] }] }, 400],
-    [{ input: [{ type: { toString: 1 } }] }, 400],
-    [{ input: nested(3) }, 200],
-    [{ input: nested(4) }, 400],
-    [{ input: Array(250_000).fill({}) }, 413],
-    [{ input: "x".repeat(8_000_000) }, 413],
-    [{ model: undefined }, 400],
-    [{ model: "constructor" }, 404],
+
+  for (const { fields, status } of [
+    { status: 200, fields: { tools: [{ type: "function" }] } },
+    { status: 200, fields: { include: [], background: false, previous_response_id: null } },
+    { status: 400, fields: { max_output_tokens: undefined, max_tokens: 5 } },
+    { status: 400, fields: { max_output_tokens: -1 } },
+    { status: 400, fields: { max_output_tokens: "5" } },
+    { status: 400, fields: { background: true } },
+    { status: 400, fields: { n: 4 } },
+    { status: 400, fields: { service_tier: "priority" } },
+    { status: 400, fields: { previous_response_id: "resp_1" } },
+    { status: 400, fields: { tools: [{ type: "web_search" }] } },
+    { status: 400, fields: { input: [{ id: "msg_1" }] } },
+    {
+      status: 400,
+      fields: { input: [{ role: "user", content: [{ type: "input_file", file_id: "f" }] }] },
+    },
+    {
+      status: 400,
+      fields: { input: [{ type: "additional_tools", role: "developer", tools: [] }] },
+    },
+    { status: 400, fields: { input: [{ role: "user", content: [{ type: "input_audio" }] }] } },
+    { status: 400, fields: { input: [{ type: { toString: 1 } }] } },
+    { status: 200, fields: { input: nested(3) } },
+    { status: 400, fields: { input: nested(4) } },
+    { status: 413, fields: { input: Array(250_000).fill({}) } },
+    { status: 413, fields: { input: "x".repeat(8_000_000) } },
+    { status: 400, fields: { model: undefined } },
+    { status: 404, fields: { model: "constructor" } },
   ] as const) {
     const response = await post(url, "responses", { max_output_tokens: 5, ...fields });
     assert.equal(response.status, status, `${Object.keys(fields)}: ${await response.text()}`);
@@ -82,17 +95,29 @@ test("the gateway forwards no request whose cost it cannot bound", async (contex
 
 test("each call gets a maximum that the budget can hold, under the names of its upstream", async (context) => {
   const both = (max: number) => ({ max_completion_tokens: max, max_tokens: max });
-  for (const [path, fields, sent, maximumFields] of [
-    [CHAT, {}, both(4_096)],
-    [CHAT, { max_completion_tokens: 5 }, both(5)],
-    [CHAT, { max_tokens: 7 }, both(7)],
-    [CHAT, { max_tokens: 7 }, { max_completion_tokens: 7 }, ["max_completion_tokens"]],
-    ["responses", { max_output_tokens: 128_000 }, { max_output_tokens: 16_000 }],
-    ["messages", { max_tokens: 5 }, { max_tokens: 5 }],
-    ["embeddings", {}, {}],
-  ] as const) {
+  const cases: { path: string; fields: object; sent: object; maximumFields?: string[] }[] = [
+    { path: CHAT, fields: {}, sent: both(4_096) },
+    { path: CHAT, fields: { max_completion_tokens: 5 }, sent: both(5) },
+    { path: CHAT, fields: { max_tokens: 7 }, sent: both(7) },
+    {
+      path: CHAT,
+      fields: { max_tokens: 7 },
+      sent: { max_completion_tokens: 7 },
+      maximumFields: ["max_completion_tokens"],
+    },
+    {
+      path: "responses",
+      fields: { max_output_tokens: 128_000 },
+      sent: { max_output_tokens: 16_000 },
+    },
+    { path: "messages", fields: { max_tokens: 5 }, sent: { max_tokens: 5 } },
+    { path: "embeddings", fields: {}, sent: {} },
+  ];
+
+  for (const { path, fields, sent, maximumFields } of cases) {
     const { url, received } = await start(context, { maximumFields });
     await (await post(url, path, fields)).text();
+
     assert.deepEqual(received[0]!.body, { model: "small", ...sent });
     vi.restoreAllMocks();
   }
@@ -101,13 +126,14 @@ test("each call gets a maximum that the budget can hold, under the names of its 
 test("a stream is charged by its usage, which only a caller who asked for it sees", async (context) => {
   for (const include_usage of [undefined, false, true]) {
     const { url, limiter } = await start(context);
-    const events = await (
-      await post(url, CHAT, { stream: true, stream_options: { include_usage } })
-    ).text();
+
+    const response = await post(url, CHAT, { stream: true, stream_options: { include_usage } });
+    const events = await response.text();
+
     assert.equal(/"usage"|"choices":\[\]/.test(events), include_usage === true);
     assert.match(events, /(?:"sea ".*){12}\[DONE\]\n\n$/s);
     await eventually(async () =>
-      assert.equal((await limiter.peek({ ...ORG, cost: 0 })).remaining, 50_000_000 - 81),
+      assert.equal((await limiter.peek({ ...ORG, cost: 0 })).remaining, 50_000_000 - PRICE_OF_CALL),
     );
     vi.restoreAllMocks();
   }
@@ -127,6 +153,7 @@ test("the upstream gets its own key, and the caller never sees a rejection of it
   process.env.UPSTREAM_KEY = "secret";
   const { url, received, model } = await start(context, { keyVariable: "UPSTREAM_KEY" });
   for (const path of [CHAT, "messages"]) await (await post(url, path, {})).text();
+
   const json = { "content-type": "application/json", connection: "close" };
   assert.deepEqual(
     received.map((one) => one.headers),
@@ -135,11 +162,13 @@ test("the upstream gets its own key, and the caller never sees a rejection of it
       { ...json, "x-api-key": "secret", "anthropic-version": "2023-06-01" },
     ],
   );
+
   model
     .removeAllListeners("request")
     .on("request", (_, response) => response.writeHead(401).end("secret"));
   const log = vi.spyOn(console, "error").mockImplementation(() => {});
   const rejected = await post(url, CHAT, {});
+
   assert.equal(rejected.status, 502);
   assert.doesNotMatch(await rejected.text(), /secret/);
   assert.match(log.mock.calls[0]![0], /main rejects the key/);
@@ -153,7 +182,9 @@ test("a user cannot hold any number of uploads open", async (context) => {
     uploads[open]!.write("{");
     await once(gateway, "request");
   }
+
   assert.equal((await post(url, CHAT, {})).status, 429);
+
   uploads[0]!.destroy();
   await eventually(async () => assert.equal((await post(url, CHAT, {})).status, 200));
 });
@@ -167,7 +198,9 @@ test("JSON that is nested too deeply is the caller's fault", async (context) => 
 test("rejected requests cannot keep the gateway parsing", async (context) => {
   const { url } = await start(context, {}, manualClock());
   const statusOf = async () => (await post(url, CHAT, { unknown: ",".repeat(300_000) })).status;
-  assert.deepEqual([await statusOf(), await statusOf()], [400, 429]);
+
+  assert.equal(await statusOf(), 400);
+  assert.equal(await statusOf(), 429);
 });
 
 test("wrong settings are named", () => {
@@ -179,6 +212,7 @@ test("wrong settings are named", () => {
   };
   const callers = [{ user: "ada", org: "acme", keySha256: "key-of-ada" }];
   const read = () => readSettings({ upstreams: [upstream], callers, redis: "" });
+
   for (const line of [
     /upstreams.0.url: Write it like/,
     /upstreams.0.keyVariable: Set the variable NOT_SET/,
@@ -207,18 +241,21 @@ test("after SIGTERM, running calls end and are settled in Redis", {
   const { redis, child, url } = await startProcess(context);
   const stream = (input: string) => post(url, "responses", { stream: true, input });
   const [stalled, running] = [await stream("#stall"), await stream("#pace=30")];
+
   const exited = once(child, "exit");
   child.kill("SIGTERM");
   assert.match(await running.text(), /response.completed/);
   await stalled.body!.cancel();
-  assert.deepEqual(await exited, [0, null]);
+  const [code, signal] = await exited;
+  assert.deepEqual({ code, signal }, { code: 0, signal: null });
+
   const limiter = createLimiter({
     policies,
     store: redisStore({ url: redis.url, prefix: "ai-gateway" }),
   });
   const { limits } = await limiter.usage({ policy: "org", key: "acme" }).finally(limiter.close);
   assert.equal(limits[0]!.held, 0);
-  assert.ok(limits[0]!.used > 81);
+  assert.ok(limits[0]!.used > PRICE_OF_CALL);
 });
 
 test("without Redis, the gateway is not healthy and forwards nothing", {
@@ -226,6 +263,7 @@ test("without Redis, the gateway is not healthy and forwards nothing", {
 }, async (context) => {
   const { redis, url } = await startProcess(context);
   assert.equal((await fetch(`${url}/healthz`)).status, 200);
+
   await redis.stop();
   assert.equal((await fetch(`${url}/healthz`)).status, 503);
   assert.equal((await post(url, CHAT, {})).status, 503);

@@ -21,12 +21,14 @@ test("nodes with separate connections share one limit in Redis", {
 }, async (t) => {
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());
+
   for (let run = 0; run < 2; run += 1) {
     const { code, stdout, stderr } = await firstPart("--redis", redis.url, "--nodes", "5");
-    assert.deepEqual([code, stderr], [0, ""]);
+    assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
     assert.match(stdout, /alone: +(100 \+ ){4}100 = 500 allowed\n/);
     assert.match(stdout, /in Redis: +(\d+ \+ ){4}\d+ = 100 allowed: exactly the limit\n/);
   }
+
   const keys = await redis.client.keys("tidegate:v3:*shared*");
   assert.equal(new Set(keys.join().match(/demo:[\w-]+/g)).size, 2, "a key of its own for each run");
   for (const key of keys) assert.ok((await redis.client.pttl(key)) > 0, "which expires");
@@ -41,7 +43,10 @@ test("each node has its own share in an outage", { skip: withoutRedis }, async (
     onWarning() {},
   }));
   t.onTestFinished(() => closeNodes(nodes));
+
   await redis.stop();
+
+  // A third of 30, less this check.
   for (const node of nodes)
     assert.equal((await node.check({ policy: "api", key: "ada" })).remaining, 9);
 });
@@ -54,7 +59,9 @@ test("a Redis that rejects writes is reported", {
   t.onTestFinished(() => redis.stop());
   // Like a full Redis: it responds to pings, and rejects writes.
   await redis.client.config("SET", "maxmemory", "1");
+
   const full = await startDemo(["--redis", redis.url]).ended;
+
   assert.equal(full.code, 2);
   assert.match(full.stderr, /cannot be used: .*OOM/);
 });
@@ -66,6 +73,7 @@ test("the error names a missing Redis password", {
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());
   await redis.client.config("SET", "requirepass", "hunter2");
+
   const rejected = await startDemo(["--redis", redis.url]).ended;
   const remedy =
     "Pass it as redis://user:password@host:6379, or without the user if Redis has none.\n";
@@ -74,12 +82,15 @@ test("the error names a missing Redis password", {
     stdout: "",
     stderr: `demo: --redis ${redis.url} cannot be used: it requires a password.\n${remedy}`,
   });
+
   const wrong = await startDemo(["--redis", redis.url.replace("//", "//:hunter3@")]).ended;
   assert.equal(wrong.code, 2);
   assert.ok(wrong.stderr.endsWith(remedy), wrong.stderr);
   assert.doesNotMatch(wrong.stderr, /hunter3/);
+
   const url = redis.url.replace("//", "//:hunter2@");
   const right = await firstPart("--redis", url);
-  assert.deepEqual([right.code, right.stderr], [0, ""]);
+  assert.equal(right.code, 0);
+  assert.equal(right.stderr, "");
   assert.doesNotMatch(right.stdout, /hunter2/);
 });

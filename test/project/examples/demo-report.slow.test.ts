@@ -19,16 +19,18 @@ import { decisionWith } from "../../../packages/server/test/service-support.ts";
 const answerFrom = (source: Source) =>
   decisionWith({ allowed: false, limit: 30, remaining: 0, source });
 
-for (const [limit, isKept, verdict] of [
-  [99, false, "NOT the limit"],
-  [100, true, "exactly the limit"],
-  [101, false, "NOT the limit"],
-] as const) {
+for (const { limit, isKept, verdict } of [
+  { limit: 99, isKept: false, verdict: "NOT the limit" },
+  { limit: 100, isKept: true, verdict: "exactly the limit" },
+  { limit: 101, isKept: false, verdict: "NOT the limit" },
+]) {
   test(`${limit} allowed requests are ${verdict}`, async () => {
     const limiter = createLimiter({
       policies: { shared: { limits: [slidingLog({ limit, window: "1h" })] } },
     });
+
     const result = await shareLimit([limiter, limiter], "key", 0);
+
     assert.equal(result.isKept, isKept);
     assert.ok(result.text.endsWith(`= ${limit} allowed: ${verdict}`), result.text);
   });
@@ -41,6 +43,7 @@ test("a race with a missing answer starts again with a new key", async () => {
     calls += 1;
     return calls === 20 ? answerFrom("fail-closed") : real.check(request);
   };
+
   const { isKept } = await shareLimit([{ check } as unknown as Limiter], "key", 0);
   assert.equal(isKept, true);
 });
@@ -64,6 +67,7 @@ test("a line shows the answers per second and their most frequent source", () =>
     const circuits = describeCircuits(states);
     return formatPeriod(label, { redis, circuits, seconds, tally });
   };
+
   assert.match(
     say("7 s", "killed", 1, ["closed", "open", "half-open"]),
     /^ {5}7 s killed {3}open 2\/3 {6}58 {4}2 fail-open\+ .* 52 ms$/,
@@ -75,33 +79,53 @@ test("a line shows the answers per second and their most frequent source", () =>
 const KEPT = /Each stayed within the timeout of 50 ms/;
 const BUSY = /This machine is busy/;
 const MISSED = /exceeded the timeout of 50 ms/;
-const verdicts: readonly (readonly [
-  string,
-  readonly [number, number][],
-  readonly RegExp[],
-  string,
-])[] = [
-  ["at the timeout", [[60, 0]], [KEPT], " ms"],
-  ["in time in spite of a stall", [[40, 30]], [KEPT], " ms"],
-  ["late by a stall", [[200, 145]], [BUSY], " busy"],
-  ["late without a stall", [[61, 0]], [MISSED], " LATE"],
-  ["later than its stall explains", [[200, 100]], [MISSED], " LATE"],
-  [
-    "late beside another that stalled",
-    [
-      [200, 190],
-      [90, 0],
+const VERDICTS = [
+  {
+    name: "at the timeout",
+    timings: [{ tookMs: 60, stalledMs: 0 }],
+    expected: [KEPT],
+    mark: " ms",
+  },
+  {
+    name: "in time in spite of a stall",
+    timings: [{ tookMs: 40, stalledMs: 30 }],
+    expected: [KEPT],
+    mark: " ms",
+  },
+  {
+    name: "late by a stall",
+    timings: [{ tookMs: 200, stalledMs: 145 }],
+    expected: [BUSY],
+    mark: " busy",
+  },
+  {
+    name: "late without a stall",
+    timings: [{ tookMs: 61, stalledMs: 0 }],
+    expected: [MISSED],
+    mark: " LATE",
+  },
+  {
+    name: "later than its stall explains",
+    timings: [{ tookMs: 200, stalledMs: 100 }],
+    expected: [MISSED],
+    mark: " LATE",
+  },
+  {
+    name: "late beside another that stalled",
+    timings: [
+      { tookMs: 200, stalledMs: 190 },
+      { tookMs: 90, stalledMs: 0 },
     ],
-    [BUSY, MISSED],
-    " LATE",
-  ],
+    expected: [BUSY, MISSED],
+    mark: " LATE",
+  },
 ];
 
-for (const [name, answers, expected, mark] of verdicts) {
+for (const { name, timings, expected, mark } of VERDICTS) {
   test(`the verdict on an answer: ${name}`, () => {
     const tally = new DemoTally();
-    for (const [tookMs, stalledMs] of answers)
-      tally.add("deny", answerFrom("store"), { tookMs, stalledMs });
+    for (const timing of timings) tally.add("deny", answerFrom("store"), timing);
+
     const text = describeVerdict(tally);
     assert.deepEqual(
       [KEPT, BUSY, MISSED].filter((pattern) => pattern.test(text)),
@@ -112,16 +136,22 @@ for (const [name, answers, expected, mark] of verdicts) {
 }
 
 test("a stall is time in which the process neither ran nor waited for its timer", () => {
-  let [nowMs, processorMs, beat] = [0, 0, () => {}];
+  let nowMs = 0;
+  let processorMs = 0;
+  let beat = () => {};
   const every = (_ms: number, work: () => void) => {
     beat = work;
     return () => {};
   };
   const stalls = watchStalls({ now: () => nowMs, every }, () => processorMs);
+
   for (; nowMs < 100; nowMs += 2) beat();
   assert.equal(stalls.totalMs(), 0, "waiting");
-  [nowMs, processorMs] = [nowMs + 300, 300];
+
+  nowMs += 300;
+  processorMs = 300;
   assert.equal(stalls.totalMs(), 0, "computing");
+
   nowMs += 81;
   assert.equal(stalls.totalMs(), 80, "also before the timer has fired");
 });

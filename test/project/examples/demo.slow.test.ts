@@ -45,7 +45,7 @@ describe("demo", { skip: withoutRedis, concurrent: true }, () => {
     tags: "long",
   }, async () => {
     const { code, stdout, stderr } = await startDemo(["--seconds", "8"], environment).ended;
-    assert.deepEqual([code, stderr], [0, ""]);
+    assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
     assertInOrder(stdout, [
       /3 nodes share a Redis that will fail: redis-server on port \d+, process \d+\./,
       /If each node counts alone: +100 \+ 100 \+ 100 = 300 allowed\n/,
@@ -61,6 +61,7 @@ describe("demo", { skip: withoutRedis, concurrent: true }, () => {
       ...PHASES,
       /The redis-server, process \d+, has ended\./,
     ]);
+
     assert.ok(!stdout.includes("\u001b"), "no colours, and one line below the other");
     const pids = new Set([...stdout.matchAll(/process (\d+)/g)].map(([, pid]) => pid!));
     assert.equal(pids.size, 2, "one killed, one started after it");
@@ -75,9 +76,11 @@ describe("demo", { skip: withoutRedis, concurrent: true }, () => {
       return match[1]!;
     });
     assert.equal(lives(pid), true);
+
     running.child.kill("SIGINT");
     const { code, stdout, stderr } = await running.ended;
-    assert.deepEqual([code, stderr], [0, ""]);
+
+    assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
     assert.match(stdout, /One node uses/);
     assert.match(stdout, /Answers per second:[\s\S]*The redis-server, process \d+, has ended\.\n$/);
     assert.equal(lives(pid), false);
@@ -92,8 +95,9 @@ describe("demo", { skip: withoutRedis, concurrent: true }, () => {
     await redis.client.auth("p@ss");
     const url = redis.url.replace("//", "//:p%40ss@");
     const args = ["--seconds", "8", "--nodes", "2", "--redis", `${url}/3`];
+
     const { code, stdout, stderr } = await startDemo(args).ended;
-    assert.deepEqual([code, stderr], [0, ""]);
+    assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
     assert.ok(!stdout.includes("p%40ss") && !stdout.includes("p@ss"));
     assertInOrder(stdout, [
       /2 nodes share a Redis that will fail: redis:\/\/\*\*\*@127\.0\.0\.1:\d+\/3, through a proxy/,
@@ -106,6 +110,7 @@ describe("demo", { skip: withoutRedis, concurrent: true }, () => {
       ...PHASES,
       /The proxy is closed\. Redis keeps running\.\n$/,
     ]);
+
     assert.equal(await redis.client.ping(), "PONG");
     await redis.client.select(3);
     const keys = await redis.client.keys("*");
@@ -114,44 +119,59 @@ describe("demo", { skip: withoutRedis, concurrent: true }, () => {
   });
 });
 
-const rejected: readonly (readonly [string, readonly string[], Record<string, string>, RegExp])[] =
-  [
-    [
-      "no redis-server",
-      [],
-      {},
+const REJECTED: {
+  name: string;
+  args?: string[];
+  variables?: Record<string, string>;
+  expected: RegExp;
+}[] = [
+  {
+    name: "no redis-server",
+    expected:
       /^demo: the demo needs a Redis.*apt-get install.*brew install.*docker run.*--redis redis:/s,
-    ],
-    [
-      "a redis-server that does not exist",
-      [],
-      { TIDEGATE_REDIS_SERVER: "/nowhere/redis-server" },
-      /^demo: \/nowhere\/redis-server did not start: .*ENOENT\n$/,
-    ],
-    [
-      "a Cluster",
-      ["--redis", "redis+cluster://:hunter2@a:1,b:2"],
-      {},
-      /--redis must be one server without TLS.*got "redis\+cluster:\/\/\*\*\*@a:1,b:2"/,
-    ],
-    ["TLS", ["--redis", "rediss://a:1"], {}, /--redis must be one server without TLS/],
-    ["no URL", ["--redis", "memory"], {}, /--redis must be the URL of a Redis/],
-    ["a wrong URL", ["--redis", "http://a"], {}, /--redis must be a Redis URL such as /],
-    [
-      "unreachable Redis",
-      ["--redis", "redis://:hunter2@127.0.0.1:1"],
-      {},
+  },
+  {
+    name: "a redis-server that does not exist",
+    variables: { TIDEGATE_REDIS_SERVER: "/nowhere/redis-server" },
+    expected: /^demo: \/nowhere\/redis-server did not start: .*ENOENT\n$/,
+  },
+  {
+    name: "a Cluster",
+    args: ["--redis", "redis+cluster://:hunter2@a:1,b:2"],
+    expected: /--redis must be one server without TLS.*got "redis\+cluster:\/\/\*\*\*@a:1,b:2"/,
+  },
+  {
+    name: "TLS",
+    args: ["--redis", "rediss://a:1"],
+    expected: /--redis must be one server without TLS/,
+  },
+  { name: "no URL", args: ["--redis", "memory"], expected: /--redis must be the URL of a Redis/ },
+  {
+    name: "a wrong URL",
+    args: ["--redis", "http://a"],
+    expected: /--redis must be a Redis URL such as /,
+  },
+  {
+    name: "unreachable Redis",
+    args: ["--redis", "redis://:hunter2@127.0.0.1:1"],
+    expected:
       /^demo: --redis redis:\/\/\*\*\*@127\.0\.0\.1:1 cannot be used: .*\nIs Redis running there\? Without --redis/,
-    ],
-    ["no nodes", ["--nodes", "0"], {}, /whole number from 1 to 50/],
-    ["an unknown option", ["--node", "2"], {}, /Unknown option '--node'.*Usage:/s],
-    ["too short a time", ["--seconds", "4"], {}, /whole number from 5 to 3600/],
-  ];
+  },
+  { name: "no nodes", args: ["--nodes", "0"], expected: /whole number from 1 to 50/ },
+  {
+    name: "an unknown option",
+    args: ["--node", "2"],
+    expected: /Unknown option '--node'.*Usage:/s,
+  },
+  { name: "too short a time", args: ["--seconds", "4"], expected: /whole number from 5 to 3600/ },
+];
 
-for (const [name, args, given, expected] of rejected) {
+for (const { name, args = [], variables, expected } of REJECTED) {
   test(`rejects: ${name}`, async () => {
-    const { code, stdout, stderr } = await startDemo(args, { PATH: "/nowhere", ...given }).ended;
-    assert.deepEqual([code, stdout], [2, ""]);
+    const { code, stdout, stderr } = await startDemo(args, { PATH: "/nowhere", ...variables })
+      .ended;
+
+    assert.deepEqual({ code, stdout }, { code: 2, stdout: "" });
     assert.match(stderr, expected);
     assert.doesNotMatch(stderr, /hunter2/);
   });

@@ -33,7 +33,7 @@ async function run(context: TestContext, name: string): Promise<readonly string[
   const { child, said } = start(context, `${name}/main`);
   const [code] = await once(child, "close");
   const { stdout, stderr } = said();
-  assert.deepEqual([code, stderr], [0, ""]);
+  assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
   return stdout.trimEnd().split("\n");
 }
 
@@ -60,18 +60,25 @@ test("simulation: prints a line for each configuration, and no broken promise", 
   const figures = lines.slice(lines.indexOf("") + 1).map((line) => {
     const found = /^(\w+) +allows (\d\.\d{3}) times .* calls Redis (\d\.\d\d) times/.exec(line);
     assert.ok(found !== null, line);
-    return [found[1]!, Number(found[2]), Number(found[3])] as const;
+    return { name: found[1]!, timesLimit: Number(found[2]), redisCalls: Number(found[3]) };
   });
+
   assert.deepEqual(
-    figures.map(([name]) => name),
+    figures.map(({ name }) => name),
     ["allow", "deny", "local", "share", "hybrid"],
   );
   const [allow, deny, local, share, hybrid] = figures;
-  assert.ok(local![1] > 1.25 * share![1], "the whole limit on each node allows more than a share");
-  assert.ok(allow![1] > 1.25 * local![1], "fail-open allows more than counting in memory");
-  assert.ok(share![1] > deny![1], "a share allows more than deny");
-  assert.ok(deny![1] > 1, "units lost by the failover are allowed again");
-  assert.ok(hybrid![2] < deny![2] / 2, "credit needs few calls");
+  assert.ok(
+    local!.timesLimit > 1.25 * share!.timesLimit,
+    "the whole limit on each node allows more than a share",
+  );
+  assert.ok(
+    allow!.timesLimit > 1.25 * local!.timesLimit,
+    "fail-open allows more than counting in memory",
+  );
+  assert.ok(share!.timesLimit > deny!.timesLimit, "a share allows more than deny");
+  assert.ok(deny!.timesLimit > 1, "units lost by the failover are allowed again");
+  assert.ok(hybrid!.redisCalls < deny!.redisCalls / 2, "credit needs few calls");
 });
 
 test("express: responds with the tightest limit, and limits logins, mails and exports", async (context) => {
@@ -81,9 +88,11 @@ test("express: responds with the tightest limit, and limits logins, mails and ex
     assert.ok(found !== null, said().stderr);
     return found[1]!;
   });
+
   const answer = await fetch(url);
   assert.equal(answer.status, 200);
   assert.deepEqual(await answer.json(), { hello: "world", remaining: 9 });
+
   const statuses: number[] = [];
   for (let turn = 0; turn < 4; turn += 1) {
     const { status } = await fetch(`${url}/login`, {
@@ -114,15 +123,15 @@ test("ai-gateway: streams the call that it prints, and denies a second one meanw
   });
   const call = (apiKey: string, to = url!) =>
     fetch(to, { method: "POST", headers: { "x-api-key": apiKey }, body: body! });
+
   const first = await call(key!);
-  const others = [
-    await call(key!),
-    await call("unknown"),
-    await call(key!, new URL("/v1/batches", url).href),
-  ];
+  const second = await call(key!);
+  const unknownKey = await call("unknown");
+  const unknownPath = await call(key!, new URL("/v1/batches", url).href);
   await first.body?.cancel();
-  assert.deepEqual(
-    [first, ...others].map(({ status }) => status),
-    [200, 429, 401, 404],
-  );
+
+  assert.equal(first.status, 200);
+  assert.equal(second.status, 429);
+  assert.equal(unknownKey.status, 401);
+  assert.equal(unknownPath.status, 404);
 });

@@ -27,12 +27,11 @@ for (const name of ["Express", "Fastify", "Hono", "Koa", "Fetch handlers"]) {
     t.onTestFinished(() => {
       server.kill("SIGKILL");
     });
+
     for (const expected of [200, 200, 200, 429]) {
       const { status, headers } = await eventually(() => fetch(`http://localhost:${port}`));
-      assert.deepEqual(
-        [status, headers.get("ratelimit-policy")],
-        [expected, '"3-per-1m";q=3;w=60'],
-      );
+      assert.equal(status, expected);
+      assert.equal(headers.get("ratelimit-policy"), '"3-per-1m";q=3;w=60');
     }
   });
 }

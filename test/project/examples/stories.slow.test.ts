@@ -25,7 +25,7 @@ const numbersAfter = (label: string, text: string) =>
 
 function assertBetween(
   value: number | undefined,
-  [min, max]: [number, number],
+  { min, max }: { min: number; max: number },
   text: string,
 ): void {
   assert.ok(value! >= min && value! <= max, `${value} is not from ${min} to ${max}:\n${text}`);
@@ -46,6 +46,7 @@ test("an example starts its own Redis, which ends when the terminal closes", asy
     stream.on("data", (text) => (output += text));
   await eventually(() => assert.match(output, /Started redis-server/));
   const port = Number(/redis-server on port (\d+)/.exec(output)![1]);
+
   script.kill("SIGHUP");
   await eventually(async () => {
     const socket = connect(port, "127.0.0.1");
@@ -57,19 +58,21 @@ test("notifications: a tenth of the calls or fewer, and only the runaway job is 
   tags: "release",
 }, async () => {
   const text = await run("notifications");
+
   assert.match(text, /users: +50000 of 50000/);
-  assertBetween(numbersAfter("job:", text)[0], [100, 1.25 * 200], text);
-  assertBetween(numbersAfter("Redis:", text)[0], [1, 52_500 / 10], text);
+  assertBetween(numbersAfter("job:", text)[0], { min: 100, max: 1.25 * 200 }, text);
+  assertBetween(numbersAfter("Redis:", text)[0], { min: 1, max: 52_500 / 10 }, text);
 });
 
 test("flash-sale: shoppers are served, bots are curbed, and the counts converge", {
   tags: "release",
 }, async () => {
   const text = await run("flash-sale");
+
   assert.deepEqual(numbersAfter("Shoppers:", text), [225, 225, 225]);
   const [before, during, after] = numbersAfter("bot:", text);
-  for (const allowed of [before, after]) assertBetween(allowed, [100, 150], text);
-  assertBetween(during, [2 * 100, 2 * 150], text);
+  for (const allowed of [before, after]) assertBetween(allowed, { min: 100, max: 150 }, text);
+  assertBetween(during, { min: 2 * 100, max: 2 * 150 }, text);
   assert.match(text, /35, 35, 40, 40, 40.*75, 75, 75, 75, 75/s);
 });
 
@@ -83,6 +86,7 @@ test("distant-regions: memory serves the users and curbs a flood, with and witho
   tags: "release",
 }, async () => {
   const text = await run("distant-regions");
+
   const sources = Array.from(
     text.matchAll(/users 100 of 100 allowed \((\w+)/g),
     ([, source]) => source,
@@ -92,7 +96,7 @@ test("distant-regions: memory serves the users and curbs a flood, with and witho
     ["credit", "fallback", "credit"].flatMap((source) => [source, source, source]),
     text,
   );
-  assertBetween(Math.max(...numbersAfter("a flood", text)), [100, 1.25 * 120], text);
+  assertBetween(Math.max(...numbersAfter("a flood", text)), { min: 100, max: 1.25 * 120 }, text);
 });
 
 test("noisy-neighbour: exactly the limit", { tags: "release" }, async () => {

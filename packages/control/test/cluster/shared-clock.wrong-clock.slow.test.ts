@@ -23,15 +23,19 @@ function portsWith(skew: { aheadMs: number }) {
   return { timers: { ...systemTimers, timestamp }, clock };
 }
 
-const linesOf = ({ log }: Awaited<ReturnType<typeof startNode>>) =>
-  log.lines.flatMap(({ message }) => (message.startsWith("the clock") ? message : []));
+type Node = Awaited<ReturnType<typeof startNode>>;
+
+/** Returns the lines about the clock in the log of a node. */
+const linesOf = ({ log }: Node) =>
+  log.lines.map(({ message }) => message).filter((message) => message.startsWith("the clock"));
 
 /** Each node blocks a key for an hour. Each must deny all of them for that long, and list the right end. */
-async function assertBlocksLast(nodes: Awaited<ReturnType<typeof startNode>>[]): Promise<void> {
+async function assertBlocksLast(nodes: Node[]): Promise<void> {
   const isAnHour = (ms: number) => ms > 0.9 * HOUR_MS && ms < HOUR_MS + 1_000;
   for (const [at, author] of nodes.entries()) {
     const key = `${at} of ${nodes.length}`;
     const { after } = await author.override({ key, blocked: true, for: "1h" });
+
     assert.ok(isAnHour(Date.parse((after as { until: string }).until) - Date.now()));
     for (const node of nodes)
       await eventually(async () => assert.ok(isAnHour((await node.check(key, 0)).retryAfterMs!)));
@@ -45,12 +49,16 @@ test("a node reports a clock that differs from that of Redis once, and blocks la
   context.onTestFinished(() => redis.stop());
   const start = (aheadMs: number) =>
     startNode(context, { policies, store: redis.url }, portsWith({ aheadMs }));
+
   const [right, ahead, behind] = await Promise.all([0, 2 * HOUR_MS, -2 * HOUR_MS].map(start));
+
+  // Two hours are 7,200 s.
   await eventually(() => {
     assert.match(linesOf(ahead!).join(), /^the clock .* 7\d{3} s ahead of that of Redis.* NTP/);
     assert.match(linesOf(behind!).join(), /^the clock .* 7\d{3} s behind that of Redis.* NTP/);
   });
-  assert.deepEqual([linesOf(right!).length, linesOf(ahead!).length], [0, 1]);
+  assert.equal(linesOf(right!).length, 0);
+  assert.equal(linesOf(ahead!).length, 1);
   await assertBlocksLast([right!, ahead!, behind!]);
 });
 
@@ -58,11 +66,13 @@ test("peers report clocks that differ, and blocks last as long on each", async (
   const [first, second, third] = await gossipOf(3);
   const right = await startNode(context, { policies, ...first });
   const ahead = await startNode(context, { policies, ...second }, portsWith({ aheadMs: HOUR_MS }));
+
   await eventually(() => {
     assert.match(linesOf(ahead).join(), /ahead of that of 127.0.0.1:/);
     assert.match(linesOf(right).join(), /behind that of 127.0.0.1:/);
   });
   await assertBlocksLast([right, ahead]);
+
   const behind = await startNode(context, { policies, ...third }, portsWith({ aheadMs: -HOUR_MS }));
   await eventually(() => assert.match(linesOf(behind).join(), /behind that of 127.0.0.1:/));
   await assertBlocksLast([right, ahead, behind]);
@@ -73,12 +83,14 @@ test("a node whose clock is ahead has the blocks of its file as soon as it is re
   const data = { directory: temporaryFolder("admin"), counts: false };
   const right = await startNode(context, { policies, data, ...first });
   await right.override({ key: "file", blocked: true, for: "1h" });
+
   const settings = { policies, data, ...second };
   const { timers, clock } = portsWith({ aheadMs: 2 * HOUR_MS });
   // No later poll may repair it.
   const every: Timers["every"] = (ms, work) =>
     ms === POLL_MS ? () => undefined : timers.every(ms, work);
   const ahead = await startNode(context, settings, { timers: { ...timers, every }, clock });
+
   assert.equal((await ahead.check("file", 0)).limitName, "blocked");
 });
 
@@ -88,8 +100,10 @@ test("blocks that a wrong clock has ended apply again once it is right", async (
   const settings = { policies: { api: { ...policies.api!, overrides } } };
   const node = await startNode(context, settings, portsWith(skew));
   await node.override({ key: "change", blocked: true, for: "1h" });
+
   skew.aheadMs = 2 * HOUR_MS;
   await eventually(async () => assert.equal((await node.policies())[0]!.overrideCount, 0));
+
   skew.aheadMs = 0;
   for (const key of ["file", "change"])
     await eventually(async () => assert.equal((await node.check(key, 0)).limitName, "blocked"));

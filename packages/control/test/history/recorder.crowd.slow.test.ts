@@ -6,6 +6,7 @@ import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { test, vi } from "vitest";
 import { stepsInMemory } from "../../../server/src/node/history/own-steps.ts";
 import { createManualTimers, decisionWith } from "../../../server/test/service-support.ts";
+import type { Timers } from "../../src/base/timers.ts";
 import { HISTORY_DEFAULTS } from "../../src/cluster/applications.ts";
 import type { StepStore } from "../../src/cluster/cluster.ts";
 import { ThroughRedis } from "../../src/cluster/through-redis.ts";
@@ -16,7 +17,16 @@ import { collectPolicyFacts } from "../../src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
 import { at, createClock, startRecording } from "./support.ts";
 
+/** The names of the steps that contain 03:00, one for each tier. */
 const NAMES = TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at("03:00"))));
+
+type Redis = Awaited<ReturnType<typeof startRedis>>;
+
+function stepsInRedis(redis: Redis, prefix: string, timers: Timers): StepStore {
+  const send = (_: string, [command, ...args]: string[]) => redis.client.call(command!, args);
+  return new ThroughRedis({ send, cluster: false, ordered: false }, prefix, {} as never, timers)
+    .steps;
+}
 
 /** Returns a function that records ten seconds with these denials. */
 function recordIn(store: StepStore, node = "a") {
@@ -32,6 +42,7 @@ function recordIn(store: StepStore, node = "a") {
     timers,
     logger: console,
   });
+
   return (keys: readonly string[]) => {
     for (const key of keys) telemetry.onDecision(decisionWith({ key, allowed: false }));
     jump(10_000);
@@ -45,17 +56,21 @@ const KEYS = {
     `${bytes.subarray(0, 4).join(".")} ${bytes.toString("hex", 4, 10)}@example.com`,
   "32 random digits": (bytes: Buffer) => bytes.toString("hex", 0, 16),
 };
+
 for (const [name, keyOf] of Object.entries(KEYS))
   test(`500 denied keys with ${name} keep their true counts`, async (t) => {
     const store = stepsInMemory(() => false);
     const record = recordIn(store);
     const seeds = Array.from({ length: 500 }, (_, index) => hash("sha256", `${index}`, "buffer"));
     const counts = new Map<string, number>();
+
     for (let round = 0; round < 6; round += 1) {
+      // A byte of its hash gives each key 0 to 11 denials in this round.
       const keys = seeds.flatMap((seed) => Array<string>(seed[20 + round]! % 12).fill(keyOf(seed)));
       for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1);
       await record(keys);
     }
+
     const [text] = await store.get([nameOf(60_000, Date.parse(at("03:00")))]);
     t.annotate(`${text!.length} bytes`);
     const { keys } = (await unpack(text!)).tallies[0]!;
@@ -68,19 +83,16 @@ test("80 nodes that write at once lose nothing, and hardly retry", {
 }, async (t) => {
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());
-  const send = (_: string, [command, ...args]: string[]) => redis.client.call(command!, args);
   const { timers } = createClock(at("03:00"));
-  const { steps } = new ThroughRedis(
-    { send, cluster: false, ordered: false },
-    "t",
-    {} as never,
-    timers,
-  );
+  const steps = stepsInRedis(redis, "t", timers);
   const swap = vi.spyOn(steps, "swap");
+
   await Promise.all(Array.from({ length: 80 }, (_, node) => recordIn(steps, `${node}`)(["eve"])));
+
   t.annotate(`${swap.mock.calls.length} swaps`);
   assert.ok(swap.mock.calls.length <= 2 * 80 * TIERS.length);
   assert.doesNotMatch((await steps.get(NAMES)).join(), /\n/, "all lines are merged");
+
   // A write that had timed out arrives after all.
   await steps.swap(...swap.mock.calls[0]!);
   for (const text of await steps.get(NAMES))
@@ -92,16 +104,12 @@ test("a node that stops writing leaves a visible gap", { skip: withoutRedis }, a
   t.onTestFinished(() => redis.stop());
   const { timers, jump } = createClock(at("03:00"));
   const node = await startRecording(t, { store: redis.url }, timers);
-  const send = (_: string, [command, ...args]: string[]) => redis.client.call(command!, args);
-  const { steps } = new ThroughRedis(
-    { send, cluster: false, ordered: false },
-    "tidegate",
-    {} as never,
-    timers,
-  );
+  const steps = stepsInRedis(redis, "tidegate", timers);
   await recordIn(steps, "starved")(["eve", "eve"]);
   const ask = () => node.explain({ policy: "api", key: "eve", to: "now" });
+
   assert.match((await ask()).recent!.summary, /^2 requests were denied/);
+
   jump(at("03:05"));
   const { gaps, recent } = await ask();
   assert.match(gaps!.join(), /Requests may be missing: starved crashed/);
@@ -113,14 +121,14 @@ test("a search puts the whole word first, and a count beyond the bound is a mini
   const [ann, joann] = ["192.0.2.1 ann@example.com", "192.0.2.2 joann@example.com"];
   for (const key of [ann, ann, joann, joann, joann]) await check(key, 999);
   await check("ann@example.com");
+
   const find = async (search: string) => (await history({ search })).matches!.map(({ key }) => key);
   assert.deepEqual(await find("Ann@example.com"), [ann, joann, "ann@example.com"]);
   assert.deepEqual(await find("ann 192.0.2.2"), [joann]);
+
   for (let key = 0; key < 600; key += 1) await check(`${key}`, 999);
-  assert.match(
-    (await explain({ policy: "api", key: ann, to: "now" })).recent!.summary,
-    /^At least 2 /,
-  );
+  const { recent } = await explain({ policy: "api", key: ann, to: "now" });
+  assert.match(recent!.summary, /^At least 2 /);
 });
 
 test("a node that sees an outage still waits for its last write if the store answers", async () => {
@@ -141,8 +149,10 @@ test("a node that sees an outage still waits for its last write if the store ans
     timers,
     logger: console,
   });
+
   timers.advance(1_000);
   await recorder.close();
+
   assert.equal(writes, TIERS.length);
 });
 
@@ -156,6 +166,7 @@ test("210 short jobs in an hour leave no gap, and displace no other process", as
     telemetry.onDecision(decisionWith({ key: "eve", allowed: false }));
     return { telemetry, recorder: new Recorder({ ...shared, node, telemetry }) };
   };
+
   const earlier = start("earlier");
   jump(at("03:00"));
   earlier.telemetry.rotate();
@@ -165,8 +176,10 @@ test("210 short jobs in an hour leave no gap, and displace no other process", as
   }
   await earlier.recorder.close();
   await recordIn(store, "running")([]);
+
   const { isCut, tallies, spans } = await unpack((await store.get(NAMES)).at(-1)!);
-  assert.deepEqual([isCut, tallies[0]!.denied], [false, 210]);
+  assert.equal(isCut, false);
+  assert.equal(tallies[0]!.denied, 210);
   const others = spans.map(({ node }) => node).filter((node) => !node.startsWith("job@"));
   assert.deepEqual(others, ["earlier", "running"]);
 });

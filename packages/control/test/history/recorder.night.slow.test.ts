@@ -31,12 +31,16 @@ test("a night in Redis outlasts an outage and all nodes", {
   const nodes = [await start(), await start(), await start()];
   const onAll = (work: (node: (typeof nodes)[0]) => Promise<unknown>) =>
     Promise.all(nodes.map(work));
+
+  // A calm night, until a greedy key comes at 03:00.
   for (const time of [at("23:00", 1), at("01:00"), at("03:00")]) {
     await onAll((node) => node.check("calm"));
     jump(time);
   }
   for (let round = 0; round < 10; round += 1) await onAll((node) => node.check("greedy", 5));
   await nodes[0]!.override({ key: "other", blocked: true });
+
+  // Redis is away from 04:00 to 04:10, while each node denies a login every ten seconds.
   jump(at("04:00"));
   await proxy.turn({ kind: "refuse" });
   const outageOf = async (node: (typeof nodes)[0]) =>
@@ -46,12 +50,14 @@ test("a night in Redis outlasts an outage and all nodes", {
     await onAll((node) => node.check("ann", 1, "login"));
     jump(10_000);
   }
+
   const during = await nodes[0]!.history({ policy: "login" });
   assert.equal(during.policies[0]!.denied, 60);
   assert.match(
     during.gaps.join(),
     /^The history shows only the last few minutes on this node, because/,
   );
+
   await proxy.turn({ kind: "pass" });
   await eventually(() =>
     onAll(async (node) => {
@@ -60,9 +66,11 @@ test("a night in Redis outlasts an outage and all nodes", {
       assert.equal((await outageOf(node))[0]?.until, at("04:10"));
     }),
   );
+
   jump(at("09:00"));
   await onAll((node) => node.service.drain());
 
+  // A new node has nothing but what Redis has kept.
   jump(at("09:05"));
   const { history, service } = await start();
   await assertNight(history);
@@ -74,11 +82,15 @@ test("a night in Redis outlasts an outage and all nodes", {
 
 async function assertNight(history: (query: Record<string, string>) => Promise<History>) {
   const day = await history({ from: at("12:00", 1) });
-  assert.deepEqual([day.stepMs, day.gaps], [600_000, []]);
+  assert.equal(day.stepMs, 600_000);
+  assert.deepEqual(day.gaps, []);
+
   const { allowed, denied, deniedBy, distinctKeys, mostDenied } = day.policies[0]!;
-  assert.deepEqual([allowed, denied, deniedBy, distinctKeys], [29, 10, { api: 10 }, 2]);
-  // A slow first connection is an outage that takes no time on this clock.
-  const events = day.events.filter((one) => one.until !== one.at);
+  // Nine calm checks were allowed, and 20 of the 30 greedy ones.
+  assert.deepEqual(
+    { allowed, denied, deniedBy, distinctKeys },
+    { allowed: 29, denied: 10, deniedBy: { api: 10 }, distinctKeys: 2 },
+  );
   const greedy = {
     key: "greedy",
     units: 100,
@@ -89,10 +101,12 @@ async function assertNight(history: (query: Record<string, string>) => Promise<H
     cost: 5,
   };
   assert.deepEqual(mostDenied, [{ ...greedy, count: 10, since: at("03:00") }]);
+
+  // A slow first connection is an outage that takes no time on this clock.
+  const events = day.events.filter((event) => event.until !== event.at);
+  const withoutNodeOrDetails = (text: string) => text.replace(/Node \S+ |(?<!Nodes):.*/, "");
   assert.deepEqual(
-    events.map(
-      (one) => `${one.at.slice(11, 16)} ${one.text.replace(/Node \S+ |(?<!Nodes):.*/, "")}`,
-    ),
+    events.map((event) => `${event.at.slice(11, 16)} ${withoutNodeOrDetails(event.text)}`),
     [
       "22:00 Nodes: 3 started.",
       "03:00 User local changed other in api",
@@ -101,6 +115,8 @@ async function assertNight(history: (query: Record<string, string>) => Promise<H
       "09:05 started.",
     ],
   );
+
+  // Two minutes of the outage. In each, three nodes have denied six logins.
   const inside = await history({ policy: "login", key: "ann", from: at("04:03"), to: at("04:05") });
   assert.deepEqual(inside.policies[0]!.deniedBy, { "(fail-closed)": 36 });
   assert.deepEqual(
@@ -112,9 +128,10 @@ async function assertNight(history: (query: Record<string, string>) => Promise<H
     [18, 18],
   );
   assert.deepEqual(
-    inside.events.map((one) => [one.at, one.until]),
-    [[at("04:00"), at("04:10")]],
+    inside.events.map((event) => ({ at: event.at, until: event.until })),
+    [{ at: at("04:00"), until: at("04:10") }],
   );
+
   assert.equal((await history({ policy: "api", key: "nobody", from: at("00:00") })).key, undefined);
 }
 
@@ -144,18 +161,22 @@ for (const kind of ["files of peers", "Redis Cluster"]) {
           timers,
         );
       };
+
+      // The second pair of nodes adds its two denials to those of the first.
       for (const denied of [2, 4]) {
         const first = await start("a", 0);
         const nodes = [first, await start("b", 1)];
         for (const node of [...nodes, ...nodes, ...nodes]) await node.check("ann", 1, "login");
         if (redis) jump(10_000);
+
         await eventually(async () => {
           const { key, gaps } = await first.history({ policy: "login", key: "ann" });
           assert.deepEqual(
-            [key?.denied, key?.limitName, key?.since, gaps],
-            [denied, "short", at("03:00"), []],
+            { denied: key?.denied, limitName: key?.limitName, since: key?.since, gaps },
+            { denied, limitName: "short", since: at("03:00"), gaps: [] },
           );
         });
+
         await Promise.all(nodes.map(({ service }) => service.drain()));
         jump(600_000);
       }

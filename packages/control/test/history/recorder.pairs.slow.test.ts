@@ -43,24 +43,36 @@ test("a denial at each frontend is once in the log, and once in a hashed history
   const { service, http } = await startNode(context, configuration);
   const { frontends, close } = openFrontends(service, TOKEN);
   context.onTestFinished(close);
+
   const keys: string[] = [];
-  const next = (start: string) => {
-    keys.push(`${start}${keys.length}`);
-    return { policy: "web", key: keys.at(-1)!, cost: 3 };
+  /** Returns a request with a new key. It costs more than the bucket holds, so it is denied. */
+  const nextDenied = (prefix: string) => {
+    const key = `${prefix}${keys.length}`;
+    keys.push(key);
+    return { policy: "web", key, cost: 3 };
   };
   const long = "k".repeat(300);
-  for (const frontend of frontends.filter(({ name }) =>
+  const tested = frontends.filter(({ name }) =>
     /^(HTTP|gRPC|Redis.*|forward auth|Envoy)$/.test(name),
-  )) {
+  );
+
+  for (const frontend of tested) {
     const isProxy = frontend.peek === undefined;
-    await frontend.check!(next(isProxy ? "k" : "k\u009b\u2028\n"), {});
-    if (!isProxy) await frontend.check!([{ policy: "web", key: "fits", cost: 1 }, next(long)], {});
-    await frontend.reserve?.(next(long), { id: frontend.name, ttl: "1000ms" });
+    await frontend.check!(nextDenied(isProxy ? "k" : "k\u009b\u2028\n"), {});
+    if (!isProxy)
+      await frontend.check!([{ policy: "web", key: "fits", cost: 1 }, nextDenied(long)], {});
+    await frontend.reserve?.(nextDenied(long), { id: frontend.name, ttl: "1000ms" });
     await frontend.peek?.({ policy: "web", key: "peek", cost: 3 });
   }
   close();
   const headers = { authorization: `Bearer ${TOKEN}` };
-  await http("POST", "/v1/check-each", { requests: [next("k"), next(long)] }, { headers });
+  await http(
+    "POST",
+    "/v1/check-each",
+    { requests: [nextDenied("k"), nextDenied(long)] },
+    { headers },
+  );
+
   const admin = adminOf(service.addresses.admin.port, TOKEN);
   assert.equal((await admin.call<History>("GET", "/history")).policies[0]!.denied, 12);
   const text = await eventually(() => {
@@ -68,10 +80,10 @@ test("a denial at each frontend is once in the log, and once in a hashed history
     assert.equal(written.split("\n").length, keys.length + 1);
     return written;
   });
-  assert.match(text, /^[\n -~]*$/);
+  assert.match(text, /^[\n -~]*$/, "the log has only printable ASCII");
   for (const [index, line] of text.trim().split("\n").entries()) {
     const { key, cost, id } = JSON.parse(line);
-    assert.deepEqual([key, cost], [countedKey(keys[index]!), 3]);
+    assert.deepEqual({ key, cost }, { key: countedKey(keys[index]!), cost: 3 });
     assert.partialDeepStrictEqual(await admin.explain({ id }), { recent: { denied: 1, cost: 3 } });
   }
 });
@@ -91,6 +103,7 @@ test("a reader finds no name of another policy in an outage, or by the id of a d
   const { service, http } = await startTestService(context, configuration);
   const headers = { authorization: `Bearer ${TOKEN}` };
   const { text } = await http("POST", "/v1/check", { policy: "login", key: "a" }, { headers });
+
   const { call, status, explain } = adminOf(service.addresses.admin.port, "api");
   await eventually(async () => assert.match((await status()).degraded[0]!, /`api` allows all/));
   for (const path of ["/status", "/history", "/history?policy=", "/policies"])
@@ -101,7 +114,9 @@ test("a reader finds no name of another policy in an outage, or by the id of a d
 test("a reload that changes the history asks for a restart", async (context) => {
   const { service, status } = await startNode(context);
   const history = { ...TEST_CONFIGURATION.history, keys: "off" as const };
+
   await service.reload({ configuration: { ...TEST_CONFIGURATION, history } });
+
   assert.deepEqual((await status()).nodes[0]!.problems, [
     "history.keys was changed in the file; restart to apply it",
   ]);
@@ -118,15 +133,18 @@ test("peers that share a directory count its steps once", async (context) => {
     const peers = gossipWith({ members, host, port });
     return startRecording(context, { policies, coordination: "gossip", ...peers, data }, timers);
   };
+
   const old = await start("127.0.0.1");
   await old.check("a");
   await old.service.drain();
   const first = await start("127.0.0.1");
   await start("127.0.0.2");
+
   await eventually(async () => {
     assert.equal((await first.status()).nodes.length, 2);
     const { policies: shown, gaps } = await first.history();
-    assert.deepEqual([shown[0]!.allowed, gaps], [1, []]);
+    assert.equal(shown[0]!.allowed, 1);
+    assert.deepEqual(gaps, []);
   });
 });
 
@@ -135,11 +153,14 @@ test("each of three peers shows the history of all", async (context) => {
   const policies = { api: POLICIES.api! };
   const start = (peers: object) => startRecording(context, { policies, ...peers }, timers);
   const nodes = await Promise.all((await gossipOf(3)).map(start));
+
   for (const node of nodes) for (let count = 0; count < 10; count += 1) await node.check("a", 0);
+
   await eventually(async () => {
     for (const node of nodes) {
       const { policies: shown, gaps } = await node.history();
-      assert.deepEqual([shown[0]!.allowed, gaps], [30, []]);
+      assert.equal(shown[0]!.allowed, 30);
+      assert.deepEqual(gaps, []);
     }
   });
 });
@@ -152,14 +173,18 @@ test("a damaged step in Redis is reported and replaced", {
   const { timers, jump } = createClock(at("03:00"));
   const policies = { ...POLICIES, api: { ...POLICIES.api!, coordination: "local" as const } };
   const node = await startRecording(context, { store: redis.url, policies }, timers);
+
   const keyOf = (minutes: number) =>
     `tidegate:{admin}:history:${nameOf(minutes * 60_000, Date.parse(at("03:00")))}`;
+  // Each tier is damaged in its own way: changed content, invalid text, and another type of key.
   const changed = brotliCompressSync('{"tallies":7}').toString("base64");
   await redis.client.set(keyOf(1), `0123456789ab${changed}`);
   await redis.client.set(keyOf(10), Buffer.from([0x61, 0xff, 0xfe]));
   await redis.client.rpush(keyOf(60), "a list");
+
   await node.check("a");
   jump(10_000);
+
   await eventually(async () => assert.equal(await redis.client.type(keyOf(60)), "string"));
   const { policies: shown, gaps } = await node.history();
   assert.equal(shown[0]!.allowed, 1);

@@ -19,20 +19,27 @@ import { adminOf, bucket } from "./admin/support.ts";
 
 const api = { limits: bucket(1_000), timeout: "1s" };
 
-for (const [settings, message] of [
-  [{ store: "memory" }, /reusePort cannot be true, because the policy api has coordination local/],
-  [{ policies: { api, own: { limits: bucket(1), coordination: "local" } } }, /policy own has/],
-  [
-    { policies: { api, own: { limits: bucket(1), coordination: "gossip" } } },
-    /coordination gossip, which/,
-  ],
-  [{ ports: { admin: 0 } }, /ports.admin must be a fixed port/],
-  [{ log: { denials: { file: "a.jsonl" } } }, /log.denials.file does not work with reusePort/],
-  [{ socket: "/tmp/a.sock" }, /socket does not work with reusePort/],
-  [
-    { envoy: { xds: { url: "http://a:1", nodeId: "a" } } },
-    /envoy.xds does not work with reusePort/,
-  ],
+const withOwnPolicy = (coordination: string) => ({
+  policies: { api, own: { limits: bucket(1), coordination } },
+});
+
+for (const { settings, message } of [
+  {
+    settings: { store: "memory" },
+    message: /reusePort cannot be true, because the policy api has coordination local/,
+  },
+  { settings: withOwnPolicy("local"), message: /policy own has/ },
+  { settings: withOwnPolicy("gossip"), message: /coordination gossip, which/ },
+  { settings: { ports: { admin: 0 } }, message: /ports.admin must be a fixed port/ },
+  {
+    settings: { log: { denials: { file: "a.jsonl" } } },
+    message: /log.denials.file does not work with reusePort/,
+  },
+  { settings: { socket: "/tmp/a.sock" }, message: /socket does not work with reusePort/ },
+  {
+    settings: { envoy: { xds: { url: "http://a:1", nodeId: "a" } } },
+    message: /envoy.xds does not work with reusePort/,
+  },
 ] as const) {
   test(`reusePort is rejected: ${message.source}`, () => {
     const all = { reusePort: true, store: "redis://a:1", policies: { api }, ...settings };
@@ -45,7 +52,7 @@ test("reusePort allows a log of denials on standard output", async () => {
   await createConfiguration({ reusePort: true, store: "redis://a:1", policies: { api }, log });
 });
 
-/** Checks on a new connection each. The bytes are a CheckLimitRequest with the policy and the key. */
+/** Sends one check through each frontend, on a new connection, so that either process may get it. */
 const CHECKS = {
   http: async (port: number, key: string) => {
     const { json } = await createHttpClient(port)("POST", "/v1/check", { policy: "api", key });
@@ -55,6 +62,7 @@ const CHECKS = {
     const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {
       "grpc.use_local_subchannel_pool": 1,
     });
+    // A CheckLimitRequest with the policy and the key.
     const request = Buffer.from(`\x0a\x03api\x12${String.fromCharCode(key.length)}${key}`);
     const same = (bytes: Buffer) => bytes;
     await new Promise((resolve, reject) =>
@@ -74,11 +82,13 @@ const CHECKS = {
   },
 };
 
+/** Starts two services from one file. `write` adds policies to that file, and `serve` starts another service. */
 async function startTwo(context: Scope) {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
   const directory = temporaryFolder("admin");
   const ports = { http: await freePort(), grpc: await freePort(), resp: await freePort() };
+
   const write = (more: object) => {
     const { resp: port, ...own } = ports;
     const settings = { store: redis.url, ports: own, resp: { port }, data: { directory: "data" } };
@@ -88,6 +98,7 @@ async function startTwo(context: Scope) {
     );
   };
   write({});
+
   const serve = (port: number) => {
     const environment = { TIDEGATE_REUSE_PORT: "true", TIDEGATE_ADMIN_PORT: String(port) };
     const running = start(["serve"], { directory, environment });
@@ -102,6 +113,7 @@ async function startTwo(context: Scope) {
     };
     return { ...running, ...adminOf(port), port, ready, decided };
   };
+
   const nodes = [serve(await freePort()), serve(await freePort())] as const;
   for (const node of nodes)
     await eventually(async () => assert.ok(await node.ready(), node.stderr()));
@@ -122,7 +134,9 @@ describe("two services share their data ports", { skip }, () => {
       const { ports, nodes } = services;
       const [first] = nodes;
       const before = await Promise.all(nodes.map((node) => node.decided()));
+
       for (let call = 0; call < 30; call += 1) await CHECKS[frontend](ports[frontend], frontend);
+
       const own = await Promise.all(
         nodes.map(async (node, at) => (await node.decided()) - before[at]!),
       );
@@ -155,7 +169,9 @@ describe("two services share their data ports", { skip }, () => {
     const { write, nodes } = services;
     const [first] = nodes;
     const own = { limits: bucket(1), coordination: "local" };
+
     await assert.rejects(first.call("PUT", "/policies/own", { definition: own }), /400 reusePort/);
+
     write({ own });
     for (const node of nodes) {
       await eventually(() => assert.match(node.stderr(), /file is not applied.*reusePort cannot/));
@@ -168,10 +184,13 @@ describe("two services share their data ports", { skip }, () => {
     const { ports, serve, nodes } = services;
     const [first, second] = nodes;
     await eventually(() => first.override({ key: "bad", blocked: true }));
+
     second.child.kill("SIGTERM");
     await second.ended;
     assert.equal(await second.ready(), false, "the other service does not answer for it");
+
     const next = serve(await freePort());
+    // Asks until the new service has decided a request.
     do assert.partialDeepStrictEqual(await CHECKS.http(ports.http, "bad"), { allowed: false });
     while ((await next.decided().catch(() => 0)) === 0 && next.child.exitCode === null);
     assert.equal(next.child.exitCode, null, next.stderr());

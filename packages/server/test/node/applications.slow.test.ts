@@ -16,6 +16,7 @@ const upTo = (capacity: number) => ({ limits: [tokenBucket({ capacity, refill: "
 const api = { ...upTo(5), timeout: "1s" };
 const EVE = { policy: "api", key: "eve" };
 
+/** Starts a Redis, and a dashboard that has no policies of its own. */
 async function setUp(t: TestContext, settings: Partial<Configuration> = {}) {
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());
@@ -26,10 +27,12 @@ async function setUp(t: TestContext, settings: Partial<Configuration> = {}) {
     await Promise.all(closers.map((close) => close()));
   });
   await eventually(async () => assert.ok(await node.service.storeAnswers()));
+
   const warnings = async () => {
     const { nodes, degraded } = await node.status();
     return [...degraded, ...nodes.flatMap(({ problems }) => problems)].join("\n");
   };
+
   return {
     ...node,
     redis,
@@ -79,6 +82,7 @@ describe("published policies", together, () => {
   test("the newest version that runs is shown, also after a rollback", async (t) => {
     const { publish, shows, warns, explain, override } = await setUp(t);
     await assert.rejects(explain(EVE), /No application has joined/);
+
     const second = { policies: { api: upTo(7), added: api } };
     await publish(2, second);
     await publish(1, { policies: { api } });
@@ -86,6 +90,7 @@ describe("published policies", together, () => {
     await shows({ api: 7, added: 5 });
     assert.match((await explain(EVE)).summary, /^Unknown: .*different versions/);
     await override({ key: "eve", blocked: true }, "added");
+
     await publish(2, second, 30);
     // It may be the policy of a job that runs again, so its block is no problem.
     await shows({ api: 5, added: 5 });
@@ -102,8 +107,10 @@ describe("published policies", together, () => {
 
   test("a wrong policy and a newer format block no other policy", async (t) => {
     const { publish, shows, warns } = await setUp(t);
+
     await publish(1, { policies: { wrong: { ...api, discount: 1 }, empty: null, api } });
     await publish(2, { format: 2, policies: { newer: api } });
+
     await warns(/upgrade the dashboard\ncannot show `wrong` of shop: .*discount/);
     await shows({ api: 5 });
   });
@@ -112,8 +119,10 @@ describe("published policies", together, () => {
     const { publish, shows, override, explain } = await setUp(t);
     await publish(1, { policies: { api } }, 30);
     await shows({ api: 5 });
+
     assert.match((await override({ key: "eve", blocked: true })).summary, /only once a process/);
     assert.match((await explain(EVE)).freshness, /No process of shop/);
+
     await publish(1, { policies: { api } }, 8 * 86_400);
     await shows({});
   });
@@ -121,16 +130,17 @@ describe("published policies", together, () => {
   test("a new policy has a caveat, because no application follows it", async (t) => {
     const { join, call } = await setUp(t);
     await join();
-    assert.match(
-      (await call("PUT", "/policies/apo", { definition: api })).summary,
-      /but no connected application/,
-    );
+
+    const { summary } = await call("PUT", "/policies/apo", { definition: api });
+
+    assert.match(summary, /but no connected application/);
   });
 
   test("after a flush, the policies stay, and the settings of the history return", async (t) => {
     const { publish, shows, redis } = await setUp(t, { history: { keys: "plain" } });
     await publish(1, { policies: { api } });
     await shows({ api: 5 });
+
     await redis.client.flushall();
     await publish(2, { application: "blog", policies: { posts: api } });
     await shows({ api: 5, posts: 5 });
@@ -147,16 +157,20 @@ describe("published policies", together, () => {
       );
     await has(/hashed/);
     await service.drain();
+
     const start = async (own: object) => {
       const { history } = await createConfiguration({ policies: { api }, history: own });
       return startNode(t, { store: redis.url, applications: true, policies: {}, history });
     };
+
     const plain = await start({});
     await eventually(() =>
       assert.match(JSON.stringify(plain.log.lines), /the applications hash their keys/),
     );
+
     await start({ keep: "1h" });
     await has(/"hashed".*"keep":3600000/);
+
     await start({ keys: "plain" });
     await has(/"plain".*"keep":3600000/);
   });
@@ -166,7 +180,9 @@ describe("published policies", together, () => {
     await join();
     const scrape = async () =>
       (await fetch(`http://127.0.0.1:${service.addresses.admin.port}/metrics`)).text();
+
     assert.doesNotMatch(await scrape(), /policy="api"/);
+
     await check("eve");
     assert.match(await scrape(), /request_total\{policy="api".* 1\n/);
   });
@@ -181,10 +197,13 @@ describe("published policies", together, () => {
           policies,
         }),
       });
+
     await publish(1, { policies: { api, login: api } });
     await shows({ api: 5, login: 5 });
+
     await reload({ api: upTo(9) });
     await shows({ api: 9, login: 5 });
+
     await reload({});
     await shows({ api: 5, login: 5 });
   });
@@ -194,9 +213,11 @@ describe("published policies", together, () => {
     await join({ policies: { api, login: api } });
     await override({ key: "eve", blocked: true });
     await call("PUT", "/policies/login", { definition: upTo(9) });
+
     const service = await startNode(t, { store: redis.url, policies: { own: api } });
     await eventually(() => service.override({ key: "eve", blocked: true }, "own"));
     await eventually(() => assert.rejects(service.explain(EVE), /Set applications: true/));
+
     await eventually(async () =>
       assert.deepEqual(
         (await status()).nodes.map(({ revision }) => revision),
@@ -208,6 +229,7 @@ describe("published policies", together, () => {
       JSON.stringify([log.lines, service.log.lines]),
       /no longer exists|was edited/,
     );
+
     assert.match(
       (await call("DELETE", "/policies/login", {})).summary,
       /^as in the code: burst of 5/,
@@ -230,7 +252,11 @@ describe("explain", together, () => {
       await publish(1, { policies: { api }, ...fields });
       const { summary, allowed, retryAfterMs, limits } = await eventually(() => explain(EVE));
       assert.match(summary, new RegExp(`^Unknown: .*${cause}`));
-      assert.deepEqual([allowed, retryAfterMs, limits], [undefined, undefined, []]);
+      assert.deepEqual(
+        { allowed, retryAfterMs, limits },
+        { allowed: undefined, retryAfterMs: undefined, limits: [] },
+      );
+
       assert.deepEqual((await call("POST", "/policies/api/reset", { key: "eve" })).before, []);
       await override({ key: "eve", blocked: true });
       assert.equal((await explain(EVE)).allowed, false);
@@ -259,9 +285,12 @@ describe("explain", together, () => {
         onStoreFailure: "share",
       } as const;
       const limiter = await join({ region: "eu", policies: { api: policy } });
+
       await limiter.check({ ...EVE, cost: 5 });
       await limiter.close();
+
       assert.match((await explain(EVE)).summary, /^Denied: .* 0 of 5 left/);
+
       await redis.stop();
       assert.match((await explain(EVE)).summary, /^Unknown: .*Redis/);
     });
@@ -283,17 +312,20 @@ describe("support grants, resets one limit and unblocks", together, () => {
       });
       const post = async (action: string, fields = {}) =>
         (await call("POST", `/policies/api/${action}`, { key: "eve", ...fields })).summary;
+
       await limiter.check({ ...EVE, cost: 5 });
       if (coordination !== "local") assert.match(await post("unblock"), /"burst" is still used up/);
       // Under hybrid, only an override can block a key.
       if (coordination !== "hybrid") await limiter.block(EVE, "1h");
       assert.equal((await limiter.check(EVE)).allowed, false);
+
       await post("grants", { units: 500 });
       const cleared = await post("reset", { limit: "burst" });
       if (coordination === "central") assert.match(cleared, /stays blocked/);
       // One unblock ends both blocks.
       await override({ key: "eve", blocked: true });
       await post("unblock");
+
       await eventually(async () => assert.ok((await limiter.check({ ...EVE, cost: 5 })).allowed));
       await eventually(async () =>
         assert.partialDeepStrictEqual((await limiter.usage(EVE)).limits, [
@@ -314,6 +346,7 @@ test("a process with another secret for the history reports that", {
   await eventually(async () =>
     assert.doesNotMatch((await redis.client.get(`${ADMIN}:history-settings`))!, /secret/),
   );
+
   t.onTestFinished(() => {
     delete process.env.TIDEGATE_HISTORY_SECRET;
   });
@@ -321,6 +354,7 @@ test("a process with another secret for the history reports that", {
     process.env.TIDEGATE_HISTORY_SECRET = given;
     await join({ telemetry: { onWarning() {} } });
   }
+
   await eventually(async () => {
     const processes = (await status()).nodes.filter(({ application }) => application);
     assert.deepEqual(

@@ -11,28 +11,29 @@ import { runHere } from "../support.ts";
 
 process.env.TZ = "UTC";
 
+/** The options for a range around 03:00, when each test starts. */
 const NIGHT = `--from ${at("02:55")} --to ${at("03:10")}`;
 
+/** Starts a service at 03:00 on a manual clock. `run` returns all that a command prints. */
 async function start(context: TestContext, limit: Limit, settings: Partial<Configuration> = {}) {
   const clock = createClock(at("03:00"));
   const policies = { api: { limits: [limit] } };
   const node = await startRecording(context, { policies, ...settings }, clock.timers);
   const url = `http://127.0.0.1:${node.service.addresses.admin.port}`;
+
   const run = async (line: string) => {
     const { stdout, stderr } = await runHere([...line.split(" "), "--url", url]);
     return stdout + stderr;
   };
-  const send = async (key: string, count: number, cost = 1) => {
-    let denied = 0;
-    for (let sent = 0; sent < count; sent += 1)
-      if (!(await node.check(key, cost)).allowed) denied += 1;
-    return denied;
+  const send = async (key: string, { times, cost = 1 }: { times: number; cost?: number }) => {
+    for (let sent = 0; sent < times; sent += 1) await node.check(key, cost);
   };
   const explain = (key: string) =>
     node.call<Explanation>(
       "GET",
       `/explain?${new URLSearchParams({ policy: "api", key, from: at("02:55") })}`,
     );
+
   return { ...node, ...clock, run, send, explain };
 }
 
@@ -40,9 +41,11 @@ const YEARLY: Limit = { algorithm: "calendar-window", limit: 12, per: "year", na
 
 test("explain leads with the real denials, although a request of cost 1 would pass", async (context) => {
   const { run, send, jump } = await start(context, YEARLY);
-  await send("a", 6, 5);
+  await send("a", { times: 6, cost: 5 });
   jump(at("09:00"));
+
   const [facts, gap, next] = (await run(`explain api a ${NIGHT}`)).split("\n");
+
   assert.equal(
     facts,
     'Since 2027-02-02T03:00:00Z, 4 requests were denied by the limit "yearly", at a cost of 5.',
@@ -58,9 +61,11 @@ test("explain leads with the real denials, although a request of cost 1 would pa
 
 test("explain looks at the last 15 minutes by the clock of the service", async (context) => {
   const { run, send, jump } = await start(context, YEARLY);
-  await send("a", 1, 13);
+  await send("a", { times: 1, cost: 13 });
+
   jump(at("03:14"));
   assert.match(await run("explain api a"), /^Since /);
+
   jump(at("03:16"));
   assert.match(await run("explain api a"), /^Allowed/);
 });
@@ -68,7 +73,8 @@ test("explain looks at the last 15 minutes by the clock of the service", async (
 test("no control character of a key reaches the terminal, also as JSON", async (context) => {
   const { run, send } = await start(context, YEARLY);
   const key = "\u001b\u009b\u202e\u2028\u{e0041}";
-  await send(key, 1, 13);
+  await send(key, { times: 1, cost: 13 });
+
   for (const line of [`top ${NIGHT}`, `explain api ${key}`])
     for (const json of ["", " --json"])
       assert.ok((await run(line + json)).includes('"\\u001b\\u009b\\u202e\\u2028\\udb40\\udc41"'));
@@ -77,7 +83,8 @@ test("no control character of a key reaches the terminal, also as JSON", async (
 test("denials of a blocked key come with the way to lift the block", async (context) => {
   const { run, send, override } = await start(context, YEARLY);
   await override({ key: "bad", blocked: true });
-  await send("bad", 2);
+  await send("bad", { times: 2 });
+
   assert.match(
     await run(`explain api bad ${NIGHT}`),
     /2 requests were denied because the key was blocked.\n.*unblock it.\n\n/,
@@ -88,8 +95,10 @@ test("explain shows a block that ends before the wait of the limit", async (cont
   const policies = { api: { limits: [YEARLY], blockFor: "1h" }, plain: { limits: [YEARLY] } };
   const { run, check, call } = await start(context, YEARLY, { policies });
   for (const policy of ["api", "plain"]) for (const cost of [12, 1]) await check("a", cost, policy);
+
   assert.match(await run("explain api a"), /0 of 12 left.* also blocked for (1 h|59 m).*blockFor/);
   assert.doesNotMatch(await run("explain plain a"), /blocked/);
+
   await call("POST", "/policies/api/reset", { key: "a" });
   assert.doesNotMatch(await run("explain api a"), /blocked/);
 });
@@ -101,8 +110,9 @@ test("explain without a policy looks at all of them", async (context) => {
     quiet: { limits: [YEARLY] },
   };
   const { run, send, override } = await start(context, YEARLY, { policies });
-  await send("my_tgd_key", 3, 5);
+  await send("my_tgd_key", { times: 3, cost: 5 });
   await override({ key: "my_tgd_key", blocked: true }, "login");
+
   const text = await run("explain my_tgd_key");
   assert.match(text, /^The key "my_tgd_key" in all policies:\n/);
   assert.match(
@@ -111,7 +121,8 @@ test("explain without a policy looks at all of them", async (context) => {
   );
   assert.match(text, /\n +login +Denied: an override blocks the key/);
   assert.match(text, /\nNo counts for this exact key: quiet\.\n/);
-  await send("other", 1);
+
+  await send("other", { times: 1 });
   assert.match(await run("explain other"), /\nAllowed, with no recorded denials: api\.\n/);
   assert.equal(JSON.parse(await run("explain my_tgd_key --json")).length, 3);
   assert.match(await run("explain a --plan pro"), /pass that policy before the key/);
@@ -123,14 +134,16 @@ test("commands print times in the time zone in which they read them, and leave k
     process.env.TZ = "UTC";
   });
   const { run, send, override, jump } = await start(context, YEARLY);
-  await send(at("01:00"), 1, 13);
+  await send(at("01:00"), { times: 1, cost: 13 });
   await override({ key: "c", blocked: true, until: at("12:00") });
   jump(at("03:12"));
+
   const top = await run("top --from 2027-02-01T23:25 --to 2027-02-01T23:40");
   assert.match(top, /^From 2027-02-01T23:25:00-03:30 to 2027-02-01T23:40:00-03:30\n/);
   assert.ok(
     top.includes(`"${at("01:00")}" by yearly, at a cost of 13, since 2027-02-01T23:30:00-03:30`),
   );
+
   for (const line of ["changes", "override list", "explain api c", "nodes"]) {
     assert.match(await run(line), /:\d\d-03:30/, line);
     assert.doesNotMatch(await run(line), /\dZ/, line);
@@ -140,18 +153,20 @@ test("commands print times in the time zone in which they read them, and leave k
 
 test("denials for several reasons are not all blamed on one", async (context) => {
   const { run, send, override } = await start(context, YEARLY);
-  await send("a", 6, 5);
+  await send("a", { times: 6, cost: 5 });
   await override({ key: "a", blocked: true });
-  await send("a", 1);
+  await send("a", { times: 1 });
+
   assert.match(await run(`explain api a ${NIGHT}`), /5 requests were denied, mostly by the/);
   assert.match(await run(`top ${NIGHT}`), /User local changed a in api: blocked \(#1\)/);
 });
 
 test("top lists the keys and events of a past range", async (context) => {
   const { run, send, jump, override } = await start(context, YEARLY);
-  await Promise.all([send("a\u009b", 6, 5), send("b", 3)]);
+  await Promise.all([send("a\u009b", { times: 6, cost: 5 }), send("b", { times: 3 })]);
   await override({ key: "c", blocked: true });
   jump(at("09:00"));
+
   const text = await run(`top ${NIGHT}`);
   assert.match(
     text,
@@ -162,6 +177,7 @@ test("top lists the keys and events of a past range", async (context) => {
     /Most denied +4 {2}"a\\u009b" by yearly, at a cost of 5, since 2027-02-02T03:00:00Z/,
   );
   assert.match(text, /Most units +10 {2}"a\\u009b"\n +3 {2}"b"\n\nEvents\n.*blocked/s);
+
   assert.match(await run(`top api --from ${at("08:00")}`), /to now\nNo requests/);
   assert.match(await run(`top apo ${NIGHT}`), /did you mean "api"/);
   assert.match(await run("top --from yesterday"), /must be a time such as 03:00/);
@@ -179,6 +195,7 @@ test("a cost by unit is that of the limit that denied, and use is counted in one
     for (const tokens of amounts)
       await http("POST", "/v1/check", { policy: "api", key, cost: { tokens } });
   };
+
   await send("large", [500, 500, 500, 500, 500]);
   await send("often", [10, 10, 10, 10, 10, 10]);
   // The last denial of these keys is by the limit that denied less.
@@ -186,16 +203,19 @@ test("a cost by unit is that of the limit that denied, and use is counted in one
   await send("mixed", [1]);
   jump(10_000);
   await send("later", [1]);
+
   const large = await explain("large");
   assert.equal(
     large.recent!.summary,
     '3 requests were denied by the limit "budget", at a cost of 500 tokens.',
   );
-  assert.deepEqual([large.cost, large.limitName], [{ tokens: 500 }, "budget"]);
+  assert.deepEqual(large.cost, { tokens: 500 });
+  assert.equal(large.limitName, "budget");
   assert.deepEqual(
     large.limits.map(({ windowMs }) => windowMs !== undefined),
     [false, true],
   );
+
   assert.partialDeepStrictEqual((await explain("often")).recent, {
     limitName: "requests",
     cost: 1,
@@ -207,15 +227,16 @@ test("a cost by unit is that of the limit that denied, and use is counted in one
 test("a past range has the keys that shadow mode would deny, also from a list", async (context) => {
   const policies = { api: { limits: [YEARLY], shadow: true }, other: { limits: [YEARLY] } };
   const { run, send, http, jump, explain } = await start(context, YEARLY, { policies });
-  await send("a", 6, 5);
+  await send("a", { times: 6, cost: 5 });
   jump(10_000);
-  await send("a", 1, 5);
+  await send("a", { times: 1, cost: 5 });
   const list = [
     { policy: "other", key: "c" },
     { policy: "api", key: "b", cost: 13 },
   ];
   await http("POST", "/v1/check", { requests: list });
   jump(at("09:00"));
+
   const text = await run(`top api ${NIGHT}`);
   assert.match(text, /api: 8 allowed, 0 denied \(0 %\), 6 allowed only by shadow mode/);
   assert.match(text, /Shadow would deny +5 {2}"a"\n +1 {2}"b"\n/);
@@ -227,9 +248,11 @@ test("a past range has the keys that shadow mode would deny, also from a list", 
 
 test("top and explain count the denials whose keys were not kept", async (context) => {
   const { run, send, jump } = await start(context, YEARLY);
-  for (let key = 0; key < 600; key += 1) await send(`loud-${key}`, 1, 13);
+  for (let key = 0; key < 600; key += 1) await send(`loud-${key}`, { times: 1, cost: 13 });
+
   assert.doesNotMatch(await run(`explain api quiet ${NIGHT}`), /History/);
-  await send("quiet", 1, 13);
+
+  await send("quiet", { times: 1, cost: 13 });
   jump(at("09:00"));
   assert.match(
     await run(`explain api quiet ${NIGHT}`),
@@ -244,7 +267,8 @@ test("top and explain count the denials whose keys were not kept", async (contex
 test("without a history, top shows the last minute", async (context) => {
   const history = { enabled: false, keep: 86_400_000, keys: "plain" } as Configuration["history"];
   const { run, send } = await start(context, YEARLY, { history });
-  await send("a", 6, 5);
+  await send("a", { times: 6, cost: 5 });
+
   assert.match(
     await run("top"),
     /^The last minute\n\napi: 2 allowed, 4 denied.*Most denied +4 {2}"a" by yearly, at a cost of 5\n/s,
@@ -262,18 +286,11 @@ test("nodes lists each node with its store", async (context) => {
 
 test("a time is a time of day that has passed, a duration ago, or in ISO 8601", () => {
   const nowMs = new Date(2027, 1, 2, 9, 30).getTime();
-  const parsed = ["3:00", "23:15", "2h", "2027-01-31T03:00+01:00"].map((text) =>
-    parseTime(text, nowMs),
-  );
-  const expected = [
-    new Date(2027, 1, 2, 3),
-    new Date(2027, 1, 1, 23, 15),
-    new Date(2027, 1, 2, 7, 30),
-  ];
-  assert.deepEqual(parsed, [
-    ...expected.map((date) => date.toISOString()),
-    "2027-01-31T02:00:00.000Z",
-  ]);
+
+  assert.equal(parseTime("3:00", nowMs), new Date(2027, 1, 2, 3).toISOString());
+  assert.equal(parseTime("23:15", nowMs), new Date(2027, 1, 1, 23, 15).toISOString());
+  assert.equal(parseTime("2h", nowMs), new Date(2027, 1, 2, 7, 30).toISOString());
+  assert.equal(parseTime("2027-01-31T03:00+01:00", nowMs), "2027-01-31T02:00:00.000Z");
   for (const text of ["25:00", "2027-13-45", "soon"])
     assert.throws(() => parseTime(text, nowMs), /must be a time/);
 });

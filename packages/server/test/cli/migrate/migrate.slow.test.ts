@@ -43,6 +43,10 @@ const LIMITS = {
   units: [credits, fixedWindow({ unit: "tokens", limit: 500, window: "36500d" })],
 };
 
+/**
+ * Returns a limiter in memory, whose clock starts a week ago, and one on Redis. `save` writes the counts of the first
+ * to the folder of a port, as a service does. The first save is also kept in the folder "copy".
+ */
 async function setUp(t: TestContext, url: string, coordination = "central") {
   const policiesWith = (more: object) =>
     Object.fromEntries(Object.entries(LIMITS).map(([name, limits]) => [name, { limits, ...more }]));
@@ -59,11 +63,13 @@ async function setUp(t: TestContext, url: string, coordination = "central") {
     await Promise.all([inFiles.close(), inRedis.close()]);
   });
   await eventually(() => inRedis.ping());
+
   const directory = temporaryFolder("migrate");
   writeFileSync(
     join(directory, "tidegate.yaml"),
     `store: ${url}\ncoordination: ${coordination}\n${POLICIES}`,
   );
+
   let saves = 0;
   async function save(port = 8080) {
     saves += 1;
@@ -111,18 +117,20 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
     };
     await inFiles.check({ ...small, cost: 7 });
     await save();
+
     assert.match((await migrate()).stderr, /coordination hybrid.*`tidegate block`/);
-    for (const request of [...Object.keys(LIMITS).map((policy) => ({ policy, key: "ada" })), small])
-      assert.equal(
-        (await inRedis.peek(request)).remaining,
-        (await inFiles.peek(request)).remaining,
-        JSON.stringify(request),
-      );
+
+    const ofAda = Object.keys(LIMITS).map((policy) => ({ policy, key: "ada" }));
+    for (const request of [...ofAda, small]) {
+      const migrated = await inRedis.peek(request);
+      const original = await inFiles.peek(request);
+      assert.equal(migrated.remaining, original.remaining, JSON.stringify(request));
+    }
   });
 
-  for (const [name, start, options] of [
-    ["one server", startRedis, {}],
-    ["a Cluster", startRedisCluster, { tags: "long" }],
+  for (const { name, start, options } of [
+    { name: "one server", start: startRedis, options: {} },
+    { name: "a Cluster", start: startRedisCluster, options: { tags: "long" } },
   ] as const) {
     test(`adds the counts of all algorithms to ${name}, once`, options, async (t) => {
       const redis = await start();
@@ -131,6 +139,7 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
       const keys = ["both", "only in {files} é%", "long".repeat(100)];
       const chosen = { policy: "credits", key: "both", limits: [log] };
       const blocked = ["eve", "mallory"].map((key) => ({ policy: "credits", key }));
+
       for (const key of keys) await spend(inFiles, key, 20);
       clock.agoMs = 0;
       for (const key of keys) await spend(inFiles, key, 7);
@@ -141,9 +150,10 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
       for (const limiter of [inFiles, inRedis]) await spend(limiter, "both", 3);
       await inRedis.block(blocked[1]!, "1h");
 
+      // Neither a second run nor a run on the copy may add anything.
       for (const args of [[], [], ["--from", "copy"]]) {
         const { code, stderr } = await migrate(...args);
-        assert.deepEqual([code, stderr], [0, ""]);
+        assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
         const requests = Object.keys(LIMITS).flatMap((policy) =>
           keys.map((key) => ({ policy, key })),
         );
@@ -151,12 +161,14 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
           assert.deepEqual(await usageOf(inRedis, request), await usageOf(inFiles, request));
         for (const request of blocked) assert.equal((await inRedis.peek(request)).allowed, false);
       }
+
       // The entries of a log keep their times.
       const daysFor = async (cost: number) =>
         Math.round(
           (await inRedis.peek({ policy: "log", key: "both", cost })).retryAfterMs! / DAY_MS,
         );
-      assert.deepEqual([await daysFor(90), await daysFor(91)], [3, 10]);
+      assert.equal(await daysFor(90), 3);
+      assert.equal(await daysFor(91), 10);
     });
   }
 
@@ -164,17 +176,20 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
     const redis = await startRedis();
     t.onTestFinished(() => redis.stop());
     const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
-    for (const [units, agoMs] of [
-      [20, 7 * DAY_MS],
-      [7, 1_000],
-      [30, 0],
-    ] as const) {
+
+    for (const { units, agoMs } of [
+      { units: 20, agoMs: 7 * DAY_MS },
+      { units: 7, agoMs: 1_000 },
+      { units: 30, agoMs: 0 },
+    ]) {
       clock.agoMs = agoMs;
       await spend(inFiles, "ada", units);
       await save();
       for (const args of [[], ["--from", "copy"]]) assert.equal((await migrate(...args)).code, 0);
       if (units === 7) await spend(inRedis, "ada", 3);
     }
+
+    // The reference also needs the units that were spent in Redis.
     await spend(inFiles, "ada", 3);
     for (const policy of Object.keys(LIMITS)) {
       const request = { policy, key: "ada" };
@@ -189,7 +204,9 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
     const request = { policy: "credits", key: "ada" };
     await inFiles.check({ ...request, cost: 40 });
     for (const port of [8080, 9090]) await save(port);
+
     await migrate();
+
     assert.equal((await inRedis.peek(request)).remaining, 100_000 - 80);
   });
 
@@ -203,6 +220,8 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
     }));
     for (const request of requests) await inFiles.check({ ...request, cost: 40 });
     await save();
+
+    // Redis permits only keys of one or two digits, so the migration fails halfway.
     await redis.client.acl(
       "SETUSER",
       "default",
@@ -215,11 +234,13 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
     assert.ok((await redis.client.keys("*:from:*")).length > 0);
     await redis.client.acl("SETUSER", "default", "allkeys");
 
-    let [rounds, isDone] = [0, false];
+    let rounds = 0;
+    let isDone = false;
     const both = Promise.all([migrate(), migrate()]).finally(() => {
       isDone = true;
     });
     for (; !isDone && rounds < 100; rounds += 1) await inRedis.check(requests);
+
     assert.deepEqual(
       (await both).map(({ code }) => code),
       [0, 0],

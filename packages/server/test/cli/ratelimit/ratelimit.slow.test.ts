@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
-import { credentials } from "@grpc/grpc-js";
+import { credentials, status as grpcStatus } from "@grpc/grpc-js";
 import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, startRedisCluster, withoutRedis } from "tidegate-test-support/redis-server";
 import { startWatched } from "tidegate-test-support/sentinel";
@@ -46,21 +46,26 @@ describe("/json, health, metrics and metadata are those of envoyproxy/ratelimit"
 
   test("it listens on the same hosts, and accepts the variables", () => {
     const { addresses } = service;
-    assert.deepEqual([addresses.grpc.host, addresses.admin.host], ["::", "127.0.0.1"]);
+    assert.equal(addresses.grpc.host, "::");
+    assert.equal(addresses.admin.host, "127.0.0.1");
     assert.doesNotMatch(service.stderr(), /has no effect|not supported/);
   });
 
   test("/json reads and writes the JSON of protobuf", async () => {
     const descriptors = [descriptor("user=ann", { hits_addend: "4", limit: null })];
+
     const response = await post({ domain: "edge", descriptors });
     const text = (await response.text()).replace(/"\d+s"/, '"9s"');
+
     const currentLimit = { requestsPerUnit: 5, unit: "YEAR", unitMultiplier: 100 };
     assert.deepEqual(JSON.parse(text), {
       overallCode: "OK",
       statuses: [{ code: "OK", currentLimit, limitRemaining: 1, durationUntilReset: "9s" }],
       dynamicMetadata: { domain: "edge", descriptors: [{ entries: ["user=ann"], hitsAddend: 4 }] },
     });
-    assert.deepEqual([await send("user=ann"), await send("user=ann")], [200, 429]);
+    assert.equal(await send("user=ann"), 200);
+    assert.equal(await send("user=ann"), 429);
+
     for (const body of [{}, [], requestOf(), { ...requestOf("user=bob"), cost: 1 }])
       assert.equal((await post(body)).status, 400);
   });
@@ -69,15 +74,17 @@ describe("/json, health, metrics and metadata are those of envoyproxy/ratelimit"
     for (const one of ["ip=10.0.0.1", "ip=a.b.c", "plan=pro path=/a1"])
       for (const _ of [1, 2]) await send(one);
     await send(descriptor("org=é:1", { limit: { requests_per_unit: 9, unit: "YEAR" } }));
-    const of = (labels: string, values: Record<string, number>) =>
+
+    const seriesOf = (labels: string, values: Record<string, number>) =>
       Object.entries(values).map(([name, value]) => [`${name}{domain="edge",${labels}}`, value]);
     const twice = { total_hits: 2, within_limit: 1, near_limit: 1, over_limit: 1 };
     const expected = [
-      ...of('key1="user"', { total_hits: 6, within_limit: 5, near_limit: 1, over_limit: 1 }),
-      ...of('key1="ip_10_0_0_1"', twice),
-      ...of('key1="ip_a",key2="b"', twice),
-      ...of('key1="plan_pro",key2="path_/a*"', { ...twice, shadow_mode: 1 }),
-      ...of('key1="org_é_1"', { total_hits: 1, within_limit: 1 }),
+      // These are the hits of the previous test.
+      ...seriesOf('key1="user"', { total_hits: 6, within_limit: 5, near_limit: 1, over_limit: 1 }),
+      ...seriesOf('key1="ip_10_0_0_1"', twice),
+      ...seriesOf('key1="ip_a",key2="b"', twice),
+      ...seriesOf('key1="plan_pro",key2="path_/a*"', { ...twice, shadow_mode: 1 }),
+      ...seriesOf('key1="org_é_1"', { total_hits: 1, within_limit: 1 }),
     ];
     assert.deepEqual(await service.counts(), Object.fromEntries(expected));
   });
@@ -88,6 +95,7 @@ describe("/json, health, metrics and metadata are those of envoyproxy/ratelimit"
       return JSON.parse(await response.text()).dynamicMetadata.metadata?.to;
     };
     const tags = [1, true, null];
+
     assert.deepEqual(await next(), { name: "a", weight: 0.5, tags });
     for (const _ of [1, 2]) assert.deepEqual(await next(), { name: "b", tags });
     assert.equal(await next(), undefined);
@@ -100,7 +108,8 @@ describe("/json, health, metrics and metadata are those of envoyproxy/ratelimit"
       headers: { "content-type": "application/json" },
       body: JSON.stringify({ policy: "edge.user", key: "ann", cost: 5 }),
     });
-    assert.deepEqual([refund.status, await send("user=ann")], [401, 429]);
+    assert.equal(refund.status, 401);
+    assert.equal(await send("user=ann"), 429);
     assert.equal((await fetch(`${service.url("admin")}/admin/v1/policies`)).status, 200);
   });
 
@@ -133,6 +142,7 @@ describe("series have a bound, gRPC health has its name, and files are followed"
       await shouldRateLimit(grpc.channel, requestOf(...many));
     }
     await send("user=bot");
+
     const all = await service.counts();
     assert.ok(Object.keys(all).filter((name) => /^total.*"ip_/.test(name)).length <= MAX_DETAILED);
     assert.ok(all['total_hits{domain="edge",key1="ip"}']! >= 200);
@@ -141,13 +151,17 @@ describe("series have a bound, gRPC health has its name, and files are followed"
 
   test("gRPC health has the name ratelimit", async () => {
     const same = (bytes: Buffer) => bytes;
+    // The messages of protobuf, written by hand.
     const name = Buffer.from("\n\tratelimit");
+    const serving = Buffer.from([8, 1]);
+
     const status = await new Promise((resolve) =>
       grpc.channel.makeUnaryRequest("/grpc.health.v1.Health/Check", same, same, name, (e, bytes) =>
         resolve(e ?? bytes),
       ),
     );
-    assert.deepEqual(status, Buffer.from([8, 1]));
+
+    assert.deepEqual(status, serving);
   });
 
   test("/bin/ratelimit ignores its arguments, and says so", () => {
@@ -185,22 +199,25 @@ test("a failure of Redis is a gRPC error, but a denial stands and the probe pass
   const grpc = createGrpcClient(service.addresses.grpc.port);
   t.onTestFinished(() => grpc.close());
   const ask = async (request: object) => (await shouldRateLimit(grpc.channel, request)).overallCode;
+
   await eventually(async () => assert.equal(await ask(requestOf("user=ann")), "OK"));
   assert.match((await redis.client.keys("*ann*")).join(), /^shop_/);
   assert.match(String(await redis.client.client("LIST")), /user=ann/);
+
   await redis.stop();
-  await assert.rejects(ask(requestOf("user=bob")), { code: 14 });
-  await assert.rejects(ask(requestOf("user=bob", "ip=1")), { code: 14 });
+  await assert.rejects(ask(requestOf("user=bob")), { code: grpcStatus.UNAVAILABLE });
+  await assert.rejects(ask(requestOf("user=bob", "ip=1")), { code: grpcStatus.UNAVAILABLE });
   assert.equal((await service.post(requestOf("user=bob"))).status, 400);
   assert.equal(await ask(requestOf("user=bob", "user=bot")), "OVER_LIMIT");
-  assert.equal(await ask(Buffer.from([0x0a, 0x7f])), "OVER_LIMIT");
+  const cutMessage = Buffer.from([0x0a, 0x7f]);
+  assert.equal(await ask(cutMessage), "OVER_LIMIT");
   await eventually(async () => assert.equal(await strict.health(), 500));
   assert.equal(await service.health(), 200);
 });
 
-for (const [name, accepted] of [
-  ["", ["shop", "ops"]],
-  ["localhost", ["shop"]],
+for (const { name, accepted } of [
+  { name: "", accepted: ["shop", "ops"] },
+  { name: "localhost", accepted: ["shop"] },
 ] as const) {
   test(`only the gRPC port has TLS, and demands a certificate${name && " with a name"}`, async (t) => {
     const token = "a-token-of-this-test-alone";
@@ -215,6 +232,7 @@ for (const [name, accepted] of [
       TIDEGATE_ADMIN_TOKEN: token,
     });
     const pem = (file: string) => readFileSync(fixture(`callers/${file}`));
+
     const answered: string[] = [];
     for (const client of ["shop", "ops", "self-signed", "none"]) {
       const own = client === "none" ? [] : [pem("key"), pem(client)];
@@ -223,8 +241,11 @@ for (const [name, accepted] of [
       if (await call.catch(() => false)) answered.push(client);
       grpc.close();
     }
+
     assert.deepEqual(answered, accepted);
-    assert.deepEqual([addresses.http.host, addresses.grpc.host], ["127.0.0.1", "::"]);
+    assert.equal(addresses.http.host, "127.0.0.1");
+    assert.equal(addresses.grpc.host, "::");
+
     const { statuses } = JSON.parse(await (await post(requestOf("user=ann"))).text());
     assert.equal(statuses[0].limitRemaining, 4 - accepted.length);
     const headers = { authorization: `Bearer ${token}` };
@@ -237,7 +258,9 @@ test("SHADOW_MODE allows, and an unsupported variable is reported", {
 }, async (t) => {
   const variables = { SHADOW_MODE: "true", USE_STATSD: "true" };
   const { post, counts, stderr } = await startRatelimit(t, RULES, variables);
+
   const response = await post(requestOf("user=bot"));
+
   assert.equal(response.status, 200);
   assert.doesNotMatch(await response.text(), /dynamicMetadata/);
   assert.equal((await counts())['shadow_mode{domain="edge",key1="user_bot"}'], 1);

@@ -14,31 +14,62 @@ const environmentOf = (text: string) =>
 
 const XDS = "CONFIG_TYPE=GRPC_XDS_SOTW CONFIG_GRPC_XDS_SERVER_URL=plane:18001";
 
-const SETTINGS: [variables: string, path: string, expected: unknown][] = [
-  ["", "envoy", { files: "/srv/runtime_data/current/config" }],
-  ["RUNTIME_ROOT=/data RUNTIME_SUBDIRECTORY=a RUNTIME_APPDIRECTORY=b", "envoy.files", "/data/a/b"],
-  ["", "store", "redis+unix:///var/run/nutcracker/ratelimit.sock"],
-  ["REDIS_URL=r:6379 REDIS_AUTH=p@ss", "store", "redis://:p%40ss@r:6379"],
-  ["REDIS_URL=rediss://a:b@r:1/2", "store", "rediss://a:b@r:1/2"],
-  ["REDIS_URL=a:1,b:2 REDIS_TYPE=CLUSTER REDIS_TLS=1", "store", "rediss+cluster://a:1,b:2"],
-  [
-    "REDIS_URL=main,a:1,b:2 REDIS_TYPE=sentinel REDIS_AUTH=u:p REDIS_SENTINEL_AUTH=s:a&b",
-    "store",
-    "redis+sentinel://u:p@a:1,b:2/main?sentinelUsername=s&sentinelPassword=a%26b",
-  ],
-  ["REDIS_URL=r:1 REDIS_TLS=true REDIS_TLS_CACERT=ca", "redis", { tls: { ca: "ca" } }],
-  ["REDIS_TLS=false REDIS_TLS_CACERT=ca", "redis", undefined],
-  ["GRPC_SERVER_TLS_CERT=cert", "tls", undefined],
-  ["LOG_LEVEL=WARNING", "log.level", "warn"],
-  ["SHADOW_MODE=True NEAR_LIMIT_RATIO=0.5", "envoy.fileDefaults", { shadow: true, nearLimit: 0.5 }],
-  ["REDIS_TIMEOUT=200ms", "envoy.fileDefaults", { timeout: "200ms" }],
-  ["REDIS_TIMEOUT=0m.5s1500us", "envoy.fileDefaults", { timeout: "502ms" }],
-  ["", "drain", { delay: "5s" }],
-  ["TRACING_ENABLED=true OTEL_EXPORTER_OTLP_ENDPOINT=http://c:1", "tracing.url", "http://c:1"],
-  [
-    `${XDS} RUNTIME_ROOT=/data CONFIG_GRPC_XDS_NODE_METADATA=a=1,b=2=3 CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS=X:Y`,
-    "envoy",
-    {
+const SETTINGS: { variables: string; path: string; expected: unknown }[] = [
+  { variables: "", path: "envoy", expected: { files: "/srv/runtime_data/current/config" } },
+  {
+    variables: "RUNTIME_ROOT=/data RUNTIME_SUBDIRECTORY=a RUNTIME_APPDIRECTORY=b",
+    path: "envoy.files",
+    expected: "/data/a/b",
+  },
+  { variables: "", path: "store", expected: "redis+unix:///var/run/nutcracker/ratelimit.sock" },
+  {
+    variables: "REDIS_URL=r:6379 REDIS_AUTH=p@ss",
+    path: "store",
+    expected: "redis://:p%40ss@r:6379",
+  },
+  { variables: "REDIS_URL=rediss://a:b@r:1/2", path: "store", expected: "rediss://a:b@r:1/2" },
+  {
+    variables: "REDIS_URL=a:1,b:2 REDIS_TYPE=CLUSTER REDIS_TLS=1",
+    path: "store",
+    expected: "rediss+cluster://a:1,b:2",
+  },
+  {
+    variables:
+      "REDIS_URL=main,a:1,b:2 REDIS_TYPE=sentinel REDIS_AUTH=u:p REDIS_SENTINEL_AUTH=s:a&b",
+    path: "store",
+    expected: "redis+sentinel://u:p@a:1,b:2/main?sentinelUsername=s&sentinelPassword=a%26b",
+  },
+  {
+    variables: "REDIS_URL=r:1 REDIS_TLS=true REDIS_TLS_CACERT=ca",
+    path: "redis",
+    expected: { tls: { ca: "ca" } },
+  },
+  { variables: "REDIS_TLS=false REDIS_TLS_CACERT=ca", path: "redis", expected: undefined },
+  { variables: "GRPC_SERVER_TLS_CERT=cert", path: "tls", expected: undefined },
+  { variables: "LOG_LEVEL=WARNING", path: "log.level", expected: "warn" },
+  {
+    variables: "SHADOW_MODE=True NEAR_LIMIT_RATIO=0.5",
+    path: "envoy.fileDefaults",
+    expected: { shadow: true, nearLimit: 0.5 },
+  },
+  { variables: "REDIS_TIMEOUT=200ms", path: "envoy.fileDefaults", expected: { timeout: "200ms" } },
+  {
+    variables: "REDIS_TIMEOUT=0m.5s1500us",
+    path: "envoy.fileDefaults",
+    expected: { timeout: "502ms" },
+  },
+  { variables: "", path: "drain", expected: { delay: "5s" } },
+  {
+    variables: "TRACING_ENABLED=true OTEL_EXPORTER_OTLP_ENDPOINT=http://c:1",
+    path: "tracing.url",
+    expected: "http://c:1",
+  },
+  {
+    variables:
+      `${XDS} RUNTIME_ROOT=/data CONFIG_GRPC_XDS_NODE_METADATA=a=1,b=2=3 ` +
+      "CONFIG_GRPC_XDS_CLIENT_ADDITIONAL_HEADERS=X:Y",
+    path: "envoy",
+    expected: {
       xds: {
         url: "http://plane:18001",
         nodeId: "default",
@@ -46,25 +77,28 @@ const SETTINGS: [variables: string, path: string, expected: unknown][] = [
         headers: { x: "Y" },
       },
     },
-  ],
-  [
-    `${XDS} CONFIG_GRPC_XDS_SERVER_USE_TLS=true CONFIG_GRPC_XDS_SERVER_TLS_SAN=gateway`,
-    "envoy.xds",
-    { url: "https://plane:18001", nodeId: "default", serverName: "gateway" },
-  ],
+  },
+  {
+    variables: `${XDS} CONFIG_GRPC_XDS_SERVER_USE_TLS=true CONFIG_GRPC_XDS_SERVER_TLS_SAN=gateway`,
+    path: "envoy.xds",
+    expected: { url: "https://plane:18001", nodeId: "default", serverName: "gateway" },
+  },
 ];
 
 test("variables become settings", () => {
-  for (const [variables, path, expected] of SETTINGS) {
+  for (const { variables, path, expected } of SETTINGS) {
     const { settings, problems, warnings } = translateVariables(environmentOf(variables));
-    assert.deepEqual([valueAt(settings, path), problems, warnings], [expected, [], []], variables);
-    parseRedisUrl(valueAt(settings, "store") as string);
+
+    assert.deepEqual(valueAt(settings, path), expected, variables);
+    assert.deepEqual({ problems, warnings }, { problems: [], warnings: [] }, variables);
+    assert.doesNotThrow(() => parseRedisUrl(valueAt(settings, "store") as string));
   }
 });
 
 test("REDIS_TIMEOUT is a second at most", () => {
   for (const REDIS_TIMEOUT of ["10s", "0"]) {
     const { settings, warnings } = translateVariables({ REDIS_TIMEOUT });
+
     assert.equal(valueAt(settings, "envoy.fileDefaults.timeout"), "1000ms");
     assert.match(warnings.join(), /^REDIS_TIMEOUT is too long: a check waits at most 1000 ms/);
   }
@@ -90,6 +124,7 @@ const UNSAFE: [variables: string, message: string][] = [
 test("a variable that cannot be ignored stops the start", async () => {
   for (const [variables, message] of UNSAFE) {
     const { code, stderr } = await runHere(["ratelimit"], environmentOf(variables));
+
     assert.equal(code, 2);
     assert.ok(stderr.includes(message), stderr);
   }
@@ -98,8 +133,8 @@ test("a variable that cannot be ignored stops the start", async () => {
 test("the page names each variable", () => {
   const page = new URL("../../../../../docs/coming-from/envoy-ratelimit.md", import.meta.url);
   const text = readFileSync(page, "utf8");
-  assert.deepEqual(
-    Object.keys(VARIABLES).filter((name) => !new RegExp(`\`${name}[\`=]`).test(text)),
-    [],
-  );
+
+  const isNamed = (name: string) => new RegExp(`\`${name}[\`=]`).test(text);
+  const missing = Object.keys(VARIABLES).filter((name) => !isNamed(name));
+  assert.deepEqual(missing, []);
 });

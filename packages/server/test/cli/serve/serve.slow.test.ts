@@ -53,7 +53,9 @@ test("a service in memory loads neither the Redis store nor gossip", async (t) =
     load: (url, context, next) => (console.error(url), next(url, context)),
   })`;
   const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(hook)}`;
+
   const { stderr } = await serve(t, { NODE_OPTIONS }, SOURCE_COMMAND);
+
   await eventually(() => assert.match(stderr(), /memory-store\.ts.*"started"/s));
   assert.doesNotMatch(stderr(), /src\/(stores\/redis|coordination\/(central|hybrid|gossip))\//);
   assert.doesNotMatch(stderr(), /^node:http$/m, "its import loads the WebSocket client");
@@ -64,9 +66,10 @@ test("with the example policies, five logins are allowed and the sixth is denied
   assert.match(banner, /Tidegate \d+\.\d+\.\d+ is listening\./);
   assert.match(banner, /no file: example policies/);
   const ask = (...args: string[]) => runHere(["check", "login", "user:1", "--url", url, ...args]);
+
   for (let left = 4; left >= 0; left -= 1) {
     const { code, stdout, stderr } = await ask();
-    assert.deepEqual([code, stderr], [0, ""]);
+    assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
     const near = left <= 1 ? ", near the limit" : "";
     const all = "full again in [\\d.]+ [ms]+";
     assert.match(
@@ -74,11 +77,15 @@ test("with the example policies, five logins are allowed and the sixth is denied
       new RegExp(`^allowed, ${left} of 5 remaining${near}, ${all} \\(login\\)\\n$`),
     );
   }
+
   const denied = await ask();
   assert.equal(denied.code, 1);
   assert.match(denied.stdout, /^denied, retry in [\d.]+ s \(login: 0 of 5 remaining\)\n$/);
+
   const peeked = await ask("--peek");
-  assert.deepEqual([peeked.code, peeked.stdout.startsWith("would be denied")], [1, true]);
+  assert.equal(peeked.code, 1);
+  assert.match(peeked.stdout, /^would be denied/);
+
   const json = await ask("--json", "--cost", "0");
   assert.equal(json.code, 0);
   const { allowed, policy, key, limit } = JSON.parse(json.stdout) as Record<string, unknown>;
@@ -86,23 +93,26 @@ test("with the example policies, five logins are allowed and the sixth is denied
     { allowed, policy, key, limit },
     { allowed: true, policy: "login", key: "user:1", limit: 5 },
   );
+
   const never = await ask("--cost", "6");
   assert.equal(never.code, 1);
   assert.equal(
     never.stdout,
     "denied, and retrying will not help: 6 is above the limit of 5 (login)\n",
   );
+
   const unknown = await runHere(["check", "lgin", "user:1", "--url", `${url}/`]);
-  assert.deepEqual([unknown.code, unknown.stdout], [2, ""]);
+  assert.equal(unknown.code, 2);
+  assert.equal(unknown.stdout, "");
   assert.match(unknown.stderr, /^tidegate: unknown policy "lgin".*did you mean "login"\?\n$/);
 });
 
 /** A file on a full disk. Only Linux has it. */
 const FULL = "/dev/full";
 
-for (const [name, output] of [
-  ["the disk is full", FULL],
-  ["the pipe is closed", "pipe"],
+for (const { name, output } of [
+  { name: "the disk is full", output: FULL },
+  { name: "the pipe is closed", output: "pipe" },
 ] as const) {
   test(`a service keeps running if it cannot write its log: ${name}`, {
     tags: "long",
@@ -119,16 +129,20 @@ for (const [name, output] of [
     });
     child.stdout?.destroy();
     child.stderr?.destroy();
+
     const url = `http://127.0.0.1:${port}`;
     await eventually(async () => {
       const answer = await fetch(`${url}/readyz`);
       assert.equal(((await answer.json()) as { store: string }).store, "unavailable");
     });
+
     const { code } = await runHere(["check", "login", "user:1", "--url", url]);
     assert.equal(code, 0);
+
     const ended = once(child, "exit");
     child.kill("SIGTERM");
-    assert.deepEqual(await ended, [0, null]);
+    const [exitCode, signal] = await ended;
+    assert.deepEqual({ exitCode, signal }, { exitCode: 0, signal: null });
   });
 }
 
@@ -137,6 +151,7 @@ test("a command whose result cannot be written fails", { skip: !existsSync(FULL)
   const child = spawn(process.execPath, [TIDEGATE_COMMAND, "--version"], {
     stdio: ["ignore", full, "pipe"],
   });
+
   const chunks = await child.stderr!.toArray();
   assert.match(String(Buffer.concat(chunks)), /^tidegate: cannot write the output: ENOSPC/);
   assert.equal(child.exitCode ?? (await once(child, "exit"))[0], 2);
@@ -147,12 +162,14 @@ test("--peek takes nothing, and a real process has the same exit code", {
 }, async (t) => {
   const { url } = await serve(t);
   const args = ["check", "login", "a key/ü&x=1", "--url", url];
+
   const first = await execute([...args, "--peek", "--cost", "5"]);
   assert.deepEqual(first, {
     code: 0,
     stdout: "would be allowed, 5 of 5 remaining (login)\n",
     stderr: "",
   });
+
   const second = await execute([...args, "--cost", "5"]);
   assert.equal(second.code, 0);
   assert.match(second.stdout, /^allowed, 0 of 5 remaining/);
@@ -164,14 +181,17 @@ test("the command in the banner works", async (t) => {
   const line = /curl -sw '\\n' (\S+) -H '([^:]+): ([^']+)' -d '([^']+)'/.exec(banner);
   assert.ok(line, banner);
   const [, url, header, value, body] = line;
+
   const response = await fetch(url!, {
     method: "POST",
     headers: { [header!]: value! },
     body: body!,
   });
+
   assert.equal(response.status, 200);
   const decision = (await response.json()) as { allowed: boolean; policy: string };
-  assert.deepEqual([decision.allowed, decision.policy], [true, "login"]);
+  assert.equal(decision.allowed, true);
+  assert.equal(decision.policy, "login");
 });
 
 test("SIGTERM and SIGINT drain and exit with 0; the log is JSON on standard error", {
@@ -179,11 +199,16 @@ test("SIGTERM and SIGINT drain and exit with 0; the log is JSON on standard erro
 }, async (t) => {
   for (const signal of ["SIGTERM", "SIGINT"] as const) {
     const { child, ended, banner } = await serve(t);
+
     child.kill(signal);
     const { code, stdout, stderr } = await ended;
+
     assert.deepEqual(
-      [code, stdout],
-      [0, `${banner}\n  Stopping: waiting for calls in flight. Press Ctrl-C again to stop now.\n`],
+      { code, stdout },
+      {
+        code: 0,
+        stdout: `${banner}\n  Stopping: waiting for calls in flight. Press Ctrl-C again to stop now.\n`,
+      },
     );
     const messages = stderr
       .trimEnd()
@@ -204,14 +229,17 @@ test("a second signal exits with 1 at once, even with calls in flight", {
   });
   socket.on("error", () => {});
   await once(socket, "connect");
+  // The body of this request never ends.
   socket.write(
     "POST /v1/check HTTP/1.1\r\nHost: x\r\nContent-Type: application/json\r\nContent-Length: 99\r\n\r\n{",
   );
   // A response on another connection shows that the request above has arrived.
   await fetch(`${url}/healthz`);
+
   child.kill("SIGTERM");
   await eventually(() => assert.match(stderr(), /"draining"/));
   assert.equal(child.exitCode, null, "it waits for the request in flight");
+
   child.kill("SIGINT");
   assert.equal((await ended).code, 1);
 });
@@ -224,18 +252,21 @@ test("a port in use exits with 1 and names the variable to change", async (t) =>
     server.close();
   });
   const { port } = server.address() as { port: number };
+
   const cases = [
-    ["TIDEGATE_HTTP_PORT", "HTTP", "ports.http"],
-    ["TIDEGATE_GRPC_PORT", "gRPC", "ports.grpc"],
-    ["TIDEGATE_ADMIN_PORT", "metrics", "ports.admin"],
+    { variable: "TIDEGATE_HTTP_PORT", name: "HTTP", key: "ports.http" },
+    { variable: "TIDEGATE_GRPC_PORT", name: "gRPC", key: "ports.grpc" },
+    { variable: "TIDEGATE_ADMIN_PORT", name: "metrics", key: "ports.admin" },
   ] as const;
-  for (const [variable, name, key] of cases) {
+
+  for (const { variable, name, key } of cases) {
     const environment = { ...ANY_PORTS, [variable]: String(port), TIDEGATE_LOG_LEVEL: "silent" };
     const { code, stdout, stderr } = await execute(["serve"], {
       environment,
       nodeOptions: AS_TERMINAL,
     });
-    assert.deepEqual([code, stdout], [1, ""]);
+
+    assert.deepEqual({ code, stdout }, { code: 1, stdout: "" });
     assert.ok(
       stderr.endsWith(
         `tidegate: cannot listen on port ${port} of 127.0.0.1 for ${name}: another program already listens there.\n` +
@@ -263,7 +294,7 @@ test("an invalid file exits with 2 and starts nothing", async () => {
       environment: ANY_PORTS,
       nodeOptions: AS_TERMINAL,
     });
-    assert.deepEqual([code, stdout], [2, ""]);
+    assert.deepEqual({ code, stdout }, { code: 2, stdout: "" });
     assert.match(stderr, /^tidegate\.yaml:1:18: policies\.api must be a map/);
   });
 });
@@ -286,8 +317,10 @@ test("without a terminal, each line is JSON: also warnings, and the last error",
   const environment = { ...ANY_PORTS, TIDEGATE_HTPP_PORT: "1" };
   const { child, stderr, ended } = start(["serve"], { environment, nodeOptions });
   await eventually(() => assert.match(stderr(), /"started"/));
+
   child.kill("SIGUSR2");
   const log = logOf(await ended);
+
   assert.match(String(log[0]!.warning), /TIDEGATE_HTPP_PORT/);
   assert.deepEqual(
     log.slice(-2).map(({ msg }) => msg),
@@ -306,7 +339,9 @@ test("without a terminal, a wrong file and a wrong host are JSON, at any log lev
       execute(["serve"], { directory, environment }),
       execute(["serve"], { environment }),
     ]);
-    assert.deepEqual([file.code, host.code], [2, 1]);
+
+    assert.equal(file.code, 2);
+    assert.equal(host.code, 1);
     assert.match(
       String(logOf(file)[0]!.problem),
       /^tidegate\.yaml:1:18: policies\.api must be a map/,
@@ -319,6 +354,7 @@ test("the service starts without its Redis and never prints the password", async
   const store = "redis://user:hunter2@127.0.0.1:1";
   const { banner, child, ended } = await serve(t, { TIDEGATE_STORE: store });
   assert.match(banner, /Store +redis:\/\/\*\*\*@127\.0\.0\.1:1, not reachable yet/);
+
   child.kill("SIGTERM");
   const { code, stdout, stderr } = await ended;
   assert.equal(code, 0);

@@ -1,3 +1,5 @@
+// `tidegate simulate` and `recommend` on access logs.
+
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -11,6 +13,7 @@ import { test, vi } from "vitest";
 import { withProgress } from "../../../src/cli/progress.ts";
 import { runHere } from "../support.ts";
 
+/** Returns equal lines of an access log, at so many seconds after noon. */
 function lines(count: number, address: string, second: number): string {
   const time = new Date(1_000 * second).toISOString().slice(14, 19);
   return `${address} - - [31/Jan/2026:12:${time} +0100] "GET / HTTP/1.1" 200 7\n`.repeat(count);
@@ -36,6 +39,8 @@ writeFileSync(
       - { algorithm: fixed-window, limit: 30, window: 1s }
       - { algorithm: fixed-window, limit: 700, window: 1h, unit: kb }`,
 );
+
+/** Runs a command line, in which double quotes keep words together. */
 const run = (line: string) =>
   runHere(
     line.match(/"[^"]*"|\S+/g)!.map((word) => word.replaceAll('"', "")),
@@ -49,8 +54,9 @@ for (const page of ["README.md", "docs/simulation.md"]) {
       flags.test?.includes("replay-log"),
     );
     const { stdout, stderr, code } = await run(/simulate .*/.exec(command!.code)![0]);
+
     assert.ok(stdout.includes(output!.code), stdout);
-    assert.deepEqual([stderr, code], ["", 0]);
+    assert.deepEqual({ stderr, code }, { stderr: "", code: 0 });
   });
 }
 
@@ -58,14 +64,12 @@ test("a policy of the file applies with its overrides, blocks and units", async 
   const { stdout } = await run("simulate access.log --policy login --nodes 2");
   assert.match(stdout, /Denied: 280 of 1,200 requests .* from 1 of 31/);
   assert.match(stdout, /Concurrency limits are left out.*"gossip" is left out: .*blockFor/s);
-  assert.match(
-    (await run("simulate access.log --policy bytes --cost bytes")).stdout,
-    /Denied: 200 of/,
-  );
-  assert.match(
-    (await run("simulate access.log --policy bytes")).stdout,
-    /kb lack their true costs/,
-  );
+
+  const withCost = await run("simulate access.log --policy bytes --cost bytes");
+  assert.match(withCost.stdout, /Denied: 200 of/);
+
+  const withoutCost = await run("simulate access.log --policy bytes");
+  assert.match(withoutCost.stdout, /kb lack their true costs/);
 });
 
 test("the delays of a leaky bucket get a note", async () => {
@@ -76,16 +80,16 @@ test("the delays of a leaky bucket get a note", async () => {
 test("with nodes, the coordinations are compared, and the page has the log's times and callers", async () => {
   const line = 'simulate access.log --limit "fixed-window limit=100 window=1m" --nodes 5';
   const { stdout } = await run(`${line} --html a.html`);
+
   assert.match(stdout, /exact +local +central +hybrid +gossip\n +Denied requests +200 +0 +200 /);
   assert.match(stdout, /Largest overshoot of a caller +0 % +200 % +0 %/);
   assert.match(
     readFileSync(join(directory, "a.html"), "utf8"),
     />12:10<\/text>.*<th>203\.0\.113\.9<\/th>/s,
   );
-  assert.match(
-    (await run(`${line} --sticky --coordination local`)).stdout,
-    /Denied requests +200 +200\n/,
-  );
+
+  const sticky = await run(`${line} --sticky --coordination local`);
+  assert.match(sticky.stdout, /Denied requests +200 +200\n/);
 });
 
 test("no option takes the name of a log for its value", async () => {
@@ -103,12 +107,13 @@ test("no option takes the name of a log for its value", async () => {
 
 test("recommend leaves room for a page in one logged second, and ends with this command", async () => {
   const { stdout } = await run("recommend access.log --window 1s --ladder 20,30 --key address");
-  const [, line] = /tidegate (simulate .*capacity=30 .* --key address)\n$/.exec(stdout)!;
-  assert.match((await run(line!)).stdout, /Denied: 0 of/);
-  assert.match(
-    (await run(line!.replaceAll("30", "20"))).stdout,
-    /Denied: 300 of.*Spread evenly, 0 requests/s,
-  );
+  const proposal = /tidegate (simulate .*capacity=30 .* --key address)\n$/.exec(stdout)![1]!;
+
+  const proposed = await run(proposal);
+  assert.match(proposed.stdout, /Denied: 0 of/);
+
+  const tighter = await run(proposal.replaceAll("30", "20"));
+  assert.match(tighter.stdout, /Denied: 300 of.*Spread evenly, 0 requests/s);
 });
 
 test("a scenario replays all of its log, or says how much it has left out", async () => {
@@ -155,26 +160,31 @@ test("in Fastify's own log, each request counts once, for its client", async () 
   const app = Fastify({ logger: { stream: { write: (line) => written.push(line) } } });
   app.get("/", async (request) => request.log.info({ key: "avatar.png", ms: 3 }, "loaded"));
   app.get("/broken", () => Promise.reject(new Error("broken")));
+
   for (let client = 0; client < 20; client += 1)
     for (const url of ["/", "/broken", "/missing"])
       await app.inject({ url, remoteAddress: `192.0.2.${client}` });
   await app.close();
   writeFileSync(join(directory, "fastify.log"), written.join(""));
+
   const { stdout } = await run('simulate fastify.log --limit "sliding-log limit=3 window=1h"');
   assert.match(stdout, /Read: 60 requests of 20 callers.*Denied: 0 of/s);
 });
 
 test("wrong input gets a remedy", async () => {
-  for (const [line, message] of [
-    ["access.log", /is a log.*--limit/s],
-    ["access.log access.log", /a single file.*--limit/s],
-    ["access.log lost.log --policy login", /"lost.log" cannot be read: there is no such file/],
-    ["attacker --nodes 3", /--nodes applies only to an access log/],
-    ["access.log --policy logn", /logn.*login/],
-    ["access.log --policy login --sticky", /--sticky needs --nodes/],
-    ['access.log --limit "token-bucket capacity=5"', /--limit: refill must/],
-    ['access.log --limit "concurrency limit=5 ttl=1m"', /must have a rate limit/],
-  ] as const) {
+  for (const { line, message } of [
+    { line: "access.log", message: /is a log.*--limit/s },
+    { line: "access.log access.log", message: /a single file.*--limit/s },
+    {
+      line: "access.log lost.log --policy login",
+      message: /"lost.log" cannot be read: there is no such file/,
+    },
+    { line: "attacker --nodes 3", message: /--nodes applies only to an access log/ },
+    { line: "access.log --policy logn", message: /logn.*login/ },
+    { line: "access.log --policy login --sticky", message: /--sticky needs --nodes/ },
+    { line: 'access.log --limit "token-bucket capacity=5"', message: /--limit: refill must/ },
+    { line: 'access.log --limit "concurrency limit=5 ttl=1m"', message: /must have a rate limit/ },
+  ]) {
     const { code, stderr } = await run(`simulate ${line}`);
     assert.equal(code, 2, line);
     assert.match(stderr, message);
@@ -199,6 +209,7 @@ test("a file that is named twice counts once", async () => {
   const limit = '--limit "sliding-log limit=3 window=1h"';
   const once = await run(`simulate access.log ${limit}`);
   const twice = await run(`simulate access.log access.log ${limit}`);
+
   assert.match(once.stdout, /Denied: /);
   assert.equal(twice.stdout, once.stdout);
 });

@@ -18,12 +18,15 @@ import { bucket, startNode } from "./support.ts";
 test("a batch sets and removes plans, and can be repeated", async (context) => {
   const node = await start(context);
   const set = onPlan("pro", keysOf(1_000));
+
   assert.deepEqual(await node.batch({ set }), { revision: 1_000, changed: 1_000, conflicts: [] });
   assert.deepEqual(await node.batch({ set }), { revision: 1_000, changed: 0, conflicts: [] });
+
   const ended = { key: "c3", plan: "pro", until: "2020-01-01T00:00:00Z" };
   const next = { set: [...onPlan("team", ["c1"]), ended], remove: ["c2", "unknown"] };
   assert.equal((await node.batch(next)).changed, 3);
   assert.deepEqual(await Promise.all(keysOf(4).map(node.limitOf)), [5, 9, 1, 1]);
+
   assert.equal((await node.policies())[0]!.overrideCount, 998);
   const { text } = await createHttpClient(node.service.addresses.admin.port)("GET", "/metrics");
   assert.match(text, /^rate_limiter_overrides 998$/m);
@@ -39,6 +42,7 @@ test("a batch with a wrong item changes nothing, and names it", async (context) 
     [{ set: [good], remove: ["a"] }, /400 remove\[0\] repeats the key "a"/],
     [{ set: onPlan("pro", keysOf(1_001)) }, /400 set must be a list of at most 1000 overrides/],
   ];
+
   for (const [fields, error] of cases) await assert.rejects(node.batch(fields), error);
   assert.equal((await node.overrides()).total, 0);
 });
@@ -47,6 +51,7 @@ test("pages have each override once, also while others are added and removed", a
   const keys = keysOf(250);
   const node = await start(context, { overrides: onPlan("pro", keys.slice(0, 100)) });
   await node.batch({ set: onPlan("team", keys.slice(100)) });
+
   const seen: string[] = [];
   for (let after: string | undefined = ""; after !== undefined; ) {
     const page = await node.overrides({ limit: "30", after });
@@ -55,14 +60,17 @@ test("pages have each override once, also while others are added and removed", a
     after = page.next;
   }
   assert.deepEqual(seen, keys.toSorted());
+
   const totalOf = async (query: Record<string, string>) => (await node.overrides(query)).total;
+  const [onPro, blocked, withC9, exactlyC9] = await Promise.all([
+    totalOf({ search: "PRO" }),
+    totalOf({ search: "blocked" }),
+    totalOf({ search: "c9" }),
+    totalOf({ key: "c9" }),
+  ]);
   assert.deepEqual(
-    await Promise.all(
-      [{ search: "PRO" }, { search: "blocked" }, { search: "c9" }, { key: "c9" }].map((one) =>
-        totalOf(one as never),
-      ),
-    ),
-    [100, 9, 11, 1],
+    { onPro, blocked, withC9, exactlyC9 },
+    { onPro: 100, blocked: 9, withC9: 11, exactlyC9: 1 },
   );
   await assert.rejects(
     node.overrides({ limit: "1001" }),
@@ -74,9 +82,12 @@ test("changes are searched, and listed page by page", async (context) => {
   const node = await start(context);
   await node.batch({ set: onPlan("pro", keysOf(150)) });
   const list = (query: string) => node.call<ChangeList>("GET", `/changes?${query}`);
+
   const first = await list("");
   const second = await list(`after=${first.next}`);
-  assert.deepEqual([first.total, second.next], [150, undefined]);
+
+  assert.equal(first.total, 150);
+  assert.equal(second.next, undefined);
   assert.deepEqual(
     [...first.changes, ...second.changes].map(({ key }) => key),
     keysOf(150).reverse(),
@@ -103,6 +114,7 @@ test("the service reads its own export, with any keys", async (context) => {
   await node.batch({
     set: odd.slice(0, -1).map((key) => ({ key: `${key}2`, limits: bucket(2), until })),
   });
+
   const directory = temporaryFolder("admin");
   const stdout = { write: (text: string) => writeFileSync(join(directory, "tidegate.yaml"), text) };
   const cli = { directory, stdout, stderr: { write() {} }, environment: {} } as unknown as Context;
@@ -112,10 +124,12 @@ test("the service reads its own export, with any keys", async (context) => {
     { url: `http://127.0.0.1:${node.service.addresses.admin.port}` },
     cli,
   );
+
   assert.match(
     readFileSync(join(directory, "api.overrides.csv"), "utf8"),
     /^key,plan,until\r?\nc0,pro,/,
   );
+
   const loaded = await loadConfiguration({ directory, environment: {} });
   assert.ok("configuration" in loaded, JSON.stringify(loaded));
   const again = await startNode(context, { policies: loaded.configuration.policies });
@@ -129,6 +143,7 @@ test("a change of the policy keeps all overrides, and one that removes their pla
   await node.batch({ set: onPlan("pro", keysOf(500)) });
   const change = (plans: object) =>
     node.call("PUT", "/policies/api", { definition: { ...api, plans } });
+
   await assert.rejects(change({ team: bucket(9) }), /400 .*overrides\.c0\.plan must be team/);
   await change({ pro: bucket(7) });
   assert.equal(await node.limitOf("c499"), 7);
@@ -140,35 +155,45 @@ test("a reload that removes the plan of many keys keeps blocks, and can be taken
   await node.batch({
     set: [...onPlan("pro", ["a"]), ...onPlan("team", ["b"]), { key: "c", blocked: true }],
   });
-  for (const [plans, limit] of [
-    [{ team: bucket(9) }, 1],
-    [api.plans, 5],
+
+  for (const { plans, limit } of [
+    { plans: { team: bucket(9) }, limit: 1 },
+    { plans: api.plans, limit: 5 },
   ] as const) {
     const configuration = await createConfiguration({ policies: { api: { ...api, plans } } });
     await node.service.reload({ configuration });
-    assert.deepEqual(await Promise.all([..."abc"].map(node.limitOf)), [limit, 9, 0]);
+    const [a, b, c] = await Promise.all(["a", "b", "c"].map(node.limitOf));
+    assert.deepEqual({ a, b, c }, { a: limit, b: 9, c: 0 });
   }
 });
 
-test("ranges and patterns leave as they came, and a unit of one override is counted", async (context) => {
+test("ranges and patterns leave as they came", async (context) => {
   const node = await start(context);
   const patterns = ["10.0.0.0/8", "10.1.0.0/16", "10.*", "*.3"];
   await node.batch({ set: patterns.map((key, index) => ({ key, limits: bucket(2 + index) })) });
+
   const limits = [];
   for (const key of ["10.1.0.0/16", "10.0.0.0/8", "10.*", "*.3"]) {
     await node.batch({ remove: [key] });
     limits.push(await node.limitOf("10.1.2.3"));
   }
+
   assert.deepEqual(limits, [2, 4, 5, 1]);
+});
+
+test("a unit of one override is counted", async (context) => {
+  const node = await start(context);
   await node.override({
     key: "ai",
     limits: [{ ...bucket(50)[0], name: "tokens", unit: "tokens" }],
   });
+
   const { json } = await node.http("POST", "/v1/check", {
     policy: "api",
     key: "ai",
     cost: { tokens: 51 },
   });
+
   assert.partialDeepStrictEqual(json, { allowed: false, limitName: "tokens" });
 });
 
@@ -183,15 +208,14 @@ test("a node that joins gets all overrides, and a change keeps the credit of oth
     limits: [{ algorithm: "token-bucket", capacity: 1_000_000, refill: "100000/s" }],
   };
   const first = await start(context, own, { store: redis.url });
-  for (const prefix of "ab")
-    await first.batch({
-      set: onPlan(
-        "pro",
-        keysOf(1_000).map((key) => prefix + key),
-      ),
-    });
+  for (const prefix of ["a", "b"]) {
+    const keys = keysOf(1_000).map((key) => prefix + key);
+    await first.batch({ set: onPlan("pro", keys) });
+  }
+
   const second = await start(context, own, { store: redis.url });
   assert.equal((await second.overrides()).total, 2_000);
+
   await eventually(async () => assert.equal((await second.check("busy")).source, "credit"));
   await second.override({ key: "other", blocked: true });
   assert.equal((await second.check("busy")).source, "credit");

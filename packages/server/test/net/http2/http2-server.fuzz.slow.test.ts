@@ -17,6 +17,7 @@ const PATHS = ["/test/Echo", "/test/Stream", "/test/Big", "/test/Nope"];
 test(`the server survives ${FRAMES} mutated frames`, async (context) => {
   const server = await startTestServer(context);
   const random = createSeededRandom(SEED);
+
   for (let sent = 0; sent < FRAMES; ) {
     const client = await connectRaw(context, server.port);
     const frames = Array.from({ length: random.between(1, 100) }, (_, index) => {
@@ -26,19 +27,23 @@ test(`the server survives ${FRAMES} mutated frames`, async (context) => {
     client.socket.end(Buffer.concat(frames));
     await until(() => client.isClosed);
   }
+
   assert.deepEqual(server.errors, []);
   const client = await connectRaw(context, server.port);
   client.call(1, "/test/Echo");
   await until(() => answerOf(client, 1).status === STATUS.ok);
 });
 
-function drawFrame(random: SeededRandom, next: number): Buffer {
-  const id = random.below(3) === 0 ? random.below(next + 2) : next;
+/** Returns a whole call, a header with random bytes, data, or any frame. Most belong to the next stream. */
+function drawFrame(random: SeededRandom, nextStream: number): Buffer {
+  const id = random.below(3) === 0 ? random.below(nextStream + 2) : nextStream;
   const bytes = Buffer.from(Array.from({ length: random.below(20) }, () => random.below(256)));
   const kind = random.below(4);
   if (kind === 0) return Buffer.concat([head(id, random.pick(PATHS)), data(id, bytes)]);
   if (kind === 1) return head(id, random.pick(PATHS), literal("grpc-timeout", "1S"), bytes);
   if (kind === 2) return data(id, bytes, random.below(2));
+
+  // The highest type is one that HTTP/2 does not define.
   const type = random.below(FRAME.continuation + 2);
   return frame(type, random.below(256), random.below(2) * id, bytes);
 }

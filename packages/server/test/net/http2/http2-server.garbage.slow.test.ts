@@ -24,8 +24,12 @@ test("the calls of an old connection leave no garbage in the old generation", {
   const server = await startTestServer(context);
   const { socket } = await connectRaw(context, server.port);
   socket.removeAllListeners("data").resume();
+  // The window of the connection must not stop the answers.
   socket.write(frame(FRAME.windowUpdate, 0, 0, Buffer.from([1, 0, 0, 0])));
+
+  // The streams of a client have odd ids.
   let id = 1;
+  /** Makes many calls, and returns the growth of the old generation for each. */
   const bytesOfCall = async () => {
     collect();
     collect();
@@ -39,9 +43,11 @@ test("the calls of an old connection leave no garbage in the old generation", {
     }
     return (oldBytes() - before) / CALLS;
   };
+
   // Compiled code takes room too.
   await bytesOfCall();
   await bytesOfCall();
   const bytes = await bytesOfCall();
+
   assert.ok(bytes < 75, `${bytes} bytes for each call`);
 });

@@ -15,26 +15,29 @@ extendTimeouts();
 
 const KEYS = ["tidegate:{admin}:head", "tidegate:{admin}:log"];
 
-/** Starts nodes that poll Redis only in settle(). */
+/** Starts nodes that poll Redis only in settle(). Each entry of `aheadMs` is the error of one node's clock. */
 async function start(context: TestContext, aheadMs = [0, 0]) {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
   const { policies } = await createConfiguration({ policies: { api } });
-  let [isPolling, ticks] = [false, 0];
-  const timersOf = (ms: number): Timers => ({
+
+  let isPolling = false;
+  let addedMs = 0;
+  const timersOf = (skewMs: number): Timers => ({
     ...systemTimers,
-    timestamp: (agoMs = 0) => systemTimers.timestamp(agoMs - ms - ticks),
+    timestamp: (agoMs = 0) => systemTimers.timestamp(agoMs - skewMs - addedMs),
     every: (ms, work) => systemTimers.every(ms, () => isPolling && work()),
   });
   const settings = { policies, store: redis.url };
   const nodes = await Promise.all(
     aheadMs.map((ms) => startNode(context, settings, { timers: timersOf(ms) })),
   );
+
   return {
     nodes,
     /** Sends a batch, and returns the number of its changes. No two get the same millisecond. */
     async send(node: number, batch: object) {
-      ticks += 5;
+      addedMs += 5;
       return (await eventually(() => nodes[node]!.batch(batch))).changed;
     },
     /** Returns a function that puts the log in Redis back to its present state. */
@@ -73,10 +76,12 @@ describe("trap 47: the later batch wins", { skip: withoutRedis, concurrent: true
       const keys = keysOf(30);
       await send(1, { set: onPlan("team", keys) });
       const rollBack = await snapshot();
-      await send(0, { set: [...onPlan("pro", [...keys, "left", "other"])] });
+      await send(0, { set: onPlan("pro", [...keys, "left", "other"]) });
       await send(0, { set: [{ key: "c0", limits: bucket(3) }] });
+
       await (loss === "all its data" ? flush() : rollBack());
       assert.equal(await send(1, { set: onPlan("team", keys), remove: ["left"] }), 0);
+
       await settle({ ...all("team", keys), other: "pro" }, 30 + 33 + 32);
     });
   }
@@ -84,16 +89,19 @@ describe("trap 47: the later batch wins", { skip: withoutRedis, concurrent: true
   test("and so does a removal that finds nothing", async (context) => {
     const { nodes, send, flush, settle } = await start(context);
     await send(0, { set: [...onPlan("pro", ["a"]), { key: "b", limits: bucket(3) }] });
+
     await flush();
     await send(1, { set: onPlan("team", ["c"]) });
     await eventually(() =>
       assert.rejects(nodes[1]!.call("DELETE", "/policies/api/overrides", { key: "b" }), /404/),
     );
+
     await settle({ a: "pro", c: "team" }, 4);
   });
 
   test("also if it follows one from a node whose clock is ahead", async (context) => {
     const { send, settle } = await start(context, [0, 3_000]);
+
     await send(0, { set: onPlan("team", ["a"]) });
     assert.equal(await send(1, { set: onPlan("team", ["a"]) }), 0);
     await send(0, { set: onPlan("pro", ["a"]) });
@@ -111,15 +119,19 @@ describe("trap 47: the later batch wins", { skip: withoutRedis, concurrent: true
       keys: fc.subarray(keysOf(40), { minLength: 1 }),
       isLost: fc.boolean(),
     });
+    const steps = await fc.sample(step, { numRuns: 40 });
+
     const expected: Record<string, string> = {};
-    for (const [index, { node, plan, keys, isLost }] of (
-      await fc.sample(step, { numRuns: 40 })
-    ).entries()) {
-      await send(node, plan === "" ? { remove: keys } : { set: onPlan(plan, keys) });
-      Object.assign(expected, all(plan, keys));
+    for (const [index, { node, plan, keys, isLost }] of steps.entries()) {
+      if (plan === "") {
+        await send(node, { remove: keys });
+        for (const key of keys) delete expected[key];
+      } else {
+        await send(node, { set: onPlan(plan, keys) });
+        Object.assign(expected, all(plan, keys));
+      }
       if (isLost) await flush();
-      if (index % 10 === 9)
-        await settle(Object.fromEntries(Object.entries(expected).filter(([, one]) => one !== "")));
+      if (index % 10 === 9) await settle(expected);
     }
   });
 });

@@ -19,13 +19,15 @@ const policies = (limit: number) => `policies:
   jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1h }] }
 `;
 
+const TO_JUNE_MS = Date.UTC(2027, 5, 15) - Date.now();
+
 /** Options of Node for a date that is some days after 15 June 2027. SIGUSR2 corrects it. */
 const wrongBy = (days: number) => [
   `--import=data:text/javascript,let days = ${days}; const { now } = Date;
   Date.now = () => now() + ${TO_JUNE_MS} + days * 864e5; process.on("SIGUSR2", () => { days = 0; });`,
 ];
-const TO_JUNE_MS = Date.UTC(2027, 5, 15) - Date.now();
 
+/** Starts a service in a directory, with a date that is wrong by `days`. */
 async function serve(
   context: TestContext,
   directory: string,
@@ -48,16 +50,20 @@ async function serve(
     await stop("SIGKILL");
   });
   await eventually(() => assert.match(stdout(), /Ctrl-C/, stderr()));
+
   const http = createHttpClient(Number(/HTTP +http:.*:(\d+)/.exec(stdout())![1]));
   const call = async (name: string, body: object) =>
     (await http("POST", `/v1/${name}`, body)).json as Record<string, unknown>;
+  /** Returns the units that are left. */
   const take = async (cost: number, more = {}) =>
     (await call("check", { policy: "quota", key: "ann", cost, ...more })).remaining;
+
   const admin = createHttpClient(Number(/Admin +http:.*:(\d+)/.exec(stdout())![1]));
   const block = async (key: string, until?: string) => {
     const body = { key, until, blocked: true, reason: "a test" };
     assert.equal((await admin("PUT", "/admin/v1/policies/quota/overrides", body)).status, 200);
   };
+  /** Returns the blocked keys in one string, so tests block single letters. */
   const blocked = async () => {
     const { json } = await admin("GET", "/admin/v1/policies/quota/overrides");
     return (json as { overrides: { key: string }[] }).overrides.map(({ key }) => key).join("");
@@ -99,19 +105,23 @@ test("services in one directory find their own counts, blocks and history again"
   await stopped.take(100);
   await stopped.block("a");
   await stopped.stop("SIGTERM");
+
   const services = [await open(1), await open(0)] as const;
   assert.match(services[0].log(), new RegExp(`is new, so .* old one: port-${ports[0]}`));
   assert.doesNotMatch(services[1].log(), /is new/);
-  assert.deepEqual([await services[0].take(1), await services[1].take(1)], [999, 899]);
+  assert.equal(await services[0].take(1), 999);
+  assert.equal(await services[1].take(1), 899);
   await services[0].block("b");
   await services[1].block("c");
   for (const service of services) await service.stop("SIGTERM");
-  for (const [at, left, keys] of [
-    [0, 899, "ac"],
-    [1, 999, "b"],
-  ] as const) {
+
+  for (const { at, left, keys } of [
+    { at: 0, left: 899, keys: "ac" },
+    { at: 1, left: 999, keys: "b" },
+  ]) {
     const service = await open(at);
-    assert.deepEqual([await service.take(0), await service.blocked()], [left, keys]);
+    assert.equal(await service.take(0), left);
+    assert.equal(await service.blocked(), keys);
     assert.ok(hasRows(join(directory, `tidegate.data/port-${ports[at]}/tidegate.db`), "history"));
   }
 });
@@ -122,12 +132,14 @@ test("a second service takes over the one database, or refuses to start", {
   const directory = temporaryFolder("admin");
   const open = () => serve(t, directory, policies(1_000));
   let running = await open();
+
   const second = start(["serve"], { directory });
   t.onTestFinished(() => {
     second.child.kill();
   });
   assert.equal((await second.ended).code, 1);
   assert.match(second.stderr(), /another service is running .* Stop it before/);
+
   for (const key of "ab") {
     const next = open();
     await running.take(300);
@@ -135,7 +147,9 @@ test("a second service takes over the one database, or refuses to start", {
     await running.stop("SIGTERM");
     running = await next;
   }
-  assert.deepEqual([await running.take(0), await running.blocked()], [400, "ab"]);
+
+  assert.equal(await running.take(0), 400);
+  assert.equal(await running.blocked(), "ab");
 });
 
 test("gossiping services with one port and one directory, as in containers, lose no block", async (t) => {
@@ -147,9 +161,11 @@ test("gossiping services with one port and one directory, as in containers, lose
     return serve(t, directory, `coordination: gossip\npeers: ${peers}\n${quota}`);
   };
   const services = [await open(), await open()];
+
   for (const keys of ["ab", "cd"])
     await Promise.all(services.map((service, at) => service.block(keys[at]!)));
   for (const service of services) await service.stop("SIGKILL");
+
   const next = await open();
   assert.equal(await next.blocked(), "abcd");
 });
@@ -164,9 +180,14 @@ test("data.counts: false removes earlier keys from the disk, and keeps the block
   await first.block("a");
   await first.stop("SIGTERM");
   cpSync(file, `${file}.backup`);
+
   const second = await serve(t, directory, `data: { counts: false }\n${policies(1_000)}`);
   const hasKey = (ending: string) => readFileSync(file + ending).includes("ann@example.com");
-  assert.deepEqual(["", "-wal", ".backup"].map(hasKey), [false, false, true]);
+  assert.deepEqual(
+    { database: hasKey(""), log: hasKey("-wal"), backup: hasKey(".backup") },
+    { database: false, log: false, backup: true },
+  );
+
   await second.block("b");
   assert.equal(await second.blocked(), "ab");
   assert.match(second.log(), /tidegate\.db\.backup/);
@@ -180,6 +201,7 @@ test("a start reports a directory that is not writable", async (t) => {
   const { banner, stop } = await serve(t, directory, policies(1_000));
   assert.match(banner, /lost when it stops: \S+tidegate\.data is not writable/);
   await stop("SIGTERM");
+
   rmSync(data);
   const { log } = await serve(t, directory, policies(1_000));
   await eventually(() => assert.match(log(), /"started"/));
@@ -190,10 +212,10 @@ test("data.counts switches the files off, and data.directory moves them", {
   tags: "long",
 }, async (t) => {
   const directory = temporaryFolder("admin");
-  for (const [counts, left] of [
-    [false, 999],
-    [true, 999],
-    [true, 998],
+  for (const { counts, left } of [
+    { counts: false, left: 999 },
+    { counts: true, left: 999 },
+    { counts: true, left: 998 },
   ]) {
     const yaml = `data: { directory: a/b, counts: ${counts} }\n${policies(1_000)}`;
     const service = await serve(t, directory, yaml);
@@ -201,6 +223,7 @@ test("data.counts switches the files off, and data.directory moves them", {
     await service.stop("SIGTERM");
     assert.equal(hasRows(join(directory, "a/b", FILE), "counts"), counts);
   }
+
   assert.ok(hasRows(join(directory, "a/b", FILE), "history"));
   assert.ok(!existsSync(join(directory, "tidegate.data")));
 });
@@ -214,6 +237,7 @@ test("a node with gossip saves its local and its shared counts", { tags: "long" 
 maxMemory: 16MiB
 peers: { port: ${port}, members: ["127.0.0.1:${port}"], secret: the secret of these peers }
 `;
+
   for (const left of [990, 980]) {
     const service = await serve(t, directory, yaml);
     assert.equal(await service.take(10), left);
@@ -232,8 +256,10 @@ async function withMonthlyQuotas(context: TestContext) {
   const limits = "limits: [{ algorithm: calendar-window, limit: 1000, per: month }]";
   const yaml = `policies: { quota: { ${limits} }, shared: { coordination: gossip, ${limits} } }
 peers: { port: ${port}, members: ["127.0.0.1:${port}"], secret: the secret of these peers }`;
+
   async function open(days = 0) {
     const service = await serve(context, directory, yaml, { days });
+    /** Takes `cost` from both policies, after checking that it will leave `left`. */
     async function assertLeaves(cost: number, left: number) {
       for (const policy of ["quota", "shared"]) {
         await eventually(async () =>
@@ -245,6 +271,7 @@ peers: { port: ${port}, members: ["127.0.0.1:${port}"], secret: the secret of th
     const logs = (text: RegExp) => eventually(() => assert.match(service.log(), text));
     return { ...service, assertLeaves, logs };
   }
+
   const first = await open();
   await first.assertLeaves(500, 500);
   await first.block("a", "2027-07-01T00:00:00Z");
@@ -266,6 +293,7 @@ for (const correction of ["while the service runs", "between two runs"]) {
       await early.logs(/the clock showed 2027-04-16.* saved at 2027-06-15/);
       await early.stop("SIGTERM");
     }
+
     const right = await open();
     await right.assertLeaves(0, 480);
     assert.equal(await right.blocked(), "a");
@@ -279,6 +307,7 @@ test("a date that is too late is reported, and the counts before it can be resto
   await late.assertLeaves(10, 990);
   await late.logs(/saved at 2027-06-15.* the clock shows 2027-08-14.*db\.backup/);
   await late.stop("SIGTERM");
+
   cpSync(join(data, `${FILE}.backup`), join(data, FILE));
   const right = await open();
   await right.assertLeaves(0, 500);
@@ -288,8 +317,10 @@ test("a date that is too late is reported, and the counts before it can be resto
 test("a directory that is deleted under a service is written again", async (t) => {
   const { open, data } = await withMonthlyQuotas(t);
   const running = await open();
+
   rmSync(data, { recursive: true, maxRetries: 10 });
   await running.stop("SIGTERM");
+
   const next = await open();
   await next.assertLeaves(0, 500);
   assert.equal(await next.blocked(), "a");
@@ -300,16 +331,16 @@ test("a backup that is copied over the directory restores counts and changes", a
   const { open, data } = await withMonthlyQuotas(t);
   const backup = temporaryFolder("admin");
   cpSync(data, backup, { recursive: true });
+
   const later = await open();
   await later.assertLeaves(100, 400);
   await later.take(1, { key: "bob" });
   await later.block("b");
   await later.stop("SIGTERM");
+
   cpSync(backup, data, { recursive: true });
   const restored = await open();
   await restored.assertLeaves(0, 500);
-  assert.deepEqual(
-    [await restored.take(0, { key: "bob" }), await restored.blocked()],
-    [1_000, "a"],
-  );
+  assert.equal(await restored.take(0, { key: "bob" }), 1_000);
+  assert.equal(await restored.blocked(), "a");
 });

@@ -23,12 +23,20 @@ import { sleep, systemTimers } from "../../../../control/src/base/timers.ts";
 import { Database, type Statement } from "../../../src/node/database/database.ts";
 import { open, query, withThreeKeys } from "./support.ts";
 
-/** Starts and stops a service. Returns the units of some keys, and its problems. */
-async function restart(directory: string, keys = "abc") {
+const PAGE_BYTES = 16_384;
+
+/** Starts and stops a service. Returns the used units of some keys, and its problems. */
+async function restart(directory: string, keys = ["a", "b", "c"]) {
   const node = await open(directory);
-  const found = [...Array.from(keys, node.used), ...node.problems];
+  const used = Object.fromEntries(keys.map((key) => [key, node.used(key)]));
+  const problems = [...node.problems];
   await node.close();
-  return found;
+  return { used, problems };
+}
+
+/** Asserts that the next service finds these used units, and has no problems. */
+async function assertRestartsWith(directory: string, used: Record<string, number>): Promise<void> {
+  assert.deepEqual(await restart(directory, Object.keys(used)), { used, problems: [] });
 }
 
 /** Returns the files as a crash would leave them. If this process closed them, it would lose its locks. */
@@ -45,33 +53,41 @@ function erasePage(file: string, table: string): void {
     "SELECT pageno FROM dbstat WHERE name = ? AND pagetype = 'leaf'",
     table,
   );
-  const end = 16_384 * Number(leaves[leaves.length >> 1]!.pageno);
-  writeFileSync(file, readFileSync(file).fill(0, end - 16_384, end));
+  const middle = leaves[Math.floor(leaves.length / 2)]!;
+  const end = PAGE_BYTES * Number(middle.pageno);
+  writeFileSync(file, readFileSync(file).fill(0, end - PAGE_BYTES, end));
 }
 
 test("an orderly stop loses nothing, and leaves one database that only its owner can read", async () => {
   const { directory, file } = await withThreeKeys();
-  assert.deepEqual(await restart(directory), [5, 5, 5]);
+  await assertRestartsWith(directory, { a: 5, b: 5, c: 5 });
   assert.deepEqual(readdirSync(directory), ["tidegate.db", "tidegate.db-lock"]);
-  assert.equal(statSync(file).mode & 0o77, 0);
+  const groupAndOthers = 0o077;
+  assert.equal(statSync(file).mode & groupAndOthers, 0);
 });
 
 test("a changed row is skipped and reported, and the database is kept", async () => {
   const { directory, file } = await withThreeKeys();
   writeFileSync(file, readFileSync(file, "latin1").replaceAll('"b"', '"c"'), "latin1");
-  assert.match((await restart(directory)).join(), /^5,0,5,.*tidegate\.db is damaged .*checksum/);
+
+  const { used, problems } = await restart(directory);
+
+  assert.deepEqual(used, { a: 5, b: 0, c: 5 });
+  assert.match(problems.join(), /tidegate\.db is damaged .*checksum/);
   assert.ok(existsSync(`${file}.damaged`));
-  assert.deepEqual(await restart(directory), [5, 0, 5]);
+  await assertRestartsWith(directory, { a: 5, b: 0, c: 5 });
 });
 
 test("a damaged table of counts is reported, and a new database takes over", async () => {
   const { directory, file } = await withThreeKeys();
   erasePage(file, "counts");
+
   const node = await open(directory);
   assert.match(node.problems.join(), /is damaged .*malformed/);
+
   node.take("a");
   await node.close();
-  assert.deepEqual(await restart(directory), [1, 0, 0]);
+  await assertRestartsWith(directory, { a: 1, b: 0, c: 0 });
 });
 
 test("the counts before and after a damaged page are loaded", async () => {
@@ -83,20 +99,26 @@ test("the counts before and after a damaged page are loaded", async () => {
   }
   node.take("c");
   await node.close();
+
   erasePage(file, "counts");
-  assert.match((await restart(directory)).join(), /^5,5,6,.*malformed/);
-  assert.deepEqual(await restart(directory), [5, 5, 6]);
+
+  const { used, problems } = await restart(directory);
+
+  assert.deepEqual(used, { a: 5, b: 5, c: 6 });
+  assert.match(problems.join(), /malformed/);
+  await assertRestartsWith(directory, { a: 5, b: 5, c: 6 });
 });
 
 test("a damaged history starts anew, and the counts stay", async () => {
   const { directory, file } = await withThreeKeys();
   erasePage(file, "history");
+
   const node = await open(directory);
   await node.save();
   await assert.rejects(node.database.read("SELECT * FROM history"), /malformed/);
   assert.deepEqual(await node.database.read("SELECT * FROM history"), []);
   await node.close();
-  assert.deepEqual(await restart(directory), [5, 5, 5]);
+  await assertRestartsWith(directory, { a: 5, b: 5, c: 5 });
 });
 
 test("a service starts with its counts if SQLite cannot create a file, as on a full disk", async () => {
@@ -106,16 +128,20 @@ test("a service starts with its counts if SQLite cannot create a file, as on a f
   await first.save();
   const copy = crashOf(directory);
   await first.close();
+
+  // A link to nowhere keeps SQLite from creating its index of the log.
   const index = join(copy, "tidegate.db-shm");
   rmSync(index);
   symlinkSync("no/room", index);
+
   const second = await open(copy);
   second.take("b");
   await second.save();
   assert.match(second.problems.join(), /cannot be saved/);
+
   rmSync(index);
   await second.close();
-  assert.deepEqual(await restart(copy), [6, 6, 5]);
+  await assertRestartsWith(copy, { a: 6, b: 6, c: 5 });
 });
 
 test("services start in turn, so that one without the counts cannot take the port", async () => {
@@ -124,8 +150,10 @@ test("services start in turn, so that one without the counts cannot take the por
   const [first, second] = [new Database(), new Database()];
   await first.lockStart(directory);
   await first.open(directory, "");
+
   const turn = second.lockStart(directory);
   assert.equal(await Promise.race([turn, sleep(300, systemTimers).then(() => "waits")]), "waits");
+
   await first.setOwner({});
   await turn;
   await second.close();
@@ -141,8 +169,10 @@ test("a folder that cannot be read stops the start", async () => {
 
 test("a cut database stops the start, and an empty one is a loss", async () => {
   const { directory, file } = await withThreeKeys();
+
   truncateSync(file, 20_000);
   await assert.rejects(open(directory), /tidegate\.db cannot be read: .*malformed.* Restore it/);
+
   truncateSync(file, 0);
   const node = await open(directory);
   assert.equal(node.counts.loss, "the database is empty, and has no blocks or overrides either");
@@ -152,27 +182,28 @@ test("a cut database stops the start, and an empty one is a loss", async () => {
 test("a crash after any write keeps the saved counts, also during a snapshot", async () => {
   const directory = temporaryFolder("admin");
   const keys = Array.from({ length: 2_500 }, (_, key) => `${key}`);
-  const crashes: [directory: string, saved: number][] = [];
-  for (const saved of [0, 1]) {
+
+  // The first run gives each key one unit. The second is copied after each of its writes.
+  const crashes: string[] = [];
+  for (const isFirstRun of [true, false]) {
     // Each page ends its slice.
     let nowMs = 0;
     const node = await open(directory, "", { ...systemTimers, now: () => (nowMs += 4) });
     const write = node.database.write.bind(node.database);
     vi.spyOn(node.database, "write").mockImplementation(async (...statements: Statement[]) => {
       await write(...statements);
-      if (saved > 0 && statements.length > 0) crashes.push([crashOf(directory), saved]);
+      if (!isFirstRun && statements.length > 0) crashes.push(crashOf(directory));
     });
     node.take("new");
-    if (saved === 0) for (const key of keys) node.take(key);
+    if (isFirstRun) for (const key of keys) node.take(key);
     await node.close();
   }
+
   assert.ok(crashes.length > 3);
-  for (const [crashed, saved] of crashes) {
+  for (const crashed of crashes) {
     const node = await open(crashed);
-    assert.deepEqual(
-      [keys.every((key) => node.used(key) === saved), node.counts.loss],
-      [true, undefined],
-    );
+    assert.ok(keys.every((key) => node.used(key) === 1));
+    assert.equal(node.counts.loss, undefined);
     await node.close();
   }
 });
@@ -180,6 +211,7 @@ test("a crash after any write keeps the saved counts, also during a snapshot", a
 test("a full disk is reported, and nothing is lost once it has room", async () => {
   const { directory } = await withThreeKeys();
   const node = await open(directory);
+
   await node.database.write(["PRAGMA max_page_count = 1"]);
   for (let key = 0; key < 5_000; key += 1) node.take(`${key}`);
   for (const key of "abd") {
@@ -187,71 +219,87 @@ test("a full disk is reported, and nothing is lost once it has room", async () =
     await node.save();
   }
   assert.match(node.problems.join(), /cannot be saved in .*disk is full/);
+
   await node.database.write(["PRAGMA max_page_count = 100000"]);
   await node.close();
-  assert.deepEqual([await restart(directory, "abcd7"), node.problems], [[6, 6, 5, 1, 1], []]);
+  const { used, problems } = await restart(directory, ["a", "b", "c", "d", "7"]);
+
+  assert.deepEqual(used, { a: 6, b: 6, c: 5, d: 1, 7: 1 });
+  assert.deepEqual(problems, []);
+  assert.deepEqual(node.problems, []);
 });
 
 test("a directory that cannot be created is reported, and one that is deleted is written again", async () => {
   const directory = join(temporaryFolder("admin"), "data");
   writeFileSync(directory, "");
+
   const node = await open(directory);
   node.take("a");
   await node.save();
   assert.match(node.problems.join(), /cannot be saved .* set data\.directory/);
+
   rmSync(directory);
   await node.save();
   assert.deepEqual(node.problems, []);
+
   rmSync(directory, { recursive: true });
   await node.close();
-  assert.deepEqual(await restart(directory, "a"), [1]);
+  await assertRestartsWith(directory, { a: 1 });
 });
 
 test("a program that locks the database is reported, and nothing is lost once it ends", async () => {
   const { directory, file } = await withThreeKeys();
   const reader = new DatabaseSync(file);
   reader.exec("BEGIN; SELECT * FROM meta");
+
   const node = await open(directory);
   node.take("a");
   await node.save();
   reader.close();
+
   assert.match(node.problems.join(), /close the other program/);
   await node.close();
-  assert.deepEqual(await restart(directory), [6, 5, 5]);
+  await assertRestartsWith(directory, { a: 6, b: 5, c: 5 });
 });
 
 test("rows that have doubled are replaced", async () => {
   const directory = temporaryFolder("admin");
   const node = await open(directory);
   const keys = Array.from({ length: 5_000 }, (_, key) => `${key}`.padEnd(200, "."));
+
   for (let round = 0; round < 12; round += 1) {
     for (const key of keys) node.take(key);
     await node.save();
   }
+
   assert.deepEqual(await node.database.read("SELECT id FROM counts WHERE id = 1"), []);
   const next = await open(crashOf(directory));
   assert.ok(keys.every((key) => next.used(key) === 12));
   await Promise.all([node.close(), next.close()]);
 });
 
-for (const [name, fault] of Object.entries<(file: string) => void>({
+const FAULTS: Record<string, (file: string) => void> = {
   "it is deleted": (file) => rmSync(file),
   "its log is deleted": (file) => rmSync(`${file}-wal`),
   "it is moved": (file) => renameSync(file, `${file}.old`),
   "it is emptied": (file) => writeFileSync(file, ""),
   "a backup is copied over it": (file) => copyFileSync(`${file}.copy`, file),
-}))
+};
+
+for (const [name, fault] of Object.entries(FAULTS))
   test(`a running service writes its database again, and warns once, if ${name}`, async () => {
     const { directory, file } = await withThreeKeys();
     copyFileSync(file, `${file}.copy`);
     const node = await open(directory);
     node.take("a");
     await node.save();
+
     fault(file);
     node.take("b");
     await node.close();
+
     assert.equal(node.log.filter(({ message }) => /deleted, replaced/.test(message)).length, 1);
-    assert.deepEqual(await restart(directory), [6, 6, 5]);
+    await assertRestartsWith(directory, { a: 6, b: 6, c: 5 });
   });
 
 test("a plain copy of the running database is noticed if it is copied back, and the owner is saved again", async () => {
@@ -262,25 +310,31 @@ test("a plain copy of the running database is noticed if it is copied back, and 
   node.take("a");
   await node.save();
   await node.database.writeDurably();
+
   copyFileSync(copy, file);
   await node.database.writeDurably();
+
   assert.equal(node.database.generation, 1);
   assert.deepEqual(await node.database.readMeta("owner"), { name: "", savesCounts: true });
   await node.close();
-  assert.deepEqual(await restart(directory), [6, 5, 5]);
+  await assertRestartsWith(directory, { a: 6, b: 5, c: 5 });
 });
 
-for (const [name, visit] of Object.entries<(file: string) => void>({
+const HARMLESS_VISITS: Record<string, (file: string) => void> = {
   "touches it": (file) => utimesSync(file, 1, 1),
   "makes a checkpoint": (file) => query(file, "PRAGMA wal_checkpoint(TRUNCATE)"),
-}))
+};
+
+for (const [name, visit] of Object.entries(HARMLESS_VISITS))
   test(`a running service keeps its database if another program ${name}`, async () => {
     const { directory, file } = await withThreeKeys();
     const node = await open(directory);
     for (let key = 0; key < 5_000; key += 1) node.take(`${key}`);
     await node.save();
+
     visit(file);
     await node.close();
+
     assert.equal(node.database.generation, 0);
   });
 
@@ -290,12 +344,14 @@ test("after five seconds, a count outlasts the loss of the log", async () => {
   const node = await open(directory, "", { ...systemTimers, now: () => nowMs });
   node.take("a");
   await node.save();
+
   nowMs += 5_000;
   await node.save();
   const crashed = crashOf(directory);
   await node.close();
+
   rmSync(join(crashed, "tidegate.db-wal"));
-  assert.deepEqual(await restart(crashed), [6, 5, 5]);
+  await assertRestartsWith(crashed, { a: 6, b: 5, c: 5 });
 });
 
 test("a row that its index cannot find stops the start", async () => {
@@ -310,14 +366,16 @@ test("a backup of a running service is restored by one copy, also after a crash"
   running.take("a");
   await running.save();
   query(file, "VACUUM INTO ?", `${file}.copy`);
+
   running.take("d");
   await running.save();
   const crashed = crashOf(directory);
   await running.close();
   assert.equal(running.database.generation, 0);
+
   copyFileSync(`${file}.copy`, join(crashed, "tidegate.db"));
   const restored = await open(crashed);
-  assert.deepEqual(["a", "d"].map(restored.used), [6, 0]);
+  assert.deepEqual({ a: restored.used("a"), d: restored.used("d") }, { a: 6, d: 0 });
   assert.match(restored.counts.loss!, /restored from a backup/);
   await restored.close();
 });
@@ -326,11 +384,13 @@ test("two services in one directory keep their own counts, and the second warns"
   const { directory } = await withThreeKeys();
   const nodes = [await open(directory, "first"), await open(directory, "second")];
   assert.match(nodes[1]!.log[0]!.message, /starting without saved counts/);
+
   for (const [index, node] of nodes.entries()) {
     await node.database.setOwner({ startedAt: `${index}` });
     node.take("a");
     await node.close();
   }
+
   for (const [name, used] of Object.entries({ first: 6, second: 1, "a new host name": 1 })) {
     const node = await open(directory, name);
     assert.equal(node.used("a"), used, name);
@@ -343,17 +403,20 @@ test("a new service waits for the last counts of one that is stopping", async ()
   const old = await open(directory);
   old.isStopping = true;
   await old.save();
-  const next = restart(directory, "a");
+  const next = restart(directory, ["a"]);
   await sleep(2_000, systemTimers);
   old.take("a");
   await old.close();
-  assert.deepEqual(await next, [1]);
+
+  assert.deepEqual(await next, { used: { a: 1 }, problems: [] });
 });
 
 test("a service that cannot start leaves no database for the next one to choose", async () => {
   const { directory } = await withThreeKeys();
   const running = await open(directory);
+
   await restart(directory);
   await running.close();
+
   assert.ok(!existsSync(join(directory, "tidegate-2.db")));
 });

@@ -28,7 +28,7 @@ async function allKnow(nodes: readonly ClusterNode[], policy: string, used: numb
   }
 }
 
-/** Takes units one by one until so many were allowed, or it denies for good; resolves to how many were. */
+/** Takes units one by one until so many were allowed, or 50 in a row were denied. Returns the allowed units. */
 async function takeUpTo(node: ClusterNode, policy: string, units: number): Promise<number> {
   let allowed = 0;
   let denied = 0;
@@ -57,14 +57,16 @@ test("three services share one count and report their peers", async (context) =>
       await allKnow(nodes, "api", used);
     }
     for (const node of nodes) assert.equal(await node.check("api"), false);
+
     const [first] = nodes;
     const { gossip } = await first!.ready();
-    assert.deepEqual([gossip.joined, gossip.address, gossip.nodes], [true, first!.address, 3]);
+    assert.partialDeepStrictEqual(gossip, { joined: true, address: first!.address, nodes: 3 });
     for (const { state, lagMs, since } of gossip.peers) {
       assert.equal(state, "reachable");
       assert.ok(lagMs !== null && lagMs >= 0);
       assert.ok(Number.isFinite(Date.parse(since)));
     }
+
     const metric = (name: string) => first!.metric(`rate_limiter_gossip_${name}`);
     assert.equal(await metric('peers{state="reachable"}'), 2);
     assert.equal(await metric("keys"), 1);
@@ -76,6 +78,7 @@ test("three services share one count and report their peers", async (context) =>
     for (const reason of ["malformed", "unsigned", "version", "too-large", "unlisted"]) {
       assert.equal(await metric(`rejected_total{reason="${reason}"}`), 0);
     }
+
     for (const node of nodes) {
       const joined = node.log("joined: received the counts of the other nodes");
       // A node that started long before the others found none. On a busy machine, their answers may also be late.
@@ -95,6 +98,7 @@ test("a killed node is logged once, and receives the counts after its restart", 
     const [a, b, c] = nodes as [ClusterNode, ClusterNode, ClusterNode];
     await eventually(async () => assert.equal(await b.check("api", 5), true));
     await allKnow(nodes, "api", 5);
+
     await b.kill("SIGKILL");
     for (const node of [a, c]) {
       await node.waitForReachable(2);
@@ -103,9 +107,14 @@ test("a killed node is logged once, and receives the counts after its restart", 
       assert.match(gone!.reason!, /ECONNREFUSED/);
       assert.equal(node.changesOf(b).at(-1), "unreachable");
       const line = node.log("peer is unreachable").at(-1)!;
-      assert.deepEqual([line.peer, line.reachable, line.nodes], [b.address, 2, 3]);
-      assert.equal(line.level, "warn");
+      assert.partialDeepStrictEqual(line, {
+        level: "warn",
+        peer: b.address,
+        reachable: 2,
+        nodes: 3,
+      });
     }
+
     await eventually(async () => assert.equal(await a.check("api", 5), true));
     b.restart();
     for (const node of nodes) await node.waitForReachable(3);
@@ -127,19 +136,24 @@ test("nodes that are all killed get their counts back from their files, once", {
         await eventually(async () => assert.equal(await node.check("api", 5), true));
       await allKnow(nodes, "api", total);
     };
+
     await takeOnEach(15);
+
+    // Once all files have this key, they also have the counts before it.
     await nodes[0]!.http("POST", "/v1/check", { policy: "api", key: "the last call" });
     await eventually(() => {
       const folders = globSync(`${directory}/*`);
       const saved = folders.filter((folder) => savedIn(folder).includes("the last call"));
       assert.equal(saved.length, 3);
     });
+
     await Promise.all(nodes.map((node) => node.kill("SIGKILL")));
     for (const node of nodes) node.restart();
     for (const node of nodes) {
       await node.waitForReachable(3);
       assert.equal(await node.used("api"), 15);
     }
+
     await takeOnEach(30);
     // The files must stop changing before their directory is removed.
     await Promise.all(nodes.map((node) => node.kill("SIGKILL")));
@@ -150,7 +164,9 @@ test("a stopping node sends its remaining counts and leaves", async (context) =>
   await withCluster(context, FILE, async (nodes) => {
     const [a, b, c] = nodes as [ClusterNode, ClusterNode, ClusterNode];
     await eventually(async () => assert.equal(await c.check("api", 7), true));
+
     await c.kill("SIGTERM");
+
     assert.equal(c.log("stopped").length, 1);
     await allKnow([a, b], "api", 7);
     for (const node of [a, b]) {
@@ -169,12 +185,14 @@ test("a frozen node is unreachable; each side uses the whole limit or its share,
 }, async (context) => {
   await withCluster(context, FILE, async (nodes) => {
     const [a, b, c] = nodes as [ClusterNode, ClusterNode, ClusterNode];
+
     for (const node of [b, c]) node.freeze();
     await a.waitForReachable(1);
     assert.match((await a.peer(b))!.reason!, /^no (answer|connection) (for|within)/);
     assert.equal(await takeUpTo(a, "api", 100), 100, "the whole");
     const share = await takeUpTo(a, "shared", 100);
     assert.ok(share >= 1 && share <= 34, `${share}, which is more than a third of 100`);
+
     for (const node of [b, c]) node.thaw();
     for (const node of nodes) await node.waitForReachable(3);
     await allKnow(nodes, "api", 100);
@@ -197,11 +215,13 @@ test("messages with another secret are rejected, counted and logged", {
     await stranger.kill("SIGKILL");
     stranger.restart({ TIDEGATE_PEERS_SECRET: "another secret that is as long" });
     await stranger.waitForReachable(1);
+
     await eventually(() => {
       const [alone] = stranger.log(ALONE);
-      assert.deepEqual([alone?.level, alone?.reachable, alone?.nodes], ["warn", 1, 3]);
+      assert.partialDeepStrictEqual(alone, { level: "warn", reachable: 1, nodes: 3 });
     });
     await eventually(async () => assert.equal(await stranger.check("api", 100), true));
+
     const [a] = nodes;
     for (const node of nodes) {
       const { state, reason } = (await stranger.peer(node))!;
@@ -211,12 +231,13 @@ test("messages with another secret are rejected, counted and logged", {
         /422: the peer rejects the messages of this node: does it have the same secret/,
       );
     }
+
     await eventually(async () => {
       const series = 'rate_limiter_gossip_rejected_total{reason="unsigned"}';
       assert.ok((await a!.metric(series))! > 5);
     });
     const [line] = a!.log("rejected a gossip message");
-    assert.deepEqual([line!.level, line!.reason], ["warn", "unsigned"]);
+    assert.partialDeepStrictEqual(line, { level: "warn", reason: "unsigned" });
     for (const node of nodes) {
       await node.waitForReachable(2);
       assert.equal((await node.peer(stranger))?.state, "unreachable");

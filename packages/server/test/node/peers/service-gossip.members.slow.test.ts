@@ -27,6 +27,7 @@ test("a node of staging at a dead node's address does not merge the clusters", a
     const [dead, ...production] = nodes.toSorted((a, b) => a.address.localeCompare(b.address));
     await eventually(async () => assert.equal(await production[0]!.check("api", 5), true));
     await dead!.kill("SIGKILL");
+
     const [address] = await freeAddresses(1);
     const members = { TIDEGATE_PEERS_MEMBERS: `${dead!.address},${address}` };
     const heir = add({ ...members, TIDEGATE_PEERS_PORT: portOf(dead!.address) });
@@ -34,10 +35,12 @@ test("a node of staging at a dead node's address does not merge the clusters", a
     for (const node of [heir, other]) await node.waitForReachable(2);
     await heir.blockAll("api");
     await eventually(async () => assert.equal(await other.check("api"), false));
+
     // Production goes on sending to the address.
     const series = 'rate_limiter_gossip_rejected_total{reason="unlisted"}';
     const before = (await heir.metric(series))!;
     await eventually(async () => assert.ok((await heir.metric(series))! > before + 20));
+
     for (const node of production) {
       await node.waitForReachable(2);
       assert.equal(await node.used("api"), 5);
@@ -46,11 +49,13 @@ test("a node of staging at a dead node's address does not merge the clusters", a
         /403: this node is not in the peer's member list/,
       );
       const [line] = node.log(REJECTED);
-      assert.deepEqual([line?.level, line?.peer], ["warn", dead!.address]);
+      assert.partialDeepStrictEqual(line, { level: "warn", peer: dead!.address });
       assert.match(String(line!.remedy), /another cluster, remove it from peers.members/);
     }
+
     for (const node of production) await eventually(async () => assert.ok(await node.check("api")));
     for (const node of [heir, other]) assert.equal((await node.ready()).gossip.nodes, 2);
+
     const [line] = heir.log("rejected a gossip message");
     assert.equal(line!.reason, "unlisted");
     assert.ok(production.some(({ address }) => address === line!.peer));
@@ -63,6 +68,7 @@ test("a new node waits until a member lists it, and a rolling change of the list
   await withCluster(context, FILE, async (nodes, add) => {
     const [a, b, removed] = nodes as [ClusterNode, ClusterNode, ClusterNode];
     await eventually(async () => assert.equal(await a.check("api", 5), true));
+
     const [address] = await freeAddresses(1);
     const members = { TIDEGATE_PEERS_MEMBERS: `${a.address},${b.address},${address}` };
     const added = add({ ...members, TIDEGATE_PEERS_PORT: portOf(address!) });
@@ -70,13 +76,16 @@ test("a new node waits until a member lists it, and a rolling change of the list
     await eventually(async () => {
       assert.ok((await added.metric("rate_limiter_gossip_rounds_total"))! > 20);
     });
-    assert.deepEqual([(await added.ready()).status, added.log(REJECTED).length > 0], [503, true]);
+    assert.equal((await added.ready()).status, 503);
+    assert.ok(added.log(REJECTED).length > 0);
+
     for (const node of [a, b]) {
       await node.kill("SIGTERM");
       node.restart(members);
       for (const one of [node, added]) await one.waitForReachable(4);
       assert.equal(await added.used("api"), 5);
     }
+
     // No other node lists it now, but it runs on, and still belongs to the cluster.
     await eventually(async () => assert.equal(await removed.check("api", 7), true));
     await removed.kill("SIGTERM");
@@ -97,6 +106,7 @@ test("nodes that a DNS name gets later are ready only with the counts, and outla
     context.onTestFinished(async () => {
       await Promise.all(nodes.map((node) => node.kill("SIGKILL")));
     });
+
     for (const host of ["127.0.0.2", "127.0.0.3", "127.0.0.4"]) {
       const ports = [await freePort(), await freePort(), await freePort(), port];
       const node = new ClusterNode(ports, `${directory}/tidegate.yaml`, {
@@ -105,10 +115,13 @@ test("nodes that a DNS name gets later are ready only with the counts, and outla
         TIDEGATE_PEERS_HOST: host,
         TIDEGATE_PEERS_DNS: `peers.test:${port}`,
       });
-      if (nodes.push(node) > 1) continue;
-      await node.waitForReachable(1);
-      assert.equal(await node.check("api", 5), true);
+      nodes.push(node);
+      if (nodes.length === 1) {
+        await node.waitForReachable(1);
+        assert.equal(await node.check("api", 5), true);
+      }
     }
+
     const [first, ...added] = nodes as [ClusterNode, ...ClusterNode[]];
     for (const node of added) {
       // The port of the peers opens before that of HTTP.
@@ -119,11 +132,13 @@ test("nodes that a DNS name gets later are ready only with the counts, and outla
       await eventually(async () => assert.ok((await rejected()) > before));
       assert.equal((await node.ready()).status, 503);
     }
+
     writeFileSync(`${directory}/hosts`, "127.0.0.2 127.0.0.3 127.0.0.4");
     for (const node of added) {
       await eventually(async () => assert.equal((await node.ready()).status, 200));
       assert.equal(await node.used("api"), 5);
     }
+
     await first.kill("SIGTERM");
     for (const node of added) await node.waitForReachable(2);
     await eventually(async () => assert.equal(await added[0]!.check("api", 7), true));

@@ -6,6 +6,7 @@ import { test } from "vitest";
 import { SECRET as OLD, withCluster } from "./cluster.ts";
 
 const NEW = "the next secret of this cluster";
+/** Accept the new secret, then sign with it, and then drop the old one. */
 const STEPS = [`${OLD},${NEW}`, `${NEW}, ${OLD}`, NEW];
 const UNSIGNED = 'rate_limiter_gossip_rejected_total{reason="unsigned"}';
 const POLICY = "{ limits: [{ algorithm: token-bucket, capacity: 30000, refill: 1/h }] }";
@@ -28,6 +29,7 @@ test("services share counts and blocks throughout a rolling change of the secret
         assert.equal(await node.check("api"), true);
         used += 1;
         if (node === nodes[0]) await node.blockAll(`step${step}`);
+
         for (const other of nodes) {
           await eventually(async () => assert.equal(await other.used("api"), used));
           await eventually(async () => assert.equal(await other.check(`step${step}`), false));
@@ -35,6 +37,8 @@ test("services share counts and blocks throughout a rolling change of the secret
         }
       }
     }
+
+    // A node that returns with only the old secret is rejected.
     await nodes[0]!.kill("SIGTERM");
     nodes[0]!.restart({ TIDEGATE_PEERS_SECRET: OLD });
     await eventually(async () => assert.ok((await nodes[1]!.metric(UNSIGNED))! > 0));

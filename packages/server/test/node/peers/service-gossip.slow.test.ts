@@ -38,7 +38,7 @@ function isServing(port: number): Promise<boolean> {
     const path = "/grpc.health.v1.Health/Check";
     client.makeUnaryRequest(path, same, same, Buffer.alloc(0), (error, answer) => {
       client.close();
-      // Field 1, of value 1.
+      // SERVING is the value 1 in field 1.
       if (error === null) resolve(answer!.equals(Buffer.from([8, 1])));
       else reject(error);
     });
@@ -55,15 +55,21 @@ test("a service waits for a frozen peer, and is then ready over HTTP and gRPC wi
   const settings = { ...GOSSIP, ...gossipWith({ members: [`127.0.0.1:${proxy.port}`] }) };
   const { http, service, log } = await startTestService(context, settings);
   const { grpc, peers } = service.addresses;
+
   const starting = await ready(http);
-  assert.deepEqual([starting.status, starting.gossip.joined], [503, false]);
+  assert.equal(starting.status, 503);
+  assert.equal(starting.gossip.joined, false);
   assert.equal(starting.gossip.address, `127.0.0.1:${peers!.port}`);
   assert.equal(await isServing(grpc.port), false);
   assert.equal((await http("GET", "/healthz")).status, 200);
+
   assert.equal(await service.ready(), true);
   const joined = await ready(http);
-  assert.deepEqual([joined.status, joined.gossip.reachable, joined.gossip.nodes], [200, 1, 2]);
+  assert.equal(joined.status, 200);
+  assert.equal(joined.gossip.reachable, 1);
+  assert.equal(joined.gossip.nodes, 2);
   assert.equal(await isServing(grpc.port), true);
+
   const lines = log.lines.map(({ message }) => message);
   assert.deepEqual(
     lines.filter((line) => /(slow|no) peers/.test(line)),
@@ -72,6 +78,7 @@ test("a service waits for a frozen peer, and is then ready over HTTP and gRPC wi
       "gave up waiting for slow peers: accepting requests although some of their counts are missing",
     ],
   );
+
   await service.drain();
   assert.equal(log.lines.at(-1)!.message, "stopped");
 });
@@ -80,10 +87,13 @@ test("a service can stop before it has joined, and a failed start closes everyth
   const node = await startNode(context);
   const members = [`127.0.0.1:${node.transport.port}`];
   const { service } = await startTestService(context, { ...GOSSIP, ...gossipWith({ members }) });
+
   await service.drain();
   assert.equal(await service.ready(), false);
+
   const taken = { ...GOSSIP, ...gossipWith({ members, port: node.transport.port }) };
   await assert.rejects(startTestService(context, taken), { field: "peers.port" });
+
   const wrong = { ...GOSSIP, ...gossipWith({ members }), defaultPolicy: "none" };
   await assert.rejects(startTestService(context, wrong), { field: "defaultPolicy" });
 });
@@ -100,10 +110,14 @@ test("a service joins and is ready even if the store of other policies is unreac
   const login: PolicyOptions = { ...GOSSIP.policies.login, coordination: "gossip" };
   const policies = { login, api: { limits: [fixedWindow({ limit: 2, window: "1m" })] } };
   const { http, service } = await startTestService(context, { ...gossip, policies }, { store });
+
   assert.equal(await service.ready(), true);
   const { status, json } = await http("GET", "/readyz");
   const { store: storeState, gossip: shown } = json as { store: string; gossip: GossipReadiness };
-  assert.deepEqual([status, storeState, shown.joined], [200, "unavailable", true]);
+  assert.equal(status, 200);
+  assert.equal(storeState, "unavailable");
+  assert.equal(shown.joined, true);
+
   const check = await http("POST", "/v1/check", { policy: "login", key: "k" });
   assert.equal((check.json as { allowed: boolean }).allowed, true);
 });
@@ -116,8 +130,10 @@ test("the time of a peer's last change stays the same until its next change", as
   const { http } = await start(ports[0]!);
   const peer = async () =>
     (await ready(http)).gossip.peers.find(({ address }) => address === members[1])!;
+
   const unreachable = await peer();
   for (let call = 0; call < 30; call += 1) assert.equal((await peer()).since, unreachable.since);
+
   await start(ports[1]!);
   await eventually(async () => assert.equal((await peer()).state, "reachable"));
   assert.ok((await peer()).since > unreachable.since);
@@ -136,15 +152,19 @@ test("mutual TLS needs no secret and rejects other certificates", async (context
     const { secret: _, ...peers } = settings.peers;
     return startTestService(context, { ...GOSSIP, ...settings, peers });
   };
+
   const a = await start(0, "nodes/");
   const b = await start(1, "nodes/");
   const stranger = await start(2, "");
+
   await eventually(async () => {
     const { gossip } = await ready(a.http);
-    assert.deepEqual([gossip.reachable, gossip.nodes], [2, 3]);
+    assert.equal(gossip.reachable, 2);
+    assert.equal(gossip.nodes, 3);
     const { reason } = gossip.peers.find(({ address }) => address === members[2])!;
     assert.match(reason!, /certificate/i);
   });
+
   await eventually(async () => assert.equal((await ready(stranger.http)).status, 200));
   await stranger.http("POST", "/v1/check", { policy: "login", key: "k", cost: 2 });
   await eventually(async () => {
@@ -165,6 +185,7 @@ test("changes of peers and DNS are logged; rejected messages at most every ten s
     const peer = { address, region, state, instance: "", sinceMs: 0, lagMs: 0 };
     log.changed({ peer, reachable: 2, nodes: 3 }, address === "a:1" ? "rejected" : undefined);
   };
+
   change("a:1", "", "reachable");
   change("a:1", "", "unreachable");
   change("b:1", "eu", "unreachable");
@@ -175,29 +196,42 @@ test("changes of peers and DNS are logged; rejected messages at most every ten s
   log.rejected("unsigned");
   log.resolved(new Error("ENOTFOUND"), ["a:1", "b:1"]);
   log.resolved(undefined, ["a:1"]);
+
   const counts = { reachable: 2, nodes: 3 };
   const rejected = "rejected a gossip message";
   const from = "a node with a different peers.secret, or another program";
   assert.deepEqual(
-    logger.lines.map(({ level, message, fields }) => [level, message, fields]),
+    logger.lines.map(({ level, message, fields }) => ({ level, message, fields })),
     [
-      ["info", "peer is reachable", { peer: "a:1", ...counts }],
-      ["warn", "peer is unreachable", { peer: "a:1", ...counts, reason: "rejected" }],
-      ["warn", "peer is unreachable", { peer: "b:1", region: "eu", ...counts }],
-      ["info", "peer left", { peer: "b:1", region: "eu", ...counts }],
-      ["warn", rejected, { reason: "unsigned", from, leftOut: 0 }],
-      [
-        "warn",
-        rejected,
-        { reason: "version", from: "a node with a different version of Tidegate", leftOut: 0 },
-      ],
-      ["warn", rejected, { reason: "unsigned", from, leftOut: 4 }],
-      [
-        "warn",
-        "DNS lookup of peers.dns failed; keeping the last known members",
-        { nodes: 2, reason: "ENOTFOUND" },
-      ],
-      ["info", "DNS lookup of peers.dns succeeded again", { nodes: 1 }],
+      { level: "info", message: "peer is reachable", fields: { peer: "a:1", ...counts } },
+      {
+        level: "warn",
+        message: "peer is unreachable",
+        fields: { peer: "a:1", ...counts, reason: "rejected" },
+      },
+      {
+        level: "warn",
+        message: "peer is unreachable",
+        fields: { peer: "b:1", region: "eu", ...counts },
+      },
+      { level: "info", message: "peer left", fields: { peer: "b:1", region: "eu", ...counts } },
+      { level: "warn", message: rejected, fields: { reason: "unsigned", from, leftOut: 0 } },
+      {
+        level: "warn",
+        message: rejected,
+        fields: {
+          reason: "version",
+          from: "a node with a different version of Tidegate",
+          leftOut: 0,
+        },
+      },
+      { level: "warn", message: rejected, fields: { reason: "unsigned", from, leftOut: 4 } },
+      {
+        level: "warn",
+        message: "DNS lookup of peers.dns failed; keeping the last known members",
+        fields: { nodes: 2, reason: "ENOTFOUND" },
+      },
+      { level: "info", message: "DNS lookup of peers.dns succeeded again", fields: { nodes: 1 } },
     ],
   );
 });

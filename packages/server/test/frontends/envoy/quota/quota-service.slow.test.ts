@@ -44,6 +44,26 @@ async function configure(
   };
 }
 
+/** Describes each action of a response by its user: as "CAPACITY, RATE/s", a blanket rule, or "abandon". */
+function readActions(bytes: Uint8Array): [user: string, action: string][] {
+  const { bucketAction } = Actions.toObject(Actions.decode(bytes), {
+    enums: String,
+    longs: Number,
+  });
+  const actions: [string, string][] = [];
+  for (const { bucketId, quotaAssignmentAction } of bucketAction) {
+    const { blanketRule = "abandon", tokenBucket } = quotaAssignmentAction?.rateLimitStrategy ?? {};
+    let action = blanketRule;
+    if (tokenBucket) {
+      const { maxTokens, tokensPerFill, fillInterval } = tokenBucket;
+      action = `${maxTokens}, ${tokensPerFill.value / fillInterval.seconds}/s`;
+    }
+    actions.push([bucketId.bucket.user, action]);
+  }
+  return actions;
+}
+
+/** Opens a stream, as an Envoy does. `actions` has the latest action for each user. */
 function connect(context: TestContext, service: Service, token = "") {
   const options = { "grpc.use_local_subchannel_pool": 1 };
   const client = new Client(
@@ -58,21 +78,13 @@ function connect(context: TestContext, service: Service, token = "") {
     (bytes) => bytes,
     metadata,
   );
+
   const actions = new Map<string, string>();
   stream.on("data", (bytes) => {
-    const { bucketAction } = Actions.toObject(Actions.decode(bytes), {
-      enums: String,
-      longs: Number,
-    });
-    for (const { bucketId, quotaAssignmentAction } of bucketAction) {
-      const { blanketRule = "abandon", tokenBucket: one } =
-        quotaAssignmentAction?.rateLimitStrategy ?? {};
-      const bucket =
-        one && `${one.maxTokens}, ${one.tokensPerFill.value / one.fillInterval.seconds}/s`;
-      actions.set(bucketId.bucket.user, bucket ?? blanketRule);
-    }
+    for (const [user, action] of readActions(bytes)) actions.set(user, action);
   });
   context.onTestFinished(() => client.close());
+
   const report = (bucket: object, numRequestsAllowed = 1) => {
     const bucketQuotaUsages = [{ bucketId: { bucket }, numRequestsAllowed }];
     stream.write(Reports.encode({ domain: "edge", bucketQuotaUsages }).finish());
@@ -108,14 +120,18 @@ test("reported requests are in the traffic, the history and the denials of a key
   const bucketId = { bucket: { name: "api", user: "ann" } };
   const bucketQuotaUsages = [{ bucketId, numRequestsAllowed: 70, numRequestsDenied: 30 }];
   const { stream } = connect(context, node.service);
+
   for (const _ of [0, 1])
     stream.write(Reports.encode({ domain: "edge", bucketQuotaUsages }).finish());
+
   const totals = { allowed: 140, denied: 60, distinctKeys: 1 };
   await eventually(async () =>
     assert.partialDeepStrictEqual((await node.status()).traffic, [totals]),
   );
+
   const { policies } = await node.call<History>("GET", "/history");
   assert.partialDeepStrictEqual(policies, [{ ...totals, deniedBy: { "(quota)": 60 } }]);
+
   const { key } = policies[0]!.mostDenied[0]!;
   const { recent } = await node.explain({ policy: "api", key, from: "2020-01-01T00:00Z" });
   assert.match(recent!.summary, /^60 requests were denied because an Envoy had no quota left/);
@@ -135,6 +151,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
       await service.ready();
       envoys.push(connect(context, service));
     }
+
     await envoys[0]!.gets("ann", "100, 100/s");
     await allGet(envoys, "ann", "50, 50/s");
     await envoys[1]!.gets("bob", "100, 100/s");
@@ -147,7 +164,9 @@ test("the log of denials has the counts that Envoy reports", async (context) => 
   const { service } = await startTestService(context, await configure(undefined, { log }));
   const usage = { bucketId: { bucket: { name: "api", user: "ann" } }, numRequestsDenied: 7 };
   const report = Reports.encode({ domain: "edge", bucketQuotaUsages: [usage] }).finish();
+
   connect(context, service).stream.write(report);
+
   await eventually(() => {
     const line = JSON.parse(readFileSync(denials.file, "utf8"));
     assert.partialDeepStrictEqual(line, { policy: "api", key: "ann", source: "quota", count: 7 });
@@ -160,7 +179,9 @@ test("each bucket of a large report gets its answer", async (context) => {
   const bucketQuotaUsages = Array.from({ length: 1_050 }, (_, user) => {
     return { bucketId: { bucket: { name: "api", user: `${user}` } }, numRequestsAllowed: 1 };
   });
+
   envoy.stream.write(Reports.encode({ domain: "edge", bucketQuotaUsages }).finish());
+
   await eventually(() =>
     assert.deepEqual([...envoy.actions.values()], Array(1_050).fill("100, 100/s")),
   );
@@ -176,21 +197,23 @@ test("peers go on sharing after the node with their log has stopped", async (con
   const [primary, ...others] = [...nodes.keys()].sort().map((address) => nodes.get(address)!);
   const envoys = others.map((service) => connect(context, service));
   await allGet(envoys, "ann", "50, 50/s");
+
   await primary!.drain();
   await envoys[0]!.gets("bob", "100, 100/s");
   await allGet(envoys, "bob", "50, 50/s");
 });
 
-for (const [option, ...expected] of [
-  ["coordination: local", "100, 100/s", "100, 100/s"],
-  ["regions: { eu: 4, us: 1 }", "80, 80/s", "20, 20/s"],
+for (const { option, expected } of [
+  { option: "coordination: local", expected: { eu: "100, 100/s", us: "100, 100/s" } },
+  { option: "regions: { eu: 4, us: 1 }", expected: { eu: "80, 80/s", us: "20, 20/s" } },
 ]) {
   test(`${option}: nodes on one Redis have limits of their own`, {
     skip: withoutRedis,
   }, async (context) => {
     const redis = await startRedis();
     context.onTestFinished(() => redis.stop());
-    for (const [index, region] of ["eu", "us"].entries()) {
+
+    for (const [region, action] of Object.entries(expected)) {
       const file = `store: ${redis.url}\nregion: ${region}\n${fileOf(`${limits(100)}, ${option}`)}`;
       const { service } = await startTestService(context, {
         ...accepted(await load(file)),
@@ -198,17 +221,16 @@ for (const [option, ...expected] of [
       });
       const envoy = connect(context, service);
       envoy.report({ name: "api", user: "ann" });
-      await eventually(() => assert.equal(envoy.actions.get("ann"), expected[index]));
+      await eventually(() => assert.equal(envoy.actions.get("ann"), action));
     }
   });
 }
 
 test("reflection describes the service", () => {
-  assert.ok(
-    loadDescriptors(["envoy/service/quota/v3/rlqs.proto"]).symbols.has(
-      PATH.slice(1).replace("/", "."),
-    ),
-  );
+  const { symbols } = loadDescriptors(["envoy/service/quota/v3/rlqs.proto"]);
+  const method = PATH.slice(1).replace("/", ".");
+
+  assert.ok(symbols.has(method));
 });
 
 test("assignments follow overrides, a reload and shadow mode", async (context) => {
@@ -218,12 +240,15 @@ test("assignments follow overrides, a reload and shadow mode", async (context) =
     await configure(`${limits(100)}, overrides: ${overrides}`),
   );
   const envoy = connect(context, service);
+
   await envoy.gets("ann", "DENY_ALL");
   await envoy.gets("bob", "ALLOW_ALL");
   await envoy.gets("zoë", "1000000, 1000000/s");
   await envoy.gets("long".repeat(10_000), "100, 100/s");
+
   await service.reload({ configuration: await configure(limits(7)) });
   await envoy.gets("ann", "7, 7/s");
+
   await service.reload({ configuration: await configure(`${limits(7)}, shadow: true`) });
   await envoy.gets("ann", "ALLOW_ALL");
 });
@@ -236,10 +261,12 @@ test("assignments follow the call block, and its end", async (context) => {
   const { service, http } = await startTestService(context, await configure(undefined, { access }));
   const envoy = connect(context, service, "secret");
   await envoy.gets("ann", "100, 100/s");
+
   const ann = { policy: "api", key: "ann" };
   assert.equal((await http("POST", "/v1/block", { ...ann, duration: "1h" })).status, 200);
   await envoy.gets("ann", "DENY_ALL");
   await envoy.gets("bob", "100, 100/s");
+
   await http("POST", "/v1/reset", ann);
   await envoy.gets("ann", "100, 100/s");
 });
@@ -247,8 +274,10 @@ test("assignments follow the call block, and its end", async (context) => {
 test("the order of its entries does not change a bucket; metrics count its requests", async (context) => {
   const { service } = await startTestService(context, await configure());
   const envoy = connect(context, service);
+
   envoy.report({ name: "api", user: "ann" }, 3);
   envoy.report({ user: "ann", name: "api" }, 4);
+
   await eventually(async () => {
     const { text } = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
     assert.match(text, /^rate_limiter_quota_requests_total\{policy="api",allowed="true"\} 7$/m);
@@ -259,8 +288,10 @@ test("the order of its entries does not change a bucket; metrics count its reque
 test("a bucket without a rule or an id is logged once, and does not end the stream", async (context) => {
   const { service, log } = await startTestService(context, await configure());
   const envoy = connect(context, service);
+
   envoy.report({});
   await envoy.gets("ann", "ALLOW_ALL", "other");
+
   envoy.report({ user: "ann", name: "other" }, 0);
   await eventually(() => {
     assert.equal(envoy.actions.get("ann"), "abandon");
@@ -282,11 +313,14 @@ test("a stream needs the permission check for its policies, and ends if its toke
   });
   const access = { callers: { api: caller("api"), other: caller("other") } };
   const { service } = await startTestService(context, await configure(undefined, { access }));
+
   assert.equal(await connect(context, service, "wrong").ended, status.UNAUTHENTICATED);
   const [envoy, other] = [connect(context, service, "api"), connect(context, service, "other")];
+
   other.report({ name: "api", user: "ann" });
   assert.equal(await other.ended, status.PERMISSION_DENIED);
   await envoy.gets("ann", "100, 100/s");
+
   await service.reload({ configuration: await configure(undefined, { access: { callers: {} } }) });
   envoy.report({ name: "api", user: "ann" });
   assert.equal(await envoy.ended, status.UNAUTHENTICATED);
@@ -295,39 +329,47 @@ test("a stream needs the permission check for its policies, and ends if its toke
 test("an invalid message ends its stream, and a drain ends all", async (context) => {
   const { service } = await startTestService(context, await configure());
   const [envoy, broken] = [connect(context, service), connect(context, service)];
+
   broken.stream.write(Buffer.from([0x12, 0x05]));
   assert.equal(await broken.ended, status.INVALID_ARGUMENT);
   await envoy.gets("ann", "100, 100/s");
+
   await service.drain();
   assert.equal(await envoy.ended, status.UNAVAILABLE);
 });
 
 test("wrong rules are rejected with their place", async () => {
   const window = "limits: [{ algorithm: fixed-window, limit: 1, window: 1s }]";
-  for (const [file, problem] of [
-    [fileOf(undefined, "policy: api"), /quotas\[0\]\.domain is missing/],
-    [
-      fileOf(undefined, "domain: a, policy: apy"),
-      /must be the name of a policy, got "apy"; did you mean api/,
-    ],
-    [
-      fileOf(undefined, "domain: a, policy: api, bucket: { name: [] }"),
-      /bucket\.name must be a string/,
-    ],
-    [fileOf(window), /must be a policy with one token bucket/],
-    [fileOf(`${limits(9)}, overrides: [{ key: a, ${window} }]`), /also in each override/],
-    [
-      fileOf(
-        `${limits(9)}, plans: { pro: ${window.slice("limits: ".length)} }, overrides: [{ key: a, plan: pro }]`,
-      ),
-      /also in each override/,
-    ],
-    [
-      fileOf(`${limits(9)}, overrides: [{ key: a, ${limits(5).replace("{", "{ name: second,")} }]`),
-      /also in each override/,
-    ],
-    [fileOf(limits(9).replace("{", "{ unit: tokens,")), /has no unit/],
-  ] as const) {
+  const windowPlan = `plans: { pro: ${window.slice("limits: ".length)} }`;
+  const namedBucket = limits(5).replace("{", "{ name: second,");
+  const cases = [
+    { rule: "policy: api", problem: /quotas\[0\]\.domain is missing/ },
+    {
+      rule: "domain: a, policy: apy",
+      problem: /must be the name of a policy, got "apy"; did you mean api/,
+    },
+    {
+      rule: "domain: a, policy: api, bucket: { name: [] }",
+      problem: /bucket\.name must be a string/,
+    },
+    { policy: window, problem: /must be a policy with one token bucket/ },
+    {
+      policy: `${limits(9)}, overrides: [{ key: a, ${window} }]`,
+      problem: /also in each override/,
+    },
+    {
+      policy: `${limits(9)}, ${windowPlan}, overrides: [{ key: a, plan: pro }]`,
+      problem: /also in each override/,
+    },
+    {
+      policy: `${limits(9)}, overrides: [{ key: a, ${namedBucket} }]`,
+      problem: /also in each override/,
+    },
+    { policy: limits(9).replace("{", "{ unit: tokens,"), problem: /has no unit/ },
+  ];
+
+  for (const { policy, rule, problem } of cases) {
+    const file = fileOf(policy, rule);
     assert.match((await problemsOf(file)).join(), new RegExp(`^f.yaml:2:.*${problem.source}`));
   }
 });

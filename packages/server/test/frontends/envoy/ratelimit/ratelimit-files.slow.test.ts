@@ -1,3 +1,5 @@
+// The files of envoyproxy/ratelimit as configuration: their meaning, their import, reloads and mistakes.
+
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -26,6 +28,7 @@ descriptors:
   - { key: model, quota_mode: true, rate_limit: { <<: *century, requests_per_unit: 1 } }
 `;
 const withRule = (rule: string) => `{ domain: edge, descriptors: [${rule}] }`;
+const inFile = (text: string) => ({ "tidegate.yaml": "envoy: { files: a.yaml }", "a.yaml": text });
 const FILES = {
   "tidegate.yaml": "envoy: { files: config }",
   "config/edge.yaml": EDGE,
@@ -38,20 +41,25 @@ const FILES = {
 
 test("the files keep their meaning", async (context) => {
   const { ask, call, warnings } = await serveFiles(context, FILES);
-  for (const [descriptors, expected] of [
-    ["path=/a, path=/b", "OK 9, OK 9"],
-    ["path=/shop/1/photos/2, path=/shop/2/photos", "OK 19, OK 19"],
-    ["path=/shop/1, path=/shop/2", "OK 28, OK 28"],
-    ["path=/shop/cart, path=/shop/cart user=ann, path=/a user=ann", "OK, OK 9, OK"],
-    ["user=ann, staff=yes", "OK, OK"],
-    ["user=ann, user=007, user=7", "OK 9, OK, OK 9"],
-    ["user=bot", "OVER_LIMIT 0"],
-    ["user_bot=1", "OK 0"],
-    ["user_bot=1, user=ann", "OK 0, OK 8"],
-    ["model=a", "OK 0"],
-    ["model=a, model=b, user=ann", "OK 0, OK 0, OK 7"],
-    ["model=a, model=b, user=ann", "OVER_LIMIT 0, OVER_LIMIT 0, OK 7"],
-  ] as const) {
+
+  // An answer has the code and the remaining units of each descriptor. The counts carry over from row to row.
+  for (const { descriptors, expected } of [
+    { descriptors: "path=/a, path=/b", expected: "OK 9, OK 9" },
+    { descriptors: "path=/shop/1/photos/2, path=/shop/2/photos", expected: "OK 19, OK 19" },
+    { descriptors: "path=/shop/1, path=/shop/2", expected: "OK 28, OK 28" },
+    {
+      descriptors: "path=/shop/cart, path=/shop/cart user=ann, path=/a user=ann",
+      expected: "OK, OK 9, OK",
+    },
+    { descriptors: "user=ann, staff=yes", expected: "OK, OK" },
+    { descriptors: "user=ann, user=007, user=7", expected: "OK 9, OK, OK 9" },
+    { descriptors: "user=bot", expected: "OVER_LIMIT 0" },
+    { descriptors: "user_bot=1", expected: "OK 0" },
+    { descriptors: "user_bot=1, user=ann", expected: "OK 0, OK 8" },
+    { descriptors: "model=a", expected: "OK 0" },
+    { descriptors: "model=a, model=b, user=ann", expected: "OK 0, OK 0, OK 7" },
+    { descriptors: "model=a, model=b, user=ann", expected: "OVER_LIMIT 0, OVER_LIMIT 0, OK 7" },
+  ]) {
     assert.equal(await ask(...descriptors.split(", ")), expected, descriptors);
   }
   assert.equal((await call(requestOf("user=ann"))).responseHeadersToAdd, undefined);
@@ -72,17 +80,18 @@ test("a limit that Envoy sends shares the count and the blocks of a rule with it
     descriptor(entries, { limit: { requestsPerUnit, unit } });
   const block = { policy: "edge.user", key: "bot", duration: "1h" };
   assert.equal((await http("POST", "/v1/block", block)).text, "{}");
-  for (const [descriptors, expected] of [
-    [["user=ann"], /^OK 1$/],
-    [[sent("user=ann", 5)], /^OK 3$/],
-    [["user=ann"], /^OVER_LIMIT 0$/],
-    [[sent("user=ann", 5), "user=ann"], /^OK 1, OK 1$/],
-    [[sent("user=ann", 5, "MONTH")], /^OK 4$/],
-    [[sent("user=bot", 5)], /^OVER_LIMIT/],
-    [["team=a", sent("team=b", 9)], /^OK 1, OK 8$/],
-    [[sent("team=a", 9)], /^OK 7$/],
-    [[sent("guest=a", 5)], /^OK 4$/],
-    [[sent("trial=a", 0)], /^OK 0$/],
+
+  for (const { descriptors, expected } of [
+    { descriptors: ["user=ann"], expected: /^OK 1$/ },
+    { descriptors: [sent("user=ann", 5)], expected: /^OK 3$/ },
+    { descriptors: ["user=ann"], expected: /^OVER_LIMIT 0$/ },
+    { descriptors: [sent("user=ann", 5), "user=ann"], expected: /^OK 1, OK 1$/ },
+    { descriptors: [sent("user=ann", 5, "MONTH")], expected: /^OK 4$/ },
+    { descriptors: [sent("user=bot", 5)], expected: /^OVER_LIMIT/ },
+    { descriptors: ["team=a", sent("team=b", 9)], expected: /^OK 1, OK 8$/ },
+    { descriptors: [sent("team=a", 9)], expected: /^OK 7$/ },
+    { descriptors: [sent("guest=a", 5)], expected: /^OK 4$/ },
+    { descriptors: [sent("trial=a", 0)], expected: /^OK 0$/ },
   ] as const)
     assert.match(await ask(...descriptors), expected, JSON.stringify(descriptors));
 });
@@ -96,7 +105,9 @@ test("each unit comes back in the status", async (context) => {
     ...FILES,
     "config/edge.yaml": withRule(rules.join()),
   });
+
   const { statuses } = await call(requestOf(...units));
+
   assert.deepEqual(
     statuses.map(({ currentLimit }) => currentLimit),
     units.map((unit) => ({ requestsPerUnit: 5, unit: unit.toUpperCase() })),
@@ -110,8 +121,10 @@ test("config import prints a file with the same configuration", async (context) 
     stdout: { write: (text: string) => printed.push(text) },
     stderr: { write() {} },
   };
+
   assert.throws(() => importConfig(["missing"], { ...source, ...streams }), { exitCode: 2 });
   assert.equal(importConfig(["config"], { ...source, ...streams }), 0);
+
   const imported = await serveFiles(context, { "tidegate.yaml": printed.join("") });
   const { sources: _, ...settings }: LimiterSettings = configuration;
   assert.deepEqual(imported.configuration, settings);
@@ -127,6 +140,7 @@ test("a name that is too long keeps its end, and a route without a host has a pl
       { key: "${route}", value: "${route}", ${below("rule-1-match-0")} },
       { key: service, value: ${"long-".repeat(12)}name, ${below("customer")} }`),
   });
+
   const names = Object.keys(configuration.policies);
   assert.deepEqual(
     names.map((name) => name.replace(/-[\da-f]{8}$/, "")),
@@ -136,6 +150,7 @@ test("a name that is too long keeps its end, and a route without a host has a pl
       "edge-overrides",
     ],
   );
+
   assert.equal(await ask(`${route}=${route} rule-1-match-0=ann`), "OK 8");
   const { json } = await http("POST", "/v1/check", { policy: names[0], key: "ann" });
   assert.equal((json as { remaining: number }).remaining, 7);
@@ -145,6 +160,7 @@ test("the ConfigMaps of a manifest are unpacked", async (context) => {
   const map = (data: object) => JSON.stringify({ apiVersion: "v1", kind: "ConfigMap", data });
   const plain = await serveFiles(context, inFile(EDGE));
   const entries = { "edge.yaml": EDGE, "statsd.conf": "mappings: []" };
+
   for (const manifest of [
     `kind: ConfigMap\ndata:\n  edge.yaml: |\n${EDGE.replace(/^/gm, "    ")}`,
     `---\nkind: Service\n---\n${map(entries)}\n---\n`,
@@ -172,16 +188,18 @@ test("new and edited files apply while the service runs, and counts stay", async
   const write = (name: string, text: string) =>
     writeFileSync(join(source.directory, "config", name), text);
   await ask("user=ann");
+
   write("edge.yaml", `${EDGE}  - { kye: a }`);
   await eventually(() => assert.match(JSON.stringify(log.lines), /not applied.*kye/));
+
   write("edge.yaml", EDGE.replace("per_unit: 10", "per_unit: 15"));
   await eventually(() => assert.match(JSON.stringify(log.lines), /reloaded the policies/));
   assert.equal(await ask("user=ann"), "OK 13");
+
   write("new.yaml", withRule("{ key: new, rate_limit: { unit: day } }"));
   await eventually(async () => assert.equal(await ask("new=1"), "OVER_LIMIT 0"));
 });
 
-const inFile = (text: string) => ({ "tidegate.yaml": "envoy: { files: a.yaml }", "a.yaml": text });
 const inLimit = (limit: string) => inFile(withRule(`{ key: a, rate_limit: { ${limit} } }`));
 const inSection = (section: string) => ({
   "a.yaml": "domain: edge",
@@ -194,7 +212,7 @@ envoy: { ${section} }`,
 const inRule = (rule: string) =>
   inSection(`domains: { edge: { descriptors: [{ key: a, ${rule} }] } }`);
 
-for (const [files, expected] of [
+const MISTAKES: [files: Record<string, string>, expected: string][] = [
   [inFile(""), "a.yaml:1:1: the file is empty: write at least `domain`"],
   [inFile("descriptors: []"), "domain is missing"],
   [inFile(withRule("{ value: a }")), "descriptors[0].key is missing: write a name"],
@@ -225,7 +243,9 @@ for (const [files, expected] of [
   [inRule("policy: jobs"), "without concurrency"],
   [inRule("policy: api, replaces: api"), "the policy of its own rule"],
   [inRule("value: b, shared: true"), "shared has no effect"],
-] as const) {
+];
+
+for (const [files, expected] of MISTAKES) {
   test(`rejects with: ${expected}`, async () => {
     const loaded = await loadConfiguration({
       directory: writeFiles(files),
