@@ -22,6 +22,7 @@ function scenarioOf({ count = 3, ...setting }: Setting, policy: ConfigurationOpt
   return { name: "test", nodes: { count }, ...setting, configurations: { policy } };
 }
 
+/** Also asserts the simulator's own checks. */
 async function run(setting: Setting, policy: ConfigurationOptions): Promise<ConfigurationReport> {
   const [report] = (await simulate(scenarioOf(setting, policy))).configurations;
   for (const { held, detail } of report!.verdicts) assert.ok(held, detail);
@@ -34,7 +35,9 @@ const allowed = ({ traffic }: ConfigurationReport) => traffic.map((one) => one.a
 test("a warning about the requests comes once, not for each node", async () => {
   const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   const traffic = [{ rate: 50, keys: ["a"], cost: { tokens: 2 } }];
+
   await run({ duration: "1s", traffic }, { limits: [perHour(10)] });
+
   assert.equal(mock.calls.length, 1);
 });
 
@@ -57,7 +60,9 @@ for (const coordination of ["central", "hybrid"] as const) {
       overrides,
       coordination,
     };
+
     const report = await run({ duration: "5s", traffic }, policy);
+
     assert.deepEqual(allowed(report), [10, 20, 30, 249, 0]);
     assert.equal(report.allowedOverIdeal, 1);
     assert.deepEqual(
@@ -71,16 +76,17 @@ for (const coordination of ["central", "hybrid"] as const) {
     const stream = { rate: 10, arrivals: "constant", keys: ["a"], cost } as const;
     const backend = { latency: "20ms", distribution: "constant" } as const;
     const limits = [perHour(500, "tokens"), perHour(40, "cents")];
+
     const estimated = await run(
       { duration: "5s", backend, traffic: [stream] },
       { limits, coordination },
     );
     assert.deepEqual(allowed(estimated), [5 * 100]);
+
+    // With only 10 tokens used by each request, the 40 cents run out first: after 20 requests.
     const traffic = [{ ...stream, used: { tokens: 10 } }];
-    assert.deepEqual(
-      allowed(await run({ duration: "5s", backend, traffic }, { limits, coordination })),
-      [20 * 10],
-    );
+    const settled = await run({ duration: "5s", backend, traffic }, { limits, coordination });
+    assert.deepEqual(allowed(settled), [20 * 10]);
   });
 }
 
@@ -91,8 +97,10 @@ test("permits are held while the backend works, and those of a crashed node expi
     traffic: [{ rate: 300, keys: ["a"] }],
   } as const;
   const policy = { limits: [concurrency({ limit: 5, ttl: "2s" })] };
+
   const calm = await run(setting, policy);
   assert.ok(calm.allowedUnits > 450 && calm.allowedUnits <= 505, `${calm.allowedUnits}`);
+
   const crashed = await run(
     { ...setting, faults: [{ fault: "crash", at: "3s", for: "1ms" }] },
     policy,
@@ -121,26 +129,41 @@ test("the bound counts permits while they are held", () => {
     };
     return judge({ startUs: 0 } as RunSetup, bound).held;
   };
-  assert.deepEqual([holds(2), holds(3)], [true, false]);
+
+  assert.equal(holds(2), true, "the first two permits end as the third is taken");
+  assert.equal(holds(3), false, "three permits are held at once");
 });
 
 const PLANS = { limits: [perHour(1, "tokens")], plans: { pro: [perHour(2, "tokens")] } };
 const WRONG = [
-  [{ plan: "por" }, PLANS, /^traffic\[0\].plan must be pro, got "por"/],
-  [{ cost: { token: 5 } }, PLANS, /^traffic\[0\].cost must be given in tokens/],
-  [{ cost: {} }, PLANS, /^traffic\[0\].cost must be a number, or a map with a unit/],
-  [{ used: 5 }, PLANS, /^traffic\[0\].used must be left out unless the scenario has a backend/],
-  [
-    { plan: "pro" },
-    { ...PLANS, coordination: "gossip" },
-    /plans cannot be chosen by requests with gossip/,
-  ],
+  { fields: { plan: "por" }, policy: PLANS, message: /^traffic\[0\].plan must be pro, got "por"/ },
+  {
+    fields: { cost: { token: 5 } },
+    policy: PLANS,
+    message: /^traffic\[0\].cost must be given in tokens/,
+  },
+  {
+    fields: { cost: {} },
+    policy: PLANS,
+    message: /^traffic\[0\].cost must be a number, or a map with a unit/,
+  },
+  {
+    fields: { used: 5 },
+    policy: PLANS,
+    message: /^traffic\[0\].used must be left out unless the scenario has a backend/,
+  },
+  {
+    fields: { plan: "pro" },
+    policy: { ...PLANS, coordination: "gossip" },
+    message: /plans cannot be chosen by requests with gossip/,
+  },
 ] as const;
 
-for (const [fields, policy, message] of WRONG) {
+for (const { fields, policy, message } of WRONG) {
   test(`a stream with ${JSON.stringify(fields)} is rejected: ${message.source}`, () => {
     const traffic = [{ rate: 1, keys: ["a"], ...fields }];
     const result = validateScenario(scenarioOf({ duration: "1s", traffic }, policy));
+
     assert.match("problems" in result ? result.problems[0]!.message : "valid", message);
   });
 }

@@ -11,18 +11,21 @@ import { formatReport } from "../src/reports/report-text.ts";
 const documentation = ["simulation.md", "scenarios.md"]
   .map((page) => readFileSync(new URL(`../../../docs/${page}`, import.meta.url), "utf8"))
   .join("");
-const blockOf = (kind: string) => {
-  return new RegExp(`^\`\`\`${kind} test=packages/simulator[^\n]*\n(.*?)^\`\`\`$`, "ms").exec(
-    documentation,
-  )![1]!;
-};
+
+/** Returns the first code block in a language that is marked as tested by the simulator. */
+function blockOf(language: string): string {
+  const block = new RegExp(`^\`\`\`${language} test=packages/simulator[^\n]*\n(.*?)^\`\`\`$`, "ms");
+  return block.exec(documentation)![1]!;
+}
 
 test("the example of the docs prints the table below it", async () => {
   const read = readScenario("example.yaml", new TextEncoder().encode(blockOf("yaml")));
   assert.ok("scenario" in read, JSON.stringify(read));
-  const said = formatReport(await simulate(read.scenario));
+
+  const printed = formatReport(await simulate(read.scenario));
+
   assert.equal(
-    said.trim(),
+    printed.trim(),
     blockOf("text").trim(),
     "run the example, and copy its output into the page",
   );
@@ -32,6 +35,7 @@ test("the example with access logs is valid", () => {
   const traffic = /^traffic:\n {2}- \{ log:[^`]*/m.exec(documentation)![0];
   const yaml = blockOf("yaml").replace(/^traffic:\n.*\n/m, traffic);
   const log = Buffer.from('{"ts":1700000000,"ip":"192.0.2.1","user":{"id":"a"},"tokens":2}\n');
+
   const read = readScenario("example.yaml", Buffer.from(yaml), () => log);
   assert.ok("scenario" in read, JSON.stringify(read));
 });
@@ -43,6 +47,7 @@ test("the docs list exactly the scenarios of the package", () => {
 });
 
 test("the docs explain every key and every fault", () => {
+  // An unknown key `x` at every level makes the reader list the names that it knows there.
   const asked = { limits: [], x: 1 };
   const probe = JSON.stringify({
     x: 1,
@@ -60,10 +65,11 @@ test("the docs explain every key and every fault", () => {
       { fault: "clock-step", x: 1 },
     ],
   });
+
   const read = readScenario("probe.yaml", new TextEncoder().encode(probe));
+
   assert.ok("problems" in read);
-  const said = read.problems.map(({ message }) => message);
-  const known = said.flatMap((message) => {
+  const known = read.problems.flatMap(({ message }) => {
     const names =
       /; expected one of (.*)$/.exec(message)?.[1] ??
       /\.fault must be (.*), got/.exec(message)?.[1];

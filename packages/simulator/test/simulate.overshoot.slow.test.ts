@@ -2,7 +2,12 @@
 
 import assert from "node:assert/strict";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
-import { type FaultOptions, simulate, type TrafficOptions } from "tidegate-simulator";
+import {
+  type ConfigurationReport,
+  type FaultOptions,
+  simulate,
+  type TrafficOptions,
+} from "tidegate-simulator";
 import { test } from "vitest";
 
 const NODES = [1, 2, 3, 4, 5];
@@ -30,7 +35,12 @@ function streams(
   }));
 }
 
-/** Also asserts the simulator's own checks, which hold each instant against the bound. */
+/** Asserts the simulator's own checks, which hold each instant against the bound. */
+function assertChecksHold({ verdicts }: ConfigurationReport): void {
+  const broken = verdicts.filter(({ held }) => !held);
+  assert.deepEqual(broken, []);
+}
+
 async function run(limit: Limit, traffic: TrafficOptions[][], faults: FaultOptions[] = []) {
   const report = await simulate({
     name: "aimed",
@@ -43,10 +53,7 @@ async function run(limit: Limit, traffic: TrafficOptions[][], faults: FaultOptio
     },
   });
   const result = report.configurations[0]!;
-  assert.deepEqual(
-    result.verdicts.filter(({ held }) => !held),
-    [],
-  );
+  assertChecksHold(result);
   return result;
 }
 
@@ -60,12 +67,13 @@ function aim(untilS: number, cost: number): TrafficOptions[][] {
 }
 
 for (const cost of [1, 2]) {
-  for (const [limit, untilS, bound] of [
-    [BUCKET, 50, (1 + OVERSHOOT) * (100 + 10 * 40)],
-    [FIXED, 20, (1 + 2 * OVERSHOOT) * 100],
-    [SLIDING, 20, (1 + 2 * OVERSHOOT) * 100],
-    [FIXED, 50, (1 + OVERSHOOT) * 400 + OVERSHOOT * 100],
-  ] as const) {
+  // Requests begin at second 10, so until second 50 a limit gives out 400 units at its rate.
+  for (const { limit, untilS, bound } of [
+    { limit: BUCKET, untilS: 50, bound: (1 + OVERSHOOT) * (100 + 10 * 40) },
+    { limit: FIXED, untilS: 20, bound: (1 + 2 * OVERSHOOT) * 100 },
+    { limit: SLIDING, untilS: 20, bound: (1 + 2 * OVERSHOOT) * 100 },
+    { limit: FIXED, untilS: 50, bound: (1 + OVERSHOOT) * 400 + OVERSHOOT * 100 },
+  ]) {
     test(`a caller gets close to the bound: ${limit.algorithm}, ${untilS - 10} s, cost ${cost}`, async () => {
       const { allowedUnits } = await run(limit, aim(untilS - 0.01, cost));
       assert.ok(
@@ -78,10 +86,10 @@ for (const cost of [1, 2]) {
 
 for (const limit of [BUCKET, FIXED, SLIDING]) {
   test(`a node forgives only its share of the rate, in units: ${limit.algorithm}`, async () => {
-    for (const [rate, cost] of [
-      [4, 1],
-      [1, 4],
-    ] as const) {
+    for (const { rate, cost } of [
+      { rate: 4, cost: 1 },
+      { rate: 1, cost: 4 },
+    ]) {
       const flood = streams([1], 100, [10, 50]);
       const { allowedUnits, idealUnits } = await run(limit, [
         flood,
@@ -112,18 +120,16 @@ async function runOnTwenty(limit: Limit, traffic: TrafficOptions, duration: stri
     traffic: [{ ...traffic, keys: { count: 1 }, from: "10s" }],
     configurations: { hybrid: { limits: [limit], ...MIN_CREDIT } },
   });
-  const { verdicts, allowedUnits, idealUnits } = configurations[0]!;
-  assert.deepEqual(
-    verdicts.filter(({ held }) => !held),
-    [],
-  );
-  return { allowedUnits, idealUnits };
+  const result = configurations[0]!;
+  assertChecksHold(result);
+  return result;
 }
 
 for (const limit of [BUCKET, FIXED, SLIDING]) {
   test(`minCredit raises the burst, and not the lasting rate: ${limit.algorithm}`, async () => {
     const burst = await runOnTwenty(limit, { rate: 10_000, until: 10_050 }, "11s");
     assert.ok(burst.allowedUnits > 180 && burst.allowedUnits <= 200, `${burst.allowedUnits}`);
+
     const { allowedUnits, idealUnits } = await runOnTwenty(limit, { rate: 40 }, "90s");
     assert.ok(
       allowedUnits >= idealUnits && allowedUnits <= 1.25 * idealUnits + 100,
@@ -134,6 +140,7 @@ for (const limit of [BUCKET, FIXED, SLIDING]) {
 
 test("with minCredit, a flood on one of many nodes still gets its limit", async () => {
   const weights = Array.from({ length: 20 }, (_, node) => Number(node === 0));
+
   const { allowedUnits, idealUnits } = await runOnTwenty(SLIDING, { rate: 20, weights }, "90s");
   assert.ok(allowedUnits > 0.9 * idealUnits, `${allowedUnits} of ${idealUnits}`);
 });
@@ -143,12 +150,15 @@ test("a payment without an answer frees no credit", async () => {
   const traffic = [streams(NODES, 1_000, [30, 30.005]), streams(NODES, 1_000, [35, 35.05])];
   const fault: FaultOptions = { fault: "store-refuses", at: 30_050, for: 100 };
   const { allowedUnits } = await run(slow, traffic, [fault]);
+
   assert.ok(allowedUnits >= 145 && allowedUnits <= 155, `${allowedUnits}`);
 });
 
 test("a restart adds no more than the new credit", async () => {
   const restart: FaultOptions = { fault: "restart", at: "25s", nodes: NODES.slice(1) };
   const { allowedUnits } = await run(BUCKET, aim(50, 1), [restart]);
+
+  // The bucket gives out 100 + 400 units, and each of the four restarted nodes has a new credit of 10.
   assert.ok(allowedUnits > 1.3 * 500 && allowedUnits <= 1.5 * 500 + 4 * 10, `${allowedUnits}`);
 });
 
@@ -172,10 +182,10 @@ for (const limit of [
       configurations: { hybrid: { limits: [limit], coordination: "hybrid" } },
     });
 
-    const { verdicts, allowedUnits, idealUnits } = report.configurations[0]!;
-    const broken = verdicts.filter(({ held }) => !held);
-    assert.deepEqual(broken, []);
+    const result = report.configurations[0]!;
+    assertChecksHold(result);
 
+    const { allowedUnits, idealUnits } = result;
     const ratio = allowedUnits / idealUnits;
     assert.ok(ratio > 1.1 && ratio <= 1.25, `${allowedUnits} of ${idealUnits}`);
   });

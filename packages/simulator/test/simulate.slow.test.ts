@@ -29,6 +29,7 @@ function scenarioOf(
   };
 }
 
+/** Simulates a scenario with only one configuration, and returns the report of that. */
 async function only(...args: Parameters<typeof scenarioOf>): Promise<ConfigurationReport> {
   const { configurations } = await simulate(scenarioOf(...args));
   assert.equal(configurations.length, 1);
@@ -71,6 +72,7 @@ test("the same seed gives the same report to the byte, and another seed a differ
   const reportOf = async (seed: number) => {
     return JSON.stringify(await simulate(scenarioOf(configurations, EVERY_FAULT, { seed })));
   };
+
   const first = await reportOf(7);
   assert.equal(await reportOf(7), first);
   assert.notEqual(await reportOf(8), first);
@@ -80,6 +82,7 @@ test("all configurations receive the same requests", async () => {
   const { configurations } = await simulate(
     scenarioOf({ one: { limits }, other: { limits, coordination: "hybrid" } }, EVERY_FAULT),
   );
+
   const [one, other] = configurations;
   assert.deepEqual(one!.timeline.units, other!.timeline.units);
   assert.deepEqual(one!.timeline.idealUnits, other!.timeline.idealUnits);
@@ -90,12 +93,13 @@ test("a single node in memory matches the ideal", async () => {
   const local = await only({ local: { limits, coordination: "local" } }, [], {
     nodes: { count: 1 },
   });
+
   assert.equal(local.allowedUnits, local.idealUnits);
   assert.deepEqual(local.timeline.allowedUnits, local.timeline.idealUnits);
-  assert.deepEqual(
-    [local.worstSecond.over, local.deniedEarlyUnits, local.storeCalls, local.latencyMs.max],
-    [0, 0, 0, 0],
-  );
+  assert.equal(local.worstSecond.over, 0);
+  assert.equal(local.deniedEarlyUnits, 0);
+  assert.equal(local.storeCalls, 0);
+  assert.equal(local.latencyMs.max, 0);
   assert.ok(local.idealUnits < local.units, "it is over its limits");
 });
 
@@ -107,11 +111,13 @@ test("three nodes in memory allow up to three times the limit, central the limit
       hybrid: { limits, coordination: "hybrid" },
     }),
   );
+
   const [local, central, hybrid] = configurations;
   assert.ok(local!.allowedOverIdeal! > 1.4, `local: ${local!.allowedOverIdeal}`);
   assert.ok(Math.abs(central!.allowedOverIdeal! - 1) < 0.01, `${central!.allowedOverIdeal}`);
   const ofHybrid = hybrid!.allowedOverIdeal!;
   assert.ok(ofHybrid >= 1 && ofHybrid <= 1.25, `hybrid: ${ofHybrid}`);
+
   assert.deepEqual(Object.keys(local!.sources), ["local"]);
   assert.deepEqual(Object.keys(central!.sources), ["cache", "store"]);
   assert.deepEqual(Object.keys(hybrid!.sources), ["cache", "credit", "store"]);
@@ -123,6 +129,7 @@ test("the latency of a decision is the network's round trip", async () => {
     network: { latencyMs: 2, jitterMs: 0 },
     traffic: [{ rate: 50, keys: { count: 5 } }],
   });
+
   // Within 1 %. A response that arrives before an earlier one waits for it.
   assert.ok(Math.abs(latencyMs.p50 - 4) < 0.05, `${latencyMs.p50} ms`);
   assert.equal(latencyMs.max, 4);
@@ -152,8 +159,10 @@ test("a store that loses its data allows its capacity again", async () => {
   const window = [fixedWindow({ limit: 20, window: "1h" })];
   const faults = [{ fault: "store-refuses", at: "2s", for: "1s" }] as const;
   const policy = { limits: window, onStoreFailure: "deny" } as const;
+
   const kept = await only({ kept: policy }, faults);
   const forgot = await only({ forgot: policy }, [{ ...faults[0], forgets: true }]);
+
   assert.equal(kept.allowedUnits, 100);
   assert.equal(forgot.allowedUnits, 200);
 });
@@ -165,6 +174,7 @@ test("a node that crashes loses its requests, and later ones go to other nodes",
   assert.ok(report.lostRequests < 10, "no more than are on their way");
   const answered = sum(Object.values(report.sources));
   assert.equal(answered + report.lostRequests, report.requests);
+
   const none = await only({ central: { limits } }, [{ fault: "crash", at: "2s", for: "2s" }]);
   assert.ok(none.lostRequests > 900, "with no node up all are lost");
 });
@@ -175,6 +185,7 @@ test("a paused node answers when it resumes", async () => {
     { local: { limits, coordination: "local" } },
     pause,
   );
+
   assert.ok(latencyMs.max > 900 && latencyMs.max <= 1_000, `${latencyMs.max} ms`);
   assert.equal(unansweredRequests, 0);
 });
@@ -192,6 +203,7 @@ test("a partitioned node uses its failure policy, and the others the store", asy
 test("nodes that are partitioned from the store use their failure policy, and the report lists the sides", async () => {
   const cut = { fault: "partition", at: "1s", for: "4s", sides: [[1, 2], [3]], store: 1 } as const;
   const { faults, configurations } = await simulate(scenarioOf({ central: { limits } }, [cut]));
+
   const open = configurations[0]!.sources["fail-open"]!;
   assert.ok(open > 500 && open < 800, `a third of 2,000, ${open}`);
   const when = { fromMs: 1_000, untilMs: 5_000 };
@@ -205,6 +217,7 @@ test("nodes in another region have a longer latency to the store", async () => {
     network: { latencyMs: 1, jitterMs: 0, betweenRegions: { latencyMs: 50, jitterMs: 0 } },
     traffic: [{ rate: 50, keys: { count: 5 }, spread: "round-robin" }],
   });
+
   assert.ok(Math.abs(latencyMs.p50 - 2) < 0.1, `${latencyMs.p50} ms`);
   assert.equal(latencyMs.max, 100);
 });
@@ -212,10 +225,12 @@ test("nodes in another region have a longer latency to the store", async () => {
 test("a clock that is set forward starts a window in memory, but fills no bucket", async () => {
   const step = [{ fault: "clock-step", at: "3s", stepMs: 3_600_000 }] as const;
   const one = { nodes: { count: 1 } };
-  for (const [limit, units] of [
-    [tokenBucket({ capacity: 10, refill: "10/h" }), 50],
-    [fixedWindow({ limit: 10, window: "1h" }), 100],
-  ] as const) {
+
+  // Five keys get 10 units each, and 10 more if the step renews their limit.
+  for (const { limit, units } of [
+    { limit: tokenBucket({ capacity: 10, refill: "10/h" }), units: 50 },
+    { limit: fixedWindow({ limit: 10, window: "1h" }), units: 100 },
+  ]) {
     const local = { limits: [limit], coordination: "local" } as const;
     assert.equal((await only({ local }, [], one)).allowedUnits, 50);
     assert.equal((await only({ local }, step, one)).allowedUnits, units);
@@ -239,6 +254,7 @@ test("bursts arrive at once and repeat, and streams start and end", async () => 
       ],
     },
   );
+
   const [bursts, late] = report.traffic;
   assert.deepEqual(bursts, {
     name: "bursts",
@@ -246,7 +262,7 @@ test("bursts arrive at once and repeat, and streams start and end", async () => 
     allowedUnits: 90,
     idealUnits: 90,
   });
-  assert.deepEqual([late!.units, late!.allowedUnits], [9, 9]);
+  assert.partialDeepStrictEqual(late, { units: 9, allowedUnits: 9 });
   assert.equal(between(report, "units", [1, 2]), 0);
 });
 
@@ -259,12 +275,10 @@ test("requests are replayed in order of time, with their costs, up to the end", 
   ];
   const traffic = [{ requests, from: "1s", spread: "by-key" }] as const;
   const replayed = await only({ central: { limits } }, [], { traffic });
-  assert.deepEqual([replayed.requests, replayed.units, replayed.allowedUnits], [3, 61, 61]);
-  assert.deepEqual(
-    [between(replayed, "units", [1, 2]), between(replayed, "units", [2, 3])],
-    [1, 40],
-    "it begins with the stream",
-  );
+
+  assert.partialDeepStrictEqual(replayed, { requests: 3, units: 61, allowedUnits: 61 });
+  assert.equal(between(replayed, "units", [1, 2]), 1, "it begins with the stream");
+  assert.equal(between(replayed, "units", [2, 3]), 40);
   assert.equal(between(replayed, "units", [5, 6]), 20);
 });
 
@@ -276,10 +290,13 @@ test("nodes with gossip keep the limit without a store, and their messages are c
   const report = await only({ GOSSIP }, [], { network: { duplication: 0.1 } });
   assert.ok(Math.abs(report.allowedOverIdeal! - 1) < 0.05, `${report.allowedOverIdeal}`);
   assert.deepEqual(Object.keys(report.sources), ["local"]);
-  assert.deepEqual([report.storeCalls, report.latencyMs.max], [0, 0]);
+  assert.equal(report.storeCalls, 0);
+  assert.equal(report.latencyMs.max, 0);
+
   const { sent, sentBytes, arrived, arrivedBytes } = report.messages;
   assert.ok(sent > 500 && sentBytes > 10 * sent, `${sent} messages of ${sentBytes} bytes`);
   assert.ok(arrived > 1.05 * sent && arrivedBytes > 1.05 * sentBytes, "a tenth comes twice");
+
   const seldom = await only({ seldom: { ...GOSSIP, gossip: { interval: "1s" } } });
   assert.ok(seldom.messages.sent < sent / 5, `${seldom.messages.sent}`);
   const memory = seldom.verdicts.find(({ check }) => check === "memory");
@@ -304,8 +321,10 @@ test("each side of a partition has the limit or its share of it", { tags: "long"
     duration: "20s",
     traffic: [{ rate: 1_600, keys: { count: 16 } }],
   } as const;
+
   const full = await only({ full: GOSSIP }, partition, longer);
   const share = await only({ share: { ...GOSSIP, partition: "share" } }, partition, longer);
+
   const meanwhile = (report: ConfigurationReport) => {
     return between(report, "allowedUnits", [7, 13]) / between(report, "idealUnits", [7, 13]);
   };
@@ -334,9 +353,11 @@ test("convergence is checked only for limits that guarantee it", {
     const { verdicts } = await only({ gossip }, cut, load);
     return verdicts.some(({ check }) => check === "convergence");
   };
+
   const bucket = tokenBucket({ capacity: 900, refill: "900/s" });
   assert.equal(await isJudged(bucket), true);
   assert.equal(await isJudged(bucket, "1100ms"), false, "it fills within an interval");
+
   const small = (capacity: number) => tokenBucket({ capacity, refill: "900/s" });
   assert.equal(await isJudged(small(30), "20ms"), true);
   assert.equal(await isJudged(small(29), "20ms"), false, "it is a few units for each node");
@@ -359,6 +380,7 @@ test("a limit split by weights is kept in each region, with gossip or with a sto
       { nodes: { regions: { eu: 2, us: 2 } }, traffic: [{ rate: 1_000, keys: { count: 5 } }] },
     ),
   );
+
   for (const report of configurations) {
     const { name, allowedOverIdeal, sources, verdicts } = report;
     assert.ok(allowedOverIdeal! > 0.8, `${name}: ${allowedOverIdeal}`);

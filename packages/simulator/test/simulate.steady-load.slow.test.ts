@@ -73,6 +73,7 @@ const START_S = 4;
 /** A simulation has no more streams of requests. */
 const MAX_STREAMS = 16;
 
+/** Also asserts the simulator's own checks. */
 async function run(
   load: Load,
   coordination: "hybrid" | "central" = "hybrid",
@@ -87,6 +88,7 @@ async function run(
     const rate = (load.rate * part) / costs.length;
     return costs.map((cost) => ({ ...stream, name: `node ${node + 1}`, rate, cost, weights }));
   }).flat();
+
   const limits = [tokenBucket({ capacity: load.capacity, refill: load.refill })];
   const { configurations } = await simulate({
     name: load.name,
@@ -96,6 +98,7 @@ async function run(
     traffic: traffic.length > MAX_STREAMS ? [{ ...stream, rate: load.rate }] : traffic,
     configurations: { [coordination]: { limits, coordination, ...(minCredit && { minCredit }) } },
   });
+
   const [report] = configurations as [ConfigurationReport];
   for (const { check, held, detail } of report.verdicts) assert.ok(held, `${check}: ${detail}`);
   return report;
@@ -109,9 +112,11 @@ function fairnessOf({ traffic, verdicts, units, allowedUnits }: ConfigurationRep
     const sums = { asked: asked + stream.units, allowed: allowed + stream.allowedUnits };
     nodes.set(stream.name, sums);
   }
+
   const parts = [...nodes.values()].map(({ asked, allowed }) => allowed / asked);
   const sum = parts.reduce((all, part) => all + part, 0);
   const squares = parts.reduce((all, part) => all + part ** 2, 0);
+
   // If there are more nodes than streams, only the simulator's own check has the index.
   const said = verdicts.find(({ check }) => check === "fairness")?.detail;
   const index = Number(/index of the nodes is ([\d.]+)/.exec(said ?? "")?.[1]);
@@ -131,16 +136,22 @@ for (const load of ABOVE) {
     const report = await run(load);
     const ratio = report.allowedOverIdeal!;
     assert.ok(ratio >= 0.99, `allowed ${ratio} of the ideal`);
+
     const { index, min } = fairnessOf(report, load.nodes);
-    if (load.firstPart === undefined) assert.ok(index >= 0.95, `Jain's index is ${index}`);
-    // A node with few requests finds units by chance, half as many as a node that asks all the time.
-    else assert.ok(min >= 0.5, `one node got ${min} of its part`);
+    if (load.firstPart === undefined) {
+      assert.ok(index >= 0.95, `Jain's index is ${index}`);
+    } else {
+      // A node with few requests finds units by chance, half as many as a node that asks all the time.
+      assert.ok(min >= 0.5, `one node got ${min} of its part`);
+    }
+
     if (load.isSmall) {
       const ofCentral = report.keyUpdates / (await run(load, "central")).keyUpdates;
-      return assert.ok(ofCentral <= 1.02, `${ofCentral} times the updates of central`);
+      assert.ok(ofCentral <= 1.02, `${ofCentral} times the updates of central`);
+    } else {
+      const updates = report.keyUpdates / report.requests;
+      assert.ok(updates <= 0.1, `${updates} updates for each request`);
     }
-    const updates = report.keyUpdates / report.requests;
-    assert.ok(updates <= 0.1, `${updates} updates for each request`);
   });
 }
 

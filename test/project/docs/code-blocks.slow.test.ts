@@ -11,21 +11,35 @@ import { runExamples } from "./run-examples.ts";
 
 const fence = (info: string, code: string) => `~~~${info}\n${code}\n~~~\n`;
 /** Pages with one mistake each, to show that this test can fail. */
-const MISTAKES = (
-  [
-    ["no language", fence("", "a"), /no test for ""/],
-    ["an unknown flag", fence("sh rnu", "true"), /unknown flag/],
-    ["a wrong import", fence("ts", 'import { nope } from "tidegate";'), /\(2,10\).*nope/],
-    ["a wrong output", fence("js", "console.log(1);") + fence("text output", "2"), /equal/],
-    ["a wrong setting", fence("yaml", "stor: memory"), /stor/],
-    ["a wrong option", fence("sh", "tidegate serve --nope"), /--nope/],
-    ["a wrong path", fence("sh", "curl localhost:8080/nope"), /404/],
-    ["a wrong command", fence("sh", "false | cat\ntrue"), /false \| cat/],
-    ["an unchecked transcript", fence("http", "HTTP/1.1 200 OK"), /no test for "http"/],
-    ["an output of nothing", fence("text output", "1"), /does not run/],
-    ["an outdated copy", fence("go from=LICENSE", "nope()"), /not in LICENSE/],
-  ] as const
-).map(([name, markdown, message], index) => {
+const MISTAKES = [
+  { name: "no language", markdown: fence("", "a"), message: /no test for ""/ },
+  { name: "an unknown flag", markdown: fence("sh rnu", "true"), message: /unknown flag/ },
+  {
+    name: "a wrong import",
+    markdown: fence("ts", 'import { nope } from "tidegate";'),
+    message: /\(2,10\).*nope/,
+  },
+  {
+    name: "a wrong output",
+    markdown: fence("js", "console.log(1);") + fence("text output", "2"),
+    message: /equal/,
+  },
+  { name: "a wrong setting", markdown: fence("yaml", "stor: memory"), message: /stor/ },
+  { name: "a wrong option", markdown: fence("sh", "tidegate serve --nope"), message: /--nope/ },
+  { name: "a wrong path", markdown: fence("sh", "curl localhost:8080/nope"), message: /404/ },
+  { name: "a wrong command", markdown: fence("sh", "false | cat\ntrue"), message: /false \| cat/ },
+  {
+    name: "an unchecked transcript",
+    markdown: fence("http", "HTTP/1.1 200 OK"),
+    message: /no test for "http"/,
+  },
+  { name: "an output of nothing", markdown: fence("text output", "1"), message: /does not run/ },
+  {
+    name: "an outdated copy",
+    markdown: fence("go from=LICENSE", "nope()"),
+    message: /not in LICENSE/,
+  },
+].map(({ name, markdown, message }, index) => {
   return { name, message, page: `mistake-${index}.md`, blocks: parseCodeBlocks(markdown) };
 });
 

@@ -51,6 +51,7 @@ const FRAMEWORKS = {
   grpc: 'import * as grpc from "@grpc/grpc-js";',
 };
 
+/** Returns a program for each `@example` of a source file. All its imports are on the first line. */
 function examplesOf(path: string, source: string): Program[] {
   const exported = source.match(/(?<=^export (async )?(function|class|const) )\w+/gm) ?? [];
   const examples = source.match(/(?<=@example\n)( +\* (?!@).*\n)+/g) ?? [];
@@ -58,8 +59,9 @@ function examplesOf(path: string, source: string): Program[] {
     const code = example.replace(/^ +\* (```.*)?/gm, "");
     const isFree = (name: string) =>
       !exported.some((other) => other === name) && !code.includes(`const ${name} `);
+    const ownModule = JSON.stringify(join(ROOT, path.replace(/ts$/, "js")));
     const lines = [
-      `import { ${[...new Set(exported)]} } from ${JSON.stringify(join(ROOT, path.replace(/ts$/, "js")))};`,
+      `import { ${[...new Set(exported)]} } from ${ownModule};`,
       ...Object.entries(IMPORTS).map(
         ([from, names]) => `import { ${names.split(", ").filter(isFree)} } from "${from}";`,
       ),
@@ -76,6 +78,7 @@ test("the examples of all docstrings compile", () => {
     ...sources.flatMap((path) => examplesOf(path, read(path))),
     ...examplesOf("packages/tidegate/src/index.ts", " * @example\n * limiter.nope();\n"),
   ]);
+
   // The one mistake shows that the examples are found and checked.
   assert.equal(errors.length, 1, errors.join("\n"));
   assert.match(errors[0]!, /'nope' does not exist/);
@@ -85,6 +88,8 @@ test("the compiler's message for a wrong policy lists only the valid names", () 
   const code = `import { createLimiter } from "tidegate";
     const limiter = createLimiter({ policies: { api: { limits: [] }, login: { limits: [] } } });
     limiter.check({ policy: "apo", key: "ada" });`;
+
   const [error] = compile(temporaryFolder("names"), [{ file: "typo.ts", code }]);
+
   assert.match(error!, /'"apo"' is not assignable to type '"api" \| "login"'/);
 });

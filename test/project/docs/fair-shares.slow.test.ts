@@ -35,7 +35,8 @@ inEveryWorld("tenants with a common pool", (world) => {
   test("a flood empties the pool, and leaves another tenant its own limit", async () => {
     const recipe = open();
     for (let minute = 0; minute < 3; minute += 1) {
-      assert.deepEqual([await flood(recipe, "flooder"), await flood(recipe, "acme")], [40, 10]);
+      assert.equal(await flood(recipe, "flooder"), 40, "its own limit and the pool");
+      assert.equal(await flood(recipe, "acme"), 10, "only its own limit");
       await world.pass(60_000);
     }
   });
@@ -46,16 +47,19 @@ inEveryWorld("tenants with a common pool", (world) => {
     assert.equal(await flood(recipe, "flooder"), 40);
   });
 
-  for (const [policy, used, waitMs] of [
-    ["pool", 10, 10_000],
-    ["tenant", 6, 6_000],
-  ] as const)
+  for (const { policy, used, waitMs } of [
+    { policy: "pool", used: 10, waitMs: 10_000 },
+    { policy: "tenant", used: 6, waitMs: 6_000 },
+  ])
     test(`a denial has the wait of the ${policy} if that is shorter`, async () => {
       const recipe = open();
       await flood(recipe, "flooder");
       await recipe.checkTenant("acme", used);
+
       const denial = await recipe.checkTenant("acme", 5);
-      assert.deepEqual([denial.policy, denial.retryAfterMs], [policy, waitMs]);
+      assert.equal(denial.policy, policy);
+      assert.equal(denial.retryAfterMs, waitMs);
+
       await world.pass(waitMs - 1);
       assert.equal((await recipe.checkTenant("acme", 5)).allowed, false);
       await world.pass(1);
@@ -76,6 +80,7 @@ inEveryWorld("tenants with a common pool", (world) => {
     await limiter.block({ policy: "tenant", key: "by-call" }, "1h");
     const until = new Date(world.nowMs() + 3_600_000).toISOString();
     limiter.setOverride("tenant", "by-override", { blocked: true, until });
+
     for (const tenant of ["by-call", "by-override"])
       for (const cost of [1, 11]) assert.equal((await checkTenant(tenant, cost)).allowed, false);
   });
@@ -92,5 +97,7 @@ test("in an outage, each of two nodes allows half of both limits", async (t) => 
     }),
   );
   t.onTestFinished(() => recipe.limiter.close());
-  assert.deepEqual([await flood(recipe, "flooder"), await flood(recipe, "acme")], [20, 5]);
+
+  assert.equal(await flood(recipe, "flooder"), 20);
+  assert.equal(await flood(recipe, "acme"), 5);
 });

@@ -30,6 +30,7 @@ const STEP = fc.record({
 const STEPS = fc.array(STEP, { minLength: 20 });
 type Step = typeof STEP extends fc.Arbitrary<infer Value> ? Value : never;
 
+/** Runs a step, and returns the parts of its answer that must agree. The wait is rounded to `unitMs`. */
 async function answerOf(
   limiter: flexible.RateLimiterMemory,
   { method, key, cost }: Step,
@@ -41,15 +42,22 @@ async function answerOf(
   const result = outcome.status === "fulfilled" ? outcome.value : outcome.reason;
   if (result instanceof Error) return "error";
   if (!result?.consumedPoints) return result;
+
   const isBlocked = limiter.blockDuration > 0 && result.consumedPoints > limiter.points;
-  const count = isBlocked || [result.consumedPoints, result.isFirstInDuration];
-  return [outcome.status, result.remainingPoints, count, Math.round(result.msBeforeNext / unitMs)];
+  const { consumedPoints, isFirstInDuration } = result;
+  return {
+    status: outcome.status,
+    remainingPoints: result.remainingPoints,
+    count: isBlocked ? "blocked" : { consumedPoints, isFirstInDuration },
+    wait: Math.round(result.msBeforeNext / unitMs),
+  };
 }
 
 test("in memory, it answers as the original does", async () => {
   vi.useFakeTimers({ toFake: ["Date", "setTimeout", "clearTimeout"], now: START_MS });
   const property = fc.property(OPTIONS, STEPS, async (options, steps) => {
-    const [old, wrapper] = [new RateLimiterMemory(options), createRateLimiter(options)];
+    const old = new RateLimiterMemory(options);
+    const wrapper = createRateLimiter(options);
     for (const step of steps) {
       vi.advanceTimersByTime(step.pauseMs);
       assert.deepEqual(await answerOf(wrapper, step), await answerOf(old, step));
@@ -86,9 +94,11 @@ describe("on Redis", { skip: withoutRedis }, () => {
       duration: 90 * 86_400,
       blockDuration: 3_600,
     });
+
     const burst = await Promise.allSettled(Array.from({ length: 50 }, () => logins.consume("eve")));
     assert.equal(burst.filter(({ status }) => status === "fulfilled").length, 10);
     assert.equal(Math.round((await logins.get("eve")).msBeforeNext / HOUR_MS), 1);
+
     logins.blockDuration = 0.1;
     await assert.rejects(logins.consume("ada", 11));
     await eventually(async () => assert.equal(await logins.get("ada"), null));
@@ -104,14 +114,12 @@ describe("on Redis", { skip: withoutRedis }, () => {
           storeClient,
           insuranceLimiter: new RateLimiterMemory({ duration: drawn.duration, points }),
         });
-        const [theirs, ours] = [
-          [
-            { ...options, storeClient },
-            { ...options, storeClient },
-          ],
-          [insured(2), insured(2)],
-          [insured(drawn.points), { ...options, url: redis.url }],
-        ][index % 3]!;
+        const setups = [
+          { theirs: { ...options, storeClient }, ours: { ...options, storeClient } },
+          { theirs: insured(2), ours: insured(2) },
+          { theirs: insured(drawn.points), ours: { ...options, url: redis.url } },
+        ];
+        const { theirs, ours } = setups[index % setups.length]!;
         return {
           old: new RateLimiterRedis(theirs as never),
           wrapper: createRateLimiter(ours),
@@ -119,6 +127,7 @@ describe("on Redis", { skip: withoutRedis }, () => {
         };
       },
     );
+
     for (const isDown of [false, true]) {
       if (isDown) await redis.stop();
       for (const { old, wrapper, steps } of cases)

@@ -30,6 +30,9 @@ const row = rowsOf("docs/coming-from/express-rate-limit.md");
 const TWO = { windowMs: 60_000, limit: 2 };
 const two = fixedWindow({ limit: 2, window: "1m" });
 const events = new EventEmitter();
+const OTHER_CLIENT = { status: 200, from: "192.0.2.9" };
+/** From the start of `fakeDate()` to the next full minute, when the windows of both libraries begin at once. */
+const TO_FULL_MINUTE_MS = 57_000;
 
 /** Serves a middleware. The path is the status of the answer; "/never" gets none. */
 async function serve(t: TestContext, middleware: RequestHandler) {
@@ -48,22 +51,25 @@ async function serve(t: TestContext, middleware: RequestHandler) {
 
 type Get = Awaited<ReturnType<typeof serve>>;
 
+/** Serves express-rate-limit with the `old` options, and Tidegate with its `own`. */
 function serveBoth(t: TestContext, old: Partial<Options> = {}, own: OwnOptions = {}) {
   const ours = rateLimit({ limiter: limiterOf([two]), policy: "api", ...own });
   return Promise.all([serve(t, theirs({ ...TWO, ...old })), serve(t, ours)]);
 }
 
-/** Returns the statuses of each application, for paths or pairs of a path and an address. */
-function statusesOf(gets: readonly Get[], requests: (number | [number, string])[]) {
-  const statusOf = async (get: Get, one: (typeof requests)[0]) =>
-    (await get(...([one].flat() as [number, string]))).status;
-  return inTurn(gets, (get) => inTurn(requests, (one) => statusOf(get, one)));
+/** A request, given by the status that it asks for, and perhaps by the address of its client. */
+type Ask = number | { status: number; from: string };
+
+/** Sends the same requests to each application, and returns the statuses of each. */
+function statusesOf(gets: readonly Get[], requests: Ask[]) {
+  const statusOf = async (get: Get, ask: Ask) => {
+    const response = await (typeof ask === "number" ? get(ask) : get(ask.status, ask.from));
+    return response.status;
+  };
+  return inTurn(gets, (get) => inTurn(requests, (ask) => statusOf(get, ask)));
 }
 
-async function assertBoth(
-  gets: readonly Get[],
-  ...[requests, expected]: [Parameters<typeof statusesOf>[1], number[]]
-) {
+async function assertBoth(gets: readonly Get[], requests: Ask[], expected: number[]) {
   assert.deepEqual(await statusesOf(gets, requests), [expected, expected]);
 }
 
@@ -88,6 +94,7 @@ test("the two middlewares of the page answer as with their own stores, although 
     await serve(t, run(theirs, none, none)),
     await serve(t, run(theirs, redisStore, dropIn)),
   ];
+
   const logins = [...Array(6).fill(200), ...Array(5).fill(401)];
   await assertBoth(gets, [...logins, 200], [...logins, 429]);
 });
@@ -99,8 +106,10 @@ test("with the drop-in store, a window starts with the first request of a client
   });
   const gets = [await serve(t, theirs(TWO)), await serve(t, theirs({ ...TWO, store }))];
   await assertBoth(gets, [200, 200, 200], [200, 200, 429]);
+
   pass(59_999);
   await assertBoth(gets, [200], [429]);
+
   pass(1);
   await assertBoth(gets, [200], [200]);
 });
@@ -110,20 +119,21 @@ row("`windowMs`, `limit`", async (t) => {
   const limiter = limiterOf([slidingWindow({ limit: 2, window: "1m" })]);
   const gets = [...(await serveBoth(t)), await serve(t, rateLimit({ limiter, policy: "api" }))];
   assert.deepEqual(await statusesOf(gets, [200, 200, 200]), Array(3).fill([200, 200, 429]));
-  pass(57_000);
+
+  pass(TO_FULL_MINUTE_MS);
   assert.deepEqual(await statusesOf(gets, [200]), [[429], [200], [429]]);
+
   pass(30_000);
-  assert.deepEqual((await statusesOf(gets, [200, 200])).toSpliced(1, 1), [
-    [200, 200],
-    [200, 200],
-  ]);
+  const [ofOriginal, , ofSlidingWindow] = await statusesOf(gets, [200, 200]);
+  assert.deepEqual(ofOriginal, [200, 200]);
+  assert.deepEqual(ofSlidingWindow, [200, 200]);
 });
 
 row("`limit` as a function", async (t) => {
   fakeDate();
-  const limit = (req: Request) => (req.ip === "192.0.2.9" ? 1 : 2);
+  const limit = (req: Request) => (req.ip === OTHER_CLIENT.from ? 1 : 2);
   const gets = await serveBoth(t, { limit }, { limits: (req) => [{ ...two, limit: limit(req) }] });
-  await assertBoth(gets, [[200, "192.0.2.9"], [200, "192.0.2.9"], 200, 200], [200, 429, 200, 200]);
+  await assertBoth(gets, [OTHER_CLIENT, OTHER_CLIENT, 200, 200], [200, 429, 200, 200]);
 });
 
 row("`keyGenerator`, `ipKeyGenerator`", async (t) => {
@@ -134,15 +144,15 @@ row("`keyGenerator`, `ipKeyGenerator`", async (t) => {
     { keyGenerator },
     { key: (req) => `${req.path} ${clientIp(req)}` },
   );
-  await assertBoth(gets, [200, 200, 200, 201, [200, "192.0.2.9"]], [200, 200, 429, 201, 200]);
+  await assertBoth(gets, [200, 200, 200, 201, OTHER_CLIENT], [200, 200, 429, 201, 200]);
 });
 
 row("`ipv6Subnet`, 56 by default", async (t) => {
   fakeDate();
-  const requests = ["1", "2", "3", "100"].map((net): [number, string] => [
-    200,
-    `2001:db8:0:${net}::1`,
-  ]);
+  const requests = ["1", "2", "3", "100"].map((net) => ({
+    status: 200,
+    from: `2001:db8:0:${net}::1`,
+  }));
   await assertBoth(await serveBoth(t, {}, { ipv6Prefix: 56 }), requests, [200, 200, 429, 200]);
   await assertBoth(await serveBoth(t, { ipv6Subnet: 64 }), requests, [200, 200, 200, 200]);
 });
@@ -196,8 +206,7 @@ row("`handler`, `message`, `statusCode`", async (t) => {
 });
 
 row(['`standardHeaders: "draft-8"`', "`identifier`"], async (t) => {
-  // Here, the windows of both begin at once.
-  fakeDate()(57_000);
+  fakeDate()(TO_FULL_MINUTE_MS);
   const limiter = limiterOf([{ ...two, name: "basic" }]);
   const gets = await serveBoth(t, { standardHeaders: "draft-8", identifier: "basic" }, { limiter });
   const [old, own] = await inTurn(gets, async (get) => {
@@ -212,10 +221,10 @@ row(['`standardHeaders: "draft-8"`', "`identifier`"], async (t) => {
 });
 
 row('`standardHeaders: true`, `"draft-7"`', async (t) => {
-  fakeDate()(57_000);
-  for (const [standardHeaders, headers] of [
-    [true, "draft-6"],
-    ["draft-7", "draft-7"],
+  fakeDate()(TO_FULL_MINUTE_MS);
+  for (const { standardHeaders, headers } of [
+    { standardHeaders: true, headers: "draft-6" },
+    { standardHeaders: "draft-7", headers: "draft-7" },
   ] as const) {
     const [old, own] = await inTurn(
       await serveBoth(t, { standardHeaders }, { headers }),
@@ -227,7 +236,7 @@ row('`standardHeaders: true`, `"draft-7"`', async (t) => {
 });
 
 row("`legacyHeaders`, on by default", async (t) => {
-  fakeDate()(57_000);
+  fakeDate()(TO_FULL_MINUTE_MS);
   const gets = [
     ...(await serveBoth(t, {}, { legacyHeaders: "unix-time" })),
     (await serveBoth(t, {}, { legacyHeaders: true }))[1],
@@ -235,10 +244,14 @@ row("`legacyHeaders`, on by default", async (t) => {
   ];
   const fields = await inTurn(gets, async (get) => {
     const { headers } = await get();
-    return ["limit", "remaining", "reset"].map((name) => headers.get(`x-ratelimit-${name}`));
+    const field = (name: string) => headers.get(`x-ratelimit-${name}`);
+    return { limit: field("limit"), remaining: field("remaining"), reset: field("reset") };
   });
-  const inUnixTime = ["2", "1", `${Date.now() / 1_000 + 60}`];
-  assert.deepEqual(fields, [inUnixTime, inUnixTime, ["2", "1", "60"], [null, null, null]]);
+
+  const inUnixTime = { limit: "2", remaining: "1", reset: `${Date.now() / 1_000 + 60}` };
+  const inSeconds = { limit: "2", remaining: "1", reset: "60" };
+  const absent = { limit: null, remaining: null, reset: null };
+  assert.deepEqual(fields, [inUnixTime, inUnixTime, inSeconds, absent]);
 });
 
 row("`store`", async (t) => {
@@ -282,15 +295,19 @@ row("`validate`", async (t) => {
 });
 
 row(["`resetKey(key)`, `getKey(key)`", "`req.rateLimit.used`, `.resetTime`"], async (t) => {
-  fakeDate()(57_000);
-  const [old, limiter] = [theirs(TWO), limiterOf([two])];
+  fakeDate()(TO_FULL_MINUTE_MS);
+  const old = theirs(TWO);
+  const limiter = limiterOf([two]);
   const gets = [await serve(t, old), await serve(t, rateLimit({ limiter, policy: "api" }))];
+
   const [info, own] = await inTurn(gets, async (get) => JSON.parse(await (await get()).text()));
   assert.equal(info.used, own.limit - own.remaining);
   assert.equal(Date.parse(info.resetTime), Date.now() + own.resetAfterMs);
+
   const client = { ...ADA, key: "192.0.2.1" };
   assert.equal((await old.getKey(client.key))!.totalHits, 1);
   assert.equal((await limiter.peek({ ...client, cost: 0 })).remaining, 1);
+
   await Promise.all([old.resetKey(client.key), limiter.reset(client)]);
   await assertBoth(gets, [200, 200, 200], [200, 200, 429]);
 });

@@ -32,7 +32,7 @@ interface Consumer {
   consume(key: string, points?: number): Promise<unknown>;
 }
 
-/** Returns whether each of the two allows a cost. */
+/** Returns whether the old limiter and Tidegate allow a cost, in that order: "yes no" if only the old one does. */
 async function both(old: Consumer, limiter: Limiter, cost = 1, key = "ada"): Promise<string> {
   const [{ status }] = await Promise.allSettled([old.consume(key, cost)]);
   const { allowed } = await limiter.check({ ...ADA, key, cost });
@@ -42,15 +42,18 @@ async function both(old: Consumer, limiter: Limiter, cost = 1, key = "ada"): Pro
 /** Returns the units that each of the two has left. */
 async function lefts(old: flexible.RateLimiterMemory, limiter: Limiter) {
   const { remaining } = await limiter.peek({ ...ADA, cost: 0 });
-  return [(await old.get("ada"))?.remainingPoints, remaining];
+  return { old: (await old.get("ada"))?.remainingPoints, own: remaining };
 }
 
 row(["`points: 5, duration: 60`", "`consume(key, 2)`"], async () => {
   const pass = fakeDate();
-  const [old, limiter] = [new RateLimiterMemory(FIVE), limiterOf([five])];
+  const old = new RateLimiterMemory(FIVE);
+  const limiter = limiterOf([five]);
   assert.equal(await both(old, limiter, 5), "yes yes");
+
   pass(59_999);
   assert.equal(await both(old, limiter), "no no");
+
   pass(1);
   assert.equal(await both(old, limiter, 2), "yes yes");
 });
@@ -60,8 +63,10 @@ row("a window that starts with the first request of a key", async () => {
   const limiter = limiterOf([fixedWindow({ limit: 5, window: "60s", start: "first-request" })]);
   const old = new RateLimiterMemory(FIVE);
   await both(old, limiter, 5);
+
   pass(59_999);
   assert.equal(await both(old, limiter), "no no");
+
   pass(1);
   assert.equal(await both(old, limiter, 5), "yes yes");
 });
@@ -79,6 +84,7 @@ row("`blockDuration: 900`", async () => {
   const pass = fakeDate();
   const old = new RateLimiterMemory({ ...FIVE, blockDuration: 900 });
   const limiter = limiterOf([five], { blockFor: "15m" });
+
   const answers = await inTurn([0, 0, 899_999, 1], (ms) => {
     pass(ms);
     return both(old, limiter, 5);
@@ -93,6 +99,7 @@ row("`RateLimiterQueue`", async () => {
   const starts = [() => queue.removeTokens(1), () => limiter.schedule(ADA, () => {})].map((wait) =>
     Promise.all([1, 2, 3, 4, 5].map(() => wait().then(() => Date.now() - START_MS))),
   );
+
   await pass(2_100);
   assert.deepEqual(await Promise.all(starts), Array(2).fill([0, 0, 1_000, 1_000, 2_000]));
 });
@@ -106,6 +113,7 @@ row("`execEvenly`", async () => {
   const starts = [consume, schedule].map((wait) =>
     Promise.all([1, 2, 3, 4, 5, 6].map(async () => (await wait()) && Date.now() - START_MS)),
   );
+
   await pass(1_100);
   assert.deepEqual(await Promise.all(starts), [
     [0, 200, 250, 334, 500, false],
@@ -137,6 +145,7 @@ row("`RateLimiterUnion`", async () => {
   );
   const limiter = limiterOf([slidingLog({ limit: 1, window: "1s" }), { ...five, limit: 2 }]);
   assert.deepEqual(await inTurn([1, 1], () => both(old, limiter)), ["yes yes", "no no"]);
+
   pass(1_000);
   assert.equal(await both(old, limiter), "no yes");
 });
@@ -157,17 +166,21 @@ row("`RLWrapperBlackAndWhite`", async () => {
 });
 
 row(["`get(key)`", "`reward(key, 2)`", "`penalty(key, 2)`", "`delete(key)`"], async () => {
-  const [old, limiter] = [new RateLimiterMemory(FIVE), limiterOf([five])];
+  const old = new RateLimiterMemory(FIVE);
+  const limiter = limiterOf([five]);
   const two = { ...ADA, cost: 2 };
-  assert.deepEqual([await old.get("ada"), await lefts(old, limiter)], [null, [undefined, 5]]);
+  assert.equal(await old.get("ada"), null);
+  assert.deepEqual(await lefts(old, limiter), { old: undefined, own: 5 });
+
   await both(old, limiter, 4);
   await Promise.all([old.penalty("ada", 2), limiter.check(two, { chargeDenied: true })]);
-  assert.deepEqual(await lefts(old, limiter), [0, 0]);
+  assert.deepEqual(await lefts(old, limiter), { old: 0, own: 0 });
+
   for (const expected of [
-    [1, 1],
-    [3, 3],
-    [5, 5],
-    [7, 5],
+    { old: 1, own: 1 },
+    { old: 3, own: 3 },
+    { old: 5, own: 5 },
+    { old: 7, own: 5 },
   ]) {
     await Promise.all([old.reward("ada", 2), limiter.refund(two)]);
     assert.deepEqual(await lefts(old, limiter), expected);
@@ -179,30 +192,39 @@ row(["`get(key)`", "`reward(key, 2)`", "`penalty(key, 2)`", "`delete(key)`"], as
 
 row("`block(key, seconds)`", async () => {
   const pass = fakeDate();
-  const [old, limiter] = [new RateLimiterMemory(FIVE), limiterOf([five])];
+  const old = new RateLimiterMemory(FIVE);
+  const limiter = limiterOf([five]);
   await both(old, limiter, 4);
   await Promise.all([old.block("ada", 10), limiter.block(ADA, "10s")]);
+
   pass(9_999);
   assert.equal(await both(old, limiter), "no no");
+
   pass(1);
   assert.equal(await both(old, limiter), "yes yes");
-  assert.deepEqual(await lefts(old, limiter), [4, 0], "only there, a block ends the count");
+  assert.deepEqual(
+    await lefts(old, limiter),
+    { old: 4, own: 0 },
+    "only the old block ends the count",
+  );
 });
 
 row(["`remainingPoints`, `consumedPoints`", "`msBeforeNext`"], async () => {
   const pass = fakeDate();
-  const [old, limiter] = [new RateLimiterMemory(FIVE), limiterOf([five])];
+  const old = new RateLimiterMemory(FIVE);
+  const limiter = limiterOf([five]);
   const first = await old.consume("ada", 3);
   const { limit, remaining, resetAfterMs } = await limiter.check({ ...ADA, cost: 3 });
-  assert.deepEqual(
-    [first.remainingPoints, first.consumedPoints, first.msBeforeNext],
-    [remaining, limit - remaining, resetAfterMs],
-  );
+  assert.equal(first.remainingPoints, remaining);
+  assert.equal(first.consumedPoints, limit - remaining);
+  assert.equal(first.msBeforeNext, resetAfterMs);
+
   pass(1_000);
   const denial = await old.consume("ada", 3).catch((error) => error);
   const own = await limiter.check({ ...ADA, cost: 3 });
   assert.ok(denial instanceof RateLimiterRes);
-  assert.deepEqual([denial.msBeforeNext, denial.consumedPoints], [own.retryAfterMs, 6]);
+  assert.equal(denial.msBeforeNext, own.retryAfterMs);
+  assert.equal(denial.consumedPoints, 6);
   assert.equal(own.remaining, 2);
 });
 
@@ -214,8 +236,10 @@ row(["`RateLimiterRedis({ storeClient })`", "`inMemoryBlockOnConsumed`"], async 
   const options = { ...FIVE, storeClient: redis.client, inMemoryBlockOnConsumed: 6 };
   const olds = [0, 1].map(() => new RateLimiterRedis(options));
   const limiters = [0, 1].map(() => sharedLimiterOf(t, redis.url, { limits: [five] }));
+
   const answers = await inTurn([0, 1], (node) => both(olds[node]!, limiters[node]!, 3));
   assert.deepEqual(answers, ["yes yes", "no no"]);
+
   process.kill(redis.pid, "SIGKILL");
   await assert.rejects(olds[1]!.consume("ada", 3), RateLimiterRes);
   assert.equal((await limiters[1]!.check({ ...ADA, cost: 3 })).source, "cache");
@@ -232,8 +256,10 @@ row(["`insuranceLimiter`", "`RLWrapperTimeouts`"], async (t) => {
     "yes yes",
     "no no",
   ]);
+
   const open = sharedLimiterOf(t, url, { limits: [five] });
   assert.equal(await both(new RateLimiterRedis({ ...FIVE, storeClient }), open), "no yes");
+
   const silent = Object.assign(new RateLimiterMemory(FIVE), {
     consume: () => new Promise(() => {}),
   });

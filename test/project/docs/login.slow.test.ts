@@ -15,9 +15,12 @@ const recipe = stripTypeScriptTypes(
     .code.replace(/^import .*/, "")
     .replace(': "5s"', ""),
 );
+
+// Checks of a password.
 const right = async () => true;
 const wrong = async () => false;
 
+/** Runs the recipe with `more` options for its limiter. Returns a function that logs in, and gives the status. */
 function startNode(t: TestContext, more: Partial<LimiterOptions>, maxWait = "50s") {
   const load = new Function(
     "createLimiter",
@@ -40,6 +43,7 @@ function startNode(t: TestContext, more: Partial<LimiterOptions>, maxWait = "50s
 test("the lockouts end 15 minutes, 2 hours and a day after the first wrong password", async (t) => {
   const clock = manualClock();
   const logIn = startNode(t, { clock });
+
   for (const minutes of [15, 120 - 15, 1_440 - 120]) {
     for (let guess = 1; guess <= 5; guess += 1) assert.equal(await logIn(wrong), 401);
     clock.advanceMs(60_000 * (minutes - 1));
@@ -70,7 +74,9 @@ test("three nodes verify five wrong passwords, also among correct ones", {
 
   assert.deepEqual(await atOnce(8, () => Promise.reject(new Error("down"))), Array(8).fill(500));
   assert.deepEqual(await atOnce(8, right), Array(8).fill(200));
-  assert.equal((await atOnce(60, right, wrong)).filter((status) => status === 401).length, 5);
+
+  const statuses = await atOnce(60, right, wrong);
+  assert.equal(statuses.filter((status) => status === 401).length, 5);
 });
 
 test("a login succeeds if Redis stops during the password check", {
@@ -80,6 +86,7 @@ test("a login succeeds if Redis stops during the password check", {
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());
   const logIn = startNode(t, { store: redisStore({ url: redis.url }) });
+
   assert.equal(await logIn(() => redis.stop().then(right)), 200);
 });
 
@@ -93,6 +100,7 @@ test("a block doubles with each offence, and is short again after a quiet day", 
     slidingLog,
     isCounted,
   );
+
   for (let day = 0; day < 3; day += 1) {
     for (const minutes of [2, 4, 8, 16]) {
       const flood = await Promise.all(Array.from({ length: 30 }, () => check("eve")));

@@ -49,6 +49,7 @@ for (const [name, start] of Object.entries({ Redis: startRedis, Cluster: startRe
       RECIPIENTS.map((to) => nodes[index % 2]!.notify(to, text));
     const sendDigests = () => Promise.all(nodes.map((node) => node.sendDigests()));
 
+    // Redis stalls while the first messages are on their way, and resumes once the nodes have noticed.
     const jobs = notifyAll(TEXTS[0]!, 0);
     await Promise.race(jobs);
     for (const { pid } of servers) process.kill(pid, "SIGSTOP");
@@ -60,6 +61,7 @@ for (const [name, start] of Object.entries({ Redis: startRedis, Cluster: startRe
     await sendDigests();
     for (const [to, inbox] of inboxes) assert.ok(inbox.length <= CAP, `${to} got ${inbox}`);
 
+    // With a fresh cap, the postponed messages go out, in one digest each.
     for (const key of RECIPIENTS)
       await eventually(() => nodes[0]!.limiter.reset({ policy: "recipient", key }));
     await sendDigests();
@@ -77,10 +79,13 @@ test("a failed digest is sent again, and a message that arrives meanwhile is kep
     console: { error() {} },
     postponed: new Map([["ada", ["a"]]]),
     async send(_to: string, text: string) {
-      if (sent.push(text) === 1) throw new Error("the provider is down");
+      sent.push(text);
+      if (sent.length === 1) throw new Error("the provider is down");
       if (sent.length === 2) await node.notify("ada", "b");
     },
   });
+
   for (let run = 0; run < 4; run += 1) await node.sendDigests();
+
   assert.deepEqual(sent, ["digest of a", "digest of a", "digest of b"]);
 });

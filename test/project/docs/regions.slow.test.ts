@@ -43,6 +43,7 @@ function startRegion(url: string, all: string[]): Region {
   );
 }
 
+/** Sends `length` requests at once, and returns how many were allowed. */
 async function send(region: Region, key: string, length: number): Promise<number> {
   const decisions = await Promise.all(
     Array.from({ length }, () => region.check({ policy: "api", key })),
@@ -50,7 +51,8 @@ async function send(region: Region, key: string, length: number): Promise<number
   return decisions.filter(({ allowed }) => allowed).length;
 }
 
-const counts = (region: Region, key: string, used: number) =>
+/** Waits until the Redis of a region has counted `used` units of a key. */
+const untilUsed = (region: Region, key: string, used: number) =>
   eventually(async () =>
     assert.equal((await region.home.usage({ policy: "api", key })).limits[0]!.used, used),
   );
@@ -65,17 +67,17 @@ test("regions with a Redis each share a limit, also while one is down", {
     await Promise.all([eu, us, asia].map(({ close }) => close()));
     await Promise.all(servers.map(({ stop }) => stop()));
   });
-  for (const region of [eu, us, asia]) await counts(region, "ann", 0);
+  for (const region of [eu, us, asia]) await untilUsed(region, "ann", 0);
 
   assert.equal(await send(eu, "ann", 70), 70);
-  await counts(us, "ann", 70);
+  await untilUsed(us, "ann", 70);
   assert.equal(await send(us, "ann", 70), 30);
-  await counts(asia, "ann", 100);
+  await untilUsed(asia, "ann", 100);
   assert.equal(await send(asia, "ann", 70), 0);
 
   // An overshoot becomes a debt.
   const burst = await Promise.all([eu, us].map((region) => send(region, "bot", 70)));
-  for (const region of [eu, us, asia]) await counts(region, "bot", burst[0]! + burst[1]!);
+  for (const region of [eu, us, asia]) await untilUsed(region, "bot", burst[0]! + burst[1]!);
 
   // A request that only shadow mode allows is counted nowhere.
   const trial = startRegion(urls[0]!, urls);
@@ -88,15 +90,17 @@ test("regions with a Redis each share a limit, also while one is down", {
     await trial.close();
   });
   assert.equal(await send(trial, "dee", 120), 120);
-  await counts(us, "dee", 100);
+  await untilUsed(us, "dee", 100);
 
+  // While its Redis is down, Asia still limits, and still tells the other regions.
   await servers[2]!.stop();
   assert.equal(await send(asia, "bob", 30), 30);
   assert.equal(await send(eu, "bob", 30), 30);
-  await counts(us, "bob", 60);
+  await untilUsed(us, "bob", 60);
   assert.equal(await send(us, "bob", 70), 40);
   assert.equal(await send(asia, "cy", 120), 100);
 
+  // Once that Redis is back, it gets the counts of the others again.
   servers[2] = await startRedis({ port: servers[2]!.port });
   await eventually(async () => {
     await send(eu, crypto.randomUUID(), 1);

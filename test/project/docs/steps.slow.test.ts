@@ -32,6 +32,7 @@ test("an admin token protects admin calls, and a command calls over TLS", { tags
       block("tls:") + access + POLICIES.replace("api", "login"),
     );
     await terminal.start(`ALICE_TOKEN=${token} tidegate serve`);
+
     const check = block("TIDEGATE_CA")
       .replace("…", token)
       .replace("limits.example.org", "127.0.0.1");
@@ -55,6 +56,7 @@ test("the service sends spans to the collector", { tags: "long" }, (t) =>
     await once(collector, "listening");
     const address = `127.0.0.1:${(collector.address() as AddressInfo).port}`;
     await terminal.start(block("TIDEGATE_TRACING_URL").replace("collector:4318", address));
+
     const paths: unknown[] = [];
     collector.on("request", ({ url }) => paths.push(url));
     await terminal.run(`${LOGIN} -H traceparent:00-${"a".repeat(32)}-${"b".repeat(16)}-01`);
@@ -78,9 +80,11 @@ test(
       const body = '{"domain":"edge","descriptors":[{"entries":[{"key":"user","value":"a"}]}]}';
       await eventually(() => terminal.run(`curl -sf 127.0.0.1:8080/json -d '${body}'`));
       await terminal.stop();
+
       await terminal.write("tidegate.yaml", block("files:").replace("0.0.0.0", "127.0.0.1"));
       const log = await terminal.start(block("tidegate serve"), "8081");
       await eventually(() => assert.match(log(), /edge\.user/));
+
       await terminal.run(block("config import"));
       assert.match(await terminal.run("tidegate config check imported.yaml"), /edge\.user/);
     }),
@@ -90,9 +94,11 @@ test("a wrong configuration gives the errors of the page", () =>
   followPage("docs/configuration.md", async (terminal, block) => {
     const policies = block("policies:").replace("100", "1.5").replace("10/s", "10");
     await terminal.write("tidegate.yaml", `\nstore: memroy\n${policies}`);
+
     const output = await terminal.run(
       "TIDEGATE_LOG_LEVEL=INFO tidegate config check tidegate.yaml 2>&1 || test $? = 2",
     );
+
     for (const part of block("memroy").split("…")) assert.ok(output.includes(part), output);
   }));
 
@@ -100,6 +106,7 @@ test("the listed folders and files exist", () =>
   followPage("ARCHITECTURE.md", async (_, block) => {
     for (const [folder] of block("an application  ").matchAll(/\w+\//g))
       assert.ok(existsSync(join(ROOT, "packages/tidegate/src", folder)), `there is no ${folder}`);
+
     let parent = "";
     // A name after a single space is in the same folder as the name before it.
     const paths = /(?<=^| {2}| (?=src\/))[\w/-]+(\/|\.ts)( [\w-]+(\/|\.ts))*(?= )/gm;

@@ -22,10 +22,13 @@ test("a body is never larger than its Content-Length", async (t) => {
   await once(server, "listening");
   t.onTestFinished(() => server.close().closeAllConnections());
   const { port } = server.address() as AddressInfo;
+
+  // Two requests follow each other on one connection, so a body that was read too far would swallow the second.
   const head = "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 4\r\n";
   const socket = connect(port, "127.0.0.1");
   socket.write(`${head}\r\nfour${head}Connection: close\r\n\r\nmore`);
   assert.deepEqual((await text(socket)).match(/read \d+/g), ["read 4", "read 4"]);
+
   const packed = { method: "POST", headers: { "content-encoding": "gzip" }, body: gzipSync("a") };
   assert.equal((await fetch(`http://127.0.0.1:${port}`, packed)).status, 415);
 });
@@ -44,15 +47,15 @@ test("an upload that breaks off is charged only the bytes that have arrived", as
   await once(server, "listening");
   t.onTestFinished(() => server.close().closeAllConnections());
   const hasUsed = (bytes: number) =>
-    eventually(async () =>
-      assert.equal(
-        (await limiter.usage({ policy: "bytes", key: "127.0.0.1" })).limits[0].used,
-        bytes,
-      ),
-    );
+    eventually(async () => {
+      const { limits } = await limiter.usage({ policy: "bytes", key: "127.0.0.1" });
+      assert.equal(limits[0].used, bytes);
+    });
+
   const socket = connect(server.address().port, "127.0.0.1");
   socket.write("POST /upload HTTP/1.1\r\nHost: a\r\nContent-Length: 60000\r\n\r\nfour");
   await hasUsed(60_000);
+
   socket.destroy();
   await hasUsed(4);
 });

@@ -23,26 +23,27 @@ import { upgradeAndRollBack } from "./upgrade.ts";
 const run = promisify(execFile);
 const root = fileURLToPath(new URL("../../..", import.meta.url));
 const fixtures = join(root, "test", "project", "package", "consumer");
-const elsewhere = temporaryFolder("package");
+const consumer = temporaryFolder("package");
 /** Only this test uses them, so they are no packages of the repository. */
 const BUNDLERS = ["esbuild@0.28.2", "rollup@4.71.1"];
 const MAX_FILES: Record<string, number> = { tidegate: 450, server: 300 };
 let tarballs: Map<string, string>;
 
+/** Runs a program in the consumer's directory, with `extra` environment variables. */
 function installedRun(file: string, args: readonly string[], extra: Record<string, string> = {}) {
-  return run(file, args, { cwd: elsewhere, env: { ...env, ...extra } });
+  return run(file, args, { cwd: consumer, env: { ...env, ...extra } });
 }
 
 beforeAll(async () => {
-  tarballs = await packPackages(elsewhere);
+  tarballs = await packPackages(consumer);
   const manifest = { name: "consumer", version: "1.0.0", private: true, type: "module" };
-  writeFileSync(join(elsewhere, "package.json"), JSON.stringify(manifest));
+  writeFileSync(join(consumer, "package.json"), JSON.stringify(manifest));
   const versions = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).devDependencies;
   const beside = ["express", "ioredis", "@types/express", "@types/node"];
   const packages = [...beside.map((name) => `${name}@${versions[name]}`), ...BUNDLERS];
   const quiet = ["--prefer-offline", "--no-audit", "--no-fund", "--loglevel=error"];
   await installedRun("npm", ["install", ...quiet, ...tarballs.values(), ...packages]);
-  cpSync(fixtures, elsewhere, { recursive: true });
+  cpSync(fixtures, consumer, { recursive: true });
 });
 
 async function filesIn(tarball: string): Promise<string[]> {
@@ -65,12 +66,9 @@ for (const name of PACKAGE_NAMES) {
     ]) {
       assert.ok(files.includes(file), file);
     }
-    assert.deepEqual(
-      files.filter((file) =>
-        /(^|\/)(test|tests|node_modules)\/|\.test\.|tsconfig|\.tgz$/.test(file),
-      ),
-      [],
-    );
+    const forDevelopment = /(^|\/)(test|tests|node_modules)\/|\.test\.|tsconfig|\.tgz$/;
+    const strays = files.filter((file) => forDevelopment.test(file));
+    assert.deepEqual(strays, []);
     assert.ok(files.length <= (MAX_FILES[name] ?? 20), `${files.length} files`);
   });
 
@@ -79,6 +77,7 @@ for (const name of PACKAGE_NAMES) {
     const publint = join(root, "node_modules", ".bin", "publint");
     const attw = join(root, "node_modules", ".bin", "attw");
     await run(publint, ["run", tarball, "--strict"], { env });
+
     const isData = /\.proto$/;
     const manifest = JSON.parse(readFileSync(join(root, "packages", name, "package.json"), "utf8"));
     const files = Object.keys(manifest.exports).filter((subpath) => isData.test(subpath));
@@ -92,19 +91,20 @@ for (const name of PACKAGE_NAMES) {
 
 test("the links of the installed READMEs and pages lead to installed files", () => {
   const pages = globSync("node_modules/tidegate*/{README.md,dist/docs/**/*.md}", {
-    cwd: elsewhere,
+    cwd: consumer,
   });
   assert.ok(pages.length > 50);
-  const read = (path: string) => readFileSync(join(elsewhere, path), "utf8");
+  const read = (path: string) => readFileSync(join(consumer, path), "utf8");
   const installed = {
     read,
-    exists: (path: string) => existsSync(join(elsewhere, path)),
+    exists: (path: string) => existsSync(join(consumer, path)),
     scripts: [],
   };
   assert.deepEqual(
     pages.flatMap((page) => linkProblems(page, read(page), installed)),
     [],
   );
+
   for (const { name } of PACKAGES.map(({ manifest }) => manifest)) {
     assert.match(read(`node_modules/${name}/README.md`), /\[Documentation\]\(.*dist\/docs\//);
   }
@@ -118,8 +118,9 @@ test("an error names the function and the line that threw it, and editors get th
   const code = readFileSync(new URL(file!), "utf8").split("\n")[Number(line) - 1]!;
   assert.match(code, /throw optionError\("policies"/);
   assert.ok(code.length < 300, "the code is not minified");
+
   for (const folder of ["dist", "dist/cjs"]) {
-    const types = globSync(`${elsewhere}/node_modules/tidegate/${folder}/{,chunks/}*.d.ts`);
+    const types = globSync(`${consumer}/node_modules/tidegate/${folder}/{,chunks/}*.d.ts`);
     const text = types.map((path) => readFileSync(path, "utf8")).join();
     assert.match(text, /\/\*\* The policies by name.* \*\/\s+readonly policies:/);
   }
@@ -130,6 +131,7 @@ test("every entry point can be imported in plain Node and works", async (t) => {
   t.onTestFinished(() => redis?.stop());
   const extra = redis === undefined ? {} : { REDIS_URL: redis.url };
   const { stdout } = await installedRun(process.execPath, ["use-entry-points.mjs"], extra);
+
   const used = [
     "tidegate",
     "tidegate/express",
@@ -146,18 +148,20 @@ test("every entry point can be imported in plain Node and works", async (t) => {
   );
 });
 
-for (const [resolution, module] of [
-  ["nodenext", "nodenext"],
-  ["bundler", "esnext"],
-] as const) {
+for (const { resolution, module } of [
+  { resolution: "nodenext", module: "nodenext" },
+  { resolution: "bundler", module: "esnext" },
+]) {
   test(`a consumer type-checks with moduleResolution ${resolution}`, async () => {
     const tsc = join(root, "node_modules", "typescript", "bin", "tsc");
     const options = ["--noEmit", "--strict", "--target", "es2024", "--types", "node"];
     const args = [...options, "--module", module, "--moduleResolution", resolution];
     const check = (file: string) => installedRun(process.execPath, [tsc, ...args, file]);
+
     await check("use-types.ts");
     await assert.rejects(check("misuse-types.ts"), (error: Error & { stdout: string }) => {
       const codes = error.stdout.match(/(?<=^misuse-types\.ts\(\d+,\d+\): error )TS\d+/gm);
+      // TS2322 is a value of the wrong type, and TS2345 an argument of the wrong type.
       assert.deepEqual(codes, ["TS2322", "TS2345", "TS2322"], error.stdout);
       return true;
     });
@@ -177,10 +181,12 @@ test("TypeScript compiles to CommonJS, which runs with and without require() of 
       "common.cts",
     ]);
   }
+
   for (const flags of [[], ["--no-experimental-require-module"]]) {
     const { stdout } = await installedRun(process.execPath, [...flags, "common.cjs"]);
     assert.equal(stdout, "true false\n");
   }
+
   const compare =
     'import("tidegate").then((esm) => console.log(esm.burst === require("tidegate").burst))';
   assert.equal((await installedRun(process.execPath, ["-e", compare])).stdout, "true\n");
@@ -214,8 +220,9 @@ test("the tidegate command runs from an installed package", async () => {
   await npx("config", "check", "node_modules/tidegate-server/tidegate.example.yaml");
   assert.match((await npx("simulate", "--list")).stdout, /^ {2}redis-killed /m);
   assert.match((await npx("simulate", "attacker")).stdout, /Allowed ÷ ideal, attacker +1\.000/);
+
   const wrong = "wrong.yaml";
-  writeFileSync(join(elsewhere, wrong), "policies:\n  api:\n    limits: []\n");
+  writeFileSync(join(consumer, wrong), "policies:\n  api:\n    limits: []\n");
   await assert.rejects(npx("config", "check", wrong), (error: Error & { code: number }) => {
     assert.notEqual(error.code, 0);
     assert.match(String(error), new RegExp(basename(wrong)));
@@ -225,31 +232,33 @@ test("the tidegate command runs from an installed package", async () => {
 
 test("an installed package serves the dashboard", async (t) => {
   const yaml = "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }";
-  const command = join(elsewhere, "node_modules/tidegate-server/bin/tidegate.js");
+  const command = join(consumer, "node_modules/tidegate-server/bin/tidegate.js");
   const service = await startTidegate(yaml, undefined, command);
   t.onTestFinished(() => service.stop());
   await assertServesDashboard(service.adminPort);
 });
 
 test("an installed package loads an overridesFile in its worker thread", async (t) => {
-  const csv = join(elsewhere, "customers.csv");
+  const csv = join(consumer, "customers.csv");
   writeFileSync(csv, "key,plan\nann,pro\n");
   const limits = (limit: number) => `[{ algorithm: fixed-window, limit: ${limit}, window: 1s }]`;
   const yaml = `policies: { api: { limits: ${limits(1)}, plans: { pro: ${limits(9)} }, overridesFile: ${csv} } }`;
-  const command = join(elsewhere, "node_modules/tidegate-server/bin/tidegate.js");
+  const command = join(consumer, "node_modules/tidegate-server/bin/tidegate.js");
   const service = await startTidegate(yaml, undefined, command);
   t.onTestFinished(() => service.stop());
+
   const response = await fetch(`http://127.0.0.1:${service.httpPort}/v1/check`, {
     method: "POST",
     headers: { "content-type": "application/json" },
     body: JSON.stringify({ policy: "api", key: "ann" }),
   });
+
   assert.partialDeepStrictEqual(await response.json(), { limit: 9 });
 });
 
 test("the service has the licence of each package in its bundle", () => {
   const text = readFileSync(
-    join(elsewhere, "node_modules/tidegate-server/dist/LICENSES.txt"),
+    join(consumer, "node_modules/tidegate-server/dist/LICENSES.txt"),
     "utf8",
   );
   for (const name of ["commander", "js-yaml", "pino", "sonic-boom", "valibot"])
@@ -257,7 +266,7 @@ test("the service has the licence of each package in its bundle", () => {
 });
 
 test("the library has no dependencies, and the licence of the package that it inlines", () => {
-  const library = join(elsewhere, "node_modules/tidegate");
+  const library = join(consumer, "node_modules/tidegate");
   const manifest = JSON.parse(readFileSync(join(library, "package.json"), "utf8"));
   const text = readFileSync(join(library, "dist/LICENSES.txt"), "utf8");
 
@@ -271,19 +280,20 @@ function licenceOf(name: string, text: string): string {
 }
 
 test("the tidegate command runs from an unpacked package beside its dependencies", async () => {
-  const unpacked = join(elsewhere, "unpacked");
+  const unpacked = join(consumer, "unpacked");
   mkdirSync(unpacked);
   await run("tar", ["-xzf", tarballs.get("server")!, "-C", unpacked]);
   const command = join(unpacked, "package", "bin", "tidegate.js");
   const example = join(unpacked, "package", "tidegate.example.yaml");
   const { stdout } = await installedRun(process.execPath, [command, "config", "check", example]);
+
   assert.match(stdout, /tidegate\.example\.yaml/);
 });
 
 // The former release is this one by default. TIDEGATE_FORMER_RELEASE names a directory with another one installed.
 test("a rolling upgrade and a rollback keep every count", { skip: withoutRedis }, (context) =>
   upgradeAndRollBack(context, {
-    former: process.env.TIDEGATE_FORMER_RELEASE ?? elsewhere,
-    next: elsewhere,
+    former: process.env.TIDEGATE_FORMER_RELEASE ?? consumer,
+    next: consumer,
   }),
 );

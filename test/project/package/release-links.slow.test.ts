@@ -23,19 +23,23 @@ function run(file: string, args: readonly string[], extra = {}): string {
   return execFileSync(file, args, { cwd: clone, env, encoding: "utf8", stdio: "pipe" });
 }
 
+/** Gives the clone the installed packages of the repository, without copying them. */
+function linkDependencies(): void {
+  for (const folder of ["node_modules", "packages/server/node_modules"].filter(exists)) {
+    mkdirSync(join(clone, folder));
+    for (const entry of readdirSync(join(ROOT, folder), { withFileTypes: true })) {
+      const path = join(ROOT, folder, entry.name);
+      // The link to a workspace is relative, and must lead to its copy.
+      const isWorkspace = entry.isSymbolicLink() && entry.name.startsWith("tidegate");
+      symlinkSync(isWorkspace ? readlinkSync(path) : path, join(clone, folder, entry.name));
+    }
+  }
+}
+
 describe("a packed README", { tags: "release" }, () => {
   beforeAll(() => {
     for (const file of allFiles()) cpSync(join(ROOT, file), join(clone, file));
-    for (const folder of ["node_modules", "packages/server/node_modules"].filter(exists)) {
-      mkdirSync(join(clone, folder));
-      for (const entry of readdirSync(join(ROOT, folder), { withFileTypes: true })) {
-        const path = join(ROOT, folder, entry.name);
-        // The link to a workspace is relative, and must lead to its copy.
-        const target =
-          entry.isSymbolicLink() && entry.name.startsWith("tidegate") ? readlinkSync(path) : path;
-        symlinkSync(target, join(clone, folder, entry.name));
-      }
-    }
+    linkDependencies();
     for (const name of PACKAGE_NAMES) {
       const address = "repository.url=git+https://git.example/owner/name.git";
       run("npm", ["pkg", "set", address, "--workspace", `packages/${name}`]);
@@ -49,6 +53,7 @@ describe("a packed README", { tags: "release" }, () => {
     const status = run("git", ["status", "--porcelain"]);
     const tarball = run("npm", ["pack", "--silent", `./packages/${name}`], environment).trim();
     assert.equal(run("git", ["status", "--porcelain"]), status);
+
     const readme = run("tar", ["-xzOf", tarball, "package/README.md"]);
     const links = readme.match(/(?<=\]\()[^)#]+/g) ?? [];
     assert.ok(links.length > 0);
@@ -58,6 +63,7 @@ describe("a packed README", { tags: "release" }, () => {
   for (const name of PACKAGE_NAMES) {
     test(`packages/${name}: in a release, links lead to files at the tag`, () => {
       const { links, files } = pack(name, WORKFLOW);
+
       for (const link of links)
         assert.ok(link.startsWith(TAG) && exists(link.slice(TAG.length)), link);
       assert.doesNotMatch(files, /dist\/docs/);
@@ -66,6 +72,7 @@ describe("a packed README", { tags: "release" }, () => {
 
   test("packed by the workflow of another repository, links lead to the packed pages", () => {
     const { links, files } = pack("tidegate", { ...WORKFLOW, GITHUB_REPOSITORY: "other/shop" });
+
     for (const link of links) assert.ok(files.includes(`package/${link}\n`), link);
   });
 });

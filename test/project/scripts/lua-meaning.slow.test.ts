@@ -72,6 +72,7 @@ const PROGRAMS: Record<string, Program> = {
   ],
 };
 
+/** Programs that are checked only in the second stage. */
 const SECOND_STAGE: Record<string, Program> = {
   "varargs and recursion": [
     "local function f(n, ...) if n == 0 then return select('#', ...), (...) end return f(n - 1, n, ...) end",
@@ -152,6 +153,7 @@ describe("linking keeps the meaning", { skip: withoutRedis }, () => {
   });
   afterAll(() => redis.stop());
 
+  // Redis would convert the results, so each is returned as its type and its text.
   const show =
     "local t = { ... } for i = 1, select('#', ...) do t[i] = type(t[i]) .. tostring(t[i]) end return t";
   const run = (code: string) =>

@@ -35,6 +35,7 @@ test("the service needs its dependencies and their required peers, each from the
   };
   const others = { "node_modules/b": {}, "node_modules/tool": {}, "node_modules/framework": {} };
   assert.deepEqual(serviceEntries({ ...needed, ...others }), needed);
+
   // The build has bundled the packages of the repository that the service has among its devDependencies.
   const part = {
     "node_modules/tool": { link: true, resolved: "packages/tool" },
@@ -53,6 +54,8 @@ test("the scripts that npm starts use nothing that Node 20 lacks", () => {
   const entries = manifest.matchAll(/"node scripts\/([\w-]+\.mjs)/g);
   const files = new Set(Array.from(entries, ([, name]) => new URL(name!, scripts).href));
   assert.ok(files.size > 10);
+
+  // The set grows in this loop, by the files that each one imports.
   for (const file of files) {
     const text = readFileSync(new URL(file), "utf8");
     assert.doesNotMatch(text, /\b(globSync|groupBy|withResolvers|fromAsync)\b/, file);
@@ -88,14 +91,18 @@ test("a downloaded program runs from its own checkout, also if that was copied o
   const program = '#!/bin/sh\necho "$0 $LD_LIBRARY_PATH $1"\n';
   writeFileSync(join(first, "root/usr/bin/program"), program, { mode: 0o755 });
   assert.equal(downloadPrograms({ program: "package" }, first), undefined);
-  const [copied, moved] = [join(temporary, "copied"), join(temporary, "moved")];
+
+  const copied = join(temporary, "copied");
+  const moved = join(temporary, "moved");
   cpSync(first, copied, { recursive: true });
   renameSync(first, moved);
+
   for (const directory of [copied, moved]) {
     const output = execFileSync(join(directory, "bin/program"), ["argument"], { encoding: "utf8" });
     const root = `${directory}/bin/../root`;
     assert.ok(output.startsWith(`${root}/usr/bin/program ${root}/usr/lib`), output);
-    assert.ok(!output.includes(first) && output.endsWith(" argument\n"), output);
+    assert.ok(!output.includes(first), output);
+    assert.ok(output.endsWith(" argument\n"), output);
   }
 });
 
@@ -106,6 +113,7 @@ test("the benchmarks use the redis-server on the PATH", { tags: "long" }, async 
   writeFileSync(join(directory, "redis-server"), version, { mode: 0o755 });
   const env: NodeJS.ProcessEnv = { ...process.env, PATH: `${directory}:${process.env.PATH}` };
   delete env.TIDEGATE_REDIS_SERVER;
+
   const script = fileURLToPath(new URL("bench.mjs", scripts));
   const child = spawn(process.execPath, [script, "memory", "--quick"], {
     cwd: temporary,
@@ -116,8 +124,11 @@ test("the benchmarks use the redis-server on the PATH", { tags: "long" }, async 
   let output = "";
   for (const stream of [child.stdout, child.stderr]) stream.on("data", (data) => (output += data));
   await eventually(() => assert.match(output, /^Node v.*, Redis 98\.7\.6, /));
+
   child.kill("SIGTERM");
-  assert.deepEqual(await closed, [143, null], "the signal reached the child process");
+  const [code, signal] = await closed;
+  assert.equal(code, 128 + 15, "SIGTERM, which is signal 15, reached the child process");
+  assert.equal(signal, null);
 });
 
 describe("npm start", () => {
@@ -142,8 +153,10 @@ describe("npm start", () => {
   for (const signals of [["SIGTERM"], ["SIGINT"], ["SIGINT", "SIGINT"]] as const) {
     test(`${signals.join(" and its echo, ")}: the service drains and the script exits with 0`, async () => {
       const { child, output } = await start();
+
       for (const signal of signals) child.kill(signal);
       const [code] = await once(child, "close");
+
       assert.equal(code, 0, output());
       assert.match(output(), /"clean":true,"msg":"stopped"/);
     });

@@ -25,6 +25,7 @@ const TRICKLE: TrafficOptions[] = [
   { rate: 40, spread: "round-robin" },
 ];
 
+/** Returns whether the bound of `limit` holds while the nodes run with the `planted` options. */
 async function holds(limit: Limit, traffic: TrafficOptions[], planted: Partial<PolicyOptions>) {
   const scenario = requireScenario({
     name: "planted",
@@ -38,20 +39,54 @@ async function holds(limit: Limit, traffic: TrafficOptions[], planted: Partial<P
     })),
     configurations: { hybrid: { limits: [limit], coordination: "hybrid" } },
   });
+
   const promised = scenario.configurations[0]!;
   const configuration = { ...promised, options: { ...promised.options, ...planted } };
   const subject = { scenario, configuration, startUs: 1_000 * Date.UTC(2026, 0) };
+
   const { verdicts } = await runNodes(subject, { hasChecks: true });
   return verdicts.find(({ check }) => check === "bound")!.held;
 }
 
-for (const [name, limit, traffic, planted] of [
-  ["each node gives one unit of credit too much", BUCKET, BURST, { minCredit: 6 }],
-  ["the credit is not divided by the nodes", SLIDING, BURST, { minCredit: 25 }],
-  ["a bucket forgives too fast", BUCKET, TRICKLE, { maxOvershoot: 0.4 }],
-  ["a window forgives too fast", FIXED, TRICKLE, { maxOvershoot: 0.4 }],
-  ["a quota gets credit", QUOTA, BURST, { limits: [FIXED], maxOvershoot: 0.05 }],
-] as const) {
+const PLANTED_FAULTS: {
+  name: string;
+  limit: Limit;
+  traffic: TrafficOptions[];
+  planted: Partial<PolicyOptions>;
+}[] = [
+  {
+    name: "each node gives one unit of credit too much",
+    limit: BUCKET,
+    traffic: BURST,
+    planted: { minCredit: 6 },
+  },
+  {
+    name: "the credit is not divided by the nodes",
+    limit: SLIDING,
+    traffic: BURST,
+    planted: { minCredit: 25 },
+  },
+  {
+    name: "a bucket forgives too fast",
+    limit: BUCKET,
+    traffic: TRICKLE,
+    planted: { maxOvershoot: 0.4 },
+  },
+  {
+    name: "a window forgives too fast",
+    limit: FIXED,
+    traffic: TRICKLE,
+    planted: { maxOvershoot: 0.4 },
+  },
+  {
+    name: "a quota gets credit",
+    limit: QUOTA,
+    traffic: BURST,
+    planted: { limits: [FIXED], maxOvershoot: 0.05 },
+  },
+];
+
+for (const { name, limit, traffic, planted } of PLANTED_FAULTS) {
   test(`the check "bound" fails if ${name}`, async () => {
     assert.equal(await holds(limit, traffic, {}), true);
     assert.equal(await holds(limit, traffic, planted), false);
@@ -70,6 +105,7 @@ test("a late answer of a closed limiter does not count against its successor", a
       { fault: "restart", at: 1_300, nodes: [1] },
     ],
   });
+
   const { allowedUnits, verdicts } = configurations[0]!;
   assert.equal(allowedUnits, 200);
   for (const { held, detail } of verdicts) assert.ok(held, detail);

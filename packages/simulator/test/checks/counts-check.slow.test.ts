@@ -24,6 +24,7 @@ for (let number = 0; number < sized(3); number += 1) {
       duration,
       seed: SEED + number,
     });
+
     assert.ok(faults.length >= 8);
     for (const { verdicts } of configurations) {
       assert.ok(verdicts.some(({ check }) => check === "counts"));
@@ -45,44 +46,50 @@ async function countsOfOneNode(limit: Limit) {
       one: { limits: [limit], coordination: "gossip", gossip: { interval: "2s" } },
     },
   };
+
   const { verdicts } = (await simulate(scenario)).configurations[0]!;
   return verdicts.find(({ check }) => check === "counts");
 }
 
 test("the check fails if restarts hand out units", async () => {
   const verdict = await countsOfOneNode(calendarWindow({ limit: 1_000, per: "month" }));
+
   assert.equal(verdict?.held, false);
   assert.match(verdict.detail, /^"k" has 9\d\d units left on the nodes, not 7\d\d to 8\d\d$/);
 });
 
-test("a crash excuses the last units of the crashed node, and no others", () => {
+/** Returns the set-up of a run with the second configuration of the shipped scenario. */
+function createSubject() {
   const result = validateScenario(shipped);
   assert.ok("checked" in result);
   const scenario = result.checked;
+  return { scenario, configuration: scenario.configurations[1]!, startUs: 0 };
+}
+
+test("a crash excuses the last units of the crashed node, and no others", () => {
+  const subject = createSubject();
   const crashes = [{ node: 0, keptUs: 500, atUs: 1_000 }];
-  const subject = { scenario, configuration: scenario.configurations[1]!, startUs: 0 };
   const unaware = { clockUs: 3_000, remaining: () => 1_000 } as unknown as SimulatedNode;
-  const areHeld = [
-    [0, 500],
-    [1, 500],
-    [0, 499],
-    [0, 1_001],
-  ].map(([node, trueUs]) => {
+  const isExcused = ({ node, trueUs }: { node: number; trueUs: number }) => {
     const allowed = { node, key: "k", cost: 1, trueUs } as AllowedPart;
     return checkCounts(subject, [allowed], [unaware], { crashes, operatedKeys: [] })?.held;
-  });
-  assert.deepEqual(areHeld, [true, false, false, false]);
+  };
+
+  assert.equal(isExcused({ node: 0, trueUs: 500 }), true);
+  assert.equal(isExcused({ node: 1, trueUs: 500 }), false, "a unit of another node");
+  assert.equal(isExcused({ node: 0, trueUs: 499 }), false, "a unit that was kept");
+  assert.equal(isExcused({ node: 0, trueUs: 1_001 }), false, "a unit after the crash");
 });
 
 test("the check fails if the nodes differ on a key of the operator", () => {
-  const result = validateScenario(shipped);
-  assert.ok("checked" in result);
-  const scenario = result.checked;
-  const subject = { scenario, configuration: scenario.configurations[1]!, startUs: 0 };
+  const subject = createSubject();
   const nodes = [0, 100].map(
     (left) => ({ clockUs: 0, remaining: () => left }) as unknown as SimulatedNode,
   );
-  assert.equal(checkCounts(subject, [], nodes, { crashes: [], operatedKeys: ["k"] })?.held, false);
+
+  const verdict = checkCounts(subject, [], nodes, { crashes: [], operatedKeys: ["k"] });
+
+  assert.equal(verdict?.held, false);
 });
 
 test("the check does not apply to a window that ends during the run", async () => {

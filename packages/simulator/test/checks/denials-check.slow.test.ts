@@ -34,6 +34,7 @@ function createScenario(settings: Settings, requests: number, isSpread: boolean)
   };
 }
 
+/** Runs the nodes with the `planted` settings, and checks their answers against the `promised` ones. */
 async function judge(promised: Settings, planted: Settings, requests: number, isSpread = false) {
   const result = validateScenario(createScenario(promised, requests, isSpread));
   assert.ok("checked" in result);
@@ -45,6 +46,8 @@ async function judge(promised: Settings, planted: Settings, requests: number, is
   };
   const denials = new DenialsCheck(subject, () => true);
   const bound = new BoundCheck(subject);
+
+  // The simulation's own check expects the planted settings. Divert its answers to the two checks above.
   const record = denials.answered.bind(denials);
   vi.spyOn(DenialsCheck.prototype, "answered").mockImplementation(
     (answer: DecidedRequest, nowUs: number) => {
@@ -55,6 +58,7 @@ async function judge(promised: Settings, planted: Settings, requests: number, is
   );
   const report = await simulate(createScenario({ ...promised, ...planted }, requests, isSpread));
   vi.restoreAllMocks();
+
   const run = report.configurations[0]!;
   return {
     run,
@@ -68,27 +72,61 @@ const GOSSIP = { coordination: "gossip" } as const;
 const LOCAL = { onStoreFailure: "local" } as const;
 const SHARE = { onStoreFailure: "share" } as const;
 
-for (const [name, promised, planted, isSpread] of [
-  ["local lacks one unit", { coordination: "local" }, bucket(99)],
-  ["central lacks one unit", {}, bucket(99), true],
-  ["hybrid lacks one unit of a quota", { ...HYBRID, ...quota(100) }, quota(99), true],
-  ["hybrid lacks one unit without credit", { ...HYBRID, maxOvershoot: 0.04 }, bucket(99), true],
-  ["hybrid denies a caller within its margin", HYBRID, { ...bucket(74), maxOvershoot: 0.01 }],
-  ["gossip lacks one unit for a caller on one node", GOSSIP, bucket(99)],
-  ["gossip lacks more than its rounding for a caller on all nodes", GOSSIP, bucket(90), true],
-  [
-    'gossip with "share" lacks one unit without a partition',
-    { ...GOSSIP, partition: "share" },
-    bucket(99),
-  ],
-  ['"allow" denies', { onStoreFailure: "allow" }, { onStoreFailure: "deny" }],
-  ['"local" divides the limit', LOCAL, SHARE],
-  ['"local" lacks one unit', LOCAL, bucket(99)],
-  ['"share" lacks one unit', SHARE, bucket(95)],
-] satisfies [string, Settings, Settings, boolean?][]) {
+interface PlantedFault {
+  readonly name: string;
+  readonly promised: Settings;
+  readonly planted: Settings;
+  /** Whether the requests go to all nodes in turn, and not to one. */
+  readonly isSpread?: boolean;
+}
+
+const TOO_STRICT: PlantedFault[] = [
+  { name: "local lacks one unit", promised: { coordination: "local" }, planted: bucket(99) },
+  { name: "central lacks one unit", promised: {}, planted: bucket(99), isSpread: true },
+  {
+    name: "hybrid lacks one unit of a quota",
+    promised: { ...HYBRID, ...quota(100) },
+    planted: quota(99),
+    isSpread: true,
+  },
+  {
+    name: "hybrid lacks one unit without credit",
+    promised: { ...HYBRID, maxOvershoot: 0.04 },
+    planted: bucket(99),
+    isSpread: true,
+  },
+  {
+    name: "hybrid denies a caller within its margin",
+    promised: HYBRID,
+    planted: { ...bucket(74), maxOvershoot: 0.01 },
+  },
+  { name: "gossip lacks one unit for a caller on one node", promised: GOSSIP, planted: bucket(99) },
+  {
+    name: "gossip lacks more than its rounding for a caller on all nodes",
+    promised: GOSSIP,
+    planted: bucket(90),
+    isSpread: true,
+  },
+  {
+    name: 'gossip with "share" lacks one unit without a partition',
+    promised: { ...GOSSIP, partition: "share" },
+    planted: bucket(99),
+  },
+  {
+    name: '"allow" denies',
+    promised: { onStoreFailure: "allow" },
+    planted: { onStoreFailure: "deny" },
+  },
+  { name: '"local" divides the limit', promised: LOCAL, planted: SHARE },
+  { name: '"local" lacks one unit', promised: LOCAL, planted: bucket(99) },
+  { name: '"share" lacks one unit', promised: SHARE, planted: bucket(95) },
+];
+
+for (const { name, promised, planted, isSpread } of TOO_STRICT) {
   test(`the check "denials" fails if ${name}`, async () => {
     const { denials: sound } = await judge(promised, {}, 100, isSpread);
     assert.equal(sound.held, true, sound.detail);
+
     const { denials } = await judge(promised, planted, 100, isSpread);
     assert.equal(denials.held, false);
     assert.match(denials.detail, /\d beyond the allowance; the first hit "k" on node \d/);
@@ -96,10 +134,12 @@ for (const [name, promised, planted, isSpread] of [
   });
 }
 
-for (const [name, promised, planted] of [
-  ['"local" allows one unit more than the limit', LOCAL, bucket(101)],
-  ['"share" allows one unit more than the share', SHARE, bucket(105)],
-] as const) {
+const TOO_GENEROUS: PlantedFault[] = [
+  { name: '"local" allows one unit more than the limit', promised: LOCAL, planted: bucket(101) },
+  { name: '"share" allows one unit more than the share', promised: SHARE, planted: bucket(105) },
+];
+
+for (const { name, promised, planted } of TOO_GENEROUS) {
   test(`the check "bound" fails if ${name}`, async () => {
     assert.equal((await judge(promised, {}, 110)).bound.held, true);
     assert.equal((await judge(promised, planted, 110)).bound.held, false);
@@ -108,6 +148,7 @@ for (const [name, promised, planted] of [
 
 test("the report counts the denials of a key only if the ideal never denies it", async () => {
   const count = async (requests: number) => (await judge(SHARE, {}, requests)).run.falseDenials;
+
   assert.deepEqual(await count(20), { requests: 0, keys: 0, keysWithinLimit: 1 });
   assert.deepEqual(await count(100), { requests: 80, keys: 1, keysWithinLimit: 1 });
   assert.deepEqual(await count(101), { requests: 0, keys: 0, keysWithinLimit: 0 });
@@ -126,6 +167,7 @@ test("requests that are charged in the background can explain a denial", async (
     },
     faults: [{ fault: "store-freezes", at: "1s", for: 400 }],
   });
+
   const { falseDenials, verdicts } = configurations[0]!;
   assert.ok(falseDenials.requests > 0);
   for (const { held, detail } of verdicts) assert.ok(held, detail);

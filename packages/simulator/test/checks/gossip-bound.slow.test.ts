@@ -39,6 +39,7 @@ function excess(limit: Limit, steps: readonly Step[], credit = {}): number {
   assert.ok("checked" in result);
   const configuration = result.checked.configurations[0]!;
   const bound = new GossipBound({ scenario: result.checked, configuration, startUs: 0 });
+
   const requests = steps.map(
     ({ node, atMs, cost, state = "reachable", skewMs = 0, reachedMs = -1_000 }) => {
       const others = ["a", "b", "c"].filter((one) => one !== node);
@@ -56,38 +57,81 @@ function excess(limit: Limit, steps: readonly Step[], credit = {}): number {
       return { atUs: 1_000 * atMs, trueUs: 1_000 * atMs, cost, origin };
     },
   );
+
   return Math.round(
     bound.findExcess(configuration.limits[0]!, requests, configuration.policy).units,
   );
 }
 
+// Requests that the nodes "a" and "b" allow.
 const a = (atMs: number, cost: number): Step => ({ node: "a", atMs, cost });
 const b = (atMs: number, cost: number, more = {}): Step => ({ node: "b", atMs, cost, ...more });
 
-for (const [name, limit, steps, units] of [
-  ["one node has the limit", BUCKET, [a(0, 30), a(0, 1)], 1],
-  ["units within the lag are allowed", WINDOW, [a(0, 30), b(199, 30)], 0],
-  ["older units are not", WINDOW, [a(0, 30), b(201, 1)], 1],
-  ["a bucket has the refill of one lag more", BUCKET, [a(0, 30), b(500, 15 + 6 + 1)], 1],
-  ["a debt is repaid", BUCKET, [a(0, 30), b(0, 30), a(1_000, 6 + 1)], 1],
-  [
-    "each node's bucket is repaid",
-    BUCKET,
-    [a(0, 30), b(0, 30), b(0, 30, { node: "c" }), a(2_000, 6 + 1)],
-    1,
-  ],
-  ["a bucket need not repay the other side", BUCKET, [a(0, 30), b(500, 31, { reachedMs: 400 })], 1],
-  ["a window counts the other side", WINDOW, [a(0, 30), b(500, 1, { reachedMs: 400 })], 1],
-  [
-    "a sliding window forgives nothing",
-    SLIDING,
-    [a(0, 30), ...["b", "c"].map((node) => ({ ...a(0, 30), node })), a(1_900, 22)],
-    1,
-  ],
-  ["each side has the limit", WINDOW, [a(0, 30), b(500, 31, { state: "unreachable" })], 1],
-  ["sides count together again", WINDOW, [b(0, 20, { state: "unreachable" }), a(500, 11)], 1],
-  ["a clock puts units into another window", WINDOW, [b(0, 30, { skewMs: -1 }), a(500, 31)], 1],
-] as const) {
+// A bucket refills 15 units in 500 ms, and 6 in one lag. A last `+ 1` is the unit beyond the bound.
+for (const { name, limit, steps, units } of [
+  { name: "one node has the limit", limit: BUCKET, steps: [a(0, 30), a(0, 1)], units: 1 },
+  {
+    name: "units within the lag are allowed",
+    limit: WINDOW,
+    steps: [a(0, 30), b(199, 30)],
+    units: 0,
+  },
+  { name: "older units are not", limit: WINDOW, steps: [a(0, 30), b(201, 1)], units: 1 },
+  {
+    name: "a bucket has the refill of one lag more",
+    limit: BUCKET,
+    steps: [a(0, 30), b(500, 15 + 6 + 1)],
+    units: 1,
+  },
+  {
+    name: "a debt is repaid",
+    limit: BUCKET,
+    steps: [a(0, 30), b(0, 30), a(1_000, 6 + 1)],
+    units: 1,
+  },
+  {
+    name: "each node's bucket is repaid",
+    limit: BUCKET,
+    steps: [a(0, 30), b(0, 30), b(0, 30, { node: "c" }), a(2_000, 6 + 1)],
+    units: 1,
+  },
+  {
+    name: "a bucket need not repay the other side",
+    limit: BUCKET,
+    steps: [a(0, 30), b(500, 31, { reachedMs: 400 })],
+    units: 1,
+  },
+  {
+    name: "a window counts the other side",
+    limit: WINDOW,
+    steps: [a(0, 30), b(500, 1, { reachedMs: 400 })],
+    units: 1,
+  },
+  {
+    name: "a sliding window forgives nothing",
+    limit: SLIDING,
+    steps: [a(0, 30), ...["b", "c"].map((node) => ({ ...a(0, 30), node })), a(1_900, 22)],
+    units: 1,
+  },
+  {
+    name: "each side has the limit",
+    limit: WINDOW,
+    steps: [a(0, 30), b(500, 31, { state: "unreachable" })],
+    units: 1,
+  },
+  {
+    name: "sides count together again",
+    limit: WINDOW,
+    steps: [b(0, 20, { state: "unreachable" }), a(500, 11)],
+    units: 1,
+  },
+  {
+    name: "a clock puts units into another window",
+    limit: WINDOW,
+    steps: [b(0, 30, { skewMs: -1 }), a(500, 31)],
+    units: 1,
+  },
+]) {
   test(name, () => assert.equal(excess(limit, steps), units));
 }
 
@@ -115,6 +159,7 @@ test("gossip at an interval of one second is back at the ideal 70 s after a part
       },
     ],
   });
+
   const { verdicts } = report.configurations[0]!;
   for (const { held, detail } of verdicts) assert.ok(held, detail);
   assert.match(verdicts.find(({ check }) => check === "convergence")!.detail, /from 90 s to 100 s/);
@@ -125,20 +170,22 @@ test("a burst on a new key exceeds the bucket by less than a fifth, and the verd
   for (const seed of [1, 2, 3]) {
     const scenario = scenarioOf(limit, 3, [{ rate: 909, keys: ["k"], until: 330 }]);
     const { verdicts, allowedUnits } = (await simulate({ ...scenario, seed })).configurations[0]!;
+
     const { held, excesses } = verdicts[0]!;
     assert.ok(held && allowedUnits < 120, `${allowedUnits} units`);
     assert.equal(Math.round(excesses![0]!.units), Math.max(allowedUnits - 100, 0));
   }
 });
 
-for (const [capacity, cost] of [
-  [4, 1],
-  [20, 5],
-] as const) {
+for (const { capacity, cost } of [
+  { capacity: 4, cost: 1 },
+  { capacity: 20, cost: 5 },
+]) {
   test(`rounding does not drift beyond the bound in a lasting flood: cost ${cost} of ${capacity}`, async () => {
     const limit = tokenBucket({ capacity, refill: `${2 * capacity}/s` });
     const scenario = scenarioOf(limit, 2, [{ rate: 100, keys: ["k"], cost }]);
     const [report] = (await simulate({ ...scenario, duration: "5m" })).configurations;
+
     for (const { held, detail } of report!.verdicts) assert.ok(held, detail);
     assert.ok(report!.allowedOverIdeal! > 0.97, `${report!.allowedOverIdeal}`);
   });
@@ -148,6 +195,7 @@ for (const limit of [BUCKET, WINDOW, SLIDING]) {
   test(`a flood on a key that all nodes serve stays within the bound: ${limit.algorithm}`, async () => {
     const flood = { rate: 5_000, keys: ["k"], from: 1_200, until: 1_500 };
     const report = await simulate(scenarioOf(limit, 5, [{ rate: 20, keys: ["k"] }, flood]));
+
     const { held, detail } = report.configurations[0]!.verdicts[0]!;
     assert.ok(held, detail);
   });
@@ -156,7 +204,9 @@ for (const limit of [BUCKET, WINDOW, SLIDING]) {
 test("a clock that is set slightly ahead may refill a bucket", async () => {
   const scenario = scenarioOf(BUCKET, 1, [{ rate: 500, keys: ["k"] }]);
   const faults = [{ fault: "clock-step" as const, at: "1s", nodes: [1], stepMs: 20 }];
-  const { held, excesses } = (await simulate({ ...scenario, faults })).configurations[0]!
-    .verdicts[0]!;
+
+  const report = await simulate({ ...scenario, faults });
+
+  const { held, excesses } = report.configurations[0]!.verdicts[0]!;
   assert.ok(held && excesses![0]!.units > 0.1, JSON.stringify(excesses));
 });

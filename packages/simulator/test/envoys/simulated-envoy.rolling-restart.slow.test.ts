@@ -11,6 +11,7 @@ import { createLoop, VirtualTime } from "../../src/world/virtual-time.ts";
 
 const RATE = 100;
 const LIMIT = { capacity: RATE, perSecond: RATE };
+/** When the first Envoy is replaced, or loses its stream. */
 const FIRST_SECOND = 20;
 
 interface Run {
@@ -18,7 +19,10 @@ interface Run {
   readonly demand: number;
   /** Seconds from one Envoy's event to that of the next. */
   readonly every: number;
-  /** Seconds from the stop of an Envoy to the start of its successor; below 0 if that starts first. */
+  /**
+   * Seconds from the stop of an Envoy to the start of its successor; below 0 if that starts first.
+   * Without it, each Envoy only loses its stream.
+   */
   readonly gap?: number;
 }
 
@@ -29,6 +33,7 @@ async function run({ demand, every, gap }: Run, seed: number) {
   const timer = { ...createLoop(time, (work) => work()), now: () => time.nowUs / 1_000 };
   const log = memoryClaimLog(timer.now);
   const nodes = ["a", "b"].map((name) => new QuotaNode({ name, log, timer }));
+
   const connections = new Map<SimulatedEnvoy, EnvoyConnection>();
   let envoys: SimulatedEnvoy[] = [];
   const start = () => {
@@ -40,6 +45,7 @@ async function run({ demand, every, gap }: Run, seed: number) {
     envoys.push(envoy);
     return envoy;
   };
+
   for (const [index, envoy] of [start(), start(), start()].entries()) {
     const atUs = 1e6 * (FIRST_SECOND + index * every + random.next());
     time.at(atUs, () => {
@@ -49,21 +55,26 @@ async function run({ demand, every, gap }: Run, seed: number) {
     });
     if (gap !== undefined) time.at(atUs + 1e6 * gap, start);
   }
+
   const end = FIRST_SECOND + 2 * every + 15;
   const allowed = new Array<number>(end).fill(0);
   const counts = { all: 0, denied: 0 };
-  for (let second = 0; second < end; second += -Math.log(1 - random.next()) / (demand * RATE)) {
+  const drawPoissonGap = () => -Math.log(1 - random.next()) / (demand * RATE);
+  for (let second = 0; second < end; second += drawPoissonGap()) {
     await time.runUntil(Math.floor(1e6 * second));
-    const isDenied = envoys[Math.floor(random.next() * envoys.length)]!.decide("acme") === "denied";
+    const envoy = envoys[Math.floor(random.next() * envoys.length)]!;
+    const isDenied = envoy.decide("acme") === "denied";
     if (second < FIRST_SECOND) continue;
     counts.all += 1;
     if (isDenied) counts.denied += 1;
     else allowed[Math.floor(second)]! += 1;
   }
+
   const sums = allowed.map((_, at) => allowed.slice(at, at + 5).reduce((a, b) => a + b));
   return { denied: counts.denied / counts.all, max: Math.max(...sums) / (5 * RATE) };
 }
 
+/** Opens a stream from an Envoy to a node. The node's messages take a millisecond. */
 function connect(node: QuotaNode, envoy: SimulatedEnvoy, time: VirtualTime): EnvoyConnection {
   const later = (work: () => void) => void time.at(time.nowUs + 1_000, work);
   const stream = node.open({
@@ -88,13 +99,13 @@ function connect(node: QuotaNode, envoy: SimulatedEnvoy, time: VirtualTime): Env
 
 const SEEDS = isRelease ? [1, 2, 3, 4, 5] : [1];
 
-for (const [every, gap] of [
-  [10, 2],
-  [10, -2],
-  [5, 1],
-  [3, 0],
-  [20, 10],
-] as const) {
+for (const { every, gap } of [
+  { every: 10, gap: 2 },
+  { every: 10, gap: -2 },
+  { every: 5, gap: 1 },
+  { every: 3, gap: 0 },
+  { every: 20, gap: 10 },
+]) {
   test(`a rolling restart denies at most 5 % at 80 % of the limit (every ${every} s, gap ${gap} s)`, async () => {
     for (const seed of SEEDS) {
       const { denied, max } = await run({ demand: 0.8, every, gap }, seed);

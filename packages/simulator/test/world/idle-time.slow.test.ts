@@ -1,3 +1,5 @@
+// A replay skips the time in which no requests come. Its results stay close to those of a full run.
+
 import assert from "node:assert/strict";
 import { slidingWindow, tokenBucket } from "tidegate";
 import { test } from "vitest";
@@ -31,6 +33,7 @@ for (const [name, configuration] of Object.entries({
       const report = await runScenario({ ...scenario, isReplay }, { onProgress }, (subject) =>
         runNodes(subject, { hasChecks: isReplay }),
       );
+
       const { denied, storeCalls, messages, verdicts } = report.configurations[0]!;
       assert.deepEqual(
         verdicts.filter(({ held }) => !held),
@@ -38,8 +41,11 @@ for (const [name, configuration] of Object.entries({
       );
       return { steps, denials: denied.requests, calls: storeCalls + messages.sent };
     };
-    const [quick, full] = [await run(true), await run(false)];
-    const both = JSON.stringify([quick, full]);
+
+    const quick = await run(true);
+    const full = await run(false);
+
+    const both = JSON.stringify({ quick, full });
     assert.ok(Math.abs(quick.denials / full.denials - 1) <= 0.02, both);
     assert.ok(Math.abs(quick.calls / full.calls - 1) <= 0.1, both);
     assert.ok(quick.steps < full.steps, both);

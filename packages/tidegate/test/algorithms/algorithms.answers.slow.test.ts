@@ -20,14 +20,21 @@ import {
 } from "../support/traffic.ts";
 
 /** Limits of a policy: each algorithm alone, then mixes. */
-const POLICIES: [string, fc.Arbitrary<Limit[]>, number][] = [
-  ...ALGORITHMS.map((algorithm): [string, fc.Arbitrary<Limit[]>, number] => {
-    return [algorithm, limitArbitraries(false)[algorithm].map((limit) => [limit]), 150];
-  }),
-  ["any mixed", fc.array(hardLimit, { minLength: 2, maxLength: 4 }).map(nameTwins), 400],
+const POLICIES: { name: string; limitsArbitrary: fc.Arbitrary<Limit[]>; numRuns: number }[] = [
+  ...ALGORITHMS.map((algorithm) => ({
+    name: algorithm,
+    limitsArbitrary: limitArbitraries(false)[algorithm].map((limit) => [limit]),
+    numRuns: 150,
+  })),
+  {
+    name: "any mixed",
+    limitsArbitrary: fc.array(hardLimit, { minLength: 2, maxLength: 4 }).map(nameTwins),
+    numRuns: 400,
+  },
 ];
 
-for (const [name, limitsArbitrary, numRuns] of POLICIES) {
+// Each test ends by checking that its random histories met the interesting cases often enough.
+for (const { name, limitsArbitrary, numRuns } of POLICIES) {
   test(`${name}: allowed exactly at retryAfterMs, denied one millisecond before`, async () => {
     let waited = 0;
     let never = 0;
@@ -39,10 +46,12 @@ for (const [name, limitsArbitrary, numRuns] of POLICIES) {
           const decision = key.check(cost);
           assert.equal(decision.retryAfterMs === 0, decision.allowed);
           assert.equal(decision.retryAfterMs === null, cost > smallest);
-          if (decision.allowed || decision.retryAfterMs === null) {
-            if (!decision.allowed) never += 1;
+          if (decision.allowed) return;
+          if (decision.retryAfterMs === null) {
+            never += 1;
             return;
           }
+
           key.clock.advanceMs(decision.retryAfterMs - 1);
           assert.equal(key.peek(cost).allowed, false, "1 ms before");
           key.clock.advanceMs(1);
@@ -52,6 +61,7 @@ for (const [name, limitsArbitrary, numRuns] of POLICIES) {
       }),
       { numRuns },
     );
+
     assert.ok(waited > numRuns, `${waited} denials were waited for`);
     assert.ok(never > numRuns / 4, `${never} costs were above the limit`);
   });
@@ -62,16 +72,18 @@ for (const [name, limitsArbitrary, numRuns] of POLICIES) {
       fc.property(limitsArbitrary, trafficArbitrary, (limits, traffic) => {
         const key = createTestKey(limits);
         replay(traffic, limits[0]!, key.clock, (cost) => {
-          // One takes a permit for a unit at least.
+          // A permit costs at least one unit.
           if (cost === 0) return;
           const peeked = key.peek(cost);
           assert.deepEqual(key.peek(cost), peeked);
+
           const checked = key.check(cost);
           if (!peeked.allowed) {
             assert.deepEqual(checked, peeked);
             seen.denied += 1;
             return;
           }
+
           assert.equal(checked.allowed, true);
           assert.equal(checked.delayMs, peeked.delayMs);
           const afterwards = key.peek(0);
@@ -85,6 +97,7 @@ for (const [name, limitsArbitrary, numRuns] of POLICIES) {
       }),
       { numRuns: numRuns / 2 },
     );
+
     assert.ok(seen.allowed > numRuns && seen.denied > numRuns, JSON.stringify(seen));
   });
 }
@@ -106,6 +119,7 @@ for (const algorithm of ALGORITHMS) {
       }),
       { numRuns: 150 },
     );
+
     assert.ok(seen.allowed > 300 && seen.denied > 300, JSON.stringify(seen));
   });
 
@@ -131,6 +145,7 @@ for (const algorithm of ALGORITHMS) {
       }),
       { numRuns: 150 },
     );
+
     assert.ok(waited > 150, `${waited} denials were waited for`);
   });
 
@@ -146,6 +161,7 @@ for (const algorithm of ALGORITHMS) {
         assert.equal(resetAfterMs === 0, remaining === numbersOf(limit).limit);
         if (resetAfterMs === 0) return;
         reset += 1;
+
         key.clock.advanceMs(resetAfterMs - 1);
         assert.ok(key.peek(0).remaining < numbersOf(limit).limit, "1 ms before");
         key.clock.advanceMs(1);
@@ -155,11 +171,13 @@ for (const algorithm of ALGORITHMS) {
       }),
       { numRuns: 100 },
     );
+
     assert.ok(reset > 70, `${reset} keys were used`);
     assert.ok(again > 70, `${again} were allowed afterwards`);
   });
 }
 
+/** Blanks the key, so that the decisions of two keys can be compared. */
 function unnamed(decision: Decision): Decision {
   return { ...decision, key: "" };
 }
@@ -194,12 +212,14 @@ test("mixed: after the longest reset of all limits, a key decides like an unused
         if (!key.check(cost).allowed) return;
         for (const one of alone) assert.ok(one.take(key.clock.now(), cost));
       });
+
       const now = key.clock.now();
       key.clock.setUs(now + Math.max(...alone.map((one) => one.resetUs(now))));
       allowed += sameAnswers(limits[0]!, later, key, key.sibling("fresh"));
     }),
     { numRuns: 200 },
   );
+
   assert.ok(allowed > 500, `${allowed} were allowed afterwards`);
 });
 
@@ -207,6 +227,7 @@ runSteps(
   "two limits: all or nothing, and the decision names the limit that denied",
   [tokenBucket({ capacity: 3, refill: "1/s" }), fixedWindow({ limit: 4, window: "1m" })],
   [
+    // atMs, cost, allowed, remaining, retryAfterMs, resetAfterMs
     [0, 3, true, 0, 0, 3_000],
     [0, 1, false, 0, 1_000, 3_000],
     [3_000, 2, false, 1, 57_000, 57_000],

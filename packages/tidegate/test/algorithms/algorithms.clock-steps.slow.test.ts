@@ -66,9 +66,9 @@ interface Event {
 /**
  * Runs a history on a clock that sometimes steps. Returns the events in true time. Checks that a store makes the same
  * decisions.
- * @param peek called with the key before and after each step, and after each request.
+ * @param peeked called with the key before and after each step, and after each request.
  */
-function happenings(
+function runHistory(
   limit: Limit,
   traffic: readonly Burst[],
   steps: readonly Step[],
@@ -81,6 +81,7 @@ function happenings(
     stored.clock.setUs(to);
     stored.check(numbersOf(limit).limit + 1);
   };
+
   const events: Event[] = [];
   let now = START_US;
   let trueUs = 0;
@@ -89,10 +90,12 @@ function happenings(
     trueUs += then - now;
     if (peeked !== undefined) advanceStored(then);
     peeked?.(key, then, 0);
+
     const step = stepUs(steps[index]!, limit);
     now = then + step;
     if (step !== 0) events.push({ trueUs, cost: 0, step });
     peeked?.(key, now, step);
+
     const cost = costOf(burst, limit);
     advanceStored(now);
     for (let time = 0; time < burst.times; time += 1) {
@@ -133,7 +136,7 @@ for (const algorithm of ALGORITHMS) {
         trafficArbitrary,
         stepsArbitrary,
         (limit, traffic, steps) => {
-          happenings(limit, traffic, steps, (key, now) => {
+          runHistory(limit, traffic, steps, (key, now) => {
             const { usual, max } = LONGEST[algorithm](numbersOf(limit), now);
             for (const cost of [1, numbersOf(limit).limit]) {
               const wait = key.waitUs(now, cost);
@@ -146,6 +149,7 @@ for (const algorithm of ALGORITHMS) {
       ),
       { numRuns: 300 },
     );
+
     assert.ok(seen.denied > 500, `${seen.denied} were denied`);
     const mayBeLonger = !["token-bucket", "leaky-bucket", "concurrency"].includes(algorithm);
     assert.equal(seen.longer > 0, mayBeLonger, `${seen.longer} waited for longer than ever`);
@@ -163,23 +167,27 @@ for (const algorithm of ALGORITHMS) {
         trafficArbitrary,
         stepsArbitrary,
         (limit, traffic, steps) => {
+          // The state before the step. The first two numbers of a sliding window are its start and its own count.
           let used = 0;
           let start = 0;
           let count = 0;
-          happenings(limit, traffic, steps, (key, now, step) => {
+          runHistory(limit, traffic, steps, (key, now, step) => {
             const far = algorithm === "sliding-window" && start - now > numbersOf(limit).windowUs;
             const stays = far ? count : used;
             if (step < 0) {
               assert.ok(key.used(now) >= stays, `${key.used(now)} in use, and before ${stays}`);
               if (stays > 0) seen[far ? "far" : "stepped"] += 1;
             }
+
             used = key.used(now);
-            [start, count] = [key.numbers[0]!, key.numbers[1]!];
+            start = key.numbers[0]!;
+            count = key.numbers[1]!;
           });
         },
       ),
       { numRuns: 300 },
     );
+
     assert.ok(seen.stepped > 100, JSON.stringify(seen));
     assert.ok(algorithm !== "sliding-window" || seen.far > 50, JSON.stringify(seen));
   });
@@ -194,6 +202,7 @@ for (const algorithm of COUNTING.filter((name) => name !== "token-bucket")) {
         const fresh = createOpenKey(limit);
         assert.ok(key.take(START_US, numbersOf(limit).limit));
         key.give(START_US, numbersOf(limit).limit);
+
         const now = START_US + stepUs({ thousandths, us: 0 }, limit);
         for (const one of [key, fresh]) assert.ok(one.take(now, numbersOf(limit).limit));
         assert.equal(
@@ -208,16 +217,25 @@ for (const algorithm of COUNTING.filter((name) => name !== "token-bucket")) {
 }
 
 /** The most units allowed within the true time of one window, by the number of steps in it. */
-const FLOODS: [AlgorithmName, (limit: number, forward: number, back: number) => number][] = [
-  ["token-bucket", (limit, forward) => (2 + forward) * limit],
-  ["leaky-bucket", (limit, forward) => (2 + forward) * limit],
-  ["fixed-window", (limit, forward, back) => (2 + 2 * forward + back) * limit],
-  ["calendar-window", (limit, forward, back) => (2 + 2 * forward + back) * limit],
-  ["sliding-window", (limit, forward, back) => (1 + forward + back) * (2 * limit - 1)],
-  ["sliding-log", (limit, forward) => (1 + forward) * limit],
+const FLOODS: {
+  algorithm: AlgorithmName;
+  maxOf: (limit: number, forward: number, back: number) => number;
+}[] = [
+  { algorithm: "token-bucket", maxOf: (limit, forward) => (2 + forward) * limit },
+  { algorithm: "leaky-bucket", maxOf: (limit, forward) => (2 + forward) * limit },
+  { algorithm: "fixed-window", maxOf: (limit, forward, back) => (2 + 2 * forward + back) * limit },
+  {
+    algorithm: "calendar-window",
+    maxOf: (limit, forward, back) => (2 + 2 * forward + back) * limit,
+  },
+  {
+    algorithm: "sliding-window",
+    maxOf: (limit, forward, back) => (1 + forward + back) * (2 * limit - 1),
+  },
+  { algorithm: "sliding-log", maxOf: (limit, forward) => (1 + forward) * limit },
 ];
 
-for (const [algorithm, maxOf] of FLOODS) {
+for (const { algorithm, maxOf } of FLOODS) {
   test(`${algorithm}: no flood: within a window, each clock step allows at most the normal amount more`, async () => {
     const seen = { steps: 0, beyond: 0 };
     await fc.assert(
@@ -226,8 +244,8 @@ for (const [algorithm, maxOf] of FLOODS) {
         trafficArbitrary,
         stepsArbitrary,
         (limit, traffic, steps) => {
-          const events = happenings(limit, traffic, steps);
-          // No day in these zones is shorter; the others' windows all are as long.
+          const events = runHistory(limit, traffic, steps);
+          // Daylight saving time can shorten a calendar day by an hour.
           const spanUs =
             numbersOf(limit).windowUs - (algorithm === "calendar-window" ? 3_600_000_000 : 0);
           const span = { cost: 0, forward: 0, back: 0 };
@@ -236,6 +254,7 @@ for (const [algorithm, maxOf] of FLOODS) {
             if (step > 0) span.forward += sign;
             if (step < 0) span.back += sign;
           };
+
           let first = 0;
           for (const event of events) {
             count(event, 1);
@@ -252,30 +271,47 @@ for (const [algorithm, maxOf] of FLOODS) {
       ),
       { numRuns: 300 },
     );
+
     assert.ok(seen.steps > 500, `${seen.steps} steps were in spans`);
     assert.ok(seen.beyond > 0, `${seen.beyond} spans held more than without steps`);
   });
 }
 
-/** A limit of 10 per minute, the step back right after all units were taken, and the wait for the next unit. */
-const WITNESSES: [string, Limit, number, number][] = [
-  ["token bucket", tokenBucket({ capacity: 10, refill: "10/m" }), -3_600_000, 6_000],
-  ["leaky bucket", leakyBucket({ queue: 9, rate: "10/m" }), -3_600_000, 6_000],
-  ["fixed window", fixedWindow({ limit: 10, window: "1m" }), -60_000, 120_000],
-  ["fixed window, farther", fixedWindow({ limit: 10, window: "1m" }), -60_000.001, 0.001],
-  ["sliding window", slidingWindow({ limit: 10, window: "1m" }), -60_000, 126_000],
-  ["sliding log", slidingLog({ limit: 10, window: "1m" }), -60_000, 120_000],
-  ["sliding log, farther", slidingLog({ limit: 10, window: "1m" }), -60_000.001, 60_000],
-  ["day", calendarWindow({ limit: 10, per: "day" }), -86_400_000, 172_800_000],
-  ["day, farther", calendarWindow({ limit: 10, per: "day" }), -86_400_000.001, 0.001],
+const FIXED = fixedWindow({ limit: 10, window: "1m" });
+const SLIDING = slidingWindow({ limit: 10, window: "1m" });
+const LOG = slidingLog({ limit: 10, window: "1m" });
+const DAILY = calendarWindow({ limit: 10, per: "day" });
+
+/** A limit of 10, the step back right after all units were taken, and the wait for the next unit. */
+const WITNESSES: { name: string; limit: Limit; steppedMs: number; waitMs: number }[] = [
+  {
+    name: "token bucket",
+    limit: tokenBucket({ capacity: 10, refill: "10/m" }),
+    steppedMs: -3_600_000,
+    waitMs: 6_000,
+  },
+  {
+    name: "leaky bucket",
+    limit: leakyBucket({ queue: 9, rate: "10/m" }),
+    steppedMs: -3_600_000,
+    waitMs: 6_000,
+  },
+  { name: "fixed window", limit: FIXED, steppedMs: -60_000, waitMs: 120_000 },
+  { name: "fixed window, farther", limit: FIXED, steppedMs: -60_000.001, waitMs: 0.001 },
+  { name: "sliding window", limit: SLIDING, steppedMs: -60_000, waitMs: 126_000 },
+  { name: "sliding log", limit: LOG, steppedMs: -60_000, waitMs: 120_000 },
+  { name: "sliding log, farther", limit: LOG, steppedMs: -60_000.001, waitMs: 60_000 },
+  { name: "day", limit: DAILY, steppedMs: -86_400_000, waitMs: 172_800_000 },
+  { name: "day, farther", limit: DAILY, steppedMs: -86_400_000.001, waitMs: 0.001 },
 ];
 
-for (const [name, limit, steppedMs, waitMs] of WITNESSES) {
+for (const { name, limit, steppedMs, waitMs } of WITNESSES) {
   test(`tight bound: ${name}: a full window at its start, and a clock step back of ${-steppedMs} ms`, () => {
     const key = createOpenKey(limit);
     const day = calendarWindow({ limit: 1, per: "day" });
     const start = boundaryFrom(day, START_US);
     assert.ok(key.take(start, 10));
+
     const now = start + Math.round(steppedMs * 1_000);
     assert.equal(key.waitUs(now, 1), Math.round(waitMs * 1_000));
     assert.equal(key.used(now), 10);
@@ -286,10 +322,11 @@ test("tight bound: fixed window: 4 × the limit within microseconds with a step 
   const limit = fixedWindow({ limit: 10, window: "1m" });
   const boundary = boundaryFrom(limit, START_US);
   const before = (minutes: number) => boundary + minutes * 60_000_000 - 1;
-  for (const [minutes, allowed] of [
-    [5, 4],
-    [-5, 3],
-  ] as const) {
+
+  for (const { minutes, allowed } of [
+    { minutes: 5, allowed: 4 },
+    { minutes: -5, allowed: 3 },
+  ]) {
     const key = createOpenKey(limit);
     let batches = 0;
     for (const now of [before(0), boundary, before(minutes), before(minutes) + 1]) {

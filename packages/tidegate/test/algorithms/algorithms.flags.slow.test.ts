@@ -27,6 +27,7 @@ for (const algorithm of COUNTING) {
           const { remaining } = key.peek(0);
           const peeked = key.peek(cost);
           const decision = key.check(cost);
+
           assert.equal(decision.allowed, true);
           assert.equal(decision.retryAfterMs, 0);
           assert.equal(decision.soft, cost > remaining);
@@ -38,6 +39,7 @@ for (const algorithm of COUNTING) {
       }),
       { numRuns: 120 },
     );
+
     assert.ok(seen.within > 200 && seen.beyond > 200, JSON.stringify(seen));
   });
 }
@@ -57,11 +59,14 @@ test("soft limits beside hard ones do not decide, and lose no units to a denied 
         { ...soft, name: "soft" },
         ...hard.slice(at),
       ]);
-      const [hardOnly, softOnly] = [createTestKey(hard), createTestKey([soft])];
+      const hardOnly = createTestKey(hard);
+      const softOnly = createTestKey([soft]);
+
       replay(traffic, soft, key.clock, (cost) => {
         for (const alone of [hardOnly, softOnly]) alone.clock.setUs(key.clock.now());
         const decision = key.check(cost);
         const expected = hardOnly.check(cost);
+
         assert.equal(decision.allowed, expected.allowed);
         assert.equal(decision.retryAfterMs, expected.retryAfterMs);
         // The soft limit behaves like one that gets only the allowed requests.
@@ -72,6 +77,7 @@ test("soft limits beside hard ones do not decide, and lose no units to a denied 
     }),
     { numRuns: 300 },
   );
+
   assert.ok(seen.denied > 500 && seen.flagged > 500, JSON.stringify(seen));
 });
 
@@ -86,6 +92,7 @@ test("shadow: always allows, sets shadow if the limits deny, and then takes noth
         twin.clock.setUs(key.clock.now());
         const decision = key.check(cost);
         const hard = twin.check(cost);
+
         const shadow = !hard.allowed;
         const retryAfterMs = 0;
         // All other fields, including `remaining`, are those of a denial.
@@ -95,6 +102,7 @@ test("shadow: always allows, sets shadow if the limits deny, and then takes noth
     }),
     { numRuns: 300 },
   );
+
   assert.ok(seen.allowed > 500 && seen.shadowed > 500, JSON.stringify(seen));
 });
 
@@ -131,6 +139,7 @@ for (const algorithm of ALGORITHMS) {
       ),
       { numRuns: 120 },
     );
+
     assert.ok(seen.near > 300 && seen.far > 300, JSON.stringify(seen));
   });
 }
@@ -142,7 +151,9 @@ test("nearLimit: set exactly from the threshold for every limit and share, and n
     fc.property(limits, fc.integer({ min: 1, max: 100_000 }), (units, share) => {
       const limit = fixedWindow({ limit: units, window: "1d" });
       const key = createTestKey([limit], { nearLimit: `${share / 1_000}%` });
+      // The share of the units, rounded up.
       const threshold = Number((BigInt(share) * BigInt(units) + 99_999n) / 100_000n);
+
       if (threshold > 1) {
         assert.equal(key.check(threshold - 1).nearLimit, false);
         thresholds += 1;
@@ -151,6 +162,7 @@ test("nearLimit: set exactly from the threshold for every limit and share, and n
     }),
     { numRuns: 1_000 },
   );
+
   assert.ok(thresholds > 800, `${thresholds} thresholds were above a unit`);
 });
 
@@ -176,5 +188,6 @@ test("nearLimit of several limits: set if any of them is near", async () => {
     ),
     { numRuns: 300 },
   );
+
   assert.ok(seen.near > 500 && seen.far > 500, JSON.stringify(seen));
 });

@@ -18,6 +18,8 @@ for (const algorithm of ALGORITHMS) {
     await fc.assert(
       fc.property(limitArbitraries(false)[algorithm], trafficArbitrary, (limit, traffic) => {
         const key = createTestKey([limit]);
+
+        // Requests take turns: a check that is refunded and repeated, a plain check, and a plain refund.
         let turn = 0;
         replay(traffic, limit, key.clock, (cost) => {
           turn += 1;
@@ -25,10 +27,14 @@ for (const algorithm of ALGORITHMS) {
           if (turn % 3 === 0) {
             const { decision } = key.refund(cost);
             const max = Math.min(numbersOf(limit).limit, before.remaining + cost);
-            if (!gives) assert.deepEqual(decision, before);
-            // Of a counter it may be units of the window before, which count in part.
-            else if (algorithm === "sliding-window") assert.ok(decision.remaining <= max);
-            else assert.equal(decision.remaining, max);
+            if (!gives) {
+              assert.deepEqual(decision, before);
+            } else if (algorithm === "sliding-window") {
+              // The refund may return units of the previous window, which count only in part.
+              assert.ok(decision.remaining <= max);
+            } else {
+              assert.equal(decision.remaining, max);
+            }
             assert.ok(
               decision.remaining >= before.remaining &&
                 decision.remaining <= numbersOf(limit).limit,
@@ -36,7 +42,11 @@ for (const algorithm of ALGORITHMS) {
             assert.deepEqual(key.peek(0), decision);
             if (decision.remaining > before.remaining) seen.given += 1;
             if (decision.remaining === numbersOf(limit).limit) seen.full += 1;
-          } else if (cost > 0 && key.check(cost).allowed && turn % 3 === 1 && gives) {
+            return;
+          }
+
+          const isTaken = cost > 0 && key.check(cost).allowed;
+          if (isTaken && turn % 3 === 1 && gives) {
             assert.deepEqual(key.refund(cost).decision, before, "as before it was taken");
             seen.again += 1;
             key.check(cost);
@@ -92,47 +102,53 @@ for (const [algorithm, keptArbitrary] of Object.entries(KEPT)) {
         const { limit, ledger } = create();
         const key = createTestKey([limit]);
         const open: { id: string; at: number; estimate: number }[] = [];
+        const shortBursts = traffic.map(({ times, ...burst }) => ({
+          ...burst,
+          times: Math.min(times, 2),
+        }));
+
+        // Every fifth turn is a refund. Other even turns settle an open reservation, and the rest reserve.
         let turn = 0;
-        replay(
-          traffic.map(({ times, ...burst }) => ({ ...burst, times: Math.min(times, 2) })),
-          limit,
-          key.clock,
-          (cost) => {
-            const now = key.clock.now();
-            const share = shares[turn % shares.length]!;
-            const id = `r${turn}`;
-            turn += 1;
-            const remains = () => Math.max(numbersOf(limit).limit - ledger.used(now), 0);
-            if (turn % 5 === 0) {
-              ledger.give(now, cost, Number.POSITIVE_INFINITY);
-              key.refund(cost);
-            } else if (turn % 2 === 0 && open.length > 0) {
-              const { id: old, at, estimate } = open.splice(share % open.length, 1)[0]!;
-              const asked = Math.floor((estimate * share) / 6);
-              // A bucket also refills by itself, so its refunds need another oracle: see refunds.test.ts.
-              const actual = algorithm === "token-bucket" ? Math.max(asked, estimate) : asked;
-              const before = ledger.used(now);
-              if (actual > estimate) ledger.charge(now, actual - estimate);
-              else ledger.give(now, estimate - actual, at);
-              const { decision, done } = key.settle(old, actual);
-              assert.equal(done, true);
-              assert.equal(decision.remaining, remains(), `${actual} of ${estimate}`);
-              assert.deepEqual(key.settle(old, 0).decision, decision, "settled once");
-              seen[actual > estimate ? "more" : "less"] += 1;
-              if (actual < estimate && ledger.used(now) === before) seen.nothing += 1;
-            } else if (key.reserve(id, cost).done && cost > 0) {
-              ledger.take(now, cost);
-              open.push({ id, at: now, estimate: cost });
-            }
-            assert.equal(key.peek(0).remaining, remains());
-            if (algorithm === "token-bucket")
-              assert.ok(ledger.used(now) <= 2 * numbersOf(limit).limit);
-            if (ledger.used(now) > numbersOf(limit).limit) seen.debt += 1;
-          },
-        );
+        replay(shortBursts, limit, key.clock, (cost) => {
+          const now = key.clock.now();
+          const share = shares[turn % shares.length]!;
+          const id = `r${turn}`;
+          turn += 1;
+          const remains = () => Math.max(numbersOf(limit).limit - ledger.used(now), 0);
+
+          if (turn % 5 === 0) {
+            ledger.give(now, cost, Number.POSITIVE_INFINITY);
+            key.refund(cost);
+          } else if (turn % 2 === 0 && open.length > 0) {
+            const { id: old, at, estimate } = open.splice(share % open.length, 1)[0]!;
+            // From nothing to twice the estimate.
+            const asked = Math.floor((estimate * share) / 6);
+            // A bucket also refills by itself, so its refunds need another oracle: see refunds.test.ts.
+            const actual = algorithm === "token-bucket" ? Math.max(asked, estimate) : asked;
+            const before = ledger.used(now);
+            if (actual > estimate) ledger.charge(now, actual - estimate);
+            else ledger.give(now, estimate - actual, at);
+
+            const { decision, done } = key.settle(old, actual);
+            assert.equal(done, true);
+            assert.equal(decision.remaining, remains(), `${actual} of ${estimate}`);
+            assert.deepEqual(key.settle(old, 0).decision, decision, "settled once");
+            seen[actual > estimate ? "more" : "less"] += 1;
+            if (actual < estimate && ledger.used(now) === before) seen.nothing += 1;
+          } else if (key.reserve(id, cost).done && cost > 0) {
+            ledger.take(now, cost);
+            open.push({ id, at: now, estimate: cost });
+          }
+
+          assert.equal(key.peek(0).remaining, remains());
+          if (algorithm === "token-bucket")
+            assert.ok(ledger.used(now) <= 2 * numbersOf(limit).limit);
+          if (ledger.used(now) > numbersOf(limit).limit) seen.debt += 1;
+        });
       }),
       { numRuns: 300 },
     );
+
     const enough = seen.less > 200 && seen.more > 200 && seen.debt > 30;
     assert.ok(enough && (algorithm === "token-bucket" || seen.nothing > 50), JSON.stringify(seen));
   });
@@ -146,6 +162,7 @@ for (const [algorithm, keptArbitrary] of Object.entries(KEPT)) {
         assert.ok(key.take(START_US, first));
         key.charge(START_US, 1);
         assert.equal(key.used(START_US), first + 1);
+
         for (let time = 0; time < 2; time += 1) {
           key.charge(START_US, 1_000_000_000);
           const whole = first + 1 + (time + 1) * 1_000_000_000;
@@ -154,6 +171,7 @@ for (const [algorithm, keptArbitrary] of Object.entries(KEPT)) {
             /bucket/.test(algorithm) ? 2 * numbersOf(limit).limit : whole,
           );
         }
+
         assert.equal(key.take(START_US, 1), false);
         const wait = key.waitUs(START_US, numbersOf(limit).limit);
         const windows = /token-bucket|sliding-window/.test(algorithm) ? 2 : 1;
@@ -190,6 +208,9 @@ test("token bucket: any span allows at most the capacity, the refill and the ref
         events.push({ at, cost: 0, given });
         if (given > 0) seen.given += 1;
       });
+
+      // `level` is what was taken, less the refill and the refunds, scaled to whole numbers. Its rise since its lowest
+      // point is the net use of the worst span that ends now.
       const perUnit = BigInt(periodMs) * 1_000n;
       let lowest: bigint | undefined;
       let level = 0n;
@@ -207,5 +228,6 @@ test("token bucket: any span allows at most the capacity, the refill and the ref
     }),
     { numRuns: 300 },
   );
+
   assert.ok(seen.given > 300 && seen.beyond > 100, JSON.stringify(seen));
 });

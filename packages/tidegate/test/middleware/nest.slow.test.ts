@@ -37,6 +37,7 @@ const optionsOf = translator<RateLimitOptions>({
   pass: (_request, _decision, next) => next(),
 });
 
+/** Answers with 418 for the custom denial above, and with 500 for other errors. */
 class ErrorFilter {
   /** Leaves denials to the default filters. */
   static [Symbol.hasInstance](error: unknown) {
@@ -62,15 +63,20 @@ async function serve(
         .send(JSON.stringify(request.rateLimit ?? null));
     }
   }
+  // Decorators are applied as functions, since Node does not run their syntax.
   const { prototype } = Routes;
   Req()(prototype, "handle", 0);
   Res()(prototype, "handle", 1);
   All(["", ":path"])(prototype, "handle", { value: prototype.handle });
   Controller()(Routes);
+
   const [first, ...others] = guards.map((guard) => RateLimitModule.forRoot(optionsOf(guard)));
   // An application imports the module once, so further guards come from other applications.
-  for (const other of others)
-    UseGuards((await createApplication({ imports: [other] })).get(RateLimitGuard))(Routes);
+  for (const other of others) {
+    const otherApp = await createApplication({ imports: [other] });
+    UseGuards(otherApp.get(RateLimitGuard))(Routes);
+  }
+
   const app = await createApplication({ imports: [first!], controllers: [Routes] }, platform);
   app.useGlobalFilters(new ErrorFilter());
   await app.init();
@@ -103,7 +109,8 @@ testMiddleware({
 
 describe("RateLimitModule", () => {
   async function start(t: TestContext, metadata: ModuleMetadata) {
-    const server = await listen((await (await createApplication(metadata)).init()).getHttpServer());
+    const app = await createApplication(metadata);
+    const server = await listen((await app.init()).getHttpServer());
     t.onTestFinished(server.close);
     return async (path: string) => (await (await get(server, {}, path)).json()) as Decision;
   }
@@ -117,6 +124,7 @@ describe("RateLimitModule", () => {
         createController({ plain: [] }),
       ],
     });
+
     assert.equal((await decide("/inherited")).policy, "login");
     assert.equal((await decide("/own")).remaining, 1);
     assert.deepEqual(await decide("/exempt"), {});
@@ -146,6 +154,7 @@ describe("RateLimitModule", () => {
         createController({ guarded: [UseGuards(authenticate, RateLimitGuard)], free: [] }),
       ],
     });
+
     assert.equal((await decide("/guarded")).key, "ada");
     assert.deepEqual(await decide("/free"), {});
   });
@@ -203,6 +212,7 @@ describe("RateLimitModule", () => {
     });
     const server = await listen((await app.init()).getHttpServer());
     t.onTestFinished(server.close);
+
     assert.equal((await get(server, { accept: "text/html" }, "/page")).status, 418);
   });
 
@@ -224,6 +234,7 @@ describe("RateLimitModule", () => {
     ];
     const guard = (await createApplication({ imports })).get(RateLimitGuard);
     const context = { getType: () => "rpc", getHandler: () => Object, getClass: () => Object };
+
     assert.equal(await guard.canActivate(context as never), true);
     assert.deepEqual(codes, ["TIDEGATE_NOT_HTTP"]);
   });

@@ -20,7 +20,7 @@ const FIVE = concurrency({ limit: 5, ttl: "30s" });
 const ALL = { policy: "all", key: "k" };
 const each = (key: number) => ({ policy: "each", key: `${key}` });
 
-/** `starts` has the millisecond at which each job has begun. */
+/** Creates a limiter. `run` schedules a job of 100 ms, and `starts` has the millisecond at which each began. */
 function create(where: string, all: Limit[], own = [pace("1/s")]) {
   const clock = createManualClock();
   const store =
@@ -29,6 +29,7 @@ function create(where: string, all: Limit[], own = [pace("1/s")]) {
     { all: { limits: all, ...(store && { timeout: "1s" }) }, each: { limits: own } },
     { clock, store: store && wrapStore(store) },
   );
+
   const startUs = clock.now();
   const starts: number[] = [];
   const sleep = (ms: number) => new Promise<void>((resolve) => timer.after(ms, resolve));
@@ -46,20 +47,22 @@ for (const where of ["memory", "one slot", "several slots"]) {
   describe(`in ${where}`, () => {
     test("trap 65: jobs that time out use up no slots", async () => {
       const { timer, starts, run } = create(where, [pace("10/s"), FIVE]);
+
       for (let count = 0; count < 150; count += 1) {
         const timeout = new AbortController();
         timer.after(1_000, () => timeout.abort());
         run(ALL, timeout.signal).catch(() => undefined);
         await timer.advanceMs(67);
       }
+
       assert.equal(starts.filter((ms) => ms > 5_000).length, 50);
     });
 
-    for (const [perSecond, gapMs] of [
-      [20, 33],
-      [100, 7],
-      [500, 1],
-    ] as const) {
+    for (const { perSecond, gapMs } of [
+      { perSecond: 20, gapMs: 33 },
+      { perSecond: 100, gapMs: 7 },
+      { perSecond: 500, gapMs: 1 },
+    ]) {
       test(`jobs that time out do not stall a pace of ${perSecond}/s`, async () => {
         const { timer, starts, run } = create(where, [pace(`${perSecond}/s`)]);
         for (let ms = 0; ms < 1_000; ms += gapMs) {
@@ -68,21 +71,24 @@ for (const where of ["memory", "one slot", "several slots"]) {
           run(ALL, timeout.signal).catch(() => undefined);
           await timer.advanceMs(gapMs);
         }
+
         assert.equal(starts.filter((ms) => ms >= 500 && ms < 1_000).length, perSecond / 2);
       });
     }
 
     test("jobs that wait for their own pace hold no common permits", async () => {
       const { timer, starts, run } = create(where, [FIVE], [pace("1/10s")]);
-      for (let page = 0; page < 40; page += 1) run([each(page >> 2), ALL]);
+      for (let page = 0; page < 40; page += 1) run([each(Math.floor(page / 4)), ALL]);
       await timer.advanceMs(31_000);
+
       assert.equal(starts.length, 40);
     });
 
     test("a common log counts a job when it starts", async () => {
       const { timer, starts, run } = create(where, [slidingLog({ limit: 5, window: "1s" })]);
-      for (let message = 0; message < 40; message += 1) run([each(message >> 2), ALL]);
+      for (let message = 0; message < 40; message += 1) run([each(Math.floor(message / 4)), ALL]);
       await timer.advanceMs(15_000);
+
       assert.equal(starts.length, 40);
       assert.ok(
         starts.slice(5).every((ms, at) => ms - starts[at]! >= 1_000),
@@ -103,6 +109,7 @@ for (const where of ["memory", "one slot", "several slots"]) {
       await timer.advanceMs(500);
       run([each(0), ALL]);
       await timer.advanceMs(5_000);
+
       assert.deepEqual(starts, [1_000]);
     });
 
@@ -112,8 +119,10 @@ for (const where of ["memory", "one slot", "several slots"]) {
         run(ALL);
         run(ALL);
         await timer.advanceMs(2_000);
+
         limiter.setPolicy("all", { limits: [limitOf("10/s")] });
         await timer.advanceMs(1_000);
+
         assert.equal(starts.length, 2);
       });
 
@@ -122,8 +131,10 @@ for (const where of ["memory", "one slot", "several slots"]) {
         run(ALL);
         run(ALL);
         await timer.advanceMs(2_500);
+
         limiter.setOverride("all", ALL.key, { unlimited: true });
         await timer.advanceMs(1);
+
         assert.equal(starts.length, 2);
       });
     }
@@ -134,9 +145,12 @@ test("a fast pace is reached, at most 5 ms early, with a store that is a millise
   const { store, timer, starts, sleep, run } = create("one slot", [pace("500/s")]);
   const send = store!.run;
   store!.run = (command) => sleep(1).then(() => send(command));
+
   for (let count = 0; count < 100; count += 1) run(ALL);
   await timer.advanceMs(400);
+
   assert.equal(starts.length, 100);
+  // The first job is due after the millisecond to the store, and another one every 2 ms.
   const earlyMs = starts.map((ms, index) => 1 + 2 * index - ms);
   assert.ok(
     earlyMs.every((ms) => ms >= 0 && ms <= 5),
@@ -144,15 +158,15 @@ test("a fast pace is reached, at most 5 ms early, with a store that is a millise
   );
 });
 
-for (const [perSecond, tripMs] of [
-  [4, 20],
-  [10, 20],
-  [10, 80],
-  [20, 22],
-  [7, 20],
-  [30, 20],
-  [40, 20],
-] as const) {
+for (const { perSecond, tripMs } of [
+  { perSecond: 4, tripMs: 20 },
+  { perSecond: 10, tripMs: 20 },
+  { perSecond: 10, tripMs: 80 },
+  { perSecond: 20, tripMs: 22 },
+  { perSecond: 7, tripMs: 20 },
+  { perSecond: 30, tripMs: 20 },
+  { perSecond: 40, tripMs: 20 },
+]) {
   test(`a pace of ${perSecond}/s is kept with a store that is ${tripMs} ms away`, async () => {
     const { store, timer, starts, sleep, run } = create("one slot", [pace(`${perSecond}/s`)]);
     const send = store!.run;
@@ -160,8 +174,10 @@ for (const [perSecond, tripMs] of [
       sleep(tripMs / 2)
         .then(() => send(command))
         .finally(() => sleep(tripMs / 2));
+
     for (let count = 0; count <= 3 * perSecond; count += 1) run(ALL);
     await timer.advanceMs(6_000);
+
     const spanMs = starts[3 * perSecond]! - starts[0]!;
     assert.ok(spanMs >= 2_995 && spanMs <= 3_200, starts.join());
   });
@@ -174,11 +190,13 @@ test("equal jobs that cannot wait are denied together, and a smaller one still a
   await limiter.check({ ...ALL, cost: 2 });
   const send = store!.run;
   store!.run = (command) => sleep(20).then(() => send(command));
+
   const ends: boolean[] = [];
   for (const cost of [...Array(20).fill(2), 1])
     limiter
       .schedule({ ...ALL, cost }, undefined, { maxWait: "1m" })
       .then(({ allowed }) => ends.push(allowed));
   await timer.advanceMs(100);
+
   assert.deepEqual(ends, [...Array(20).fill(false), true]);
 });

@@ -8,7 +8,11 @@ import { test } from "vitest";
 import { below, createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { CountedKey } from "../../../src/coordination/gossip/counts/counted-key.ts";
 import { MAX_SENT_UNITS } from "../../../src/coordination/gossip/wire/bytes.ts";
-import { MAX_VERSION, MESSAGE_VERSION } from "../../../src/coordination/gossip/wire/layout.ts";
+import {
+  MAGIC,
+  MAX_VERSION,
+  MESSAGE_VERSION,
+} from "../../../src/coordination/gossip/wire/layout.ts";
 import type { Header } from "../../../src/coordination/gossip/wire/message.ts";
 import { readMessage } from "../../../src/coordination/gossip/wire/read-message.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
@@ -39,6 +43,7 @@ async function createTarget(seed: number, secret?: string, interval = "100ms") {
     interval,
     ...(secret === undefined ? {} : { secret: () => secret }),
   });
+
   const messages: Uint8Array[] = [];
   cluster.sent = (_from, _to, message) => {
     if (messages.length < 500) messages.push(message.slice());
@@ -69,6 +74,7 @@ async function answerTo(cluster: Cluster, node: ClusterNode, fields: Partial<Hea
 async function requireUsable(cluster: Cluster): Promise<void> {
   await cluster.pass(2_000);
   for (const node of cluster.nodes) assert.equal(node.status().joined, true);
+
   const allowed = await cluster.ask(1, "login", "fresh", 30);
   await cluster.pass(20_000);
   const answer = await cluster.nodes[2]!.limiter.peek({ policy: "login", key: "fresh", cost: 0 });
@@ -76,6 +82,10 @@ async function requireUsable(cluster: Cluster): Promise<void> {
   assert.equal(answer.remaining, 100 - allowed);
   const state = JSON.stringify(cluster.nodes[0]!.status());
   assert.doesNotMatch(state, /null,"lag|NaN|Infinity/);
+}
+
+function flipBit(bytes: Uint8Array, random: ReturnType<typeof createSeededRandom>): void {
+  bytes[below(random, bytes.length)]! ^= 1 << below(random, 8);
 }
 
 const counts = (events: readonly { readonly direction: string }[], direction: string) => {
@@ -86,12 +96,14 @@ test("random bytes are rejected, with and without a secret", { tags: "long" }, a
   for (const secret of [undefined, SECRET]) {
     const { cluster, random, node } = await createTarget(1, secret);
     node.messages.length = 0;
+
     for (let time = 0; time < 3_000; time += 1) {
       const bytes = Uint8Array.from({ length: below(random, 200) }, () => below(random, 256));
       // Half of them begin as messages do, so that more than their first bytes is read.
-      if (time % 2 === 0) bytes.set([0x54, 0x47, MESSAGE_VERSION, time % 3].slice(0, bytes.length));
+      if (time % 2 === 0) bytes.set([...MAGIC, MESSAGE_VERSION, time % 3].slice(0, bytes.length));
       cluster.deliver(node.address, bytes);
     }
+
     assert.equal(counts(node.messages, "rejected") + counts(node.messages, "received"), 3_000);
     assert.ok(counts(node.messages, "rejected") > 2_900);
     if (secret !== undefined) assert.equal(counts(node.messages, "received"), 0);
@@ -106,21 +118,24 @@ test("corrupted, truncated, joined or repeated messages crash no node", {
     const { cluster, messages, random, node } = await createTarget(seed);
     const before = node.status().keys;
     node.messages.length = 0;
+
     for (let time = 0; time < 3_000; time += 1) {
       const one = messages[below(random, messages.length)]!;
       const other = messages[below(random, messages.length)]!;
       let bytes = one.slice();
-      const kind = time % 4;
-      if (kind === 0) bytes = bytes.subarray(0, below(random, bytes.length));
-      if (kind === 1) bytes = new Uint8Array([...bytes, ...other.subarray(below(random, 40))]);
-      if (kind >= 2) {
+      const damage = ["truncate", "join", "flip", "flip"][time % 4];
+      if (damage === "truncate") bytes = bytes.subarray(0, below(random, bytes.length));
+      if (damage === "join")
+        bytes = new Uint8Array([...bytes, ...other.subarray(below(random, 40))]);
+      if (damage === "flip") {
         for (let flips = 0; flips < 1 + below(random, 4); flips += 1) {
-          bytes[below(random, bytes.length)]! ^= 1 << below(random, 8);
+          flipBit(bytes, random);
         }
       }
       cluster.deliver(node.address, bytes);
       if (time % 100 === 0) await cluster.pass(10);
     }
+
     assert.ok(counts(node.messages, "rejected") > 1_000);
     // A flipped bit may create a key that does not exist. A message creates no more keys than its bytes allow.
     assert.ok(node.status().keys < before + 20_000, `${node.status().keys} keys`);
@@ -133,11 +148,12 @@ test("corrupted pages of states crash no node", async () => {
   const lines = cluster.nodes[0]!.save()
     .filter((line) => !line.startsWith("["))
     .map((line) => line.split(" "));
+
   for (let time = 0; time < sized(2_000, 100); time += 1) {
     const [number, mark, message] = lines[below(random, lines.length)]!;
     const bytes = Buffer.from(message!, "base64");
-    for (let flips = 0; flips < 2; flips += 1)
-      bytes[below(random, bytes.length)]! ^= 1 << below(random, 8);
+    for (let flips = 0; flips < 2; flips += 1) flipBit(bytes, random);
+
     cluster.kill(0);
     const { save } = cluster.start(0, [`${number} ${mark} ${bytes.toString("base64")}`]);
     for (let key = 0; key < 20; key += 1) await cluster.ask(0, "api", `user:${key}`);
@@ -148,11 +164,13 @@ test("corrupted pages of states crash no node", async () => {
 test("a signed message cannot be altered", async () => {
   const { cluster, messages, random, node } = await createTarget(5, SECRET);
   node.messages.length = 0;
+
   for (let time = 0; time < 3_000; time += 1) {
     const bytes = messages[below(random, messages.length)]!.slice();
-    bytes[below(random, bytes.length)]! ^= 1 << below(random, 8);
+    flipBit(bytes, random);
     cluster.deliver(node.address, bytes);
   }
+
   assert.equal(counts(node.messages, "received"), 0);
   assert.equal(counts(node.messages, "rejected"), 3_000);
   await requireUsable(cluster);
@@ -167,9 +185,11 @@ test("repeated old messages change nothing", async () => {
     return answer.remaining;
   };
   const before = await remaining();
+
   for (let time = 0; time < 2_000; time += 1) {
     cluster.deliver(node.address, messages[below(random, messages.length)]!);
   }
+
   assert.equal(await remaining(), before);
   await requireUsable(cluster);
 });
@@ -180,6 +200,7 @@ test("messages recorded before all nodes restarted change nothing", async () => 
   assert.equal(await cluster.ask(0, "login", "user:1", 30), 30);
   await cluster.pass(500);
   cluster.sent = undefined;
+
   for (const index of [0, 1, 2]) cluster.kill(index);
   for (const index of [0, 1, 2]) cluster.start(index);
   // Also while the nodes join: a recorded answer must not end that.
@@ -189,6 +210,7 @@ test("messages recorded before all nodes restarted change nothing", async () => 
       for (const message of messages) cluster.deliver(address, message);
     }
   }
+
   assert.equal(cluster.nodes[0]!.status().keys, 0);
   const answer = await cluster.nodes[0]!.limiter.peek({ policy: "login", key: "user:1", cost: 0 });
   assert.equal(answer.remaining, 100);
@@ -200,18 +222,23 @@ test("a peer that sends false units blocks a key for at most the time of a refil
   const liar = nodeStateOf("00000000000000ff", "liar:1");
   const header = await answerTo(cluster, node);
   cluster.deliver(node.address, messageOf([[liar, 0]], 0, header));
+
   for (const units of [MAX_SENT_UNITS, -MAX_SENT_UNITS, MAX_SENT_UNITS]) {
-    for (const [policy, key] of [
-      ["api", "victim"],
-      ["hot", "victim"],
-    ] as const) {
+    for (const policy of ["api", "hot"]) {
       const windows = [{ startedAt: 0, present: MAX_SENT_UNITS, before: MAX_SENT_UNITS }];
       const from = liar.version;
+      // One level for each limit of the policy.
       const levels = new Uint8Array(policy === "api" ? 3 : 1).fill(255);
-      writeRegister(liar, new CountedKey(policy, key), { units, levels, demand: 255, windows });
+      writeRegister(liar, new CountedKey(policy, "victim"), {
+        units,
+        levels,
+        demand: 255,
+        windows,
+      });
       cluster.deliver(node.address, messageOf([[liar, from]], 0, header));
     }
   }
+
   assert.equal(await cluster.ask(0, "hot", "victim"), 0, "the false units count, once");
   await cluster.pass(4_000);
   assert.equal(await cluster.ask(0, "hot", "victim"), 1);
@@ -229,10 +256,12 @@ test("a peer that sends false state of another node silences it only for a momen
     cluster.deliver(`node-${other}`, messageOf([[forged, 0]], 0, header));
   }
   await cluster.pass(500);
+
   const allowed = await cluster.ask(0, "api", "again", 60);
   await cluster.pass(100);
   const answer = await cluster.nodes[1]!.limiter.peek({ policy: "api", key: "again", cost: 0 });
   assert.ok(allowed > 20 && answer.remaining < 100, `${allowed}, ${answer.remaining} remain`);
+
   const huge = nodeStateOf(instance, address);
   huge.version = 2 * MAX_VERSION;
   const header = await answerTo(cluster, cluster.nodes[1]!);
@@ -247,6 +276,7 @@ test("any number of unknown nodes, keys and policies takes bounded memory", {
   const { cluster, node } = await createTarget(9, undefined, "5s");
   const { echo } = await answerTo(cluster, node);
   const before = node.status().keys;
+
   for (let life = 0; life < 800; life += 1) {
     const liar = nodeStateOf(life.toString(16).padStart(16, "0"), `stranger-${life}:1`);
     writeRegister(liar, new CountedKey(`policy-${life}`, `key-${life}`), { units: 5 });
@@ -254,9 +284,11 @@ test("any number of unknown nodes, keys and policies takes bounded memory", {
     const header = headerOf({ kind: "ack", instance, address, echo });
     cluster.deliver(node.address, messageOf([[liar, 0]], 0, header));
   }
+
   const { keys, peers } = node.status();
   assert.equal(keys, before + 800, "the nodes were accepted");
   assert.ok(keys < 900 && peers.length < 900, `${keys} keys, ${peers.length} peers`);
+
   await cluster.pass(200_000);
   assert.ok(node.status().keys <= 40, `${node.status().keys} keys`);
   await requireUsable(cluster);

@@ -1,9 +1,10 @@
-// Regions: within one nodes gossip closely; between them few do, and seldom. Limits are split by demand over all, or by
-// fixed weights, and then nothing travels.
+// Within a region, nodes gossip often. Between regions, only a few nodes do, and seldom. A limit is split among the
+// regions by demand, or by fixed weights. With weights, its counts stay within each region.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
+import { KINDS } from "../../../src/coordination/gossip/wire/layout.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
 import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
 import { Cluster } from "./cluster.ts";
@@ -28,13 +29,18 @@ async function createCluster(api: PolicyOptions): Promise<Cluster> {
   return cluster;
 }
 
-const nodeOf = (address: string) => Number(address.slice(5));
+const nodeOf = (address: string) => Number(address.slice("node-".length));
+const crossesRegions = (from: string, to: string) =>
+  regionOf(nodeOf(from)) !== regionOf(nodeOf(to));
+
+/** Returns whether a message opens an exchange. Its kind follows two magic bytes and the version. */
+const isQuery = (message: Uint8Array) => message[3] === KINDS.indexOf("syn");
 
 /** Counts messages between regions, the nodes that send them, and those within one. */
 function countMessages(cluster: Cluster) {
   const count = { between: 0, within: 0, senders: new Set<string>(), policies: new Set<string>() };
   cluster.sent = (from, to, message) => {
-    if (regionOf(nodeOf(from)) === regionOf(nodeOf(to))) {
+    if (!crossesRegions(from, to)) {
       count.within += 1;
       return;
     }
@@ -56,12 +62,14 @@ test("regions exchange messages through two nodes each, once per interval", {
     { policy: "api", keys: ["k"], perSecond: 50, random: createSeededRandom(2) },
     10_000,
   );
+
   // Two nodes of each region ask once a second, and each is answered: three messages at most.
   assert.ok(count.between >= 40 && count.between <= 150, `${count.between} messages`);
   assert.ok(count.within > 10 * count.between, `${count.within} within`);
+
   const asking = new Set<string>();
   cluster.sent = (from, to, message) => {
-    if (regionOf(nodeOf(from)) !== regionOf(nodeOf(to)) && message[3] === 0) asking.add(from);
+    if (crossesRegions(from, to) && isQuery(message)) asking.add(from);
   };
   await cluster.pass(10_000);
   assert.equal(asking.size, 4);
@@ -80,9 +88,10 @@ test("every region queries every other, for any number of regions and any latenc
   Object.assign(cluster.weather, { latencyUs: 80_000 });
   const pairs = new Set<string>();
   cluster.sent = (from, to, message) => {
-    if (message[3] === 0) pairs.add([from, to].map((node) => regionOf(nodeOf(node))).join(" "));
+    if (isQuery(message)) pairs.add([from, to].map((node) => regionOf(nodeOf(node))).join(" "));
   };
   await cluster.pass(10_000);
+
   assert.equal(pairs.size, 6 * 6);
 });
 
@@ -94,6 +103,7 @@ test("split by demand: all regions together allow the limit, and a single active
   await ask(cluster, load, 8_000);
   const { units } = await ask(cluster, load, 15_000);
   assert.ok(Math.abs(units / (15 * RATE) - 1) <= 0.05, `${units} of both`);
+
   const alone = { ...load, nodes: [4, 5, 6, 7] };
   await ask(cluster, alone, 8_000);
   const one = await ask(cluster, alone, 10_000);
@@ -107,7 +117,8 @@ test("before they detect a partition, two regions allow between one limit and tw
     const cluster = await createCluster({ limits: [bucket] });
     const load = { policy: "api", keys: ["k"], perSecond: 60, random: createSeededRandom(seed) };
     await ask(cluster, load, 10_000);
-    cluster.weather.blocks = (from, to) => regionOf(nodeOf(from)) !== regionOf(nodeOf(to));
+
+    cluster.weather.blocks = (from, to) => crossesRegions(from, to);
     let total = 0;
     for (let second = 1; second <= 7; second += 1) {
       const { units } = await ask(cluster, load, 1_000);
@@ -125,6 +136,7 @@ test("allowed requests of one region count in another within a few intervals", a
     await cluster.pass(100);
   }
   await cluster.pass(3_000);
+
   const left = await Promise.all(
     cluster.nodes.map(({ limiter }) => limiter.peek({ policy: "day", key: "k", cost: 0 })),
   );
@@ -140,11 +152,15 @@ test("split by weights: each region allows its part, and sends nothing to others
   await ask(cluster, load, 3_000);
   const count = countMessages(cluster);
   const { byNode } = await ask(cluster, load, 10_000);
+
   const sum = (nodes: readonly number[]) => nodes.reduce((all, one) => all + one, 0);
-  const [eu, us] = [sum(byNode.slice(0, 4)), sum(byNode.slice(4))];
+  const eu = sum(byNode.slice(0, 4));
+  const us = sum(byNode.slice(4));
+  // Ten seconds of the rate, split 3 to 1.
   assert.ok(Math.abs(eu / (7.5 * RATE) - 1) <= 0.04, `${eu} in eu`);
   assert.ok(Math.abs(us / (2.5 * RATE) - 1) <= 0.06, `${us} in us`);
   assert.deepEqual([...count.policies], []);
+
   await cluster.ask(0, "day", "k", 1);
   await cluster.pass(3_000);
   assert.deepEqual([...count.policies], ["day"], "others travel");
@@ -156,10 +172,12 @@ test("partitioned regions each continue, and share the limit again after the par
   const cluster = await createCluster({ limits: [bucket] });
   const load = { policy: "api", keys: ["k"], perSecond: 60, random: createSeededRandom(5) };
   await ask(cluster, load, 5_000);
-  cluster.weather.blocks = (from, to) => regionOf(nodeOf(from)) !== regionOf(nodeOf(to));
+
+  cluster.weather.blocks = (from, to) => crossesRegions(from, to);
   await ask(cluster, load, 10_000);
   const apart = await ask(cluster, load, 10_000);
   assert.ok(apart.units <= 2 * 11 * RATE && apart.units >= 1.9 * 10 * RATE, `${apart.units}`);
+
   cluster.weather.blocks = () => false;
   await ask(cluster, load, 5_000);
   const { units } = await ask(cluster, load, 10_000);

@@ -30,10 +30,10 @@ test("credit is back within five seconds of a stall", async () => {
   await assertCreditAfter(await stallStore(2_500), 5_000);
 });
 
-for (const [name, stallMs, options] of [
-  ["in which the store forgets all nodes", 10_000, {}],
-  ["on twenty nodes", 2_500, TWENTY_NODES],
-  ["under the longest timeout", 3_500, { policy: { timeout: "1s" } }],
+for (const { name, stallMs, options } of [
+  { name: "in which the store forgets all nodes", stallMs: 10_000, options: {} },
+  { name: "on twenty nodes", stallMs: 2_500, options: TWENTY_NODES },
+  { name: "under the longest timeout", stallMs: 3_500, options: { policy: { timeout: "1s" } } },
 ] as const) {
   test(`credit is back within five seconds of a stall ${name}`, { tags: "release" }, async () => {
     await assertCreditAfter(await stallStore(stallMs, options), 5_000);

@@ -30,13 +30,16 @@ for (const [coordination, options] of Object.entries(COORDINATIONS)) {
     test(`requests queue for half a second, and a batch for longer: ${name}, ${coordination}`, async () => {
       const { limiter, check, events, advanceMs, stopPacing } = createPacedLimiter(options);
       const handle = withRateLimit(respond, { limiter, key, ...guard });
+
       const batch = range(2_000).map((at) => check(`${at}`, "all"));
       let answered = 0;
       for (const at of range(300))
         void handle(new Request(`http://shop/${at % 100}`)).then(() => answered++);
       await advanceMs(510, 1);
+
       assert.equal(answered, 300);
       assert.ok(events.shed > 0);
+
       stopPacing();
       assert.ok((await Promise.all(batch)).every(({ source }) => source === "store"));
     });
@@ -45,15 +48,17 @@ for (const [coordination, options] of Object.entries(COORDINATIONS)) {
 
 test("a drop-in store queues a hit for half a second, but not its refund", async () => {
   const { store, stopPacing } = createPacedStore();
+
   stopPacing();
   const counter = new Counter("host", { store: wrapStore(store) });
   const add = vi.spyOn(CallQueue.prototype, "add");
+
   await counter.call("check", ["ada"], { windowMs: 1_000 });
   await counter.call("refund", ["ada"], { windowMs: 1_000 });
-  assert.deepEqual(
-    add.mock.calls.map((call) => call[4]),
-    [500, undefined],
-  );
+
+  // The last argument of `add` is the longest time in the queue.
+  const maxQueueMs = add.mock.calls.map((call) => call[4]);
+  assert.deepEqual(maxQueueMs, [500, undefined]);
   await counter.close();
 });
 
@@ -73,5 +78,7 @@ test("a client that does not wait for its response is handled, unless its check 
     release();
     return (await response).status;
   };
-  assert.deepEqual([await statusAfter(50), await statusAfter(51)], [200, 499]);
+
+  assert.equal(await statusAfter(50), 200);
+  assert.equal(await statusAfter(51), 499, "a check that takes over 50 ms counts as queued");
 });

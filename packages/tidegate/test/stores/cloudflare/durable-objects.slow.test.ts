@@ -56,7 +56,8 @@ test("random histories match the model", async () => {
 test("a failing object has a circuit of its own, which later calls close without any timer", async () => {
   const clock = manualClock(Date.UTC(2026, 0, 1));
   const working = createBinding(clock);
-  let [isDown, fetches] = [true, 0];
+  let isDown = true;
+  let fetches = 0;
   const getByName = (name: string) => {
     if (name !== "tidegate-0" || !isDown) return working.getByName(name);
     fetches += 1;
@@ -71,14 +72,20 @@ test("a failing object has a circuit of its own, which later calls close without
     telemetry: { onCircuitChange: ({ node, state }) => states.push(`${node} ${state}`) },
   });
   const sourceOf = async (key: string) => (await limiter.check({ policy: "api", key })).source;
-  for (let count = 0; count < 20; count += 1)
-    assert.deepEqual([await sourceOf("a"), await sourceOf("b")], ["fallback", "store"]);
-  assert.equal(fetches, 5);
+
+  // The key "a" is in the failing object, and "b" in the other one.
+  for (let count = 0; count < 20; count += 1) {
+    assert.equal(await sourceOf("a"), "fallback");
+    assert.equal(await sourceOf("b"), "store");
+  }
+  assert.equal(fetches, 5, "five failures open the circuit");
+
   for (const ms of [2_000, 2_000, -3_600_000]) {
     clock.advanceMs(ms);
     for (let count = 0; count < 3; count += 1) await sourceOf("a");
   }
   assert.equal(fetches, 8, "one call after each pause, also if the clock steps back");
+
   isDown = false;
   clock.advanceMs(2_000);
   assert.equal(await sourceOf("a"), "store");
@@ -96,23 +103,31 @@ test("the default timeout is 500 ms", async () => {
     policies: { api: { limits } },
     telemetry: { onCircuitChange: ({ timeoutMs }) => timeouts.push(timeoutMs) },
   });
+
   for (let count = 0; count < 10; count += 1) await limiter.check({ policy: "api", key: "k" });
+
   assert.equal(timeouts[0], 500);
 });
 
-test("wrong options are rejected, and a failing object gives the policy's answer", async () => {
-  const fetch = async () => new Response("", { status: 404 });
-  const options = { binding: { getByName: () => ({ fetch }) }, waitUntil };
+const notFound = async () => new Response("", { status: 404 });
+const FAILING = { binding: { getByName: () => ({ fetch: notFound }) }, waitUntil };
+
+test("wrong options are rejected", () => {
   for (const field of ["binding", "waitUntil", "objects"])
-    assert.throws(() => durableObjectStore({ ...options, [field]: 0 }), { field });
-  const store = durableObjectStore(options);
+    assert.throws(() => durableObjectStore({ ...FAILING, [field]: 0 }), { field });
+
+  const store = durableObjectStore(FAILING);
   const api = { limits, coordination: "hybrid" } as const;
   assert.throws(() => createLimiter({ store, policies: { api } }), /"central"/);
+});
+
+test("a failing object gives the policy's answer", async () => {
   const limiter = createLimiter({
-    store,
+    store: durableObjectStore(FAILING),
     policies: { api: { limits } },
     telemetry: { onWarning() {} },
   });
+
   assert.equal((await limiter.check({ policy: "api", key: "k" })).source, "fallback");
   await assert.rejects(limiter.ping(), /status is 404/);
 });
@@ -124,8 +139,9 @@ test("if Cloudflare reports an object as overloaded, its checks are denied, and 
     policies: { api: { limits } },
     telemetry: { onWarning() {} },
   });
+
   for (let count = 0; count < 10; count += 1) {
     const { allowed, source } = await limiter.check({ policy: "api", key: "k" });
-    assert.deepEqual([allowed, source], [false, "overload"]);
+    assert.deepEqual({ allowed, source }, { allowed: false, source: "overload" });
   }
 });

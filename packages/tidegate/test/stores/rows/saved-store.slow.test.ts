@@ -63,6 +63,7 @@ class Restarting {
   }
 }
 
+/** Runs a history on a store that keeps running, and on one that restarts after two of every three steps. */
 async function compare(history: History): Promise<void> {
   const clock = createServerClock(START_US);
   const kept = new InMemory({ clock, sweepSlots: 0 });
@@ -70,6 +71,7 @@ async function compare(history: History): Promise<void> {
   const steady = new Side(history, clock, () => kept);
   const restarted = new Side(history, clock, () => restarting.store);
   const edges = new EdgeFinder(history, kept, clock);
+
   for (const [index, drawn] of history.steps.entries()) {
     const step = edges.goTo(drawn);
     if (step.act === "restart") continue;
@@ -110,6 +112,7 @@ test("the text of limits gives the same limits again, also those of a region", (
 
 const HOURLY = { api: { limits: [fixedWindow({ limit: 2, window: "1h" })] } };
 
+/** Creates a limiter on a store that can restart. `take(key, 0)` reads a count without changing it. */
 function open(options: InMemoryOptions & { clock: Clock }, limits = HOURLY.api.limits as Limit[]) {
   const restarting = new Restarting(options);
   const { store } = restarting;
@@ -126,7 +129,7 @@ test("keys may change, come and go between the pages of a snapshot", async () =>
   const { restarting, limiter, take } = open({ clock: manualClock() });
   for (let key = 0; key < 3_000; key += 1) take(`${key}`);
   const { saved, pages } = restarting;
-  Array.from(saved.changes());
+  Array.from(saved.changes()); // Discards the changes so far.
   let round = 0;
   for (const page of saved.snapshot()) {
     pages.push(page);
@@ -139,9 +142,12 @@ test("keys may change, come and go between the pages of a snapshot", async () =>
     pages.push(...saved.changes());
   }
   restarting.restart();
+
   assert.equal(restarting.saved.size, saved.size);
-  const left = ["1", "2991", "101", "2901", "1:0", "500"].map((key) => take(key, 0).remaining);
-  assert.deepEqual(left, [0, 0, 2, 2, 1, 1]);
+  const leftOf = (keys: string[]) => keys.map((key) => take(key, 0).remaining);
+  assert.deepEqual(leftOf(["1", "2991"]), [0, 0], "keys that were taken again");
+  assert.deepEqual(leftOf(["101", "2901"]), [2, 2], "keys that were reset");
+  assert.deepEqual(leftOf(["1:0", "500"]), [1, 1], "a new key, and an unchanged one");
 });
 
 test("a changed key is saved although its table shrinks before", () => {
@@ -149,6 +155,7 @@ test("a changed key is saved although its table shrinks before", () => {
   const { restarting, take } = open({ clock }, [tokenBucket({ capacity: 100, refill: "1/m" })]);
   for (let key = 0; key < 3_000; key += 1) take(`${key}`);
   restarting.restart();
+
   take("late", 50);
   clock.advanceMs(120_000);
   // These checks sweep the others.
@@ -164,6 +171,7 @@ test("a snapshot leaves out the keys that have expired", () => {
   take("old");
   clock.advanceMs(3_600_000);
   take("new");
+
   restarting.restart("snapshot");
   assert.doesNotMatch(restarting.pages.join(), /"old"/);
   assert.equal(take("new").remaining, 0);
@@ -174,6 +182,7 @@ for (const from of ["changes", "snapshot"] as const) {
     const { restarting, take } = open({ clock: manualClock(), maxBytes: 10_000 });
     const keys = Array.from({ length: 300 }, (_, key) => `${key}`);
     for (const key of keys) take(key, 2);
+
     restarting.restart(from);
     assert.ok(!keys.some((key) => take(key).allowed));
   });
@@ -183,6 +192,7 @@ for (const from of ["changes", "snapshot"] as const) {
     const { restarting, limiter } = open({ clock: manualClock() }, limits);
     const reserve = () => limiter.reserve({ policy: "api", key: "backend" });
     const held = await reserve();
+
     restarting.restart(from);
     assert.equal((await reserve()).allowed, false);
     assert.equal((await limiter.settle({ ...held })).settled, true);
@@ -201,7 +211,7 @@ test("long logs and many permits are saved in short pages, and only as a whole",
   const peek = () => limiter.peek({ ...request, cost: 4_500 });
   for (let count = 0; count < 2_500; count += 1) await reserve();
   const { saved, pages } = restarting;
-  Array.from(saved.changes());
+  Array.from(saved.changes()); // Discards the changes so far.
   for (const page of saved.snapshot()) {
     pages.push(page);
     if (pages.length !== 2) continue;
@@ -210,10 +220,13 @@ test("long logs and many permits are saved in short pages, and only as a whole",
     pages.push(...saved.changes());
   }
   assert.ok(pages.every((page) => page.length < 100_000));
+
   clock.advanceMs(3_700);
   const expected = await peek();
   restarting.restart();
   assert.deepEqual(await peek(), expected);
+
+  // If one of its pages is missing, the key is not loaded at all.
   restarting.pages = [...restarting.saved.snapshot()].toSpliced(1, 1);
   restarting.restart();
   assert.equal(restarting.saved.size, 0);
@@ -227,6 +240,7 @@ test("the shared counts of one policy do not take the room of another's limited 
   take("first", 2);
   takeOther();
   for (let key = 0; key < 300; key += 1) take(`${key}`, 2);
+
   restarting.restart("snapshot");
   assert.equal(takeOther().allowed, false);
 });
@@ -245,11 +259,13 @@ test("keys that were evicted do not take the room of limited keys in a restart",
     if (take(`${count}`, cost).remaining === 0) limited.push(`${count}`);
     if (count % 50 === 0) restarting.pages.push(...restarting.saved.changes());
   }
+
   const { size } = restarting.saved;
   restarting.restart();
   // The store had missed a few keys to evict, and the load finds room for them.
   assert.ok(restarting.saved.size < size + 100, "the load keeps the bound");
   assert.equal(limited.filter((key) => take(key).allowed).length, 0);
+
   options.maxBytes = 20_000;
   restarting.restart();
   assert.ok(restarting.saved.size < limited.length - 1_500, "a smaller store still drops keys");
@@ -261,10 +277,13 @@ test("a change of the wall clock needs a snapshot, which keeps the receipts vali
   const { restarting, limiter, take } = open({ clock }, limits);
   const held = await limiter.reserve({ policy: "api", key: "a", cost: 8 });
   assert.equal(restarting.saved.needsSnapshot, false);
+
   clock.advanceMs(-3_600_000);
   assert.equal(restarting.saved.needsSnapshot, true);
+
   restarting.restart("snapshot");
   assert.equal(take("a", 0).remaining, 2);
+
   await limiter.settle(held, 3);
   assert.equal(take("a", 0).remaining, 7);
 });
@@ -274,7 +293,9 @@ test("changes that nobody saves have a bound, and then need a snapshot", () => {
   const policy = createPolicy("api", HOURLY.api);
   // A cost above the limit stores no key.
   for (let key = 0; key <= 500_000; key += 1) saved.check({ policy, key: `${key}`, cost: 3 });
-  assert.deepEqual([saved.needsSnapshot, [...saved.changes()].length], [true, 1]);
+  assert.equal(saved.needsSnapshot, true);
+  assert.equal([...saved.changes()].length, 1);
+
   Array.from(saved.snapshot());
   assert.equal(saved.needsSnapshot, false);
 });
@@ -285,6 +306,8 @@ test("a page of this version stays readable, and one of another version is rejec
     '["k","api","a",0,[1767225600000000,1]],["p","api",["b"],0,"AACBGCEdGUMAAAAAAADwPw==",[1]]';
   const page = `["fixed-window fw,3600000000 2"],[${rows}],0]`;
   restarting.saved.reader().read(`[3,${page}`);
-  assert.deepEqual([take("a").remaining, take("b").remaining], [0, 0]);
+  assert.equal(take("a").remaining, 0);
+  assert.equal(take("b").remaining, 0);
+
   assert.throws(() => restarting.saved.reader().read(`[2,${page}`), /its format is 2, not 3/);
 });

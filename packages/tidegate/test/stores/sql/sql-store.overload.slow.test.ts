@@ -25,9 +25,8 @@ async function open(t: TestContext, isLocked = (_elapsedMs: number) => false) {
         elapsedMs += 50;
         const stored = new Map([...rows].filter(([name]) => names.includes(name)));
         const skipped = new Set(isLocked(elapsedMs) ? ["k:api:busy"] : []);
-        for (const { name, text } of work({ stored, now: clock.now(), skipped, holders: new Map() })
-          .changes)
-          rows.set(name, text);
+        const { changes } = work({ stored, now: clock.now(), skipped, holders: new Map() });
+        for (const { name, text } of changes) rows.set(name, text);
         await timer.advanceMs(50);
       },
     }),
@@ -40,6 +39,7 @@ async function open(t: TestContext, isLocked = (_elapsedMs: number) => false) {
   });
   t.onTestFinished(() => limiter.close());
   await limiter.ping();
+
   const charged = () => [...rows.keys()].filter((name) => name.startsWith("k:")).length;
   return { limiter, store, timer, charged };
 }
@@ -48,19 +48,23 @@ const busy = { policy: "api", key: "busy" } as const;
 
 test("a batch that needs more transactions than fit into its timeout is served", async (t) => {
   const { limiter, charged } = await open(t);
+
   const decisions = await Promise.all(
     Array.from({ length: 3_000 }, (_, index) => limiter.check({ policy: "api", key: `${index}` })),
   );
+
   assert.deepEqual(new Set(decisions.map(({ source }) => source)), new Set(["store"]));
   assert.equal(charged(), 3_000);
 });
 
 test("a reservation that gets no lock is denied, and leaves nothing to settle", async (t) => {
   const { limiter, store, timer, charged } = await open(t, () => true);
+
   const { allowed, source } = await limiter.reserve(busy);
   const { mock } = vi.spyOn(store, "run");
   await timer.advanceMs(5_000);
   await settled();
+
   assert.deepEqual(
     { allowed, source, charged: charged(), storeCalls: mock.calls.length },
     { allowed: false, source: "overload", charged: 0, storeCalls: 0 },

@@ -17,15 +17,17 @@ import { createGuardedLimiter } from "../guarded-limiter.ts";
 const MINUTE_MS = 60_000;
 const minute = { limit: 10_000, window: "1m" } as const;
 const bucket = { capacity: 10_000, refill: "10000/m" } as const;
-const LIMITS: [limit: Limit, periodMs: number][] = [
-  [tokenBucket(bucket), MINUTE_MS],
-  [leakyBucket({ rate: "10000/m", queue: 9_999 }), MINUTE_MS],
-  [fixedWindow(minute), MINUTE_MS],
-  [slidingWindow(minute), MINUTE_MS],
-  [slidingLog(minute), MINUTE_MS],
-  [calendarWindow({ limit: 10_000, per: "day" }), 1_440 * MINUTE_MS],
+const SHARE = 1_250;
+const LIMITS: { limit: Limit; periodMs: number }[] = [
+  { limit: tokenBucket(bucket), periodMs: MINUTE_MS },
+  { limit: leakyBucket({ rate: "10000/m", queue: 9_999 }), periodMs: MINUTE_MS },
+  { limit: fixedWindow(minute), periodMs: MINUTE_MS },
+  { limit: slidingWindow(minute), periodMs: MINUTE_MS },
+  { limit: slidingLog(minute), periodMs: MINUTE_MS },
+  { limit: calendarWindow({ limit: 10_000, per: "day" }), periodMs: 1_440 * MINUTE_MS },
 ];
 
+/** Creates the limiter of one of eight nodes, whose store is down. */
 function open(...limits: Limit[]) {
   const api = { limits, onStoreFailure: "share", blockFor: "30d" } as const;
   return createGuardedLimiter({ api }, { mode: "down", expectedNodes: 8 });
@@ -33,15 +35,16 @@ function open(...limits: Limit[]) {
 
 const costing = (cost: number, key = "k") => ({ policy: "api", key, cost });
 
-for (const [limit, periodMs] of LIMITS) {
+for (const { limit, periodMs } of LIMITS) {
   test(`${limit.algorithm}: a large cost passes at the share's rate, exactly after its wait`, async () => {
     for (const cost of [1_500, 10_000]) {
       const { limiter, clock } = open(limit);
       for (let round = 0; round < 6; round += 1) {
-        const expected = { allowed: true, limit: 1_250, remaining: 0, source: "fallback" };
+        const expected = { allowed: true, limit: SHARE, remaining: 0, source: "fallback" };
         assert.partialDeepStrictEqual(await limiter.check(costing(cost)), expected);
+
         const { retryAfterMs } = await limiter.check(costing(cost));
-        assert.equal(retryAfterMs, (cost * periodMs) / 1_250);
+        assert.equal(retryAfterMs, (cost * periodMs) / SHARE);
         clock.advanceMs(retryAfterMs! - 1);
         assert.equal((await limiter.check(costing(cost))).allowed, false);
         clock.advanceMs(1);
@@ -53,10 +56,12 @@ for (const [limit, periodMs] of LIMITS) {
   test(`${limit.algorithm}: small costs wait for the debt of a large one`, async () => {
     const { limiter, clock } = open(limit);
     await limiter.check(costing(10_000));
+
     clock.advanceMs(5 * periodMs);
     const denial = await limiter.check(costing(1));
-    assert.partialDeepStrictEqual(denial, { allowed: false, limit: 1_250, limitName: "api" });
+    assert.partialDeepStrictEqual(denial, { allowed: false, limit: SHARE, limitName: "api" });
     assert.ok(denial.retryAfterMs! >= periodMs, "three of the eight shares are still owed");
+
     clock.advanceMs(denial.retryAfterMs!);
     assert.equal((await limiter.check(costing(1))).allowed, true);
   });
@@ -74,9 +79,12 @@ test("a large permit is granted if the node holds no other", async () => {
   const { limiter } = open(concurrency({ limit: 16, ttl: "1m" }));
   const small = await limiter.reserve(costing(1));
   assert.equal((await limiter.reserve(costing(5))).allowed, false);
+
   await limiter.settle(small);
   const large = await limiter.reserve(costing(5));
-  assert.deepEqual([large.allowed, (await limiter.reserve(costing(1))).allowed], [true, false]);
+  assert.equal(large.allowed, true);
+  assert.equal((await limiter.reserve(costing(1))).allowed, false);
+
   await limiter.settle(large);
   assert.equal((await limiter.reserve(costing(2))).allowed, true);
 });
@@ -90,6 +98,8 @@ test("the other limits of a policy count a large cost in full", async () => {
     assert.equal((await limiter.check(costing(1_500))).allowed, true);
     clock.advanceMs(2 * MINUTE_MS);
   }
+
+  // The node's share of the smallest daily limit is 4,000, of which 3,000 are used.
   assert.partialDeepStrictEqual(await limiter.check(costing(1_500)), {
     allowed: false,
     limitName: "day0",
@@ -101,6 +111,6 @@ test("small costs still get a whole share on both sides of a window's end", asyn
   const { limiter, clock } = open(fixedWindow(minute));
   for (const ms of [MINUTE_MS - 1, 1, MINUTE_MS, MINUTE_MS]) {
     clock.advanceMs(ms);
-    assert.equal((await limiter.check(costing(1_250))).allowed, true);
+    assert.equal((await limiter.check(costing(SHARE))).allowed, true);
   }
 });

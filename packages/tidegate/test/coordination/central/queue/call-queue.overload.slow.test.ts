@@ -12,17 +12,19 @@ import { settled } from "../../../support/manual-timer.ts";
 import { ANSWERS } from "../guarded-limiter.ts";
 import { CALLS, createPacedLimiter, limits, range, tally } from "../paced-limiter.ts";
 
+/** The calls that a limiter sends to the store at once. Further ones wait, up to `MAX_WAITING`. */
+const IN_FLIGHT = 500;
+const MAX_WAITING = 10_000;
+
 const createPaced = (options: Partial<PolicyOptions> = {}, paced = createPacedStore()) =>
   createPacedLimiter(options, { paced, maxQueueMs: 0 });
 
 for (const coordination of ["central", "hybrid"] as const) {
   for (const onStoreFailure of ANSWERS) {
     for (const [name, call] of Object.entries(CALLS)) {
+      const isLong = onStoreFailure !== "allow" || (coordination === "hybrid" && name !== "checks");
       test(`trap 32: a flood of ${name} gets its limit (${coordination}, ${onStoreFailure})`, {
-        tags:
-          onStoreFailure !== "allow" || (coordination === "hybrid" && name !== "checks")
-            ? "long"
-            : [],
+        tags: isLong ? "long" : [],
       }, async () => {
         const { paced, limiter, events } = createPaced({ coordination, onStoreFailure });
         const ask = async (keys: readonly string[]) => {
@@ -31,6 +33,7 @@ for (const coordination of ["central", "hybrid"] as const) {
           );
           return decisions.map(({ allowed }) => allowed);
         };
+
         await assertFloodIsLimited(paced, ask);
         assert.ok(events.shed > 0);
         assert.equal(events.opened, 0);
@@ -48,6 +51,7 @@ for (const coordination of ["central", "hybrid"] as const) {
       await advanceMs(1);
     }
     await advanceMs(100);
+
     const { "overload false": shed, ...others } = await tally(answers);
     assert.deepEqual(Object.keys(others), ["store true"]);
     // The store can answer half of them, and wastes little of that on calls that are over.
@@ -59,6 +63,7 @@ for (const coordination of ["central", "hybrid"] as const) {
     const { check, advanceMs, events } = createPaced({ coordination });
     const answers = range(6_000).map((index) => check(`${index}`));
     await advanceMs(50, 0);
+
     assert.deepEqual(await tally(answers), { "fail-open true": 6_000 });
     assert.equal(events.shed, 0);
   });
@@ -67,6 +72,7 @@ for (const coordination of ["central", "hybrid"] as const) {
 test("in a Cluster, shed lists take nothing from a common key, and quiet lists pass", async () => {
   const { paced, limiter, advanceMs } = createPaced({}, createPacedStore({ slots: 2 }));
   let passed = 0;
+
   await assertFloodIsLimited(paced, (keys) =>
     Promise.all(
       keys.map(async (key) => {
@@ -79,6 +85,7 @@ test("in a Cluster, shed lists take nothing from a common key, and quiet lists p
       }),
     ),
   );
+
   const common = limiter.peek({ policy: "all", key: "all" });
   await advanceMs(50);
   assert.equal((await common).remaining, 1_000_000 - passed);
@@ -89,18 +96,22 @@ test("blocks and cached denials answer at once while calls wait", async () => {
   const spent = [FLOOD_LIMIT, 1].map((cost) => limiter.check({ policy: "api", key: "ann", cost }));
   await advanceMs(1);
   await Promise.all(spent);
+
   for (const index of range(5_000)) check(`${index}`);
-  assert.equal(calls.length, 500);
+  assert.equal(calls.length, IN_FLIGHT);
+
   const every = (key: string) => limiter.check(["all", "api"].map((policy) => ({ policy, key })));
   const answers = ["ann", "bot"].flatMap((key) => [check(key), every(key)]);
+
   assert.deepEqual(await tally(answers), { "cache false": 2, "local false": 2 });
 });
 
 test("late answers to a burst are overload, and no outage", async () => {
   const { check, calls, advanceMs } = createPaced();
   const answers = range(2_000).flatMap((index) => [check(`${index}`), check("flooder")]);
-  assert.equal(calls.length, 500);
+  assert.equal(calls.length, IN_FLIGHT);
   await advanceMs(50, 5);
+
   assert.deepEqual(await tally(answers), { "store true": 250, "overload false": 3_750 });
 });
 
@@ -121,7 +132,9 @@ test("a flood of a policy with a long timeout is no outage for one with a short 
   const flood = range(3_000).map((index) => check(`${index}`));
   const others = range(10).map(() => check("eve", "all"));
   await advanceMs(200);
+
   assert.deepEqual(await tally(flood), { "store true": 3_000 });
+
   assert.deepEqual(await tally(others), { "store true": 10 });
   assert.equal(events.opened, 0);
 });
@@ -137,14 +150,15 @@ test("if too many calls wait, those of the busiest key are denied at once", asyn
     );
   }
   await settled();
-  // 500 are in flight, and 10,000 may wait.
-  assert.equal(shed.length, 15_000 - 500 - 10_000);
+
+  assert.equal(shed.length, 15_000 - IN_FLIGHT - MAX_WAITING);
   assert.deepEqual(new Set(shed), new Set(["flooder overload false 1000"]));
 });
 
 test("a call beyond the store's own bound is denied too", async () => {
   const { check, store } = createPaced();
   store.check = () => Promise.reject(OVERLOADED);
+
   assert.deepEqual(await tally([check("ann")]), { "overload false": 1 });
 });
 
@@ -155,13 +169,15 @@ test("a shed list is denied under the key with the smallest limit", async () => 
     policy: "api",
     key: "ann",
   });
-  assert.deepEqual([policy, key], ["api", "ann"]);
+
+  assert.deepEqual({ policy, key }, { policy: "api", key: "ann" });
 });
 
 test("a shadow policy allows the calls that are shed", async () => {
   const { check, advanceMs } = createPaced({ shadow: true });
   const answers = range(2_000).map(() => check("flooder"));
   await advanceMs(50);
+
   assert.deepEqual(Object.keys(await tally(answers)), ["store true", "overload true"]);
 });
 
@@ -172,8 +188,10 @@ test("a permit is released although its key is flooded", async () => {
   await advanceMs(1);
   const permit = await first;
   for (const _ of range(5_000)) limiter.reserve(request);
+
   const released = limiter.settle(permit);
   await advanceMs(50);
+
   assert.equal((await released).settled, true);
 });
 
@@ -181,8 +199,10 @@ test("a cost that is reported afterwards is charged although its key is flooded"
   const { limiter, advanceMs } = createPaced();
   const request = { policy: "api", key: "flooder" };
   for (const _ of range(5_000)) limiter.peek(request);
+
   const charged = limiter.check({ ...request, cost: 700 }, { chargeDenied: true });
   await advanceMs(50);
+
   assert.equal((await charged).remaining, FLOOD_LIMIT - 700);
 });
 
@@ -199,6 +219,8 @@ test("without telemetry, overload is a warning every ten seconds", () => {
   let nowUs = 0;
   const clock = { now: () => nowUs, steady: () => nowUs, steppedUs: 0 };
   const telemetry = createWarningTelemetry(clock, ({ code }) => void codes.push(code));
+
   for (nowUs of [0, 9e6, 10e6]) telemetry.shed!();
+
   assert.deepEqual(codes, ["TIDEGATE_OVERLOADED", "TIDEGATE_OVERLOADED"]);
 });

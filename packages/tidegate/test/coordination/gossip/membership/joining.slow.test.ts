@@ -7,10 +7,11 @@ import { fixedWindow } from "../../../../src/index.ts";
 import { Cluster } from "../cluster.ts";
 
 const KEYS = 1_500;
+/** One request exhausts a key. */
+const policies = { day: { limits: [fixedWindow({ limit: 1, window: "1d" })] } };
 
 /** Starts a second node beside one with many exhausted keys. Their transfer takes several seconds. */
 async function startSecond(): Promise<Cluster> {
-  const policies = { day: { limits: [fixedWindow({ limit: 1, window: "1d" })] } };
   const random = createSeededRandom(5);
   const cluster = new Cluster({ policies, nodes: 1, random, maxMessageBytes: 1_024 });
   await cluster.pass(500);
@@ -25,7 +26,10 @@ async function startSecond(): Promise<Cluster> {
 /** Returns the milliseconds until the second node has joined. */
 async function untilJoined(cluster: Cluster): Promise<number> {
   let ms = 0;
-  for (; ms < 60_000 && !cluster.nodes[1]!.status().joined; ms += 50) await cluster.pass(50);
+  while (ms < 60_000 && !cluster.nodes[1]!.status().joined) {
+    await cluster.pass(50);
+    ms += 50;
+  }
   return ms;
 }
 
@@ -33,6 +37,7 @@ test("a node whose state transfer takes long allows no exhausted key once it is 
   const cluster = await startSecond();
   const ms = await untilJoined(cluster);
   assert.ok(ms > 3_000 && ms < 60_000, `${ms} ms`);
+
   let allowed = 0;
   for (let key = 0; key < KEYS; key += 1) allowed += await cluster.ask(1, "day", `k${key}`);
   assert.equal(allowed, 0);
@@ -54,6 +59,7 @@ test("a node that all members reject waits until one lists it and has sent the c
   cluster.weather.blocks = () => true;
   await cluster.pass(120_000);
   assert.equal(cluster.nodes[1]!.status().joined, false);
+
   cluster.isRejected = false;
   cluster.weather.blocks = () => false;
   await untilJoined(cluster);
@@ -61,21 +67,22 @@ test("a node that all members reject waits until one lists it and has sent the c
 });
 
 test("nodes that reach each other wait a minute for a member that rejects them", async () => {
-  const policies = { day: { limits: [fixedWindow({ limit: 1, window: "1d" })] } };
   const cluster = new Cluster({ policies, nodes: 3, random: createSeededRandom(5) });
   cluster.isRejected = true;
   cluster.kill(2);
   const joined = () => [0, 1].map((node) => cluster.nodes[node]!.status().joined);
+
   await cluster.pass(60_000);
   assert.deepEqual(joined(), [false, false]);
+
   await cluster.pass(2_500);
   assert.deepEqual(joined(), [true, true]);
 });
 
 test("a node whose members cannot be found waits a minute for them", async () => {
-  const policies = { day: { limits: [fixedWindow({ limit: 1, window: "1d" })] } };
   const cluster = new Cluster({ policies, nodes: 0, random: createSeededRandom(5) });
   const { status } = cluster.start(0);
+
   await cluster.pass(59_000);
   assert.equal(status().joined, false);
   await cluster.pass(2_000);
@@ -83,7 +90,6 @@ test("a node whose members cannot be found waits a minute for them", async () =>
 });
 
 test("if many nodes start at once, none is ready without the counts", async () => {
-  const policies = { day: { limits: [fixedWindow({ limit: 1, window: "1d" })] } };
   const cluster = new Cluster({
     policies,
     nodes: 1,
@@ -92,9 +98,11 @@ test("if many nodes start at once, none is ready without the counts", async () =
   });
   for (let key = 0; key < 600; key += 1) await cluster.ask(0, "day", `k${key}`);
   await cluster.pass(70_000);
+
   cluster.weather.latencyUs = 100_000;
   cluster.members = Array.from({ length: 13 }, (_, node) => `node-${node}`);
   for (let node = 1; node < 13; node += 1) cluster.start(node);
+
   for (let ms = 0; cluster.nodes.some(({ status }) => !status().joined); ms += 100) {
     assert.ok(ms < 30_000, "all are ready in the end");
     await cluster.pass(100);
@@ -106,7 +114,6 @@ const FEW_KEYS = 50;
 
 /** Returns a cluster of one node whose keys are exhausted and compacted. Its transports can tell which nodes run. */
 async function startFirst(members: number): Promise<Cluster> {
-  const policies = { day: { limits: [fixedWindow({ limit: 1, window: "1d" })] } };
   const cluster = new Cluster({
     policies,
     nodes: 1,
@@ -134,8 +141,10 @@ test("a node waits for a paused peer, and is ready with all its counts", async (
   const cluster = await startFirst(2);
   cluster.nodes[0]!.isAsleep = true;
   cluster.start(1);
+
   await cluster.pass(20_000);
   assert.deepEqual(stateOfSecond(cluster), WAITING);
+
   cluster.wake(cluster.nodes[0]!);
   await untilJoined(cluster);
   assert.deepEqual(stateOfSecond(cluster), COMPLETE);
@@ -145,10 +154,13 @@ test("a node gives up on a paused peer after 30 seconds, and gets the counts lat
   const cluster = await startFirst(2);
   cluster.nodes[0]!.isAsleep = true;
   cluster.start(1);
+
   await cluster.pass(29_500);
   assert.deepEqual(stateOfSecond(cluster), WAITING);
+
   await cluster.pass(1_000);
   assert.deepEqual(stateOfSecond(cluster), { ...TIMED_OUT, slowPeers: ["node-0"] });
+
   cluster.wake(cluster.nodes[0]!);
   await cluster.pass(2_000);
   assert.equal(stateOfSecond(cluster).keys, FEW_KEYS);
@@ -186,19 +198,21 @@ test("a node that was frozen itself does not take its peers for absent", async (
   const second = cluster.start(1);
   second.isAsleep = true;
   await cluster.pass(5_000);
+
   cluster.wake(second);
   await untilJoined(cluster);
   assert.deepEqual(stateOfSecond(cluster), COMPLETE);
 });
 
-for (const [files, lines] of [
-  ["no files", []],
-  ["damaged files", ["0 first damaged"]],
+for (const { files, lines } of [
+  { files: "no files", lines: [] },
+  { files: "damaged files", lines: ["0 first damaged"] },
 ] as const) {
   test(`nodes that start together with ${files} wait only two seconds for an absent member`, async () => {
     const cluster = await startFirst(3);
     cluster.kill(0);
     for (const node of [1, 2]) cluster.start(node, lines);
+
     await cluster.pass(2_500);
     assert.deepEqual(stateOfSecond(cluster), TIMED_OUT);
   });

@@ -18,6 +18,7 @@ const QUOTAS = [
   (limit: number) => slidingWindow({ name, limit, window: "30d" }),
   (capacity: number) => tokenBucket({ name, capacity, refill: "1/d" }),
 ];
+/** Each node's clock is ten minutes ahead of the one before. */
 const skewUs = (node: number) => node * 600_000_000;
 const reset = (cluster: Cluster, node: number) => cluster.nodes[node]!.limiter.reset(K);
 
@@ -86,10 +87,10 @@ const STORIES: Record<string, (cluster: Cluster) => Promise<number>> = {
     return 97;
   },
   "a refund counts if it arrives together with the units of another node": async (cluster) => {
-    for (const [taker, refunder] of [
-      [1, 2],
-      [2, 1],
-    ] as const) {
+    for (const { taker, refunder } of [
+      { taker: 1, refunder: 2 },
+      { taker: 2, refunder: 1 },
+    ]) {
       cluster.weather.sides = SIDES;
       await take(cluster, taker, 40);
       await cluster.nodes[refunder]!.limiter.refund({ ...K, cost: 40 });
@@ -108,9 +109,11 @@ for (const quota of QUOTAS) {
     test(`${algorithm}: ${title}`, async () => {
       const cluster = await createCluster(options);
       await take(cluster, 0, 20);
+
       const left = await story(cluster);
       cluster.weather.sides = [];
       await cluster.pass(10_000);
+
       assert.deepEqual(await remaining(cluster), [left, left, left]);
     });
   }
@@ -122,6 +125,7 @@ for (const quota of QUOTAS) {
       await cluster.pass(5);
       await reset(cluster, node);
       await cluster.pass(10_000);
+
       assert.equal(new Set(await remaining(cluster)).size, 1);
     }
   });
@@ -135,6 +139,7 @@ test("a late reset does not charge units again that a bucket has refilled", asyn
   for (let time = 0; time < 50; time += 1) await take(cluster, 1, 2);
   cluster.weather.sides = [];
   await cluster.pass(5_000);
+
   assert.deepEqual(await remaining(cluster), [100, 100, 100]);
 });
 
@@ -146,6 +151,7 @@ test("a reset of a limit that is split by region leaves the other region as it i
   for (const node of [0, 1]) await take(cluster, node, 10);
   await reset(cluster, 0);
   await take(cluster, 1, 5);
+
   assert.deepEqual(await remaining(cluster), [100, 85, 85]);
 });
 
@@ -161,6 +167,7 @@ test("nodes agree on a reset that arrives after they have compacted later units"
   cluster.weather.sides = [];
   cluster.membersOf = () => cluster.members;
   await cluster.pass(30_000);
+
   assert.equal(new Set(await remaining(cluster)).size, 1);
 });
 
@@ -174,6 +181,7 @@ test("a reset arrives although a full message ends between it and a later write 
   await take(cluster, 0, 5);
   cluster.weather.sides = [];
   await cluster.pass(30_000);
+
   assert.deepEqual(await remaining(cluster), [995, 995, 995]);
 });
 
@@ -187,11 +195,13 @@ test("the messages about busy keys shrink again once all nodes have their resets
     }
     return cluster.bytes - before;
   };
+
   const usual = await countBytesOfMinute();
   for (let key = 0; key < 20; key += 1)
     await cluster.nodes[0]!.limiter.reset({ ...K, key: `k${key}` });
   await countBytesOfMinute();
   const later = await countBytesOfMinute();
+
   assert.ok(later < 1.1 * usual, `${later} bytes instead of ${usual}`);
 });
 
@@ -213,6 +223,7 @@ for (let number = 0; number < sized(200, 4); number += 1) {
     const { weather, nodes } = cluster;
     Object.assign(weather, { loss: pick([0, 0.05]), repeats: 0.1, latencyUs: pick([500, 50_000]) });
     const sinceReset = new Map(KEYS.map((key) => [key, 0]));
+
     for (let step = 0; step < 25; step += 1) {
       const node = below(random, nodes.length);
       const event = pick(["split", "heal", "restart", "join", "reload", "idle", "none", "none"]);
@@ -223,26 +234,29 @@ for (let number = 0; number < sized(200, 4); number += 1) {
       if (event === "reload")
         nodes[node]!.limiter.setPolicy("api", { ...api, limits: [EXTRA, quota(2_000)] });
       if (event === "idle") await cluster.pass(pick([10_000, 35_000]));
+
       for (let call = 0; call < 10; call += 1) {
         const key = pick(KEYS);
         const isReset = below(random, 8) === 0;
-        if (isReset) await pick(nodes).limiter.reset({ ...K, key });
-        const units = isReset
-          ? 0
-          : sinceReset.get(key)! + (await cluster.ask(below(random, nodes.length), "api", key, 2));
-        sinceReset.set(key, units);
+        if (isReset) {
+          await pick(nodes).limiter.reset({ ...K, key });
+          sinceReset.set(key, 0);
+        } else {
+          const allowed = await cluster.ask(below(random, nodes.length), "api", key, 2);
+          sinceReset.set(key, sinceReset.get(key)! + allowed);
+        }
         await cluster.pass(pick([5, 5, 300]));
       }
     }
+
     weather.sides = [];
     for (const { limiter } of nodes) limiter.setPolicy("api", api);
     await cluster.pass(30_000);
+
     for (const [key, units] of sinceReset) {
       const used = (await remaining(cluster, key)).map((left) => 1_000 - left);
-      assert.ok(
-        new Set(used).size === 1 && used[0]! >= units,
-        `${key}: ${used}, at least ${units}`,
-      );
+      assert.equal(new Set(used).size, 1, `${key}: the nodes count ${used}`);
+      assert.ok(used[0]! >= units, `${key}: ${used}, at least ${units}`);
     }
   });
 }

@@ -7,12 +7,14 @@ import { readMessage } from "../../../../src/coordination/gossip/wire/read-messa
 import type { Cluster } from "../cluster.ts";
 import { askAll, createCluster, expectLeft, MINUTE_MS } from "../quota-cluster.ts";
 
+/** Kills node 0, starts it from the lines of a file, and lets the nodes converge. */
 async function crashFirst(cluster: Cluster, lines: readonly string[]): Promise<void> {
   cluster.kill(0);
   cluster.start(0, lines);
   await cluster.pass(20_000);
 }
 
+/** Counts the states of keys in a file. A line of gossip has a number, a mark, and a message in base64. */
 function countStates(lines: readonly string[]): number {
   const messages = lines.filter((line) => !line.startsWith("[")).map((line) => line.split(" ")[2]!);
   return messages.flatMap((text) => readMessage(Buffer.from(text, "base64")).page!.states).length;
@@ -25,6 +27,7 @@ test("a save has the state of a key once, however many nodes have counted it", a
     await askAll(cluster, 1_000);
     await cluster.pass(3_000);
   }
+
   assert.equal(countStates(cluster.nodes[0]!.save().slice(length)), 1_000);
 });
 
@@ -37,11 +40,13 @@ test("if all nodes are killed and one was saving, each unit comes back once", as
   await cluster.pass(3_000);
   const files = cluster.nodes.map((node) => node.save());
   assert.ok(files[0]!.length > length + 3, "states come lines before some of their registers");
+
   for (let lines = length; lines <= files[0]!.length; lines += 1) {
     for (const node of files.keys()) cluster.kill(node);
     for (const [node, file] of files.entries())
       cluster.start(node, node === 0 ? file.slice(0, lines) : file);
     await cluster.pass(5_000);
+    // Each `askAll` takes one unit on each of three nodes, and the first 600 keys were asked twice.
     await expectLeft(cluster, 1_200, (key) => (key < 600 ? 994 : 997));
   }
 });
@@ -55,6 +60,7 @@ test("a save that lasts for several rounds has the key that changes in each", as
   await cluster.pass(200);
   await cluster.ask(0, "api", "k0", 100);
   await cluster.pass(200);
+
   for (const line of cluster.nodes[0]!.lines.changes()) {
     file.push(line);
     await askAll(cluster, 200, 10_000 * file.length);
@@ -62,7 +68,9 @@ test("a save that lasts for several rounds has the key that changes in each", as
     await cluster.ask(0, "api", "k0");
     await cluster.pass(110);
   }
+
   await crashFirst(cluster, file);
+
   const { remaining } = await cluster.nodes[0]!.limiter.peek({ policy: "api", key: "k0", cost: 0 });
   assert.ok(remaining <= 900, `${remaining} left`);
 });
@@ -76,11 +84,13 @@ for (const idleMs of [0, 2 * MINUTE_MS]) {
     await before.pass(idleMs);
     await askAll(before, 1, 500);
     await before.pass(3_000);
+
     const random = createSeededRandom(9);
     const after = await createCluster({ maxBytes: 300_000, startUs: before.time.nowUs, random });
     for (const node of after.nodes.keys()) after.kill(node);
     for (const [node, { save }] of before.nodes.entries()) after.start(node, save());
     await after.pass(30_000);
+
     await expectLeft(after, 501, () => 997);
   });
 }
@@ -92,7 +102,9 @@ test("an old file beside its successor undoes no reset", async () => {
   const old = cluster.nodes[0]!.save();
   await cluster.nodes[1]!.limiter.reset({ policy: "api", key: "k0" });
   await cluster.pass(2 * MINUTE_MS);
+
   await crashFirst(cluster, [...old, ...cluster.nodes[0]!.save()]);
+
   await expectLeft(cluster, 1, () => 1_000);
 });
 
@@ -102,22 +114,25 @@ for (const kind of ["snapshot", "changes"] as const) {
     await askAll(cluster, 1);
     await cluster.pass(3_000);
     const old = cluster.nodes[0]!.save();
+
     cluster.kill(1);
     cluster.start(1);
     await cluster.pass(15 * MINUTE_MS);
     await askAll(cluster, 1);
     await cluster.pass(3_000);
     for (const peer of [1, 2]) cluster.kill(peer);
+
     await crashFirst(cluster, [...old, ...cluster.nodes[0]!.lines[kind]()]);
+
     await expectLeft(cluster, 1, () => 994);
   });
 }
 
-for (const [node, saved] of [
-  [0, 0],
-  [0, 2],
-  [1, 2],
-] as const) {
+for (const { node, saved } of [
+  { node: 0, saved: 0 },
+  { node: 0, saved: 2 },
+  { node: 1, saved: 2 },
+]) {
   test(`a crash after ${saved} lines of a save undoes no reset of node ${node}`, async () => {
     const cluster = await createCluster();
     await askAll(cluster, 600);
@@ -128,7 +143,9 @@ for (const [node, saved] of [
     for (let key = 0; key < 600; key += 1)
       await cluster.nodes[node]!.limiter.reset({ policy: "api", key: `k${key}` });
     await cluster.pass(3_000);
+
     await crashFirst(cluster, cluster.nodes[0]!.save().slice(0, length + saved));
+
     await expectLeft(cluster, 600, () => 1_000);
   });
 }

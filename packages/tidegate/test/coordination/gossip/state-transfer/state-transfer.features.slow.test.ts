@@ -23,6 +23,7 @@ for (const how of ["a reload", "a restart from its file"]) {
     const cluster = await createCluster({ policies });
     cluster.nodes[0]!.limiter.setPolicy("api", API);
     await take(cluster, 0, 300);
+
     policies.api = API;
     for (const node of [1, 2]) {
       cluster.nodes[node]!.save();
@@ -30,6 +31,7 @@ for (const how of ["a reload", "a restart from its file"]) {
       else cluster.start(node, await stop(cluster, node));
       await cluster.pass(10_000);
     }
+
     assert.deepEqual(await remaining(cluster), [700, 700, 700]);
   });
 }
@@ -39,12 +41,14 @@ for (const effect of [{ blocked: true }, { unlimited: true }] as const) {
     const cluster = await createCluster();
     const set = (node: number, override?: typeof effect) =>
       cluster.nodes[node]!.limiter.setOverride("api", "k", override);
+
     set(1, effect);
     await take(cluster, 0, 100);
     assert.equal(await cluster.ask(0, "api", "k", 7), 7);
     for (const node of [0, 2]) set(node, effect);
     await cluster.pass(2 * MINUTE_MS);
     for (const node of [0, 1, 2]) set(node);
+
     assert.deepEqual(await remaining(cluster), [893, 893, 893]);
   });
 }
@@ -60,11 +64,13 @@ test("counts under a plan, and those of a list, outlast state transfers and file
   const list = ["pro", "k"].map((key) => ({ policy: "api", key, cost: 10 }));
   assert.equal((await cluster.nodes[1]!.limiter.check(list)).allowed, true);
   await cluster.pass(2 * MINUTE_MS);
+
   await restartAll(cluster);
   const files = cluster.nodes.map(({ save }) => save());
   for (const node of [0, 1, 2]) cluster.kill(node);
   for (const node of [0, 1, 2]) cluster.start(node, files[node]);
   await cluster.pass(10_000);
+
   assert.deepEqual(await remaining(cluster, "pro"), [1_990, 1_990, 1_990]);
   assert.deepEqual(await remaining(cluster), [990, 990, 990]);
 });
@@ -75,6 +81,7 @@ test("a request counts once although a state transfer has just brought its key u
   const cluster = await createCluster({ nodes: 2 });
   cluster.nodes[0]!.limiter.setPolicy("api", { limits: [...API.limits, BURST] });
   await take(cluster, 0, 100);
+
   await stop(cluster, 1);
   cluster.start(1);
   await cluster.pass(0.1);
@@ -82,6 +89,7 @@ test("a request counts once although a state transfer has just brought its key u
   await cluster.pass(50);
   assert.equal(await cluster.ask(1, "api", "k", 1, 49), 49);
   await cluster.pass(10_000);
+
   assert.deepEqual(await remaining(cluster), [850, 850]);
 });
 
@@ -94,6 +102,7 @@ test("units from just before a change of limits reach a peer that was cut off", 
   await take(cluster, 0, 5);
   cluster.weather.sides = [];
   await cluster.pass(10_000);
+
   assert.deepEqual(await remaining(cluster), [983, 983, 983]);
 });
 
@@ -103,8 +112,10 @@ test("a settlement returns units to the quota on all nodes, although the burst l
   const { limiter } = cluster.nodes[0]!;
   const reservation = await limiter.reserve({ ...K, cost: 200 });
   await cluster.pass(10_000);
+
   await limiter.settle(reservation, 30);
   await cluster.pass(10_000);
+
   for (const node of cluster.nodes)
     assert.equal((await node.limiter.peek({ ...K, cost: 0 })).limits[1]!.remaining, 970);
 });
@@ -116,8 +127,10 @@ test("units after the reset of an idle key reach the peers, although its registe
   await cluster.pass(8_500);
   await take(cluster, 0, 5);
   await cluster.pass(5_000);
+
   await cluster.nodes[0]!.limiter.reset(K);
   await take(cluster, 0, 4);
+
   assert.deepEqual(await remaining(cluster), [996, 996, 996]);
 });
 
@@ -142,6 +155,7 @@ for (const [name, act] of Object.entries(DURING_PARTITION)) {
     await take(cluster, 0, 10);
     cluster.weather.sides = [];
     await cluster.pass(MINUTE_MS);
+
     assert.deepEqual(await remaining(cluster), [980, 980, 980]);
   });
 }
@@ -156,10 +170,12 @@ async function createLargeCluster(): Promise<Cluster> {
   return cluster;
 }
 
+/** Asserts that, four seconds on, the state transfer to a node has begun but not ended. */
 async function expectCopying(cluster: Cluster, node: number): Promise<void> {
   await cluster.pass(4_000);
   const { keys, lacksCounts } = cluster.nodes[node]!.status();
-  assert.ok(keys > 0 && lacksCounts, `${keys} keys`);
+  assert.ok(keys > 0, "the transfer has begun");
+  assert.ok(lacksCounts, `the transfer has ended, with ${keys} keys`);
 }
 
 test("a reset during a state transfer reaches the new node", async () => {
@@ -167,8 +183,10 @@ test("a reset during a state transfer reaches the new node", async () => {
   cluster.kill(2);
   cluster.start(2);
   await expectCopying(cluster, 2);
+
   await cluster.nodes[0]!.limiter.reset(K);
   await cluster.pass(MINUTE_MS);
+
   assert.deepEqual(await remaining(cluster), [1_000, 1_000, 1_000]);
 });
 
@@ -176,12 +194,15 @@ for (const user of [0, 2]) {
   test(`an old file undoes no reset of a key that node ${user} uses during the state transfer`, async () => {
     const cluster = await createLargeCluster();
     const file = await stop(cluster, 2);
+
     await cluster.nodes[0]!.limiter.reset(K);
     await cluster.pass(2 * MINUTE_MS);
+
     cluster.start(2, file);
     await expectCopying(cluster, 2);
     while (cluster.nodes[2]!.status().lacksCounts) await take(cluster, user, 1);
     await cluster.pass(MINUTE_MS);
+
     const [left, ...others] = await remaining(cluster);
     assert.ok(left! > 950 && left! < 1_000, `${left} left`);
     assert.deepEqual(others, [left, left]);
@@ -196,8 +217,10 @@ test("a reset reaches the peers while a flood of keys fills the memory", async (
     await cluster.pass(1_000);
     for (let key = 0; key < keys; key += 1) await cluster.ask(0, "api", `flood-${key}`);
   }
+
   await cluster.nodes[0]!.limiter.reset(K);
   await cluster.pass(MINUTE_MS);
+
   assert.deepEqual(await remaining(cluster), [1_000, 1_000, 1_000]);
 });
 
@@ -208,6 +231,8 @@ for (const part of ["snapshot", "changes"]) {
     if (part === "changes") cluster.nodes[0]!.save();
     await limiter().check({ ...K, cost: 5 }, { id: "once" });
     const reservation = await limiter().reserve({ ...K, cost: 100 }, { ttl: "10m" });
+
+    // The check of 5 and the settlement of 30 count once, although both are repeated after each restart.
     for (const _ of ["open", "settled"]) {
       cluster.start(0, await stop(cluster, 0));
       await cluster.pass(10_000);

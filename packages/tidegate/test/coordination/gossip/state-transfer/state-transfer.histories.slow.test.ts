@@ -41,6 +41,22 @@ const INTERVAL_MS = 5_000;
 /** Long enough for counts to arrive and for a state transfer, and too short for registers to be compacted. */
 const QUIET_MS = 14 * INTERVAL_MS;
 
+/** A kind that is listed more often is drawn more often. */
+const STEP_KINDS = [
+  "ask",
+  "ask",
+  "ask",
+  "pass",
+  "pass",
+  "start",
+  "start",
+  "stop",
+  "replace",
+  "split",
+  "reset",
+];
+
+/** Takes random steps on a cluster, and keeps the counts that its nodes must end with. */
 class History {
   readonly log: string[] = [];
   readonly cluster: Cluster;
@@ -76,27 +92,20 @@ class History {
     const pick = <T>(list: readonly T[]) => list[below(this.#random, list.length)];
     const node = pick(this.running);
     const down = pick(NODES.filter((one) => !this.running.includes(one)));
-    const kind = pick([
-      "ask",
-      "ask",
-      "ask",
-      "pass",
-      "pass",
-      "start",
-      "start",
-      "stop",
-      "replace",
-      "split",
-      "reset",
-    ]);
+    const kind = pick(STEP_KINDS);
     this.log.push(`${kind} ${kind === "start" ? down : node}`);
+
     if (kind === "start" && down !== undefined) this.start(down);
     if (kind === "pass") await this.#pass(pick([1, 1, 10, 40, 40, 200, 800])! * INTERVAL_MS);
     if (kind === "split") this.#split();
+
+    // The other steps need a running node.
     if (node === undefined) return;
     if (this.#hasFeatures) await this.#useFeature(node);
     if (kind === "ask") await this.#ask(node);
     if (kind === "stop") await this.#stop(node);
+
+    // The last two also need a peer, and no partition.
     if (this.cluster.weather.sides.length > 0 || this.running.length < 2) return;
     if (kind === "replace") await this.#remove(node);
     if (kind === "reset") await this.#reset(node);
@@ -107,6 +116,7 @@ class History {
     this.cluster.start(node, this.#files.get(node));
   }
 
+  /** Lets time pass, and then saves the file of each running node. */
   async #pass(ms: number): Promise<void> {
     this.log.push(`  ${ms / 1_000} s`);
     await this.cluster.pass(ms);
@@ -125,12 +135,14 @@ class History {
     const [first, ...others] = options.limits as [Limit, ...Limit[]];
     const raised = "limit" in first ? { ...first, limit: 2 * LIMIT } : first;
     const limits = [raised as Limit, ...others, EXTRA];
+
     const kind = ["reload", "override", "block", "list", "none"][below(this.#random, 5)];
     this.log.push(`  ${kind} ${policy} ${key}`);
     if (kind === "reload") limiter.setPolicy(policy, { ...options, limits });
     if (kind === "override") limiter.setOverride(policy, key, { limits });
     if (kind === "block") limiter.setOverride(policy, key, { blocked: true });
     if (kind !== "list") return;
+
     const both = [index, (index + 4) % COUNTS.length];
     const reservation = await limiter.reserve(both.map((one) => ({ ...COUNTS[one]!, cost: 2 })));
     if (!reservation.allowed) return;
@@ -142,13 +154,9 @@ class History {
   async #ask(node: number): Promise<number[]> {
     const taken: number[] = [];
     for (const [index, { policy, key }] of COUNTS.entries()) {
-      const units = await this.cluster.ask(
-        node,
-        policy,
-        key,
-        below(this.#random, 3),
-        1 + below(this.#random, 9),
-      );
+      const times = below(this.#random, 3);
+      const cost = 1 + below(this.#random, 9);
+      const units = await this.cluster.ask(node, policy, key, times, cost);
       const isRefunded = units > 1 && below(this.#random, 5) === 0;
       if (isRefunded) await this.cluster.nodes[node]!.limiter.refund({ policy, key, cost: 1 });
       taken.push(units - (isRefunded ? 1 : 0));
@@ -167,10 +175,12 @@ class History {
       this.#files.set(node, cluster.nodes[node]!.save());
       return;
     }
+
     await this.#pass(1.2 * INTERVAL_MS);
     if (below(this.#random, 3) === 0) {
-      for (const [index, units] of (await this.#ask(node)).entries())
-        this.used[index]!.atRisk += units;
+      // The node may be killed before it has delivered or saved these units.
+      const taken = await this.#ask(node);
+      for (const [index, units] of taken.entries()) this.used[index]!.atRisk += units;
       await cluster.pass(below(this.#random, 2 * INTERVAL_MS));
     }
     this.log.push("  killed");
@@ -200,6 +210,7 @@ class History {
     await this.#pass(QUIET_MS);
   }
 
+  /** Heals the partition, or starts one if there is none. */
   #split(): void {
     const { weather } = this.cluster;
     const side = NODES.filter(() => below(this.#random, 2) === 0);
@@ -217,11 +228,13 @@ for (let number = 0; number < HISTORIES; number += 1) {
     const history = new History(SEED + number);
     const { cluster } = history;
     for (let step = 0; step < 60; step += 1) await history.step();
+
     cluster.weather.sides = [];
     for (const node of NODES) if (!history.running.includes(node)) history.start(node);
     await cluster.pass(6 * QUIET_MS);
     for (const { limiter } of cluster.nodes)
       for (const { policy, key } of COUNTS) limiter.setOverride(policy, key, undefined);
+
     for (const [index, count] of COUNTS.entries()) {
       const { units, atRisk } = history.used[index]!;
       const shown = await Promise.all(

@@ -16,6 +16,8 @@ import {
   take,
 } from "../quota-cluster.ts";
 
+const HOUR_US = 3_600_000_000;
+
 test("a rolling restart long after a node was replaced hands out nothing", async () => {
   const cluster = await createCluster();
   await take(cluster, 0, 1);
@@ -23,12 +25,14 @@ test("a rolling restart long after a node was replaced hands out nothing", async
   cluster.kill(1);
   cluster.start(1);
   await cluster.pass(15 * MINUTE_MS);
+
   let listed = 0;
   cluster.sent = (_from, _to, message) => {
     listed = Math.max(readMessage(message).digest.length, listed);
   };
   await cluster.pass(5_000);
   assert.equal(listed, 3, "the replaced node is forgotten");
+
   await restartAll(cluster);
   assert.deepEqual(await remaining(cluster), [99, 99, 99]);
 });
@@ -38,11 +42,12 @@ for (const [name, limits] of Object.entries({
   bucket: [tokenBucket({ capacity: 1_000_000, refill: "2/h" })],
 })) {
   test(`trap 46: ${name}: rolling restarts eat nothing, whatever the wall clocks of the nodes`, async () => {
-    const skewUs = (node: number) => node * 7_200_000_000;
+    const skewUs = (node: number) => node * 2 * HOUR_US;
     const cluster = await createCluster({ policies: { api: { limits } }, skewUs });
     for (const node of [0, 1, 2, 0]) await take(cluster, node, 1);
     for (const waitMs of [0, 2 * MINUTE_MS]) {
       await cluster.pass(waitMs);
+
       await restartAll(cluster);
       assert.deepEqual(await remaining(cluster), [999_996, 999_996, 999_996]);
     }
@@ -51,11 +56,13 @@ for (const [name, limits] of Object.entries({
 
 test("a state transfer matches windows by their age", async () => {
   const policies = { api: { limits: [fixedWindow({ limit: 100, window: "10m" })] } };
-  const cluster = await createCluster({ policies, skewUs: (node) => node * 3_600_000_000 });
+  const cluster = await createCluster({ policies, skewUs: (node) => node * HOUR_US });
   await take(cluster, 0, 30);
   await cluster.pass(2 * MINUTE_MS);
+
   await restartAll(cluster);
   assert.deepEqual(await remaining(cluster), [70, 70, 70]);
+
   await cluster.pass(8 * MINUTE_MS);
   assert.deepEqual(await remaining(cluster), [100, 100, 100]);
 });
@@ -70,6 +77,7 @@ for (const [name, interlude] of Object.entries(INTERLUDES)) {
     const cluster = await createCluster();
     await take(cluster, 0, 600);
     await cluster.pass(2 * MINUTE_MS);
+
     const change = (node: number) => cluster.nodes[node]!.limiter.setPolicy("api", interlude);
     for (const node of [0, 1, 2]) change(node);
     await cluster.pass(20_000);
@@ -77,6 +85,7 @@ for (const [name, interlude] of Object.entries(INTERLUDES)) {
     await cluster.pass(2 * MINUTE_MS);
     await restartAll(cluster, change);
     for (const { limiter } of cluster.nodes) limiter.setPolicy("api", { limits: month(1_000) });
+
     assert.deepEqual(await remaining(cluster), [400, 400, 400]);
   });
 }
@@ -90,10 +99,12 @@ test("a new node gets the counts of a policy that only one of its peers has", as
     cluster.nodes[0]!.limiter.setPolicy("api", { limits: month(1_000) });
     await take(cluster, 0, 10);
     await cluster.pass(2 * MINUTE_MS);
+
     await stop(cluster, 1);
     const { limiter } = cluster.start(1);
     limiter.setPolicy("api", { limits: month(1_000) });
     await cluster.pass(10_000);
+
     assert.equal((await limiter.peek({ policy: "api", key: "k", cost: 0 })).remaining, 990);
   }
 });
@@ -106,11 +117,14 @@ test("if all nodes are killed at once, their files bring each unit back once", a
   cluster.weather.blocks = () => true;
   await take(cluster, 2, 3);
   const files = cluster.nodes.map(({ save }) => save());
+
   for (const node of [0, 1, 2]) cluster.kill(node);
   await cluster.pass(24 * 60 * MINUTE_MS);
+
   cluster.weather.blocks = () => false;
   cluster.start(0, files[0]);
   assert.deepEqual(await remaining(cluster), [880], "without a peer");
+
   for (const node of [1, 2]) cluster.start(node, files[node]);
   await cluster.pass(10_000);
   assert.deepEqual(await remaining(cluster), [877, 877, 877]);
@@ -124,19 +138,23 @@ test("a file that is cut at any line, or lacks one, gives no unit twice", async 
     cluster.nodes[1]!.save();
   }
   const file = await stop(cluster, 1);
+
   for (const line of file.keys()) {
     for (const lines of [file.slice(0, line), file.toSpliced(line, 1)]) {
       cluster.start(1, lines);
       await cluster.pass(10_000);
       assert.deepEqual(await remaining(cluster), [960, 960], `line ${line}`);
+
       await stop(cluster, 1);
     }
   }
 });
 
-for (const [name, end, unreachableMs] of [
-  ["stopped", stop, 30 * MINUTE_MS],
-  ["was killed", async (cluster: Cluster, node: number) => cluster.kill(node), MINUTE_MS],
+const kill = async (cluster: Cluster, node: number) => cluster.kill(node);
+
+for (const { name, end, unreachableMs } of [
+  { name: "stopped", end: stop, unreachableMs: 30 * MINUTE_MS },
+  { name: "was killed", end: kill, unreachableMs: MINUTE_MS },
 ] as const) {
   test(`the old file of a node that ${name} undoes no reset or refund, and adds nothing`, async () => {
     const cluster = await createCluster();
@@ -145,6 +163,8 @@ for (const [name, end, unreachableMs] of [
     await end(cluster, 2);
     const file = cluster.nodes[2]!.save();
     await cluster.pass(10_000);
+
+    // While node 2 is down, the counts of its file become outdated.
     await take(cluster, 1, 5, "again");
     const { limiter } = cluster.nodes[0]!;
     for (const key of ["reset", "again"]) await limiter.reset({ policy: "api", key });
@@ -152,8 +172,10 @@ for (const [name, end, unreachableMs] of [
     await cluster.pass(5_000);
     await take(cluster, 1, 7, "again");
     await cluster.pass(unreachableMs);
+
     cluster.start(2, file);
     await cluster.pass(10_000);
+
     for (const [key, left] of Object.entries({ reset: 1_000, again: 993, refunded: 940, k: 900 }))
       assert.deepEqual(await remaining(cluster, key), [left, left, left], key);
   });
@@ -166,13 +188,12 @@ test("a node that was cut off and no member for a while adds its units to those 
   await take(cluster, 0, 100);
   await take(cluster, 2, 30);
   await cluster.pass(20 * MINUTE_MS);
+
   cluster.weather.sides = [];
   await cluster.pass(20_000);
   assert.deepEqual(await remaining(cluster), [870, 870, 870]);
-  assert.deepEqual(
-    cluster.nodes.flatMap(({ warnings }) => warnings),
-    [],
-  );
+  const warnings = cluster.nodes.flatMap((node) => node.warnings);
+  assert.deepEqual(warnings, []);
 });
 
 test("a member that was unreachable until the memory of the others was full gets the exact counts", async () => {
@@ -184,6 +205,7 @@ test("a member that was unreachable until the memory of the others was full gets
     await cluster.pass(2_000);
   }
   assert.ok(cluster.nodes[0]!.status().recentKeys < 150);
+
   cluster.weather.sides = [];
   await cluster.pass(30_000);
   assert.deepEqual(await remaining(cluster, "k0"), [993, 993, 993]);
@@ -198,6 +220,7 @@ test("if both sides of a partition had to compact, each key gets its higher coun
     for (const node of [0, 1]) await cluster.ask(node, "api", `k${key}`, 1 + ((key + node) % 2));
     await cluster.pass(2_000);
   }
+
   cluster.weather.blocks = () => false;
   await cluster.pass(30_000);
   for (const key of ["k0", "k1"]) assert.deepEqual(await remaining(cluster, key), [998, 998]);
@@ -211,11 +234,13 @@ test("a flood of keys stays within the memory, and no limited key is forgotten",
     policies: { api: { limits: month(3) } },
   });
   await take(cluster, 0, 3);
+
   for (let key = 0; key < 6_000; key += 1) {
     await cluster.ask(key % 3, "api", `flood-${key}`);
     if (key % 10 === 0) await cluster.pass(100);
   }
   for (const { status } of cluster.nodes) assert.ok(status().keys < 3_000, `${status().keys} keys`);
+
   await restartAll(cluster);
   assert.deepEqual(await remaining(cluster), [0, 0, 0]);
 });
@@ -226,6 +251,7 @@ test("during a flood of keys on all nodes, a used key keeps its whole limit and 
   const cluster = await createCluster({ policies, maxBytes: 300_000, interval: "100ms" });
   await take(cluster, 0, 900);
   await cluster.pass(2 * MINUTE_MS);
+
   let allowed = 0;
   for (let round = 0; round < 50; round += 1) {
     for (let key = 0; key < 150; key += 1) {
@@ -240,6 +266,7 @@ test("during a flood of keys on all nodes, a used key keeps its whole limit and 
   }
   assert.ok(cluster.nodes.every(({ status }) => status().keysWaiting > 0));
   await cluster.pass(10_000);
-  assert.equal(allowed, 40);
+
+  assert.equal(allowed, 40, "one request in each of the last 40 rounds");
   assert.deepEqual(await remaining(cluster), [60, 60, 60]);
 });

@@ -28,6 +28,9 @@ import { it } from "vitest";
 const START_US = Date.UTC(2026, 1, 27, 22) * 1_000;
 /** Decisions are in milliseconds, rounded up. */
 const ROUNDING_US = 2_000;
+const DAY_S = 86_400;
+/** The longest wait that is sent to a client. */
+const MAX_WAIT_S = 20 * DAY_S;
 
 const units = (max: number) => fc.integer({ min: 1, max });
 const rate = fc
@@ -39,14 +42,16 @@ const window = fc.record({
   soft: fc.boolean(),
 });
 
-/** Limits by algorithm, but for permits, which go by other calls. */
-const limits: readonly fc.Arbitrary<Limit>[] = [
-  fc.record({ capacity: units(1_000), refill: rate, soft: fc.boolean() }).map(tokenBucket),
-  fc.record({ queue: fc.nat(40), rate }).map(leakyBucket),
-  window.map(fixedWindow),
-  window.map(slidingWindow),
-  window.map(slidingLog),
-  fc
+/** Limits by algorithm. Permits are apart, since they need other calls. */
+const limits: Record<string, fc.Arbitrary<Limit>> = {
+  "token bucket": fc
+    .record({ capacity: units(1_000), refill: rate, soft: fc.boolean() })
+    .map(tokenBucket),
+  "leaky bucket": fc.record({ queue: fc.nat(40), rate }).map(leakyBucket),
+  "fixed window": window.map(fixedWindow),
+  "sliding window": window.map(slidingWindow),
+  "sliding log": window.map(slidingLog),
+  calendar: fc
     .record({
       limit: units(40),
       per: fc.constantFrom("day", "week", "month"),
@@ -54,8 +59,8 @@ const limits: readonly fc.Arbitrary<Limit>[] = [
       soft: fc.boolean(),
     })
     .map(calendarWindow),
-];
-const anyLimit = fc.oneof(...limits);
+};
+const anyLimit = fc.oneof(...Object.values(limits));
 const permits = fc
   .record({ limit: units(6), ttl: units(60_000).map((ms) => `${ms}ms`) })
   .map(concurrency);
@@ -94,17 +99,18 @@ const steps: fc.Arbitrary<Step[]> = fc.array(
   { minLength: 1, maxLength: 25 },
 );
 
+/** A limiter with one policy, overrides for four keys, and a clock that the test moves. */
 class History {
   nowUs = START_US;
   readonly limiter: Limiter;
-  readonly #holds: boolean;
+  readonly #hasPermits: boolean;
   readonly #held: Held[] = [];
 
   constructor(policy: PolicyOptions, vip: readonly Limit[]) {
     const clock = { now: () => this.nowUs };
-    this.#holds = policy.limits.some(({ algorithm }) => algorithm === "concurrency");
+    this.#hasPermits = policy.limits.some(({ algorithm }) => algorithm === "concurrency");
     const overrides = [
-      { key: "vip", limits: this.#holds ? policy.limits : vip, only: true },
+      { key: "vip", limits: this.#hasPermits ? policy.limits : vip, only: true },
       { key: "free", unlimited: true },
       { key: "bad", blocked: true },
       { key: "out", blocked: true, until: START_US / 1_000 + 45_678 },
@@ -117,19 +123,23 @@ class History {
   }
 
   /** Runs a step. Returns its decision and cost. */
-  async step({ call, cost, key }: Step): Promise<[Decision, number]> {
+  async step({ call, cost, key }: Step): Promise<{ decision: Decision; cost: number }> {
     const request = { policy: "api", key };
-    if (call === "peek") return [await this.peek(key, cost), cost];
-    if (!this.#holds) {
-      if (call !== "settle") return [await this.limiter.check({ ...request, cost }), cost];
+    if (call === "peek") return { decision: await this.peek(key, cost), cost };
+
+    if (!this.#hasPermits) {
+      if (call !== "settle")
+        return { decision: await this.limiter.check({ ...request, cost }), cost };
       const reservation = await this.limiter.reserve({ ...request, cost: 1 });
-      return [await this.limiter.settle(reservation, cost), 0];
+      return { decision: await this.limiter.settle(reservation, cost), cost: 0 };
     }
+
     const held = this.#held.pop();
     if (call === "release" && held !== undefined) await this.limiter.settle(held);
-    const permit = await this.limiter.reserve({ ...request, cost: Math.max(cost, 1) });
+    const permitCost = Math.max(cost, 1);
+    const permit = await this.limiter.reserve({ ...request, cost: permitCost });
     if (permit.allowed) this.#held.push(permit);
-    return [permit, Math.max(cost, 1)];
+    return { decision: permit, cost: permitCost };
   }
 
   peek(key: string, cost: number): Promise<Decision> {
@@ -153,19 +163,9 @@ interface Peek {
   readonly verify: (then: Decision) => void;
 }
 
-const everyKind: [string, fc.Arbitrary<Limit>][] = [
-  ...[
-    "token bucket",
-    "leaky bucket",
-    "fixed window",
-    "sliding window",
-    "sliding log",
-    "calendar",
-  ].map((name, index): [string, fc.Arbitrary<Limit>] => [name, limits[index]!]),
-  ["permits", permits],
-];
+const everyKind: Record<string, fc.Arbitrary<Limit>> = { ...limits, permits };
 
-for (const [name, one] of everyKind) {
+for (const [name, one] of Object.entries(everyKind)) {
   it(`valid, within their ranges, and never too early: ${name}`, async () => {
     let told = 0;
     await fc.assert(
@@ -174,7 +174,7 @@ for (const [name, one] of everyKind) {
         for (const step of all) {
           history.nowUs += step.gapUs;
           const description = history.limiter.describe("api", step.key);
-          const [decision, cost] = await history.step(step);
+          const { decision, cost } = await history.step(step);
           const headers = rateLimitHeaders(decision, description);
           if (Object.keys(headers).length > 0) told += 1;
           const peeks = check(description, decision, cost, headers);
@@ -203,21 +203,28 @@ function check(
   assert.equal("RateLimit-Policy" in headers, isTold);
   assert.equal("Retry-After" in headers, !decision.allowed && decision.retryAfterMs !== null);
   if (!isTold) return [];
+
   validatePolicy(headers["RateLimit-Policy"]!, description);
   const [[name, parameters], ...others] = itemsOf(headers.RateLimit!) as [Parsed, ...Parsed[]];
   const { r, t, ...rest } = Object.fromEntries(parameters);
-  assert.deepEqual([name, r, others, rest], [decision.limitName, decision.remaining, [], {}]);
-  const isFutile = (decision.retryAfterMs ?? Number.POSITIVE_INFINITY) > 20 * 86_400_000;
+  assert.equal(name, decision.limitName);
+  assert.equal(r, decision.remaining);
+  assert.deepEqual(others, [], "no further items");
+  assert.deepEqual(rest, {}, "no further parameters");
+
+  const isFutile = (decision.retryAfterMs ?? Number.POSITIVE_INFINITY) > 1_000 * MAX_WAIT_S;
   assert.equal(headers["X-Should-Retry"], isFutile ? "false" : undefined);
   if (isFutile) {
-    const max = decision.retryAfterMs === null ? 0 : 20 * 86_400;
+    const max = decision.retryAfterMs === null ? 0 : MAX_WAIT_S;
     assert.equal(Number(headers["Retry-After"] ?? 0), max);
     assert.ok(Number(t ?? 0) <= max);
     return [];
   }
+
   const peeks = t === undefined ? [] : checkMore(description, decision, t);
   const retryAfter = headers["Retry-After"];
   if (retryAfter === undefined) return peeks;
+
   assert.match(retryAfter, /^[1-9]\d{0,14}$/);
   assert.ok(t === undefined || Number(retryAfter) >= Number(t), "Retry-After is never before t");
   const bound = description.limits.find((limit) => limit.name === name);
@@ -226,6 +233,7 @@ function check(
     assert.equal(retryAfter, "1");
     return peeks;
   }
+
   const verify = (then: Decision) => {
     // When a block ends, the policy's own limits apply, and may deny as well.
     assert.ok(then.allowed || (isBlocked && then.limitName !== "blocked"), "at Retry-After");
@@ -233,7 +241,7 @@ function check(
   return [...peeks, { afterUs: Number(retryAfter) * 1_000_000, cost, verify }];
 }
 
-type Parsed = [string, Map<string, unknown>];
+type Parsed = [name: string, parameters: Map<string, unknown>];
 
 function itemsOf(field: string): Parsed[] {
   return parseList(field).map((item) => {
@@ -253,17 +261,21 @@ function validatePolicy(field: string, { limits: described }: PolicyDescription)
   items.forEach(([name, parameters], index) => {
     const limit = described[index]!;
     const { q, w, ...rest } = Object.fromEntries(parameters);
-    assert.deepEqual([name, q], [limit.name, limit.limit]);
+    assert.equal(name, limit.name);
+    assert.equal(q, limit.limit);
     const soft = limit.soft ? { "tidegate-soft": true } : {};
     if (limit.algorithm === "concurrency") {
-      assert.deepEqual([w, rest], [undefined, { qu: "concurrent-requests" }]);
+      assert.equal(w, undefined);
+      assert.deepEqual(rest, { qu: "concurrent-requests" });
       return;
     }
+
     assert.deepEqual(rest, soft);
     validateSeconds(w);
     assert.ok(Number(w) * 1_000 >= limit.windowMs);
-    const month = limit.windowMs === 28 * 86_400_000 ? 3 * 86_400 : 0;
-    assert.ok((Number(w) - month - 1) * 1_000 < limit.windowMs);
+    // A month is described as 28 days, and may have three more.
+    const extraS = limit.windowMs === 28 * DAY_S * 1_000 ? 3 * DAY_S : 0;
+    assert.ok((Number(w) - extraS - 1) * 1_000 < limit.windowMs);
   });
 }
 
@@ -281,11 +293,12 @@ function checkMore(description: PolicyDescription, decision: Decision, t: unknow
     };
     if (afterUs > 0) peeks.push({ afterUs, cost: 0, verify: verifySame });
   };
+
   peek(Number(t) * 1_000_000 + ROUNDING_US, (then) => {
     assert.ok(then > remaining, "more at t");
   });
   if (decision.retryAfterMs)
-    assert.equal(t, Math.ceil(Math.min(decision.retryAfterMs / 1_000, 20 * 86_400)));
+    assert.equal(t, Math.ceil(Math.min(decision.retryAfterMs / 1_000, MAX_WAIT_S)));
   else if (EXACT.has(bound.algorithm) || decision.nextUnitAfterMs) {
     peek((Number(t) - 1) * 1_000_000 - ROUNDING_US, (then) => {
       assert.ok(then <= remaining, "no more before t");
@@ -294,6 +307,7 @@ function checkMore(description: PolicyDescription, decision: Decision, t: unknow
   return peeks;
 }
 
+/** The algorithms whose decisions tell exactly when the next unit comes. */
 const EXACT: ReadonlySet<string> = new Set([
   "token-bucket",
   "leaky-bucket",
