@@ -34,6 +34,7 @@ const require = usePackages("bottleneck@2.19.5");
 const row = rowsOf("docs/coming-from/bottleneck.md");
 const bottleneck = (options: object) => new (require("bottleneck"))(options);
 
+/** Gives a job to one of the limiters that are compared. */
 type Submit = (work: () => Promise<void>, index: number) => Promise<unknown>;
 
 const theirs = (options: object, job: object = {}): Submit => {
@@ -52,30 +53,43 @@ const permits = (limit: number) => concurrency({ limit, ttl: "30s" });
  */
 async function startsOf(jobs: number, workMs: number, create: () => Submit[]) {
   const pass = fakeTime();
-  const all = create().map((submit) => {
+  const startsByLimiter = create().map((submit) => {
     const starts: number[] = [];
     const work = () => {
       starts.push(100 * Math.floor((Date.now() - START_MS) / 100));
       return elapsed(workMs);
     };
+    // Some tests drop jobs on purpose. Such a job has no start.
     for (let index = 0; index < jobs; index += 1) submit(work, index).catch(() => undefined);
     return starts;
   });
+
   await pass(11_000);
-  return all;
+  return startsByLimiter;
 }
 
-test("the wrapper starts its jobs at the same times, under random options", async () => {
+function assertBothStart([old, own]: number[][], expected: number[]): void {
+  assert.deepEqual({ old, own }, { old: expected, own: expected });
+}
+
+test("the wrapper starts  its jobs at the same times, under random options", async () => {
   const times = fc.constantFrom(0, 100, 300, 1_000);
   const drawn = fc.record({ minTime: times, maxConcurrent: fc.integer({ min: 1, max: 5 }) });
+
   for (const [options, workMs] of await fc.sample(fc.tuple(drawn, times), { numRuns: 10 })) {
     const [old, own] = await startsOf(8, workMs, () => [
       theirs(options),
       createBottleneck(options).schedule,
     ]);
-    assert.deepEqual([own, own!.length], [old, 8], JSON.stringify([options, workMs]));
+
+    const drawnCase = JSON.stringify({ options, workMs });
+    assert.deepEqual(own, old, drawnCase);
+    assert.equal(own!.length, 8, drawnCase);
     vi.useRealTimers();
   }
+});
+
+test("the wrapper rejects a reservoir", () => {
   assert.throws(() => createBottleneck({ minTime: 1, reservoir: 0 }), /reservoir/);
 });
 
@@ -90,10 +104,12 @@ test("in an outage, neither the wrapper nor the original starts a job", async (t
   t.onTestFinished(() => old.disconnect(false));
   const work = vi.fn(async () => {});
   await Promise.all([old.schedule(work), own.schedule(work)]);
+
   await redis.stop();
   const waiting = assert.rejects(own.schedule(work), /closed/);
   await assert.rejects(old.schedule(work));
   await Promise.all([own.stop(), waiting]);
+
   assert.equal(work.mock.calls.length, 2);
 });
 
@@ -102,7 +118,8 @@ row("`minTime: 100`", async () => {
     theirs({ minTime: 100 }),
     ours(limiterOf([paced(1)])),
   ]);
-  assert.deepEqual(starts, Array(2).fill([0, 100, 200, 300]));
+
+  assertBothStart(starts, [0, 100, 200, 300]);
 });
 
 row("`maxConcurrent: 5`", async () => {
@@ -110,7 +127,8 @@ row("`maxConcurrent: 5`", async () => {
     theirs({ maxConcurrent: 5 }),
     ours(limiterOf([permits(5)])),
   ]);
-  assert.deepEqual(starts, Array(2).fill([0, 0, 0, 0, 0, 1_000, 1_000]));
+
+  assertBothStart(starts, [0, 0, 0, 0, 0, 1_000, 1_000]);
 });
 
 row("`reservoir` with `reservoirRefreshInterval`", async () => {
@@ -119,20 +137,21 @@ row("`reservoir` with `reservoirRefreshInterval`", async () => {
     ours(limiterOf([slidingLog({ limit: 2, window: "5s" })])),
     ours(limiterOf([fixedWindow({ limit: 2, window: "5s" })])),
   ]);
-  assert.deepEqual([bottlenecks, logs], Array(2).fill([0, 0, 5_000, 5_000, 10_000]));
+
+  assert.deepEqual(bottlenecks, [0, 0, 5_000, 5_000, 10_000]);
+  assert.deepEqual(logs, bottlenecks);
   assert.deepEqual(windows, [0, 0, 2_000, 2_000, 7_000], "twice the calls in the first 5 s");
 });
 
 row("`reservoir` with `reservoirIncreaseInterval`", async () => {
   const increase = { reservoirIncreaseAmount: 2, reservoirIncreaseInterval: 1_000 };
-  const starts = await startsOf(7, 0, () => [
+  const [bottlenecks, buckets] = await startsOf(7, 0, () => [
     theirs({ reservoir: 3, reservoirIncreaseMaximum: 3, ...increase }),
     ours(limiterOf([tokenBucket({ capacity: 3, refill: "2/s" })])),
   ]);
-  assert.deepEqual(starts, [
-    [0, 0, 0, 1_000, 1_000, 2_000, 2_000],
-    [0, 0, 0, 500, 1_000, 1_500, 2_000],
-  ]);
+
+  assert.deepEqual(bottlenecks, [0, 0, 0, 1_000, 1_000, 2_000, 2_000]);
+  assert.deepEqual(buckets, [0, 0, 0, 500, 1_000, 1_500, 2_000]);
 });
 
 row("`weight`", async () => {
@@ -142,7 +161,9 @@ row("`weight`", async () => {
     ours(limiterOf([paced(), weighed]), { ...ADA, cost: { weight: 3 } }),
     ours(limiterOf([paced(), permits(6)]), { ...ADA, cost: 3 }),
   ]);
-  assert.deepEqual([bottlenecks, byUnit], Array(2).fill([0, 100, 1_000]));
+
+  assert.deepEqual(bottlenecks, [0, 100, 1_000]);
+  assert.deepEqual(byUnit, bottlenecks);
   assert.deepEqual(plain, [0, 300, 1_000], "a plain cost slows the pace too");
 });
 
@@ -155,7 +176,8 @@ row("`Bottleneck.Group`", async () => {
       (work, index) => limiter.schedule({ ...ADA, key: `${index % 2}` }, work),
     ];
   });
-  assert.deepEqual(starts, Array(2).fill([0, 0, 100, 100]));
+
+  assertBothStart(starts, [0, 0, 100, 100]);
 });
 
 row("`chain`", async () => {
@@ -165,7 +187,8 @@ row("`chain`", async () => {
     limiter.setPolicy("all", { limits: [paced()] });
     return [(work) => chained.schedule(work), ours(limiter, [ADA, { policy: "all", key: "all" }])];
   });
-  assert.deepEqual(starts, Array(2).fill([0, 100, 1_000]));
+
+  assertBothStart(starts, [0, 100, 1_000]);
 });
 
 row('`datastore: "ioredis"`', async (t) => {
@@ -178,16 +201,23 @@ row('`datastore: "ioredis"`', async (t) => {
   t.onTestFinished(async () => {
     await Promise.all(bottlenecks.map((one) => one.disconnect()));
   });
+
   const runs = await inTurn([0, 1, 0], async (node) => {
     const hasRoom = await bottlenecks[node].check();
     if (hasRoom) await bottlenecks[node].schedule(async () => undefined);
-    return [hasRoom, (await limiters[node]!.schedule(ADA, () => {}, { retry: false })).allowed];
+    const { allowed } = await limiters[node]!.schedule(ADA, () => {}, { retry: false });
+    return { old: hasRoom, own: allowed };
   });
-  assert.deepEqual(runs.flat(), [true, true, true, true, false, false]);
+
+  assert.deepEqual(runs, [
+    { old: true, own: true },
+    { old: true, own: true },
+    { old: false, own: false },
+  ]);
 });
 
 row("`updateSettings`", async () => {
-  const starts = await startsOf(3, 5_000, () => {
+  const [oldStarts, ownStarts] = await startsOf(3, 5_000, () => {
     const [old, limiter] = [bottleneck({ maxConcurrent: 1 }), limiterOf([permits(1)])];
     elapsed(1_000).then(() => {
       old.updateSettings({ maxConcurrent: 3 });
@@ -195,8 +225,10 @@ row("`updateSettings`", async () => {
     });
     return [(work) => old.schedule(work), ours(limiter)];
   });
-  assert.deepEqual(starts[0], [0, 1_000, 1_000]);
-  assert.ok(starts[1]!.length === 3 && starts[1]![2]! <= 2_000, `${starts[1]}`);
+
+  assert.deepEqual(oldStarts, [0, 1_000, 1_000]);
+  assert.equal(ownStarts!.length, 3);
+  assert.ok(ownStarts![2]! <= 2_000, `starts: ${ownStarts}`);
 });
 
 row("`highWater`, `strategy`", async () => {
@@ -205,7 +237,8 @@ row("`highWater`, `strategy`", async () => {
     theirs({ maxConcurrent: 1, highWater: 2, strategy: OVERFLOW }),
     ours(limiterOf([permits(1)]), ADA, { maxWait: "2500ms" }),
   ]);
-  assert.deepEqual(starts, Array(2).fill([0, 1_000, 2_000]));
+
+  assertBothStart(starts, [0, 1_000, 2_000]);
 });
 
 row("`expiration`", async () => {
@@ -226,23 +259,35 @@ row("`expiration`", async () => {
     (ms: number) => old.schedule({ expiration: 500 }, () => elapsed(ms)),
     (ms: number) => limiter.schedule(ADA, () => work(ms, timeout(500))),
   ];
+
   const ends = submits.map((submit) => Promise.allSettled([400, 400, 600].map(submit)));
   await pass(2_000);
-  for (const results of await Promise.all(ends))
+
+  for (const results of await Promise.all(ends)) {
     assert.deepEqual(
       results.map(({ status }) => status),
       ["fulfilled", "fulfilled", "rejected"],
     );
+  }
 });
 
 row("`stop`", async () => {
-  const stoppedMs: number[] = [];
-  const note = (index: number) => () => (stoppedMs[index] = Date.now() - START_MS);
+  const stoppedMs: { old?: number; own?: number } = {};
+  const noteStop = (side: "old" | "own") => () => {
+    stoppedMs[side] = Date.now() - START_MS;
+  };
+
   const starts = await startsOf(2, 1_000, () => {
     const [old, limiter] = [bottleneck({ maxConcurrent: 1 }), limiterOf([permits(1)])];
-    elapsed(500).then(() => [old.stop().then(note(0)), limiter.close().then(note(1))]);
+    elapsed(500).then(() => {
+      old.stop().then(noteStop("old"));
+      limiter.close().then(noteStop("own"));
+    });
     return [(work) => old.schedule(work), ours(limiter)];
   });
-  assert.deepEqual(starts, [[0], [0]]);
-  assert.ok(stoppedMs[0]! >= 1_000 && stoppedMs[1] === 1_000, `${stoppedMs}`);
+
+  // Both drop the second job, and wait for the end of the first.
+  assertBothStart(starts, [0]);
+  assert.ok(stoppedMs.old! >= 1_000, `Bottleneck stopped at ${stoppedMs.old} ms`);
+  assert.equal(stoppedMs.own, 1_000);
 });

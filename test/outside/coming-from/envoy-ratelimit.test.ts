@@ -13,7 +13,7 @@ import { beforeAll, describe, test } from "vitest";
 import { startRatelimit } from "../../../packages/server/test/cli/ratelimit-support.ts";
 import { readSeries } from "../../../packages/server/test/telemetry/read-series.ts";
 
-const SECONDS = {
+const UNIT_SECONDS = {
   second: 1,
   minute: 60,
   hour: 3_600,
@@ -22,11 +22,11 @@ const SECONDS = {
   month: 2_592_000,
   year: 31_536_000,
 };
-const TWO = "{ unit: year, requests_per_unit: 2 }";
+const TWO_A_YEAR = "{ unit: year, requests_per_unit: 2 }";
 const RULES = `
 domain: edge
 descriptors:
-  - { key: user, rate_limit: &two ${TWO} }
+  - { key: user, rate_limit: &two ${TWO_A_YEAR} }
   - { key: user, value: vip, rate_limit: { <<: *two, requests_per_unit: 3, name: vip } }
   - { key: other, rate_limit: *two }
   - { key: plan, descriptors: [{ key: user, rate_limit: *two }] }
@@ -38,7 +38,7 @@ descriptors:
   - { key: trial, shadow_mode: true, rate_limit: *two }
   - { key: pass, rate_limit: { unit: year, requests_per_unit: 9, replaces: [{ name: vip }] } }
   - { key: counted, detailed_metric: true, rate_limit: { unit: year, requests_per_unit: 10 } }
-${Object.keys(SECONDS)
+${Object.keys(UNIT_SECONDS)
   .map((unit) => `  - { key: ${unit}, rate_limit: { unit: ${unit}, requests_per_unit: 5 } }`)
   .join("\n")}
 `;
@@ -64,6 +64,7 @@ async function startBoth(scope: Scope) {
     USE_PROMETHEUS: "true",
   };
   const own = await startRatelimit(scope, RULES, variables);
+
   const [PORT, GRPC_PORT, DEBUG_PORT, metrics] = await inTurn(
     [1, 2, 3, 4],
     async () => `${await freePort()}`,
@@ -85,6 +86,7 @@ async function startBoth(scope: Scope) {
   scope.onTestFinished(() => {
     original.kill("SIGKILL");
   });
+
   const urls = [`http://127.0.0.1:${PORT}`, own.url("http")];
   const health = () => inTurn(urls, async (url) => (await fetch(`${url}/healthcheck`)).status);
   await eventually(async () => assert.deepEqual(await health(), [200, 200]));
@@ -110,16 +112,21 @@ async function send(url: string, descriptors: string, more: object = {}) {
   return { status: response.status, statuses };
 }
 
+/** The descriptors of a call as `send` takes them, alone or with more fields for each. */
 type Call = string | [descriptors: string, more: object];
 
-/** Returns the status of each call, and the code, the units left and the limit of each descriptor. */
+/** Returns the code, the units left and the limit of a descriptor, such as "OK 1/2 YEAR". */
+function textOf({ code, limitRemaining = 0, currentLimit: limit }: Status): string {
+  const units = `${limitRemaining}/${limit?.requestsPerUnit ?? 0}`;
+  return [code, units, limit?.unit, limit?.name].join(" ").trim();
+}
+
+/** Returns the HTTP status of each call, and the text of each of its descriptors. */
 function answersOf(url: string, calls: readonly Call[]): Promise<string[]> {
   return inTurn(calls, async (call) => {
-    const { status, statuses } = await send(url, ...([call].flat() as [string, object]));
-    const textOf = ({ code, limitRemaining = 0, currentLimit: limit }: Status) =>
-      [code, `${limitRemaining}/${limit?.requestsPerUnit ?? 0}`, limit?.unit, limit?.name]
-        .join(" ")
-        .trim();
+    const { status, statuses } = await (typeof call === "string"
+      ? send(url, call)
+      : send(url, ...call));
     return [status, ...statuses.map(textOf)].join(", ");
   });
 }
@@ -128,49 +135,73 @@ const thrice = (call: Call): Call[] => [call, call, call];
 const OVERRIDE = { limit: { requestsPerUnit: 1, unit: "YEAR" } };
 
 /** Calls with equal answers, and the last of these. */
-const ALIKE: [feature: string, calls: Call[], last: string][] = [
-  ["a key, with an anchor", [...thrice("user=a"), "user=b"], "200, OK 1/2 YEAR"],
-  [
-    "a value and a name, with a merge key",
-    [...thrice("user=vip"), "user=vip"],
-    "429, OVER_LIMIT 0/3 YEAR vip",
-  ],
-  ["nested descriptors", ["plan=a", ...thrice("plan=a,user=a")], "429, OVER_LIMIT 0/2 YEAR"],
-  ["* in a value", ["path=/a/1", "path=/a/2"], "200, OK 1/2 YEAR"],
-  ["share_threshold", ["path=/shared/1", "path=/shared/2"], "200, OK 0/2 YEAR"],
-  ["shadow_mode", thrice("trial=a"), "200, OK 0/2 YEAR"],
-  ["replaces", ["user=vip pass=a"], "200, OK 0/0, OK 8/9 YEAR"],
-  [
-    "a limit override",
-    [
+const ALIKE: { feature: string; calls: Call[]; last: string }[] = [
+  {
+    feature: "a key, with an anchor",
+    calls: [...thrice("user=a"), "user=b"],
+    last: "200, OK 1/2 YEAR",
+  },
+  {
+    feature: "a value and a name, with a merge key",
+    calls: [...thrice("user=vip"), "user=vip"],
+    last: "429, OVER_LIMIT 0/3 YEAR vip",
+  },
+  {
+    feature: "nested descriptors",
+    calls: ["plan=a", ...thrice("plan=a,user=a")],
+    last: "429, OVER_LIMIT 0/2 YEAR",
+  },
+  { feature: "* in a value", calls: ["path=/a/1", "path=/a/2"], last: "200, OK 1/2 YEAR" },
+  {
+    feature: "share_threshold",
+    calls: ["path=/shared/1", "path=/shared/2"],
+    last: "200, OK 0/2 YEAR",
+  },
+  { feature: "shadow_mode", calls: thrice("trial=a"), last: "200, OK 0/2 YEAR" },
+  { feature: "replaces", calls: ["user=vip pass=a"], last: "200, OK 0/0, OK 8/9 YEAR" },
+  {
+    feature: "a limit override",
+    calls: [
       ["user=c", OVERRIDE],
       ["user=c", OVERRIDE],
     ],
-    "429, OVER_LIMIT 0/1 YEAR",
-  ],
-  ["a denied cost above 1", [["user=d", { hitsAddend: 3 }], "user=d"], "429, OVER_LIMIT 0/2 YEAR"],
-  ["requests_per_unit: 0", ["closed=a"], "429, OVER_LIMIT 0/0 YEAR"],
+    last: "429, OVER_LIMIT 0/1 YEAR",
+  },
+  {
+    feature: "a denied cost above 1",
+    calls: [["user=d", { hitsAddend: 3 }], "user=d"],
+    last: "429, OVER_LIMIT 0/2 YEAR",
+  },
+  { feature: "requests_per_unit: 0", calls: ["closed=a"], last: "429, OVER_LIMIT 0/0 YEAR" },
 ];
 
-/** Calls whose last answers differ: that of the original, and ours. */
-const DIFFERENT: [feature: string, calls: Call[], last: [string, string]][] = [
-  ["unlimited", ["open=a"], ["200, OK 4294967295/0", "200, OK 0/0"]],
-  [
-    "a denied request",
-    ["user=e", "user=e", "user=e other=e", "other=e"],
-    ["200, OK 0/2 YEAR", "200, OK 1/2 YEAR"],
-  ],
-  [
-    "hits_addend: 0",
-    ["user=f", "user=f", ["user=f", { hitsAddend: 0 }]],
-    ["200, OK 0/2 YEAR", "429, OVER_LIMIT 0/2 YEAR"],
-  ],
-  [
-    "values with _",
-    ["plan=x_user_y,user=z", "plan=x,user=y_user_z"],
-    ["200, OK 0/2 YEAR", "200, OK 1/2 YEAR"],
-  ],
-  ["* in a key", ["starry=a"], ["200, OK 1/2 YEAR", "200, OK 0/0"]],
+/** Calls whose last answers differ. */
+const DIFFERENT: { feature: string; calls: Call[]; last: { original: string; own: string } }[] = [
+  {
+    feature: "unlimited",
+    calls: ["open=a"],
+    last: { original: "200, OK 4294967295/0", own: "200, OK 0/0" },
+  },
+  {
+    feature: "a denied request",
+    calls: ["user=e", "user=e", "user=e other=e", "other=e"],
+    last: { original: "200, OK 0/2 YEAR", own: "200, OK 1/2 YEAR" },
+  },
+  {
+    feature: "hits_addend: 0",
+    calls: ["user=f", "user=f", ["user=f", { hitsAddend: 0 }]],
+    last: { original: "200, OK 0/2 YEAR", own: "429, OVER_LIMIT 0/2 YEAR" },
+  },
+  {
+    feature: "values with _",
+    calls: ["plan=x_user_y,user=z", "plan=x,user=y_user_z"],
+    last: { original: "200, OK 0/2 YEAR", own: "200, OK 1/2 YEAR" },
+  },
+  {
+    feature: "* in a key",
+    calls: ["starry=a"],
+    last: { original: "200, OK 1/2 YEAR", own: "200, OK 0/0" },
+  },
 ];
 
 describe("the features of envoyproxy/ratelimit", () => {
@@ -180,34 +211,34 @@ describe("the features of envoyproxy/ratelimit", () => {
     both = await startBoth(scope);
   });
 
-  for (const [feature, calls, last] of ALIKE) {
+  for (const { feature, calls, last } of ALIKE) {
     test(`alike: ${feature}`, async () => {
       const [original, own] = await inTurn(both.urls, (url) => answersOf(url, calls));
-      assert.deepEqual([own, own!.at(-1)], [original, last]);
+
+      assert.deepEqual(own, original);
+      assert.equal(own!.at(-1), last);
     });
   }
 
-  for (const [feature, calls, last] of DIFFERENT) {
+  for (const { feature, calls, last } of DIFFERENT) {
     test(`different: ${feature}`, async () => {
-      assert.deepEqual(
-        await inTurn(both.urls, async (url) => (await answersOf(url, calls)).at(-1)),
-        last,
-      );
+      const [original, own] = await inTurn(both.urls, (url) => answersOf(url, calls));
+
+      assert.deepEqual({ original: original!.at(-1), own: own!.at(-1) }, last);
     });
   }
 
   test("the windows of all units are counted from 1970", async () => {
-    for (const [unit, seconds] of Object.entries(SECONDS)) {
+    for (const [unit, seconds] of Object.entries(UNIT_SECONDS)) {
       for (const url of both.urls) {
-        const from = Math.floor(Date.now() / 1_000);
-        const left = Number.parseFloat(
-          (await send(url, `${unit}=a`)).statuses[0]!.durationUntilReset!,
-        );
-        const latest = Math.ceil(Date.now() / 1_000 + left);
-        assert.ok(
-          latest - (latest % seconds) >= from + Math.floor(left),
-          `${unit}: ${left} s at ${url}`,
-        );
+        const sentAt = Math.floor(Date.now() / 1_000);
+        const { statuses } = await send(url, `${unit}=a`);
+
+        // The window ends between these two times, so a multiple of its length must lie between them.
+        const left = Number.parseFloat(statuses[0]!.durationUntilReset!);
+        const earliestEnd = sentAt + Math.floor(left);
+        const latestEnd = Math.ceil(Date.now() / 1_000 + left);
+        assert.ok(latestEnd - (latestEnd % seconds) >= earliestEnd, `${unit}: ${left} s at ${url}`);
       }
     }
   });
@@ -215,27 +246,31 @@ describe("the features of envoyproxy/ratelimit", () => {
   test("the metrics of a rule are equal, except that a denied cost is over the limit in full", async () => {
     const calls = [7, 2, 3].map((hitsAddend): Call => ["counted=a", { hitsAddend }]);
     await inTurn(both.urls, (url) => answersOf(url, calls));
+
     const countsAt = async (url: string) => {
       const series = [...readSeries(await (await fetch(`${url}/metrics`)).text())];
-      return ["total_hits", "within_limit", "near_limit", "over_limit"].map(
-        (name) =>
-          series.find(([one]) => one.includes(`_${name}{`) && one.includes("counted_a"))?.[1],
-      );
+      const count = (name: string) =>
+        series.find(([one]) => one.includes(`_${name}{`) && one.includes("counted_a"))?.[1];
+      return {
+        total: count("total_hits"),
+        within: count("within_limit"),
+        near: count("near_limit"),
+        over: count("over_limit"),
+      };
     };
-    await eventually(async () =>
-      assert.deepEqual(await inTurn(both.metricUrls, countsAt), [
-        [12, 9, 2, 2],
-        [12, 9, 1, 3],
-      ]),
-    );
+    await eventually(async () => {
+      const [original, own] = await inTurn(both.metricUrls, countsAt);
+      assert.deepEqual(original, { total: 12, within: 9, near: 2, over: 2 });
+      assert.deepEqual(own, { total: 12, within: 9, near: 1, over: 3 });
+    });
   });
 
   test("without Redis, calls fail and the health check passes", async () => {
     process.kill(both.redis.pid, "SIGKILL");
-    assert.deepEqual(await inTurn(both.urls, (url) => answersOf(url, ["user=h"])), [
-      ["400"],
-      ["400"],
-    ]);
+
+    const [original, own] = await inTurn(both.urls, (url) => answersOf(url, ["user=h"]));
+
+    assert.deepEqual({ original, own }, { original: ["400"], own: ["400"] });
     assert.deepEqual(await both.health(), [200, 200]);
   });
 });

@@ -33,6 +33,8 @@ client = Client(URL, timeout=20)
 
 
 def statuses(paths, limiter=None, url=URL, **options):
+    """Requests /items/C for each character C of `paths`, under slowapi's `limiter` or else under Tidegate."""
+
     def item(request: Request):
         return "item"
 
@@ -61,8 +63,10 @@ class Rows(unittest.TestCase):
         statuses("1", limiter)
         (theirs,) = limiter._storage.expirations.values()
         self.assertTrue(before <= theirs - 3600 <= time.time())
+
         self.assertEqual(client.usage("slowapi", "a").limits[0].period_end.timestamp() % 3600, 0)
-        self.assertGreater([client.check("throttle", "a") for _ in range(3)][2].retry_after, 3500)
+        decisions = [client.check("throttle", "a") for _ in range(3)]
+        self.assertGreater(decisions[2].retry_after, 3500)
 
     def test_an_outage(self):
         self.assertEqual(statuses("1", Limiter(get_remote_address, storage_uri="redis://127.0.0.1:1")), [500])
@@ -81,8 +85,14 @@ class Rows(unittest.TestCase):
 
         # All have read the count before one writes it, as with a cache behind a network.
         together = threading.Barrier(10)
-        with mock.patch.object(Throttle, "timer", lambda _: together.wait() * 0 + time.time()):
+
+        def time_when_all_have_read(_):
+            together.wait()
+            return time.time()
+
+        with mock.patch.object(Throttle, "timer", time_when_all_have_read):
             self.assertEqual(allowed(throttle_classes([Throttle])), 10)
+
         self.assertEqual(allowed(ours.rate_limit(client, policy="throttle", key=lambda one: one.user.username)), 2)
         self.assertEqual(client.usage("throttle", "ada").limits[0].used, 2)
 
@@ -97,6 +107,7 @@ class Rows(unittest.TestCase):
 
     def test_a_month(self):
         self.assertEqual(Throttle().parse_rate("1000/month"), (1000, 60))
+
         month = client.usage("month", "a").limits[0]
         self.assertGreaterEqual((month.period_end - month.period_start).days, 28)
 

@@ -16,7 +16,7 @@ import { ROOT } from "../../tidy/repository-files.ts";
 import { browser } from "../dashboard/dashboard-browser.ts";
 
 const SLOW = { tags: "release", timeout: 900_000 };
-/** No policy has this plan. */
+/** No policy has the plan "retired", so each shop must print a warning. */
 const ENV =
   "PLAN=retired NEXT_TELEMETRY_DISABLED=1 NUXT_TELEMETRY_DISABLED=1 ORIGIN=http://localhost:3000";
 const SHOPS = {
@@ -52,6 +52,7 @@ async function serve(
   const baseURL = await terminal.withPorts("http://localhost:3000");
   const page = await browser.newPage({ baseURL, viewport: { width: 800, height: 400 } });
   page.setDefaultTimeout(90_000);
+
   try {
     await visit(page);
     await page.close();
@@ -70,17 +71,21 @@ const see = (page: Page, text: string) => page.locator("h1, p").getByText(text).
 const click = (page: Page, name: string) => page.getByRole("link", { name, exact: true }).click();
 const open = (page: Page, path: string) => page.goto(path, { waitUntil: "networkidle" });
 const statusOf = async (page: Page, path: string) => (await page.request.get(path)).status();
-const shoot = (page: Page, name: string) =>
+const screenshot = (page: Page, name: string) =>
   page.screenshot({ path: join(ROOT, `node_modules/.cache/screenshots/${name}.png`) });
 
-async function send(page: Page, message: string, answer = `Received: ${message}`): Promise<void> {
+async function sendForm(
+  page: Page,
+  message: string,
+  answer = `Received: ${message}`,
+): Promise<void> {
   await page.getByLabel("Message").fill(message);
   await page.getByRole("button", { name: "Send" }).click();
   await see(page, answer);
 }
 
 /** Browses, and uses up the limits of the form and of the API. */
-async function shop(page: Page, name: string): Promise<void> {
+async function visitShop(page: Page, name: string): Promise<void> {
   // The page loads its copy of the library first, so the route gets the errors of another copy.
   await open(page, "/usage");
   await see(page, "0 of 3 API calls used");
@@ -89,26 +94,30 @@ async function shop(page: Page, name: string): Promise<void> {
     await click(page, `Product ${id}`);
     await see(page, `About product ${id}`);
   }
+
   await click(page, "Shop");
-  await send(page, "one");
-  await send(page, "two");
-  await send(page, "three", "Too many requests. Try again in");
+  await sendForm(page, "one");
+  await sendForm(page, "two");
+  await sendForm(page, "three", "Too many requests. Try again in");
   assert.equal(await page.getByLabel("Message").inputValue(), "three");
-  await shoot(page, `${name}-form`);
-  for (const status of [200, 200, 200, 429])
+  await screenshot(page, `${name}-form`);
+
+  for (const status of [200, 200, 200, 429]) {
     assert.equal(await statusOf(page, "/api/price"), status);
+  }
   await click(page, "Usage");
   await see(page, "3 of 3 API calls used");
-  await shoot(page, `${name}-usage`);
+  await screenshot(page, `${name}-usage`);
   await click(page, "API");
   await see(page, "Too many requests. Try again in");
-  await shoot(page, `${name}-denied`);
+  await screenshot(page, `${name}-denied`);
 }
 
-/** Raises the limit of the API ten times. */
-async function edit(t: TestContext, page: Page, file: string): Promise<void> {
+/** Edits the file of the policies ten times. Each edit raises the API's limit by one, and must keep the count. */
+async function raiseLimitWhileRunning(t: TestContext, page: Page, file: string): Promise<void> {
   const source = readFileSync(file, "utf8");
   t.onTestFinished(() => writeFileSync(file, source));
+
   for (let limit = 4; limit <= 13; limit++) {
     const usage = `${limit - 1} of ${limit} API calls used`;
     await eventually(async () => {
@@ -151,20 +160,23 @@ for (const [name, { policies, dev, start, deniedForm }] of Object.entries(SHOPS)
       test(`in ${mode}, with ${store}`, async (t) => {
         await redis.client.flushall();
         const command = `${stores[store]} ${mode === "production" ? start : dev}`;
+
         const output = await serve(terminal, command, async (page) => {
-          await shop(page, `${name}-${mode}`);
+          await visitShop(page, `${name}-${mode}`);
           await more?.(page, t);
           // One connection is that of this test.
-          if (store === "redis")
+          if (store === "redis") {
             assert.match(await redis.client.info("clients"), /connected_clients:2\b/);
+          }
         });
+
         assert.match(output, /TIDEGATE_UNKNOWN_PLAN/);
       });
     }
 
     for (const store of ["memory", "redis"] as const) {
       testShop("development", store, (page, t) =>
-        edit(t, page, join(terminal.directory, policies)),
+        raiseLimitWhileRunning(t, page, join(terminal.directory, policies)),
       );
     }
 
@@ -185,12 +197,16 @@ for (const [name, { policies, dev, start, deniedForm }] of Object.entries(SHOPS)
           await open(page, "/");
           const other = await browser.newPage();
           await open(other, page.url());
+
+          // Use up the limit of pages.
           for (let sent = 0; (await statusOf(page, "/")) === 200; sent++) assert.ok(sent < 2_000);
-          await send(page, "four", deniedForm);
-          await shoot(page, `${name}-flood-form`);
+
+          await sendForm(page, "four", deniedForm);
+          await screenshot(page, `${name}-flood-form`);
+
           await click(other, "Usage");
           await see(other, "Too many requests. Try again in");
-          await shoot(other, `${name}-flood-page`);
+          await screenshot(other, `${name}-flood-page`);
           await other.close();
         });
       });
@@ -234,7 +250,9 @@ test("the tab SvelteKit charges a page once, and lets it prerender", SLOW, () =>
       "src/routes/api/price/+server.js",
       "export const GET = () => Response.json({ price: 42 });",
     );
+
     await serve(terminal, SHOPS.sveltekit.dev, seeDenial);
+
     await terminal.run("npm run build");
     await serve(terminal, SHOPS.sveltekit.start, seeDenial);
   }),
@@ -254,8 +272,10 @@ test("the tab Nuxt charges a page once, and lets it prerender", SLOW, () =>
     for (const [file, text] of Object.entries(NUXT_FILES)) await terminal.write(file, text);
     await install(terminal, block("npm install"));
     await terminal.write("server/middleware/rate-limit.js", block("import "));
+
     await serve(terminal, "node_modules/.bin/nuxt dev", async (page) => {
       await seeDenial(page);
+
       await page.goto("about:blank");
       await terminal.write(
         "server/middleware/rate-limit.js",
@@ -268,6 +288,7 @@ test("the tab Nuxt charges a page once, and lets it prerender", SLOW, () =>
       });
       assert.match(ratelimit!, /;r=8;/, "the edit has restarted the server");
     });
+
     await terminal.write("server/middleware/rate-limit.js", block("import "));
     await terminal.run(`${ENV} npx nuxt build; grep "price: 42" .output/public/catalog/index.html`);
     await serve(terminal, "HOST=localhost node .output/server/index.mjs", seeDenial);

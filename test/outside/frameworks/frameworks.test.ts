@@ -41,6 +41,7 @@ function run(cwd: string, [command, ...args]: readonly string[]): string {
 
 async function runTests(t: TestContext, nested: NestedRun): Promise<void> {
   const passed = await runNested(nested);
+  // A filter that matches too few tests would pass as well.
   assert.ok(passed > 80, `only ${passed} tests ran`);
   await t.annotate(`${passed} tests passed`);
 }
@@ -66,28 +67,39 @@ test("the oldest supported versions keep the contracts", {
   assert.deepEqual(frameworks.toSorted(), expected.toSorted());
 });
 
+function copyBuiltLibrary(directory: string): void {
+  const library = join(ROOT, "packages/tidegate");
+  run(library, ["npm", "run", "prepack"]);
+  for (const name of ["package.json", "dist"]) {
+    cpSync(join(library, name), join(directory, "node_modules/tidegate", name), {
+      recursive: true,
+    });
+  }
+}
+
+/** Writes the files of the start page, and a route that calls the handlers of next-contract.ts. */
+function writeStartPage(directory: string, proxyName: string): void {
+  const write = (path: string, code: string) => {
+    mkdirSync(dirname(join(directory, path)), { recursive: true });
+    writeFileSync(join(directory, path), code);
+  };
+  for (const { flags, code } of codeBlocks("docs/start/http.md#Next.js")) {
+    if (flags.file !== undefined) write(flags.file.replace("proxy", proxyName), code);
+  }
+  write("app/[[...path]]/route.js", CATCH_ALL_ROUTE);
+}
+
 for (const [version, proxy] of Object.entries(NEXT)) {
   test(`Next.js ${version} keeps the contract, and runs its start page`, {
     tags: proxy === "middleware" ? "release" : [],
     timeout: 600_000,
   }, async (t) => {
-    const library = join(ROOT, "packages/tidegate");
     const directory = install(`next@${version}`, "react@19.2.0", "react-dom@19.2.0").folder;
-    run(library, ["npm", "run", "prepack"]);
-    for (const name of ["package.json", "dist"]) {
-      cpSync(join(library, name), join(directory, "node_modules/tidegate", name), {
-        recursive: true,
-      });
-    }
-    const write = (path: string, code: string) => {
-      mkdirSync(dirname(join(directory, path)), { recursive: true });
-      writeFileSync(join(directory, path), code);
-    };
-    for (const { flags, code } of codeBlocks("docs/start/http.md#Next.js")) {
-      if (flags.file !== undefined) write(flags.file.replace("proxy", proxy), code);
-    }
-    write("app/[[...path]]/route.js", CATCH_ALL_ROUTE);
+    copyBuiltLibrary(directory);
+    writeStartPage(directory, proxy);
+
     const output = run(directory, [process.execPath, "node_modules/next/dist/bin/next", "build"]);
+
     assert.doesNotMatch(output, /not supported in the Edge Runtime/);
     await runTests(t, {
       cwd: directory,

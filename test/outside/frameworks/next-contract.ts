@@ -40,13 +40,17 @@ testMiddleware({
 test("the start page limits a route strictly, and pages generously", async (t) => {
   const server = await serve(async () => new Response("Hello"));
   t.onTestFinished(server.close);
+
   for (let link = 0; link < 12; link++) {
     const { status, headers } = await get(server, {}, `/shop/${link}`);
-    assert.deepEqual([status, headers.get("ratelimit-policy")], [200, '"pages";q=1000;w=200']);
+    assert.equal(status, 200);
+    assert.equal(headers.get("ratelimit-policy"), '"pages";q=1000;w=200');
   }
+
   for (const left of [2, 1, 0]) {
     const { status, headers } = await get(server, {}, "/api/hello");
-    assert.deepEqual([status, headers.get("ratelimit")?.split(";")[1]], [200, `r=${left}`]);
+    assert.equal(status, 200);
+    assert.equal(headers.get("ratelimit")?.split(";")[1], `r=${left}`);
   }
   assert.equal((await get(server, {}, "/api/hello")).status, 429);
 });
@@ -54,21 +58,27 @@ test("the start page limits a route strictly, and pages generously", async (t) =
 test("refundWhen receives the status of redirect() and notFound()", async () => {
   const { redirect, notFound } = require("next/navigation");
   const statuses: number[] = [];
+
   for (const handler of [() => redirect("/new"), notFound]) {
     const limited: Handler = withRateLimit(handler, {
       limiter: createSetup().limiter,
       policy: "api",
       key: () => "k",
-      refundWhen: (_request, { status }) => statuses.push(status) > 0,
+      refundWhen: (_request, { status }) => {
+        statuses.push(status);
+        return true;
+      },
     });
     await assert.rejects(limited(new Request("http://shop.example")));
   }
+
   assert.deepEqual(statuses, [307, 404]);
 });
 
 test("rejects a permit in a proxy, and options without a source for the key", async () => {
   const options = { limiter: createSetup().limiter, policy: "exports" };
   const proxy = () => NextResponse.next();
+
   assert.throws(() => withRateLimit(proxy, options), { field: "trustProxy" });
   await assert.rejects(
     withRateLimit(proxy, { ...options, key: () => "k" })(new Request("http://shop.example")),

@@ -35,6 +35,7 @@ const NODE = "node --conditions=@tidegate/source";
 const TSC =
   "tsc --noEmit --strict --skipLibCheck --allowImportingTsExtensions --module nodenext --types node " +
   `--typeRoots "${ROOT}node_modules/@types" --customConditions @tidegate/source *.ts`;
+/** Makes the calls of the page's try.ts, with version 1 of the SDK of MCP. */
 const CALL_VERSION_1 = `
 import { Client } from "@modelcontextprotocol/sdk/client/index.js";
 import { InMemoryTransport } from "@modelcontextprotocol/sdk/inMemory.js";
@@ -61,21 +62,28 @@ afterAll(() => Promise.all([installed.stop(), redis.stop()]));
 async function setUp(page: string, terminal: Terminal, block: (text: string) => string, more = "") {
   terminal.ports[6379] = redis.port;
   await terminal.write("package.json", '{ "type": "module" }');
-  for (const name of `${block("npm install")} ${more}`.trim().split(/\s+/).slice(2)) {
+  // The first two words are "npm install".
+  const packages = `${block("npm install")} ${more}`.trim().split(/\s+/).slice(2);
+  for (const name of packages) {
     const path = `node_modules/${name}`;
     await terminal.run(`mkdir -p $(dirname ${path}); ln -s ${installed.directory}/${path} ${path}`);
   }
-  for (const { flags, code } of codeBlocks(page))
+
+  for (const { flags, code } of codeBlocks(page)) {
     if (flags.file !== undefined) await terminal.write(flags.file, block(code));
+  }
   await terminal.run(TSC);
 }
 
 test("better-auth.md leads to its output, with Redis and without", () =>
   followPage("docs/recipes/better-auth.md", async (terminal, block) => {
     await setUp("docs/recipes/better-auth.md", terminal, block);
+
     assert.equal(await terminal.run(`${NODE} try.ts`), block("429 true"));
     const keys = await terminal.run(`redis-cli -p 6379 keys '*better-auth*'`);
     assert.match(keys, /203\.0\.113\.9\|\/sign-in\/email/);
+
+    // Nothing listens on this port, so Redis is down.
     terminal.ports[6379] = await freePort();
     await terminal.write("auth.ts", block("betterAuth("));
     assert.equal(await terminal.run(`${NODE} try.ts`), block("429 true"));
@@ -91,6 +99,7 @@ test("bullmq.md leads to its output, and its workers pause and stop as it descri
   followPage("docs/recipes/bullmq.md", async (terminal, block) => {
     await setUp("docs/recipes/bullmq.md", terminal, block);
     assert.equal(await terminal.run(`${NODE} try.ts`), block("ada delayed"));
+
     // A report ends when the test allows it, however slow the machine is.
     const work = 'process.send(job.id); await new Promise((end) => process.once("message", end));';
     await terminal.write("reports.ts", block("SIGTERM").replace("// Write the report here.", work));
@@ -103,6 +112,7 @@ test("mcp.md leads to its output, with both versions of the SDK", () =>
   followPage("docs/recipes/mcp.md", async (terminal, block) => {
     await setUp("docs/recipes/mcp.md", terminal, block, "@modelcontextprotocol/sdk");
     await terminal.write("version-1.mjs", CALL_VERSION_1);
+
     for (const file of ["try.ts", "version-1.mjs"]) {
       const output = await terminal.run(`${NODE} ${file}`);
       // The wait has shrunk since the first call.
@@ -115,6 +125,7 @@ test("graphql.md leads to its output, and charges variables, fragments and the c
     await setUp("docs/recipes/graphql.md", terminal, block);
     await terminal.start(`${NODE} server.ts`, "3000");
     assert.equal(await terminal.run(`${NODE} try.ts`), block("200 null"));
+
     const introspection = await terminal.run(
       `node -p 'require("graphql").getIntrospectionQuery()'`,
     );
@@ -129,12 +140,14 @@ test("graphql.md leads to its output, and charges variables, fragments and the c
       });
       return JSON.parse(await response.text()).errors?.[0];
     };
-    const never = { code: "RATE_LIMITED", retryAfterMs: null };
-    assert.deepEqual((await errorOf("Books", { n: 2e9 })).extensions, never);
+
+    const neverFits = { code: "RATE_LIMITED", retryAfterMs: null };
+    assert.deepEqual((await errorOf("Books", { n: 2e9 })).extensions, neverFits);
     assert.match((await errorOf("Books", { n: "ten" })).message, /Int cannot represent/);
-    assert.deepEqual((await errorOf("Mixed", null)).extensions, never);
+    assert.deepEqual((await errorOf("Mixed", null)).extensions, neverFits);
     assert.equal(await errorOf("IntrospectionQuery", null), undefined);
-    // 34 points are left.
+
+    // 34 points are left. The cheap query takes one, so 33 books no longer fit, but 32 do.
     assert.equal(await errorOf("Cheap", null), undefined);
     assert.ok((await errorOf("Books", { n: 33 })).extensions.retryAfterMs > 0);
     assert.equal(await errorOf("Books", { n: 32 }), undefined);
@@ -165,5 +178,6 @@ test("the dashboard and the alerts work for an application, as opentelemetry.md 
   const port = await freePort();
   const provider = new MeterProvider({ readers: [new PrometheusExporter({ port })] });
   t.onTestFinished(() => provider.shutdown());
+
   await watchApplication(t, { meter: provider.getMeter("tidegate"), port, url: redis.url });
 });

@@ -47,14 +47,17 @@ async function start(t: TestContext, { meter, url }: Application): Promise<() =>
   t.onTestFinished(async () => {
     await Promise.all([limiter.close(), client.close()]);
   });
+
   return async () => {
-    for (const policy of ["central", "hybrid", "gossip"] as const)
+    for (const policy of ["central", "hybrid", "gossip"] as const) {
       await limiter.check({ policy, key: "ada" });
+    }
     await limiter.schedule({ policy: "local", key: "ada" }, async () => undefined);
     await client.check({ policy: "remote", key: "ada" });
   };
 }
 
+/** Asserts which panels of the dashboard have data, which alerts fire, and that each variable has values. */
 export async function watchApplication(t: TestContext, application: Application): Promise<void> {
   const sendRequests = await start(t, application);
   const directory = temporaryFolder("application");
@@ -67,19 +70,22 @@ export async function watchApplication(t: TestContext, application: Application)
     const { data } = (await response.json()) as { data: { result: { value: string[] }[] } };
     return data.result.some(({ value }) => Number.isFinite(Number(value[1])));
   };
+  // The page has a table of the panels that stay empty for an application.
   const rows = read("docs/opentelemetry.md").matchAll(/^\| ([A-Z\d].*?) \|/gm);
-  const listed = [...rows].flatMap(([, titles]) => titles!.split(", "));
+  const listedAsEmpty = [...rows].flatMap(([, titles]) => titles!.split(", "));
 
   await eventually(
     async () => {
       await sendRequests();
+
       const empty: string[] = [];
       for (const { title, targets = [] } of panels) {
         const found = await Promise.all(targets.map(({ expr }) => hasData(expr)));
         if (title === "Nodes") assert.deepEqual(found, [false, false, true, true, false, false]);
         else if (found.includes(false)) empty.push(title);
       }
-      assert.deepEqual(empty, listed);
+      assert.deepEqual(empty, listedAsEmpty);
+
       const firing: string[] = [];
       for (const { alert, expr } of alerts) if (await hasData(expr)) firing.push(alert!);
       assert.deepEqual(firing, ["TidegateDegraded", "TidegateStoreDown"]);
@@ -87,8 +93,10 @@ export async function watchApplication(t: TestContext, application: Application)
     60_000,
     200,
   );
+
   for (const { name, query } of variables) {
     if (typeof query === "string") continue;
-    assert.ok(await hasData(/^label_values\((.+), \w+\)$/.exec(query.query)![1]!), name);
+    const series = /^label_values\((.+), \w+\)$/.exec(query.query)![1]!;
+    assert.ok(await hasData(series), name);
   }
 }

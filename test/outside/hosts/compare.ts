@@ -42,39 +42,42 @@ export interface Limited {
   readonly mayDiffer?: Partial<Record<FeatureName, readonly string[]>>;
 }
 
-const OURS = /^(?:x-)?ratelimit/;
+const OUR_HEADER = /^(?:x-)?ratelimit/;
 
 /** Adds a test for each feature, which sends its request to both applications. No permit may stay held after it. */
 export function compare(host: Host, limited: Limited): void {
   const { upstream, plain, lacks = [] } = host;
-  for (const [name, feature] of Object.entries(FEATURES) as [FeatureName, typeof FEATURES.HEAD][])
-    if (!lacks.includes(name))
-      test(name, { timeout: TIMEOUT_MS }, async () => {
-        const [expected, seen] = [
-          await feature.run(plain(), upstream),
-          await feature.run(limited.url(), upstream),
-        ];
-        assert.ok(
-          [feature.status].flat().includes(expected.status),
-          `${expected.status} ${expected.body}`,
-        );
-        const ignored = ["date", ...(limited.mayDiffer?.[name] ?? [])];
-        const rest = (one: Seen) => ({
-          ...one,
-          headers: one.headers.filter(
-            (line) => !OURS.test(line) && !ignored.includes(line.split(":")[0]!),
-          ),
-        });
-        assert.deepEqual(rest(seen), rest(expected));
-        const hasOurs = seen.headers.some((line) => OURS.test(line));
-        assert.equal(
-          hasOurs,
-          !limited.notLimited?.includes(name),
-          "whether the response has our headers",
-        );
-        if (limited.holdsPermits) await assertNothingHeld(limited.url());
-      });
+  for (const [name, feature] of Object.entries(FEATURES) as [FeatureName, typeof FEATURES.HEAD][]) {
+    if (lacks.includes(name)) continue;
+
+    test(name, { timeout: TIMEOUT_MS }, async () => {
+      const expected = await feature.run(plain(), upstream);
+      const seen = await feature.run(limited.url(), upstream);
+
+      const usualStatuses = [feature.status].flat();
+      assert.ok(usualStatuses.includes(expected.status), `${expected.status} ${expected.body}`);
+
+      const ignored = ["date", ...(limited.mayDiffer?.[name] ?? [])];
+      assert.deepEqual(withoutHeaders(seen, ignored), withoutHeaders(expected, ignored));
+
+      const hasOurs = seen.headers.some((line) => OUR_HEADER.test(line));
+      assert.equal(
+        hasOurs,
+        !limited.notLimited?.includes(name),
+        "whether the response has our headers",
+      );
+      if (limited.holdsPermits) await assertNothingHeld(limited.url());
+    });
+  }
+
   if (limited.holdsPermits) test("at the limit", () => reachLimit(limited, upstream));
+}
+
+/** Returns the response without our headers, and without the ignored ones. */
+function withoutHeaders(seen: Seen, ignored: readonly string[]): Seen {
+  const isCompared = (line: string) =>
+    !OUR_HEADER.test(line) && !ignored.includes(line.split(":")[0]!);
+  return { ...seen, headers: seen.headers.filter(isCompared) };
 }
 
 /** The request itself holds one permit. */
@@ -101,12 +104,18 @@ async function reachLimit(limited: Limited, upstream: Upstream): Promise<void> {
       });
     await eventually(async () => assert.equal(await begin(), 200), TIMEOUT_MS);
   }
+
   try {
-    if (limited.isOutsideCors) assert.equal((await send(`${url}/plain`)).status, 429);
-    else assert.deepEqual(await readInBrowser(`${url}/echo`), [429, 429, true]);
+    if (limited.isOutsideCors) {
+      assert.equal((await send(`${url}/plain`)).status, 429);
+    } else {
+      const denial = await readInBrowser(`${url}/echo`);
+      assert.deepEqual(denial, { status: 429, statusInBody: 429, hasRetryAfter: true });
+    }
   } finally {
     ids.forEach(upstream.open);
   }
+
   await Promise.all(streams);
   await assertNothingHeld(url);
 }
@@ -120,7 +129,8 @@ async function readInBrowser(url: string): Promise<unknown> {
     return await page.evaluate(`(async () => {
       const headers = { "content-type": "application/json" };
       const response = await fetch("${url}", { method: "POST", headers, body: "{}" });
-      return [response.status, (await response.json()).status, response.headers.has("retry-after")];
+      const { status: statusInBody } = await response.json();
+      return { status: response.status, statusInBody, hasRetryAfter: response.headers.has("retry-after") };
     })()`);
   } finally {
     await browser.close();

@@ -29,11 +29,13 @@ interface Sent {
 
 export const ORIGIN = "http://localhost";
 
+/** In `rawHeaders`, names and values alternate. */
 const headersOf = ({ rawHeaders }: IncomingMessage) =>
   rawHeaders
     .flatMap((name, index) => (index % 2 ? [] : `${name.toLowerCase()}: ${rawHeaders[index + 1]}`))
     .sort();
 
+/** Sends a request on a connection of its own, and waits until the response has ended or is broken. */
 export async function send(
   url: string,
   { method, headers = {}, body, onChunk }: Sent = {},
@@ -48,11 +50,17 @@ export async function send(
   sent.on("information", ({ statusCode }) => interim.push(statusCode));
   if (headers.expect) sent.once("continue", () => sent.end(body));
   else sent.end(body);
+
   const [response] = (await once(sent, "response")) as [IncomingMessage];
   const chunks: Buffer[] = [];
+  // Some features break the connection on purpose. `isComplete` reports that.
   sent.on("error", () => {});
-  response.on("data", (chunk) => chunks.push(chunk) === 1 && onChunk?.(response));
+  response.on("data", (chunk) => {
+    chunks.push(chunk);
+    if (chunks.length === 1) onChunk?.(response);
+  });
   await new Promise((resolve) => response.on("error", () => {}).on("close", resolve));
+
   const isGzip = response.headers["content-encoding"] === "gzip" && chunks.length > 0;
   const bytes = isGzip ? gunzipSync(Buffer.concat(chunks)) : Buffer.concat(chunks);
   return {

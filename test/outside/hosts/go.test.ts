@@ -16,6 +16,7 @@ import { compare, POLICIES } from "./compare.ts";
 import { startUpstream } from "./upstream.ts";
 
 const MODULE = "test/outside/hosts/go";
+/** The program serves the application once for each of these policies, and under "" without a middleware. */
 const KINDS = ["rate", "queue", "permits"];
 
 const directory = temporaryFolder("go");
@@ -40,7 +41,9 @@ describe("net/http", () => {
     });
     scope.onTestFinished(() => app.kill("SIGKILL"));
     app.stderr.on("data", (text) => (log += text));
-    urls = JSON.parse((await once(createInterface(app.stdout), "line"))[0]);
+
+    const [firstLine] = await once(createInterface(app.stdout), "line");
+    urls = JSON.parse(firstLine);
   });
 
   for (const kind of KINDS) {

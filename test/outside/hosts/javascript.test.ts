@@ -18,8 +18,17 @@ const LIBRARIES = [
 ].flatMap((line) => line.split(" "));
 
 /** A limiter in memory decides at once, and a client of the service later. `npm run test:release` runs all. */
-const KINDS = ["memory refund", "client permits"];
-if (isRelease) KINDS.push("memory rate", "memory permits", "client queue");
+const SETUPS = [
+  { limiter: "memory", kind: "refund" },
+  { limiter: "client", kind: "permits" },
+];
+if (isRelease) {
+  SETUPS.push(
+    { limiter: "memory", kind: "rate" },
+    { limiter: "memory", kind: "permits" },
+    { limiter: "client", kind: "queue" },
+  );
+}
 
 /** By host: the ways to mount the middleware. */
 const HOSTS: Record<string, Record<string, Omit<Limited, "url" | "holdsPermits">>> = {
@@ -41,6 +50,7 @@ cpSync(new URL("javascript", import.meta.url), project, { recursive: true });
 
 for (const [host, mounts] of Object.entries(HOSTS)) {
   const file = `${host}-app.mjs`;
+  /** An application takes the service's address, with its other settings as the query. */
   const settingsOf = (own: Record<string, string>) => {
     const query = new URLSearchParams({ upstream: upstream.url, key: randomUUID(), ...own });
     return `http://127.0.0.1:${service.httpPort}?${query}`;
@@ -58,9 +68,8 @@ for (const [host, mounts] of Object.entries(HOSTS)) {
     });
 
     for (const [mount, expected] of Object.entries(mounts)) {
-      for (const name of KINDS) {
-        describe(`${mount}: ${name}`, () => {
-          const [limiter, kind] = name.split(" ") as [string, string];
+      for (const { limiter, kind } of SETUPS) {
+        describe(`${mount}: ${limiter} ${kind}`, () => {
           const settings = settingsOf({ mount, limiter, kind });
           const holdsPermits = kind === "permits";
 
@@ -74,9 +83,12 @@ for (const [host, mounts] of Object.entries(HOSTS)) {
 
           if (holdsPermits) {
             test("the test client", async () => {
-              if (host === "hono")
-                assert.equal(await (await fetch(`${url}/test`)).text(), "passed");
-              else await run(process.execPath, file, "test", settings);
+              if (host === "hono") {
+                const response = await fetch(`${url}/test`);
+                assert.equal(await response.text(), "passed");
+              } else {
+                await run(process.execPath, file, "test", settings);
+              }
             });
           }
         });

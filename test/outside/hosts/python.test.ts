@@ -15,9 +15,9 @@ import { compare, type Limited, POLICIES } from "./compare.ts";
 import { type FeatureName, send } from "./features.ts";
 import { startUpstream } from "./upstream.ts";
 
-const release = isRelease ? process.env.TIDEGATE_TEST_PYTHONS : undefined;
-const PYTHONS: { name: string; program: string; directory: string | undefined }[] = release
-  ? JSON.parse(release)
+const releasePythons = isRelease ? process.env.TIDEGATE_TEST_PYTHONS : undefined;
+const PYTHONS: { name: string; program: string; directory: string | undefined }[] = releasePythons
+  ? JSON.parse(releasePythons)
   : [{ name: "python", program: "python3", directory: process.env.PYTHONPATH }];
 
 const GUNICORN = "gunicorn --no-control-socket --graceful-timeout=0";
@@ -28,7 +28,7 @@ const SERVERS = {
 };
 
 /** A dependency cannot add headers to a route's own `Response`, and runs after the body is parsed. */
-const DEPENDENCY: FeatureName[] = [
+const MISSED_BY_DEPENDENCY: FeatureName[] = [
   "wrong JSON",
   "stream",
   "broken stream",
@@ -40,7 +40,8 @@ const DEPENDENCY: FeatureName[] = [
   "unknown route",
   "the caller leaves",
 ];
-const FASTAPI: FeatureName[] = ["preflight", "error", "timeout", "WebSocket"];
+/** These responses lack our headers under both mounts. */
+const MISSED_IN_FASTAPI: FeatureName[] = ["preflight", "error", "timeout", "WebSocket"];
 
 type Mount = Pick<Limited, "notLimited" | "isOutsideCors">;
 const OUTSIDE: Mount = { isOutsideCors: true };
@@ -48,31 +49,46 @@ const DJANGO: Record<string, Mount> = {
   middleware: { notLimited: ["preflight"] },
   decorator: { notLimited: ["preflight", "error", "unknown route"] },
 };
-const FLASK = { wsgi: OUTSIDE, hook: { notLimited: ["preflight"] } } satisfies Record<
-  string,
-  Mount
->;
+const FLASK: Record<string, Mount> = { wsgi: OUTSIDE, hook: { notLimited: ["preflight"] } };
 
-/** With the mounts that CI runs. */
-const HOSTS: [string, keyof typeof SERVERS, Record<string, Mount>, string[]][] = [
-  [
-    "fastapi",
-    "uvicorn",
-    { asgi: { notLimited: FASTAPI }, dependency: { notLimited: [...FASTAPI, ...DEPENDENCY] } },
-    ["asgi", "dependency"],
-  ],
-  ["flask", "threads", FLASK, ["wsgi", "hook"]],
-  ["flask", "gevent", FLASK, []],
-  ["django", "threads", { ...DJANGO, wsgi: OUTSIDE }, []],
-  ["django", "gevent", { ...DJANGO, wsgi: OUTSIDE }, ["wsgi", "middleware"]],
-  ["django", "uvicorn", { ...DJANGO, asgi: OUTSIDE }, ["decorator"]],
+interface Deployment {
+  readonly host: string;
+  readonly server: keyof typeof SERVERS;
+  /** The ways to mount the middleware. */
+  readonly mounts: Record<string, Mount>;
+  /** The mounts that CI runs. */
+  readonly inCi: string[];
+}
+
+const DEPLOYMENTS: Deployment[] = [
+  {
+    host: "fastapi",
+    server: "uvicorn",
+    mounts: {
+      asgi: { notLimited: MISSED_IN_FASTAPI },
+      dependency: { notLimited: [...MISSED_IN_FASTAPI, ...MISSED_BY_DEPENDENCY] },
+    },
+    inCi: ["asgi", "dependency"],
+  },
+  { host: "flask", server: "threads", mounts: FLASK, inCi: ["wsgi", "hook"] },
+  { host: "flask", server: "gevent", mounts: FLASK, inCi: [] },
+  { host: "django", server: "threads", mounts: { ...DJANGO, wsgi: OUTSIDE }, inCi: [] },
+  {
+    host: "django",
+    server: "gevent",
+    mounts: { ...DJANGO, wsgi: OUTSIDE },
+    inCi: ["wsgi", "middleware"],
+  },
+  { host: "django", server: "uvicorn", mounts: { ...DJANGO, asgi: OUTSIDE }, inCi: ["decorator"] },
 ];
 
 const [upstream, service] = await Promise.all([startUpstream(), startTidegate(POLICIES)]);
 afterAll(() => Promise.all([upstream.stop(), service.stop()]));
 
-for (const { name, program, directory } of PYTHONS)
-  for (const [host, server, mounts, inCi] of HOSTS.filter((one) => release || one[3].length > 0)) {
+for (const { name, program, directory } of PYTHONS) {
+  for (const { host, server, mounts, inCi } of DEPLOYMENTS) {
+    if (!releasePythons && inCi.length === 0) continue;
+
     const optionsOf = (own: object) => {
       const settings = {
         upstream: upstream.url,
@@ -109,8 +125,8 @@ for (const { name, program, directory } of PYTHONS)
         plain = await serve(hostScope, {});
       });
 
-      for (const mount of release ? Object.keys(mounts) : inCi) {
-        for (const policy of release ? ["rate", "queue", "permits"] : ["permits"]) {
+      for (const mount of releasePythons ? Object.keys(mounts) : inCi) {
+        for (const policy of releasePythons ? ["rate", "queue", "permits"] : ["permits"]) {
           describe(`${mount}: ${policy}`, () => {
             const scope = suiteScope();
             let url: string;
@@ -137,3 +153,4 @@ for (const { name, program, directory } of PYTHONS)
       }
     });
   }
+}

@@ -19,11 +19,13 @@ export interface Upstream {
 }
 
 export async function startUpstream(): Promise<Upstream> {
+  // Each event is created by whoever names it first, so it may happen before or after someone waits for it.
   const events = new Map<string, PromiseWithResolvers<void>>();
   const event = (name: string) => {
     if (!events.has(name)) events.set(name, Promise.withResolvers());
     return events.get(name)!;
   };
+
   const server = createServer(async (request, response) => {
     const path = request.url!.slice(1);
     const [route, id] = path.split("/");
@@ -38,13 +40,24 @@ export async function startUpstream(): Promise<Upstream> {
       });
       response.end(body);
     };
-    if (route === "text") return send(TEXT, { etag: '"tide"', "set-cookie": ["a=1", "b=2"] });
-    if (route === "gzip") return send(gzipSync(TEXT), { "content-encoding": "gzip" });
-    if (route === "stream")
-      response.writeHead(200, { "content-type": "text/event-stream" }).write("first\n");
-    if (route === "gate" || route === "stream") await event(`open/${id}`).promise;
-    return route === "stream" ? response.end("last\n") : send(`${received.length}`);
+
+    switch (route) {
+      case "text":
+        return send(TEXT, { etag: '"tide"', "set-cookie": ["a=1", "b=2"] });
+      case "gzip":
+        return send(gzipSync(TEXT), { "content-encoding": "gzip" });
+      case "stream":
+        response.writeHead(200, { "content-type": "text/event-stream" }).write("first\n");
+        await event(`open/${id}`).promise;
+        return response.end("last\n");
+      case "gate":
+        await event(`open/${id}`).promise;
+        return send(`${received.length}`);
+      default:
+        return send(`${received.length}`);
+    }
   });
+
   // Otherwise a proxy may send a request on a connection that is being closed.
   server.keepAliveTimeout = 0;
   await once(server.listen(0, "127.0.0.1"), "listening");

@@ -35,6 +35,7 @@ afterAll(() => [llama, ollama].map((server) => server?.stop()));
 
 const post = (url: string, body: object) =>
   fetch(url, { method: "POST", body: JSON.stringify(body) });
+/** The tiny model answers " la li la li", with one token for each word. */
 const wordsIn = (answer: string | null | undefined) => answer?.match(/l[ai]/g)?.length ?? 0;
 
 /** Asks a server without a budget. */
@@ -47,6 +48,7 @@ async function drain(answer: object): Promise<void> {
   if (Symbol.asyncIterator in answer) for await (const _ of answer as AsyncIterable<unknown>);
 }
 
+/** Creates a limiter with ample budgets. `charged` waits until no call holds a permit, and returns the tokens used. */
 function setUp(t: TestContext, options: Partial<BudgetOptions> = {}) {
   const limits = [
     calendarWindow({ name: "input", unit: "input", limit: 1_000_000, per: "month" }),
@@ -57,10 +59,13 @@ function setUp(t: TestContext, options: Partial<BudgetOptions> = {}) {
   const policies = { user: { limits }, minute: { limits: minute } };
   const limiter = createLimiter<string>({ policies, clock: manualClock() });
   t.onTestFinished(() => limiter.close());
+
   const warnings: string[] = [];
-  const onWarning = ({ code }: { code: string }) =>
-    void warnings.push(code.replace("TIDEGATE_", ""));
+  const onWarning = ({ code }: { code: string }) => {
+    warnings.push(code.replace("TIDEGATE_", ""));
+  };
   const budget = { limiter, budgets: USER, onWarning, onError: assert.ifError, ...options };
+
   const charged = () =>
     eventually(async () => {
       const [input, output, calls] = (await limiter.usage(USER)).limits;
@@ -74,6 +79,7 @@ function setUp(t: TestContext, options: Partial<BudgetOptions> = {}) {
       maxRetries: 0,
       fetch: limitModelFetch(budget),
     });
+
   return { limiter, budget, warnings, charged, openAi };
 }
 
@@ -116,35 +122,47 @@ async function runEndings(
       budget,
     );
     const earlier = await llama.metric("tokens_predicted_total");
-    if (!isWhole) await read(client, ending === "aborted").catch(() => undefined);
-    else output = wordsIn(ending === "stream" ? await read(client) : await client.ask(PROMPT));
+
+    if (isWhole) {
+      output = wordsIn(ending === "stream" ? await read(client) : await client.ask(PROMPT));
+    } else {
+      // The relay reads the server's whole answer, so `output` stays as it was.
+      await read(client, ending === "aborted").catch(() => undefined);
+    }
+
     const charge = await charged();
-    if (server === llama)
+    if (server === llama) {
       assert.equal((await llama.metric("tokens_predicted_total")) - earlier, output);
-    if (isWhole) assert.equal(charge.output, output, ending);
-    if (isWhole && !warnings.includes("NO_USAGE")) assert.equal(charge.input, input, ending);
-    if (isWhole) for (const code of warnings) warned.add(code);
+    }
+    if (isWhole) {
+      assert.equal(charge.output, output, ending);
+      if (!warnings.includes("NO_USAGE")) assert.equal(charge.input, input, ending);
+      for (const code of warnings) warned.add(code);
+    }
     cells.push(`${input} + ${output} → ${charge.input} + ${charge.output}`);
   }
   return cells;
 }
 
+/** The rows of the page's tables, by heading. The tests fill them, and the last test compares them with the page. */
 const tables: Record<string, string[]> = { "llama.cpp": [], Ollama: [], "Other cases": [] };
 
 function addRow(table: string, cells: string[], warnings: Iterable<string>): void {
   tables[table]!.push(`| ${[...cells, [...warnings].join(", ")].join(" | ")} |`);
 }
 
-for (const [table, serverOf, clients] of [
-  ["llama.cpp", () => llama, FOR_BOTH],
-  ["Ollama", () => ollama, { ...FOR_BOTH, ...FOR_OLLAMA }],
-] as const)
+for (const { table, serverOf, clients } of [
+  { table: "llama.cpp", serverOf: () => llama, clients: FOR_BOTH },
+  { table: "Ollama", serverOf: () => ollama, clients: { ...FOR_BOTH, ...FOR_OLLAMA } },
+])
   describe(table, () => {
-    for (const [name, connect] of Object.entries(clients))
+    for (const [name, connect] of Object.entries(clients)) {
       it(name, async (t) => {
         const warned = new Set<string>();
-        addRow(table, [name, ...(await runEndings(t, serverOf(), connect, warned))], warned);
+        const cells = await runEndings(t, serverOf(), connect, warned);
+        addRow(table, [name, ...cells], warned);
       });
+    }
   });
 
 type Setup = ReturnType<typeof setUp>;
@@ -167,17 +185,18 @@ async function madeByLlama(run: () => Promise<unknown>): Promise<number> {
 }
 
 describe("other cases", () => {
-  for (const [name, serverOf] of [
-    ["llama.cpp", () => llama],
-    ["Ollama", () => ollama],
-  ] as const)
+  for (const { name, serverOf } of [
+    { name: "llama.cpp", serverOf: () => llama },
+    { name: "Ollama", serverOf: () => ollama },
+  ])
     otherCase(
       `${name}: 20 short streams without a maximum or \`include_usage\`, under 20,000 tokens a minute`,
       async ({ openAi }) => {
         const body = { model, messages, stop: [" li"] };
         const usage = await usageOf(serverOf(), body);
-        for (let turn = 0; turn < 20; turn += 1)
+        for (let turn = 0; turn < 20; turn += 1) {
           await drain(await openAi(serverOf()).chat.completions.create({ ...body, stream: true }));
+        }
         return 20 * usage.completion_tokens;
       },
       { budgets: [USER, { ...USER, policy: "minute" }] },
@@ -220,36 +239,51 @@ describe("other cases", () => {
       host: ollama.url,
       fetch: limitModelFetch(budget),
     });
+
     let input = (await own.embed(body)).prompt_eval_count;
-    for (const server of [llama, ollama])
+    for (const server of [llama, ollama]) {
       input += (await openAi(server).embeddings.create(body)).usage.prompt_tokens;
-    assert.deepEqual([await charged(), warnings], [{ input, output: 0 }, []]);
+    }
+
+    assert.deepEqual(await charged(), { input, output: 0 });
+    assert.deepEqual(warnings, []);
   });
 
   it("clients of Ollama's own API are denied, with the reason, if nothing is left", async (t) => {
     const { limiter, budget } = setUp(t);
     await limiter.check({ ...USER, cost: { output: 1_000_000 } });
-    for (const connect of Object.values(FOR_OLLAMA))
+
+    for (const connect of Object.values(FOR_OLLAMA)) {
       await assert.rejects(connect(ollama.url, budget).ask(PROMPT), {
         status_code: 429,
         message: /Try again in/,
       });
+    }
   });
 
   it("an aborted stream pays no less than llama.cpp made", async (t) => {
     const { openAi, charged } = setUp(t);
     const earlier = await llama.metric("n_decode_total");
     const body = { model, messages, max_tokens: 8_000, stream: true } as const;
-    for await (const chunk of await openAi(llama).chat.completions.create(body))
+
+    for await (const chunk of await openAi(llama).chat.completions.create(body)) {
       if (chunk.choices[0]?.delta.content) break;
+    }
     await eventually(async () => assert.equal(await llama.metric("requests_processing"), 0));
-    assert.ok((await charged()).output >= (await llama.metric("n_decode_total")) - earlier);
+
+    const { output } = await charged();
+    const made = (await llama.metric("n_decode_total")) - earlier;
+    assert.ok(output >= made, `${output} of ${made}`);
   });
 
-  for (const [name, stream, options] of [
-    ["streams", true, {}],
-    ["calls without a stream", false, {}],
-    ['such calls with `unansweredCost: "input"`', false, { unansweredCost: "input" }],
+  for (const { name, stream, options } of [
+    { name: "streams", stream: true, options: {} },
+    { name: "calls without a stream", stream: false, options: {} },
+    {
+      name: 'such calls with `unansweredCost: "input"`',
+      stream: false,
+      options: { unansweredCost: "input" },
+    },
   ] as const)
     otherCase(
       `llama.cpp: three ${name} time out before any byte`,
@@ -270,8 +304,10 @@ describe("other cases", () => {
 
 it("the page has these results", () => {
   const page = readFileSync(PAGE, "utf8");
+  // Captures all from a heading to the head of its table, and the heading's name. The rows after that are replaced.
   const table = /^(## (.+)\n[^|]*.+\n\|-.+\n)(?:\|.+\n)*/gm;
   const filled = page.replace(table, (_, head, name) => `${head}${tables[name]!.join("\n")}\n`);
+
   if (process.env.TIDEGATE_WRITE_TABLES) writeFileSync(PAGE, filled);
   else assert.equal(page, filled);
 });

@@ -20,6 +20,8 @@ const calls = {
   "two turns": () => run(agent({ model: "gpt-5.6-sol", tools: [weather] }), "Hello"),
   structured: () => run(agent({ outputType: verdict }), "Hello"),
 };
+
+// Reports each call as a line of JSON, and waits until the test has compared its charge.
 for (const [name, call] of Object.entries(calls)) {
   const error = await call().then(() => undefined, String);
   console.log(JSON.stringify({ name: `Agents SDK for JavaScript: ${name}`, error }));

@@ -24,16 +24,23 @@ import { MODEL, startLlamaCpp, startOllama } from "./model-servers.ts";
 import { createToolCaller, TURN } from "./tool-caller.ts";
 
 const PYTHONPATH = process.env.TIDEGATE_TEST_MODEL_CLIENTS;
-const MAX = 40;
+const MAX_OUTPUT = 40;
 const PRICE = { input: 1, output: 1 };
 const MODELS = { [MODEL]: PRICE, "gpt-5.6-luna": PRICE, "claude-sonnet-5": PRICE };
 const TOOL_CALLERS = { caller: PRICE, "gpt-5.6-sol": PRICE, "claude-opus-5": PRICE };
 /** The metrics leave out embeddings. "Hello" has a token for each byte, and two before them. */
-const EMBEDDED = [7, 0];
+const EMBEDDED: Tokens = { input: 7, output: 0 };
 const USER = { policy: "user", key: "ada" };
 const llama = await startLlamaCpp();
 afterAll(llama.stop);
 
+interface Tokens {
+  /** Without the tokens from the cache. */
+  readonly input: number;
+  readonly output: number;
+}
+
+/** Starts the gateway in front of a real server and of the stand-in that calls tools. */
 async function startGateway(context: TestContext, origin: string) {
   const limits = ["uncachedInput", "output"].map((unit) =>
     fixedWindow({ name: unit, unit, limit: 1_000_000, window: "36500d" }),
@@ -50,23 +57,36 @@ async function startGateway(context: TestContext, origin: string) {
         models: TOOL_CALLERS,
       },
     ],
-    maxOutputTokens: MAX,
+    maxOutputTokens: MAX_OUTPUT,
   });
+
   const statuses: number[] = [];
   const gateway = createGateway(limiter, settings).on("request", (_, response) =>
     response.on("close", () => statuses.push(response.statusCode)),
   );
-  /** The input without the cache, and the output. */
-  const charged = async () => (await limiter.usage(USER)).limits.map(({ used }) => used);
+  const charged = async (): Promise<Tokens> => {
+    const [input, output] = (await limiter.usage(USER)).limits;
+    return { input: input!.used, output: output!.used };
+  };
   return { url: await listen(context, gateway), statuses, charged };
 }
 
-const counted = () =>
-  Promise.all(["prompt_tokens_total", "tokens_predicted_total"].map(llama.metric));
-const minus = (now: number[], before: number[]) => now.map((one, index) => one - before[index]!);
+/** Returns llama.cpp's own count since its start. */
+async function counted(): Promise<Tokens> {
+  const [input, output] = await Promise.all([
+    llama.metric("prompt_tokens_total"),
+    llama.metric("tokens_predicted_total"),
+  ]);
+  return { input, output };
+}
+
+const minus = (now: Tokens, before: Tokens): Tokens => ({
+  input: now.input - before.input,
+  output: now.output - before.output,
+});
 
 /** Runs a program that reports each call, and compares the charge of each with the count of llama.cpp. */
-async function holdToCount(context: TestContext, program: string, file: string) {
+async function assertChargesMatchCount(context: TestContext, program: string, file: string) {
   const { url, statuses, charged } = await startGateway(context, llama.url);
   const env = {
     PATH: process.env.PATH,
@@ -83,6 +103,7 @@ async function holdToCount(context: TestContext, program: string, file: string) 
     child.kill("SIGKILL");
   });
   const exited = once(child, "exit");
+
   for await (const line of createInterface(child.stdout)) {
     const { name, error } = JSON.parse(line);
     // The tiny model follows a schema only if the server forces it to, so a library may reject its answer.
@@ -91,31 +112,37 @@ async function holdToCount(context: TestContext, program: string, file: string) 
       const now = { charged: await charged(), counted: await counted() };
       const hasTwoTurns = name.includes("two turns");
       let truth = name.includes("embeddings") ? EMBEDDED : minus(now.counted, before.counted);
-      if (hasTwoTurns) truth = [2 * TURN.input, 2 * TURN.output];
+      if (hasTwoTurns) truth = { input: 2 * TURN.input, output: 2 * TURN.output };
+
       assert.deepEqual(
-        [name, statuses, minus(now.charged, before.charged)],
-        [name, hasTwoTurns ? [200, 200] : [200], truth],
+        { name, statuses, charge: minus(now.charged, before.charged) },
+        { name, statuses: hasTwoTurns ? [200, 200] : [200], charge: truth },
         error,
       );
-      assert.ok(truth[1]! <= MAX);
-      context.annotate(`${name}: ${truth.join(" + ")} tokens`);
+      assert.ok(truth.output <= MAX_OUTPUT);
+      context.annotate(`${name}: ${truth.input} + ${truth.output} tokens`);
       before = now;
     });
+
+    // The program waits for a line before its next call.
     statuses.length = 0;
     child.stdin.write("\n");
   }
-  assert.deepEqual(await exited, [0, null]);
+
+  const [code, signal] = await exited;
+  assert.deepEqual({ code, signal }, { code: 0, signal: null });
 }
 
 test("each call of five libraries of Python passes, and pays the count of llama.cpp", (context) =>
-  holdToCount(context, "python3", join(import.meta.dirname, "gateway-calls.py")));
+  assertChargesMatchCount(context, "python3", join(import.meta.dirname, "gateway-calls.py")));
 
 test("so does each call of the Agents SDK for JavaScript", async (context) => {
   const folder = temporaryFolder("gateway");
   const packages = ["@openai/agents@0.20.0", "zod@4.6.7"];
   await promisify(execFile)("npm", ["install", "--prefix", folder, "--no-audit", ...packages]);
   copyFileSync(join(import.meta.dirname, "gateway-calls.mjs"), join(folder, "calls.mjs"));
-  await holdToCount(context, process.execPath, join(folder, "calls.mjs"));
+
+  await assertChargesMatchCount(context, process.execPath, join(folder, "calls.mjs"));
 });
 
 test("llama.cpp's answer is paid for inside an error, and a supplied start of it is no output", async (context) => {
@@ -124,12 +151,14 @@ test("llama.cpp's answer is paid for inside an error, and a supplied start of it
     .chat;
   const question = { role: "user" as const, content: "Hello" };
   const start = { role: "assistant" as const, content: "a b c d e f g h" };
+
   await completions.create({ model: MODEL, messages: [question, start], max_tokens: 2 });
-  assert.equal((await charged())[1], 2);
+  assert.equal((await charged()).output, 2);
+
   // That token is no text in UTF-8.
   const unreadable = { model: MODEL, messages: [question], logit_bias: { 258: 100 } };
   await assert.rejects(completions.create(unreadable), /500 Failed to parse/);
-  assert.ok((await charged())[1]! >= 2 + MAX);
+  assert.ok((await charged()).output >= 2 + MAX_OUTPUT);
 });
 
 test("Ollama keeps to a maximum under either name, and to that of the gateway", async (context) => {
@@ -138,22 +167,19 @@ test("Ollama keeps to a maximum under either name, and to that of the gateway", 
   const { url, charged } = await startGateway(context, ollama.url);
   const { completions } = new OpenAI({ baseURL: `${url}/v1`, apiKey: "key-of-ada" }).chat;
   const messages = [{ role: "user" as const, content: "Hello" }];
-  for (const [fields, max] of [
-    [{ max_completion_tokens: 6 }, 6],
-    [{ max_tokens: 8 }, 8],
-    [{}, MAX],
+
+  for (const { fields, max } of [
+    { fields: { max_completion_tokens: 6 }, max: 6 },
+    { fields: { max_tokens: 8 }, max: 8 },
+    { fields: {}, max: MAX_OUTPUT },
   ] as const) {
     const before = await charged();
+    const stream = await completions.create({ model: MODEL, messages, stream: true, ...fields });
     let text = "";
-    for await (const chunk of await completions.create({
-      model: MODEL,
-      messages,
-      stream: true,
-      ...fields,
-    }))
-      text += chunk.choices[0]!.delta.content;
+    for await (const chunk of stream) text += chunk.choices[0]!.delta.content;
+
     assert.equal(text.trim().split(" ").length, max);
-    await eventually(async () => assert.equal(minus(await charged(), before)[1], max));
+    await eventually(async () => assert.equal(minus(await charged(), before).output, max));
   }
 });
 
@@ -167,12 +193,15 @@ test("the page leads a user of Python to a 429", (context) =>
     await terminal.write("ask.py", block("import openai"));
     await terminal.run(block("openssl"));
     await terminal.start(block("server.ts"), "3000");
+
     const asked = await terminal.run(
       `export PYTHONPATH='${PYTHONPATH}'\n${block("python3 ask.py")}`,
     );
+
     assert.equal(asked, block("429 rate"));
     assert.notDeepEqual(await redis.client.keys("ai-gateway:*acme*"), []);
 
+    // The page's settings for hosted providers are valid too.
     Object.assign(process.env, { OPENAI_UPSTREAM_KEY: "a", ANTHROPIC_UPSTREAM_KEY: "b" });
     readSettings({ ...standInSettings(llama.url), ...parse(block("name: openai")) });
   }));

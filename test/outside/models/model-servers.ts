@@ -40,6 +40,7 @@ export async function startLlamaCpp({ slots = 4, context = 8_192 } = {}): Promis
   const server = await start("llama-server", [...args.split(" "), ...embeddings], port, "/health", {
     cwd: writeModel(),
   });
+
   const metric = async (name: string) => {
     const text = await (await fetch(`${server.url}/metrics`)).text();
     return Number(new RegExp(`^llamacpp:${name} (.+)$`, "m").exec(text)![1]);
@@ -53,6 +54,7 @@ export async function startOllama({ context = 512 } = {}): Promise<ModelServer> 
   const cwd = writeModel();
   const env = { ...process.env, HOME: cwd, OLLAMA_HOST: `127.0.0.1:${port}`, OLLAMA_NO_CLOUD: "1" };
   const server = await start("ollama", ["serve"], port, "/", { cwd, env });
+
   const settings = `FROM ./tiny.gguf\nPARAMETER num_thread 1\nPARAMETER num_ctx ${context}\n`;
   writeFileSync(join(cwd, "Modelfile"), settings);
   execFileSync("ollama", ["create", MODEL], { cwd, env, stdio: "pipe" });

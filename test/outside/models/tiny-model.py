@@ -10,6 +10,7 @@ import numpy
 
 WIDTH = 64
 WORDS = ["<unk>", "<s>", "</s>", *(f"<0x{byte:02X}>" for byte in range(256)), "▁", "▁l", "▁la", "▁li"]
+# The places of " la" and " li" in WORDS.
 LA, LI = -2, -1
 Type = gguf.TokenType
 
@@ -39,6 +40,7 @@ for name in "output_norm", "blk.0.attn_norm", "blk.0.ffn_norm":
     file.add_tensor(f"{name}.weight", numpy.ones(WIDTH, "f4"))
 for name in "attn_q", "attn_k", "attn_v", "attn_output", "ffn_gate", "ffn_up", "ffn_down":
     file.add_tensor(f"blk.0.{name}.weight", numpy.zeros((WIDTH, WIDTH), "f4"))
+
 file.write_header_to_file()
 file.write_kv_data_to_file()
 file.write_tensors_to_file()

@@ -64,6 +64,7 @@ export function createToolCaller(): Server {
       cached: 0,
       wantsUsage: true,
     });
+
     const answer = sent.includes(RESULT) ? whole : { ...whole, ...CALLS[request.url!] };
     const type = stream ? "text/event-stream" : "application/json";
     response.writeHead(200, { "content-type": type, connection: "close" });

@@ -58,6 +58,7 @@ async function senderOf(scope: Scope, grpcPort: number): Promise<Send> {
     const query = tokens === undefined ? "" : `?x-tokens=${tokens}`;
     const response = await fetch(url + query, { headers: headers as Record<string, string> });
     await response.text();
+    // Only the request to the admin port itself may still be active.
     await eventually(async () =>
       assert.doesNotMatch(await (await fetch(active)).text(), /^(?!http.admin).*: [1-9]/m),
     );
@@ -65,21 +66,26 @@ async function senderOf(scope: Scope, grpcPort: number): Promise<Send> {
   };
 }
 
+/** Starts both services, each behind an Envoy. In `senders`, that of the original comes first. */
 async function startBoth(scope: Scope) {
   const [redis, xdsPort] = [await startRedis(), await freePort()];
   scope.onTestFinished(() => redis.stop());
   const xds = await startXdsServer(scope, xdsPort);
   const variables = variablesOf(xdsPort, redis.port);
+
   const [PORT, GRPC_PORT, DEBUG_PORT] = await inTurn([1, 2, 3], async () => `${await freePort()}`);
   const env = { ...variables, PATH: process.env.PATH, PORT, GRPC_PORT, DEBUG_PORT };
   const original = spawn("service_cmd", ["--an-argument"], { env, stdio: "ignore" });
   scope.onTestFinished(() => {
     original.kill("SIGKILL");
   });
+
   const own = await startRatelimit(scope, "", variables, ["/bin/ratelimit", "--an-argument"]);
   await eventually(() => fetch(`http://127.0.0.1:${PORT}/healthcheck`));
+
   const ports = [Number(GRPC_PORT), own.addresses.grpc.port];
   const senders = await inTurn(ports, (port) => senderOf(scope, port));
+
   /** Resolves when both services have the limit of `calls` with this window. */
   async function setLimits(unit: string, seconds: number) {
     await xds.send(limitsOf(unit));
@@ -90,17 +96,24 @@ async function startBoth(scope: Scope) {
       });
     }
   }
+
   return { senders, own, setLimits };
 }
 
+/** Sends a request for each answer, which is a number of tokens. Returns the statuses, such as "200 429". */
 const statuses = async (send: Send, headers: Headers, ...answers: (number | undefined)[]) =>
   (await inTurn(answers, async (tokens) => (await send(headers, tokens)).status)).join(" ");
 const left = async (send: Send, headers: Headers) =>
   `${(await send(headers)).headers.get("x-ratelimit-remaining")} left`;
-const YEAR = 31_536_000;
-/** Windows count from 1970. */
+
+const DAY_SECONDS = 86_400;
+const MONTH_SECONDS = 30 * DAY_SECONDS;
+const YEAR_SECONDS = 365 * DAY_SECONDS;
+
+/** Says whether a wait ends with the current window, give or take 30 s. Windows count from 1970. */
 function endOf(unit: "day" | "year", seconds: string | null): string {
-  const beyond = (Date.now() / 1_000 + Number(seconds) + 30) % (unit === "day" ? 86_400 : YEAR);
+  const windowSeconds = unit === "day" ? DAY_SECONDS : YEAR_SECONDS;
+  const beyond = (Date.now() / 1_000 + Number(seconds) + 30) % windowSeconds;
   return beyond < 60 ? `the end of the ${unit}` : `${seconds} s`;
 }
 
@@ -146,18 +159,17 @@ describe("budgets, beside envoyproxy/ratelimit", () => {
   /** Adds the test of a row of the table. */
   function compare(name: string, run: (send: Send) => Promise<string>): void {
     test(name, async () => {
-      const row = `| ${[name, ...(await inTurn(both.senders, run))].join(" | ")} |`;
-      assert.equal(
-        row,
-        page.find((line) => line.startsWith(`| ${name} |`)),
-      );
+      const results = await inTurn(both.senders, run);
+
+      const documented = page.find((line) => line.startsWith(`| ${name} |`));
+      assert.equal(`| ${[name, ...results].join(" | ")} |`, documented);
     });
   }
 
   compare("no limits yet, with `failClosed`", (send) => statuses(send, { tenant: "z" }, 1));
 
   describe("with limits", () => {
-    beforeAll(() => both.setLimits("YEAR", YEAR));
+    beforeAll(() => both.setLimits("YEAR", YEAR_SECONDS));
 
     for (const [name, run] of Object.entries(CASES)) compare(name, run);
 
@@ -165,21 +177,24 @@ describe("budgets, beside envoyproxy/ratelimit", () => {
       const { senders, own } = both;
       const totals = async () => {
         const series = readSeries(await (await fetch(`${own.url("admin")}/metrics`)).text());
-        return ["true", "false"].map((allowed) =>
+        const sum = (allowed: boolean) =>
           [...series]
             .filter(([name]) => name.match(`^rate_limiter_request_total.*allowed="${allowed}"`))
-            .reduce((sum, [, value]) => sum + value, 0),
-        );
+            .reduce((total, [, value]) => total + value, 0);
+        return { allowed: sum(true), denied: sum(false) };
       };
       const before = await totals();
+
+      // Two answers of 600 use up the budget of 1,000.
       await statuses(senders[1]!, { tenant: "j" }, ...Array(52).fill(600));
-      assert.deepEqual(await totals(), [before[0]! + 2, before[1]! + 50]);
+
+      assert.deepEqual(await totals(), { allowed: before.allowed + 2, denied: before.denied + 50 });
     });
 
     describe("after a change of the unit", () => {
       beforeAll(async () => {
         for (const send of both.senders) await send({ calls: "k" });
-        await both.setLimits("MONTH", 2_592_000);
+        await both.setLimits("MONTH", MONTH_SECONDS);
       });
 
       compare("a used limit gets another unit", (send) => statuses(send, { calls: "k" }, 1));

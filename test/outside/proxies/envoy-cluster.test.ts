@@ -18,6 +18,7 @@ test("on a Cluster, a request that one descriptor denies hurts nobody else", asy
     stringify({ store: cluster.url, policies: POLICIES, envoy: { domains } }),
   );
   t.onTestFinished(() => service.stop());
+
   const filter = {
     ...typed("filters.http.ratelimit.v3.RateLimit"),
     domain: "edge",
@@ -36,6 +37,7 @@ test("on a Cluster, a request that one descriptor denies hurts nobody else", asy
   const connection = connect(envoy.url);
   t.onTestFinished(() => connection.destroy());
   t.onTestFinished(() => envoy.stop());
+
   await assertDeniedListsHurtNobody(async (headers) => {
     const [response] = await once(connection.request(headers).resume(), "response");
     return response[":status"] === 200;

@@ -27,7 +27,7 @@ import {
 } from "./gateway-parts.ts";
 
 const PAGE = "docs/envoy-gateway.md";
-const [values, policy, forward, settings] = codeBlocks(PAGE).map(({ code }) => code);
+const [helmValues, policy, portForward, settings] = codeBlocks(PAGE).map(({ code }) => code);
 const [{ clientSelectors, limit }] = parse(policy!).spec.rateLimit.global.rules;
 const HEADER: string = clientSelectors[0].headers[0].name;
 
@@ -37,7 +37,7 @@ function limitsOf(requests: number, more: object[] = []) {
   return resourcesOf([rule, ...more]);
 }
 
-/** Returns a function that sends requests of one user. */
+/** Starts an Envoy. Returns a function that sends requests of one user, and returns statuses such as "200,429". */
 async function startShop(context: TestContext, grpcPort: number) {
   const actions = actionsOf("rule-0-match-0", HEADER);
   const { url } = await startGateway(context, grpcPort, [{ actions }]);
@@ -56,25 +56,32 @@ test("the command of the image follows Envoy Gateway", async (t) => {
   const send = await startShop(t, service.addresses.grpc.port);
   const logs = (pattern: RegExp) => eventually(() => assert.match(service.stderr(), pattern));
 
+  // Before the xDS server is up, Envoy's failure mode applies.
   await logs(/No xDS limits are enforced: cannot get limits .*ECONNREFUSED/);
   assert.doesNotMatch(service.stderr(), /not supported|has no effect/);
   assert.equal(await send("ann", 4), "500,500,500,500");
 
+  // The first limits arrive. One wrong rule does not stop the others.
   const first = await startXdsServer(t, port);
   const wrong = { key: "rule-1-match-0", rateLimit: { requestsPerUnit: 1 } };
   assert.equal(await first.send(limitsOf(limit.requests, [wrong])), "accepted 1");
   await logs(/is skipped: .*rule-1-match-0: rate_limit must have either a unit/);
-  assert.deepEqual([await send("ann", 4), await send("bob")], ["200,200,200,429", "200"]);
+  assert.equal(await send("ann", 4), "200,200,200,429");
+  assert.equal(await send("bob"), "200");
+
+  // The metrics and the status name the rule as the page says.
   const labels = `domain="${DOMAIN}",key1="${ROUTE}_${ROUTE}",key2="rule-0-match-0"`;
   assert.equal((await service.counts())[`over_limit{${labels}}`], 1);
   const name = /`(default-eg-http\S+)`/.exec(read(PAGE))![1]!;
   const status = await (await fetch(`${service.url("admin")}/admin/v1/status`)).text();
   assert.match(status, new RegExp(`"${name}[\\da-f]{8}".*"key":"ann"`));
 
+  // The limits outlast an unreadable update, and the end of the xDS server.
   assert.match(await first.send(null), /^rejected /);
   await first.stop();
   await logs(/The last limits from xDS still apply, and may be stale: cannot get limits/);
-  assert.deepEqual([await send("ann"), await service.health()], ["429", 200]);
+  assert.equal(await send("ann"), "429");
+  assert.equal(await service.health(), 200);
 
   // The same version as before the restart, with another limit.
   const second = await startXdsServer(t, port);
@@ -83,11 +90,15 @@ test("the command of the image follows Envoy Gateway", async (t) => {
   assert.equal(await second.send([]), "accepted 2");
   assert.equal(await send("ann"), "200");
 
+  // Without Redis, requests fail, but the service stays healthy.
   assert.equal(await second.send(limitsOf(9)), "accepted 3");
   await redis.stop();
-  assert.deepEqual([await send("eve"), await service.health()], ["500", 200]);
+  assert.equal(await send("eve"), "500");
+  assert.equal(await service.health(), 200);
+
   service.child.kill("SIGTERM");
-  assert.deepEqual(await once(service.child, "exit"), [0, null]);
+  const [code, signal] = await once(service.child, "exit");
+  assert.deepEqual({ code, signal }, { code: 0, signal: null });
 });
 
 test("the settings of the page work, and need their certificates", async (t) => {
@@ -102,14 +113,19 @@ test("the settings of the page work, and need their certificates", async (t) => 
     return async () =>
       (await fetch(`http://127.0.0.1:${service.adminPort}/admin/v1/status`)).text();
   };
-  for (const [xds, expected] of [
-    [{ cert: undefined, key: undefined }, /No xDS limits are enforced: cannot get limits/],
-    [{ ca: undefined }, /cannot get limits .*certificate/],
-    [{ serverName: "other.test" }, /cannot get limits .*other\.test/],
-  ] as const) {
+
+  for (const { xds, expected } of [
+    {
+      xds: { cert: undefined, key: undefined },
+      expected: /No xDS limits are enforced: cannot get limits/,
+    },
+    { xds: { ca: undefined }, expected: /cannot get limits .*certificate/ },
+    { xds: { serverName: "other.test" }, expected: /cannot get limits .*other\.test/ },
+  ]) {
     const status = await serve(xds);
     await eventually(async () => assert.match(await status(), expected));
   }
+
   const status = await serve({ serverName: "node.tidegate.test" });
   assert.equal(await server.send(limitsOf(1)), "accepted 1");
   await eventually(async () => assert.match(await status(), /shop-r0m0/));
@@ -128,16 +144,20 @@ test("quotas and metadata of xDS work as those of a file", async (t) => {
   assert.equal(await server.send([{ name: "quota", domain: "edge", descriptors }]), "accepted 1");
   const ask = async () => {
     const response = await service.post(requestOf("backend=a", "backend=b"));
-    return [response.status, JSON.parse(await response.text()).dynamicMetadata.metadata];
+    const { dynamicMetadata } = JSON.parse(await response.text());
+    return { status: response.status, metadata: dynamicMetadata.metadata };
   };
-  assert.deepEqual(await ask(), [200, metadata]);
-  assert.deepEqual(await ask(), [200, { b: metadata.b }]);
-  assert.deepEqual(await ask(), [429, undefined]);
+
+  // Backend a has room for one request, and b for two.
+  assert.deepEqual(await ask(), { status: 200, metadata });
+  assert.deepEqual(await ask(), { status: 200, metadata: { b: metadata.b } });
+  assert.deepEqual(await ask(), { status: 429, metadata: undefined });
 });
 
 test("the page names the default admin port, and a timeout for Envoy above that of the policies", () => {
-  assert.match(forward!, / 8082\n$/);
-  const { rateLimit, provider } = parse(values!).config.envoyGateway;
+  assert.match(portForward!, / 8082\n$/);
+
+  const { rateLimit, provider } = parse(helmValues!).config.envoyGateway;
   assert.equal(
     provider.kubernetes.rateLimitDeployment.container.env,
     undefined,

@@ -43,6 +43,7 @@ export async function startEnvoy(options: EnvoyOptions): Promise<EnvoyProcess> {
   // Otherwise Envoy may send a request on a connection that is being closed.
   app.keepAliveTimeout = 0;
   await once(app.listen(0, "127.0.0.1").unref(), "listening");
+
   const adminPort = await freePort();
   const adminUrl = `http://127.0.0.1:${adminPort}`;
   const resources = resourcesOf(options, options.appPort ?? (app.address() as AddressInfo).port);
@@ -50,8 +51,14 @@ export async function startEnvoy(options: EnvoyOptions): Promise<EnvoyProcess> {
     JSON.stringify({ admin: address(adminPort), static_resources: resources }),
   );
   await eventually(async () => assert.equal((await fetch(`${adminUrl}/ready`)).status, 200));
-  const port = Number((await (await fetch(`${adminUrl}/listeners`)).text()).split(":").at(-1));
-  const stop = () => kill().then(() => void app.close());
+
+  // Envoy has chosen the port of its listener. The list ends with it.
+  const listeners = await (await fetch(`${adminUrl}/listeners`)).text();
+  const port = Number(listeners.split(":").at(-1));
+  const stop = async () => {
+    await kill();
+    app.close();
+  };
   return { port, url: `http://127.0.0.1:${port}`, adminUrl, stop };
 }
 

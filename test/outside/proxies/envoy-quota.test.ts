@@ -21,7 +21,11 @@ const [tidegateYaml, envoyYaml, command, tenantYaml] = codeBlocks("docs/envoy-qu
 const token = "the-token-of-the-envoys-in-this-test";
 
 /** Sends requests one by one, and returns the number that passed. */
-async function passed({ url }: EnvoyProcess, tenant: string, requests: number): Promise<number> {
+async function countAllowed(
+  { url }: EnvoyProcess,
+  tenant: string,
+  requests: number,
+): Promise<number> {
   let count = 0;
   for (let sent = 0; sent < requests; sent += 1) {
     if ((await fetch(url, { headers: { "x-tenant": tenant } })).ok) count += 1;
@@ -36,6 +40,7 @@ test("the files and the command of the page limit requests", async (context) => 
   const withPorts = (text: string) => text.replace(/\b80(00|81)\b/g, (port) => String(ports[port]));
   context.onTestFinished(spawnEnvoy(withPorts(envoyYaml!)));
   await eventually(() => fetch(withPorts("http://127.0.0.1:8000")));
+
   await eventually(async () => {
     assert.match((await promisify(exec)(withPorts(command!))).stdout, /^ *\d+ 200\n *\d+ 429\n$/);
   });
@@ -64,24 +69,36 @@ test("two Envoys on two nodes share a limit, and follow changes after a node die
   const total = async (name: string) =>
     (await sumOfMetric(nodes[0]!, name)) + (await sumOfMetric(survivor, name));
 
-  for (const envoy of envoys) await passed(envoy, "acme", 1);
-  await eventually(
-    async () =>
-      assert.ok((await total('rate_limiter_quota_messages_total{direction="received"}')) >= 4),
-    undefined,
-    250,
-  );
-  const counts = await Promise.all(envoys.map((envoy) => passed(envoy, "acme", 50)));
-  // Each share is a half, or a little less. Capacities are rounded up.
-  assert.ok(counts.every((count) => count > 0) && counts[0]! + counts[1]! <= 42, String(counts));
+  for (const envoy of envoys) await countAllowed(envoy, "acme", 1);
+  // Wait for the Envoys' first reports.
+  const received = 'rate_limiter_quota_messages_total{direction="received"}';
+  await eventually(async () => assert.ok((await total(received)) >= 4), undefined, 250);
 
+  const counts = await Promise.all(envoys.map((envoy) => countAllowed(envoy, "acme", 50)));
+  // Each share is a half, or a little less. Capacities are rounded up.
+  assert.ok(
+    counts.every((count) => count > 0),
+    String(counts),
+  );
+  assert.ok(counts[0]! + counts[1]! <= 42, String(counts));
+
+  // The first Envoy loses its node, and gets the new overrides from the other.
   await nodes[0]!.stop();
   writeFileSync(
     survivor.file,
     configuration("{ key: acme, unlimited: true }, { key: thief, blocked: true }"),
   );
-  await eventually(async () => assert.equal(await passed(first, "acme", 50), 50), undefined, 500);
-  await passed(first, "thief", 1);
+  await eventually(
+    async () => assert.equal(await countAllowed(first, "acme", 50), 50),
+    undefined,
+    500,
+  );
+
+  await countAllowed(first, "thief", 1);
   // A bucket of the policy would allow these few requests.
-  await eventually(async () => assert.equal(await passed(first, "thief", 1), 0), 30_000, 1_000);
+  await eventually(
+    async () => assert.equal(await countAllowed(first, "thief", 1), 0),
+    30_000,
+    1_000,
+  );
 });

@@ -44,6 +44,7 @@ envoy:
 `;
 
 const PATH = { request_headers: { header_name: ":path", descriptor_key: "path" } };
+/** A rule whose descriptor has the value of the header x-KEY. */
 const by = (key: string, more: object = {}) => ({
   actions: [{ request_headers: { header_name: `x-${key}`, descriptor_key: key } }],
   ...more,
@@ -52,6 +53,7 @@ const route = (prefix: string, more: object = {}) => ({
   match: { prefix },
   route: { cluster: "app", ...more },
 });
+/** A route that charges the user this `hits_addend`. */
 const costing = (prefix: string, cost: object) => ({
   ...route(prefix),
   typed_per_filter_config: {
@@ -146,12 +148,15 @@ describe("with a running service", () => {
   test("headers have the limits in order, and Retry-After is rounded up", async () => {
     const get = async () =>
       (await fetch(envoy.url, { headers: { "x-user": "cat", "x-team": "blue" } })).headers;
+
     const headers = await get();
     assert.equal(headers.get("x-ratelimit-limit"), '3, 5;w=86400;name="daily", 3;w=10800');
     assert.equal(headers.get("x-ratelimit-reset"), "3600");
     assert.equal(headers.get("ratelimit"), '"users";r=2;t=3600');
     assert.equal(headers.get("ratelimit-policy"), '"users";q=3;w=10800');
     assert.equal(headers.get("retry-after"), null);
+
+    // This takes the last two units.
     await send(envoy, "cat", "/two");
     const seconds = Number((await get()).get("retry-after"));
     const later = await fetch(`http://127.0.0.1:${service.httpPort}/v1/check`, {
@@ -160,18 +165,17 @@ describe("with a running service", () => {
       body: JSON.stringify({ policy: "users", key: "cat" }),
     });
     const { retryAfterMs } = (await later.json()) as { retryAfterMs: number };
-    assert.ok(
-      retryAfterMs <= seconds * 1_000 && seconds <= 3_600,
-      `${seconds} s for ${retryAfterMs} ms`,
-    );
+    assert.ok(retryAfterMs <= seconds * 1_000, `${seconds} s for ${retryAfterMs} ms`);
+    assert.ok(seconds <= 3_600, `${seconds} s`);
   });
 
   test("trap 40: Envoy's own headers name no short wait for a blocked key", async () => {
     const { headers } = await fetch(envoy.url, { headers: { "x-user": "bot" } });
-    assert.deepEqual(
-      ["retry-after", "x-ratelimit-reset", "x-should-retry"].map((name) => headers.get(name)),
-      ["1728000", "1728000", "false"],
-    );
+
+    const twentyDays = "1728000";
+    assert.equal(headers.get("retry-after"), twentyDays);
+    assert.equal(headers.get("x-ratelimit-reset"), twentyDays);
+    assert.equal(headers.get("x-should-retry"), "false");
   });
 
   test("costs, peeks and refunds", async () => {
@@ -212,17 +216,21 @@ test("limits apply again after the service was frozen or killed, and while Redis
   });
   const until = (user: string, paths: string, expected: string) =>
     eventually(async () => assert.equal(await send(envoy, user, paths), expected));
+
   // One unit is left only if Redis has decided.
   await until("ann", "/two", "429 1");
+
   process.kill(service.pid, "SIGSTOP");
   await until("ann", "/two", "500 -");
   process.kill(service.pid, "SIGCONT");
   await until("ann", "/two", "429 1");
+
   await service.stop();
   assert.equal(await send(envoy, "ann", "/two"), "500 -");
   service = await startTidegate(yaml);
   address.leadTo(service.grpcPort);
   await until("ann", "/peek", "200 1");
+
   await redis.stop();
   await until("bob", "/peek", "429 0");
 });
@@ -239,15 +247,17 @@ test("trap 32: a burst gets its limit, and Envoy's failure mode applies to a wro
     await Promise.all([envoy, service, redis].map((one) => one.stop()));
   });
   await eventually(async () => assert.equal(await send(envoy, "ann", "/two"), "429 1"));
-  for (const [user, limit] of [
-    ["eve", 3],
-    ["bot", 0],
-  ] as const) {
+
+  for (const { user, limit } of [
+    { user: "eve", limit: 3 },
+    { user: "bot", limit: 0 },
+  ]) {
     const answers = await Promise.all(
       Array.from({ length: 1_000 }, () => send(envoy, user, "/", user)),
     );
     assert.equal(answers.filter((answer) => answer.startsWith("429")).length, 1_000 - limit);
   }
+
   writeFileSync(service.file, yaml.replace(hashToken("secret"), hashToken("another")));
   await eventually(async () => assert.equal(await send(envoy, "bot", "/"), "500 -"));
 });
@@ -266,6 +276,7 @@ test("a folder of envoyproxy/ratelimit limits requests", async (context) => {
   context.onTestFinished(async () => {
     await Promise.all([envoy.stop(), service.stop()]);
   });
+
   assert.equal(await send(envoy, "ann", "/ / /"), "200 1, 200 0, 429 0");
   assert.equal(await send(envoy, "bob", "/ /plan"), "200 -, 200 1");
 });
@@ -289,9 +300,12 @@ test("the files and the command of the page give a 429, and requests pass withou
   const run = async (command: string) =>
     (await promisify(execFile)("bash", ["-c", withPorts(command)])).stdout;
   await eventually(() => run(": < /dev/tcp/127.0.0.1/8000"));
+
   assert.equal(await run(block("for i")), "200\n200\n200\n429\n");
+
   await service.stop();
   assert.equal(await run(block("for i")), "200\n".repeat(4));
+
   // Envoy derives a timeout for each try from the backoff. It must not be shorter than that of the filter.
   const timeouts = new Set<unknown>();
   const standIn = createHttp2Server(({ headers }, response) => {
@@ -301,6 +315,7 @@ test("the files and the command of the page give a 429, and requests pass withou
   context.onTestFinished(() => void standIn.close());
   await once(standIn.listen(service.grpcPort, "127.0.0.1"), "listening");
   await run(block("for i"));
+
   assert.deepEqual([...timeouts], ["60000"]);
 });
 
@@ -325,6 +340,7 @@ test("with `tidegate ratelimit`, Envoy reads the metadata, and denies while Redi
     [await next("ann"), await next("ann"), await next("ann")],
     ["200 team", "200 user", "429 null"],
   );
+
   await redis.stop();
   assert.equal(await next("bob"), "500 null");
 });
@@ -335,10 +351,11 @@ test("the page's limit of requests holds beside its budget, also in parallel and
   t.onTestFinished(async () => {
     await Promise.all([envoy.stop(), service.stop()]);
   });
-  for (const [user, path] of [
-    ["ann", "/chat?x-tokens=5"],
-    ["bob", "/chat"],
-  ] as const) {
+
+  for (const { user, path } of [
+    { user: "ann", path: "/chat?x-tokens=5" },
+    { user: "bob", path: "/chat" },
+  ]) {
     const answers = await Promise.all(Array.from({ length: 30 }, () => send(envoy, user, path)));
     assert.equal(answers.filter((answer) => answer.startsWith("200")).length, 10, user);
   }
@@ -350,7 +367,9 @@ test("the page's rule for a path counts all queries together", async (t) => {
   t.onTestFinished(async () => {
     await Promise.all([envoy.stop(), service.stop()]);
   });
+
   const answers = await send(envoy, "ann", "/login /login?a /login?b /login/ /login?c /login?d");
+
   assert.equal(answers, "200 4, 200 3, 200 2, 200 1, 200 0, 429 0");
 });
 
@@ -368,14 +387,15 @@ test("under Istio's timeout, a short pause of Redis fails no request; and a miss
     await Promise.all([envoy.stop(), redis.stop()]);
   });
   await eventually(async () => assert.match(await send(envoy, "ann", "/"), /^200/));
+
   await redis.client.client("PAUSE", 300);
   const { status, headers } = await fetch(envoy.url, {
     headers: { "x-user": "bob", "x-team": "red" },
   });
-  assert.deepEqual(
-    [status, headers.get("ratelimit-limit"), headers.get("ratelimit-remaining")],
-    [200, "1000", "999"],
-  );
+
+  assert.equal(status, 200);
+  assert.equal(headers.get("ratelimit-limit"), "1000");
+  assert.equal(headers.get("ratelimit-remaining"), "999");
   await eventually(() =>
     assert.match(service.stderr(), /team.*matches no rule.*nearest rule.*Team/),
   );

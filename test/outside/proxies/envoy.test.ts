@@ -44,13 +44,16 @@ test("no call is lost if a service stops under load", async () => {
     const enough = answers + 1_000;
     return eventually(() => assert.ok(answers >= enough));
   };
+
   await moreAnswers();
   await services[0]!.drain();
   await moreAnswers();
   await eventually(async () => assert.equal(await healthyServices(), 1));
+
   isDone = true;
   await Promise.all(callers);
   client.close();
+
   assert.deepEqual(errors.map(String), []);
 });
 

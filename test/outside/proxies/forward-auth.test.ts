@@ -22,6 +22,7 @@ import { startTestService } from "../../../packages/server/test/service-support.
 import { callFourTimes, openEmptyPage } from "./other-origin.ts";
 
 const PAGE = readFileSync(new URL("../../../docs/forward-auth.md", import.meta.url), "utf8");
+/** With the status that a visitor gets if Tidegate is down, or does not answer. */
 const PROXIES = [
   { name: "nginx", ifDown: 200, ifFrozen: 200 },
   { name: "HAProxy", ifDown: 200, ifFrozen: 200 },
@@ -65,6 +66,7 @@ async function startProxy(
   new WebSocketServer({ server: application }).on("connection", (socket) =>
     socket.on("error", () => {}),
   );
+
   const ports: Record<string, number> = {
     8080: tidegatePort,
     3000: await listen(context, application),
@@ -73,12 +75,15 @@ async function startProxy(
   const blocks = blocksOf(name).map((block) =>
     edit(block).replace(/\b(8080|3000|8000)\b/g, (port) => `${ports[port]}`),
   );
+
+  // The last block starts the proxy. The others are files, each with its name in a comment on the first line.
   const command = blocks.pop();
   const cwd = temporaryFolder("forward-auth");
   for (const file of blocks) writeFileSync(join(cwd, /^\S+ (\S+)/.exec(file)![1]!), file);
   // The workers of nginx may run as another user.
   chmodSync(cwd, 0o755);
   writeFileSync(join(cwd, "index.html"), "page");
+
   const env = { PATH: process.env.PATH, HOME: cwd };
   const proxy = spawn("sh", ["-c", `exec ${command!.trim()} >log 2>&1`], {
     cwd,
@@ -91,6 +96,7 @@ async function startProxy(
     proxy.kill(name === "nginx" ? "SIGTERM" : "SIGKILL");
     await exited;
   });
+
   const url = `http://127.0.0.1:${ports[8000]}`;
   await eventually(async () => {
     // Traefik answers 404 until it has read its routes.
@@ -129,7 +135,13 @@ function withSite(file: string): string {
     .replace("global\n", "global\n  tune.bufsize 65536\n");
 }
 
-type Visit = readonly [name: string, status: number, options: RequestOptions, body?: string];
+interface Visit {
+  readonly name: string;
+  /** Default: 200. */
+  readonly status?: number;
+  readonly options?: RequestOptions;
+  readonly body?: string;
+}
 
 const UPLOAD = "u".repeat(2_000_000);
 const COOKIES = [1, 2, 3, 4, 5].map((index) => `c${index}=${"c".repeat(3_900)}`).join("; ");
@@ -140,36 +152,37 @@ const WEBSOCKET = {
   "sec-websocket-key": btoa("sixteen bytes..."),
 };
 const VISITS: readonly Visit[] = [
-  ["a page", 200, {}],
-  ["HEAD", 200, { method: "HEAD" }],
-  ["19.5 kB of cookies", 200, { headers: { cookie: COOKIES } }],
-  ["a long query", 200, { path: `/search?q=${"q".repeat(12_000)}` }],
-  ["an encoded path", 200, { path: "/caf%C3%A9/a%20b" }],
-  ["an upload", 200, { method: "POST" }, UPLOAD],
-  [
-    "an upload in chunks",
-    200,
-    { method: "PUT", headers: { "transfer-encoding": "chunked" } },
-    UPLOAD,
-  ],
-  ["an upload with Expect", 200, { method: "POST", headers: { expect: "100-continue" } }, UPLOAD],
-  ["a WebSocket", 101, { headers: WEBSOCKET }],
-  ...[302, 401, 404, 500, 502].map(
-    (status): Visit => [
-      `a ${status} of the application`,
-      status,
-      { headers: { "x-status": status } },
-    ],
-  ),
+  { name: "a page" },
+  { name: "HEAD", options: { method: "HEAD" } },
+  { name: "19.5 kB of cookies", options: { headers: { cookie: COOKIES } } },
+  { name: "a long query", options: { path: `/search?q=${"q".repeat(12_000)}` } },
+  { name: "an encoded path", options: { path: "/caf%C3%A9/a%20b" } },
+  { name: "an upload", options: { method: "POST" }, body: UPLOAD },
+  {
+    name: "an upload in chunks",
+    options: { method: "PUT", headers: { "transfer-encoding": "chunked" } },
+    body: UPLOAD,
+  },
+  {
+    name: "an upload with Expect",
+    options: { method: "POST", headers: { expect: "100-continue" } },
+    body: UPLOAD,
+  },
+  { name: "a WebSocket", status: 101, options: { headers: WEBSOCKET } },
+  ...[302, 401, 404, 500, 502].map((status) => ({
+    name: `a ${status} of the application`,
+    status,
+    options: { headers: { "x-status": status } },
+  })),
 ];
 const NGINX_VISITS: readonly Visit[] = [
-  ["an index file", 200, { path: "/files/" }],
-  ["try_files", 200, { path: "/app/orders/7" }],
-  ["an error page", 404, { path: "/files/missing" }],
+  { name: "an index file", options: { path: "/files/" } },
+  { name: "try_files", options: { path: "/app/orders/7" } },
+  { name: "an error page", status: 404, options: { path: "/files/missing" } },
 ];
 
 /** Sends a request and checks its status, and that its body has reached the application. Returns the headers. */
-async function visit(url: string, [name, status, options, body]: Visit) {
+async function visit(url: string, { name, status = 200, options, body }: Visit) {
   const response = await new Promise<IncomingMessage>((resolve, reject) => {
     const sent = request(url, { ...options, agent: false }, resolve).on("error", reject);
     sent.on("upgrade", (upgraded, socket) => {
@@ -178,6 +191,7 @@ async function visit(url: string, [name, status, options, body]: Visit) {
     });
     sent.end(body);
   });
+
   assert.equal(response.statusCode, status, name);
   const received = status === 101 ? "" : await text(response);
   if (body !== undefined) assert.ok(JSON.parse(received).body === body, name);
@@ -192,6 +206,7 @@ test("nginx without @tidegate passes on the status that the endpoint has chosen"
   const url = await startProxy(context, "nginx", tidegate.port, (file) =>
     patiently(file).replace("error_page 500 = @tidegate;", ""),
   );
+
   assert.equal((await fetch(url)).status, 403);
 });
 
@@ -212,6 +227,7 @@ test("nginx limits a location with its own auth_request only in a second server"
       .replace("location / {", `${login} location /own/moved { proxy_pass http://${inner}; } $&`)
       .replace("server {", `server { listen ${inner}; ${login} } $&`),
   );
+
   assert.equal(await statusesOf(url, "/ /own /login /own/moved"), "429 200 200 429");
   await tidegate.reload(YAML);
   assert.equal(await statusesOf(url, "/own/moved"), "200");
@@ -221,12 +237,15 @@ test("nginx counts by route with the lines of the page", async (context) => {
   const tidegate = await startTidegate(context, YAML.replace("key: ip", "key: [ip, path]"));
   const url = await startProxy(context, "nginx", tidegate.port, (file) => {
     let edited = patiently(file).replace("location / {", `location /orders/ { ${PASS} } $&`);
-    for (const [, place, line] of PAGE.matchAll(/^\| `(.+)` \| `(.*\$route.*)` \|$/gm))
+    for (const [, place, line] of PAGE.matchAll(/^\| `(.+)` \| `(.*\$route.*)` \|$/gm)) {
       edited = edited.replace(`${place} {`, `$& ${line}`);
+    }
     return edited;
   });
   const paths = "/orders/1 /orders/2 /orders/3?a /%6Frders/4 /";
+
   assert.equal(await statusesOf(url, paths), "200 200 200 200 200");
+
   await tidegate.reload(YAML.replace("key: ip", /key: \[.*X-Route\]/.exec(PAGE)![0]));
   assert.equal(await statusesOf(url, paths), "200 200 200 429 200");
 });
@@ -238,11 +257,11 @@ test("Traefik behind a load balancer sends the address of the client", async (co
       .replace("trustForwardHeader: false", "trustForwardHeader: true")
       .replace(/^traefik /, "traefik --entrypoints.web.forwardedHeaders.trustedIPs=127.0.0.1 "),
   );
+
   await fetch(url, { headers: { "X-Forwarded-For": "192.0.2.1" } });
-  assert.match(
-    (await tidegate.http("GET", "/v1/status?policy=visitors&key=192.0.2.1")).text,
-    /"remaining":2/,
-  );
+
+  const { text } = await tidegate.http("GET", "/v1/status?policy=visitors&key=192.0.2.1");
+  assert.match(text, /"remaining":2/);
 });
 
 for (const { name, ifDown, ifFrozen } of PROXIES) {
@@ -251,18 +270,25 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     const tidegate = await startTidegate(context, yaml.replaceAll("visitors", "start"));
     const url = await startProxy(context, name, tidegate.port, withSite);
     await tidegate.reload(yaml);
+
     const visits = name === "nginx" ? [...VISITS, ...NGINX_VISITS] : VISITS;
     for (const [index, one] of visits.entries()) {
       const { ratelimit } = await visit(url, one);
       const { text } = await tidegate.http("GET", "/v1/status?policy=visitors&key=127.0.0.1");
-      assert.equal(JSON.parse(text).remaining, 99 - index, one[0]);
-      if (name !== "Traefik")
-        assert.match(String(ratelimit), new RegExp(`^"visitors";r=${99 - index};t=\\d+$`), one[0]);
+      assert.equal(JSON.parse(text).remaining, 99 - index, one.name);
+      if (name !== "Traefik") {
+        assert.match(
+          String(ratelimit),
+          new RegExp(`^"visitors";r=${99 - index};t=\\d+$`),
+          one.name,
+        );
+      }
     }
 
     await tidegate.reload(yaml.replace("key: ip", "key: ip, cost: 101"));
-    const never = await visit(url, ["a cost above the limit", 429, {}]);
-    assert.deepEqual([never["retry-after"], never["x-should-retry"]], [undefined, "false"]);
+    const never = await visit(url, { name: "a cost above the limit", status: 429 });
+    assert.equal(never["retry-after"], undefined);
+    assert.equal(never["x-should-retry"], "false");
 
     await tidegate.service.drain();
     if (ifDown === 200) for (const one of visits) await visit(url, one);
@@ -273,6 +299,7 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     const tidegate = await startTidegate(context, YAML.replaceAll("visitors", "start"));
     const url = await startProxy(context, name, tidegate.port);
     await tidegate.reload(YAML);
+
     const { stdout } = await promisify(execFile)("sh", [
       "-c",
       FOUR_REQUESTS.replace("http://127.0.0.1:8000", url),
@@ -289,6 +316,7 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     assert.match(denied.headers.get("retry-after")!, /^3\d{3}$/);
     assert.match(denied.headers.get("ratelimit")!, /^"visitors";r=0;t=\d+$/);
     assert.match(await denied.text(), name === "nginx" ? /Too Many Requests/ : /quota-exceeded/);
+
     const page = await fetch(url, { headers: { Accept: "text/html,*/*;q=0.8" } });
     assert.equal(page.status, 429);
     assert.match(page.headers.get("content-type")!, /^text\/html/);
@@ -359,14 +387,18 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
       Authorization: "Bearer of-the-client",
       "X-Forwarded-Uri": "/other",
     };
+
     const allowed = await fetch(`${url}/orders?page=2`, { method: "POST", body: "text", headers });
     const received = await allowed.text();
     assert.match(received, /Bearer of-the-client.*"body":"text"/);
     assert.doesNotMatch(received, /YOUR_TOKEN/);
-    assert.deepEqual(
-      [allowed.headers.get("ratelimit"), allowed.headers.get("ratelimit-policy")],
-      name === "Traefik" ? [null, null] : ['"visitors";r=2;t=3600', '"visitors";q=3;w=10800'],
+    const hasHeaders = name !== "Traefik";
+    assert.equal(allowed.headers.get("ratelimit"), hasHeaders ? '"visitors";r=2;t=3600' : null);
+    assert.equal(
+      allowed.headers.get("ratelimit-policy"),
+      hasHeaders ? '"visitors";q=3;w=10800' : null,
     );
+
     const query = new URLSearchParams({ policy: "visitors", key: "127.0.0.1|ann|POST|/orders" });
     const status = await tidegate.http("GET", `/v1/status?${query}`, undefined, {
       headers: { authorization: "Bearer YOUR_TOKEN" },
@@ -378,11 +410,15 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     const yaml = `${YAML}store: redis://127.0.0.1:${await freePort()}`;
     const tidegate = await startTidegate(context, yaml);
     const url = await startProxy(context, name, tidegate.port);
+
     const allowed = await fetch(url);
-    assert.deepEqual([allowed.status, allowed.headers.get("cache-control")], [200, null]);
+    assert.equal(allowed.status, 200);
+    assert.equal(allowed.headers.get("cache-control"), null);
+
     await tidegate.reload(yaml.replace("limits:", "onStoreFailure: deny\n    limits:"));
     const denied = await fetch(url);
-    assert.deepEqual([denied.status, denied.headers.has("retry-after")], [503, true]);
+    assert.equal(denied.status, 503);
+    assert.equal(denied.headers.has("retry-after"), true);
   });
 
   if (ifFrozen === undefined) continue;
@@ -390,6 +426,7 @@ for (const { name, ifDown, ifFrozen } of PROXIES) {
     const paths: string[] = [];
     const frozen = createServer(({ headers }) => paths.push(String(headers["x-forwarded-uri"])));
     const url = await startProxy(context, name, await listen(context, frozen), (file) => file);
+
     assert.equal((await fetch(`${url}/once`)).status, ifFrozen);
     await eventually(() => assert.equal(paths.filter((path) => path.endsWith("/once")).length, 1));
   });

@@ -26,9 +26,11 @@ export async function startXdsServer(scope: Scope, port: number) {
   scope.onTestFinished(() => {
     child.kill("SIGKILL");
   });
+
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
   const next = async () => (await lines.next()).value ?? "the server has ended";
   assert.equal(await next(), "listening");
+
   return {
     next,
     /** Resolves to the answer of the first client. */

@@ -12,15 +12,13 @@ export function startQuotaEnvoy(
   grpcPorts: readonly number[],
   { entries, token }: { readonly entries?: object; readonly token?: string } = {},
 ): Promise<EnvoyProcess> {
-  const { listeners, clusters } = parse(
-    codeBlocks("docs/envoy-quota.md")[1]!.code,
-  ).static_resources;
+  const envoyYaml = codeBlocks("docs/envoy-quota.md")[1]!.code;
+  const { listeners, clusters } = parse(envoyYaml).static_resources;
   const { http_filters, route_config } = listeners[0].filter_chains[0].filters[0].typed_config;
   const { rlqs_server, bucket_matchers } = http_filters[0].typed_config;
-  Object.assign(
-    bucket_matchers.on_no_match.action.typed_config.bucket_id_builder.bucket_id_builder,
-    entries,
-  );
+
+  const bucketSettings = bucket_matchers.on_no_match.action.typed_config;
+  Object.assign(bucketSettings.bucket_id_builder.bucket_id_builder, entries);
   if (token) rlqs_server.initial_metadata = [{ key: "authorization", value: `Bearer ${token}` }];
   clusters[0].load_assignment.endpoints = grpcPorts.map((port_value, priority) => ({
     priority,
@@ -28,6 +26,7 @@ export function startQuotaEnvoy(
       { endpoint: { address: { socket_address: { address: "127.0.0.1", port_value } } } },
     ],
   }));
+
   const { routes } = route_config.virtual_hosts[0];
   return startEnvoy({ grpcPorts, cluster: clusters[0], filters: [http_filters[0]], routes });
 }
@@ -38,8 +37,7 @@ export async function sumOfMetric(
   name: string,
 ): Promise<number> {
   const lines = (await (await fetch(`http://127.0.0.1:${adminPort}/metrics`)).text()).split("\n");
-  return lines.reduce(
-    (sum, line) => sum + (line.startsWith(name) ? Number(line.split(" ").at(-1)) : 0),
-    0,
-  );
+  return lines
+    .filter((line) => line.startsWith(name))
+    .reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
 }

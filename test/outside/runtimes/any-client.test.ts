@@ -74,12 +74,15 @@ async function startServers(scope: Scope, behind: Setup["behind"]) {
     return proxy;
   };
   const proxies = await Promise.all(servers.map(proxyOf));
+
+  // A client of a Cluster asks the nodes for their addresses, so wait until each names the proxies.
   for (const { client } of behind === "cluster" ? servers : []) {
     await eventually(async () => {
       const nodes = String(await client.cluster("NODES"));
       assert.ok(proxies.every(({ port }) => nodes.includes(`:${port}@`)));
     });
   }
+
   const { port } = proxies[0]!;
   env.UPSTASH_REDIS_REST_URL = `http://127.0.0.1:${port}`;
   env.UPSTASH_REDIS_REST_TOKEN = TOKEN;
@@ -100,6 +103,7 @@ async function start(scope: Scope, { runtime, store, behind }: Setup) {
     bun: () => serve(scope, bin("bun"), (port) => ["run", `--port=${port}`, "server.mjs"]),
     workerd: () => serveWorker(scope, "server.mjs"),
   }[runtime]();
+
   const call = async <Result = Decision>(...args: unknown[]): Promise<Result> => {
     const response = await get(`/?call=${encodeURIComponent(JSON.stringify(args))}`, "192.0.2.1");
     const { result, error } = (await response.json()) as { result: Result; error?: string };
@@ -109,8 +113,9 @@ async function start(scope: Scope, { runtime, store, behind }: Setup) {
   const check = (key: string, policy = "bucket") => call("check", { policy, key });
   const healed = () =>
     eventually(async () => {
-      for (const key of "abcdef")
+      for (const key of "abcdef") {
         assert.equal((await call("peek", { policy: "bucket", key })).source, "store");
+      }
     });
   const warned = (pattern: RegExp) =>
     eventually(async () => assert.match((await call<string[]>("warnings")).join(), pattern));
@@ -119,12 +124,13 @@ async function start(scope: Scope, { runtime, store, behind }: Setup) {
 
 type Running = Awaited<ReturnType<typeof start>>;
 
-/** Sends 30 concurrent requests for each of four keys. */
+/** Sends 30 concurrent requests for each of four keys. Each key has a limit of 10. */
 async function assertExact({ check }: Running, policy: string): Promise<void> {
   const keys = Array.from({ length: 120 }, (_, index) => `${120 + (index % 4)}`);
   const decisions = await Promise.all(keys.map((key) => check(key, policy)));
+
   for (const { source } of decisions) assert.match(source, /^(store|cache)$/);
-  assert.equal(decisions.filter(({ allowed }) => allowed).length, 40);
+  assert.equal(decisions.filter(({ allowed }) => allowed).length, 4 * 10);
 }
 
 /** Starts a set-up before the tests of the suite. Returns a function that returns it. */
@@ -147,16 +153,19 @@ function testCalls(running: () => Running, { behind }: Setup): void {
   test(behind === "rest" ? "rejects hybrid" : "gives credit, and pays for it", async () => {
     const { call } = running();
     if (behind === "rest") return assert.rejects(call("addHybrid"), /needs nodes that last/);
+
     // A node gives no credit in its first seconds.
     await call("stretchTimers", 1);
     await call("addHybrid");
     const request = { policy: "hybrid", key: "k" };
+
     await eventually(async () => {
       await call("reset", request);
       await call("check", { ...request, cost: 5 });
       assert.equal((await call("check", request)).source, "credit");
     });
     await eventually(async () => assert.equal((await call("peek", request)).remaining, 4));
+
     await call("deletePolicy", "hybrid");
     await call("stretchTimers", 30);
   });
@@ -164,8 +173,10 @@ function testCalls(running: () => Running, { behind }: Setup): void {
   test("settles a reservation of several keys in a later request", async () => {
     const { call, check } = running();
     const jobs = { policy: "jobs", key: "held", cost: 2 };
+
     const reservation = await call("reserve", [{ policy: "log", key: "held", cost: 9 }, jobs]);
     assert.equal((await call("reserve", jobs)).allowed, false);
+
     assert.partialDeepStrictEqual(await call("settle", reservation), { settled: true });
     assert.equal((await call("reserve", jobs)).allowed, true);
     assert.equal((await check("held", "log")).remaining, 0);
@@ -176,6 +187,7 @@ function testCalls(running: () => Running, { behind }: Setup): void {
     await onAll("SCRIPT", "FLUSH");
     // As on a busy machine: longer than a timeout that is not stretched.
     await onAll("CLIENT", "PAUSE", "1200");
+
     assert.partialDeepStrictEqual(await check("flushed"), { source: "store", remaining: 9 });
     assert.deepEqual(await call("warnings"), []);
   });
@@ -190,6 +202,7 @@ function testFaults(running: () => Running): void {
     const { call, onAll, healed, warned } = running();
     await onAll("ACL", "SETUSER", "default", "-evalsha");
     t.onTestFinished(() => onAll("ACL", "SETUSER", "default", "+evalsha").then(healed));
+
     await assert.rejects(
       call("reset", { policy: "bucket", key: "secret" }),
       ({ message }) => /lacks a permission/.test(message) && !message.includes("secret"),
@@ -200,8 +213,10 @@ function testFaults(running: () => Running): void {
   test("trap 4: does not repeat a check whose reply was lost", async () => {
     const { call, check, turn, healed } = running();
     await check("lost");
+
     await turn("cut");
     assert.equal((await check("lost")).source, "fail-open");
+
     await turn("pass");
     await healed();
     const { remaining } = await call("peek", { policy: "bucket", key: "lost" });
@@ -211,11 +226,14 @@ function testFaults(running: () => Running): void {
   for (const fault of ["mute", "refuse"]) {
     test(`falls back during an outage (${fault}), and returns to Redis`, async () => {
       const { check, turn, healed } = running();
+
       await turn(fault);
       const decisions = await Promise.all([..."abcdefgh"].map((key) => check(`${fault} ${key}`)));
-      for (let times = 0; times < (fault === "mute" ? 1 : 6); times += 1)
+      for (let times = 0; times < (fault === "mute" ? 1 : 6); times += 1) {
         decisions.push(await check(fault));
+      }
       for (const { source } of decisions) assert.equal(source, "fail-open");
+
       // Also ends the connections that were opened meanwhile.
       await turn("refuse");
       await turn("pass");
@@ -239,9 +257,11 @@ test("workerd: calls that end with their request do not block later ones", async
   for (let times = 0; times < 11; times += 1) await running.call("abandon", 10_000);
   await running.turn("refuse");
   await running.turn("pass");
+
   // The failures may have opened the circuit.
   await eventually(() => running.call("ping"));
   await assertExact(running, "log");
+
   await assert.rejects(
     running.call("redisStore", { url: "redis://127.0.0.1" }),
     /url needs a socket.*pass an @upstash\/redis client/,
@@ -261,6 +281,7 @@ test("workerd runs the documented Worker", async (t) => {
   await startServers(t, "rest");
   save("documented.ts", UPSTASH);
   const get = await serveWorker(t, "documented.ts");
+
   await eventually(async () => assert.equal((await get("/", "192.0.2.2")).status, 429));
   assert.equal((await get("/", "192.0.2.3")).status, 200);
 });
@@ -268,6 +289,7 @@ test("workerd runs the documented Worker", async (t) => {
 test("Bun's client on a Cluster fails, and the warning names the remedy", async (t) => {
   const { call, check, warned } = await start(t, { ...SETUPS["Bun's client"]!, behind: "cluster" });
   await call("stretchTimers", 1);
+
   await Promise.all([..."abcdefgh"].map((key) => check(key)));
   await warned(/it is a Redis Cluster node/);
 });
@@ -291,13 +313,17 @@ test("@upstash/redis keeps its settings, and no string becomes a number", async 
     t.onTestFinished(() => limiter.close());
     const request = { policy: "123", key: "123" };
     await onAll("FLUSHALL");
+
     const first = await limiter.check(request, { id: "123" });
     assert.partialDeepStrictEqual(await limiter.check(request, { id: "123" }), {
       source: first.source,
       remaining: 1,
     });
+
     await limiter.block(request, "1h");
     assert.equal((await limiter.check(request)).limitName, "blocked");
+
+    // The application's client still parses replies, and still retries.
     assert.equal(await client.exec(["ECHO", "123"]), 123);
     assert.equal(client.client.retry.attempts, 5);
   }
@@ -343,7 +369,10 @@ storeContract(
     return {
       createStore: () =>
         protocolOf(redisStore({ send: (name, args) => glide.customCommand([name, ...args]) })),
-      close: async () => glide.close() ?? stop(),
+      async close() {
+        glide.close();
+        await stop();
+      },
     };
   },
   { skip: false },
@@ -358,7 +387,10 @@ storeContract(
     const client = new Redis({ url: `http://127.0.0.1:${port}`, token: TOKEN });
     return {
       createStore: () => protocolOf(redisStore({ client })),
-      close: async () => stop() ?? redis.stop(),
+      async close() {
+        stop();
+        await redis.stop();
+      },
     };
   },
   { skip: false },

@@ -21,6 +21,8 @@ import { ROOT } from "../../tidy/repository-files.ts";
 import { serveIsolates, wrangler } from "./isolates.ts";
 import { install, project, WORKERD } from "./project.ts";
 
+/** The limit of the policy `central` in programs/objects.mjs. */
+const LIMIT = 600;
 const HISTORIES = isRelease ? 50 : 1;
 
 await install(WORKERD, []);
@@ -33,6 +35,7 @@ const clocked = await serveIsolates(join(ROOT, "test/support/clocked-objects.ts"
 afterAll(() => Promise.all([kill(), clocked.kill()]));
 extendTimeouts();
 
+/** Calls a method of the limiter in an isolate. Numbers beyond the last isolate wrap around. */
 async function call<Answer = Decision>(isolate: number, name: string, ...args: unknown[]) {
   const init = { method: "POST", body: JSON.stringify(args) };
   return (await fetch(`${urls[isolate % urls.length]}/call/${name}`, init)).json() as Answer;
@@ -40,7 +43,9 @@ async function call<Answer = Decision>(isolate: number, name: string, ...args: u
 
 /** Sends checks to all isolates, 16 at a time. Returns how many were allowed, and how many had no answer in time. */
 async function flood(policy: string, key: string, count: number) {
-  let [sent, passed, failed] = [0, 0, 0];
+  let sent = 0;
+  let passed = 0;
+  let failed = 0;
   const lane = async () => {
     while (sent < count) {
       const { allowed, source } = await call(sent++, "check", { policy, key });
@@ -56,6 +61,7 @@ test("the example allows three requests, over two isolates", async (t) => {
   cpSync(join(ROOT, "examples/cloudflare"), join(project, "example"), { recursive: true });
   const own = await serveIsolates(`example/${wrangler.main}`, 2);
   t.onTestFinished(own.kill);
+
   let addresses = 0;
   // On a busy machine, a check may time out.
   await eventually(async () => {
@@ -68,7 +74,8 @@ test("the example allows three requests, over two isolates", async (t) => {
 
 test("central: four isolates allow exactly the limit", async () => {
   const { allowed, failed } = await flood("central", "k", 900);
-  assert.ok(allowed <= 600 && allowed >= 600 - failed, `${allowed} allowed, ${failed} failed`);
+
+  assert.ok(allowed <= LIMIT && allowed >= LIMIT - failed, `${allowed} allowed, ${failed} failed`);
   assert.ok(failed < 100, `${failed} failed`);
 });
 
@@ -80,27 +87,33 @@ test("a reservation and its permit outlast an eviction", async () => {
     assert.equal(own.allowed, true);
     return own;
   });
+
+  // An object that is aborted answers 500.
   for (const { status } of await Promise.all([0, 1].map(evict))) assert.equal(status, 500);
+
   await eventually(async () => {
     const { allowed, source } = await call(1, "peek", request);
-    assert.deepEqual([allowed, source], [false, "store"]);
+    assert.deepEqual({ allowed, source }, { allowed: false, source: "store" });
     assert.ok((await call<{ settled: boolean }>(2, "settle", reservation)).settled);
   });
   await eventually(async () => assert.equal((await call(3, "peek", request)).allowed, true));
 });
 
 test("isolates race while the objects are killed, and nothing passes the limit", async (t) => {
-  let [isOver, kills] = [false, 0];
+  let isOver = false;
+  let kills = 0;
   const killing = (async () => {
     for (; !isOver; kills += 1) {
       await fetch(`${urls[0]}/object/tidegate-${kills % 2}`, { method: "DELETE" });
       await flood("central", "between kills", 8);
     }
   })();
+
   const total = await flood("central", "killed", 500).finally(() => {
     isOver = true;
   });
   await killing;
+
   const { remaining } = await eventually(async () => {
     const status = await call(0, "peek", { policy: "central", key: "killed" });
     assert.equal(status.source, "store");
@@ -108,27 +121,32 @@ test("isolates race while the objects are killed, and nothing passes the limit",
   });
   t.annotate(`${kills} kills, ${JSON.stringify(total)}, ${remaining} remain`);
   // A call that was killed may have been charged.
-  const unexplained = 600 - remaining - total.allowed;
-  assert.ok(kills > 2 && unexplained >= 0 && unexplained <= total.failed, `${unexplained} units`);
+  const unexplained = LIMIT - remaining - total.allowed;
+  assert.ok(kills > 2, `${kills} kills`);
+  assert.ok(unexplained >= 0 && unexplained <= total.failed, `${unexplained} units`);
 });
 
-for (const fault of ["failing", "silent"])
+for (const fault of ["failing", "silent"]) {
   test(`an isolate stops calling a ${fault} object, and returns to it`, async () => {
     const request = { policy: "central", key: "outage" };
-    const own = async () => Number(await (await fetch(urls[1]!)).text());
+    const callsOfObjects = async () => Number(await (await fetch(urls[1]!)).text());
+
     await fetch(`${urls[0]}/fault/${fault}`);
     assert.equal((await flood("central", request.key, 16)).failed, 16);
     await eventually(async () => {
-      const before = await own();
+      const before = await callsOfObjects();
       assert.equal((await call(1, "check", request)).source, "fail-closed");
-      assert.equal(await own(), before);
+      assert.equal(await callsOfObjects(), before);
     });
+
     await fetch(`${urls[0]}/fault/none`);
-    for (const at of urls.keys())
+    for (const at of urls.keys()) {
       await eventually(async () =>
         assert.equal((await call(at, "check", request)).source, "store"),
       );
+    }
   });
+}
 
 // The limiters run in this process. A stub keeps the order of its requests.
 const sent = new Map<string, Promise<unknown>>();
@@ -189,6 +207,7 @@ test("random histories match the model", async () => {
     };
   });
   const replay = "npm run test:outside -- test/outside/runtimes/durable-objects.test.ts --seed";
-  for (let seed = SEED; seed < SEED + HISTORIES; seed += 1)
+  for (let seed = SEED; seed < SEED + HISTORIES; seed += 1) {
     assert.equal(await findFault(replay, { ...world, hasSlots: true }, seed), undefined);
+  }
 });

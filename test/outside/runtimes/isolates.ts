@@ -18,16 +18,11 @@ process.on("exit", () => {
   for (const child of running) child.kill("SIGKILL");
 });
 
-/** Serves a Worker in several isolates, as the example's wrangler file says. Each has one of the `urls`. */
-export async function serveIsolates(file: string, count: number, flags = "") {
-  const name = `isolates-${++served}`;
-  const options = ["--bundle", "--format=esm", "--external:cloudflare:*", `--outfile=${name}.js`];
-  await run(bin("esbuild"), file, ...options);
-  mkdirSync(join(project, name));
+/** Returns the configuration of workerd for the bundle NAME.js: an isolate on each port. The first has the objects. */
+function configurationOf(name: string, ports: readonly number[], flags: string): string {
   const hasSql = wrangler.migrations[0].new_sqlite_classes.includes(CLASS);
   const objects = `durableObjectNamespaces = [(className = "${CLASS}", uniqueKey = "a", enableSql = ${hasSql})],
     durableObjectStorage = (localDisk = "disk"),`;
-  const ports = await Promise.all(Array.from({ length: count }, freePort));
   const workers = ports.map(
     (_, at) => `(name = "w${at}", worker = (${at === 0 ? objects : ""}
       modules = [(name = "main", esModule = embed "${name}.js")], compatibilityFlags = [${flags}],
@@ -37,13 +32,22 @@ export async function serveIsolates(file: string, count: number, flags = "") {
   const sockets = ports.map(
     (port, at) => `(name = "s${at}", address = "127.0.0.1:${port}", http = (), service = "w${at}")`,
   );
-  writeFileSync(
-    join(project, `${name}.capnp`),
-    `using Workerd = import "/workerd/workerd.capnp";
+  return `using Workerd = import "/workerd/workerd.capnp";
     const config :Workerd.Config = (sockets = [${sockets}],
-      services = [${workers}, (name = "disk", disk = (path = "${name}", writable = true))]);`,
-  );
+      services = [${workers}, (name = "disk", disk = (path = "${name}", writable = true))]);`;
+}
+
+/** Serves a Worker in several isolates, as the example's wrangler file says. Each has one of the `urls`. */
+export async function serveIsolates(file: string, count: number, flags = "") {
+  const name = `isolates-${++served}`;
+  const options = ["--bundle", "--format=esm", "--external:cloudflare:*", `--outfile=${name}.js`];
+  await run(bin("esbuild"), file, ...options);
+  mkdirSync(join(project, name));
+
+  const ports = await Promise.all(Array.from({ length: count }, freePort));
+  writeFileSync(join(project, `${name}.capnp`), configurationOf(name, ports, flags));
   const urls = ports.map((port) => `http://127.0.0.1:${port}`);
+
   let child: ChildProcess;
   async function start(): Promise<void> {
     child = spawn(bin("workerd"), ["serve", `${name}.capnp`], {
@@ -57,10 +61,16 @@ export async function serveIsolates(file: string, count: number, flags = "") {
     );
     await watchServer(child, started);
   }
+
   /** `start` finds the data of the objects again. */
   async function kill(): Promise<void> {
-    if (running.delete(child) && child.kill("SIGKILL")) await once(child, "exit");
+    const wasRunning = running.delete(child);
+    if (!wasRunning) return;
+
+    const isSignalled = child.kill("SIGKILL");
+    if (isSignalled) await once(child, "exit");
   }
+
   await start();
   return { urls, start, kill, signal: (signal: NodeJS.Signals) => child.kill(signal) };
 }

@@ -53,6 +53,7 @@ export async function serve(scope: Scope, program: string, args: (port: number) 
   scope.onTestFinished(() => {
     child.kill(program === bin("wrangler") ? "SIGTERM" : "SIGKILL");
   });
+
   const url = `http://127.0.0.1:${port}`;
   const get = (path: string, address: string) =>
     fetch(url + path, { headers: { "cf-connecting-ip": address } });
@@ -72,6 +73,7 @@ export async function serveWorker(scope: Scope, file: string, url = "", flags = 
     `--define:SERVICE_URL="${url}"`,
     "--outfile=bundle.js",
   );
+
   const bindings = Object.keys(env)
     .filter((name) => name.startsWith("UPSTASH_"))
     .map((name) => `(name = "${name}", fromEnvironment = "${name}")`);
@@ -86,6 +88,7 @@ export async function serveWorker(scope: Scope, file: string, url = "", flags = 
         (name = "internet", network = (allow = ["local"]))],
       sockets = [(name = "http", http = (), service = "main")]);`,
   );
+
   return serve(scope, bin("workerd"), (port) => [
     "serve",
     "config.capnp",

@@ -12,9 +12,11 @@ export async function startRestFront({ client }: RedisServer, token = TOKEN) {
   const server = createServer(async (request, response) => {
     try {
       const [command, ...args] = (await json(request)) as string[];
-      if (request.headers.authorization !== `Bearer ${token}`)
+      if (request.headers.authorization !== `Bearer ${token}`) {
         throw new Error("WRONGPASS invalid token");
+      }
       if (request.url !== "/") throw new Error("ERR this server has no pipelines");
+
       const reply = await client.call(command!, args);
       const isBase64 = request.headers["upstash-encoding"] === "base64";
       response.end(JSON.stringify({ result: isBase64 ? inBase64(reply) : reply }));
@@ -22,6 +24,7 @@ export async function startRestFront({ client }: RedisServer, token = TOKEN) {
       response.writeHead(400).end(JSON.stringify({ error: (error as Error).message }));
     }
   });
+
   // A client may otherwise reuse a connection just as it closes.
   server.keepAliveTimeout = 0;
   await once(server.listen({ port: 0, host: "127.0.0.1", backlog: 4_096 }), "listening");

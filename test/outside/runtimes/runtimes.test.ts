@@ -29,6 +29,7 @@ const LIBRARIES = [
   "@nestjs/testing@12.6.3",
 ];
 
+const JEST = [bin("jest"), "--config=nest/package.json", "--cacheDirectory=.jest", "--runInBand"];
 const socket = join(project, "http.sock");
 
 let redis: Awaited<ReturnType<typeof startRedis>>;
@@ -55,15 +56,16 @@ const [SERVER, WORKER] = codeBlocks("docs/runtimes.md")
   .filter(({ flags }) => flags.file !== undefined)
   .map(({ code }) => code);
 
+/** Sends 20 requests at once. So many must be allowed, and the others get a 429 with our headers. */
 async function assertLimits(get: () => Promise<Response>, allowed: number): Promise<void> {
   const responses = await Promise.all(Array.from({ length: 20 }, get));
+
   const withStatus = (wanted: number) => responses.filter(({ status }) => status === wanted);
-  assert.deepEqual([withStatus(200).length, withStatus(429).length], [allowed, 20 - allowed]);
+  assert.equal(withStatus(200).length, allowed);
+  assert.equal(withStatus(429).length, 20 - allowed);
   const { headers } = withStatus(429)[0]!;
-  assert.match(
-    `${headers.get("ratelimit")} ${headers.get("retry-after")}`,
-    /^"api";r=0;t=\d+ \d+$/,
-  );
+  assert.match(`${headers.get("ratelimit")}`, /^"api";r=0;t=\d+$/);
+  assert.match(`${headers.get("retry-after")}`, /^\d+$/);
 }
 
 /** Promise 12, with programs/bodies.mjs. Each request waits for the permit of the one before. */
@@ -71,16 +73,21 @@ async function assertSameBodies(url: string, bodies: string): Promise<void> {
   const see = async (path: string) => {
     const response = await fetch(`${url}/${path}`);
     const { byteLength } = await response.arrayBuffer();
-    const head = ["content-length", "content-type"].map((name) => response.headers.get(name));
-    return [response.status, byteLength, ...head];
+    return {
+      status: response.status,
+      byteLength,
+      contentLength: response.headers.get("content-length"),
+      contentType: response.headers.get("content-type"),
+    };
   };
+
   for (const body of bodies.split(" ")) {
     const expected = await see(`plain/${body}`);
-    assert.equal(expected[0], 200);
+    assert.equal(expected.status, 200);
     for (const path of [`wrapper/${body}`, `hono/${body}`]) {
       const seen = await eventually(async () => {
         const one = await see(path);
-        assert.notEqual(one[0], 429);
+        assert.notEqual(one.status, 429);
         return one;
       });
       assert.deepEqual(seen, expected, path);
@@ -100,6 +107,7 @@ for (const [program, ...flags] of [["node"], ["bun"], ["deno", "run", ...PERMISS
       serviceUrl,
       `unix:${socket}`,
     );
+
     assert.deepEqual(JSON.parse(output), { library, decisions: ["store 1", "local 1", "local 0"] });
   });
 }
@@ -137,10 +145,10 @@ test("in workerd, a body with a permit keeps its length and its type", async (t)
 
 test("workerd runs the documented servers, with the modules of Node", async (t) => {
   const patient = WORKER!.replace(/"https:.*?"/, "SERVICE_URL").replace('"500ms"', '"1m"');
-  for (const [code, allowed] of [
-    [SERVER!, 3],
-    [patient, 2],
-  ] as const) {
+  for (const { code, allowed } of [
+    { code: SERVER!, allowed: 3 },
+    { code: patient, allowed: 2 },
+  ]) {
     writeFileSync(join(project, "documented.ts"), code);
     const get = await serveWorker(t, "documented.ts", serviceUrl);
     await assertLimits(() => get("/", "192.0.2.2"), allowed);
@@ -171,7 +179,7 @@ describe("workerd without the modules of Node", () => {
     }
   });
 
-  for (const limiter of ["memory", "client"])
+  for (const limiter of ["memory", "client"]) {
     test(`requests wait for each other in schedule (${limiter})`, async () => {
       const sixAtOnce = () =>
         Promise.all(Array.from({ length: 6 }, () => text(`/schedule/${limiter}?key=line`)));
@@ -179,10 +187,12 @@ describe("workerd without the modules of Node", () => {
       assert.equal(await text(`/schedule/${limiter}?key=line&abandon`), "done");
       assert.deepEqual(await sixAtOnce(), Array(6).fill("done"));
     });
+  }
 
   test("falls back during an outage, and returns to the service", async () => {
     await proxy.turn({ kind: "refuse" });
     for (let times = 0; times < 10; times += 1) assert.equal(await text("/source"), "fail-open");
+
     await proxy.turn({ kind: "pass" });
     await eventually(async () => assert.equal(await text("/source"), "local"));
     assert.equal(await text("/source"), "local");
@@ -197,8 +207,10 @@ test("Chromium runs a bundle of the library and one of the client", async (t) =>
     page.evaluate(
       `${await run(bin("esbuild"), entry, "--bundle", "--minify", "--global-name=bundle")} ${code}`,
     );
+
   // An empty page is no secure context, so it lacks crypto.randomUUID().
   assert.deepEqual(await evaluate("library.mjs", "bundle.useLibrary()"), library);
+
   await page.goto(`${serviceUrl}/healthz`);
   const check =
     'bundle.createClient({ url: origin, timeout: "1m" }).check({ policy: "api", key: "page" })';
@@ -209,22 +221,19 @@ test("Chromium runs a bundle of the library and one of the client", async (t) =>
 });
 
 test("Jest runs a CommonJS test without options, and the test of a Nest application", async () => {
-  const jest = [bin("jest"), "--config=nest/package.json", "--cacheDirectory=.jest", "--runInBand"];
-  await run(bin("node"), ...jest, "plain");
+  await run(bin("node"), ...JEST, "plain");
   // Nest 12 consists of ES modules, and its own test script has this option.
-  await run(process.execPath, "--experimental-vm-modules", ...jest, "app");
+  await run(process.execPath, "--experimental-vm-modules", ...JEST, "app");
   await run(process.execPath, bin("tsc"), "--project", "nest", "--noEmit");
 });
 
 test("under Jest with jsdom, the entry points load and Redis decides", async () => {
   env.REDIS_URL = redis.url;
-  const jest = [bin("jest"), "--config=nest/package.json", "--cacheDirectory=.jest", "--runInBand"];
-  await run(process.execPath, ...jest, "--env=jsdom", "redis.spec");
+  await run(process.execPath, ...JEST, "--env=jsdom", "redis.spec");
 });
 
 test("the fake timers of Jest and of Vitest move a limiter, and leave it working", async () => {
-  const jest = [bin("jest"), "--config=nest/package.json", "--cacheDirectory=.jest", "--runInBand"];
-  await run(process.execPath, ...jest, "timers");
-  await run(process.execPath, ...jest, "--env=jsdom", "timers");
+  await run(process.execPath, ...JEST, "timers");
+  await run(process.execPath, ...JEST, "--env=jsdom", "timers");
   await run(process.execPath, bin("vitest"), "run", "--globals", "--root=nest", "timers");
 });

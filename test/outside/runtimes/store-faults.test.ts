@@ -20,6 +20,7 @@ import { startRestFront } from "./rest-front.ts";
 await install(WORKERD, ["@upstash/redis@1.41.1", "pg@8.23.1"]);
 const { Redis } = createRequire(join(project, "package.json"))("@upstash/redis");
 
+/** A text in place of a function is the cell of a cause that cannot be tested on these stores. */
 const SERVERLESS_CAUSES = {
   ...NETWORK_CAUSES,
   moved: "no own connection",
@@ -136,5 +137,6 @@ test("a Worker rejects PostgreSQL, and names the store to use", async (context) 
   const options = ["--bundle", "--format=esm", "--platform=node", `--banner:js=${banner}`];
   await run(bin("esbuild"), "postgres-worker.mjs", ...options, "--outfile=with-pg.mjs");
   const { url } = await serveWorker(context, "with-pg.mjs");
+
   assert.match(await (await fetch(url)).text(), /url needs a socket.*durableObjectStore/);
 });

@@ -15,7 +15,9 @@ Object.assign(env, { WRANGLER_SEND_METRICS: "false", XDG_CONFIG_HOME: project })
 test("wrangler bundles and serves the example", { tags: "release" }, async (t) => {
   await install([], [WRANGLER]);
   cpSync(join(ROOT, "examples/cloudflare"), project, { recursive: true });
+
   assert.match(await run(bin("wrangler"), "deploy", "--dry-run"), /COUNTS \(TidegateCounts\)/);
+
   const get = await serve(t, bin("wrangler"), (port) => ["dev", "--local", `--port=${port}`]);
   let addresses = 0;
   // On a busy machine, a check may time out.

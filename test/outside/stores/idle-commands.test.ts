@@ -22,7 +22,7 @@ async function startLibrary(url: string, settings: Partial<PolicyOptions> = {}, 
   return { stop: () => limiter.close() };
 }
 
-/** By the start of a row. */
+/** By the start of their row in the page's table. */
 const SET_UPS: Record<string, (url: string) => Promise<{ stop(): Promise<void> }>> = {
   "the library": startLibrary,
   "with `hybrid`": (url) => startLibrary(url, { coordination: "hybrid" }),
@@ -31,28 +31,37 @@ const SET_UPS: Record<string, (url: string) => Promise<{ stop(): Promise<void> }
   "`tidegate dashboard`": (store) => startDashboard(JSON.stringify({ store }), []),
 };
 
+/** Returns the millions of commands a month that the page states: those sent, and those with the scripts' own. */
+function statedMillions(name: string) {
+  const row = new RegExp(`^\\| ${name}.*?\\| (\\d+) \\| (\\d+)`, "m");
+  const [, sent, withScripts] = row.exec(read("docs/redis.md"))!;
+  return { sent: Number(sent), withScripts: Number(withScripts) };
+}
+
 describe("commands of an idle process", { tags: "release", concurrent: true }, () => {
   for (const [name, start] of Object.entries(SET_UPS)) {
     test(name, async (t) => {
       const redis = await startRedis();
       const node = await start(redis.url);
       t.onTestFinished(() => node.stop().then(redis.stop));
+
+      // Let the start pass, then listen for a minute.
       await sleep(15_000, systemTimers);
       const sources: string[] = [];
       const monitor = await redis.client.monitor();
       monitor.on("monitor", (_time, _args, source) => sources.push(source));
       await sleep(60_000, systemTimers);
       monitor.disconnect();
-      const stated = new RegExp(`^\\| ${name}.*?\\| (\\d+) \\| (\\d+)`, "m").exec(
-        read("docs/redis.md"),
-      )!;
-      for (const [index, { length }] of [
-        sources.filter((source) => source !== "lua"),
-        sources,
-      ].entries()) {
-        const millions = (length * MINUTES_A_MONTH) / 1e6;
+
+      const stated = statedMillions(name);
+      const inMinute = {
+        sent: sources.filter((source) => source !== "lua").length,
+        withScripts: sources.length,
+      };
+      for (const column of ["sent", "withScripts"] as const) {
+        const millions = (inMinute[column] * MINUTES_A_MONTH) / 1e6;
         t.annotate(`${millions.toFixed(1)} million a month`);
-        assert.ok(millions <= 1.1 * Number(stated[index + 1]));
+        assert.ok(millions <= 1.1 * stated[column], `${column}: the page states ${stated[column]}`);
       }
     });
   }

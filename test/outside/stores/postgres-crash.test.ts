@@ -80,10 +80,12 @@ for (const [key, { policy, plan, act }] of Object.entries(CASES)) {
       return { allowed, remaining: limits.map(({ remaining }) => remaining) };
     };
     await limiter.check(request, { id: "durable" });
+
     const before = await read();
     await act(limiter, request);
     const acknowledged = await read();
     assert.notDeepEqual(acknowledged, before);
+
     await crash();
     assert.deepEqual(await eventually(read), acknowledged);
   });
@@ -92,12 +94,14 @@ for (const [key, { policy, plan, act }] of Object.entries(CASES)) {
 test("kill -9 does not lose hybrid's payments for a long limit", async (context) => {
   omitMarks();
   const { limiter } = open(context, { api: patiently({ ...api, coordination: "hybrid" }) });
+
   let allowed = 0;
   await eventually(async () => {
     allowed += 1;
     assert.equal(await take(limiter, "hybrid"), "credit");
   });
   await limiter.close();
+
   await crash();
   assert.equal(await used(open(context, {}).limiter, "hybrid"), allowed);
 });
@@ -105,16 +109,23 @@ test("kill -9 does not lose hybrid's payments for a long limit", async (context)
 test("kill -9 can lose the last checks of a short limit, but no mark", async (context) => {
   const isDue = omitMarks();
   const { limiter, warnings } = open(context, { api: patiently({ limits: hour }) });
-  // The server may happen to write its log just before a crash.
-  for (let round = 0, kept = 2; kept === 2; round += 1) {
+
+  // The server may happen to write its log just before a crash, and so keep both checks. Then try again.
+  let kept = 2;
+  for (let round = 0; kept === 2; round += 1) {
     assert.ok(round < 5, "all checks have waited for the disk");
     await limiter.ping();
+
+    // Only the first of these two checks writes a mark.
     isDue.mockImplementationOnce(() => true);
-    for (const _ of ["marked", "plain"]) assert.equal(await take(limiter, `${round}`), "store");
+    assert.equal(await take(limiter, `${round}`), "store");
+    assert.equal(await take(limiter, `${round}`), "store");
     await crash();
+
     kept = await used(limiter, `${round}`);
     assert.notEqual(kept, 0);
   }
+
   isDue.mockRestore();
   await limiter.ping();
   assert.ok(!warnings.some(({ code }) => code === "TIDEGATE_STORE_LOST_DATA"));
@@ -124,7 +135,9 @@ test("a quota gets a warning if no commit of its role waits for the disk", async
   const lax = await startPostgres(["synchronous_commit=off"]);
   context.onTestFinished(() => lax.stop());
   const { limiter, warnings } = open(context, { url: lax.url });
+
   await take(limiter, "k");
+
   const warning = warnings.find(({ code }) => code === "TIDEGATE_STORE_NOT_PERSISTENT");
   assert.match(`${warning?.message}`, /ALTER ROLE postgres SET synchronous_commit = on/);
 });

@@ -41,8 +41,9 @@ test("wrong options are rejected, without the password", () => {
     () => postgresStore({ pool: new pg.Pool() } as never),
     /its own connection.*PGlite/,
   );
-  for (const table of ["", "a;b", "Limits", "a.b.c", "x".repeat(56)])
+  for (const table of ["", "a;b", "Limits", "a.b.c", "x".repeat(56)]) {
     assert.throws(() => postgresStore({ url: server.url, table }), { field: "table" });
+  }
 });
 
 test("a check works inside a transaction that fills the application's pool", async (context) => {
@@ -54,12 +55,15 @@ test("a check works inside a transaction that fills the application's pool", asy
     telemetry: { onWarning() {} },
   });
   context.onTestFinished(() => limiter.close().then(() => pool.end()));
+
   const client = await pool.connect();
   await client.query("BEGIN READ ONLY");
   const source = await take(limiter, "inside");
   await client.query("ROLLBACK");
   client.release();
-  assert.deepEqual([source, await used(limiter, "inside")], ["store", 1]);
+
+  assert.equal(source, "store");
+  assert.equal(await used(limiter, "inside"), 1);
 });
 
 test("by default, a limit holds while the application fills PgBouncer's pool", async (context) => {
@@ -68,9 +72,12 @@ test("by default, a limit holds while the application fills PgBouncer's pool", a
   for (let count = 0; count < 3; count += 1) await hold(context, bouncer.url, "SELECT");
   const limits = [fixedWindow({ limit: 20, window: "36500d" })];
   const { limiter } = open(context, { url: bouncer.url, table: "pooled", api: { limits } });
+
   let allowed = 0;
-  for (let count = 0; count < 400; count += 1)
+  for (let count = 0; count < 400; count += 1) {
     if ((await limiter.check({ policy: "api", key: "k" })).allowed) allowed += 1;
+  }
+
   assert.equal(allowed, 20);
 });
 
@@ -78,18 +85,16 @@ test("no key is in the text of a statement, and no other role can reach the tabl
   context.onTestFinished(extendTimeouts());
   await server.query("CREATE DATABASE open");
   const url = server.url.replace(/postgres$/, "open");
-  await (
-    await hold(
-      context,
-      url,
-      "CREATE ROLE anon; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO anon",
-    )
-  )();
+  const grantToAnon = "CREATE ROLE anon; ALTER DEFAULT PRIVILEGES GRANT ALL ON TABLES TO anon";
+  const commit = await hold(context, url, grantToAnon);
+  await commit();
   const { mock } = vi.spyOn(pg.Client.prototype, "query");
   const { limiter } = open(context, { url });
+
   await Promise.all(["192.0.2.1", "192.0.2.2"].map((key) => take(limiter, key)));
   await limiter.usage({ policy: "api", key: "192.0.2.1" });
   await limiter.reset({ policy: "api", key: "192.0.2.1" });
+
   const sql = mock.calls.map((call) => Reflect.get(Object(call[0]), "text")).join();
   assert.match(sql, /INSERT INTO/);
   assert.doesNotMatch(sql, /192\.0/);
@@ -103,9 +108,11 @@ test("a role that cannot create the table gets the SQL, and a missing permission
   context.onTestFinished(extendTimeouts());
   await server.query("CREATE ROLE app LOGIN");
   const ping = () => open(context, { role: "app", table: "migrated.counts" }).limiter.ping();
+
   const { message } = await ping().catch((error) => error);
   await server.query(message.split("run this as another role: ")[1]);
   await ping();
+
   await server.query("REVOKE DELETE ON migrated.counts FROM app");
   await assert.rejects(ping(), /GRANT SELECT, INSERT, UPDATE, DELETE ON migrated.counts TO app/);
 });
@@ -122,6 +129,7 @@ test("usage fails if row security hides the rows", async (context) => {
   await createRole("blind");
   const { limiter } = open(context, { role: "blind", table: "hidden" });
   assert.equal(await take(limiter, "k"), "store");
+
   await server.query("ALTER TABLE tidegate.hidden ENABLE ROW LEVEL SECURITY");
   await assert.rejects(limiter.usage({ policy: "api", key: "k" }), /DISABLE ROW LEVEL SECURITY/);
 });
@@ -135,6 +143,7 @@ test("a locked table is an outage, in which the store keeps its one connection",
   const { limiter } = open(context, { role: "waiting" });
   await take(limiter, "table");
   const before = await sessionsOf("waiting");
+
   await hold(context, server.url, "LOCK tidegate.counts");
   assert.equal(await take(limiter, "table"), "fail-closed");
   assert.equal((await limiter.peek({ policy: "api", key: "table" })).source, "fail-closed");
@@ -151,10 +160,12 @@ test("commits that wait for a missing standby leave no connections behind", asyn
     await server.query("SELECT pg_reload_conf()");
   };
   context.onTestFinished(() => setStandby(""));
+
   await setStandby("gone");
   await eventually(async () => assert.equal(await take(limiter, "standby"), "fail-closed"));
-  for (let count = 0; count < 5; count += 1)
+  for (let count = 0; count < 5; count += 1) {
     assert.equal(await take(limiter, `standby-${count}`), "fail-closed");
+  }
   await eventually(async () => assert.equal((await sessionsOf("committing")).length, 1));
 });
 
@@ -163,6 +174,7 @@ test("a server that calls itself PGlite is rejected, and keeps no connection", a
   await createRole("lite");
   await server.query(`ALTER ROLE lite SET search_path = public, pg_catalog;
     CREATE FUNCTION public.version() RETURNS text RETURN 'PostgreSQL 19.0 (PGlite 0.6.3)'`);
+
   await assert.rejects(open(context, { role: "lite" }).limiter.ping(), /it is PGlite/);
   await eventually(async () => assert.deepEqual(await sessionsOf("lite"), []));
 });
@@ -184,7 +196,9 @@ test("a placeholder from a function or PGPASSWORD is rejected, even if the serve
     const store = new SqlStore(new PostgresDatabase(config, "tidegate.counts"));
     await assert.rejects(store.ping(), /the password has a placeholder/);
   };
+
   await eventually(() => isRejected({ ...login, password: async () => placeholder }));
+
   process.env.PGPASSWORD = placeholder;
   context.onTestFinished(() => {
     delete process.env.PGPASSWORD;
@@ -195,6 +209,7 @@ test("a placeholder from a function or PGPASSWORD is rejected, even if the serve
 test("a login without the password leaves no socket open", async (context) => {
   context.onTestFinished(extendTimeouts());
   await createSecuredRole("secured", "secret");
+
   await eventually(async () => {
     const socket = new Socket();
     const config = {
@@ -210,8 +225,10 @@ test("a login without the password leaves no socket open", async (context) => {
 test("out of connections: the policy answers, with the reason, until there is one", async (context) => {
   await createRole("few", "CONNECTION LIMIT 0");
   const { limiter } = open(context, { role: "few", api });
+
   assert.equal(await take(limiter, "few"), "fallback");
   await eventually(() => assert.rejects(limiter.ping(), /too many connections/));
+
   await server.query("ALTER ROLE few CONNECTION LIMIT 1");
   assert.equal(await used(limiter, "few"), 0);
 });
@@ -222,9 +239,11 @@ test("a call that queues behind a silent connection succeeds, although the proce
   const database = new PostgresDatabase({ connectionString }, "tidegate.counts");
   context.onTestFinished(() => proxy.stop().then(() => database.close()));
   const store = new SqlStore(database);
+
   await proxy.turn({ kind: "mute" });
   // The pool goes on waiting for this connection, and has no room for another.
   await assert.rejects(store.ping(), /a transaction took more than/);
+
   await proxy.turn({ kind: "pass" });
   context.onTestFinished(extendTimeouts());
   const queued = store.ping();
@@ -235,9 +254,11 @@ test("a call that queues behind a silent connection succeeds, although the proce
 test("a limiter that closes during a pause leaves no connection open", async (context) => {
   await createRole("closing");
   const { limiter } = open(context, { role: "closing" });
+
   const done = [take(limiter, "closing"), limiter.close()];
   setImmediate(() => setImmediate(blockProcess));
   await Promise.all(done);
+
   // After a minute, the pool would close it anyway.
   await eventually(async () => assert.deepEqual(await sessionsOf("closing"), []), 30_000);
 });
@@ -245,20 +266,26 @@ test("a limiter that closes during a pause leaves no connection open", async (co
 test("eight nodes create the table at once, and counts go beyond 2^31", async (context) => {
   context.onTestFinished(extendTimeouts());
   const nodes = Array.from({ length: 8 }, () => open(context, { table: "created.counts" }).limiter);
+
   const sources = await Promise.all(nodes.map((limiter) => take(limiter, "k", 2 ** 31)));
+
   assert.deepEqual(new Set(sources), new Set(["store"]));
-  assert.equal(await used(nodes[0]!, "k"), 2 ** 34);
+  assert.equal(await used(nodes[0]!, "k"), 8 * 2 ** 31);
 });
 
 test("the longest key and id fit the index, and unused rows leave nothing behind", async (context) => {
   context.onTestFinished(extendTimeouts());
   const { limiter } = open(context, { table: "long" });
+  // Characters of several bytes and without a pattern, so that PostgreSQL cannot compress them.
   const text = (length: number) =>
     String.fromCharCode(...Array.from({ length }, (_, at) => 0x100 + ((at * 7_919) % 0xd000)));
   const requests = [text(200), "other"].map((key) => ({ policy: "api", key }));
+
   const reservation = await limiter.reserve(requests, { id: text(128) });
   assert.equal((await limiter.settle(reservation)).settled, true);
   await limiter.check({ policy: "api", key: "never", cost: LIMIT + 1 });
+
+  // The first two letters of a row's name are its kind. The two keys have a row each, and the key "never" has none.
   const rows = await server.query("SELECT left(name, 2) AS kind FROM tidegate.long ORDER BY name");
   assert.equal(rows.map(({ kind }) => kind).join(" "), "k: k: m: pi r:");
 });
@@ -275,6 +302,7 @@ test("a running pg_dump delays no check, not even that of a new node", async (co
   const copies = async () =>
     (await server.query("SELECT FROM pg_stat_activity WHERE query LIKE 'COPY%'")).length;
   await eventually(async () => assert.equal(await copies(), 1));
+
   const { limiter } = open(context, {});
   for (let count = 0; count < 20; count += 1) assert.equal(await take(limiter, "dump"), "store");
   assert.equal(await copies(), 1);
@@ -287,8 +315,12 @@ test("expired rows are deleted in small steps", async (context) => {
   const { limiter } = open(context, { table: "old" });
   const left = async () =>
     (await server.query("SELECT FROM tidegate.old WHERE state = 'x'")).length;
+
   await limiter.ping();
-  assert.equal(await left(), 1_000 - 256);
+  // SWEEP_AFTER_ROWS times SWEPT_PER_NEW_ROW, in batch-transactions.ts.
+  const firstSweepRows = 256;
+  assert.equal(await left(), 1_000 - firstSweepRows);
+
   await Promise.all(Array.from({ length: 600 }, (_, index) => take(limiter, `${index}`)));
   assert.equal(await left(), 0);
   assert.equal(await used(limiter, "0"), 1);
@@ -299,6 +331,7 @@ for (const [statement, source] of Object.entries({ SELECT: "store", COMMIT: "fai
     context.onTestFinished(extendTimeouts());
     const { limiter } = open(context, {});
     await take(limiter, "connected");
+
     let lost = 0;
     const { run } = PostgresSession.prototype;
     async function lose(this: PostgresSession, ...statements: Statement[]) {
@@ -308,6 +341,7 @@ for (const [statement, source] of Object.entries({ SELECT: "store", COMMIT: "fai
       return run.call(this, ["SELECT pg_terminate_backend(pg_backend_pid())"]);
     }
     vi.spyOn(PostgresSession.prototype, "run").mockImplementation(lose);
+
     assert.equal(await take(limiter, statement), source);
     assert.equal(lost, 1);
     assert.equal(await used(limiter, statement), 1);
@@ -318,6 +352,7 @@ test("the onStoreFailure of a drop-in store wins over the default of PostgreSQL"
   const store = postgresStore({ url: "postgres://127.0.0.1:1" });
   const storage = betterAuthStorage({ store, onStoreFailure: "error" });
   context.onTestFinished(() => storage.close());
+
   await assert.rejects(storage.consume("ann", { window: 60, max: 1 }), {
     code: "STORE_UNAVAILABLE",
   });

@@ -23,6 +23,7 @@ async function startNodes(context: TestContext, policy: PolicyOptions): Promise<
   // Limiters with the same URL would be one node.
   const urls = Array.from({ length: NODES }, (_, at) => `${server.url}?application_name=${at}`);
   const nodes = urls.map((url) => open(context, { url, api }).limiter);
+
   const source = policy.coordination === "hybrid" ? "credit" : "store";
   const warmUp = async (node: Limiter, at: number) => {
     await node.reset({ policy: "api", key: `warm-${at}` });
@@ -52,6 +53,7 @@ const countOnCredit = (decisions: readonly Decision[]) =>
 test("on a shared key, hybrid needs less than a fifth of the transactions of central", async (context) => {
   const transact = vi.spyOn(PostgresDatabase.prototype, "transact");
   const limits = [tokenBucket({ capacity: 5_000, refill: "5000/m" })];
+
   const transactions = { central: 0, hybrid: 0 };
   for (const coordination of ["central", "hybrid"] as const) {
     const nodes = await startNodes(context, { limits, coordination });
@@ -65,19 +67,24 @@ test("on a shared key, hybrid needs less than a fifth of the transactions of cen
         `${countOnCredit(decisions)} on credit`,
     );
   }
+
   assert.ok(transactions.hybrid < transactions.central / 5, JSON.stringify(transactions));
 });
 
-for (const [refill, periodMs] of [
-  ["400/m", 60_000],
-  ["400/d", 86_400_000],
+for (const { refill, periodMs } of [
+  { refill: "400/m", periodMs: 60_000 },
+  { refill: "400/d", periodMs: 86_400_000 },
 ] as const) {
   test(`a flood gets at most a quarter more than a limit of ${refill}`, async (context) => {
     const limits = [tokenBucket({ capacity: 400, refill })];
     const nodes = await startNodes(context, { limits, coordination: "hybrid" });
+
     const startedMs = performance.now();
     const decisions = await sendChecks(nodes, refill);
-    const bound = 1.25 * 400 * (1 + (performance.now() - startedMs) / periodMs);
+
+    const periods = (performance.now() - startedMs) / periodMs;
+    // The full bucket and what has been refilled, and a quarter on top.
+    const bound = 1.25 * 400 * (1 + periods);
     const allowed = decisions.filter((decision) => decision.allowed).length;
     context.annotate(`${allowed} allowed, ${countOnCredit(decisions)} on credit`);
     assert.ok(countOnCredit(decisions) > 0);

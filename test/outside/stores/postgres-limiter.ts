@@ -17,6 +17,7 @@ import type { TestContext } from "vitest";
 export const LIMIT = 2 ** 40;
 export const api = { limits: [fixedWindow({ limit: LIMIT, window: "36500d" })] };
 
+/** Returns a function that opens a limiter for the time of a test. Its one policy is `api`. */
 export function opener(serverUrl: string) {
   return (
     context: TestContext,
@@ -52,6 +53,7 @@ export function used(limiter: Limiter, key: string): Promise<number> {
   });
 }
 
+/** Checks a key, and returns the source of the decision, such as "store" or "fail-closed". */
 export async function take(limiter: Limiter, key: string, cost = 1) {
   return (await limiter.check({ policy: "api", key, cost })).source;
 }

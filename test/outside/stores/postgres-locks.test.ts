@@ -33,6 +33,7 @@ for (const coordination of ["central", "hybrid"] as const) {
     await take(first, key);
     const { limiter, warnings } = open(context, { api: { ...allowing, coordination } });
     await eventually(() => limiter.ping());
+
     const release = await hold(context, server.url, lockRow(key));
     const flood: Promise<string>[] = [];
     // More ticks than open a circuit, and more calls than fit into a batch.
@@ -40,11 +41,13 @@ for (const coordination of ["central", "hybrid"] as const) {
       flood.push(...Array.from({ length: 150 }, () => take(limiter, key, BEYOND_CREDIT)));
       assert.match(await take(limiter, `other-${tick}`), /^(store|credit)$/);
     }
+
     // Beyond its limit, the backlog of the key is denied.
     const sources = (await Promise.all(flood)).filter((source) => source !== "overload");
     assert.deepEqual(new Set(sources), new Set(["fail-open"]));
     assert.ok(sources.length >= Math.min(LIMIT, flood.length));
     assert.equal(await take(limiter, key, BEYOND_CREDIT), "fail-open");
+
     await release();
     assert.equal(await used(first, key), 1);
     await limiter.close();
@@ -67,16 +70,19 @@ for (const coordination of ["central", "hybrid"] as const) {
     };
     const nodes = Array.from({ length: 30 }, () => open(context, { url, api: policy }));
     await proxy.turn({ kind: "delay", ms: 10 });
+
     let allowed = 0;
     const check = async ({ limiter }: { limiter: Limiter }) => {
-      if ((await limiter.check({ policy: "api", key: `shared-${coordination}` })).allowed)
+      if ((await limiter.check({ policy: "api", key: `shared-${coordination}` })).allowed) {
         allowed += 1;
+      }
     };
     await eventually(async () => {
       await Promise.all(nodes.map(check));
       assert.ok(allowed >= 40);
     });
     await Promise.all(nodes.map(check));
+
     const messages = nodes.flatMap(({ warnings }) => warnings.map(({ message }) => message));
     assert.equal(allowed, 40, `${allowed} were allowed. ${[...new Set(messages)].join("\n")}`);
   });
@@ -88,13 +94,17 @@ test("a locked key is read and denied without the lock; its changes wait, and ke
   const request = { policy: "api", key: "full" };
   await take(limiter, "full", LIMIT - 1);
   const release = await hold(context, server.url, lockRow("full"));
+
   const denial = await limiter.check([
     { ...request, cost: 2 },
     { policy: "api", key: "beside" },
   ]);
-  assert.deepEqual([denial.allowed, denial.source], [false, "store"]);
+  assert.equal(denial.allowed, false);
+  assert.equal(denial.source, "store");
+
   const changes = [limiter.reset(request), limiter.check(request)];
   assert.equal(await used(limiter, "full"), LIMIT - 1);
+
   await release();
   await Promise.all(changes);
   assert.equal(await used(limiter, "full"), 1);
@@ -109,6 +119,8 @@ for (const size of [1, 3, 20]) {
     const keys = Array.from({ length: size }, (_, index) => `k${index}`);
     const takeAll = () => Promise.all(keys.map((key) => take(limiter, key)));
     for (let count = 0; count < 5; count += 1) await takeAll();
+
+    // A trigger adds a row to a second table for each new version of a count.
     await server.query(`CREATE TABLE ${table}_versions ();
       CREATE FUNCTION ${table}_count() RETURNS trigger LANGUAGE plpgsql
         AS 'BEGIN INSERT INTO ${table}_versions DEFAULT VALUES; RETURN NEW; END';
@@ -116,9 +128,11 @@ for (const size of [1, 3, 20]) {
         WHEN (NEW.name LIKE 'k:%') EXECUTE FUNCTION ${table}_count()`);
     for (let count = 0; count < 10; count += 1) await takeAll();
     assert.equal((await server.query(`SELECT FROM ${table}_versions`)).length, 10 * size);
+
     await server.query(`DELETE FROM ${table} WHERE name = 'k:api:k0'`);
     assert.deepEqual(new Set(await takeAll()), new Set(["store"]));
     const counts = await Promise.all(keys.map((key) => used(limiter, key)));
+    // The deleted key starts again. The others have all 5 + 10 + 1 checks.
     assert.deepEqual(counts, [1, ...keys.slice(1).map(() => 16)]);
   });
 }
@@ -140,7 +154,9 @@ test("nodes that lock the same rows, old and new ones, count exactly and never d
       assert.deepEqual(new Set(sources), new Set(["store"]));
     }
   };
+
   await Promise.all(nodes.map(run));
+
   for (const [key, count] of counts) assert.equal(await used(nodes[0]!, key), count, key);
 });
 
@@ -155,17 +171,22 @@ test("a node that freezes with a lock loses it, and its check counts once afterw
     const { work } = transaction;
     transaction.work = (...read) => {
       // This process stands still until another one has got the row.
-      const sql = "UPDATE tidegate.counts SET expires = expires WHERE name = 'k:api:frozen'";
-      if (runs++ === 0) execFileSync("psql", [server.url, "--command", sql], { timeout: 30_000 });
+      runs += 1;
+      if (runs === 1) {
+        execFileSync("psql", [server.url, "--command", lockRow("frozen")], { timeout: 30_000 });
+      }
       return work(...read);
     };
     return transact(transaction);
   };
+
   const decision = await new SqlStore(database).check({
     policy: createPolicy("api", api),
     key: "frozen",
     cost: 1,
   });
-  assert.ok(runs > 1 && decision.allowed);
+
+  assert.ok(runs > 1, "the transaction has been repeated");
+  assert.ok(decision.allowed);
   assert.equal(await used(other, "frozen"), 2);
 });

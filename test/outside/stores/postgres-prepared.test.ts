@@ -24,15 +24,18 @@ const api = patiently({
 });
 
 test("behind PgBouncer, each check counts once, and the pooled sessions keep their settings", async (context) => {
+  // Three transactions at once make PgBouncer open all sessions of its pool.
   const sessions = await Promise.all([1, 2, 3].map(() => hold(context, bouncer.url, "SELECT")));
   for (const commit of sessions) await commit();
   const settings = "SELECT name, setting FROM pg_settings WHERE name <> 'application_name'";
   const before = await bouncer.query(settings);
+
   for (let node = 1; node <= 6; node += 1) {
     const { limiter } = open(context, { url: bouncer.url, api });
     for (let count = 0; count < 10; count += 1) assert.equal(await take(limiter, "k"), "store");
     assert.equal(await used(limiter, "k"), 10 * node);
   }
+
   const leftovers = `SELECT statement FROM pg_prepared_statements
     GROUP BY 1 HAVING count(*) > 1 OR statement LIKE '%/* tidegate%'`;
   for (const _ of sessions) assert.deepEqual(await bouncer.query(settings), before);
@@ -49,15 +52,20 @@ for (const last of ["SELECT", "COMMIT"]) {
       return run.apply(this, statements);
     }
     vi.spyOn(PostgresSession.prototype, "run").mockImplementation(lose);
-    assert.deepEqual([await take(limiter, last), await used(limiter, last)], ["store", 11]);
+
+    assert.equal(await take(limiter, last), "store");
+    assert.equal(await used(limiter, last), 11);
   });
 }
 
 test("a migration that changes the type of a column costs no check", async (context) => {
   const { limiter } = open(context, { api, table: "altered" });
   for (let count = 0; count < 10; count += 1) await take(limiter, "k");
+
   await server.query("ALTER TABLE tidegate.altered ALTER state TYPE varchar");
-  assert.deepEqual([await take(limiter, "k"), await used(limiter, "k")], ["store", 11]);
+
+  assert.equal(await take(limiter, "k"), "store");
+  assert.equal(await used(limiter, "k"), 11);
 });
 
 test("statements are parsed once, and use the index although the table was empty", async (context) => {
@@ -65,8 +73,10 @@ test("statements are parsed once, and use the index although the table was empty
   await server.query("VACUUM ANALYZE tidegate.small");
   const { mock } = vi.spyOn(pg.Connection.prototype, "parse");
   const { limiter } = open(context, { api, table: "small" });
+
   for (let count = 0; count < 50; count += 1) await take(limiter, `${count}`);
   await limiter.close();
+
   const parsed = mock.calls.map((call) => call[0]!.text).filter((sql) => sql.includes("small"));
   assert.deepEqual(parsed, [...new Set(parsed)]);
   const sql =
@@ -77,5 +87,6 @@ test("statements are parsed once, and use the index although the table was empty
 test("writes run without the JIT, which a dropped index would start for each sweep", async (context) => {
   await server.query(postgresSchema("jit"));
   await server.query("ALTER TABLE tidegate.jit ADD CHECK (current_setting('jit') = 'off')");
+
   assert.equal(await take(open(context, { api, table: "jit" }).limiter, "k"), "store");
 });

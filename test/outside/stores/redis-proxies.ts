@@ -28,6 +28,7 @@ export async function startProgram(context: TestContext, program: Program): Prom
     kill();
     await exited;
   });
+
   await eventually(async () => {
     const socket = connect(port, "127.0.0.1");
     socket.write("*1\r\n$4\r\nPING\r\n");

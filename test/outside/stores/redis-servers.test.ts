@@ -46,20 +46,23 @@ const ports = () => shards.map(({ port }) => port);
 function open(context: TestContext, options: RedisStoreOptions) {
   const warnings: Warning[] = [];
   const telemetry = {
-    // The servers of these tests save nothing.
-    onWarning: (warning: Warning) =>
-      void (warning.code.endsWith("_PERSISTENT") || warnings.push(warning)),
+    onWarning(warning: Warning) {
+      // The servers of these tests save nothing, so that warning is expected.
+      if (!warning.code.endsWith("_PERSISTENT")) warnings.push(warning);
+    },
   };
   const limiter = createLimiter({ store: redisStore(options), policies, telemetry });
   context.onTestFinished(() => limiter.close());
   return Object.assign(limiter, { warnings });
 }
 
-/** Each round begins with another key. The first one is made before the connection is open. */
+/** Asserts exact counts under concurrent checks, and returns the codes of the limiter's warnings. */
 async function assertExact(context: TestContext, options: RedisStoreOptions): Promise<string[]> {
   prefixes += 1;
   const limiter = open(context, { ...options, prefix: `p${prefixes}` });
   const passed = { bucket: 0, log: 0, window: 0 };
+
+  // Each round begins with another key. The first one is made before the connection is open.
   for (let round = 0; round < 25; round += 1) {
     const keys = [...KEYS.slice(round), ...KEYS.slice(0, round)];
     const calls = keys.flatMap((key) => [
@@ -75,6 +78,7 @@ async function assertExact(context: TestContext, options: RedisStoreOptions): Pr
       if (allowed) passed[policy as "log"] += 1;
     }
   }
+  // Each of the 40 keys has a limit of 10.
   assert.deepEqual(passed, { bucket: 400, log: 400, window: 400 });
   assert.equal((await limiter.peek({ policy: "pair", key: KEYS[0]! })).remaining, 10);
 
@@ -107,54 +111,86 @@ async function assertCredit(context: TestContext, url: string): Promise<void> {
   assert.equal((await other.peek(request)).remaining, 4);
 }
 
-/** The log of changes, the list of nodes, the claims of quotas, the number of limiters, and credit. */
-async function assertShared(context: TestContext, url: string): Promise<void> {
-  await assertCredit(context, url);
-  // Without hash tags, the keys of some prefixes are on one server by chance.
-  for (const prefix of ["a", "b", "c", "d", "e", "f"].map((one) => `${one}${prefixes}`)) {
-    const node = { name: "node", report: async () => "" };
-    const redis = new ThroughRedis(connectRedis(url), prefix, node as never, systemTimers);
-    context.onTestFinished(() => redis.close());
-    const head = { digest: 0, secret: "s", compactedAt: "", lastAt: "2027-01-31T12:00:00.000Z" };
-    assert.equal(await redis.write({ head, added: [[7, "change"]], removed: [] }), true);
-    const page = { ...head, digest: 7, position: 1, isLast: true };
-    const { wallMs, redis: origin, ...read } = await redis.read(0, 0);
-    assert.deepEqual(read, { ...page, entries: ["change"] });
-    assert.ok(wallMs > Date.UTC(2020, 0));
-    const again = await redis.read(7, 0);
-    const { uptimeMs } = again.redis!;
-    assert.ok(uptimeMs >= origin!.uptimeMs);
-    assert.deepEqual(
-      { ...again, wallMs },
-      { ...page, entries: [], redis: { ...origin, uptimeMs }, wallMs },
-    );
-    const step = { before: null, after: "a step of the history", ttlMs: 600_000 };
-    const swap = () => redis.steps.swap("1-1", { ...step, part: "a part" });
-    assert.deepEqual([await swap(), await swap()], [true, false]);
-    assert.deepEqual(await redis.steps.get(["1-0", "1-1"]), [null, `${step.after}\na part`]);
-    assert.equal((await redisClaims(redis)("claim", 0))[0]![2], "claim");
-    await redis.close();
-  }
+/** The log of changes keeps an entry, and a read from its digest returns nothing new. */
+async function assertChangeLog(redis: ThroughRedis): Promise<void> {
+  const head = { digest: 0, secret: "s", compactedAt: "", lastAt: "2027-01-31T12:00:00.000Z" };
+  assert.equal(await redis.write({ head, added: [[7, "change"]], removed: [] }), true);
+
+  const page = { ...head, digest: 7, position: 1, isLast: true };
+  const { wallMs, redis: origin, ...read } = await redis.read(0, 0);
+  assert.deepEqual(read, { ...page, entries: ["change"] });
+  assert.ok(wallMs > Date.UTC(2020, 0));
+
+  const again = await redis.read(7, 0);
+  const { uptimeMs } = again.redis!;
+  assert.ok(uptimeMs >= origin!.uptimeMs);
+  assert.deepEqual(
+    { ...again, wallMs },
+    { ...page, entries: [], redis: { ...origin, uptimeMs }, wallMs },
+  );
+}
+
+/** A step of the history is written only once, and can be read. */
+async function assertHistory(redis: ThroughRedis): Promise<void> {
+  const step = { before: null, after: "a step of the history", ttlMs: 600_000 };
+  const swap = () => redis.steps.swap("1-1", { ...step, part: "a part" });
+
+  assert.deepEqual([await swap(), await swap()], [true, false]);
+  assert.deepEqual(await redis.steps.get(["1-0", "1-1"]), [null, `${step.after}\na part`]);
+}
+
+/** Two services see each other, and an override of one reaches the other. */
+async function assertServicesMeet(context: TestContext, url: string): Promise<void> {
   const settings = { store: url, redis: { prefix: `service${prefixes}` } };
   const [one, other] = [await startNode(context, settings), await startNode(context, settings)];
+
   await eventually(() => one.override({ key: "a", blocked: true }));
+
   await eventually(async () => {
     assert.equal((await other.check("a")).limitName, "blocked");
     assert.equal((await one.status()).nodes.length, 2);
   });
   await Promise.all([one.service.drain(), other.service.drain()]);
+}
+
+/** The store counts the limiters that have announced a policy. */
+async function assertLimitersCounted(context: TestContext, url: string): Promise<void> {
   const store = protocolOf(redisStore({ url, prefix: `nodes${prefixes}` })) as SharedTestStore;
   store.attach(undefined);
   context.onTestFinished(() => store.detach(undefined));
+
   await store.announce("one", 60_000, "api");
+
   assert.deepEqual(await store.announce("other", 60_000, "api"), [["api", 2]]);
+}
+
+/** Asserts all that nodes share through Redis, beside plain counts. */
+async function assertShared(context: TestContext, url: string): Promise<void> {
+  await assertCredit(context, url);
+
+  // Without hash tags, the keys of some prefixes are on one server by chance.
+  for (const prefix of ["a", "b", "c", "d", "e", "f"].map((one) => `${one}${prefixes}`)) {
+    const node = { name: "node", report: async () => "" };
+    const redis = new ThroughRedis(connectRedis(url), prefix, node as never, systemTimers);
+    context.onTestFinished(() => redis.close());
+
+    await assertChangeLog(redis);
+    await assertHistory(redis);
+    assert.equal((await redisClaims(redis)("claim", 0))[0]![2], "claim");
+    await redis.close();
+  }
+
+  await assertServicesMeet(context, url);
+  await assertLimitersCounted(context, url);
 }
 
 for (const [name, bin] of STORES) {
   test(`${name} is exact, and the page lists it`, async (context) => {
     const url = await startProgram(context, server(name, bin));
+
     assert.deepEqual(await assertExact(context, { url }), []);
     await assertShared(context, url);
+
     const page = readFileSync(new URL("../../../docs/redis.md", import.meta.url), "utf8");
     assert.ok(page.includes(/=(\d+\.\d+)/.exec(name)![1]!));
   });
@@ -165,16 +201,19 @@ for (const proxy of [envoy, twemproxy]) {
     const tags = `${keepsTags ? "with" : "without"} hash tags`;
     test(`trap 35: ${proxy.name} over three servers is exact, ${tags}`, async (context) => {
       const url = await startProgram(context, proxy(ports(), keepsTags));
+
       assert.deepEqual(await assertExact(context, { url }), []);
       assert.deepEqual(
         await assertExact(context, { url, hashTag: ({ key }) => key }),
         keepsTags ? [] : ["TIDEGATE_REDIS_IGNORES_TAGS"],
       );
+
       const plain = { protocol: 2, enableReadyCheck: false, disableClientInfo: true } as const;
       const client = new Redis(url, plain);
       context.onTestFinished(() => client.disconnect());
       assert.deepEqual(await assertExact(context, { client }), []);
       client.disconnect();
+
       await assertShared(context, url);
     });
   }
@@ -182,12 +221,14 @@ for (const proxy of [envoy, twemproxy]) {
   test(`${proxy.name}: lists that wait for the first connection count each key on its server`, async (context) => {
     const url = await startProgram(context, proxy(ports(), false));
     const limiter = open(context, { url, prefix: `burst-${proxy.name}` });
+
     const lists = Array.from({ length: 1_000 }, (_, index) =>
       limiter.check([
         { policy: "pair", key: KEYS[index % KEYS.length]! },
         { policy: "window", key: "common" },
       ]),
     );
+
     const allowed = (await Promise.all(lists)).filter(({ allowed }) => allowed);
     assert.equal(allowed.length, 10);
   });
@@ -198,11 +239,13 @@ for (const proxy of [envoy, twemproxy]) {
     const url = await startProgram(context, proxy([shards[0]!.port, redis.port], true));
     const limiter = open(context, { url, prefix: `lost-${proxy.name}` });
     const checkEach = async () => {
-      for (const key of KEYS)
+      for (const key of KEYS) {
         assert.equal((await limiter.check({ policy: "pair", key, cost: 0 })).source, "store");
+      }
     };
     await checkEach();
     await eventually(async () => assert.notDeepEqual(await redis.client.keys("*:mark"), []));
+
     await redis.client.multi().flushall().script("FLUSH").exec();
     await eventually(async () => {
       await checkEach();
@@ -214,6 +257,7 @@ for (const proxy of [envoy, twemproxy]) {
     const redis = await startRedis({ args: ["--maxmemory-policy", "allkeys-lru"] });
     context.onTestFinished(() => redis.stop());
     const url = await startProgram(context, proxy([redis.port], false));
+
     assert.deepEqual(await assertExact(context, { url }), ["TIDEGATE_REDIS_EVICTS"]);
     const calls = /cmdstat_evalsha:calls=(\d+)/.exec(await redis.client.info("commandstats"))![1];
     assert.ok(Number(calls) < 400, `${calls} calls for 4,000 requests`);

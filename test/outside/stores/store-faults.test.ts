@@ -16,6 +16,7 @@ import { NETWORK_CAUSES, startNetwork } from "../../behaviour/store-faults/netwo
 import { PASSWORD } from "../../behaviour/store-faults/scene.ts";
 import { faultSuite } from "../../behaviour/store-faults/suite.ts";
 
+/** Starts a server behind a fault proxy. `serve` starts one more, for a failover. */
 async function start(context: TestContext) {
   async function serve() {
     const server = await startPostgres();
@@ -141,6 +142,7 @@ test("PostgreSQL: the default timeout is 250 ms", async (context) => {
     telemetry: { onCircuitChange: ({ timeoutMs }) => timeouts.push(timeoutMs), onWarning() {} },
   });
   context.onTestFinished(() => limiter.close());
+
   await eventually(async () => {
     await limiter.check({ policy: "api", key: "k" });
     assert.equal(timeouts[0], 250);

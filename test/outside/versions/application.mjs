@@ -22,16 +22,22 @@ const limiter = createLimiter({
   },
 });
 await joinDashboard(limiter, { name: "shop" });
+
 const key = String(process.pid);
-for (const policy of ["central", "hybrid", "gossip"])
-  for (const allowed of [true, true, false])
+for (const policy of ["central", "hybrid", "gossip"]) {
+  for (const allowed of [true, true, false]) {
     assert.equal((await limiter.check({ policy, key })).allowed, allowed, policy);
+  }
+}
+
+// The second job waits for the permit of the first.
 const list = ["jobs", "log"].map((policy) => ({ policy, key }));
 const jobs = await Promise.all([1, 2].map((value) => limiter.schedule(list, () => value)));
 assert.deepEqual(
   jobs.map(({ value, source }) => `${source} ${value}`),
   ["store 1", "store 2"],
 );
+
 const limited = limitFetch({ limiter, policy: "log", key: () => key });
 console.log(await (await limited("data:,done")).text());
 await limiter.close();

@@ -30,12 +30,12 @@ test("express-rate-limit 5 rejects the store at the start", { tags: "release" },
   assert.throws(() => rateLimit({ store }), /The store is not valid/);
 });
 
-for (const [version, fastify] of [
-  ["8.1.1", "4.29.1"],
-  ["9.1.0", "4.29.1"],
-  ["10.0.1", "5.12.10"],
-  ["10.3.0", "5.12.10"],
-] as const) {
+for (const { version, fastify } of [
+  { version: "8.1.1", fastify: "4.29.1" },
+  { version: "9.1.0", fastify: "4.29.1" },
+  { version: "10.0.1", fastify: "5.12.10" },
+  { version: "10.3.0", fastify: "5.12.10" },
+]) {
   describe(`@fastify/rate-limit ${version}`, { tags: "release" }, () => {
     const load = installForSuite(`@fastify/rate-limit@${version}`, `fastify@${fastify}`);
     const createApp = (options: object) => load("fastify")(options);
@@ -63,6 +63,7 @@ for (const version of ["6.0.0", "6.8.0"]) {
         controllers: [createController({ orders: [] })],
         providers: [{ provide: APP_GUARD, useClass: ThrottlerGuard }],
       };
+
       const app = await NestFactory.create(root, { logger: false, abortOnError: false });
       const { url, close } = await listen((await app.init()).getHttpServer());
       t.onTestFinished(() => close().then(() => app.close()));
@@ -83,6 +84,8 @@ for (const version of ["1.6.34", "1.7.0"]) {
         logger: { disabled: true },
         rateLimit,
       });
+
+      // better-auth counts by address, so each user of the contract gets an address of its own.
       const app = express().set("env", "test");
       app.use(async (req, res) => {
         if (!users.includes(userOf(req))) users.push(userOf(req));
@@ -93,6 +96,7 @@ for (const version of ["1.6.34", "1.7.0"]) {
         );
         res.set("retry-after", response.headers.get("x-retry-after")).sendStatus(response.status);
       });
+
       const { url, close } = await listen(app);
       t.onTestFinished(async () => {
         await Promise.all([close(), customStorage.close()]);

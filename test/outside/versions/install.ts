@@ -1,3 +1,5 @@
+// Installs other versions of packages than those of the repository.
+
 import { execFileSync } from "node:child_process";
 import { createRequire } from "node:module";
 import { join } from "node:path";

@@ -29,6 +29,7 @@ describe("an application", { tags: "release" }, () => {
     test(`installs beside throttler ${throttler} and other old packages, whose use is rejected at the start`, () => {
       const old = ["ws@7.5.10", "@grpc/grpc-js@1.8.22", "ioredis@4.31.0", "pg@8.7.3"];
       const { run } = install(...tarballs, ...old, `@nestjs/throttler@${throttler}`);
+
       for (const flag of ["--experimental-require-module", "--no-experimental-require-module"]) {
         const start = (code: string) => () => run(process.execPath, flag, "--eval", code);
         assert.throws(
@@ -47,13 +48,14 @@ describe("an application", { tags: "release" }, () => {
     });
   }
 
-  for (const [node, ioredis] of [
-    ["20.16.0", "5.0.6"],
-    ["22.3.0", "6.2.0"],
+  for (const { node, ioredis } of [
+    { node: "20.16.0", ioredis: "5.0.6" },
+    { node: "22.3.0", ioredis: "6.2.0" },
   ]) {
     test(`runs on Node ${node} with ioredis ${ioredis}`, () => {
       const binary = `node-${process.platform}-${process.arch}`;
       const { run } = installApplication(`${binary}@${node}`, `ioredis@${ioredis}`);
+
       assert.equal(run(`node_modules/${binary}/bin/node`, "application.mjs", redis.url), "done\n");
     });
   }
@@ -61,7 +63,7 @@ describe("an application", { tags: "release" }, () => {
   for (const version of ["5.90.3", "5.114.5"]) {
     test(`runs as a bundle of webpack ${version}, without its packages`, async () => {
       const { folder, run, require } = installApplication(`webpack@${version}`, "ioredis@5.11.1");
-      const bundle = (entry: string) =>
+      const errorsOfBundling = (entry: string) =>
         new Promise((resolve) => {
           const options = {
             context: folder,
@@ -75,14 +77,17 @@ describe("an application", { tags: "release" }, () => {
               resolve(error ?? stats.toJson().errors),
           );
         });
-      assert.deepEqual(await bundle("./application.mjs"), []);
+
+      assert.deepEqual(await errorsOfBundling("./application.mjs"), []);
+
       // An application with another client has no ioredis.
       run("npm", "uninstall", "--prefix=.", "--no-audit", "--legacy-peer-deps", "ioredis");
       writeFileSync(
         join(folder, "other.js"),
         'require("tidegate/redis").redisStore({ send() {} });',
       );
-      assert.deepEqual(await bundle("./other.js"), []);
+      assert.deepEqual(await errorsOfBundling("./other.js"), []);
+
       rmSync(join(folder, "node_modules"), { recursive: true });
       assert.equal(run(process.execPath, "application.mjs.cjs", redis.url), "done\n");
       run(process.execPath, "other.js.cjs");

@@ -24,8 +24,10 @@ function lateClients<Kind extends string>(
   return clients;
 }
 
+/** Adds the contract of outages for each client, and that of stores for a server and for a Cluster. */
 function contracts(clients: Record<string, OpenClient>, options: Record<string, unknown>): void {
   for (const [kind, open] of Object.entries(clients)) outageContract(kind, open, options);
+
   for (const kind of ["server", "cluster"]) {
     const start = async () => {
       const restore = extendTimeouts();
@@ -52,6 +54,7 @@ for (const version of ["4.31.0", "5.4.1", "6.2.0"]) {
       const { default: Redis, Cluster } = load("ioredis");
       return ioredisClients({ Redis, Cluster });
     });
+
     contracts(clients, { keyPrefix: "app:" });
     outageContract("cluster", clients.cluster, { keyPrefix: "{app}:" });
     for (const options of [
@@ -70,12 +73,14 @@ for (const version of ["4.7.1", "5.12.5", "6.3.1"]) {
       nodeRedisClients(load("redis")),
     );
     const { server, cluster } = clients;
-    contracts(
-      version < "5" ? { server, cluster } : clients,
-      version < "6" ? {} : { keyPrefix: "app:" },
-    );
+    const major = Number.parseInt(version, 10);
+
+    contracts(major < 5 ? { server, cluster } : clients, major < 6 ? {} : { keyPrefix: "app:" });
     outageContract("server", server, { disableOfflineQueue: true });
-    if (version < "5") outageContract("server", server, { legacyMode: true });
-    if (version > "5") for (const RESP of [2, 3]) outageContract("server", server, { RESP });
+    if (major < 5) {
+      outageContract("server", server, { legacyMode: true });
+    } else {
+      for (const RESP of [2, 3]) outageContract("server", server, { RESP });
+    }
   });
 }

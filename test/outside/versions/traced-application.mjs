@@ -11,13 +11,13 @@ const {
   serviceUrl,
 } = JSON.parse(process.argv[2]);
 const require = createRequire(`${folder}/package.json`);
-const spans = [];
+const spanTraceIds = [];
 
 function startOpenTelemetry() {
   const api = require("@opentelemetry/api");
   const { NodeSDK } = require("@opentelemetry/sdk-node");
   const { getNodeAutoInstrumentations } = require("@opentelemetry/auto-instrumentations-node");
-  const onStart = (span) => spans.push(span.spanContext().traceId);
+  const onStart = (span) => spanTraceIds.push(span.spanContext().traceId);
   const spanProcessors = [{ onStart, onEnd() {} }];
   new NodeSDK({
     spanProcessors,
@@ -35,7 +35,7 @@ function startSentry() {
   const Sentry = require("@sentry/node");
   const transport = () => ({ send: async () => ({}), flush: async () => true });
   const client = Sentry.init({ dsn: "http://key@127.0.0.1:1/1", tracesSampleRate: 1, transport });
-  client.on("spanStart", (span) => spans.push(span.spanContext().traceId));
+  client.on("spanStart", (span) => spanTraceIds.push(span.spanContext().traceId));
   return {
     inRequest: (work) => Sentry.startNewTrace(() => Sentry.startSpan({ name: "request" }, work)),
     traceId: () => Sentry.getActiveSpan()?.spanContext().traceId,
@@ -46,13 +46,14 @@ const { inRequest, traceId } = tracerName === "Sentry" ? startSentry() : startOp
 // OpenTelemetry patches a module only when something requires it.
 require("node:http");
 const client = new (require("ioredis"))(redisUrl);
-const requests = [];
-const hooks = [];
-const telemetry = { onDecision: ({ key }) => hooks.push(key === traceId()), onWarning() {} };
+const requestTraceIds = [];
+/** For each callback and each await: whether it ran in the trace of its own request. */
+const contextsKept = [];
+const telemetry = { onDecision: ({ key }) => contextsKept.push(key === traceId()), onWarning() {} };
 
 // As in a framework that loads its routes lazily.
 const limiters = await inRequest(async () => {
-  requests.push(traceId());
+  requestTraceIds.push(traceId());
   const { createLimiter, tokenBucket } = await import("tidegate");
   const { redisStore } = await import("tidegate/redis");
   const { postgresStore } = await import("tidegate/postgres");
@@ -76,26 +77,30 @@ const limiters = await inRequest(async () => {
 
 async function handle(limiter) {
   const request = { policy: "api", key: traceId() };
-  requests.push(request.key);
+  requestTraceIds.push(request.key);
   for (let count = 0; count < 6; count += 1) await limiter.check(request);
-  await limiter.schedule(request, () => hooks.push(request.key === traceId()));
-  hooks.push(request.key === traceId());
+  await limiter.schedule(request, () => contextsKept.push(request.key === traceId()));
+  contextsKept.push(request.key === traceId());
 }
 
+// First with a healthy Redis, then with one that is full.
 for (const maxMemory of [0, 1]) {
   await client.config("SET", "maxmemory", maxMemory);
-  for (const limiter of limiters)
+  for (const limiter of limiters) {
     await Promise.all(Array.from({ length: 10 }, () => inRequest(() => handle(limiter))));
+  }
 }
 // Meanwhile, the circuits probe the full Redis.
 await sleep(1_500);
 await client.config("SET", "maxmemory", 0);
+
 const own = await inRequest(() => client.get("own").then(traceId));
 console.log(
   JSON.stringify({
-    tracesRedis: spans.filter((id) => id === own).length > 1,
-    sharedSpans: spans.filter((id) => requests.includes(id)).length - requests.length,
-    lostContexts: hooks.filter((isKept) => !isKept).length,
+    tracesRedis: spanTraceIds.filter((id) => id === own).length > 1,
+    sharedSpans:
+      spanTraceIds.filter((id) => requestTraceIds.includes(id)).length - requestTraceIds.length,
+    lostContexts: contextsKept.filter((isKept) => !isKept).length,
   }),
 );
 process.exit();

@@ -30,6 +30,7 @@ for (const [tracer, name] of Object.entries(TRACERS)) {
       await Promise.all([redis.stop(), postgres.stop(), service.stop()]);
     });
     const serviceUrl = `http://127.0.0.1:${service.httpPort}`;
+
     const { stdout } = await promisify(execFile)(process.execPath, [
       "--conditions=@tidegate/source",
       `${import.meta.dirname}/traced-application.mjs`,
@@ -41,6 +42,7 @@ for (const [tracer, name] of Object.entries(TRACERS)) {
         serviceUrl,
       }),
     ]);
+
     assert.deepEqual(JSON.parse(stdout), { tracesRedis: true, sharedSpans: 0, lostContexts: 0 });
   });
 }

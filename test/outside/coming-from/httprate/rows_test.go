@@ -23,6 +23,7 @@ type (
 
 var service = os.Getenv("TIDEGATE_URL")
 
+// theirs allows two requests an hour, as the policy "api" does.
 func theirs(key string, options ...httprate.Option) limit {
 	return httprate.LimitBy(2, time.Hour, httprate.Key(key), options...)
 }
@@ -48,6 +49,7 @@ func statuses(limits ...limit) (all []int) {
 	return all
 }
 
+// denial sends requests until one is denied, and returns its response.
 func denial(through limit) (response *httptest.ResponseRecorder) {
 	for response == nil || response.Code == http.StatusOK {
 		response = get(through, "192.0.2.1")
@@ -55,6 +57,7 @@ func denial(through limit) (response *httptest.ResponseRecorder) {
 	return response
 }
 
+// expect compares the printed form of a value, such as "[200 429]".
 func expect(t *testing.T, got any, want string) {
 	t.Helper()
 	if fmt.Sprint(got) != want {
@@ -65,6 +68,7 @@ func expect(t *testing.T, got any, want string) {
 func TestTwoMiddlewares(t *testing.T) {
 	first, second := theirs("two"), theirs("two")
 	expect(t, statuses(first, first, first, second), "[200 200 429 200]")
+
 	first, second = ours(service, "two", options{Policy: "api"}), ours(service, "two", options{Policy: "api"})
 	expect(t, statuses(first, first, first, second), "[200 200 429 429]")
 }
@@ -72,6 +76,7 @@ func TestTwoMiddlewares(t *testing.T) {
 func TestAnEmptyKey(t *testing.T) {
 	one := theirs("")
 	expect(t, statuses(one, one, one), "[200 200 429]")
+
 	one = ours(service, "", options{Policy: "api"})
 	expect(t, statuses(one, one, one), "[200 200 200]")
 }
@@ -84,19 +89,25 @@ func (brokenCounter) Get(string, time.Time, time.Time) (int, int, error) {
 
 func TestAnOutage(t *testing.T) {
 	broken := httprate.WithLimitCounter(brokenCounter{httprate.NewLocalLimitCounter(time.Hour)})
-	expect(t, statuses(theirs("out", broken), ours("http://127.0.0.1:1", "out", options{Policy: "api"})), "[428 200]")
+	expect(t, get(theirs("out", broken), "192.0.2.0").Code, "428")
+
+	const closedPort = "http://127.0.0.1:1"
+	expect(t, get(ours(closedPort, "out", options{Policy: "api"}), "192.0.2.1").Code, "200")
 }
 
 func TestRetryAfter(t *testing.T) {
+	// obey waits as long as a denial says, and returns the status of the next request.
 	obey := func(one limit) int {
 		wait, _ := time.ParseDuration(denial(one).Header().Get("Retry-After") + "s")
 		time.Sleep(wait)
 		return get(one, "192.0.2.1").Code
 	}
+
 	synctest.Test(t, func(t *testing.T) {
 		expect(t, denial(theirs("wait")).Header().Get("Retry-After"), "3600")
 		expect(t, obey(theirs("wait")), "429")
 	})
+
 	expect(t, obey(ours(service, "wait", options{Policy: "brief"})), "200")
 }
 
@@ -112,6 +123,7 @@ func TestHeadersAndBody(t *testing.T) {
 		}
 		return append(found, headers.Get("Content-Type"))
 	}
+
 	expect(t, describe(theirs("form")),
 		"[X-RateLimit-Limit X-RateLimit-Remaining X-RateLimit-Reset text/plain; charset=utf-8]")
 	expect(t, describe(ours(service, "form", options{Policy: "api"})),
@@ -127,6 +139,7 @@ func TestAnOwnDenialAndACost(t *testing.T) {
 		})
 	}
 	expect(t, statuses(one, one), "[200 418]")
+
 	two := func(*http.Request) tidegate.Cost { return tidegate.Units(2) }
 	one = ours(service, "own", options{Policy: "api", Denied: teapot, Cost: two})
 	expect(t, statuses(one, one), "[200 418]")

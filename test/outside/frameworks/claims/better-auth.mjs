@@ -7,6 +7,7 @@ import { redisStore } from "tidegate/redis";
 
 const body = JSON.stringify({ email: "ada@example.com", password: "a wrong guess" });
 
+/** Starts better-auth with these settings. Returns a function that sends it a request from an address. */
 function create(rateLimit) {
   const options = { baseURL: "https://example.com", logger: { disabled: true } };
   const { handler } = betterAuth({ ...options, emailAndPassword: { enabled: true }, rateLimit });
@@ -22,13 +23,14 @@ function create(rateLimit) {
 
 const guesses = (send) => Promise.all([1, 2, 3, 4].map(() => send("sign-in/email", "203.0.113.9")));
 const denials = async (send) => (await guesses(send)).filter(({ status }) => status === 429);
+
 assert.equal((await denials(create(undefined))).length, 0, "no limits outside production");
 const [denied, ...others] = await denials(create({ enabled: true }));
-assert.deepEqual(
-  [denied.headers.has("x-retry-after"), denied.headers.has("retry-after"), others],
-  [true, false, []],
-);
+assert.equal(denied.headers.has("x-retry-after"), true);
+assert.equal(denied.headers.has("retry-after"), false);
+assert.deepEqual(others, [], "only the fourth guess is denied");
 
+// A custom storage gets only calls of `consume`, with the key and the rule.
 const calls = [];
 const consume = async (key, { max, window }) => {
   calls.push({ key, max, window });
@@ -46,20 +48,18 @@ assert.deepEqual(calls.splice(0), [
 ]);
 await send("get-session");
 await send("get-session");
-assert.ok(
-  calls.length === 2 && calls[0].key === calls[1].key,
-  "without an address, all share one count",
-);
+assert.equal(calls.length, 2);
+assert.equal(calls[0].key, calls[1].key, "without an address, all share one count");
 
+// A storage that fails lets no request pass.
 const failing = create({
   enabled: true,
   customStorage: { consume: () => Promise.reject(new Error("down")) },
 });
-assert.equal(
-  (await failing("get-session", "203.0.113.9").catch(() => ({ status: 500 }))).status,
-  500,
-);
+const failed = await failing("get-session", "203.0.113.9").catch(() => ({ status: 500 }));
+assert.equal(failed.status, 500);
 
+// With Tidegate's storage, nodes share their counts.
 const url = `redis://127.0.0.1:${process.env.REDIS_PORT}`;
 const storages = [1, 2, 3].map(() =>
   betterAuthStorage({ store: redisStore({ url }), prefix: "nodes" }),

@@ -26,8 +26,9 @@ async function until(queue, jobs, state) {
 }
 
 // On a busy machine, the first connection can take longer than a call may.
-for (let tries = 0; tries < 20 && (await limiter.ping().catch(() => true)); tries += 1)
+for (let tries = 0; tries < 20 && (await limiter.ping().catch(() => true)); tries += 1) {
   await setTimeout(500);
+}
 
 // A block pauses all jobs of its key. When they return together, the third does not fit and is delayed again.
 const all = { policy: "mail", key: "all" };
@@ -38,7 +39,8 @@ await limiter.reset(all);
 for (const job of paused) await job.promote();
 await until(mail, paused.slice(0, 2), "completed");
 const [third] = await until(mail, paused.slice(2), "delayed");
-assert.deepEqual([third.attemptsStarted, third.attemptsMade], [2, 0]);
+assert.equal(third.attemptsStarted, 2);
+assert.equal(third.attemptsMade, 0, "a delay uses no attempt");
 
 // Under a used-up monthly quota, jobs return within a minute, and so find a top-up.
 const grace = { policy: "mail", key: "grace" };
@@ -63,11 +65,14 @@ const { running, waiting } = Object.groupBy(jobs, ({ id }) =>
   id === runningId ? "running" : "waiting",
 );
 await until(reports, jobs, "active");
+
 child.kill("SIGTERM");
 for (const job of await until(reports, waiting, "waiting")) assert.equal(job.attemptsMade, 0);
 assert.equal(await isFree(), false, "the running job keeps its permit");
+
 child.send("finish");
-assert.deepEqual(await once(child, "exit"), [0, null]);
+const [code, signal] = await once(child, "exit");
+assert.deepEqual({ code, signal }, { code: 0, signal: null });
 await until(reports, running, "completed");
 await until(reports, waiting, "waiting");
 assert.equal(await isFree(), true);

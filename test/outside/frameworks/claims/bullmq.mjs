@@ -33,11 +33,12 @@ await withWorker(
   },
 );
 
-for (const [name, options, expected] of [
-  ["no-limit", {}, "ada"],
-  ["worker-limit", { limiter }, undefined],
-  ["global-limit", { globalMax: 100 }, undefined],
-  ["no-pause", { limiter, globalMax: 100, pauseMs: 0 }, "ada"],
+// `queue.rateLimit()` pauses only a queue that has a limit.
+for (const { name, options, expected } of [
+  { name: "no-limit", options: {}, expected: "ada" },
+  { name: "worker-limit", options: { limiter }, expected: undefined },
+  { name: "global-limit", options: { globalMax: 100 }, expected: undefined },
+  { name: "no-pause", options: { limiter, globalMax: 100, pauseMs: 0 }, expected: "ada" },
 ]) {
   const paused = { customers: ["ada"], pauseMs: HOUR_MS, autorun: false, ...options };
   await withWorker(name, paused, async ({ worker }) => {
@@ -47,16 +48,23 @@ for (const [name, options, expected] of [
 }
 
 const runs = [];
+/** Delays the first job once, and completes all later runs. */
 async function work(job, token) {
-  if (runs.push(job.name) > 1) return;
+  runs.push(job.name);
+  if (runs.length > 1) return;
+
   await job.moveToDelayed(Date.now() + 1, token);
   throw new DelayedError();
 }
 await withWorker("delayed", { customers: ["first", "second"], work }, async ({ worker }) => {
   const completed = [];
-  await new Promise((resolve) =>
-    worker.on("completed", (job) => completed.push(job) === 2 && resolve()),
-  );
+  await new Promise((resolve) => {
+    worker.on("completed", (job) => {
+      completed.push(job);
+      if (completed.length === 2) resolve();
+    });
+  });
+
   assert.deepEqual(runs, ["first", "second", "first"], "a delayed job loses its place");
   assert.deepEqual(
     completed.map((job) => job.attemptsMade),

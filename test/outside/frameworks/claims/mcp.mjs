@@ -24,16 +24,19 @@ const [near, far] = InMemoryTransport.createLinkedPair();
 await Promise.all([mcp.connect(far), client.connect(near)]);
 
 const result = await client.callTool({ name: "forecast" });
-assert.ok(result.isError && !shown(result).includes("4321"), "an error in a tool loses its data");
+assert.ok(result.isError);
+assert.ok(!shown(result).includes("4321"), "an error in a tool loses its data");
 await assert.rejects(client.readResource({ uri: "weather://map" }), {
   data: { retryAfterMs: 4_321 },
 });
 assert.deepEqual(seen, [], "`use` has no wildcard");
 await client.close();
 
+// After a 429 over HTTP, the client's error has the status, but not the wait.
 const fetch = async () => new Response("", { status: 429, headers: { "retry-after": "4321" } });
 const transport = new StreamableHTTPClientTransport(new URL("https://example.com/mcp"), { fetch });
 const error = await new Client(about).connect(transport).then(assert.fail, (thrown) => thrown);
-assert.ok(shown(error).includes("429") && !shown({ ...error }).includes("4321"), shown(error));
+assert.match(shown(error), /429/);
+assert.doesNotMatch(shown({ ...error }), /4321/);
 
 assert.equal(new McpServer1(about).server.use, undefined, "version 1 has no middleware");

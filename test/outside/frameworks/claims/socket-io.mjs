@@ -14,6 +14,7 @@ const require = createRequire(import.meta.url);
 const { Server } = require("socket.io");
 const { connect } = require("socket.io-client");
 
+/** Starts a node that allows Ada one message, and returns a client that is connected to it. */
 async function openTab() {
   const [publisher, subscriber] = [0, 1].map(() => new Redis(Number(process.env.REDIS_PORT)));
   const server = createServer().listen(0);
@@ -28,11 +29,13 @@ async function openTab() {
       acknowledge({ sent: socket.broadcast.emit("chat", text) }),
     );
   });
+
   const tab = connect(`http://127.0.0.1:${server.address().port}`, { transports: ["websocket"] });
   await Promise.all([once(tab, "connect"), subscriber.ping()]);
   return tab;
 }
 
+// Each tab's message passes and reaches the other tab: two messages under a limit of one.
 const tabs = await Promise.all([openTab(), openTab()]);
 for (const [from, to] of [tabs, tabs.toReversed()]) {
   const received = once(to, "chat");

@@ -42,6 +42,8 @@ func main() {
 		go server.Serve(listener)
 	}
 	json.NewEncoder(os.Stdout).Encode(addresses)
+
+	// Serve until the test closes the standard input.
 	io.Copy(io.Discard, os.Stdin)
 }
 
@@ -61,7 +63,8 @@ func application(policy string, routes http.Handler) http.Handler {
 // logRoute is an outer logger, which reads the request after the handler.
 func logRoute(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if next.ServeHTTP(w, r); strings.HasPrefix(r.URL.Path, "/items/") {
+		next.ServeHTTP(w, r)
+		if strings.HasPrefix(r.URL.Path, "/items/") {
 			fmt.Fprintln(w, r.Pattern, r.PathValue("id"), r.Form)
 		}
 	})
@@ -112,6 +115,7 @@ func routes() *http.ServeMux {
 	return mux
 }
 
+// addLongRoutes adds the routes that stay open until the test, a timeout or the caller ends them.
 func addLongRoutes(mux *http.ServeMux) {
 	gate := func(_ http.ResponseWriter, r *http.Request) { visit("/gate/" + r.PathValue("id")) }
 	mux.HandleFunc("GET /stream/{id}", func(w http.ResponseWriter, r *http.Request) {
@@ -148,6 +152,7 @@ func sendLine(w http.ResponseWriter, line string) {
 	w.(http.Flusher).Flush()
 }
 
+// visit sends a GET to the upstream, and waits for its answer.
 func visit(path string) {
 	if response, err := http.Get(upstream + path); err != nil {
 		log.Print(err)

@@ -50,13 +50,15 @@ var features = map[string]http.HandlerFunc{
 // newRequest has a body only if the handler reads it. Otherwise the upload would race with the response.
 func newRequest(url, feature string) *http.Request {
 	request := must(http.NewRequest(http.MethodGet, url, nil))
-	if request.RemoteAddr = "127.0.0.1:1"; feature == "trailers" {
+	request.RemoteAddr = "127.0.0.1:1"
+	if feature == "trailers" {
 		request.Method, request.Trailer = http.MethodPost, http.Header{"Sent": {"yes"}}
 		request.Body = io.NopCloser(strings.NewReader("tide"))
 	}
 	return request
 }
 
+// A caller sends the request of a feature to a handler. It returns nil if the handler has aborted.
 type caller func(handler http.Handler, feature string) *http.Response
 
 func serve(hasHTTP2 bool) caller {
@@ -75,6 +77,7 @@ func serve(hasHTTP2 bool) caller {
 }
 
 func record(handler http.Handler, feature string) *http.Response {
+	// The feature "a panic" aborts on purpose.
 	defer func() { recover() }()
 	recorder := httptest.NewRecorder()
 	handler.ServeHTTP(recorder, newRequest("/", feature))
@@ -107,6 +110,7 @@ func TestFeatures(t *testing.T) {
 		},
 		"TimeoutHandler": func(next http.Handler) http.Handler { return http.TimeoutHandler(next, time.Hour, "") },
 	}
+
 	for _, policy := range []string{"rate", "permits"} {
 		for name, feature := range features {
 			limited := limit(policy, feature)

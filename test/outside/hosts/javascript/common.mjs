@@ -27,6 +27,7 @@ export const OPTIONS = {
     : { policy: settings.kind }),
 };
 
+/** Sends a GET to ../upstream.ts. "gate/ID" waits until the test opens it; "left/ID" reports that a caller has left. */
 export const call = async (path) => (await fetch(`${UP}/${path}`)).text();
 
 /** Yields the chunks of /stream, /broken and /endless. */

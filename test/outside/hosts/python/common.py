@@ -16,6 +16,7 @@ PACKED = gzip.compress(TEXT.encode(), mtime=0)
 
 
 def stream(kind, id):
+    """Yields the chunks of /stream, /broken and /endless."""
     yield "first\n"
     if kind == "endless":
         try:
@@ -24,6 +25,7 @@ def stream(kind, id):
                 yield "line\n"
         finally:
             urlopen(f"{UP}/left/{id}").close()
+
     urlopen(f"{UP}/gate/{id}").close()
     if kind == "broken":
         raise RuntimeError("broken")
@@ -31,6 +33,8 @@ def stream(kind, id):
 
 
 async def async_endless(id):
+    """Yields the chunks of /endless under ASGI, and tells the upstream when the caller has left."""
+
     def left():
         urlopen(f"{UP}/left/{id}").close()
 

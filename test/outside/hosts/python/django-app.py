@@ -82,6 +82,8 @@ def streamed(chunks, headers=None):
 
 
 def mounted(view):
+    """Returns the view as the settings want it: sync or async, with the decorator or without."""
+
     async def async_view(request, **parameters):
         return await sync_to_async(view)(request, **parameters)
 

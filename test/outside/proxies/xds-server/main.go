@@ -39,12 +39,14 @@ func main() {
 		ClientCAs:    authorities,
 		MinVersion:   tls.VersionTLS13,
 	})))
+
 	snapshots := cache.NewSnapshotCache(false, cache.IDHash{}, nil)
 	callbacks := server.CallbackFuncs{StreamRequestFunc: printAnswer}
 	xds := server.NewServer(context.Background(), snapshots, callbacks)
 	discovery.RegisterAggregatedDiscoveryServiceServer(service, xds)
 	go service.Serve(must(net.Listen("tcp", address)))
 	fmt.Println("listening")
+
 	lines := bufio.NewScanner(os.Stdin)
 	lines.Buffer(nil, 1<<26)
 	for version := 1; lines.Scan(); version++ {

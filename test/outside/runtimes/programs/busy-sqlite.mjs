@@ -10,6 +10,7 @@ const directory = process.argv[2];
 mkdirSync(directory);
 const other = new DatabaseSync(`${directory}/tidegate-counts.db-lock`);
 other.exec("BEGIN EXCLUSIVE");
+
 // The other connection ends when the store has found the file busy.
 const { exec } = DatabaseSync.prototype;
 let failures = 0;
@@ -17,10 +18,12 @@ DatabaseSync.prototype.exec = function (sql) {
   try {
     return exec.call(this, sql);
   } catch (error) {
-    if (++failures === 3) other.close();
+    failures += 1;
+    if (failures === 3) other.close();
     throw error;
   }
 };
+
 const limiter = createLimiter({
   store: sqliteStore({ directory }),
   policies: { api: { limits: [fixedWindow({ limit: 1, window: "1h" })], timeout: "1s" } },

@@ -6,6 +6,7 @@ import { concurrency, createLimiter, slidingLog, tokenBucket } from "tidegate";
 let factor = 30;
 const { setTimeout } = globalThis;
 globalThis.setTimeout = (work, ms = 0) => setTimeout(work, ms < 100 ? ms : factor * ms);
+
 // The clocks slow down with them: the store reads the time before it repeats a call.
 const realNow = performance.now.bind(performance);
 const startDate = Date.now() - realNow();

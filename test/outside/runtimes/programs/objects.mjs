@@ -4,9 +4,10 @@ import { env, waitUntil } from "cloudflare:workers";
 import { concurrency, createLimiter, fixedWindow } from "tidegate";
 import { TidegateCounts as Counts, durableObjectStore } from "tidegate/cloudflare";
 
-/** The objects run in the first isolate. */
+/** "none", "silent" or "failing". The objects run in the first isolate, so set it there. */
 let fault = "none";
 
+/** Adds two methods for the tests: PUT runs its body as SQL, and DELETE aborts the object. */
 export class TidegateCounts extends Counts {
   constructor(state) {
     super(state);
@@ -14,8 +15,9 @@ export class TidegateCounts extends Counts {
   }
 
   async fetch(request) {
-    if (request.method === "PUT")
+    if (request.method === "PUT") {
       return Response.json(this.state.storage.sql.exec(await request.text()).toArray());
+    }
     while (fault === "silent") await scheduler.wait(50);
     if (fault === "failing") return new Response("", { status: 503 });
     return request.method === "DELETE" ? this.state.abort() : super.fetch(request);

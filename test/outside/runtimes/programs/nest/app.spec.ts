@@ -27,9 +27,11 @@ it("denies the second request, and allows again after a minute", async () => {
   const app = module.createNestApplication();
   await app.listen(0, "127.0.0.1");
   const status = async () => (await fetch(await app.getUrl())).status;
+
   const statuses = [await status(), await status()];
   clock.advanceMs(60_000);
   statuses.push(await status());
   await app.close();
+
   expect(statuses).toEqual([200, 429, 200]);
 }, 60_000);

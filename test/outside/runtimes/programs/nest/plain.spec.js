@@ -11,6 +11,7 @@ it("decides with the library and with the client", async () => {
     onServiceFailure: "local",
     telemetry: { onWarning() {} },
   };
+
   for (const limiter of [
     createLimiter({ policies }),
     createClient({ url: "http://127.0.0.1:2", ...options }),

@@ -13,6 +13,7 @@ it("decides in Redis", async () => {
   const client = new Redis(url);
   const send = (command, args) => client.callBuffer(command, args);
   const api = { limits: [tokenBucket({ capacity: 5, refill: "1/h" })], timeout: "1s" };
+
   const seen = [];
   for (const options of [{ url }, { client }, { send }]) {
     const limiter = createLimiter({ store: redisStore(options), policies: { api } });
@@ -21,5 +22,6 @@ it("decides in Redis", async () => {
     await limiter.close();
   }
   client.disconnect();
+
   expect(seen).toEqual(["store 4", "store 3", "store 2"]);
 }, 60_000);

@@ -14,12 +14,16 @@ const allows = async (policy) => (await limiter.check({ policy, key: "ada" })).a
 
 it("refills a bucket, and begins a month", async () => {
   expect([await allows("month"), await allows("month")]).toEqual([true, false]);
+
   runner.setSystemTime(Date.now() + 31 * 86_400_000);
-  expect([await allows("month"), await allows("slow")]).toEqual([true, true]);
+  expect(await allows("month")).toBe(true);
+  expect(await allows("slow")).toBe(true);
+
   runner.advanceTimersByTime(59_999);
   expect(await allows("slow")).toBe(false);
   runner.advanceTimersByTime(1);
-  expect([await allows("slow"), await allows("fast")]).toEqual([true, true]);
+  expect(await allows("slow")).toBe(true);
+  expect(await allows("fast")).toBe(true);
 });
 
 it("goes on with its counts under the real timers", async () => {
