@@ -24,15 +24,21 @@ interface ProxyEvent {
   readonly kind: "call" | "probe" | "reset";
 }
 
-/** @param settings of the service, as in its file. */
+/**
+ * Starts all addresses. Returns their URLs by name, and the actions with which a case disturbs them.
+ *
+ * @param settings of the service, as in its file.
+ */
 export async function startAddresses(settings: { policies: object; access: object }) {
   const yaml = JSON.stringify(settings);
   const starting = startTidegate(yaml);
   const secure = await startSecure(settings.policies);
   let service = await starting;
   const url = `http://127.0.0.1:${service.httpPort}`;
+
   const { listeners, proxy, gatheredPathOf } = createObstacles(url);
   const proxies = await startProxies(service.httpPort, TLS_FILES);
+
   const servers: Server[] = [];
   const urls: Record<string, string> = {
     ...proxies.urls,
@@ -46,6 +52,7 @@ export async function startAddresses(settings: { policies: object; access: objec
     servers.push(server);
     urls[name] = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
   }
+
   const actions: Record<string, () => unknown> = {
     freeze: () => process.kill(service.pid, "SIGSTOP"),
     thaw: () => process.kill(service.pid, "SIGCONT"),
@@ -53,9 +60,13 @@ export async function startAddresses(settings: { policies: object; access: objec
     start: async () => (service = await restartTidegate(yaml, service.httpPort)),
     disconnect: () => (proxy.isConnected = false),
     cut: () => (proxy.isCut = true),
-    hang: () => Object.assign(proxy, { isCut: false, isHung: true }),
+    hang() {
+      proxy.isCut = false;
+      proxy.isHung = true;
+    },
     mend: () => (proxy.isCut = false),
   };
+
   return {
     urls,
     actions,
@@ -81,12 +92,14 @@ async function startSecure(policies: object) {
     ports: { http: 0, grpc: 0, admin: 0 },
     log: { level: "error" },
   };
+
   const directory = temporaryFolder("secure");
   writeFileSync(join(directory, "tidegate.yaml"), JSON.stringify(settings));
   const configuration = accepted(await loadConfiguration({ environment: {}, directory }));
   return startService(configuration);
 }
 
+/** The listeners that stand in a client's way: faulty proxies in front of `service`, and foreign programs. */
 function createObstacles(service: string) {
   /**
    * The state of the address `counted`. Without `isConnected`, it loses the answers. With `isCut` it drops each call
@@ -119,7 +132,10 @@ function createObstacles(service: string) {
         proxy.bodies.push(body);
         proxy.events.push({ path, kind: body.includes('"calls":[]') ? "probe" : "call" });
 
-        if (proxy.isCut) return void response.destroy();
+        if (proxy.isCut) {
+          response.destroy();
+          return;
+        }
         if (proxy.isHung) {
           request.socket.on("error", (error: NodeJS.ErrnoException) => {
             if (error.code === "ECONNRESET") proxy.events.push({ path, kind: "reset" });
@@ -136,6 +152,7 @@ function createObstacles(service: string) {
         response.destroy();
       }
     };
+
   const listeners: Record<string, RequestListener> = {
     counted: forward(),
     lossy: forward({ isLossy: true }),
@@ -148,7 +165,7 @@ function createObstacles(service: string) {
       response.writeHead(502).end('{"detail":"upstream: HTTP 401: no"}'),
     redirect: (request, response) =>
       response.writeHead(307, { location: service + request.url }).end(),
-    // A byte arrives before any timeout of a single read.
+    // Sends a byte every 50 ms for ever, so only a deadline for the whole response ends the call.
     async endless(_request, response) {
       while (!response.destroyed) {
         response.write(" ");

@@ -72,8 +72,13 @@ const SDKS: Record<string, Post> = {
 const FETCHES = ["undici@8.14.1", "node-fetch@3.3.2", "cross-fetch@4.1.0"];
 const FORM_DATA = "form-data@4.0.4";
 
-/** Starts an API that denies its first calls. `calls` has the status of each call that brought the word. */
-async function start(t: TestContext, denials: number, options: Partial<LimitFetchOptions> = {}) {
+interface ApiOptions extends Partial<LimitFetchOptions> {
+  /** How many calls the API answers with 429 before it accepts one. */
+  readonly denials: number;
+}
+
+/** Starts an API, and a limited `send` for it. `calls` has the status of each call that brought the word. */
+async function startApi(t: TestContext, { denials, ...options }: ApiOptions) {
   const calls: number[] = [];
   const server = createServer(async (request, response) => {
     const status = calls.length < denials ? 429 : 200;
@@ -81,10 +86,12 @@ async function start(t: TestContext, denials: number, options: Partial<LimitFetc
     response.writeHead(status, { "Content-Type": "application/json" }).end('{"ok":true,"data":{}}');
   }).listen(0, "127.0.0.1");
   await once(server, "listening");
+
   const limits = [tokenBucket({ capacity: 10, refill: "10/s" })];
   const limiter = createLimiter<string>({ policies: { api: { limits } } });
   t.onTestFinished(() => server.close().closeAllConnections());
   t.onTestFinished(() => limiter.close());
+
   const { port } = server.address() as AddressInfo;
   const send = limitFetch({ limiter, ...KEY, ...options });
   return { calls, limiter, port, send, url: `http://127.0.0.1:${port}` };
@@ -96,31 +103,41 @@ describe("limitFetch with real clients", { tags: "release" }, () => {
 
   for (const [name, post] of Object.entries(SDKS)) {
     test(`${name}: a denied POST is repeated with its body, and carried out once`, async (t) => {
-      const { calls, send, url } = await start(t, 1);
+      const { calls, send, url } = await startApi(t, { denials: 1 });
+
       await post(load(name), url, send);
+
       assert.deepEqual(calls, [429, 200]);
     });
 
     test(`${name}: a POST that would wait beyond maxWait fails, and is not sent`, async (t) => {
-      const { calls, limiter, send, url } = await start(t, 0, { maxWait: "1s" });
+      const { calls, limiter, send, url } = await startApi(t, { denials: 0, maxWait: "1s" });
       await limiter.block(KEY, "1h");
+
       await assert.rejects(post(load(name), url, send));
+
       assert.deepEqual(calls, []);
     });
   }
 
-  for (const name of FETCHES)
+  for (const name of FETCHES) {
     test(`${name} can send the requests`, async (t) => {
-      const { calls, send, url } = await start(t, 1, {
-        fetch: load(name).fetch ?? load(name).default,
-      });
-      assert.match(await (await send(url, POST)).text(), /"ok"/);
+      const fetch = load(name).fetch ?? load(name).default;
+      const { calls, send, url } = await startApi(t, { denials: 1, fetch });
+
+      const response = await send(url, POST);
+
+      assert.match(await response.text(), /"ok"/);
       assert.deepEqual(calls, [429, 200]);
     });
+  }
 
   test("a denied form of form-data is not sent again, and the caller gets the 429", async (t) => {
     // In Node, cross-fetch is node-fetch 2.
-    const { calls, send, url } = await start(t, 1, { fetch: load("cross-fetch").fetch });
+    const { calls, send, url } = await startApi(t, {
+      denials: 1,
+      fetch: load("cross-fetch").fetch,
+    });
     const form = new (load(FORM_DATA))();
     form.append("text", WORD);
 
@@ -131,10 +148,12 @@ describe("limitFetch with real clients", { tags: "release" }, () => {
   });
 
   test("with deniedStatus, all calls get through the limit_req of nginx", async (t) => {
-    const { calls, send, port } = await start(t, 0, { deniedStatus: 503, retries: 5 });
+    const { calls, send, port } = await startApi(t, { denials: 0, deniedStatus: 503, retries: 5 });
     const proxies = await startProxies(port, TLS_FILES);
     t.onTestFinished(proxies.stop);
+
     await Promise.all([1, 2, 3].map(() => send(`${proxies.urls.nginx}/limited/`, POST)));
+
     assert.deepEqual(calls, [200, 200, 200]);
   });
 });

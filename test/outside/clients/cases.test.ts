@@ -12,6 +12,7 @@ import { read } from "../../tidy/repository-files.ts";
 import { startAddresses, TLS_FILES } from "./addresses.ts";
 import { type Driver, type Fields, startDrivers } from "./drivers.ts";
 
+/** The first field of a step has its name and its arguments. clients/README.md describes them all. */
 interface Step extends Fields {
   readonly expect?: Fields;
   readonly times?: number;
@@ -37,10 +38,12 @@ const table: { policies: Fields; callers: Fields; cases: Record<string, Step[]> 
   read("clients/cases.yaml"),
   { merge: true },
 );
+
 const drivers = startDrivers();
 afterAll(() => {
   for (const driver of drivers) driver.stop();
 });
+
 // Each client has its own copy of each policy.
 const policies = drivers.flatMap((driver) =>
   Object.entries(table.policies).map(([name, policy]) => [`${driver.name}.${name}`, policy]),
@@ -66,15 +69,15 @@ for (const [name, steps] of Object.entries(table.cases)) {
         isHung: false,
         bodies: [],
       });
+
       const startedMs = performance.now();
       runs = drivers.map(
         (driver): Run => ({ driver, key: name, startedMs, path: `/${randomUUID()}` }),
       );
+
       for (const step of steps) {
         if (typeof step.service === "string") await changeService(step.service);
-        // The bursts of the others could keep the service from answering a client at all, which is an outage.
-        else if (step.burst) for (const run of runs) await (run.failure ?? attempt(run, step));
-        else await Promise.all(runs.map((run) => run.failure ?? attempt(run, step)));
+        else await takeWithAllClients(runs, step);
       }
     });
 
@@ -89,6 +92,18 @@ async function changeService(action: string): Promise<void> {
   await addresses.actions[action]!();
 }
 
+/** A client that has failed takes no further steps of its case. */
+async function takeWithAllClients(runs: readonly Run[], step: Step): Promise<void> {
+  const remaining = runs.filter((run) => run.failure === undefined);
+  if (step.burst) {
+    // One at a time: the bursts of the others could keep the service from answering a client, which is an outage.
+    for (const run of remaining) await attempt(run, step);
+  } else {
+    await Promise.all(remaining.map((run) => attempt(run, step)));
+  }
+}
+
+/** Takes a step and checks its result. A failure is kept for the test of that client. */
 async function attempt(run: Run, step: Step): Promise<void> {
   const repeat = async () => {
     for (let count = 0; count < (step.times ?? 1); count += 1) {
@@ -96,6 +111,7 @@ async function attempt(run: Run, step: Step): Promise<void> {
       assertHas(result, { error: null, ...step.expect }, JSON.stringify(result).slice(0, 1_000));
     }
   };
+
   try {
     await (step.eventually ? eventually(repeat) : repeat());
   } catch (error) {
@@ -103,62 +119,99 @@ async function attempt(run: Run, step: Step): Promise<void> {
   }
 }
 
+/** Takes one step. Those that are not named here go to the driver. */
 async function take(run: Run, step: Step): Promise<Fields> {
-  const { driver } = run;
   const [name, given] = Object.entries(step)[0] as [string, Fields];
-  if (name === "open") return driver.ask(name, optionsOf(run, given));
-  if (name === "get") return request(run, given);
-  if (name === "scheduleMany") {
-    const scheduling = scheduleMany(run, given);
-    addresses.gatheredPathOf(`${run.path}/v1/batch`).blockUntil(scheduling);
-    return scheduling;
+  switch (name) {
+    case "open":
+      return run.driver.ask(name, optionsOf(run, given));
+    case "get":
+      return request(run, given);
+    case "scheduleMany": {
+      const scheduling = scheduleMany(run, given);
+      gatheredPathOf(run).blockUntil(scheduling);
+      return scheduling;
+    }
+    case "outcomes":
+      return countOutcomes(run);
+    case "inFlight":
+      return assertCallsInFlight(run, given);
+    case "keys":
+      return assertKeys(run, given);
+    case "calls":
+      return assertRequestCount(run, given);
+    case "seen":
+      return eventsSeenByProxy(run);
+    case "sent":
+      return lastCallSent(run, given);
+    default:
+      return askDriver(run, name, given, step.repeatKey);
   }
-  if (name === "outcomes") return countOutcomes(run);
-  if (name === "inFlight") {
-    const most = addresses.gatheredPathOf(`${run.path}/v1/batch`).mostInFlight;
-    const isInRange = most >= Number(given.atLeast) && most <= Number(given.atMost ?? most);
-    assert.ok(isInRange, `${most} calls were in flight at once`);
-    return {};
-  }
-  if (name === "keys") {
-    for (const [forwardedFor, key] of Object.entries(given))
-      assert.equal((await request(run, { forwardedFor })).body, key, forwardedFor);
-    return {};
-  }
-  if (name === "calls") {
-    const { length } = addresses.proxy.bodies.filter((body) => body.includes(`"${driver.name}.`));
-    const seconds = (performance.now() - run.startedMs) / 1_000;
-    const max = Number(given.atMost) + Number(given.plusEachSecond) * seconds;
-    assert.ok(length > 1 && length <= max, `${length} calls were sent`);
-    return {};
-  }
-  if (name === "seen") {
-    const own = addresses.proxy.events.filter(({ path }) => path.startsWith(run.path));
-    return Object.fromEntries(own.map(({ kind }) => [kind, true]));
-  }
-  if (name === "sent") {
-    const own = addresses.proxy.bodies.filter((body) => body.includes(`"${driver.name}.`));
-    const calls = own
-      .flatMap((body) => JSON.parse(body).calls)
-      .filter(({ method }) => method === given.method)
-      .filter(({ body }) => JSON.stringify(body).includes(String(given.having ?? "")));
-    assert.ok(calls.length >= Number(given.atLeast ?? 1), `${calls.length} calls were sent`);
-    return calls.at(-1).body;
-  }
+}
+
+/** Passes a step on with the client's own copies of the policies, and with the default key. */
+async function askDriver(run: Run, name: string, given: Fields, repeatKey = 1): Promise<Fields> {
+  const { driver } = run;
+  const isServe = name === "serve";
   const complete = (one: Fields): Fields => ({
     ...one,
     policy: one.policy && `${driver.name}.${one.policy}`,
     inner: one.inner && `${driver.name}.${one.inner}`,
     requests: (one.requests as Fields[] | undefined)?.map(complete),
-    key:
-      one.policy && name !== "serve"
-        ? String(one.key ?? run.key).repeat(step.repeatKey ?? 1)
-        : undefined,
+    key: one.policy && !isServe ? String(one.key ?? run.key).repeat(repeatKey) : undefined,
   });
-  const fields = complete(given);
-  const result = await driver.ask(name, fields);
-  if (name === "serve") run.port = Number(result.port);
+
+  const result = await driver.ask(name, complete(given));
+  if (isServe) run.port = Number(result.port);
   return result;
+}
+
+function gatheredPathOf(run: Run) {
+  return addresses.gatheredPathOf(`${run.path}/v1/batch`);
+}
+
+/** The requests that passed the proxy and name a policy of this client. */
+function bodiesSentBy({ driver }: Run): string[] {
+  return addresses.proxy.bodies.filter((body) => body.includes(`"${driver.name}.`));
+}
+
+function assertCallsInFlight(run: Run, { atLeast, atMost }: Fields): Fields {
+  const most = gatheredPathOf(run).mostInFlight;
+  const isInRange = most >= Number(atLeast) && most <= Number(atMost ?? most);
+  assert.ok(isInRange, `${most} calls were in flight at once`);
+  return {};
+}
+
+/** The application responds with the key that it has counted. */
+async function assertKeys(run: Run, keyByForwardedFor: Fields): Promise<Fields> {
+  for (const [forwardedFor, key] of Object.entries(keyByForwardedFor)) {
+    const { body } = await request(run, { forwardedFor });
+    assert.equal(body, key, forwardedFor);
+  }
+  return {};
+}
+
+function assertRequestCount(run: Run, { atMost, plusEachSecond }: Fields): Fields {
+  const count = bodiesSentBy(run).length;
+  const seconds = (performance.now() - run.startedMs) / 1_000;
+  const max = Number(atMost) + Number(plusEachSecond) * seconds;
+  assert.ok(count > 1 && count <= max, `${count} calls were sent`);
+  return {};
+}
+
+function eventsSeenByProxy(run: Run): Fields {
+  const own = addresses.proxy.events.filter(({ path }) => path.startsWith(run.path));
+  return Object.fromEntries(own.map(({ kind }) => [kind, true]));
+}
+
+/** Returns the body of the last call of `method` that contains the text `having`. */
+function lastCallSent(run: Run, { method, having, atLeast }: Fields): Fields {
+  const calls = bodiesSentBy(run)
+    .flatMap((body) => JSON.parse(body).calls)
+    .filter((call) => call.method === method)
+    .filter((call) => JSON.stringify(call.body).includes(String(having ?? "")));
+  assert.ok(calls.length >= Number(atLeast ?? 1), `${calls.length} calls were sent`);
+  return calls.at(-1).body;
 }
 
 /** Schedules jobs whose work ends at once. They take turns with the requests in `each`. */
@@ -202,7 +255,12 @@ async function request(
   const headers = { ...forwarded, accept: accept as string };
   const sent = get(`http://127.0.0.1:${port}${path}`, { headers, agent: false });
   const [response] = await once(sent, "response");
-  const body = path === "/hold" ? void response.resume() : await text(response);
+
+  // The body of /hold ends only with a later step.
+  let body: string | undefined;
+  if (path === "/hold") response.resume();
+  else body = await text(response);
+
   const isJson = response.headers["content-type"]?.includes("json");
   return {
     ...response.headers,
@@ -211,7 +269,10 @@ async function request(
   };
 }
 
-/** A field may be a path, and null stands for an absent one too. An object in the result has no further fields. */
+/**
+ * Compares the expected fields with a result. A field's name may be a dotted path. Null also matches an absent field,
+ * and a text between slashes is a pattern. A nested object must have exactly the expected fields.
+ */
 function assertHas(actual: Fields, expected: Fields, message: string): void {
   for (const [field, wanted] of Object.entries(expected)) {
     const value =
@@ -221,6 +282,8 @@ function assertHas(actual: Fields, expected: Fields, message: string): void {
     } else if (wanted instanceof Object) {
       assert.deepEqual(Object.keys(value ?? {}).sort(), Object.keys(wanted).sort(), message);
       assertHas(value as Fields, wanted as Fields, message);
-    } else assert.equal(value, wanted, `${field} in ${message}`);
+    } else {
+      assert.equal(value, wanted, `${field} in ${message}`);
+    }
   }
 }

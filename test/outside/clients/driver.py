@@ -34,11 +34,12 @@ async def result_of(value):
 
 
 def describe(value):
-    """Returns a result with the names of the service."""
+    """Returns a result as the service would write it: with names in camel case, and durations also in ms."""
     if isinstance(value, list):
         return [describe(one) for one in value]
     if not is_dataclass(value):
         return value.isoformat() if isinstance(value, datetime) else value
+
     own = {name: one for name, one in vars(value).items() if not name.startswith("_")}
     fields = {re.sub("_(.)", lambda match: match[1].upper(), name): describe(one) for name, one in own.items()}
     times = {name: one for name, one in fields.items() if name == "delay" or name.endswith("After")}
@@ -46,8 +47,10 @@ def describe(value):
 
 
 class Driver(logging.Handler):
+    """Has a method `do_NAME` for each step that is more than a plain call. As a log handler, it counts warnings."""
+
     client = None
-    count = 0
+    warnings = 0
 
     def __init__(self):
         super().__init__(logging.WARNING)
@@ -55,16 +58,19 @@ class Driver(logging.Handler):
         self.jobs = {}
 
     def emit(self, record):
-        self.count += "too busy" not in record.msg
+        if "too busy" not in record.msg:
+            self.warnings += 1
 
     async def do_open(self, url, timeoutMs, token=None, onServiceFailure=None, expectedClients=1, **files):
         await self.blocks.aclose()
         if self.client:
             await result_of(self.client.close(0))
+
         context = ssl.create_default_context(cafile=files["ca"]) if files else None
         if "cert" in files:
             context.load_cert_chain(files["cert"], files["key"])
-        self.count = 0
+
+        self.warnings = 0
         self.client = (Client if KIND == "wsgi" else AsyncClient)(
             url,
             token=token,
@@ -120,7 +126,8 @@ class Driver(logging.Handler):
                         await own["finished"].wait()
 
         if KIND == "wsgi":
-            (thread := threading.Thread(target=work, daemon=True)).start()
+            thread = threading.Thread(target=work, daemon=True)
+            thread.start()
             # Dramatiq's time limit interrupts a thread in this way.
             interrupt = ctypes.pythonapi.PyThreadState_SetAsyncExc
             own["cancel"] = partial(interrupt, ctypes.c_ulong(thread.ident), ctypes.py_object(asyncio.CancelledError))
@@ -144,6 +151,7 @@ class Driver(logging.Handler):
         self.jobs[job]["finished"].set()
 
     async def do_burst(self, count, key, others=0, **request):
+        """Sends `count` checks at once. `others` of them, evenly spread, have keys of their own."""
         keys = [f"{key}{at}" if others and (at + 1) % (count // others) == 0 else key for at in range(count)]
         if KIND == "wsgi":
             with ThreadPoolExecutor(200) as threads:
@@ -153,7 +161,7 @@ class Driver(logging.Handler):
         return {"allowed": sum(one.allowed for one in decisions)}
 
     async def do_warnings(self):
-        return {"count": self.count}
+        return {"count": self.warnings}
 
     async def do_release(self):
         self.released.set()
@@ -162,6 +170,7 @@ class Driver(logging.Handler):
         self.released = threading.Event()
         self.inner = [{"policy": inner}] if inner else []
         options |= {"trust_proxy": trustProxy, "ipv6_prefix": ipv6Prefix, "plan": lambda _: plan}
+
         listener = socket.create_server(("127.0.0.1", 0))
         serve = self.serve_flask if KIND == "wsgi" else self.serve_fastapi
         threading.Thread(target=serve, args=(listener, options), daemon=True).start()
@@ -176,6 +185,7 @@ class Driver(logging.Handler):
         app.config["PROPAGATE_EXCEPTIONS"] = True
         for one in *self.inner, options:
             app.wsgi_app = wsgi.RateLimitMiddleware(app.wsgi_app, client=self.client, **one)
+
         app.add_url_rule("/", "key", lambda: flask.request.environ["tidegate.rate_limit"].key)
         app.add_url_rule("/fail", "fail", lambda: 1 / 0)
         app.add_url_rule("/hold", "hold", self.hold)
@@ -203,6 +213,7 @@ class Driver(logging.Handler):
 async def main():
     driver = Driver()
     logging.getLogger("tidegate_client").addHandler(driver)
+
     while line := await asyncio.to_thread(sys.stdin.readline):
         fields = json.loads(line)
         try:

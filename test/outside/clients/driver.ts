@@ -1,4 +1,5 @@
-// The driver of tidegate-client for clients/cases.yaml. clients/README.md describes its steps.
+// The driver of tidegate-client for clients/cases.yaml. It reads one step per line as JSON, and prints its result as a
+// line. clients/README.md describes the steps.
 
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
@@ -12,15 +13,26 @@ import type { Limiter, Reservation } from "tidegate";
 import { rateLimit } from "tidegate/express";
 import { createClient, localFallback } from "tidegate-client";
 
+/** A call of `schedule`, whose work lasts until the step `finish`. */
+interface Job {
+  /** Empty while it waits, then its turn, and at last its decision or error. */
+  result: object;
+  finish(): void;
+  cancel(): void;
+}
+
+const COUNTED_WARNINGS = /^TIDEGATE_(STORE_UNAVAILABLE|EXACT_KEY|PROXY_DENIED)$/;
+
+// What a step leaves for later ones.
 let client: Limiter;
 let reservation: Reservation;
-let held: ServerResponse;
-const jobs = new Map<string, { result: object; finish(): void; cancel(): void }>();
+let heldResponse: ServerResponse;
+const jobs = new Map<string, Job>();
 let isClosed = false;
 let warnings = 0;
+
 process.on("warning", (warning) => {
-  if (/^TIDEGATE_(STORE_UNAVAILABLE|EXACT_KEY|PROXY_DENIED)$/.test(Object(warning).code))
-    warnings += 1;
+  if (COUNTED_WARNINGS.test(Object(warning).code)) warnings += 1;
 });
 
 /** A `fetch` with these PEM files. */
@@ -43,6 +55,7 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
     const fetch = ca && fetchWith({ ca, cert, key });
     client = createClient({ ...options, timeout: timeoutMs, fetch, localFallback });
   },
+
   ping: () => client.ping(),
   check: ({ id, ...request }) => client.check(request.requests ?? request, { id }),
   peek: (request) => client.peek(request),
@@ -51,6 +64,7 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   reset: ({ limit, previous, ...request }) => client.reset(request, { limit, previous }),
   unblock: (request) => client.unblock(request),
   block: ({ durationMs, ...request }) => client.block(request, `${durationMs}ms`),
+
   async reserve({ ttlMs, ...request }) {
     reservation = await client.reserve(request.requests ?? request, { ttl: withUnit(ttlMs) });
     return reservation;
@@ -58,10 +72,11 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   settle: ({ used }) =>
     client.settle(reservation, Array.isArray(used) ? used.map((one) => one ?? undefined) : used),
   extend: async () => ({ extended: await client.extend(reservation) }),
+
   async schedule({ job, maxWaitMs, ttlMs, ...request }) {
     const { promise, resolve } = Promise.withResolvers<void>();
     const controller = new AbortController();
-    const own = {
+    const own: Job = {
       result: {},
       finish: resolve,
       cancel: () => controller.abort(new Error("cancelled")),
@@ -72,6 +87,7 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
       signal: controller.signal,
     };
     jobs.set(job, own);
+
     const work = (turn: Reservation) => {
       own.result = turn;
       return promise;
@@ -84,11 +100,14 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
   job: async ({ job }) => jobs.get(job)!.result,
   finish: async ({ job }) => jobs.get(job)!.finish(),
   cancel: async ({ job }) => jobs.get(job)!.cancel(),
+
   async close({ timeoutMs }) {
     isClosed = false;
     client.close({ timeout: withUnit(timeoutMs) }).then(() => (isClosed = true));
   },
   closed: async () => ({ closed: isClosed }),
+
+  /** Sends `count` checks at once. `others` of them, evenly spread, have keys of their own. */
   async burst({ count, others = 0, ...request }) {
     const keyOf = (at: number) =>
       others > 0 && (at + 1) % (count / others) === 0 ? request.key + at : request.key;
@@ -98,21 +117,28 @@ const STEPS: Record<string, (fields: any) => Promise<unknown>> = {
     return { allowed: all.filter(({ allowed }) => allowed).length };
   },
   warnings: async () => ({ count: warnings }),
+
   async serve({ trustProxy = 0, inner, plan, ...options }) {
     const app = express().set("env", "test").set("trust proxy", trustProxy);
     app.use(rateLimit({ limiter: client, plan: plan && (() => plan), ...options }));
     if (inner) app.use(rateLimit({ limiter: client, policy: inner }));
-    app.get("/", (req, res) => void res.send(req.rateLimit?.key));
+
+    app.get("/", (req, res) => {
+      res.send(req.rateLimit?.key);
+    });
     app.get("/fail", () => Promise.reject(new Error("failed")));
     app.get("/hold", (_req, res) => {
-      held = res;
+      heldResponse = res;
       res.write("begun");
     });
+
     const server = app.listen(0, "127.0.0.1");
     await once(server, "listening");
     return { port: (server.address() as AddressInfo).port };
   },
-  release: async () => void held.end(),
+  async release() {
+    heldResponse.end();
+  },
 };
 
 for await (const line of createInterface(process.stdin)) {

@@ -32,6 +32,7 @@ const COMMANDS: Record<string, () => readonly string[]> = {
 
 export type Fields = Record<string, unknown>;
 
+/** A running driver. `ask` sends it a step as a line of JSON, and reads the result from its next line. */
 export interface Driver {
   readonly name: string;
   ask(step: string, fields: Fields): Promise<Fields>;
@@ -42,22 +43,27 @@ export interface Driver {
 export function startDrivers(): Driver[] {
   const names = Object.keys(COMMANDS).filter((name) => name.startsWith(process.env.CLIENTS ?? ""));
   assert.ok(names.length > 0, `CLIENTS must be one of ${Object.keys(COMMANDS).join(", ")}`);
-  return names.map((name) => {
-    const [program, ...rest] = COMMANDS[name]!();
-    const child = spawn(program!, rest);
-    let log = "";
-    child.stderr.on("data", (text) => (log += text));
-    child.stdin.on("error", () => undefined);
-    const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
-    return {
-      name,
-      async ask(step, fields) {
-        child.stdin.write(`${JSON.stringify({ do: step, ...fields })}\n`);
-        const { done, value } = await lines.next();
-        assert.ok(!done, `the driver has ended: ${log}`);
-        return JSON.parse(value);
-      },
-      stop: () => child.kill("SIGKILL"),
-    };
-  });
+  return names.map(startDriver);
+}
+
+function startDriver(name: string): Driver {
+  const [program, ...args] = COMMANDS[name]!();
+  const child = spawn(program!, args);
+  const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+
+  let log = "";
+  child.stderr.on("data", (text) => (log += text));
+  // A write fails if the driver has ended. `ask` then reports that, with the log.
+  child.stdin.on("error", () => undefined);
+
+  return {
+    name,
+    async ask(step, fields) {
+      child.stdin.write(`${JSON.stringify({ do: step, ...fields })}\n`);
+      const { done, value } = await lines.next();
+      assert.ok(!done, `the driver has ended: ${log}`);
+      return JSON.parse(value);
+    },
+    stop: () => child.kill("SIGKILL"),
+  };
 }

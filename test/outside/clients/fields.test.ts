@@ -27,6 +27,7 @@ type Call = keyof typeof SCHEMAS;
 
 const REQUEST = { policy: "api", key: "ada" };
 const HELD = { id: "r", requests: [REQUEST] };
+/** Matches the dates of the samples. */
 const DATE = /^2027-/;
 
 const { limiter, access, http, grpc, url } = await startFrontends(suiteScope());
@@ -38,15 +39,18 @@ function createSample(call: Call, flag: string): Fields {
   function sample(schema: object, name: string): unknown {
     const { type, wrapped, item, entries, options } = Object(schema);
     count += 1;
+
     if (name === "requests") return [REQUEST];
     if (wrapped) return sample(wrapped, name);
     if (item) return [sample(item, name)];
     if (options) return options[0];
+
     if (type === "boolean") return name === flag;
     if (type === "literal") return name === flag || undefined;
     // Some strings are dates.
     if (type === "string") return new Date(Date.UTC(2027, 0, count)).toISOString();
     if (!entries) return 600_000 + count;
+
     // The service adds the problem itself.
     const names = Object.keys(entries).filter((key) => key !== "problem");
     return Object.fromEntries(names.map((key) => [key, sample(entries[key], key)]));
@@ -56,16 +60,26 @@ function createSample(call: Call, flag: string): Fields {
 
 /** Returns the paths of the fields that are missing or changed. A false flag may be absent. */
 function findLost(sent: unknown, received: unknown, path: string): string[] {
-  if (sent instanceof Object)
+  if (sent instanceof Object) {
     return Object.entries(sent).flatMap(([name, value]) =>
       findLost(value, Object(received)[name], `${path}.${name}`),
     );
-  const plain = (value: unknown) =>
-    DATE.test(String(value)) ? Date.parse(String(value)) : value === true ? 1 : value || 0;
-  return plain(sent) === plain(received) ? [] : [path];
+  }
+  return normalize(sent) === normalize(received) ? [] : [path];
 }
 
-/** @param omitted by call, the fields that the receiver leaves out on purpose. */
+/** Evens out what differs between protocols: a date becomes milliseconds, true 1, and a false or absent value 0. */
+function normalize(value: unknown): unknown {
+  if (DATE.test(String(value))) return Date.parse(String(value));
+  if (value === true) return 1;
+  return value || 0;
+}
+
+/**
+ * Makes each call once for each of its flags, and compares what `ask` receives with the limiter's sample.
+ *
+ * @param omitted by call, the fields that the receiver leaves out on purpose.
+ */
 async function assertArrival(
   ask: (call: Call) => Promise<unknown>,
   omitted: Partial<Record<Call, string[]>> = {},
@@ -74,14 +88,20 @@ async function assertArrival(
   const lost = new Set<string>();
   for (const call of calls) {
     const names = Object.keys(SCHEMAS[call].entries);
-    for (const flag of names.filter((name) => createSample(call, name)[name] === true)) {
+    const flags = names.filter((name) => createSample(call, name)[name] === true);
+    for (const flag of flags) {
       const sample = createSample(call, flag);
       limiter.answers.set(call, sample);
+
       const received = await ask(call);
-      for (const path of findLost(sample, received, call))
-        if (!omitted[call]?.includes(path.split(".")[1]!)) lost.add(path);
+
+      for (const path of findLost(sample, received, call)) {
+        const field = path.split(".")[1]!;
+        if (!omitted[call]?.includes(field)) lost.add(path);
+      }
     }
   }
+
   assert.deepEqual([...lost], []);
 }
 
@@ -94,6 +114,7 @@ test("every field arrives over HTTP", () =>
 test("a denied reservation can be sent back with every field", async () => {
   limiter.answers.set("reserve", createSample("reserve", "onlyHeld"));
   const { json } = await http("POST", "/v1/reserve", REQUEST);
+
   for (const path of ["/v1/settle", "/v1/extend"]) {
     const { status, text } = await http("POST", path, json);
     assert.equal(status, 200, text);
@@ -111,11 +132,14 @@ test("every field arrives over gRPC", () => {
   };
   async function ask(call: Call) {
     const response = await grpc.call(methods[call], { ...REQUEST, reservation: HELD });
-    const text = JSON.stringify(response).replace(/_(.)/g, (_, letter) => letter.toUpperCase());
-    const { decision, reservation, usages, ...rest } = JSON.parse(text);
+    const camelCased = JSON.stringify(response).replace(/_(.)/g, (_, letter) =>
+      letter.toUpperCase(),
+    );
+    const { decision, reservation, usages, ...rest } = JSON.parse(camelCased);
     return { ...decision, ...reservation, ...usages?.[0], ...rest };
   }
-  // It only answers `awaitsPermit`, which a gRPC request does not have.
+
+  // `provisional` is only set in answer to `awaitsPermit`, which a gRPC request does not have.
   return assertArrival(ask, { reserve: ["provisional"] });
 });
 
@@ -125,15 +149,19 @@ test("every field arrives over the Redis protocol, in the order of its page", as
   const server = await startRespServer(options, port, undefined);
   const redis = new Redis(server.address!);
   context.onTestFinished(() => redis.quit().then(() => server.drain?.(0)));
+
+  // A reply is an array. The page's table has a row for each position, with the field's name in its second column.
   const rows = read("docs/redis-protocol.md").match(/^\| \d.*?\|.*?\|/gm)!;
   const names = rows.join().match(/\w+(?=`)/g)!;
   async function ask(call: Call) {
     const reply = (await redis.call(`TIDEGATE.${call}`, "api", "ada")) as unknown[];
     return Object.fromEntries(names.map((name, index) => [name, reply[index]]));
   }
+
   const check = ["policy", "key", "parts", "crossed"];
   const peek = ["policy", "key", "limits", "plan", "override", "estimated"];
-  await assertArrival(ask, { check, refund: check, peek }, ["check", "refund", "peek"]);
+  const omitted = { check, refund: check, peek };
+  await assertArrival(ask, omitted, ["check", "refund", "peek"]);
 });
 
 /** A thin client keeps these fields of a reservation private, and its settlement has no decision. */
@@ -147,14 +175,17 @@ afterAll(() => {
   for (const driver of drivers) driver.stop();
 });
 
-for (const driver of drivers)
+for (const driver of drivers) {
   test(`every field arrives in the client ${driver.name}`, async () => {
     await driver.ask("open", { url: [url], timeoutMs: 20_000 });
     async function ask(call: Call) {
       if (call !== "settle") return driver.ask(call, REQUEST);
+
       limiter.answers.set("reserve", createSample("reserve", "allowed"));
       await driver.ask("reserve", REQUEST);
       return driver.ask(call, {});
     }
+
     await assertArrival(ask, driver.name === "typescript" ? {} : OMITTED_IF_THIN);
   });
+}

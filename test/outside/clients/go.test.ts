@@ -29,25 +29,33 @@ test("docs/start/go.md leads to a 429, without gRPC", () =>
     await terminal.write("tidegate.yaml", block("policies:"));
     await terminal.write("main.go", block("package main"));
     await terminal.run(block("go mod init"));
+
     assert.doesNotMatch(await terminal.run("cat go.mod go.sum"), /grpc/);
+
     await terminal.start(block("tidegate serve").replace("npx ", ""));
     await terminal.start(block("go run"), "3000");
+
     assert.equal(await terminal.run(block("curl")), block("429\n"));
   }));
 
 test("the recipes print their results, and the admin commands still work", () =>
   followPage("docs/recipes/go.md", async (terminal, block) => {
     await terminal.write("tidegate.yaml", block("policies:"));
-    const [token, echo, serve] = block("tidegate serve").replaceAll("npx ", "").split("\n");
-    await terminal.start(`${token}; ${echo} > token\n${serve}`);
-    for (const [program, output] of [
-      ["func logIn", "429 429"],
-      ["spend :=", "pro 801"],
-      ["func callCRM", "1m0s"],
-    ] as const) {
+    const [newToken, printToken, serve] = block("tidegate serve")
+      .replaceAll("npx ", "")
+      .split("\n");
+    await terminal.start(`${newToken}; ${printToken} > token\n${serve}`);
+
+    // Each text finds a block of the page.
+    for (const { program, output } of [
+      { program: "func logIn", output: "429 429" },
+      { program: "spend :=", output: "pro 801" },
+      { program: "func callCRM", output: "1m0s" },
+    ]) {
       await terminal.write("main.go", block(program));
       assert.equal(await run(`go run ${terminal.directory}/main.go`), block(output));
     }
+
     assert.match(await terminal.run("TIDEGATE_TOKEN=$(cat token) tidegate top"), /pair|api/);
   }));
 
@@ -58,10 +66,12 @@ test("the Go client passes gofmt and go vet", async () => {
 });
 
 // The race detector leaves out the interceptors, because it would compile all of gRPC again.
-for (const target of ["./...", "-race ."])
+for (const target of ["./...", "-race ."]) {
   test(`the Go client passes go test ${target}`, async (t) => {
     const service = await startTidegate(CONFIGURATION);
     t.onTestFinished(() => service.stop());
+
     const variables = { TIDEGATE_URL: `http://127.0.0.1:${service.httpPort}` };
     await run(`go test -count=1 -vet=off ${target}`, variables);
   });
+}

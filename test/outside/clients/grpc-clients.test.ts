@@ -12,6 +12,7 @@ policies:
       - { algorithm: token-bucket, capacity: 1000000, refill: 1000000/1h }
 `;
 const CHECK = "tidegate.v1.RateLimiter/CheckLimit";
+const REQUEST = '{ "policy": "api", "key": "user:42" }';
 
 let service: TidegateProcess | undefined;
 let address = "";
@@ -28,20 +29,28 @@ function run(program: string, ...args: string[]): string {
 }
 
 test("h2spec finds no error", () => {
-  const output = run("h2spec", "-h", "127.0.0.1", "-p", address.split(":")[1]!);
+  const port = address.split(":")[1]!;
+
+  const output = run("h2spec", "-h", "127.0.0.1", "-p", port);
+
   assert.match(output, /145 tests, 145 passed, 0 skipped, 0 failed/);
 });
 
 test("grpcurl calls the service without a proto file", () => {
-  assert.match(run("grpcurl", "-plaintext", address, "list"), /tidegate\.v1\.RateLimiter/);
-  const request = '{ "policy": "api", "key": "user:42" }';
-  const decision = JSON.parse(run("grpcurl", "-plaintext", "-d", request, address, CHECK));
+  const services = run("grpcurl", "-plaintext", address, "list");
+  assert.match(services, /tidegate\.v1\.RateLimiter/);
+
+  const decision = JSON.parse(run("grpcurl", "-plaintext", "-d", REQUEST, address, CHECK));
   assert.equal(decision.allowed, true);
-  assert.match(run("grpcurl", "-plaintext", address, "grpc.health.v1.Health/Check"), /SERVING/);
+
+  const health = run("grpcurl", "-plaintext", address, "grpc.health.v1.Health/Check");
+  assert.match(health, /SERVING/);
 });
 
 test("ghz gets an answer to each of 20,000 calls on 8 connections", () => {
   const load = ["-n", "20000", "-c", "100", "--connections", "8"];
-  const request = ["-d", '{ "policy": "api", "key": "user:42" }', "--call", CHECK];
-  assert.match(run("ghz", "--insecure", ...load, ...request, address), /\[OK\] +20000 responses/);
+
+  const report = run("ghz", "--insecure", ...load, "-d", REQUEST, "--call", CHECK, address);
+
+  assert.match(report, /\[OK\] +20000 responses/);
 });

@@ -15,12 +15,14 @@ policies:
       - { algorithm: token-bucket, capacity: 5, refill: 1/365d }
 `;
 const CLIENTS = {
-  Python: ["python3", "test/outside/clients/client.py"],
-  Java: ["java", "test/outside/clients/client.java"],
-} as const;
+  Python: { program: "python3", file: "test/outside/clients/client.py" },
+  Java: { program: "java", file: "test/outside/clients/client.java" },
+};
 const CHECK = "tidegate.v1.RateLimiter/CheckLimits";
 const WATCH = "grpc.health.v1.Health/Watch";
-const [SERVING, NOT_SERVING] = ["CAE=", "CAI="];
+// The responses of Watch, in base64.
+const SERVING = "CAE=";
+const NOT_SERVING = "CAI=";
 /** Long enough for a busy machine. */
 const PATIENT_MS = 200_000;
 
@@ -32,6 +34,7 @@ function requestFor(keys: readonly string[]): string {
   return Buffer.from(type.encode({ requests }).finish()).toString("base64");
 }
 
+/** Reads a line of a client's output: a response in base64, and the status. */
 function keysIn(line: string): string[] {
   const [response, status] = line.split(" ");
   assert.equal(status, "OK", line);
@@ -40,11 +43,12 @@ function keysIn(line: string): string[] {
   return decisions.map(({ key }: { key: string }) => key);
 }
 
-for (const [language, [program, file]] of Object.entries(CLIENTS)) {
+for (const [language, { program, file }] of Object.entries(CLIENTS)) {
   test(`a client in ${language} gets the answer to each call`, async (context) => {
     const service = await startTidegate(CONFIGURATION);
     context.onTestFinished(() => service.stop());
     const keys = Array.from({ length: 1_000 }, (_, index) => `${index}`.padEnd(1_000, "-"));
+    // A line has the method, the deadline in ms, the encoding and the request.
     const calls = [
       // More than HTTP/2 lets either side send before the other has read.
       `${CHECK} ${PATIENT_MS} identity ${requestFor(keys)}`,
@@ -53,6 +57,7 @@ for (const [language, [program, file]] of Object.entries(CLIENTS)) {
       ...keys.map((key) => `${CHECK} ${PATIENT_MS} gzip ${requestFor([key])}`),
       `${WATCH} ${PATIENT_MS} identity `,
     ];
+
     const client = spawn(program, [file, `127.0.0.1:${service.grpcPort}`], {
       stdio: ["pipe", "pipe", "inherit"],
     });
@@ -60,15 +65,17 @@ for (const [language, [program, file]] of Object.entries(CLIENTS)) {
     let output = "";
     for await (const text of client.stdout.setEncoding("utf8")) {
       output += text;
-      // The last call, which is Watch, has its first response.
+      // The last call, which is Watch, has its first response. Only the end of the service ends that call.
       if (output.endsWith(`OK\n${SERVING} `)) void service.drain();
     }
-    const [large, wrong, late, ...rest] = output.trimEnd().split("\n");
+
+    const [large, emptyKey, timedOut, ...compressed] = output.trimEnd().split("\n");
+    const watched = compressed.pop();
     const counted = keys.map(countedKey);
     assert.deepEqual(keysIn(large!), counted);
-    assert.equal(wrong, "INVALID_ARGUMENT");
-    assert.match(late!, /DEADLINE_EXCEEDED$/);
-    assert.equal(rest.pop(), `${SERVING} ${NOT_SERVING} UNAVAILABLE`);
-    assert.deepEqual(rest.flatMap(keysIn), counted);
+    assert.equal(emptyKey, "INVALID_ARGUMENT");
+    assert.match(timedOut!, /DEADLINE_EXCEEDED$/);
+    assert.equal(watched, `${SERVING} ${NOT_SERVING} UNAVAILABLE`);
+    assert.deepEqual(compressed.flatMap(keysIn), counted);
   });
 }

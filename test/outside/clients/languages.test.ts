@@ -12,22 +12,31 @@ import { test } from "vitest";
 
 const YAML =
   "policies: { login: { limits: [{ algorithm: token-bucket, capacity: 1, refill: 1/1d }] } }";
-const LINES = /^allowed, 0 left\ndenied, retry in \d{8} ms\n$/;
-const OUTPUTS = { curl: /^\{"allowed":true.*\{"allowed":false/s, python: LINES };
+/** In the order of the page. */
+const EXAMPLES = [
+  { language: "curl", output: /^\{"allowed":true.*\{"allowed":false/s },
+  { language: "python", output: /^allowed, 0 left\ndenied, retry in \d{8} ms\n$/ },
+];
 const blocks = codeBlocks("docs/languages.md").filter(({ flags }) => flags.test !== undefined);
 
-for (const [index, [language, output]] of Object.entries(OUTPUTS).entries()) {
+for (const [index, { language, output }] of EXAMPLES.entries()) {
   test(`the example in ${language} is allowed once, and then denied`, async (t) => {
     const service = await startTidegate(YAML);
     const cwd = temporaryFolder("language");
     t.onTestFinished(() => service.stop());
     cpSync("packages/server/proto", join(cwd, "proto"), { recursive: true });
     if (language !== "curl") cpSync(`examples/${language}`, cwd, { recursive: true });
-    const code = blocks[index]!.code.replace(":8080", `:${service.httpPort}`).replace(
-      ":8081",
-      `:${service.grpcPort}`,
-    );
-    const script = [code, code.trim().split("\n").at(-1)].join("\n");
-    assert.match((await promisify(execFile)("bash", ["-ec", script], { cwd })).stdout, output);
+
+    const { code } = blocks[index]!;
+    const commands = code
+      .replace(":8080", `:${service.httpPort}`)
+      .replace(":8081", `:${service.grpcPort}`);
+    // The last line makes the call, so it runs twice.
+    const lastLine = commands.trim().split("\n").at(-1);
+    const script = `${commands}\n${lastLine}`;
+
+    const { stdout } = await promisify(execFile)("bash", ["-ec", script], { cwd });
+
+    assert.match(stdout, output);
   });
 }

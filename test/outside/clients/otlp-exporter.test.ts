@@ -11,6 +11,9 @@ import { test } from "vitest";
 
 const run = promisify(execFile);
 const EXPORT = "/opentelemetry.proto.collector.trace.v1.TraceService/Export";
+const RESOURCE_EXHAUSTED = 8;
+
+/** Exports twice. Then it calls until it is denied, and prints that status and the wait in its details. */
 const PROGRAM = `
 import sys, grpc
 from google.rpc import error_details_pb2, status_pb2
@@ -34,27 +37,31 @@ test("an exporter waits as told, and the status has the same wait", {
   const folder = temporaryFolder("otlp");
   const exporter = "opentelemetry-exporter-otlp-proto-grpc==1.46.2";
   await run("python3", ["-m", "pip", "install", "--quiet", "--target", folder, exporter]);
+
   const denials: Decision[] = [];
   const limiter = createLimiter({
     policies: { api: { limits: [tokenBucket({ capacity: 1, refill: "1/5s" })] } },
-    telemetry: { onDecision: (decision) => void (decision.allowed || denials.push(decision)) },
+    telemetry: {
+      onDecision(decision) {
+        if (!decision.allowed) denials.push(decision);
+      },
+    },
   });
+
   const server = new Server({ interceptors: [rateLimit({ limiter, policy: "api" })] });
   const accept: handleUnaryCall<Buffer, Buffer> = (_call, reply) => reply(null, Buffer.alloc(0));
-  server.register(
-    EXPORT,
-    accept,
-    (bytes) => bytes,
-    (bytes) => bytes,
-    "unary",
-  );
+  const unchanged = (bytes: Buffer) => bytes;
+  server.register(EXPORT, accept, unchanged, unchanged, "unary");
   const port = await promisify(server.bindAsync.bind(server))(
     "127.0.0.1:0",
     ServerCredentials.createInsecure(),
   );
   t.onTestFinished(() => server.forceShutdown());
+
   const env = { ...process.env, PYTHONPATH: folder };
   const { stdout } = await run("python3", ["-c", PROGRAM, `127.0.0.1:${port}`], { env });
-  assert.equal(stdout, `SUCCESS SUCCESS\n8 True True\n${denials.pop()!.retryAfterMs}\n`);
+
+  const { retryAfterMs } = denials.pop()!;
+  assert.equal(stdout, `SUCCESS SUCCESS\n${RESOURCE_EXHAUSTED} True True\n${retryAfterMs}\n`);
   assert.ok(denials.length <= 1, "with its own backoff, the exporter is denied three times");
 });

@@ -9,20 +9,66 @@ import { freePort } from "tidegate-test-support/free-port";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startEnvoy } from "../proxies/envoy-process.ts";
 
+/** Starts both proxies in front of a port. `tlsFiles` is the folder with nginx's certificate and key. */
 export async function startProxies(servicePort: number, tlsFiles: string) {
-  const [port, tlsPort] = [await freePort(), await freePort()];
+  const port = await freePort();
+  const tlsPort = await freePort();
+  const nginx = startNginx(nginxConfiguration({ port, tlsPort, servicePort, tlsFiles }));
+  const envoy = await startEnvoy({ grpcPorts: [], appPort: servicePort });
+
+  const url = `http://127.0.0.1:${port}`;
+  await eventually(() => fetch(url));
+
+  return {
+    urls: {
+      envoy: envoy.url,
+      nginx: url,
+      "nginx-chunked": `${url}/chunked`,
+      "nginx-unframed": `${url}/unframed`,
+      "nginx-tls": `https://127.0.0.1:${tlsPort}`,
+    },
+    async stop() {
+      await Promise.all([nginx.stop(), envoy.stop()]);
+    },
+  };
+}
+
+function startNginx(configuration: string) {
   const directory = temporaryFolder("nginx");
   // The worker may run as another user.
   chmodSync(directory, 0o755);
+  writeFileSync(join(directory, "nginx.conf"), configuration);
+
+  const nginx = spawn("nginx", ["-p", directory, "-c", "nginx.conf", "-e", "stderr"], {
+    stdio: "inherit",
+  });
+  const exited = once(nginx, "exit");
+  process.on("exit", () => nginx.kill());
+
+  return {
+    stop() {
+      nginx.kill();
+      return exited;
+    },
+  };
+}
+
+interface NginxOptions {
+  readonly port: number;
+  readonly tlsPort: number;
+  readonly servicePort: number;
+  readonly tlsFiles: string;
+}
+
+function nginxConfiguration({ port, tlsPort, servicePort, tlsFiles }: NginxOptions): string {
   const pass = `proxy_pass http://127.0.0.1:${servicePort}/;`;
   // With a filter, nginx drops the length of a response.
   const filter = "sub_filter_types *; sub_filter absent absent;";
   const paths = ["client_body", "proxy", "fastcgi", "uwsgi", "scgi"].map(
     (name) => `${name}_temp_path ${name};`,
   );
-  writeFileSync(
-    join(directory, "nginx.conf"),
-    `daemon off; pid nginx.pid; events { worker_connections 2048; }
+
+  return `daemon off; pid nginx.pid; events { worker_connections 2048; }
     http {
       access_log off; ${paths.join(" ")}
       limit_req_zone $server_port zone=calls:1m rate=1r/s;
@@ -37,27 +83,5 @@ export async function startProxies(servicePort: number, tlsFiles: string) {
         location /chunked/ { ${pass} ${filter} }
         location /unframed/ { ${pass} ${filter} chunked_transfer_encoding off; }
       }
-    }`,
-  );
-  const nginx = spawn("nginx", ["-p", directory, "-c", "nginx.conf", "-e", "stderr"], {
-    stdio: "inherit",
-  });
-  const exited = once(nginx, "exit");
-  process.on("exit", () => nginx.kill());
-  const envoy = await startEnvoy({ grpcPorts: [], appPort: servicePort });
-  const url = `http://127.0.0.1:${port}`;
-  await eventually(() => fetch(url));
-  return {
-    urls: {
-      envoy: envoy.url,
-      nginx: url,
-      "nginx-chunked": `${url}/chunked`,
-      "nginx-unframed": `${url}/unframed`,
-      "nginx-tls": `https://127.0.0.1:${tlsPort}`,
-    },
-    async stop() {
-      nginx.kill();
-      await Promise.all([exited, envoy.stop()]);
-    },
-  };
+    }`;
 }

@@ -53,6 +53,7 @@ SKIPPED = {"policy": "api", "skip": lambda _: True}
 
 class Callers(unittest.TestCase):
     def assert_warnings(self, text, expected, outer, inner, forwarded_for=""):
+        """In each framework, two requests pass both limits, and `expected` lines of the log contain `text`."""
         for build in FRAMEWORKS:
             with self.subTest(build.__name__, outer=outer, inner=inner), self.assertLogs("tidegate_client") as log:
                 # assertLogs fails without any line.
@@ -60,7 +61,10 @@ class Callers(unittest.TestCase):
                 peer = next(PEERS)
                 send = build(outer, inner, peer)
                 headers = {"X-Forwarded-For": forwarded_for.format(peer=peer)} if forwarded_for else {}
-                self.assertEqual([send(headers).status_code, send(headers).status_code], [200, 200])
+
+                statuses = [send(headers).status_code for _ in range(2)]
+
+                self.assertEqual(statuses, [200, 200])
                 self.assertEqual(sum(text in line for line in log.output), expected)
 
     def test_an_untrusted_proxy_causes_one_warning(self):
@@ -93,13 +97,18 @@ class Callers(unittest.TestCase):
                 peer, user = next(PEERS), uuid4()
                 by_address = {"policy": "api", "cost": 3, "key": lambda _: ""}
                 by_user = {"policy": "api", "cost": 3, "key": lambda _: user}
-                self.assertEqual(build(by_address, by_user, peer)({}).status_code, 200)
+                send = build(by_address, by_user, peer)
+
+                response = send({})
+
+                self.assertEqual(response.status_code, 200)
                 self.assertFalse(client.check("api", peer))
                 self.assertFalse(client.check("api", str(user)))
 
     def test_calls_take_a_uuid(self):
         user = uuid4()
         self.assertEqual(Client(URL, timeout=20).check("api", user).key, str(user))
+
         decision = asyncio.run(AsyncClient(URL, timeout=20).check([{"policy": "api", "key": user}]))
         self.assertEqual(decision.remaining, 1)
 

@@ -25,6 +25,7 @@ settings.configure(
 )
 django_app = get_wsgi_application()
 
+# These modules read the settings when they are imported.
 from rest_framework.decorators import api_view
 from rest_framework.response import Response
 
@@ -48,27 +49,34 @@ def begin(app, route, **options):
 
 class Frameworks(unittest.TestCase):
     def test_django_caches_or_replaces_a_response(self):
-        for route, headers, expected in ("/cached", {}, 200), ("/unchanged", {"If-None-Match": "*"}, 304):
+        for route, headers, expected in [("/cached", {}, 200), ("/unchanged", {"If-None-Match": "*"}, 304)]:
             status, body = begin(django_app, route, headers=headers)
             body.close()
+
             self.assertEqual(status, expected)
             self.assertTrue(client.check("jobs", route))
 
     def test_flask_holds_the_permit_while_it_sends_a_file(self):
-        limit_requests(app := Flask(__name__), client, policy="jobs", key=lambda _: "file")
+        app = Flask(__name__)
+        limit_requests(app, client, policy="jobs", key=lambda _: "file")
         app.get("/")(lambda: send_file(__file__))
+
         for server in {}, {"wsgi.file_wrapper": FileWrapper}:
             _, body = begin(app, "/", environ_base=server)
             self.assertEqual(type(body) is FileWrapper, bool(server))
+
             # A release that is too early would come from the client's thread.
             time.sleep(0.2)
             self.assertFalse(client.check("jobs", "file"))
+
             body.close()
             self.assertTrue(client.check("jobs", "file"))
 
     def test_a_browser_gets_a_page_and_a_key_may_be_a_number(self):
-        limit_requests(flask_app := Flask(__name__), client, policy="api", key=lambda _: 42)
+        flask_app = Flask(__name__)
+        limit_requests(flask_app, client, policy="api", key=lambda _: 42)
         self.assertTrue(client.check("api", "42", cost=3))
+
         for app in flask_app, django_app:
             status, body = begin(app, "/page", headers={"Accept": "text/html"})
             self.assertEqual(status, 429)
@@ -79,10 +87,13 @@ class Frameworks(unittest.TestCase):
             rate_limit(client, policy=["api", "jobs"])
 
     def test_flask_counts_options_only_if_a_view_answers(self):
-        limit_requests(app := Flask(__name__), client, policy="api", key=lambda _: "options", cost=3)
+        app = Flask(__name__)
+        limit_requests(app, client, policy="api", key=lambda _: "options", cost=3)
         app.add_url_rule("/automatic", "automatic", lambda: "tide")
         app.add_url_rule("/own", "own", lambda: "tide", methods=["OPTIONS"])
+
         statuses = [app.test_client().options(route).status_code for route in ("/own", "/own", "/automatic")]
+
         self.assertEqual(statuses, [200, 429, 200])
 
 

@@ -57,18 +57,24 @@ class Calls(unittest.TestCase):
         with self.client.reserve("jobs", "a") as reservation:
             self.assertTrue(reservation)
             self.assertFalse(self.client.check("jobs", "a"))
+
         for wrong in {"used": -1}, {"used": [1, 1]}:
             with self.assertRaises(TidegateError), self.client.reserve("jobs", "a") as reservation:
                 self.assertTrue(reservation)
                 self.client.settle(reservation, **wrong)
+
         self.assertTrue(self.client.check("jobs", "a"))
 
     def test_a_process_that_is_too_busy_denies_and_opens_no_circuit(self):
         queued.since = time.monotonic() - 5.1
+
         with self.assertLogs("tidegate_client") as logs:
             decision = Client(URL, timeout=1).check("api", "busy")
+
         self.assertEqual([one.message for one in logs.records], [_core.TOO_BUSY])
-        self.assertEqual((decision.allowed, decision.source, decision.problem["status"]), (False, "overload", 503))
+        self.assertIs(decision.allowed, False)
+        self.assertEqual(decision.source, "overload")
+        self.assertEqual(decision.problem["status"], 503)
 
     def test_an_answer_that_has_arrived_is_read_after_the_timeout(self):
         ours, theirs = socket.socketpair()
@@ -81,7 +87,8 @@ class Calls(unittest.TestCase):
         """In a flood, the calls ahead may all end as overload, without an answer or a failure."""
 
         def check_behind(ending):
-            client, since = Client(URL, timeout=1), time.monotonic() - 2
+            client = Client(URL, timeout=1)
+            since = time.monotonic() - 2
             client._core.remote._endpoints[0].is_new = False
             remote = client._core.remote
             with mock.patch.object(remote, "_post", wraps=remote._post, side_effect=[ending, mock.DEFAULT]):
@@ -107,6 +114,7 @@ class Calls(unittest.TestCase):
 
     def test_a_lookup_that_hangs_ends_with_the_timeout(self):
         over = threading.Event()
+
         with mock.patch("socket.getaddrinfo", lambda *_: over.wait() and []), self.assertLogs("tidegate_client"):
             self.assertEqual(Client(URL).check("api", "lookup").source, "fail-open")
         over.set()
@@ -117,6 +125,7 @@ class Calls(unittest.TestCase):
             connection.sock.shutdown(socket.SHUT_WR)
             connection.sock.settimeout(20)
             self.assertEqual(connection.sock.recv(1), b"")
+
         self.assertEqual({self.client.check("api", "frozen").source for _ in range(8)}, {"local"})
 
     def test_a_settlement_may_come_after_the_ttl(self):
@@ -129,16 +138,19 @@ class Calls(unittest.TestCase):
 
     def test_a_late_or_lost_settlement_is_logged(self):
         client = Client(URL, timeout=20)
+
         with self.assertLogs("tidegate_client") as logs:
             with client.reserve("jobs", "late"):
                 client.reset("jobs", "late")
             with client.reserve("jobs", "lost"):
                 client._core.remote._post = mock.Mock(side_effect=OSError("cut"))
             client.close()
+
         self.assertEqual([one.message for one in logs.records], [_keeper.RESERVATION_GONE, _keeper.SETTLEMENT_LOST])
 
     def test_a_job_gets_its_turn_beside_the_backlog_of_another_client(self):
-        other, done = Client(URL, timeout=20), threading.Event()
+        other = Client(URL, timeout=20)
+        done = threading.Event()
 
         def work():
             while not done.is_set():
@@ -149,16 +161,19 @@ class Calls(unittest.TestCase):
             threads = [threading.Thread(target=work) for _ in range(3)]
             for thread in threads:
                 thread.start()
+
         with self.client.schedule("jobs", "turns", max_wait=30) as turn:
             done.set()
         for thread in threads:
             thread.join()
+
         self.assertTrue(turn)
 
     def test_wrong_options_are_rejected_at_once(self):
         wrong = {"url": "localhost:80", "token": "a\n", "timeout": 250, "on_service_failure": 1, "expected_clients": 0}
         for name, value in wrong.items():
             self.assertRaisesRegex(ValueError, name, Client, **{"url": URL, name: value})
+
         for name, value in {"trust_proxy": True, "ipv6_prefix": 8, "misspelt": 1, "key": "a", "skip": post}.items():
             with self.assertRaisesRegex((ValueError, TypeError), name):
                 wsgi.RateLimitMiddleware(None, client=self.client, policy="api", **{name: value})
@@ -175,32 +190,44 @@ class Calls(unittest.TestCase):
         app.secret_key = "test"
         app.add_url_rule("/", "home", lambda: "Hello")
         browser = app.test_client()
-        with browser.session_transaction() as own:
-            own["user_id"] = "7"
+        with browser.session_transaction() as stored:
+            stored["user_id"] = "7"
+
         responses = [browser.get("/") for _ in range(4)]
+
         self.assertEqual([one.status_code for one in responses], [200, 200, 200, 429])
         self.assertIn("Retry-After", responses[3].headers)
         self.assertEqual(client.usage("api", "7").limits[0].used, 3)
 
     def test_an_application_is_tested_without_the_service(self):
         client = Client("http://127.0.0.1:1", on_service_failure="allow")
-        for one, status in (client, 200), (Client("http://127.0.0.1:1", on_service_failure="deny"), 503):
-            limit_requests(app := Flask(__name__), one, policy="api")
+        strict = Client("http://127.0.0.1:1", on_service_failure="deny")
+
+        for one, status in [(client, 200), (strict, 503)]:
+            app = Flask(__name__)
+            limit_requests(app, one, policy="api")
             app.add_url_rule("/", "home", lambda: "Hello")
             self.assertEqual({app.test_client().get("/").status_code for _ in range(9)}, {status})
 
     def test_functions_choose_plan_and_cost_or_skip(self):
         options = {"plan": lambda _: "pro", "cost": lambda _: 4, "skip": lambda environ: "free" in environ}
         app = wsgi.RateLimitMiddleware(lambda *_: [], client=self.client, policy="api", **options)
+
         app({"free": True}, None)
-        app(environ := {"REMOTE_ADDR": "192.0.2.5"}, None)
+        environ = {"REMOTE_ADDR": "192.0.2.5"}
+        app(environ, None)
+
+        # The plan has 10 units, and the skipped request took none.
         self.assertEqual(environ["tidegate.rate_limit"].remaining, 6)
 
     def test_a_request_waits_for_its_turn(self):
         app = wsgi.RateLimitMiddleware(lambda *_: [], client=self.client, policy="queue", key=lambda _: "wsgi")
+
         with mock.patch("time.sleep") as sleep:
             app({}, None)
             app({}, None)
+
+        # The queue lets one request pass in an hour.
         self.assertGreater(sleep.call_args.args[0], 3000)
 
 
@@ -252,10 +279,12 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
             if kind == "middleware":
                 app.add_middleware(asgi.RateLimitMiddleware, client=self.client, **options)
             app.post("/{name}")(lambda: "Done")
+
             with mock.patch(f"tidegate_client.{'asgi' if kind == 'middleware' else 'fastapi'}.asyncio") as fake:
                 fake.sleep = mock.AsyncMock()
                 for path in "/paid", "/free", "/paid":
                     self.assertEqual(await post(app, path, None), (200, "Done"))
+
             self.assertEqual([round(one.args[0] / 3600) for one in fake.sleep.call_args_list], [0, 1])
 
     async def test_a_cancelled_task_returns_its_permit(self):
@@ -269,9 +298,13 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
         for key in "before the block", "in the block":
             task = asyncio.create_task(work(key))
             await (entered.wait() if key == "in the block" else asyncio.sleep(0))
+            # Waits until the permit is taken.
             while Calls.client.check("jobs", key):
                 pass
+
             task.cancel()
+
+            # Waits until it is free again.
             async with asyncio.timeout(30):
                 while not await self.client.check("jobs", key):
                     pass
@@ -284,13 +317,16 @@ class Tasks(unittest.IsolatedAsyncioTestCase):
         limit = rate_limit(self.client, policy="api", **{name: returning(one) for name, one in options.items()})
         app = FastAPI()
         app.post("/")(lambda decision=Depends(limit): [decision.key, decision.remaining])
+
         self.assertEqual(await post(app, "/", None), (200, ["async", 6]))
 
     async def test_a_blocked_event_loop_is_no_outage(self):
         client = AsyncClient(URL, timeout=2)
+
         task = asyncio.create_task(client.check("api", "blocked"))
         await asyncio.sleep(0)
         time.sleep(2.1)
+
         self.assertEqual((await task).source, "local")
 
 

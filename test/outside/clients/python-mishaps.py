@@ -31,13 +31,17 @@ class Mishaps(unittest.TestCase):
         for value in [math.inf, math.nan, decimal.Decimal(5)] * 3:
             limits = [{"algorithm": "fixed-window", "limit": value, "window": "1m"}]
             self.assertRaisesRegex(TidegateError, "finite numbers", client.check, "api", "json", limits=limits)
+
         with client.reserve("jobs", "json") as reservation:
             self.assertRaises(TidegateError, client.settle, reservation, used=math.nan)
+
         decision = client.check("jobs", "json")
-        self.assertEqual((decision.allowed, decision.source), (True, "local"))
+        self.assertIs(decision.allowed, True)
+        self.assertEqual(decision.source, "local")
 
     def test_a_settlement_that_is_interrupted_is_sent_again(self):
         own = Client(URL, timeout=20)
+
         with (
             own.reserve("jobs", "interrupted") as reservation,
             mock.patch.object(own._core.remote, "_post", side_effect=KeyboardInterrupt),
@@ -45,6 +49,7 @@ class Mishaps(unittest.TestCase):
         ):
             self.assertRaises(KeyboardInterrupt, own.settle, reservation)
         own.close()
+
         self.assertTrue(client.check("jobs", "interrupted"))
 
     def test_a_forked_worker_that_is_terminated_releases_its_permit(self):
@@ -66,13 +71,18 @@ class Mishaps(unittest.TestCase):
                 self.assertTrue(client.check("jobs", "terminated"))
 
     def test_a_job_behind_an_older_one_rests_but_not_beyond_max_wait(self):
-        own, body = Client(URL, timeout=20), {"policy": "jobs", "key": "rests"}
+        own = Client(URL, timeout=20)
+        body = {"policy": "jobs", "key": "rests"}
         with client.reserve("jobs", "rests"):
             for name, waited_ms in ("older", 600_000), ("younger", 60_000):
                 waiter = {"id": name, "waitedMs": waited_ms, "keepMs": [10_000]}
                 url, answer = own._core.remote.call("reserve", body | {"waiter": waiter})
+
+        # From now on, each call gets the answer of the younger job.
         own._core.remote.call = lambda *_: (url, answer)
-        for max_wait, pause in (math.inf, answer["result"]["restMs"] / 1000), (0.25, 0.25):
+        rest_seconds = answer["result"]["restMs"] / 1000
+
+        for max_wait, pause in [(math.inf, rest_seconds), (0.25, 0.25)]:
             with mock.patch("tidegate_client._waiting.job.Job._time_left", return_value=max_wait):
                 steps = own._core.find_turn(body, max_wait, wake=mock.Mock(), abandon=mock.Mock())
                 self.assertEqual([next(steps), next(steps)], [0, pause])
@@ -93,6 +103,7 @@ class Mishaps(unittest.TestCase):
         wait_for_permit("wrong")
 
     def test_the_end_of_the_process_sends_a_pending_settlement(self):
+        # `if True:` permits the indentation, and os.stat("") raises an OSError, as a lost connection does.
         program = """if True:
             import os, tidegate_client
             tidegate_client._keeper.RETRY_SECONDS = 3600
@@ -102,7 +113,9 @@ class Mishaps(unittest.TestCase):
                 assert client.settle(reservation).pending
                 del client._core.remote._post
         """
+
         subprocess.run([sys.executable, "-c", program], check=True)
+
         self.assertTrue(client.check("jobs", "exit"))
 
     def test_the_end_of_a_child_of_multiprocessing_sends_a_pending_settlement(self):
@@ -112,9 +125,12 @@ class Mishaps(unittest.TestCase):
                 with mock.patch.object(client._core.remote, "_post", side_effect=OSError("cut")):
                     assert client.settle(reservation).pending
 
-        (child := multiprocessing.get_context("fork").Process(target=work)).start()
+        child = multiprocessing.get_context("fork").Process(target=work)
+        child.start()
         child.join()
-        self.assertEqual((child.exitcode, client.check("jobs", "child").allowed), (0, True))
+
+        self.assertEqual(child.exitcode, 0)
+        self.assertIs(client.check("jobs", "child").allowed, True)
 
     def test_a_generator_may_be_collected_while_the_client_has_a_lock(self):
         def stream():
@@ -122,12 +138,15 @@ class Mishaps(unittest.TestCase):
                 yield
 
         def collect():
-            next(chunks := stream())
+            chunks = stream()
+            next(chunks)
             with client._core.queues._lock, client._core.remote._endpoints[0].circuit._lock:
                 del chunks
 
-        (thread := threading.Thread(target=collect, daemon=True)).start()
+        thread = threading.Thread(target=collect, daemon=True)
+        thread.start()
         thread.join(30)
+
         self.assertFalse(thread.is_alive())
         wait_for_permit("collected")
 
@@ -150,14 +169,19 @@ class Mishaps(unittest.TestCase):
         own = Client(URL, timeout=20, on_service_failure="local")
         own.ping()
         own._core.remote._post = mock.Mock(side_effect=OSError("cut"))
+
         with own.reserve([{"policy": "api", "key": "short"}, {"policy": "jobs", "key": "short"}]) as reservation:
             own.settle(reservation, [1])
+
         self.assertTrue(own.check("jobs", "short"))
 
     def test_a_client_that_is_dropped_closes_its_connections(self):
-        (own := Client(URL, timeout=20)).ping()
+        own = Client(URL, timeout=20)
+        own.ping()
         ((connection, _),) = own._core.remote._endpoints[0].connections._idle
+
         del own
+
         self.assertIsNone(connection.sock)
 
     def test_a_decision_of_the_fallback_can_become_a_dictionary(self):
@@ -173,9 +197,12 @@ class Mishaps(unittest.TestCase):
         own = AsyncClient(URL, timeout=60)
         own._sync.ping()
         remote = own._core.remote
-        in_flight, answered, post = threading.Barrier(MAX_IN_FLIGHT // MAX_CALLS), threading.Event(), remote._post
+        post = remote._post
+        in_flight = threading.Barrier(MAX_IN_FLIGHT // MAX_CALLS)
+        answered = threading.Event()
 
         def hang(*_):
+            # Once all requests are in flight, one of them records an answer of the service. Then all time out.
             if in_flight.wait(30) == 0:
                 remote._endpoints[0].succeeded()
                 answered.set()
@@ -187,6 +214,7 @@ class Mishaps(unittest.TestCase):
 
         remote._post = hang
         self.assertEqual({one.source for one in asyncio.run(burst())}, {"overload"})
+
         remote._post = post
         self.assertEqual(own._sync.check("api", "hangs").source, "local")
 
@@ -203,6 +231,7 @@ class Mishaps(unittest.TestCase):
                 await own.settle(reservation, {"tokens": 30})
 
         own._sync.settle = slowly
+
         self.assertRaises(asyncio.CancelledError, asyncio.run, work())
         self.assertEqual(client.usage("llm", "cancelled").limits[0].used, 30)
 

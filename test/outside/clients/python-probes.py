@@ -46,6 +46,7 @@ def a_day_later():
 
 
 def run(program):
+    """Runs a program in a process of its own, with URL and DEAD_URL as its arguments."""
     subprocess.run([sys.executable, "-c", textwrap.dedent(program), URL, DEAD_URL], check=True, timeout=60)
 
 
@@ -53,14 +54,17 @@ class Probes(unittest.TestCase):
     def test_an_answer_ends_the_probes_and_brings_the_policies(self):
         client = Client(URL, timeout=20)
         thread = open_circuit(client)
+
         eventually(lambda: not thread.is_alive())
         self.assertIsNotNone(client._core.remote.catalog)
 
     def test_a_probe_finds_a_wrong_token(self):
         client = Client(DEAD_URL, timeout=20)
         open_circuit(client)
+
         client._core.remote._endpoints[0].connections.post = lambda *_: (401, b"")
         eventually(lambda: client._core.remote._rejection)
+
         self.assertRaisesRegex(TidegateError, "rejects the client", client.check, "api", "probes")
 
     def test_calls_from_a_past_outage_do_not_open_the_circuit_again(self):
@@ -81,6 +85,7 @@ class Probes(unittest.TestCase):
     def test_close_ends_the_probes(self):
         client = Client(DEAD_URL)
         thread = open_circuit(client)
+
         client.close()
         eventually(lambda: not thread.is_alive())
 
@@ -103,6 +108,7 @@ class Probes(unittest.TestCase):
         client = Client([DEAD_URL, URL], timeout=20)
         open_circuit(client)
         client._core.remote._endpoints[0].connections.post = fail
+
         with a_day_later():
             self.assertEqual(client.check("api", "probes").source, "local")
 

@@ -7,6 +7,7 @@ import { PYTHON } from "./drivers.ts";
 
 const python = PYTHON.map((word) => `'${word}'`).join(" ");
 
+/** Prints the key of a signed-in user, and that of an anonymous one. */
 const DJANGO = `
 import django
 from django.conf import settings
@@ -22,6 +23,7 @@ for name in "grace", "":
     print(limit(lambda request: HttpResponse(request.rate_limit.key))(request).text)
 `;
 
+/** Prints the keys of three requests: with a right token, with a wrong one, and without any. */
 const REST_FRAMEWORK = `
 import django
 from django.conf import settings
@@ -54,18 +56,27 @@ for value in f"Token {token}", "Token wrong", "":
 test("the recipes print their results, and the admin commands still work", () =>
   followPage("docs/recipes/python.md", async (terminal, block) => {
     await terminal.write("tidegate.yaml", block("policies:"));
-    const [token, echo, serve] = block("tidegate serve").replaceAll("npx ", "").split("\n");
-    await terminal.start(`${token}; ${echo} > token\n${serve}`);
+    const [newToken, printToken, serve] = block("tidegate serve")
+      .replaceAll("npx ", "")
+      .split("\n");
+    await terminal.start(`${newToken}; ${printToken} > token\n${serve}`);
+
     await terminal.write("recipes.py", block("def log_in") + block("def spend"));
     assert.equal(await terminal.run(`${python} recipes.py`), block("429 429") + block("pro 801"));
     assert.match(await terminal.run("TIDEGATE_TOKEN=$(cat token) tidegate top"), /pair|api/);
-    await followPage("docs/start/python.md", async (_, own) => {
-      await terminal.write("limits.py", own("tidegate_client.django import"));
+
+    // The programs of the start page run in the same terminal, against the same service.
+    await followPage("docs/start/python.md", async (_, startBlock) => {
+      const djangoLimit = startBlock("tidegate_client.django import");
+      await terminal.write("limits.py", djangoLimit);
       await terminal.write("views.py", DJANGO);
       assert.equal(await terminal.run(`${python} views.py`), "grace\n127.0.0.1\n");
+
+      // Django's middleware does not know the user of a token, until the page's `user_of` is added.
       await terminal.write("api.py", REST_FRAMEWORK);
       assert.equal(await terminal.run(`${python} api.py`), "127.0.0.1\n".repeat(3));
-      await terminal.write("limits.py", own("tidegate_client.django import") + own("def user_of"));
+
+      await terminal.write("limits.py", djangoLimit + startBlock("def user_of"));
       assert.equal(await terminal.run(`${python} api.py`), "ada\n127.0.0.1\n127.0.0.1\n");
     });
   }));

@@ -24,7 +24,12 @@ class SendWindow(unittest.IsolatedAsyncioTestCase):
     async def asyncSetUp(self):
         self.client = AsyncClient("http://unused")
         self.client._core.remote.call = self.call
-        self.in_flight, self.started, self.returned = [], [], []
+        # For each call in flight, the queue from which it takes its answer.
+        self.in_flight = []
+        # The numbers of the jobs that got their turn.
+        self.started = []
+        # The settlements that gave a permit back unused.
+        self.returned = []
         self.jobs = [asyncio.create_task(self.work(number)) for number in range(4)]
 
         for _ in range(2):
@@ -34,12 +39,14 @@ class SendWindow(unittest.IsolatedAsyncioTestCase):
         self.older_call, self.younger_call = self.in_flight
 
     def call(self, method, body, _url=""):
+        """Stands in for the service. Any call but a settlement blocks until the test puts its answer."""
         if method == "settle":
             if body.get("used") == 0:
                 self.returned.append(body)
             return "", {"result": {"settled": True}}
 
-        self.in_flight.append(results := queue.SimpleQueue())
+        results = queue.SimpleQueue()
+        self.in_flight.append(results)
         result = results.get(timeout=30)
         if isinstance(result, Exception):
             raise result
@@ -60,30 +67,38 @@ class SendWindow(unittest.IsolatedAsyncioTestCase):
         await self.answer_first(self.older_call, DENIAL)
         self.younger_call.put(ROOMY_PERMIT)
         await asyncio.gather(*self.jobs)
+
         self.assertEqual(self.started[2:], [2])
 
     async def test_a_job_whose_call_fails_passes_on_the_answer_that_it_was_given(self):
         await self.answer_first(self.younger_call, ROOMY_PERMIT)
         self.older_call.put(TidegateError("a mistake"))
         await asyncio.gather(*self.jobs, return_exceptions=True)
-        self.assertEqual((len(self.started), self.returned), (3, []))
+
+        self.assertEqual(len(self.started), 3)
+        self.assertEqual(self.returned, [])
 
     async def test_cancelled_jobs_return_their_permits(self):
         await self.answer_first(self.younger_call, ROOMY_PERMIT)
+
         for job in self.jobs[2:]:
             job.cancel()
         await asyncio.gather(*self.jobs, return_exceptions=True)
         self.older_call.put(ROOMY_PERMIT)
         await until(lambda: len(self.returned) == 2)
+
         self.assertEqual(len(self.started), 2)
 
     async def test_close_returns_permits_that_were_handed_over_or_in_flight(self):
         await self.answer_first(self.younger_call, ROOMY_PERMIT)
+
         closing = asyncio.create_task(self.client.close())
         await until(lambda: self.client._core.queues.is_closed)
         self.older_call.put(ROOMY_PERMIT)
         await asyncio.gather(closing, *self.jobs, return_exceptions=True)
-        self.assertEqual((len(self.started), len(self.returned)), (2, 2))
+
+        self.assertEqual(len(self.started), 2)
+        self.assertEqual(len(self.returned), 2)
 
 
 unittest.main()

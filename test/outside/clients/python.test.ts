@@ -26,9 +26,11 @@ policies:
   queue: { limits: [{ algorithm: leaky-bucket, queue: 2, rate: 1/h }] }
 `);
 afterAll(() => service.stop());
+
 const [program, ...python] = PYTHON as [string, ...string[]];
 const env = { ...process.env, URL: `http://127.0.0.1:${service.httpPort}` };
 
+/** Runs Python in a folder of the repository, and fails with its output. */
 async function run(folder: string, ...command: string[]): Promise<void> {
   const options = { cwd: join(ROOT, folder), env };
   await promisify(execFile)(program, [...python, ...command], options).catch((error) =>
@@ -43,14 +45,16 @@ describe("the Python client", { concurrent: true }, () => {
   test("docs/start/python.md leads to a 429", () =>
     followPage("docs/start/python.md", async (terminal, block) => {
       // Only the packages of the page, without the time to compile all their modules.
-      const own = "unset PYTHONPATH; export PIP_COMPILE=0\n";
+      const isolate = "unset PYTHONPATH; export PIP_COMPILE=0\n";
       symlinkSync(ROOT, join(terminal.directory, "tidegate"));
-      await terminal.run(own + block("pip install"));
+      await terminal.run(isolate + block("pip install"));
       await terminal.run("ls .venv/lib/*/site-packages/tidegate_client/py.typed");
+
       await terminal.write("tidegate.yaml", block("policies:"));
       await terminal.write("main.py", block("add_middleware"));
       await terminal.start(block("tidegate serve").replace("npx ", ""));
-      await terminal.start(own + block("main:app").replace("--port ", "--port="), "3000");
+      await terminal.start(isolate + block("main:app").replace("--port ", "--port="), "3000");
+
       assert.equal(await terminal.run(block("curl")), block("429\n"));
     }));
 
@@ -93,16 +97,20 @@ describe("the Python client", { concurrent: true }, () => {
     t.onTestFinished(() => {
       server.kill();
     });
+
     let log = "";
     server.stderr.on("data", (text) => (log += text));
     await eventually(() => assert.match(log, /Listening/));
-    const workers = new Set<string>();
+
+    // The body of an allowed response is the id of its worker's process.
+    const bodies = new Set<string>();
     for (const status of [200, 200, 200, 429]) {
       const response = await fetch(`http://${address}`);
       assert.equal(response.status, status);
-      workers.add(await response.text());
+      bodies.add(await response.text());
     }
-    assert.equal(workers.size, 4);
+    assert.equal(bodies.size, 4);
+
     server.kill();
     await once(server, "close");
     assert.doesNotMatch(log, /Traceback|Unclosed|unavailable/);

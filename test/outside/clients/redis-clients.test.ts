@@ -17,12 +17,13 @@ const HASH = createHash("sha256").update(TOKEN).digest("hex");
 const ACCESS = `access: { callers: { shop: { tokenHash: "sha256:${HASH}", permissions: [check] } } }`;
 /** In the order of the page, each with the number of decisions that it prints. */
 const CLIENTS = [
-  ["ioredis", [process.execPath], "check.mjs", 1],
-  ["node-redis", [process.execPath], "check.mjs", 1],
-  ["redis-py", ["python3"], "check.py", 3],
-  ["go-redis", ["go", "run", "-mod=mod"], "check.go", 1],
-  ["Jedis", ["java"], "Check.java", 1],
-] as const;
+  { name: "ioredis", program: process.execPath, file: "check.mjs", decisions: 1 },
+  { name: "node-redis", program: process.execPath, file: "check.mjs", decisions: 1 },
+  { name: "redis-py", program: "python3", file: "check.py", decisions: 3 },
+  { name: "go-redis", program: "go", args: ["run", "-mod=mod"], file: "check.go", decisions: 1 },
+  { name: "Jedis", program: "java", file: "Check.java", decisions: 1 },
+];
+/** The reply to a key's first check, [1, 100, 99, 0, 100, 0, ...], however a language prints a list. */
 const FIRST_DECISION = /\[\s*1\W+100\W+99\W+0\W+100\W+0\W/g;
 
 const blocks = codeBlocks("docs/redis-protocol.md");
@@ -39,7 +40,7 @@ beforeAll(async () => {
   await run("npm", "install", "--prefix", cwd, "--no-audit", "ioredis@6.2.0", "redis@6.4.0");
 });
 
-for (const [index, [name, [program, ...args], file, decisions]] of CLIENTS.entries()) {
+for (const [index, { name, program, args = [], file, decisions }] of CLIENTS.entries()) {
   for (const hasToken of [false, true]) {
     test(`${name} gets a decision ${hasToken ? "with" : "without"} a token`, async (context) => {
       const port = String(await freePort());
@@ -49,7 +50,9 @@ for (const [index, [name, [program, ...args], file, decisions]] of CLIENTS.entri
       context.onTestFinished(() => service.stop());
       const address = `${hasToken ? `:${TOKEN}@` : ""}127.0.0.1:${port}`;
       writeFileSync(join(cwd, file), programs[index]!.code.replace("127.0.0.1:8084", address));
+
       const { stdout } = await run(program, ...args, file);
+
       assert.equal(stdout.match(FIRST_DECISION)?.length, decisions, stdout);
     });
   }
