@@ -3,6 +3,7 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import type { Page } from "playwright-core";
 import { eventually } from "tidegate-test-support/eventually";
 import { followPage } from "tidegate-test-support/follow-page";
 import { freePort } from "tidegate-test-support/free-port";
@@ -15,10 +16,16 @@ import { openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
 const PACKAGES = ["tidegate", "dashboard-agent", "server"];
 const NEXT = "NEXT_TELEMETRY_DISABLED=1 node_modules/.bin/next";
 
-const ask = async (port: number, user: string) => {
+/** Returns the RateLimit-Policy header and the body of a response, as one text. */
+async function ask(port: number, user: string): Promise<string> {
   const response = await fetch(`http://127.0.0.1:${port}/`, { headers: { "x-user": user } });
   return `${response.headers.get("ratelimit-policy")} ${await response.text()}`;
-};
+}
+
+async function screenshot(page: Page, name: string): Promise<void> {
+  const path = join(ROOT, `node_modules/.cache/screenshots/joined-${name}.png`);
+  await page.screenshot({ fullPage: true, path });
+}
 
 test(
   "an attacker is blocked on the dashboard, also after a deployment without it",
@@ -28,6 +35,7 @@ test(
       const redis = await startRedis();
       t.onTestFinished(redis.stop);
       terminal.ports["6379"] = redis.port;
+
       const tarballs = await packPackages(terminal.directory, PACKAGES);
       const packages = `--ignore-scripts ${[...tarballs.values()].join(" ")} next@16.5.3 react@19.2.0 react-dom@19.2.0`;
       await terminal.run(
@@ -38,12 +46,13 @@ test(
       await terminal.write("app/route.js", block("withRateLimit"));
       await terminal.run(`${NEXT} build`);
       assert.deepEqual(await redis.client.keys("*{admin}*"), [], "a build does not join");
+
       const nextPort = await freePort();
-      const deploy = async (next: string) => {
+      const deploy = async (nextCommand: "start" | "dev") => {
         await terminal.start("node server.mjs", "3000");
-        return terminal.start(`${NEXT} ${next} --port ${nextPort}`, `${nextPort}`);
+        return terminal.start(`${NEXT} ${nextCommand} --port ${nextPort}`, `${nextPort}`);
       };
-      const answers = async (user: string, expected: RegExp) => {
+      const bothAnswer = async (user: string, expected: RegExp) => {
         for (const port of [terminal.ports["3000"]!, nextPort])
           assert.match(await ask(port, user), expected);
       };
@@ -52,35 +61,34 @@ test(
         return openDashboard(t, { adminPort: terminal.ports["8082"]! }, path);
       };
 
+      // The page's requests show on the dashboard, and a block reaches both applications.
       await deploy("start");
-      await answers("ada", /Hello/);
+      await bothAnswer("ada", /Hello/);
       await terminal.run(block("curl"));
       let page = await open();
-      const shoot = (name: string) =>
-        page.screenshot({
-          fullPage: true,
-          path: join(ROOT, `node_modules/.cache/screenshots/joined-${name}.png`),
-        });
       await see(page, "mallory");
-      await shoot("overview");
+      await screenshot(page, "overview");
+
       await page.getByRole("link", { name: "mallory" }).first().click();
       await press(page, "Block");
       await save(page, "scraping");
-      await eventually(() => answers("mallory", /blocked/));
-      await shoot("blocked");
+      await eventually(() => bothAnswer("mallory", /blocked/));
+      await screenshot(page, "blocked");
       await page.close();
 
+      // The block outlasts a deployment without the dashboard, and a hot reload of the limiter.
       await terminal.stop();
       const output = await deploy("dev");
-      await answers("mallory", /blocked/);
+      await bothAnswer("mallory", /blocked/);
       await terminal.write(
         "limiter.mjs",
         block("joinDashboard").replace("capacity: 10", "capacity: 20"),
       );
       await eventually(async () => assert.match(await ask(nextPort, "bob"), /q=20/));
-      await answers("mallory", /blocked/);
+      await bothAnswer("mallory", /blocked/);
       assert.doesNotMatch(output(), /another limiter/);
 
+      // A new dashboard can undo it.
       page = await open("changes");
       await press(page, "Undo");
       await save(page, "a mistake");
@@ -90,7 +98,7 @@ test(
       );
       await visit(page, "nodes");
       await see(page, /shop@/);
-      await shoot("nodes");
+      await screenshot(page, "nodes");
       await page.close();
     }),
 );

@@ -17,6 +17,7 @@ import { type TestContext, test } from "vitest";
 import { assertUsable, openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
 
 const PAGE = readFileSync(new URL("../../../docs/dashboard.md", import.meta.url), "utf8");
+/** The subcommand that starts the dashboard, as the page has it. */
 const COMMAND = /^tidegate (.+) redis:\S+$/m.exec(PAGE)![1];
 
 const tidegate = (line: string) =>
@@ -36,8 +37,11 @@ async function joinBlog(t: TestContext, url: string) {
 const scrape = async (port: number) => (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
 
 async function assertOnlyApplicationsWrote({ client }: Awaited<ReturnType<typeof startRedis>>) {
-  for (const text of await client.mget(await client.keys("*:history:*")))
-    for (const { node } of (await unpack(text)).spans) assert.match(node, /^(shop|blog)@/);
+  const records = await client.mget(await client.keys("*:history:*"));
+  for (const record of records) {
+    const { spans } = await unpack(record);
+    for (const { node } of spans) assert.match(node, /^(shop|blog)@/);
+  }
 }
 
 test("an application appears, a key is blocked, and a policy returns to its code", async (t) => {
@@ -56,18 +60,22 @@ test("an application appears, a key is blocked, and a policy returns to its code
     await limiter.close();
     await redis.stop();
   });
+
   const ask = async (line: string) =>
     (await tidegate(`${line} --url http://127.0.0.1:${adminPort}`)).stdout;
   await eventually(() => ask("nodes"));
+
   const page = await openDashboard(t, { adminPort });
   await see(page, "No application has joined yet");
   await assertUsable(page);
 
+  // The application joins. It keeps the counts of `api` in its memory, where the dashboard cannot read them.
   await joinDashboard(limiter, { name: "shop" });
   await see(page, "burst of 3");
   await see(page, /last minute on 1 node$/);
   await visit(page, "search?key=eve");
   await see(page, /^Unknown$/);
+
   const check = () => limiter.check({ policy: "api", key: "eve" });
   for (let sent = 0; sent < 5; sent += 1) await check();
   await visit(page, "key?policy=api&key=eve");
@@ -75,11 +83,13 @@ test("an application appears, a key is blocked, and a policy returns to its code
   await see(page, /2 denials|2 requests/);
   await assertUsable(page);
   assert.match(await ask("explain eve"), /Unknown: /);
+
   await press(page, "Block");
   await see(page, "Changes reach only the processes of shop that have joined");
   await save(page);
   await eventually(async () => assert.equal((await check()).limit, 0));
 
+  // A change on the command line shows in the browser, which reverts it.
   await ask("policy set api --shadow --reason trial");
   assert.match(await ask("policy list"), /shadow: true, until `tidegate policy revert api`/);
   await visit(page, "");
@@ -88,13 +98,16 @@ test("an application appears, a key is blocked, and a policy returns to its code
   await visit(page, "policy?name=api");
   await see(page, "Changed from the code until you revert: shadow: true");
   await assertUsable(page);
+
   await press(page, "Revert to code");
   await save(page);
   await see(page, "From the code of shop");
+
+  // The dashboard is listed apart from the applications, and reports no traffic of its own.
   await visit(page, "nodes");
   await see(page.getByRole("region", { name: "shop" }), /^shop@/);
   await see(page, /^1 node, as seen by/);
-  const own = page.getByRole("region", { name: "Dashboards" });
+  const dashboards = page.getByRole("region", { name: "Dashboards" });
   assert.doesNotMatch(await scrape(adminPort), /policy="|active_clients/);
   const history = await fetch(`http://127.0.0.1:${adminPort}/admin/v1/history`);
   assert.doesNotMatch(await history.text(), /Node (?!shop@)\S+ started/);
@@ -104,7 +117,7 @@ test("an application appears, a key is blocked, and a policy returns to its code
   await eventually(async () => assert.equal(await redis.client.zcount("shop:nodes", 0, "+inf"), 1));
 
   const other = await joinBlog(t, redis.url);
-  await see(own, "define login differently");
+  await see(dashboards, "define login differently");
   await other.close();
 
   await page.close();
@@ -124,7 +137,9 @@ test("the banner lists only the callers that can use the dashboard", async (t) =
     child.kill();
     return redis.stop();
   });
+
   const [banner] = await once(child.stdout!, "data");
+
   assert.match(banner, /Callers +admin: /);
   assert.doesNotMatch(banner, /anonymous/);
 });
@@ -134,14 +149,19 @@ test("if Redis is a full cache, the dashboard says why denials are missing", asy
     args: ["--maxmemory", "8mb", "--maxmemory-policy", "allkeys-lru"],
   });
   t.onTestFinished(redis.stop);
-  for (let page = 0; page < 200; page += 1)
-    await redis.client.set(`page:${page}`, "x".repeat(50_000));
+  // 10 MB of other data fill the cache.
+  for (let entry = 0; entry < 200; entry += 1) {
+    await redis.client.set(`page:${entry}`, "x".repeat(50_000));
+  }
+
   const job = await joinBlog(t, redis.url);
   for (let sent = 0; sent < 29; sent += 1) await job.check({ policy: "login", key: "eve" });
   await job.close();
+
   const dashboard = await startDashboard(`{ store: "${redis.url}", redis: { prefix: shop } }`, []);
   t.onTestFinished(dashboard.stop);
   const page = await openDashboard(t, dashboard);
+
   for (const path of ["", "key?policy=login&key=eve"]) {
     await visit(page, path);
     await see(page, /denials may be missing, because Redis uses over 75 %/);

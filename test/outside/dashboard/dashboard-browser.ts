@@ -39,6 +39,7 @@ export async function openDashboard(
   const page = await browser.newPage({ timezoneId: "UTC" });
   if (now) await page.clock.setFixedTime(now);
   page.setDefaultTimeout(60_000);
+
   const base = `http://127.0.0.1:${node.adminPort}/`;
   const problems: string[] = [];
   page.on("pageerror", (error) => problems.push(String(error.stack)));
@@ -50,10 +51,12 @@ export async function openDashboard(
     const isRejection = message.location().url.startsWith(`${base}admin/v1/`);
     if (message.type() === "error" && !isRejection) problems.push(message.text());
   });
+
   t.onTestFinished(async () => {
     await page.close();
     assert.deepEqual(problems, []);
   });
+
   await page.goto(`${base}#/${path}`);
   return page;
 }
@@ -86,20 +89,24 @@ export async function save(page: Page, reason?: string): Promise<void> {
   await page.locator("dialog").waitFor({ state: "detached" });
 }
 
-/** Checks accessibility and width: light at 1,400 px, and dark at 400 px. */
+const SCREENS = [
+  { colorScheme: "dark", width: 400 },
+  { colorScheme: "light", width: 1_400 },
+] as const;
+
+/** Checks on both screens that the page is accessible, and does not scroll sideways. It stays on the wide one. */
 export async function assertUsable(page: Page): Promise<void> {
   await page.evaluate(axe.source);
-  for (const [colorScheme, width] of [
-    ["dark", 400],
-    ["light", 1_400],
-  ] as const) {
+  for (const { colorScheme, width } of SCREENS) {
     await page.emulateMedia({ colorScheme });
     await page.setViewportSize({ width, height: 900 });
+
     const { violations } = await page.evaluate<axe.AxeResults>("axe.run({ preload: false })");
     const found = violations.flatMap(({ nodes }) =>
       nodes.map((node) => `${node.html}: ${node.failureSummary}`),
     );
     assert.deepEqual(found, [], `${page.url()}, ${colorScheme}: ${found}`);
+
     const scrolls = await page
       .locator("html, dialog")
       .evaluateAll((all) => all.some((element) => element.scrollWidth > element.clientWidth));

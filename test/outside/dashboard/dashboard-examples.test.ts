@@ -1,14 +1,16 @@
+// The dashboard of a service that runs the example policies, and its header on a phone.
+
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { eventually } from "tidegate-test-support/eventually";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
-import { test } from "vitest";
+import { type TestContext, test } from "vitest";
 import { runHere, start } from "../../../packages/server/test/cli/support.ts";
 import { openDashboard, POLICIES, press, save, see, startNode } from "./dashboard-browser.ts";
 
-test("a policy is labelled as an example until there is a configuration file", async (t) => {
-  const directory = temporaryFolder("examples");
+/** Starts a service in a folder without a configuration file, and returns its admin port. */
+async function serveExamples(t: TestContext, directory: string): Promise<number> {
   const environment = {
     TIDEGATE_HTTP_PORT: "0",
     TIDEGATE_GRPC_PORT: "0",
@@ -19,30 +21,42 @@ test("a policy is labelled as an example until there is a configuration file", a
     service.child.kill("SIGKILL");
     await service.ended;
   });
-  const adminPort = await eventually(() => {
+
+  return eventually(() => {
     const found = /:(\d+) \(dashboard\)/.exec(service.stdout());
     assert.ok(found, service.stderr());
     return Number(found[1]);
   });
+}
+
+test("a policy is labelled as an example until there is a configuration file", async (t) => {
+  const directory = temporaryFolder("examples");
+  const adminPort = await serveExamples(t, directory);
   const page = await openDashboard(t, { adminPort }, "policy?name=api");
   await see(page, "Example policy");
+
   await press(page, "Edit limits");
   await page.getByLabel("Capacity").fill("50");
   await save(page);
   await see(page, "Changed from the example until you revert");
+
   await press(page, "Revert to example");
   assert.doesNotMatch(await page.locator("body").innerText(), /\bfile\b/);
   await save(page);
+
   const url = `http://127.0.0.1:${adminPort}`;
   const again = await runHere(["policy", "revert", "api", "--reason", "again", "--url", url]);
   assert.match(again.stderr, /The policy api is an unchanged example/);
+
   writeFileSync(join(directory, "tidegate.yaml"), POLICIES);
   await see(page, "From the configuration file");
 });
 
 test("on a phone, the status stays beside the logo", async (t) => {
   const page = await openDashboard(t, await startNode(t));
+
   await page.setViewportSize({ width: 375, height: 700 });
+
   const logo = (await page.locator(".brand").boundingBox())!;
   const badge = (await page.getByText("live", { exact: true }).boundingBox())!;
   assert.ok(badge.y < logo.y + logo.height);

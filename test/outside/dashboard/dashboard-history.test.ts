@@ -27,6 +27,18 @@ import {
 extendTimeouts();
 
 const STEP_MS = 600_000;
+const STEPS_PER_DAY = 144;
+
+/** Opens the dashboard of a node that runs on a manual clock. The browser's clock stands at `now`. */
+function openAt(
+  t: TestContext,
+  node: Awaited<ReturnType<typeof startRecording>>,
+  now: string,
+  path = "",
+) {
+  return openDashboard(t, { adminPort: node.service.addresses.admin.port }, path, now);
+}
+
 const card = (page: Page, name: string) =>
   page.locator(".card", { has: page.getByRole("heading", { name, exact: true }) });
 
@@ -35,6 +47,7 @@ async function recordDay(t: TestContext) {
   const redis = await startRedis();
   const proxy = await startFaultProxy({ target: redis.port });
   t.onTestFinished(() => proxy.stop().then(redis.stop));
+
   const { timers, jump } = createClock(at("09:00", 1));
   const daily = { name: "daily", algorithm: "sliding-log", limit: 500, window: "1d" } as const;
   const policies = {
@@ -44,9 +57,10 @@ async function recordDay(t: TestContext) {
   const start = () =>
     startRecording(t, { store: `redis://127.0.0.1:${proxy.port}`, policies }, timers);
   const nodes = [await start(), await start(), await start()];
+
   const onAll = (work: (node: (typeof nodes)[0]) => Promise<unknown>) =>
     Promise.all(nodes.map(work));
-  const outageIs = (isOver: boolean) =>
+  const waitForOutage = ({ isOver }: { isOver: boolean }) =>
     eventually(() =>
       onAll(async (node) => {
         await node.check("ann", 0, "login");
@@ -54,18 +68,30 @@ async function recordDay(t: TestContext) {
         assert.equal(outage && outage.until !== undefined, isOver);
       }),
     );
-  for (let step = 0; step < 144; step += 1) {
+
+  for (let step = 0; step < STEPS_PER_DAY; step += 1) {
     const now = timers.timestamp();
-    if (now === at("04:00")) await proxy.turn({ kind: "refuse" }).then(() => outageIs(false));
-    if (now === at("04:20")) await proxy.turn({ kind: "pass" }).then(() => outageIs(true));
+    if (now === at("04:00")) {
+      await proxy.turn({ kind: "refuse" });
+      await waitForOutage({ isOver: false });
+    }
+    if (now === at("04:20")) {
+      await proxy.turn({ kind: "pass" });
+      await waitForOutage({ isOver: true });
+    }
+
     await onAll((node) =>
       Promise.all([node.check(`user:${step % 7}`), node.check("ann", 1, "login")]),
     );
-    if (now === at("03:00"))
-      for (let round = 0; round < 20; round += 1)
+    if (now === at("03:00")) {
+      // 60 checks ask for 1,500 units. The limit of 500 allows 20 of them, and denies 40.
+      for (let round = 0; round < 20; round += 1) {
         await onAll((node) => node.check("customer:42", 25));
+      }
+    }
     jump(STEP_MS);
   }
+
   await onAll((node) => node.service.drain());
   jump(at("09:05"));
   return start();
@@ -73,16 +99,12 @@ async function recordDay(t: TestContext) {
 
 test("three clicks find who was denied at 03:00, by which limit, and whether Redis was down", async (t) => {
   const node = await recordDay(t);
-  const page = await openDashboard(
-    t,
-    { adminPort: node.service.addresses.admin.port },
-    "",
-    at("09:05"),
-  );
+  const page = await openAt(t, node, at("09:05"));
   await page.getByRole("link", { name: "24h" }).click();
   await see(card(page, "Events"), "Redis did not answer");
   await assertUsable(page);
 
+  // Drags across the chart from 02:45 to 03:30.
   const box = (await page.locator(".u-over").first().boundingBox())!;
   // The chart begins at 09:00, and is ten minutes longer than a day.
   const xOf = (hour: number) => box.x + (box.width * (hour + 15)) / (24 + 1 / 6);
@@ -105,12 +127,14 @@ test("three clicks find who was denied at 03:00, by which limit, and whether Red
   await page.getByRole("link", { name: "api", exact: true }).click();
   await see(page, "daily: 40 denials");
   await assertUsable(page);
+
   await page.getByLabel("From", { exact: true }).fill("2027-02-02T04:00");
   await page.getByLabel("To", { exact: true }).fill("2027-02-02T04:30");
   await press(page, "Show");
   await see(card(page, "Events"), "for 20 min");
   await pointAtLastStep(page);
   await see(card(page, "Requests").locator(".u-legend"), /04:29:00 UTC$/);
+
   await visit(page, `policy?name=login&at=${Date.parse(at("04:05")) / 1_000}`);
   await see(page, "store outage: ");
   await visit(page, "key?policy=api&key=nobody&last=24h");
@@ -124,19 +148,17 @@ test("a first visit fills the chart with the traffic so far, and leads with numb
   for (let sent = 0; sent < 5; sent += 1) await node.check("ann");
   jump(70_000);
   await node.check("bob");
-  const page = await openDashboard(
-    t,
-    { adminPort: node.service.addresses.admin.port },
-    "",
-    at("09:01"),
-  );
+
+  const page = await openAt(t, node, at("09:01"));
   const legendIs = (...values: string[]) =>
     eventually(async () =>
       assert.deepEqual(await page.locator(".u-value").allInnerTexts(), values),
     );
+
   await see(page, "Local access only");
   await legendIs("About 20 s behind", "", "");
   assert.equal(await page.locator("h2").first().innerText(), "Limited now");
+
   await pointAtLastStep(page);
   await legendIs("2 Feb, 09:01:10 UTC, so far", "1", "0");
   await page.getByRole("link", { name: "1h" }).click();
@@ -156,15 +178,15 @@ test("steady traffic is a level line up to now, and a bucket shows its sustained
   const { timers, jump } = createClock(at("09:00"));
   const limits = [{ algorithm: "token-bucket", capacity: 50, refill: "5/m" }] as const;
   const node = await startRecording(t, { policies: { api: { limits } } }, timers);
-  for (let sent = 0; sent < 15; sent += 1) await node.check("ann").then(() => jump(10_000));
-  const page = await openDashboard(
-    t,
-    { adminPort: node.service.addresses.admin.port },
-    "nodes",
-    at("09:02"),
-  );
+  for (let sent = 0; sent < 15; sent += 1) {
+    await node.check("ann");
+    jump(10_000);
+  }
+  const page = await openAt(t, node, at("09:02"), "nodes");
+
   await see(page, "Policy hash");
   await see(page.locator(".brand"), /^Deployment: \w{8}$/);
+
   // The bundle does not expose its charts. uPlot assigns `posToVal` to each new one, so a setter can capture it.
   await page.evaluate(`void Object.defineProperty(Object.prototype, "posToVal", {
     set(value) {
@@ -178,6 +200,7 @@ test("steady traffic is a level line up to now, and a bucket shows its sustained
     assert.equal(times![0]! * 1_000, Date.parse(at("09:00")));
     assert.equal(times!.at(-1)! * 1_000, Date.parse(timers.timestamp()));
   });
+
   await visit(page, "?last=1h");
   await see(page.locator(".u-legend"), /^15$/);
   await visit(page, "key?policy=api&key=ann");
@@ -189,8 +212,10 @@ test("a key whose costly requests are denied is not green, and its form opens wi
   const node = await startNode(t);
   for (let round = 0; round < 3; round += 1) await check(node, "costly", 2);
   const page = await openDashboard(t, node, "key?policy=api&key=costly&cost=1");
+
   await see(page.locator(".verdict.warn h2"), /^Allowed/);
   await see(page.locator(".verdict"), "2 requests were denied");
+
   await press(page, "Override limits");
   const capacity = page.getByLabel("Capacity");
   assert.equal(await capacity.inputValue(), "3");
@@ -204,6 +229,7 @@ test("the page of a denied or blocked key highlights no button", async (t) => {
   await check(node, "guesser", 3);
   await admin(node, "policies/api/overrides", { key: "scraper", blocked: true });
   const page = await openDashboard(t, node);
+
   for (const [key, name] of Object.entries({ guesser: "Reset", scraper: "Unblock" })) {
     await visit(page, `key?policy=api&key=${key}`);
     await page.getByRole("button", { name }).waitFor();
@@ -217,10 +243,12 @@ test("a past range shows who shadow mode would deny, and the denials without a k
   const limits = [{ algorithm: "token-bucket", capacity: 5, refill: "1/d" }];
   await admin(node, "policies/api", { definition: { limits, shadow: true } });
   await check(node, "greedy", 9);
+
   const page = await openDashboard(t, node, "policy?name=api&last=1h");
   await see(card(page, "Shadow would deny"), "greedy");
   await see(card(page, "Most denied"), "2 more denials for keys that are not listed.");
   await assertUsable(page);
+
   await card(page, "Shadow would deny").getByRole("link", { name: "greedy" }).click();
   await see(
     page.locator(".verdict"),
@@ -228,14 +256,18 @@ test("a past range shows who shadow mode would deny, and the denials without a k
   );
 });
 
-for (const [history, text] of [
-  ["{ keys: hashed, secret: the-secret-of-this-test }", "keeps hashes instead of keys"],
-  ["{ keys: off }", "keeps no keys"],
-  ["{ enabled: false }", "switched off"],
-] as const) {
+for (const { history, text } of [
+  {
+    history: "{ keys: hashed, secret: the-secret-of-this-test }",
+    text: "keeps hashes instead of keys",
+  },
+  { history: "{ keys: off }", text: "keeps no keys" },
+  { history: "{ enabled: false }", text: "switched off" },
+]) {
   test(`history: ${history} is explained, and no hash is a link`, async (t) => {
     const node = await startNode(t, `${POLICIES}history: ${history}`);
     await check(node, "greedy", 9);
+
     const page = await openDashboard(t, node);
     await page.getByRole("link", { name: "greedy" }).waitFor();
     // The limit has the name of its policy.
@@ -243,6 +275,7 @@ for (const [history, text] of [
       await card(page, "Limited now").getByRole("listitem").innerText(),
       "greedy\napi\n1",
     );
+
     await page.getByRole("link", { name: "1h" }).click();
     await see(page, text);
     assert.equal(await page.locator(".ranking li").count(), history.includes("hashed") ? 1 : 0);
@@ -261,18 +294,18 @@ test("with the permission read alone, no page has a button that changes somethin
     node.file,
     `${POLICIES}access: { callers: { support: { tokenHash: "sha256:${hash}", permissions: [read] } } }`,
   );
+
   const page = await openDashboard(t, node);
   await page.getByLabel("Token").fill(token);
   await press(page, "Sign in");
   await see(page, "Signed in as support");
+
   for (const path of ["policy?name=api", "key?policy=api&key=vip", "changes"]) {
     await visit(page, path);
     await see(page.locator("main"), "vip");
     const buttons = await page.locator("main button").allTextContents();
-    assert.deepEqual(
-      buttons.filter((name) => !name.startsWith("Show") && name !== "Apply"),
-      [],
-    );
+    const changing = buttons.filter((name) => !name.startsWith("Show") && name !== "Apply");
+    assert.deepEqual(changing, []);
   }
 });
 
@@ -284,6 +317,10 @@ test("the ranking shows the whole of a long policy name, once", async (t) => {
     `policies: { ${name}: { limits: ${limits} } }\ndefaultPolicy: ${name}`,
   );
   await check(node, "greedy", 3);
-  const label = card(await openDashboard(t, node), "Limited now").getByText(name);
-  assert.ok(await label.evaluate((element) => element.scrollWidth <= element.clientWidth));
+
+  const page = await openDashboard(t, node);
+
+  const label = card(page, "Limited now").getByText(name);
+  const isWhole = await label.evaluate((element) => element.scrollWidth <= element.clientWidth);
+  assert.ok(isWhole);
 });

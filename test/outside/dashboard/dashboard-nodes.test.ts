@@ -20,6 +20,7 @@ import {
   visit,
 } from "./dashboard-browser.ts";
 
+/** The timeout continues the policy `api`, with which POLICIES ends. */
 const onRedis = (url: string) => `${POLICIES}    timeout: 1s\nstore: ${url}\n`;
 
 /** Each function returns the files of three nodes. */
@@ -47,19 +48,23 @@ for (const [name, createFiles] of Object.entries(FILES)) {
       eventually(async () => {
         for (const node of nodes) assert.equal((await check(node, "customer:42")).limit, limit);
       });
+
     const page = await openDashboard(t, nodes[2]!, "nodes");
     await see(page, "3 nodes");
     await see(page, name === "gossip" ? "3 of 3 reachable" : "redis://");
     await assertUsable(page);
     await visit(page, "changes");
     await see(page, "No changes");
+
     const limits = [{ algorithm: "token-bucket", capacity: 500, refill: "1/d" }];
     await admin(nodes[0]!, "policies/api/overrides", { key: "customer:42", limits });
     await allEnforce(500);
+
     await press(page, "Undo");
     await save(page);
     await allEnforce(3);
     await see(page, /^undone$/);
+
     for (const range of ["from=2020-01-01T00:00Z&to=2020-01-02T00:00Z", "from=2099-01-01T00:00Z"]) {
       await visit(page, `changes?${range}`);
       await see(page, "No changes");
@@ -78,21 +83,32 @@ test("while Redis is down, a warning is on top and a rejected form can be sent a
   t.onTestFinished(() => redis.stop());
   const node = await startNode(t, onRedis(redis.url));
   await eventually(async () => assert.equal((await check(node, "spent")).allowed, false));
+
   await redis.stop();
+
   const page = await openDashboard(t, node, "key?policy=api&key=spent");
   await see(page, "earlier denial");
   await visit(page, "key?policy=api&key=a");
   await see(page, "counts are unknown");
   await see(page.getByRole("alert"), /^Redis is down since .*: api allows all requests\.$/);
+
   await press(page, "Block");
   await submit(page);
   await see(page.getByRole("dialog").getByRole("alert"), "Nothing was changed");
   await see(page.getByRole("dialog"), '- { key: "a", blocked: true, until: "20');
+
   redis = await startRedis({ port: redis.port });
   await see(page, "0 of 3 used");
   await save(page);
   assert.equal((await check(node, "a")).allowed, false);
 });
+
+/** The text names the cause of an outage exactly once, and without the service's internal terms. */
+function assertExplainsOutageOnce(text: string): void {
+  const causes = text.match(/ECONNREFUSED|no connection \((?!connect ECONNREFUSED)/g);
+  assert.equal(causes?.length, 1, text);
+  assert.doesNotMatch(text, /fail-(open|closed)|gave no answer|Failure (decides|applies)|by login/);
+}
 
 test("in an outage, the other node is unknown, and the warning links to its policy and time", async (t) => {
   const redis = await startRedis();
@@ -103,43 +119,40 @@ test("in an outage, the other node is unknown, and the warning links to its poli
   const [node] = await Promise.all([startNode(t, yaml), startNode(t, yaml)]);
   const page = await openDashboard(t, node);
   await see(page, "on 2 nodes");
+
   await redis.stop();
   const alert = page.getByRole("alert");
   await see(alert, "api allows all requests; login denies all requests.");
   await see(alert, /^Cause: /);
   await see(page, "on 1 of 2 nodes");
   await see(page.locator(".tiles"), "+ unknown");
+
   await check(node, "a");
   await page.reload();
   await see(page, "per 10 s, partly unknown");
   await assertUsable(page);
   await pointAtLastStep(page);
   await see(page.locator(".u-legend"), ", so far");
+
   await see(page, "Redis is still down.");
   const warning = (await alert.first().boundingBox())!;
   assert.ok(warning.y + warning.height < 900, "the outage is on the first screen");
   await alert.getByRole("link", { name: "login" }).click();
   assert.match(page.url(), /#\/policy\?name=login&from=20/);
+
   await visit(page, "key?policy=login&key=a");
   await see(page.locator(".verdict"), "the policy denies requests while");
   assert.doesNotMatch(await page.locator(".verdict").innerText(), /wait ends/);
+
   await alert.getByRole("link", { name: "See the nodes" }).first().click();
   assert.match(page.url(), /#\/nodes\?from=20/);
   await see(page, /^unknown$/);
+
   await check(node, "a", 1, "login");
   for (const path of ["", "policy?name=login", "key?policy=login&key=a", "search?key=a", "nodes"]) {
     await visit(page, path);
     await see(page, "The history shows only the last few minutes");
-    const text = (await page.locator("main").textContent())!;
-    assert.equal(
-      text.match(/ECONNREFUSED|no connection \((?!connect ECONNREFUSED)/g)?.length,
-      1,
-      text,
-    );
-    assert.doesNotMatch(
-      text,
-      /fail-(open|closed)|gave no answer|Failure (decides|applies)|by login/,
-    );
+    assertExplainsOutageOnce((await page.locator("main").textContent())!);
   }
 });
 
@@ -149,25 +162,29 @@ test("a grant on the page of a key reaches another service, and is undone there"
   const limits = "[{ name: month, algorithm: calendar-window, limit: 1000, per: month }]";
   const yaml = `store: ${redis.url}\npolicies: { api: { timeout: 1s, limits: ${limits} } }\n`;
   const [shown, other] = await Promise.all([startNode(t, yaml), startNode(t, yaml)]);
-  const answers = (allowed: boolean) =>
+  const otherDecides = ({ allowed }: { allowed: boolean }) =>
     eventually(async () => assert.equal((await check(other, "acme")).allowed, allowed));
+
   await check(other, "acme", 1_000);
-  await answers(false);
+  await otherDecides({ allowed: false });
   const page = await openDashboard(t, shown, "key?policy=api&key=acme");
+
   await press(page, "Grant units");
   await page.getByRole("spinbutton", { name: "Units" }).fill("500");
   await page.getByLabel("End of the billing period").fill("2099-06-15T00:00");
   await submit(page);
   await see(page.getByRole("dialog"), /must be at most a month after/);
+
   const nextWeek = new Date(Date.now() + 7 * 86_400_000).toISOString().slice(0, 10);
   await page.getByLabel("End of the billing period").fill(`${nextWeek}T04:56`);
   await save(page);
   await see(page, /4:56.*; 500 left/);
-  await answers(true);
+  await otherDecides({ allowed: true });
   await see(page, "1,001 of 1,500 used");
+
   await press(page.locator(".entry"), "Undo");
   await save(page);
-  await answers(false);
+  await otherDecides({ allowed: false });
 });
 
 test("under hybrid, the key page marks estimates, and shows a quota as exact", async (t) => {
@@ -184,10 +201,12 @@ policies:
 `,
   );
   for (const policy of ["api", "quota"]) await check(node, "ada", 30, policy);
+
   const page = await openDashboard(t, node, "key?policy=api&key=ada");
   await see(page, "about 30 of 100 used");
   await see(page, "The numbers are estimates");
   await assertUsable(page);
+
   await visit(page, "key?policy=quota&key=ada");
   await see(page, /^30 of 100 used/);
   assert.equal(await page.getByText(/estimates|at most/).count(), 0);

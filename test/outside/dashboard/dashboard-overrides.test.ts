@@ -2,6 +2,7 @@
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
+import type { Page } from "playwright-core";
 import { type Limit, slidingLog, tokenBucket } from "tidegate";
 import { eventually } from "tidegate-test-support/eventually";
 import { test } from "vitest";
@@ -18,50 +19,59 @@ import {
   visit,
 } from "./dashboard-browser.ts";
 
+const screenshot = (page: Page, name: string) =>
+  page.screenshot({ path: join(ROOT, `node_modules/.cache/screenshots/override-${name}.png`) });
+
 test("a raised burst does not replace the daily limit that a deployment lists first", async (t) => {
   const burst = tokenBucket({ capacity: 20, refill: "1000/s" });
   const daily = slidingLog({ limit: 100, window: "1d" });
   const withLimits = (...limits: Limit[]) => ({ policies: { api: { limits } } });
   const { service, check, explain } = await startNode(t, withLimits(burst, daily));
   const page = await openDashboard(t, { adminPort: service.addresses.admin.port });
-  const shoot = (name: string) =>
-    page.screenshot({ path: join(ROOT, `node_modules/.cache/screenshots/override-${name}.png`) });
+
   await visit(page, "key?policy=api&key=ada");
   await press(page, "Override limits");
   await page.getByLabel("Capacity").fill("40");
-  await shoot("form");
+  await screenshot(page, "form");
   await save(page);
 
   await service.reload({ configuration: await createConfiguration(withLimits(daily, burst)) });
+
   const { limits } = await explain({ policy: "api", key: "ada" });
   assert.deepEqual(
     limits.map(({ limit }) => limit),
     [100, 40],
   );
+
+  // The burst refills at once, so the key spends until the daily limit denies it.
   let units = 0;
   await eventually(async () => {
     const { allowed, limitName } = await check("ada", 25);
     if (allowed) units += 25;
-    assert.deepEqual([allowed, limitName], [false, "api-1d"]);
+    assert.deepEqual({ allowed, limitName }, { allowed: false, limitName: "api-1d" });
   });
   assert.equal(units, 100);
+
   await page.reload();
   await see(page, /still in force: 100 in any 1d/);
-  await shoot("deployed");
+  await screenshot(page, "deployed");
 });
 
 test("another window is saved only after a warning", async (t) => {
   const limits = [slidingLog({ limit: 100, window: "1d" })];
   const { service, changes } = await startNode(t, { policies: { api: { limits } } });
   const page = await openDashboard(t, { adminPort: service.addresses.admin.port });
+
   await visit(page, "key?policy=api&key=ada");
   await press(page, "Override limits");
   await page.getByLabel("Window", { exact: true }).fill("1h");
   await submit(page);
+
   await page.getByText(/hands out a fresh limit: 100 in any 1h/).waitFor();
   assert.deepEqual(await changes(), []);
-  await page.screenshot({ path: join(ROOT, "node_modules/.cache/screenshots/override-fresh.png") });
+  await screenshot(page, "fresh");
   await assertUsable(page);
+
   await page.getByLabel("Hand out the fresh limit").check();
   await save(page);
   assert.equal((await changes()).length, 1);

@@ -51,28 +51,32 @@ const hasFocus = (target: Locator) => target.evaluate((element) => element.match
 test("a denied customer is found and gets a higher limit, by keyboard alone", async (t) => {
   const node = await startNode(t);
   const page = await openDashboard(t, node);
-  const enter = async (target: Locator, text: string) => {
+  const typeInto = async (target: Locator, text: string) => {
     await tabTo(target);
     await page.keyboard.type(text);
   };
-  await enter(page.getByLabel("Key or denial id"), "42\n");
+
+  await typeInto(page.getByLabel("Key or denial id"), "42\n");
   await see(page, "This exact key");
   await exhaust(node);
-  await enter(page.getByRole("link", { name: KEY }).first(), "\n");
+  await typeInto(page.getByRole("link", { name: KEY }).first(), "\n");
   await see(page, "3 of 3 used");
   await see(page, /^Denied/);
+
   const button = page.getByRole("button", { name: "Override limits" });
-  await enter(button, "\n");
+  await typeInto(button, "\n");
   await see(page.getByRole("dialog"), "exceeded");
-  await enter(page.getByLabel("Capacity"), "1,000");
-  await enter(page.getByLabel("Reason"), "ticket 7");
-  await enter(page.getByLabel("Author"), "Ada\n");
+  await typeInto(page.getByLabel("Capacity"), "1,000");
+  await typeInto(page.getByLabel("Reason"), "ticket 7");
+  await typeInto(page.getByLabel("Author"), "Ada\n");
+
   await see(page, "“ticket 7” · Ada (as local)");
   await see(page, "3 of 1,000 used");
   assert.ok(await hasFocus(button));
   assert.equal((await check(node, KEY)).allowed, true);
   assert.ok((await overrideOf(node)).until, "an override ends by default");
-  await enter(page.getByRole("button", { name: "Block" }), "\n");
+
+  await typeInto(page.getByRole("button", { name: "Block" }), "\n");
   await see(page, "replaces the override “burst of 1,000");
 });
 
@@ -84,26 +88,29 @@ test("every page is accessible, fits a phone, and shows an odd key as text", asy
   await admin(node, "policies/api", { definition: { limits } });
   await admin(node, "policies/api/overrides", { key, limits });
   await exhaust(node, key);
+
   const page = await openDashboard(t, node);
   await page.locator("canvas").first().waitFor();
-  for (const [path, title, text] of [
-    ["", "Overview", shown],
-    ["policy?name=api", "api", "Denied by limit"],
-    ["policy?name=none", "Unknown policy", "all policies"],
-    ["search?key=WW", "Search", shown],
-    ["nodes", "Nodes", "memory"],
-    ["changes", "Changes", shown],
-  ] as const) {
+  for (const { path, title, text } of [
+    { path: "", title: "Overview", text: shown },
+    { path: "policy?name=api", title: "api", text: "Denied by limit" },
+    { path: "policy?name=none", title: "Unknown policy", text: "all policies" },
+    { path: "search?key=WW", title: "Search", text: shown },
+    { path: "nodes", title: "Nodes", text: "memory" },
+    { path: "changes", title: "Changes", text: shown },
+  ]) {
     await check(node, key);
     await visit(page, path);
     await eventually(async () => assert.equal(await page.title(), `${title} · Tidegate`));
     await see(page, text);
     await assertUsable(page);
   }
+
   await page.getByRole("link", { name: shown }).click();
   await page.reload();
   await see(page, "3 of 3 used");
   await assertUsable(page);
+
   await press(page, "Override limits");
   await assertUsable(page);
   await page.getByLabel("Unlimited").check();
@@ -115,6 +122,7 @@ test("the id of a denial finds its key, with and without its prefix", async (t) 
   const node = await startNode(t);
   const { instance } = (await exhaust(node)).problem;
   const page = await openDashboard(t, node);
+
   for (const id of [instance, instance.replace("urn:tidegate:denial:", "")]) {
     await page.getByLabel("Key or denial id").fill(` ${id} `);
     await press(page, "Explain");
@@ -130,11 +138,14 @@ test("a key that is counted by its hash is explained and overridden from a ranki
   const page = await openDashboard(t, node);
   const key = "long".repeat(100);
   await exhaust(node, key);
+
   await page.locator(".ranking a").click();
   await see(page, "3 of 3 used");
+
   await press(page, "Override limits");
   await page.getByLabel("Capacity").fill("9");
   await save(page);
+
   assert.equal((await check(node, key)).limit, 9);
 });
 
@@ -142,10 +153,12 @@ test("a key is reset, blocked and unblocked", async (t) => {
   const node = await startNode(t);
   await exhaust(node);
   const page = await openDashboard(t, node, KEY_PAGE);
+
   await press(page, "Reset");
   await see(page, "cannot be undone");
   await save(page);
   await see(page, "0 of 3 used");
+
   for (const unblock of ["Unblock", "Undo"]) {
     await press(page, "Block");
     await save(page);
@@ -156,6 +169,7 @@ test("a key is reset, blocked and unblocked", async (t) => {
     await see(page, "of 3 used");
     assert.equal((await check(node, KEY)).allowed, true);
   }
+
   await page.getByLabel("Cost").fill("2");
   await press(page, "Apply");
   await see(page, /^Denied/);
@@ -164,10 +178,12 @@ test("a key is reset, blocked and unblocked", async (t) => {
 test("an override for more than one key needs a confirmation", async (t) => {
   const node = await startNode(t);
   const page = await openDashboard(t, node, "key?policy=api&key=*");
+
   await press(page, "Block");
   await submit(page);
   const confirmation = page.getByLabel("more than one key");
   assert.ok(await hasFocus(confirmation));
+
   await visit(page, "policy?name=api");
   await press(page, "Add override");
   for (const range of ["2001:db8::/32", "10.0.0.0/8"]) {
@@ -176,13 +192,17 @@ test("an override for more than one key needs a confirmation", async (t) => {
     await page.getByLabel("Key, pattern").fill(range);
     await confirmation.check();
   }
+
   await page.getByLabel("Blocked").check();
   await page.getByLabel("Ends after").fill("2h15m");
   await save(page);
+
   assert.equal((await check(node, "10.1.2.3")).allowed, false);
   assert.equal((await check(node, KEY)).allowed, true);
   const { until, origin } = await overrideOf(node);
-  assert.equal(Math.round((Date.parse(until!) - Date.parse(origin!.at)) / 60_000), 135);
+  const minutes = Math.round((Date.parse(until!) - Date.parse(origin!.at)) / 60_000);
+  assert.equal(minutes, 2 * 60 + 15);
+
   await press(page, "Edit");
   await confirmation.check();
   await save(page);
@@ -193,11 +213,13 @@ test("an override gets a plan, or limits that apply alone", async (t) => {
   const plans = "    plans: { pro: [{ algorithm: token-bucket, capacity: 30, refill: 1/d }] }\n";
   const node = await startNode(t, POLICIES + plans);
   const page = await openDashboard(t, node, KEY_PAGE);
+
   await press(page, "Override limits");
   await page.getByLabel("A plan").check();
   await save(page);
   assert.equal((await check(node, KEY)).limit, 30);
   await see(page, "plan pro");
+
   await visit(page, "policy?name=api");
   await see(page, "burst of 30");
   await page.getByRole("button", { name: "Edit", exact: true }).click();
@@ -205,6 +227,7 @@ test("an override gets a plan, or limits that apply alone", async (t) => {
   await page.getByText("The limits that you leave unchanged").click();
   await page.getByLabel("Only these limits").check();
   await save(page);
+
   assert.match((await overrideOf(node)).summary, /^only burst of 30/);
 });
 
@@ -217,9 +240,10 @@ test("a raised bucket is saved alone, so the other limits follow a new plan", as
   await admin(node, "policies/api/overrides", { key: KEY, plan: "free" });
   await exhaust(node);
   const page = await openDashboard(t, node, KEY_PAGE);
-  for (const [before, after] of [
-    [3, 30],
-    [30, 40],
+
+  for (const { before, after } of [
+    { before: 3, after: 30 },
+    { before: 30, after: 40 },
   ]) {
     await see(page, `3 of ${before} used`);
     await press(page, "Override limits");
@@ -227,6 +251,7 @@ test("a raised bucket is saved alone, so the other limits follow a new plan", as
     await see(page.locator("output"), `: capacity ${before} → ${after}`);
     await save(page);
   }
+
   await admin(node, "policies/api/overrides", { key: KEY, plan: "pro", revision: 3 });
   for (const text of ["3 of 40 used", "3 of 100,000 used"]) await see(page, text);
 });
@@ -235,6 +260,7 @@ test("limits are edited, downloaded and reverted", async (t) => {
   const node = await startNode(t);
   const before = (await policyOf(node)).definition;
   const page = await openDashboard(t, node, "policy?name=api");
+
   await press(page, "Edit limits");
   await press(page, "Add a limit");
   await page.getByLabel("Algorithm").last().selectOption("sliding-log");
@@ -243,19 +269,23 @@ test("limits are edited, downloaded and reverted", async (t) => {
   await press(page, "Remove");
   await submit(page);
   await see(page.getByRole("alert"), /window.*soon/);
+
   await page.getByLabel("Window", { exact: true }).fill("1d");
   await submit(page);
   await page.getByLabel("Hand out the fresh limit").check();
   await save(page);
+
   assert.equal((await check(node, KEY, 2)).allowed, false);
   const limits = [{ algorithm: "sliding-log", limit: 1, window: "1d" }];
   assert.deepEqual((await policyOf(node)).definition, { ...before, limits });
+
   await visit(page, "");
   const [download] = await Promise.all([
     page.waitForEvent("download"),
     press(page, "Download as YAML"),
   ]);
   assert.match(readFileSync(await download.path(), "utf8"), /sliding-log/);
+
   await page.goBack();
   await see(page, "Edit limits");
   await press(page, "Revert to file");
@@ -295,11 +325,13 @@ test("the form of a policy keeps every option of every algorithm", async (t) => 
     const { revision } = await admin<PolicyList>(node, "policies");
     await admin(node, "policies/api", { definition: { limits, shadow: true }, revision });
     const { definition, summary } = await policyOf(node);
+
     // The list of events may show the summary before the form has the new revision.
     await page.reload();
     await see(page, summary);
     await press(page, "Edit limits");
     await save(page);
+
     assert.deepEqual((await policyOf(node)).definition, definition);
   }
 });
@@ -310,12 +342,17 @@ test("an open form keeps its input and focus, and does not overwrite another adm
   await press(page, "Override limits");
   const capacity = page.getByLabel("Capacity");
   await capacity.fill("77");
+
   await admin(node, "policies/api/overrides", { key: KEY, blocked: true, author: "Grace" });
   await see(page, "Grace");
-  assert.deepEqual([await capacity.inputValue(), await hasFocus(capacity)], ["77", true]);
+
+  assert.equal(await capacity.inputValue(), "77");
+  assert.equal(await hasFocus(capacity), true);
+
   await submit(page);
   await see(page.getByRole("alert"), "changed by Grace");
   assert.equal((await check(node, KEY)).allowed, false);
+
   await page.keyboard.press("Escape");
   await capacity.waitFor({ state: "detached" });
 });
@@ -325,9 +362,11 @@ test("a ranking pauses while it has the focus", async (t) => {
   const page = await openDashboard(t, node);
   await exhaust(node);
   await page.getByRole("link", { name: KEY }).focus();
+
   await exhaust(node, "newcomer");
   await see(page.locator(".tiles"), /^4$/);
   assert.deepEqual(await page.locator(".ranking a").allTextContents(), [KEY]);
+
   await page.getByLabel("Key or denial id").focus();
   await see(page, "newcomer");
 });
@@ -340,20 +379,24 @@ test("only a token with the admin permission signs in", async (t) => {
   });
   const node = await startNode(t, `${POLICIES}access: { callers: { ${callers.join(", ")} } }`);
   const page = await openDashboard(t, node, KEY_PAGE);
+
   const signIn = async (permission: string) => {
     await page.getByLabel("Token").fill(tokenOf(permission));
     await Promise.all([page.waitForEvent("load"), press(page, "Sign in")]);
   };
+
   await signIn("unknown");
   await see(page.getByRole("alert"), "token");
   await signIn("check");
   await see(page.getByRole("alert"), /team-check.*admin/);
   await assertUsable(page);
+
   await signIn("admin");
   await press(page, "Block");
   await save(page);
   await see(page, "“ticket 7” · team-admin");
   assert.deepEqual(await page.context().storageState(), { cookies: [], origins: [] });
+
   await press(page, "Sign out");
   await page.getByLabel("Token").waitFor();
 });
@@ -362,19 +405,23 @@ test("a wrong file and a lost connection show on top until they end", async (t) 
   const node = await startNode(t);
   const page = await openDashboard(t, node);
   const alert = page.getByRole("alert");
+
   writeFileSync(node.file, POLICIES.replace("capacity: 3", "capacity: many"));
   await see(alert, /tidegate\.yaml:5:\d+.*capacity/s);
   await assertUsable(page);
   const place = await alert.getByRole("link", { name: "api" }).getAttribute("href");
   assert.match(place!, /^#\/policy\?name=api&from=20/);
+
   writeFileSync(node.file, `${POLICIES}colour: red`);
   await alert.getByRole("link", { name: "See the nodes" }).click();
   assert.match(page.url(), /#\/nodes\?from=20/);
   await see(page.locator("table"), /^problems since \d/);
+
   await visit(page, "");
   writeFileSync(node.file, POLICIES.replace("capacity: 3", "capacity: 8"));
   await see(page, "burst of 8");
   await alert.waitFor({ state: "detached" });
+
   await page.context().setOffline(true);
   await see(alert, "out of date");
   await page.context().setOffline(false);

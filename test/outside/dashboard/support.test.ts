@@ -1,4 +1,4 @@
-// Two stories with `tidegate dashboard` and applications. Screenshots go to node_modules/.cache/screenshots.
+// Support cases that an operator solves on the dashboard. Screenshots go to node_modules/.cache/screenshots.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -48,13 +48,14 @@ const policies = {
 const tidegate = (...args: string[]) =>
   promisify(execFile)(process.execPath, [TIDEGATE_COMMAND, ...args]);
 
-async function shoot(page: Page, name: string) {
+async function checkAndCapture(page: Page, name: string) {
   await assertUsable(page);
   await page.screenshot({
     path: join(ROOT, `node_modules/.cache/screenshots/support-${name}.png`),
   });
 }
 
+/** Starts a Redis, and one limiter for each process of an application. All join the dashboard. */
 async function deploy(t: TestContext, name: string, processes = 1) {
   const redis = await startRedis();
   const limiters = Array.from({ length: processes }, () =>
@@ -69,6 +70,7 @@ async function deploy(t: TestContext, name: string, processes = 1) {
   return { ...redis, limiters };
 }
 
+/** Starts `tidegate dashboard` for the Redis on `port`, and opens it. */
 async function watch(t: TestContext, port: number, ...args: string[]) {
   const adminPort = await freePort();
   const { child } = tidegate(
@@ -95,17 +97,21 @@ test("during an attack, support gets from a mail address to a working login in t
       { policy: "pair", key: `${ip} ${mail}` },
       { policy: "address", key: ip },
     ] as const;
-    return (await limiters[sent++ % limiters.length]!.check(keys)).allowed;
+    const limiter = limiters[sent % limiters.length]!;
+    sent += 1;
+    return (await limiter.check(keys)).allowed;
   };
-  const attackers = Array.from(
-    { length: 60 },
-    (_, index) =>
-      [`203.0.113.${index}`, `${index ? `user${index}` : "joanna"}@example.com`] as const,
-  );
+
+  // A search for Anna's mail also matches Joanna's. Anna tries 61 times, so her limit of 5 denies 56.
+  const attackers = Array.from({ length: 60 }, (_, index) => ({
+    ip: `203.0.113.${index}`,
+    mail: index === 0 ? "joanna@example.com" : `user${index}@example.com`,
+  }));
   for (let round = 0; round < 80; round += 1) {
-    await Promise.all(attackers.map((attacker) => logIn(...attacker)));
+    await Promise.all(attackers.map(({ ip, mail }) => logIn(ip, mail)));
     if (round < 61) await logIn("198.51.100.7", "anna@example.com");
   }
+
   const file = join(temporaryFolder("admin"), "tidegate.yaml");
   writeFileSync(
     file,
@@ -120,16 +126,19 @@ test("during an attack, support gets from a mail address to a working login in t
   const first = page.getByRole("listitem").first();
   await see(first, '. 56 requests were denied by the limit "pair"');
   await see(page, /^No counts$/);
-  await shoot(page, "1-search");
+  await checkAndCapture(page, "1-search");
+
   await press(first, "Reset");
   await page.getByLabel("Reason").fill("ticket 4711");
-  await shoot(page, "2-reset");
+  await checkAndCapture(page, "2-reset");
   await press(page.getByRole("dialog"), "Reset");
   await see(first, /^Was denied$/);
-  await shoot(page, "3-done");
+  await checkAndCapture(page, "3-done");
+
   for (let login = 0; login < 5; login += 1)
     await eventually(async () => assert.ok(await logIn("198.51.100.7", "anna@example.com")));
-  assert.equal(await logIn(...attackers[0]!), false);
+  const joanna = attackers[0]!;
+  assert.equal(await logIn(joanna.ip, joanna.mail), false);
 
   await visit(page, "nodes");
   await see(page, "12 nodes");
@@ -137,44 +146,51 @@ test("during an attack, support gets from a mail address to a working login in t
   const headers = { authorization: `Bearer ${TOKEN}` };
   const history = await fetch(new URL("admin/v1/history", page.url()), { headers });
   assert.match(await history.text(), /Processes of shop: 12 started\./);
-  await shoot(page, "nodes");
+  await checkAndCapture(page, "nodes");
 });
 
 test("a dashboard whose tunnel moves to production leaves the changes of staging behind", {
   tags: "release",
 }, async (t) => {
-  const [staging, production] = [await deploy(t, "shop-staging"), await deploy(t, "shop")];
+  const staging = await deploy(t, "shop-staging");
+  const production = await deploy(t, "shop");
   const tunnel = await startFaultProxy({ target: staging.port });
   t.onTestFinished(() => tunnel.stop());
   const page = await watch(t, tunnel.port);
   const eve = { policy: "api", key: "eve" } as const;
   await see(page.locator("header"), "shop-staging");
+
   for (let count = 0; count < 12; count += 1) await staging.limiters[0]!.check(eve);
   await visit(page, "key?policy=api&key=eve");
   // A step of ten seconds refills a sixth of a unit.
   await page.getByRole("img", { name: "“burst”, burst + refill 10, Sustained rate" }).waitFor();
-  await shoot(page, "key");
+  await checkAndCapture(page, "key");
+
   await press(page, "Override limits");
   await page.getByLabel("Capacity").fill("50");
-  await shoot(page, "override");
+  await checkAndCapture(page, "override");
   await press(page, "Cancel");
+
   await press(page, "Block");
   await save(page);
   await see(page, /^Unblock$/);
-  await shoot(page, "blocked");
+  await checkAndCapture(page, "blocked");
+
   await visit(page, "policy?name=api");
   await press(page, "Edit limits");
   await page.getByLabel("Capacity").fill("2");
-  await shoot(page, "edit");
+  await checkAndCapture(page, "edit");
 
+  // The tunnel moves while the form is still open.
   await tunnel.turn({ kind: "refuse" });
   tunnel.leadTo(production.port);
   await tunnel.turn({ kind: "pass" });
   await see(page, "this Redis may belong to another deployment");
   await submit(page);
   await see(page.getByRole("dialog"), "Nothing was changed");
-  await shoot(page, "tunnel");
+  await checkAndCapture(page, "tunnel");
   assert.equal(await production.client.zcard("tidegate:{admin}:log"), 0);
+
   await tidegate("copy-changes", "--reason", "on purpose", "--url", new URL(page.url()).origin);
   await eventually(async () => assert.equal((await production.limiters[0]!.peek(eve)).limit, 0));
   await see(page.locator("header"), /^Deployment: shop · /);
@@ -191,31 +207,35 @@ policies: ${JSON.stringify({ api: { ...api, timeout: "1s" }, own: { ...api, coor
   const nodes = await Promise.all([startNode(t, yaml), startNode(t, yaml)]);
   const [first, second] = nodes;
   const page = await openDashboard(t, first);
+
   for (const policy of ["own", "api"]) {
     const allows = async (cost: number) => (await check(second, "eve", cost, policy)).allowed;
     for (const node of [...nodes, ...nodes]) await check(node, "eve", 8, policy);
     assert.equal(await allows(0), false);
+
     await visit(page, `key?policy=${policy}&key=eve`);
     await press(page, "Unblock");
-    await shoot(page, "unblock");
+    await checkAndCapture(page, "unblock");
     await save(page);
     await eventually(async () => assert.ok(await allows(1)));
     await page.getByRole("button", { name: "Unblock" }).waitFor({ state: "detached" });
   }
+
   await press(page, "Reset");
   await page.getByRole("dialog").getByRole("combobox").selectOption("burst");
-  await shoot(page, "reset-limit");
+  await checkAndCapture(page, "reset-limit");
   await save(page);
+
   const run = (...args: string[]) =>
     tidegate(...args, "api", "eve", "--json", `--url=http://127.0.0.1:${second.adminPort}`);
   const remaining = async () =>
     JSON.parse((await run("explain")).stdout).limits.map(
       (limit: { remaining: number }) => limit.remaining,
     );
+  // The burst is full again. The month still counts the 8 units before the block, and the one after it.
   assert.deepEqual(await remaining(), [10, 991]);
-  assert.match(
-    (await run("reset", "--limit=month", "--previous", "--reason=r")).stdout,
-    /month.*previous total/,
-  );
+
+  const reset = await run("reset", "--limit=month", "--previous", "--reason=r");
+  assert.match(reset.stdout, /month.*previous total/);
   assert.deepEqual(await remaining(), [10, 1_000]);
 });

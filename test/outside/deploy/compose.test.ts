@@ -18,21 +18,25 @@ interface Service {
   readonly [key: string]: unknown;
 }
 
+// `cmd` is the command of compose-go, the library with which Docker Compose reads its files.
 const { status, stdout, stderr } = spawnSync("cmd", ["-format", "json", "compose.yaml"], {
   cwd: ROOT,
   encoding: "utf8",
 });
 assert.equal(status, 0, `Compose rejects the file: ${stderr}`);
 const services: Record<string, Service> = JSON.parse(stdout).services;
+
+/** The mounted files. Of the service's folder, only the configuration counts. */
 const files = Object.values(services)
   .flatMap(({ volumes = [] }) => volumes.filter(({ type }) => type === "bind"))
   .map(({ source, target }) => {
     return { source: target === "/etc/tidegate" ? `${source}/tidegate.yaml` : source, target };
   });
 
-/** The ports that the images listen on. */
 const dockerfile = read("Dockerfile");
 const tidegatePorts = /^EXPOSE (.+)$/m.exec(dockerfile)![1]!.split(" ").map(Number);
+
+/** The ports that the images listen on. */
 const PORTS: Readonly<Record<string, readonly number[]>> = {
   "tidegate-1": tidegatePorts,
   "tidegate-2": tidegatePorts,
@@ -45,23 +49,29 @@ const PORTS: Readonly<Record<string, readonly number[]>> = {
 test("each service is limited in privileges and memory, and watched", () => {
   assert.deepEqual(Object.keys(services).sort(), Object.keys(PORTS).sort());
   assert.match(dockerfile, /^HEALTHCHECK /m);
+
   for (const [name, service] of Object.entries(services)) {
     assert.match(service.image, /^[a-z/]+:v?\d+\.\d+\.\d+$/, name);
     assert.equal(service.read_only, true, name);
     assert.deepEqual(service.cap_drop, ["ALL"], name);
     assert.ok(service.mem_limit, name);
-    const isOurs = service.image.startsWith("tidegate:");
+    assert.equal(service.restart, name === "load" ? undefined : "unless-stopped", name);
+
+    // The nodes have the health check of the Dockerfile.
     const hasOwnCheck = service.healthcheck !== undefined;
     assert.equal(hasOwnCheck, !name.startsWith("tidegate"), `${name} has one health check`);
+
+    // The first node builds our image, and the others use it.
+    const isOurs = service.image.startsWith("tidegate:");
     const policy = name === "tidegate-1" ? "build" : "never";
     assert.equal(service.pull_policy, isOurs ? policy : undefined, `${name} is never downloaded`);
     assert.equal(service.build !== undefined, policy === "build", name);
-    assert.equal(service.restart, name === "load" ? undefined : "unless-stopped", name);
   }
 });
 
 test("each mounted file exists, and settings name mounted files only", () => {
   for (const { source } of files) assert.ok(existsSync(source), source);
+
   const targets = files.map(({ target }) => target);
   const { rule_files: rules } = parse(read("deploy/compose/prometheus.yaml"));
   const { providers } = parse(read("deploy/compose/grafana-dashboards.yaml"));
@@ -70,13 +80,15 @@ test("each mounted file exists, and settings name mounted files only", () => {
 });
 
 test("published ports are those of the service, and only this machine reaches them", () => {
-  const published = Object.entries(services).flatMap(([name, { ports = [] }]) => {
-    for (const { host_ip: host, target } of ports) {
-      assert.equal(host, "127.0.0.1", name);
-      assert.ok(PORTS[name]!.includes(target), `${name} has no port ${target}`);
+  const published: string[] = [];
+  for (const [name, { ports = [] }] of Object.entries(services)) {
+    for (const port of ports) {
+      assert.equal(port.host_ip, "127.0.0.1", name);
+      assert.ok(PORTS[name]!.includes(port.target), `${name} has no port ${port.target}`);
+      published.push(port.published);
     }
-    return ports.map((port) => port.published);
-  });
+  }
+
   assert.equal(new Set(published).size, published.length);
 });
 
@@ -87,6 +99,7 @@ test("each address in the settings is a port of a service", () => {
   const addresses = [...texts, ...commands].flatMap((text) => [
     ...String(text).matchAll(new RegExp(`\\b(${names}):(\\d+)\\b`, "g")),
   ]);
+
   assert.ok(addresses.length >= 6);
   for (const [address, name, port] of addresses)
     assert.ok(PORTS[name!]!.includes(Number(port)), address);
@@ -104,6 +117,7 @@ test("the services accept their settings: checks are open, and there is an admin
     cwd: ROOT,
     encoding: "utf8",
   });
+
   assert.equal(check.status, 0, check.stderr);
   assert.match(check.stdout, /anonymous: check, hold for all.*\n +admin: check, hold, .*admin/);
 });

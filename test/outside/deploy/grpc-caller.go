@@ -18,11 +18,13 @@ func main() {
 	if err != nil {
 		panic(err)
 	}
+
 	for {
 		var bytes []byte
 		if _, err := fmt.Scanf("%x\n", &bytes); err != nil {
 			return
 		}
+		// An empty message keeps unknown fields as bytes, so no generated code is needed.
 		var request, response emptypb.Empty
 		request.ProtoReflect().SetUnknown(bytes)
 		if err := client.Invoke(context.Background(), os.Args[2], &request, &response); err != nil {

@@ -24,35 +24,26 @@ export interface Image {
   readonly healthCheck: readonly string[];
 }
 
-const one = (text: string) => [text.replaceAll('"', "")];
-const words = (text: string) => text.split(" ");
-const array = (text: string): string[] => JSON.parse(text);
+const asText = (text: string) => [text.replaceAll('"', "")];
+const asWords = (text: string) => text.split(" ");
+const asJsonArray = (text: string): string[] => JSON.parse(text);
 
-/** Options of `umoci config` for the instructions of the last stage. */
-const SETTINGS: Readonly<Record<string, readonly [string, (text: string) => string[]]>> = {
-  LABEL: ["label", one],
-  ENV: ["env", one],
-  WORKDIR: ["workingdir", one],
-  VOLUME: ["volume", one],
-  USER: ["user", one],
-  EXPOSE: ["exposedports", words],
-  STOPSIGNAL: ["stopsignal", one],
-  ENTRYPOINT: ["entrypoint", array],
-  CMD: ["cmd", array],
+/** For each instruction of the last stage: the option of `umoci config`, and how to read its values. */
+const SETTINGS: Readonly<Record<string, { option: string; read: (text: string) => string[] }>> = {
+  LABEL: { option: "label", read: asText },
+  ENV: { option: "env", read: asText },
+  WORKDIR: { option: "workingdir", read: asText },
+  VOLUME: { option: "volume", read: asText },
+  USER: { option: "user", read: asText },
+  EXPOSE: { option: "exposedports", read: asWords },
+  STOPSIGNAL: { option: "stopsignal", read: asText },
+  ENTRYPOINT: { option: "entrypoint", read: asJsonArray },
+  CMD: { option: "cmd", read: asJsonArray },
 };
 
 /** Builds the image in an empty directory. */
 export function buildImage(directory: string): Image {
-  const [build, last] = readStages();
-  const command = build!.at(-1)!;
-  assert.deepEqual(command, ["RUN", "deploy/rootfs.sh /image"]);
-  assert.deepEqual(last!.shift(), ["COPY", "--from=build /image /"]);
-  const health = last!.findIndex(([name]) => name === "HEALTHCHECK");
-  const [[, healthText]] = last!.splice(health, 1) as [Instruction];
-  const options = last!.flatMap(([name, text]) => {
-    const [option, read] = SETTINGS[name]!;
-    return read(text).flatMap((value) => [`--config.${option}`, value]);
-  });
+  const { rootCommand, options, healthCheck } = readDockerfile();
 
   const made = join(directory, "made");
   const layout = join(directory, "layout");
@@ -60,7 +51,7 @@ export function buildImage(directory: string): Image {
   const run = (file: string, ...args: string[]) => {
     execFileSync(file, args, { cwd: REPOSITORY, stdio: ["ignore", "ignore", "inherit"] });
   };
-  run("bash", "-c", command[1].replace("/image", made));
+  run("bash", "-c", rootCommand.replace("/image", made));
   run("umoci", "init", "--layout", layout);
   run("umoci", "new", ...image);
   run("umoci", "insert", ...image, made, "/");
@@ -72,15 +63,43 @@ export function buildImage(directory: string): Image {
   const root = join(directory, "bundle", "rootfs");
   // Container runtimes make these.
   for (const name of ["proc", "dev"]) mkdirSync(join(root, name));
+
   return {
     root,
     packedBytes: sizes.reduce((sum, size) => sum + size),
     process: JSON.parse(readFileSync(join(directory, "bundle", "config.json"), "utf8")).process,
-    healthCheck: array(healthText.replace(/^.*CMD /, "")),
+    healthCheck,
   };
 }
 
-type Instruction = readonly [name: string, text: string];
+/** Returns the command that makes the root directory, the options of `umoci config`, and the health check. */
+function readDockerfile() {
+  const [buildStage, lastStage] = readStages();
+  const makeRoot = buildStage!.at(-1)!;
+  const [copyRoot, ...settings] = lastStage!;
+  assert.deepEqual(makeRoot, { name: "RUN", text: "deploy/rootfs.sh /image" });
+  assert.deepEqual(copyRoot, { name: "COPY", text: "--from=build /image /" });
+
+  // An OCI image has no health check, so the tests run that command themselves.
+  const health = settings.find(({ name }) => name === "HEALTHCHECK")!;
+  const options = settings
+    .filter((instruction) => instruction !== health)
+    .flatMap(({ name, text }) => {
+      const { option, read } = SETTINGS[name]!;
+      return read(text).flatMap((value) => [`--config.${option}`, value]);
+    });
+
+  return {
+    rootCommand: makeRoot.text,
+    options,
+    healthCheck: asJsonArray(health.text.replace(/^.*CMD /, "")),
+  };
+}
+
+interface Instruction {
+  readonly name: string;
+  readonly text: string;
+}
 
 /** Reads the instructions of the Dockerfile by stage, without FROM. */
 function readStages(): Instruction[][] {
@@ -89,7 +108,7 @@ function readStages(): Instruction[][] {
   for (const line of lines.filter((text) => /^[^#]/.test(text))) {
     const [, name, text] = /^(\S+) (.+)$/.exec(line)!;
     if (name === "FROM") stages.push([]);
-    else stages.at(-1)!.push([name!, text!]);
+    else stages.at(-1)!.push({ name: name!, text: text! });
   }
   return stages;
 }

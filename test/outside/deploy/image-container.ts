@@ -47,54 +47,49 @@ export interface Container {
 export async function startContainer(
   image: Image,
   command: readonly string[] = image.process.args,
-  { mounts = {}, environment = {}, volume }: ContainerOptions = {},
+  options: ContainerOptions = {},
 ): Promise<Container> {
-  const { user, env, cwd } = image.process;
   // Runtimes make the places of mounted files.
-  for (const place of Object.keys(mounts).map((name) => join(image.root, name))) {
+  for (const place of Object.keys(options.mounts ?? {}).map((name) => join(image.root, name))) {
     if (!existsSync(place)) writeFileSync(place, "");
   }
-  const variables = [...env.map((pair) => pair.split("=")), ...Object.entries(environment)];
-  const isolation = ["--unshare-all", "--share-net", "--as-pid-1", "--cap-drop", "ALL"];
-  const child = spawn(
-    "bwrap",
-    [
-      ...isolation,
-      "--die-with-parent",
-      "--info-fd",
-      "3",
-      "--uid",
-      String(user.uid),
-      "--gid",
-      String(user.gid),
-      "--ro-bind",
-      image.root,
-      "/",
-      "--proc",
-      "/proc",
-      "--dev",
-      "/dev",
-      ...(volume === undefined ? ["--tmpfs"] : ["--bind", volume]),
-      "/var/lib/tidegate",
-      ...Object.entries(mounts).flatMap(([place, file]) => ["--ro-bind", file, place]),
-      "--clearenv",
-      ...variables.flatMap(([name, value]) => ["--setenv", name!, value!]),
-      "--chdir",
-      cwd,
-      ...command,
-    ],
-    { stdio: ["ignore", "pipe", "pipe", "pipe"] },
-  );
+
+  const child = spawn("bwrap", [...bwrapOptions(image, options), ...command], {
+    stdio: ["ignore", "pipe", "pipe", "pipe"],
+  });
   const outputs = Promise.all([text(child.stdout!), text(child.stderr!)]);
   const ended = Promise.all([once(child, "exit"), outputs]).then(([[code], output]): Outcome => {
     return { code, output: output.join("") };
   });
+
+  // Signals must go to the command, not to bwrap, which reports the command's process on descriptor 3.
   const information = await text(child.stdio[3] as Readable);
   if (information === "") throw new Error(`bwrap failed: ${(await ended).output}`);
   const { "child-pid": pid } = JSON.parse(information);
+
   const stop = () => {
     if (child.exitCode === null) process.kill(pid, "SIGTERM");
     return ended;
   };
   return { ended, stop };
+}
+
+function bwrapOptions(
+  image: Image,
+  { mounts = {}, environment = {}, volume }: ContainerOptions,
+): string[] {
+  const { user, env, cwd } = image.process;
+  const variables = [...env.map((pair) => pair.split("=")), ...Object.entries(environment)];
+  const dataDirectory = "/var/lib/tidegate";
+
+  return [
+    ["--unshare-all", "--share-net", "--as-pid-1", "--cap-drop", "ALL"],
+    ["--die-with-parent", "--info-fd", "3"],
+    ["--uid", String(user.uid), "--gid", String(user.gid)],
+    ["--ro-bind", image.root, "/", "--proc", "/proc", "--dev", "/dev"],
+    volume === undefined ? ["--tmpfs", dataDirectory] : ["--bind", volume, dataDirectory],
+    Object.entries(mounts).flatMap(([place, file]) => ["--ro-bind", file, place]),
+    ["--clearenv", ...variables.flatMap(([name, value]) => ["--setenv", name!, value!])],
+    ["--chdir", cwd],
+  ].flat();
 }

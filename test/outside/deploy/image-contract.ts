@@ -20,14 +20,17 @@ import { type ContainerOptions, startContainer } from "./image-container.ts";
 
 const directory = temporaryFolder("image");
 const image = buildImage(directory);
-const find = ["!", "-type", "d", "-printf", "%P %s %m\\n"];
-const files = execFileSync("find", [image.root, ...find], { encoding: "utf8" })
+/** Makes `find` print the path, size and mode of all but directories. */
+const LIST_FILES = ["!", "-type", "d", "-printf", "%P %s %m\\n"];
+const files = execFileSync("find", [image.root, ...LIST_FILES], { encoding: "utf8" })
   .trim()
   .split("\n")
   .map((line) => {
     const [path, size, mode] = line.split(" ");
     return { path: path!, size: Number(size), mode: Number.parseInt(mode!, 8) };
   });
+
+const READABLE_BY_OTHERS = 0o004;
 
 /** Every file of the image fits one of these. */
 const EXPECTED = [
@@ -51,20 +54,18 @@ test("the image has at most 130 MiB, and 55 MB to pull", (t) => {
   t.annotate(
     `${(bytes / 2 ** 20).toFixed(1)} MiB, ${(image.packedBytes / 1e6).toFixed(1)} MB to pull`,
   );
+
   assert.ok(bytes <= 130 * 2 ** 20, `${bytes} bytes`);
   assert.ok(image.packedBytes <= 55e6, `${image.packedBytes} bytes to pull`);
 });
 
 test("the image has no unexpected file, and its user can read all", () => {
-  const unexpected = files.filter(({ path }) => !EXPECTED.some((pattern) => pattern.test(path)));
-  assert.deepEqual(
-    unexpected.map(({ path }) => path),
-    [],
-  );
-  assert.deepEqual(
-    files.filter(({ mode }) => (mode & 0o004) === 0),
-    [],
-  );
+  const paths = files.map(({ path }) => path);
+  const unexpected = paths.filter((path) => !EXPECTED.some((pattern) => pattern.test(path)));
+  assert.deepEqual(unexpected, []);
+
+  const unreadable = files.filter(({ mode }) => (mode & READABLE_BY_OTHERS) === 0);
+  assert.deepEqual(unreadable, []);
 });
 
 test("the image has public certificate authorities", async () => {
@@ -78,6 +79,7 @@ test("the image has the versions of package-lock.json", () => {
   const manifests = files.filter(({ path }) =>
     /node_modules\/(@[^/]+\/)?[^/]+\/package\.json$/.test(path),
   );
+
   assert.ok(manifests.length > 20);
   for (const { path } of manifests) {
     const name = path.replace("opt/tidegate/", "").replace("/package.json", "");
@@ -119,27 +121,30 @@ test("a container serves examples over HTTP and gRPC, and SIGTERM ends it with 0
   const service = await serve(t);
   const grpc = createGrpcClient(8081);
   t.onTestFinished(() => grpc.close());
+
   const request = { policy: "login", key: "user:42" };
   assert.equal((await ask(8080, "/v1/check", request)).remaining, 4);
   assert.equal((await grpc.call("CheckLimit", request)).remaining, 3);
+
   assert.ok((await ask(8080, "/openapi.json")).paths);
   assert.equal((await fetch("http://[::1]:8080/readyz")).status, 200);
   const metrics = await fetch("http://127.0.0.1:8082/metrics");
   assert.match(await metrics.text(), /^rate_limiter_/m);
   await assertServesDashboard(8082);
 
-  const same = (bytes: Buffer) => bytes;
+  const asBytes = (bytes: Buffer) => bytes;
   const health = await new Promise<Buffer | undefined>((resolve, reject) => {
     const path = "/grpc.health.v1.Health/Check";
-    grpc.channel.makeUnaryRequest(path, same, same, Buffer.alloc(0), (error, answer) => {
+    grpc.channel.makeUnaryRequest(path, asBytes, asBytes, Buffer.alloc(0), (error, answer) => {
       return error === null ? resolve(answer) : reject(error);
     });
   });
   assert.deepEqual(health, Buffer.from([8, 1]), "the status is SERVING");
+
   const reflection = grpc.channel.makeBidiStreamRequest(
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
-    same,
-    same,
+    asBytes,
+    asBytes,
   );
   // Asks for the list of services.
   reflection.end(Buffer.from([0x3a, 0]));
@@ -160,10 +165,14 @@ test("the volume keeps a block for the next container, also with a token and tra
     TIDEGATE_TRACING_URL: "http://127.0.0.1:4318",
   };
   const options = { environment, volume: mkdtempSync(join(directory, "volume-")) };
+
   const first = await serve(t, options);
   const block = ["tidegate", "block", "api", "user:7", "--reason", "test"];
-  assert.equal((await run(block)).code, 2);
-  assert.equal((await run(block, { environment: { TIDEGATE_TOKEN: token } })).code, 0);
+  const withoutToken = await run(block);
+  assert.equal(withoutToken.code, 2);
+  const withToken = await run(block, { environment: { TIDEGATE_TOKEN: token } });
+  assert.equal(withToken.code, 0);
+
   await first.stop();
   await serve(t, options);
   assert.equal((await ask(8080, "/v1/check", { policy: "api", key: "user:7" })).allowed, false);
@@ -178,6 +187,7 @@ test("every command works", async (t) => {
     `config check ${example}`,
     "simulate failover",
   ];
+
   for (const command of commands) {
     const { code, output } = await run([image.process.args[0]!, ...command.split(" ")]);
     assert.equal(code, 0, `${command}: ${output}`);
@@ -191,17 +201,28 @@ function configure(yaml: string): string {
   return place;
 }
 
-/** Answers each question for an IPv4 address with 127.0.0.1, as the only DNS server of this network. */
+/** Answers a DNS query (RFC 1035) for an IPv4 address with 127.0.0.1, and any other with no record. */
+function answerDnsQuery(query: Buffer): Buffer {
+  const headerBytes = 12;
+  const typeA = 1;
+  // The question is a name that ends with a zero, two bytes of type, and two of class.
+  const nameEnd = query.indexOf(0, headerBytes);
+  const question = query.subarray(headerBytes, nameEnd + 5);
+  const isForIpv4 = query[nameEnd + 2] === typeA;
+
+  const id = query.subarray(0, 2);
+  // The flags of a response, and the numbers of questions, answers and two other kinds of records.
+  const header = isForIpv4 ? "81800001000100000000" : "81800001000000000000";
+  // A pointer to the name, type A, class IN, a TTL of 9 s, and the four bytes of the address.
+  const record = isForIpv4 ? "c00c000100010000000900047f000001" : "";
+  return Buffer.concat([id, Buffer.from(header, "hex"), question, Buffer.from(record, "hex")]);
+}
+
+/** Starts the only DNS server of this network. */
 async function startDns(t: TestContext): Promise<void> {
   const server = createSocket("udp4");
   server.on("message", (query, { port, address }) => {
-    const end = query.indexOf(0, 12) + 5;
-    const isForIpv4 = query[end - 3] === 1;
-    const header = isForIpv4 ? "81800001000100000000" : "81800001000000000000";
-    const answer = isForIpv4 ? "c00c000100010000000900047f000001" : "";
-    const [start, rest] = [Buffer.from(header, "hex"), Buffer.from(answer, "hex")];
-    const parts = [query.subarray(0, 2), start, query.subarray(12, end), rest];
-    server.send(Buffer.concat(parts), port, address);
+    server.send(answerDnsQuery(query), port, address);
   });
   server.bind(53, "127.0.0.1");
   await once(server, "listening");
@@ -214,10 +235,11 @@ test("a mounted file is served: Redis by DNS and TLS, and days of a time zone", 
   await startDns(t);
   const tls = join(REPOSITORY, "test", "fixtures", "tls");
   const certificate = join(tls, "certificate.pem");
-  const files = ["--tls-cert-file", certificate, "--tls-key-file", join(tls, "key.pem")];
-  const args = ["--tls-port", "6380", ...files, "--tls-auth-clients", "no"];
+  const keyPair = ["--tls-cert-file", certificate, "--tls-key-file", join(tls, "key.pem")];
+  const args = ["--tls-port", "6380", ...keyPair, "--tls-auth-clients", "no"];
   const redis = await startRedis({ args });
   t.onTestFinished(() => redis.stop());
+
   const limit = "{ algorithm: calendar-window, limit: 10, per: day, timeZone: Europe/Berlin }";
   const resolver = join(directory, "resolv.conf");
   writeFileSync(resolver, "nameserver 127.0.0.1\n");
@@ -228,6 +250,7 @@ test("a mounted file is served: Redis by DNS and TLS, and days of a time zone", 
     "/etc/resolv.conf": resolver,
     "/tmp/authority.pem": certificate,
   };
+
   await serve(t, { mounts, environment: { NODE_EXTRA_CA_CERTS: "/tmp/authority.pem" } });
   await eventually(async () => {
     const decision = await ask(8080, "/v1/check", { policy: "daily", key: "user:42" });
@@ -252,10 +275,12 @@ test("two containers share their counts by gossip", async (t) => {
     TIDEGATE_ADMIN_PORT: "8092",
     TIDEGATE_PEERS_PORT: "8093",
   };
+
   await Promise.all([
     serve(t, { mounts, environment }),
     serve(t, { mounts, environment: { ...environment, ...ports } }),
   ]);
+
   await ask(8080, "/v1/check", { policy: "api", key: "user:42", cost: 10 });
   await eventually(async () => {
     assert.equal((await ask(8090, "/v1/status?policy=api&key=user:42")).remaining, 90);
@@ -266,6 +291,7 @@ test("/bin/ratelimit runs the container of the page as user 65534, with nothing 
   const container = parse(codeBlocks("docs/coming-from/envoy-ratelimit.md")[0]!.code);
   const redis = await startRedis({ port: 6379 });
   t.onTestFinished(() => redis.stop());
+
   const folder = mkdtempSync(join(directory, "limits-"));
   const limit = "{ unit: day, requests_per_unit: 1000 }";
   const rules = `{ domain: edge, descriptors: [{ key: user, rate_limit: ${limit} }] }`;
@@ -283,6 +309,7 @@ test("/bin/ratelimit runs the container of the page as user 65534, with nothing 
   };
   const asNobody = { ...image, process: { ...image.process, user: { uid: 65534, gid: 65534 } } };
   const { port, path } = container.livenessProbe.httpGet;
+
   // Kubernetes replaces the entry point by the command. Compose appends the command to it.
   for (const command of [container.command, [image.process.args[0], ...container.command]]) {
     const service = await startContainer(asNobody, command, options);
@@ -294,12 +321,14 @@ test("/bin/ratelimit runs the container of the page as user 65534, with nothing 
       const descriptors = [{ entries: [{ key: "user", value: "ann" }] }];
       assert.equal((await ask(8080, "/json", { domain: "edge", descriptors })).overallCode, "OK");
     });
+
     const metrics = await (await fetch("http://127.0.0.1:9090/metrics")).text();
     assert.match(
       metrics,
       /^ratelimit_service_rate_limit_within_limit{domain="edge",key1="user"} 1/m,
     );
     assert.match(metrics, /^process_resident_memory_bytes /m);
+
     assert.equal((await run(image.healthCheck)).code, 0);
     const { code, output } = await service.stop();
     assert.equal(code, 0);

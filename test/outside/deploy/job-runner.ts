@@ -23,46 +23,66 @@ type Api = (path: string, method?: string, body?: object) => Promise<KubernetesO
 
 /** Runs Jobs until `work` has ended. */
 export async function withJobs(port: number, work: () => Promise<void>): Promise<void> {
-  const api: Api = async (path, method = "GET", body = undefined) => {
+  const api = connect(port);
+  let log = "";
+  await registerNode(api, () => log);
+
+  let isWorking = true;
+  async function runJobs(): Promise<void> {
+    let pod: KubernetesObject | undefined;
+    while (isWorking) {
+      const [job] = (await api(JOBS)).items;
+      const isNew = job !== undefined && !job.status.startTime;
+      if (isNew) {
+        if (pod) await api(`${CORE}/pods/${pod.metadata.name}?gracePeriodSeconds=0`, "DELETE");
+        pod = await createPod(api, job);
+        const { code, stdout, stderr } = await runPod(api, pod);
+        log = stdout + stderr;
+        await api(`${JOBS}/${job.metadata.name}/status`, "PATCH", { status: statusOf(code === 0) });
+      }
+      await pass(0.1);
+    }
+  }
+
+  await Promise.all([runJobs(), work().finally(() => (isWorking = false))]);
+}
+
+function connect(port: number): Api {
+  return async (path, method = "GET", body = undefined) => {
     const type = method === "PATCH" ? "merge-patch+json" : "json";
     const headers = { authorization: "Bearer secret", "content-type": `application/${type}` };
     const sent = request(`https://127.0.0.1:${port}${path}`, { method, headers, ca: pem("ca") });
     const [response] = await once(sent.end(JSON.stringify(body)), "response");
+
     const answer = (await json(response)) as KubernetesObject;
     assert.ok(response.statusCode < 300, answer.message);
     return answer;
   };
-  // The API server fetches a log from the node of the pod.
-  let log = "";
+}
+
+/** The API server fetches a log from the node of the pod. This node answers every request with `readLog()`. */
+async function registerNode(api: Api, readLog: () => string): Promise<void> {
   const node = createServer({ cert: pem("certificate"), key: pem("key") }, (_, response) =>
-    response.end(log),
+    response.end(readLog()),
   );
   await once(node.listen(0, "127.0.0.1").unref(), "listening");
+
   const status = {
     addresses: [{ type: "InternalIP", address: "127.0.0.1" }],
     daemonEndpoints: { kubeletEndpoint: { Port: (node.address() as AddressInfo).port } },
   };
   await api("/api/v1/nodes", "POST", { metadata: { name: "node" }, status });
-  let isWorking = true;
-  async function runJobs(): Promise<void> {
-    let pod: KubernetesObject | undefined;
-    for (; isWorking; await pass(0.1)) {
-      const [job] = (await api(JOBS)).items;
-      if (job === undefined || job.status.startTime) continue;
-      if (pod) await api(`${CORE}/pods/${pod.metadata.name}?gracePeriodSeconds=0`, "DELETE");
-      const { metadata, spec } = job.spec.template;
-      pod = await api(`${CORE}/pods`, "POST", {
-        metadata: { ...metadata, name: job.metadata.name },
-        spec: { ...spec, nodeName: "node" },
-      });
-      const { code, stdout, stderr } = await runPod(api, pod);
-      log = stdout + stderr;
-      await api(`${JOBS}/${job.metadata.name}/status`, "PATCH", { status: statusOf(code === 0) });
-    }
-  }
-  await Promise.all([runJobs(), work().finally(() => (isWorking = false))]);
 }
 
+function createPod(api: Api, job: KubernetesObject): Promise<KubernetesObject> {
+  const { metadata, spec } = job.spec.template;
+  return api(`${CORE}/pods`, "POST", {
+    metadata: { ...metadata, name: job.metadata.name },
+    spec: { ...spec, nodeName: "node" },
+  });
+}
+
+/** Runs the container's command with its variables, and with its ConfigMap in a temporary folder. */
 async function runPod(api: Api, { spec }: KubernetesObject) {
   const [{ args, env, volumeMounts }] = spec.containers;
   const environment: Record<string, string> = { TIDEGATE_HOST: "::" };
@@ -71,6 +91,7 @@ async function runPod(api: Api, { spec }: KubernetesObject) {
     environment[name] =
       value ?? atob((await api(`${CORE}/secrets/${secret.name}`)).data[secret.key]);
   }
+
   const { data } = await api(`${CORE}/configmaps/${spec.volumes[0].configMap.name}`);
   return inDirectory(data, (directory) => {
     const mounted = args.map((arg: string) => arg.replace(volumeMounts[0].mountPath, directory));

@@ -10,7 +10,9 @@ import { test } from "vitest";
 import { TLS, withJobs } from "./job-runner.ts";
 
 const PAGE = "docs/kubernetes.md";
+/** Keeps Helm and kubectl away from the settings and clusters of whoever runs the test. */
 const OWN_CLUSTER = 'unset $(compgen -e HELM_); export HOME="$PWD" KUBECONFIG="$PWD/kubeconfig"\n';
+/** Points kubectl at a new API server, and starts that with its etcd. */
 const START = `
 cp "${TLS}/certificate.pem" server.pem
 cp "${TLS}/key.pem" server-key.pem
@@ -44,11 +46,13 @@ test("an API server accepts the commands of the page", () =>
   followPage(PAGE, (terminal, block) =>
     inCluster(terminal, async (run) => {
       await terminal.write("my-values.yaml", block("trialValkey"));
+
       for (const { language, flags, code } of codeBlocks(PAGE)) {
         // Step 4 repeats the command of step 2 before it rolls back.
         if (code.includes("--tail")) await run(withoutPods(block("--install")));
         if (language === "sh") await run("untested" in flags ? withoutPods(code) : block(code));
       }
+
       assert.match(await run("kubectl get deployment tidegate -o wide"), /registry\.example\.com/);
     }),
   ));
@@ -56,7 +60,8 @@ test("an API server accepts the commands of the page", () =>
 test("an upgrade with wrong settings fails with the reason, and changes nothing", {
   tags: "release",
 }, async (context) => {
-  const [terminal, redis] = [new Terminal(), await startRedis()];
+  const terminal = new Terminal();
+  const redis = await startRedis();
   context.onTestFinished(async () => {
     await Promise.all([terminal.stop(), redis.stop()]);
   });
@@ -64,25 +69,36 @@ test("an upgrade with wrong settings fails with the reason, and changes nothing"
   const url = `redis://:hunter2@127.0.0.1:${redis.port}`;
   const upgrade = `helm upgrade --install tidegate deploy/helm --set counts.redisUrl=${url}`;
   const wrongConfig = `${upgrade} --set-json 'config="policies: { api: { limits: [5] } }"'`;
+
   await inCluster(terminal, async (run) => {
     const objects = () => run("kubectl get deployment,configmap,secret tidegate -o yaml");
-    const fails = async (command: string, reason: RegExp) => {
+    const assertFailsUnchanged = async (command: string, reason: RegExp) => {
       const before = await objects();
       const output = await run(`! ${command} --wait 2>&1`);
       assert.match(output, reason);
       assert.doesNotMatch(output, /hunter/);
       assert.equal(await objects(), before);
     };
+
     await run(upgrade);
-    await fails(upgrade.replace("hunter2", "hunter3"), /WRONGPASS/);
-    await fails(upgrade.replace("127.0.0.1", "typo.invalid"), /typo.invalid:\d+ is unavailable/);
-    await fails(wrongConfig, /tidegate.yaml:1:\d+: policies.api.limits\[0\] must be/);
+
+    await assertFailsUnchanged(upgrade.replace("hunter2", "hunter3"), /WRONGPASS/);
+    await assertFailsUnchanged(
+      upgrade.replace("127.0.0.1", "typo.invalid"),
+      /typo.invalid:\d+ is unavailable/,
+    );
+    await assertFailsUnchanged(
+      wrongConfig,
+      /tidegate.yaml:1:\d+: policies.api.limits\[0\] must be/,
+    );
+
     await run(`${upgrade} --set image.tag=second`);
     assert.doesNotMatch(await run("kubectl get job,configmap,secret"), /tidegate-check/);
 
     await redis.stop();
-    await fails(upgrade, /ECONNREFUSED.*upgradeCheck.redis=false/s);
-    await fails(`${wrongConfig} --set upgradeCheck.redis=false`, /must be a map/);
+    await assertFailsUnchanged(upgrade, /ECONNREFUSED.*upgradeCheck.redis=false/s);
+    await assertFailsUnchanged(`${wrongConfig} --set upgradeCheck.redis=false`, /must be a map/);
+
     await run(`${upgrade} --set upgradeCheck.redis=false,image.tag=third`);
     assert.match(await objects(), /image: tidegate:third/);
     await run("helm rollback tidegate 1");

@@ -17,20 +17,28 @@ export function brokenReferences(
 ): string[] {
   const fields = objects.flatMap((one) => fieldsOf(one, `${one.kind}/${one.metadata.name}`));
   const valuesOf = (key: string) => fields.filter((one) => one.key === key).map((one) => one.value);
+
   const has = (kind: string, name: string) => {
     return objects.some((one) => one.kind === kind && one.metadata.name === name);
   };
+
   const ports = (valuesOf("ports").flat() as Value[]).filter((one) => one.containerPort > 0);
   const hasPort = (name: Value) =>
     typeof name === "number" || ports.some((one) => one.name === name);
+
+  // A selector whose values are no labels only wraps `matchLabels`, which is checked by itself.
   const isSelector = (value: Value) =>
     typeof Object.values(value)[0] !== "string" ||
     valuesOf("labels").some((labels) => isWithin(value, labels));
+
+  // A value that is no address of the form host:port refers to nothing.
   const hasService = (address: string) => {
     const [, host = "", port] = /^(?:redis:\/\/)?([\w-]+):(\d+)$/.exec(address) ?? [];
     const service = objects.find((one) => one.kind === "Service" && one.metadata.name === host);
     return host === "" || service?.spec.ports.some((one: Value) => one.port === Number(port));
   };
+
+  // By the name of a field: whether its target exists.
   const rules: Record<string, (value: Value) => boolean> = {
     scaleTargetRef: ({ kind, name }) => has(kind, name),
     serviceAccountName: (name) => has("ServiceAccount", name),
@@ -50,6 +58,7 @@ export function brokenReferences(
     targetPort: hasPort,
     value: hasService,
   };
+
   return fields.filter(({ key, value }) => rules[key]?.(value) === false).map(({ path }) => path);
 }
 

@@ -50,9 +50,10 @@ const OPTIONS: Readonly<Record<string, readonly string[]>> = {
   "no autoscaling": [...REDIS, "--set", "autoscaling.enabled=false"],
   "all monitoring": [
     ...REDIS,
-    ..."serviceMonitor alerts dashboard"
-      .split(" ")
-      .flatMap((name) => ["--set", `monitoring.${name}=true`]),
+    ...["serviceMonitor", "alerts", "dashboard"].flatMap((name) => [
+      "--set",
+      `monitoring.${name}=true`,
+    ]),
     "--set",
     "monitoring.labels.release=prometheus",
   ],
@@ -88,6 +89,10 @@ function find(objects: readonly KubernetesObject[], kind: string, name = "tidega
   return found;
 }
 
+function podSpecOf(objects: readonly KubernetesObject[]) {
+  return find(objects, "Deployment").spec.template.spec;
+}
+
 interface Variable {
   readonly name: string;
   readonly value?: string;
@@ -100,13 +105,14 @@ function environmentOf(objects: readonly KubernetesObject[]): Record<string, str
     url: "rediss://redis:6379",
     secret: "0123456789abcdef",
   };
-  const { env, envFrom, volumeMounts } = find(objects, "Deployment").spec.template.spec
-    .containers[0]!;
+  const { env, envFrom, volumeMounts } = podSpecOf(objects).containers[0]!;
+
   const mounted = new Map<string | undefined, string>();
   for (const [key, file] of Object.entries(TLS_FILES)) {
     for (const { mountPath } of volumeMounts)
       mounted.set(`${mountPath}/${key}`, `test/fixtures/tls/nodes/${file}`);
   }
+
   const own = Object.fromEntries(
     env.map(({ name, value, valueFrom }: Variable) => [
       name,
@@ -118,6 +124,7 @@ function environmentOf(objects: readonly KubernetesObject[]): Record<string, str
 
 test("clients reach resp.port through the Service and the NetworkPolicy", () => {
   const objects = objectsOf(render(OPTIONS["the Redis protocol"]!));
+
   assert.match(JSON.stringify(find(objects, "Service")), /"port":8084,"targetPort":"resp"/);
   assert.match(JSON.stringify(find(objects, "NetworkPolicy")), /"port":"resp"/);
 });
@@ -126,10 +133,12 @@ test("the files for Redis, variables, annotations and the user id reach the pods
   const secure = environmentOf(objectsOf(render(OPTIONS["a Redis with mutual TLS"]!)));
   const files = ["CA", "CERT", "KEY"].map((name) => secure[`TIDEGATE_REDIS_TLS_${name}`]);
   assert.match(files.join(), /nodes\/ca\.pem,.*nodes\/certificate\.pem,.*nodes\/key\.pem$/);
+
   const yaml = render(OPTIONS["variables, annotations and no user id"]!);
   assert.equal(environmentOf(objectsOf(yaml)).TIDEGATE_LOG_LEVEL, "warn");
   assert.match(yaml, /prometheus.io\/scrape: "false"\n +team: edge\n/);
   assert.doesNotMatch(yaml, /runAsUser|runAsGroup|fsGroup/);
+
   assert.match(render([...REDIS, "--set-json", "userId=1000660000"]), /runAsUser: 1000660000\n/);
 });
 
@@ -149,16 +158,17 @@ test("the check before an upgrade is no peer, and leaves the data of the pods al
   const objects = objectsOf(render(SECURE));
   const { metadata, spec } = find(objects, "Job", "tidegate-check").spec.template;
   const { selector } = find(objects, "Service", "tidegate-peers").spec;
+
   assert.notDeepEqual({ ...metadata.labels, ...selector }, metadata.labels);
   assert.doesNotMatch(JSON.stringify(spec), /my-claim/);
 });
 
 test("the check before an upgrade pings only a Redis of the operator", () => {
   const counts = ["redisSecret=a", "redisUrl=redis://a", "gossipSecret=a", "trialValkey=true"];
-  assert.deepEqual(
-    counts.filter((one) => render(["--set", `counts.${one}`]).includes("--ping")),
-    ["redisSecret=a", "redisUrl=redis://a"],
-  );
+
+  const pinged = counts.filter((one) => render(["--set", `counts.${one}`]).includes("--ping"));
+
+  assert.deepEqual(pinged, ["redisSecret=a", "redisUrl=redis://a"]);
 });
 
 test("a chart that is not enabled creates nothing, and needs no settings", () => {
@@ -178,15 +188,15 @@ for (const [name, args] of Object.entries(OPTIONS)) {
     const check = ["-strict", "-schema-location", SCHEMAS];
     const { status, stdout } = run("kubeconform", check, yaml);
     assert.equal(status, 0, stdout);
-    assert.deepEqual(
-      brokenReferences(objectsOf(yaml), ["my-redis", "my-peers", "my-tokens", "my-tls"]),
-      [],
-    );
+
+    const usersSecrets = ["my-redis", "my-peers", "my-tokens", "my-tls"];
+    assert.deepEqual(brokenReferences(objectsOf(yaml), usersSecrets), []);
   });
 
   test(`with ${name}: pods accept their settings`, async () => {
     const objects = objectsOf(render(args));
     const { "tidegate.yaml": text = "" } = find(objects, "ConfigMap").data!;
+
     await inDirectory({ "tidegate.yaml": text }, async (directory) => {
       const command = [TIDEGATE_COMMAND, "config", "check", `${directory}/tidegate.yaml`];
       const env = { PATH: process.env.PATH, ...environmentOf(objects) };
@@ -205,6 +215,7 @@ test("a reference without a target is found", () => {
       "matchLabels:\n      app.kubernetes.io/name: valkey",
       "matchLabels: { app: valkey }\n#",
     );
+
   assert.deepEqual(brokenReferences(objectsOf(yaml), []).sort(), [
     "Deployment/tidegate/spec/template/spec/containers/0/env/1/value",
     "Deployment/tidegate/spec/template/spec/serviceAccountName",
@@ -221,12 +232,12 @@ test("deploy/kubernetes.yaml is what `npm run generate` writes", async () => {
 });
 
 test("a long release name makes no name that Kubernetes rejects", () => {
-  const objects = objectsOf(render(OPTIONS.gossip!, "r".repeat(53)));
+  const longestThatHelmAllows = "r".repeat(53);
+  const objects = objectsOf(render(OPTIONS.gossip!, longestThatHelmAllows));
+
   const names = objects.map(({ metadata }) => metadata.name);
-  assert.deepEqual(
-    names.filter((name) => !/^[a-z][a-z0-9-]{0,61}[a-z0-9]$/.test(name)),
-    [],
-  );
+  const rejected = names.filter((name) => !/^[a-z][a-z0-9-]{0,61}[a-z0-9]$/.test(name));
+  assert.deepEqual(rejected, []);
 });
 
 test("the settings in docs/kubernetes.md are accepted", async () => {
@@ -244,8 +255,10 @@ test("the settings in docs/kubernetes.md are accepted", async () => {
 test("the autoscaler has a metric, a target and a range", () => {
   const { spec } = find(objectsOf(render(REDIS)), "HorizontalPodAutoscaler");
   const target = { type: "AverageValue", averageValue: "700m" };
+
   assert.deepEqual(spec.metrics, [{ type: "Resource", resource: { name: "cpu", target } }]);
-  assert.deepEqual([spec.minReplicas, spec.maxReplicas], [3, 10]);
+  assert.equal(spec.minReplicas, 3);
+  assert.equal(spec.maxReplicas, 10);
 });
 
 test("the URL of a Redis stands only in Secrets: that of the pods, and that of the check", () => {
@@ -263,6 +276,7 @@ test("new limits and callers keep the pods; other settings and variables start n
     return JSON.stringify(find(objectsOf(render(all)), "Deployment").spec.template);
   };
   const before = pods();
+
   assert.equal(pods(...config(CALLERS.replace("tokenVariable", "tokenHash"))), before);
   assert.notEqual(pods(...config(CALLERS)), before);
   assert.notEqual(pods(...config("defaultPolicy: api")), before);
@@ -271,7 +285,8 @@ test("new limits and callers keep the pods; other settings and variables start n
 
 test("with TLS, probes and scrapes use HTTPS", () => {
   const objects = objectsOf(render(SECURE));
-  const [container] = find(objects, "Deployment").spec.template.spec.containers;
+  const [container] = podSpecOf(objects).containers;
+
   for (const probe of ["startup", "liveness", "readiness"])
     assert.equal(container[`${probe}Probe`].httpGet.scheme, "HTTPS");
   assert.equal(find(objects, "ServiceMonitor").spec.endpoints[0].scheme, "https");
@@ -279,15 +294,15 @@ test("with TLS, probes and scrapes use HTTPS", () => {
 
 test("pods can write the data directory that the image names", () => {
   const mountPath = /^ENV TIDEGATE_DATA_DIRECTORY=(.*)$/m.exec(read("Dockerfile"))![1];
-  const { containers } = find(objectsOf(render(OPTIONS.gossip!)), "Deployment").spec.template.spec;
+  const { containers } = podSpecOf(objectsOf(render(OPTIONS.gossip!)));
   assert.deepEqual(containers[0].volumeMounts[1], { name: "data", mountPath });
 });
 
 test("a service that starts while Redis is down answers the probes, and has time to stop", async () => {
   const objects = objectsOf(render(REDIS));
-  const { terminationGracePeriodSeconds, containers } = find(objects, "Deployment").spec.template
-    .spec;
+  const { terminationGracePeriodSeconds, containers } = podSpecOf(objects);
   const { startupProbe, livenessProbe, readinessProbe, lifecycle } = containers[0]!;
+
   const service = await startTidegate(
     `store: redis://127.0.0.1:1\n${find(objects, "ConfigMap").data!["tidegate.yaml"]}`,
   );
@@ -297,6 +312,7 @@ test("a service that starts while Redis is down answers the probes, and has time
     assert.equal(status, 200, httpGet.path);
   }
   await service.stop();
+
   const DRAIN_TIMEOUT_SECONDS = 10;
   const delay = Number.parseInt(environmentOf(objects).TIDEGATE_DRAIN_DELAY!, 10);
   const needed = lifecycle.preStop.sleep.seconds + delay + DRAIN_TIMEOUT_SECONDS;
@@ -313,34 +329,63 @@ test("the alerts and the dashboard are those of deploy/helm/monitoring", () => {
   assert.equal(data!["tidegate.json"], read("deploy/helm/monitoring/dashboard.json"));
 });
 
-const REJECTED: readonly (readonly [string, readonly string[], RegExp])[] = [
-  [
-    "no place for the counts",
-    [],
-    /3 pods allow 3 times each limit(.*\n)+.*counts\.redisSecret(.*\n)+.*trialValkey/,
-  ],
-  ["two stores", [...REDIS, "--set", "counts.trialValkey=true"], /set only one of them/],
-  ["a token without its Secret", [...REDIS, ...config(CALLERS)], /set access.tokenSecret/],
-  [
-    "client certificates without TLS",
-    [...REDIS, "--set", "access.clientCaSecret=a"],
-    /set access.tlsSecret/,
-  ],
-  ["files of TLS in the limits", [...SECURE, ...config("tls: { cert: a }")], /must not name files/],
-  [
-    "an authority for a Redis without TLS",
-    ["--set", "counts.redisUrl=redis://a,counts.redisCaSecret=a"],
-    /need a Redis with TLS/,
-  ],
-  ["a misspelt value", [...REDIS, "--set", "replica=5"], /'replica' not allowed/],
-  ["a wrong type", [...REDIS, "--set", "replicas=many"], /'\/replicas': got string, want integer/],
-  ["a store in the limits", [...REDIS, "--set", "config=store: redis://x"], /with policies/],
-  ["limits that are no YAML", [...REDIS, "--set", "config=policies: ["], /with policies\. error/],
-  [
-    "an address in the limits",
-    [...REDIS, "--set-json", String.raw`config="store: redis://:p@x\npolicies: { a: {} }"`],
-    /config must not have store: the chart takes care of it, see counts/,
-  ],
+/** Arguments of Helm that the chart rejects. */
+const REJECTED = [
+  {
+    name: "no place for the counts",
+    args: [],
+    message: /3 pods allow 3 times each limit(.*\n)+.*counts\.redisSecret(.*\n)+.*trialValkey/,
+  },
+  {
+    name: "two stores",
+    args: [...REDIS, "--set", "counts.trialValkey=true"],
+    message: /set only one of them/,
+  },
+  {
+    name: "a token without its Secret",
+    args: [...REDIS, ...config(CALLERS)],
+    message: /set access.tokenSecret/,
+  },
+  {
+    name: "client certificates without TLS",
+    args: [...REDIS, "--set", "access.clientCaSecret=a"],
+    message: /set access.tlsSecret/,
+  },
+  {
+    name: "files of TLS in the limits",
+    args: [...SECURE, ...config("tls: { cert: a }")],
+    message: /must not name files/,
+  },
+  {
+    name: "an authority for a Redis without TLS",
+    args: ["--set", "counts.redisUrl=redis://a,counts.redisCaSecret=a"],
+    message: /need a Redis with TLS/,
+  },
+  {
+    name: "a misspelt value",
+    args: [...REDIS, "--set", "replica=5"],
+    message: /'replica' not allowed/,
+  },
+  {
+    name: "a wrong type",
+    args: [...REDIS, "--set", "replicas=many"],
+    message: /'\/replicas': got string, want integer/,
+  },
+  {
+    name: "a store in the limits",
+    args: [...REDIS, "--set", "config=store: redis://x"],
+    message: /with policies/,
+  },
+  {
+    name: "limits that are no YAML",
+    args: [...REDIS, "--set", "config=policies: ["],
+    message: /with policies\. error/,
+  },
+  {
+    name: "an address in the limits",
+    args: [...REDIS, "--set-json", String.raw`config="store: redis://:p@x\npolicies: { a: {} }"`],
+    message: /config must not have store: the chart takes care of it, see counts/,
+  },
 ];
 
 test("limits that come by xDS need no policies", () => {
@@ -349,7 +394,7 @@ test("limits that come by xDS need no policies", () => {
   assert.equal(status, 0, stderr);
 });
 
-for (const [name, args, message] of REJECTED) {
+for (const { name, args, message } of REJECTED) {
   test(`${name}: rejected with the remedy`, () => {
     const { status, stderr } = run("helm", ["template", "tidegate", "deploy/helm", ...args]);
     assert.equal(status, 1);

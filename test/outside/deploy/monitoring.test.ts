@@ -39,6 +39,14 @@ test("each alert links to its runbook", () => {
   }
 });
 
+interface Series {
+  readonly value: [time: number, value: string];
+}
+
+interface RuleGroup {
+  readonly rules: { name: string; health: string }[];
+}
+
 describe("with a Prometheus", () => {
   const directory = temporaryFolder("monitoring");
   let redis: RedisServer;
@@ -74,16 +82,15 @@ describe("with a Prometheus", () => {
     for (const { language, code, line } of codeBlocks("docs/monitoring.md")) {
       if (language === "promql") queries.push({ title: `docs/monitoring.md:${line}`, query: code });
     }
+
     await eventually(
       async () => {
         await sendChecks(services);
         const missing: string[] = [];
         for (const { title, query } of queries) {
-          const { result } = await get<{ result: { value: [number, string] }[] }>("query", {
-            query,
-          });
-          if (!result.some(({ value }) => Number.isFinite(Number(value[1]))))
-            missing.push(`${title}: ${query}`);
+          const { result } = await get<{ result: Series[] }>("query", { query });
+          const hasData = result.some(({ value: [, value] }) => Number.isFinite(Number(value)));
+          if (!hasData) missing.push(`${title}: ${query}`);
         }
         assert.deepEqual(missing, []);
       },
@@ -112,23 +119,23 @@ describe("with a Prometheus", () => {
 
   test("Prometheus evaluates all alert rules", async () => {
     await eventually(async () => {
-      const { groups } = await get<{ groups: { rules: { name: string; health: string }[] }[] }>(
-        "rules",
-      );
+      const { groups } = await get<{ groups: RuleGroup[] }>("rules");
+
       const loaded = groups.flatMap((group) => group.rules);
       assert.equal(loaded.length, rules.length);
-      assert.deepEqual(
-        loaded.filter(({ health }) => health !== "ok"),
-        [],
-      );
+      const unhealthy = loaded.filter(({ health }) => health !== "ok");
+      assert.deepEqual(unhealthy, []);
     }, 60_000);
   });
 
   test("the load of Compose has a client that is limited", () => {
     const urls = services.map(({ httpPort }) => `http://127.0.0.1:${httpPort}`);
     const args = [`${ROOT}deploy/compose/load.mjs`, "6", ...urls];
+
     const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
-    const { denied, failed } = JSON.parse(stdout || assert.fail(stderr));
+
+    assert.ok(stdout, stderr);
+    const { denied, failed } = JSON.parse(stdout);
     assert.equal(failed, 0);
     assert.ok(denied > 0);
   });
@@ -143,9 +150,11 @@ describe("with a Prometheus", () => {
 
   test("an alert fires if Redis comes back empty", async () => {
     assert.equal(await count('ALERTS{alertname="TidegateLostData"}'), 0);
+
     await redis.stop();
     await eventually(() => assert.match(services[0]!.log(), /the store is unavailable/));
     redis = await startRedis({ port: redis.port });
+
     await fires("TidegateLostData");
   });
 
@@ -153,6 +162,7 @@ describe("with a Prometheus", () => {
     await services[0]!.stop();
     await eventually(async () => assert.equal(await count("max_over_time(up[3s]) == 0"), 1));
     assert.equal(await count('ALERTS{alertname="TidegateDown"}'), 0);
+
     await services[1]!.stop();
     await fires("TidegateDown");
   });
@@ -164,6 +174,7 @@ function limits(redisUrl: string, peersPort: number, peers: readonly number[]): 
   settings.store = redisUrl;
   // A busy machine may be late, and the policy would allow all.
   settings.policies.api.timeout = "1s";
+
   const tls = join(ROOT, "test/fixtures/tls/nodes");
   settings.peers = {
     members: peers.map((port) => `127.0.0.1:${port}`),
@@ -174,6 +185,7 @@ function limits(redisUrl: string, peersPort: number, peers: readonly number[]): 
       ca: join(tls, "ca.pem"),
     },
   };
+
   settings.policies.mail = { ...settings.policies.search, coordination: "gossip" };
   delete settings.policies.mail.onStoreFailure;
   settings.envoy = { ...settings.envoy, quotas: [{ domain: "edge", policy: "api" }] };

@@ -47,7 +47,7 @@ export function promtool(args: readonly string[], input = ""): void {
   assert.equal(status, 0, `${stdout}${stderr}`);
 }
 
-/** Starts Prometheus with the settings of Compose, which has other addresses and less hurry. */
+/** Starts Prometheus with the settings of Compose, but it scrapes each second, and alerts fire 60 times sooner. */
 export async function startPrometheus(
   directory: string,
   services: readonly { adminPort: number }[],
@@ -57,10 +57,12 @@ export async function startPrometheus(
   settings.scrape_configs[0].static_configs[0].targets = services.map(
     ({ adminPort }) => `127.0.0.1:${adminPort}`,
   );
+
   const file = join(directory, "prometheus.yaml");
   writeFileSync(file, stringify(settings));
   writeFileSync(join(directory, "alerts.yaml"), read(ALERTS).replace(/(for: \d+)m/g, "$1s"));
   promtool(["check", "config", file]);
+
   const port = await freePort();
   const prometheus = spawn(
     "prometheus",
@@ -72,6 +74,7 @@ export async function startPrometheus(
     { stdio: "ignore" },
   );
   process.on("exit", () => prometheus.kill("SIGKILL"));
+
   await eventually(async () => {
     assert.equal((await fetch(`http://127.0.0.1:${port}/-/ready`)).status, 200);
   }, 60_000);

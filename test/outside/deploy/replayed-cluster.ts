@@ -26,6 +26,7 @@ export const pass = (seconds: number) =>
 let clusters = 0;
 
 export class ReplayedCluster {
+  /** Each cluster has addresses of its own, so that several can run at once. */
   readonly #subnet = `127.${100 + clusters++}.${process.pid % 250}`;
   readonly dns = { address: `${this.#subnet}.1`, port: 5300 };
   /** IP addresses of the ready pods, oldest first. */
@@ -38,29 +39,23 @@ export class ReplayedCluster {
   readonly #env: NodeJS.ProcessEnv;
   readonly #deployment;
   readonly #container;
+  /** The last byte of the newest pod's address. */
   #lastPod = 10;
 
   /** Without `redisUrl`, the pods use gossip. */
   constructor(context: TestContext, config: string, redisUrl?: string) {
     this.#context = context;
-    const counts = `counts.${redisUrl ? "redis" : "gossip"}Secret=any`;
-    const args = [
-      "template",
-      `${ROOT}deploy/helm`,
-      "--set",
-      counts,
-      "-s",
-      "templates/deployment.yaml",
-    ];
-    this.#deployment = parse(String(execFileSync("helm", args))).spec;
+    this.#deployment = renderDeployment(redisUrl ? "redis" : "gossip");
     this.#container = this.#deployment.template.spec.containers[0];
+
     this.#env = { ...process.env, TIDEGATE_CONFIG: this.#write("tidegate.yaml", config) };
-    for (const { name, value } of this.#container.env)
+    for (const { name, value } of this.#container.env) {
+      // A variable without a value comes from a Secret.
       this.#env[name] = value ?? redisUrl ?? "the-secret-of-the-peers";
+    }
+
     this.#publish();
-    const plugins = `hosts ${this.#folder}/hosts {\nttl 30\nreload 100ms\n}\nloadbalance\ncache 30`;
-    const server = `.:${this.dns.port} {\nbind ${this.dns.address}\n${plugins}\n}\n`;
-    this.#spawn("coredns", ["-conf", this.#write("Corefile", server)], process.env);
+    this.#startCoreDns();
     if (redisUrl === undefined) void this.#relayPeers();
   }
 
@@ -74,7 +69,9 @@ export class ReplayedCluster {
   async openService(targetPort: number): Promise<number> {
     let turn = 0;
     const server = createServer({ noDelay: true }, (client) => {
-      const pod = connect(targetPort, this.ready[turn++ % this.ready.length]!).setNoDelay();
+      const ip = this.ready[turn % this.ready.length]!;
+      turn += 1;
+      const pod = connect(targetPort, ip).setNoDelay();
       client.on("error", () => pod.destroy()).pipe(pod);
       pod.on("error", () => client.destroy()).pipe(client);
     });
@@ -98,8 +95,15 @@ export class ReplayedCluster {
     await Promise.all(removals);
   }
 
+  #startCoreDns(): void {
+    const plugins = `hosts ${this.#folder}/hosts {\nttl 30\nreload 100ms\n}\nloadbalance\ncache 30`;
+    const server = `.:${this.dns.port} {\nbind ${this.dns.address}\n${plugins}\n}\n`;
+    this.#spawn("coredns", ["-conf", this.#write("Corefile", server)], process.env);
+  }
+
   async #add(): Promise<void> {
-    const ip = `${this.#subnet}.${++this.#lastPod}`;
+    this.#lastPod += 1;
+    const ip = `${this.#subnet}.${this.#lastPod}`;
     const env = {
       ...this.#env,
       POD_IP: ip,
@@ -110,6 +114,7 @@ export class ReplayedCluster {
     const args = ["--import", HOSTS_FILE, TIDEGATE_COMMAND, "serve"];
     this.#pods.set(ip, this.#spawn(process.execPath, args, env));
     this.#publish();
+
     const probe = async () =>
       assert.ok((await fetch(`http://${ip}:8082/readyz`).catch(() => undefined))?.ok, this.log);
     await eventually(probe, 180_000, 1_000 * this.#container.readinessProbe.periodSeconds);
@@ -121,6 +126,7 @@ export class ReplayedCluster {
     const pod = this.#pods.get(ip)!;
     this.ready = this.ready.filter((other) => other !== ip);
     this.#publish();
+
     await pass(this.#container.lifecycle.preStop.sleep.seconds);
     assert.ok(pod.kill("SIGTERM"), this.log);
     await once(pod, "exit");
@@ -128,6 +134,7 @@ export class ReplayedCluster {
     this.#publish();
   }
 
+  /** Updates DNS: the peers' name has all pods, and the headless Service only the ready ones. */
   #publish(): void {
     const peers = [...this.#pods.keys()].map((ip) => `${ip} ${PEERS}\n`);
     this.#write("hosts", [...peers, ...this.ready.map((ip) => `${ip} ${HEADLESS}\n`)].join(""));
@@ -147,6 +154,7 @@ export class ReplayedCluster {
     }
   }
 
+  /** Replaces a file at once, so that no reader sees half of it. Returns its path. */
   #write(name: string, text: string): string {
     const file = `${this.#folder}/${name}`;
     writeFileSync(`${file}.new`, text);
@@ -162,4 +170,11 @@ export class ReplayedCluster {
     });
     return child;
   }
+}
+
+/** Returns the `spec` of the chart's Deployment. */
+function renderDeployment(counts: "redis" | "gossip") {
+  const settings = ["--set", `counts.${counts}Secret=any`];
+  const args = ["template", `${ROOT}deploy/helm`, ...settings, "-s", "templates/deployment.yaml"];
+  return parse(String(execFileSync("helm", args))).spec;
 }

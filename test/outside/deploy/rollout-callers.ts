@@ -30,6 +30,7 @@ const TIMEOUT_MS = 10_000;
 
 const targetOf = ({ dns }: ReplayedCluster) => `dns://${dns.address}:${dns.port}/${HEADLESS}:8081`;
 
+/** Throws if the decision has no source, or stands in for one that failed. */
 function isAllowed(decision: Fields): boolean {
   assert.doesNotMatch(String(decision.source), /undefined|fail|fallback|overload/i);
   return decision.allowed === true;
@@ -41,6 +42,7 @@ export function grpcJs(context: TestContext, cluster: ReplayedCluster): Caller {
     "grpc.service_config": '{"loadBalancingConfig":[{"round_robin":{}}]}',
   });
   context.onTestFinished(() => client.close());
+
   const check = promisify(client.checkLimit!).bind(client);
   return async (key) => isAllowed(await check({ policy: "grpc-js", key }));
 }
@@ -50,9 +52,12 @@ export async function nodeHttp(cluster: ReplayedCluster): Promise<Caller> {
   const url = `http://127.0.0.1:${await cluster.openService(8080)}/v1/check`;
   const agents = Array.from({ length: 24 }, () => new Agent({ keepAlive: true, maxSockets: 1 }));
   const headers = { "content-type": "application/json" };
+
   let turn = 0;
   return async (key) => {
-    const sent = request(url, { method: "POST", headers, agent: agents[turn++ % agents.length] });
+    const agent = agents[turn % agents.length];
+    turn += 1;
+    const sent = request(url, { method: "POST", headers, agent });
     const [response] = await once(sent.end(JSON.stringify({ policy: "http", key })), "response");
     return isAllowed((await json(response)) as Fields);
   };
@@ -76,6 +81,7 @@ export async function envoy(context: TestContext, cluster: ReplayedCluster): Pro
       grpc_service: { envoy_grpc: { cluster_name: "tidegate" } },
     },
   };
+
   const actions = [{ request_headers: { header_name: "key", descriptor_key: "key" } }];
   const { url, stop } = await startEnvoy({
     grpcPorts: [await cluster.openService(8081)],
@@ -83,6 +89,7 @@ export async function envoy(context: TestContext, cluster: ReplayedCluster): Pro
     routes: [{ match: { prefix: "/" }, route: { cluster: "app", rate_limits: [{ actions }] } }],
   });
   context.onTestFinished(stop);
+
   return async (key) => {
     const { ok, status } = await fetch(url, { headers: { key } });
     assert.ok(ok || status === 429, `status ${status}`);
@@ -90,19 +97,23 @@ export async function envoy(context: TestContext, cluster: ReplayedCluster): Pro
   };
 }
 
+/** Builds grpc-caller.go, and exchanges messages with it as lines of hex. */
 export async function grpcGo(context: TestContext, cluster: ReplayedCluster): Promise<Caller> {
   const program = `${temporaryFolder("grpc-go")}/caller`;
   await runInModule(
     "clients/go",
     `go build -o "${program}" ../../test/outside/deploy/grpc-caller.go`,
   );
+
   const { path, requestSerialize, responseDeserialize } = METHODS.CheckLimit!;
   const child = spawn(program, [targetOf(cluster), path]);
   context.onTestFinished(() => {
     child.kill("SIGKILL");
   });
+  // A write fails if the program has ended. The next read reports that.
   child.stdin.on("error", () => undefined);
   const lines = createInterface(child.stdout)[Symbol.asyncIterator]();
+
   return async (key) => {
     child.stdin.write(`${requestSerialize({ policy: "grpc-go", key }).toString("hex")}\n`);
     const { value = "the program has ended" } = await lines.next();

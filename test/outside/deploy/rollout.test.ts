@@ -12,13 +12,14 @@ const LIMIT = 50;
 /** The callers with a connection to each pod. The others have only one. */
 const BALANCED = ["grpc-js", "grpc-go", "http"];
 
-/** Starts three pods and all callers. */
+/** Starts three pods and all callers. `finish` stops the callers, and checks that none failed or got too much. */
 async function start(context: TestContext, store: string) {
   const redis = store === "Redis" ? await startRedis() : undefined;
   const drivers = startDrivers();
   context.onTestFinished(async () => {
     await Promise.all([redis, ...drivers].map((running) => running?.stop()));
   });
+
   const limits = [{ algorithm: "token-bucket", capacity: LIMIT, refill: "1/d" }];
   const names = [...BALANCED, "envoy", "quota", ...drivers.map(({ name }) => name)];
   const config = {
@@ -32,6 +33,7 @@ async function start(context: TestContext, store: string) {
   };
   const cluster = new ReplayedCluster(context, `${JSON.stringify(config)}\n`, redis?.url);
   await cluster.scale(3);
+
   const callers: Record<string, Caller> = {
     envoy: await envoy(context, cluster),
     http: await nodeHttp(cluster),
@@ -40,20 +42,23 @@ async function start(context: TestContext, store: string) {
   };
   for (const driver of drivers) callers[driver.name] = await ownClient(cluster, driver);
   await pass(1);
+
   const stopping = new AbortController();
   context.onTestFinished(() => stopping.abort());
   const { signal } = stopping;
   const loads = Object.entries(callers).map(([name, caller]) => load(name, caller, signal));
+
   async function finish(): Promise<void> {
     stopping.abort();
     const results = await Promise.all(loads);
     for (const result of results) context.annotate(JSON.stringify(result));
+
     assert.deepEqual(
       results.filter(({ failed }) => failed > 0),
       [],
     );
     // Gossip is approximate, but a pod without the counts would allow a whole limit more.
-    for (const { over } of results) assert.ok(redis ? over === 0 : over < LIMIT);
+    for (const { overLimit } of results) assert.ok(redis ? overLimit === 0 : overLimit < LIMIT);
     assert.doesNotMatch(cluster.log, /rejected a gossip message|does not list this node/);
   }
   return { cluster, finish };
@@ -61,20 +66,23 @@ async function start(context: TestContext, store: string) {
 
 /** Every fourth call has the same key. The others use a key for three times its limit, and then the next one. */
 async function load(name: string, caller: Caller, signal: AbortSignal) {
-  const result = { name, calls: 0, allowed: 0, over: 0, failed: 0, lastError: "" };
+  const result = { name, calls: 0, allowed: 0, overLimit: 0, failed: 0, lastError: "" };
   const used = new Map<string, number>();
-  for (; !signal.aborted; result.calls += 1) {
+  while (!signal.aborted) {
     const key = result.calls % 4 === 0 ? "same" : `key-${Math.floor(result.calls / (4 * LIMIT))}`;
     await pass(BALANCED.includes(name) ? 0.05 : 0.2);
     try {
-      if (!(await caller(key))) continue;
-      used.set(key, (used.get(key) ?? 0) + 1);
-      result.allowed += 1;
-      if (used.get(key)! > LIMIT) result.over += 1;
+      if (await caller(key)) {
+        const allowedOfKey = (used.get(key) ?? 0) + 1;
+        used.set(key, allowedOfKey);
+        result.allowed += 1;
+        if (allowedOfKey > LIMIT) result.overLimit += 1;
+      }
     } catch (error) {
       result.failed += 1;
       result.lastError = String(error);
     }
+    result.calls += 1;
   }
   return result;
 }
@@ -88,10 +96,12 @@ async function watchCalls(context: TestContext, { ready }: ReplayedCluster): Pro
       .split("\n")
       .filter((line) => line.startsWith(`rate_limiter_request_total{policy="${name}"`))
       .reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
+
   const [before, after] = await Promise.all([scrape(), pass(30).then(scrape)]);
   const calls = BALANCED.map((name) =>
     after.map((page, pod) => count(page, name) - count(before[pod]!, name)),
   );
+
   context.annotate(
     calls.map((byPod, index) => `${BALANCED[index]}: ${byPod.join(", ")}`).join(" | "),
   );
@@ -105,18 +115,21 @@ describe("pods under load", { tags: "release" }, () => {
       const quota = await startQuotaEnvoy([await cluster.openService(8081)]);
       context.onTestFinished(quota.stop);
       await fetch(quota.url);
+
       let calls = await watchCalls(context, cluster);
       await cluster.scale(6);
+      // Connections take time to reach the new pods, so only the last round is checked.
       for (let seconds = 0; seconds < 180; seconds += 30) {
         await fetch(quota.url);
         calls = await watchCalls(context, cluster);
       }
-      const streams = await (
-        await fetch(`${quota.adminUrl}/stats?filter=tidegate.upstream_rq_`)
-      ).text();
+      const stats = await fetch(`${quota.adminUrl}/stats?filter=tidegate.upstream_rq_`);
+      const streams = await stats.text();
+
       await cluster.scale(3);
       await watchCalls(context, cluster);
       await finish();
+
       for (const byPod of calls) {
         const evenShare = byPod.reduce((sum, count) => sum + count) / 6;
         assert.ok(Math.min(...byPod) > evenShare / 2, String(byPod));

@@ -27,10 +27,10 @@ const withoutRoot = process.getuid?.() !== 0;
 test("the template has each line of the unit", () => {
   const linesOf = (file: string) => readFileSync(file, "utf8").match(/^(?!#|Description).+/gm)!;
   const template = linesOf(UNIT.replace(".service", "@.service"));
-  assert.deepEqual(
-    linesOf(UNIT).filter((line) => !template.includes(line)),
-    [],
-  );
+
+  const missing = linesOf(UNIT).filter((line) => !template.includes(line));
+
+  assert.deepEqual(missing, []);
 });
 
 test("the unit is exposed little, as systemd rates it", { skip: withoutSystemd }, () => {
@@ -66,6 +66,8 @@ StandardOutput=file:/output
 StandardError=file:/output
 `;
 
+// The page's commands: the first block packs a clone, and the others run on the server. Two of these are taken out,
+// because the steps need them later: the last one, which finds an outage, and the one for the template.
 const [PACK, ...ON_SERVER] = codeBlocks("docs/operations.md")
   .filter(({ language, flags }) => language === "sh" && flags.test?.includes("systemd"))
   // The steps run as root. The check is repeated, because Redis may time out on a busy machine.
@@ -73,11 +75,10 @@ const [PACK, ...ON_SERVER] = codeBlocks("docs/operations.md")
     code.replaceAll("sudo ", "").replace(/^tidegate check.*/m, "until $&; do :; done"),
   );
 const FIND_OUTAGE = ON_SERVER.pop();
-const [ALL_CORES] = ON_SERVER.splice(
-  ON_SERVER.findIndex((code) => code.includes("tidegate@")),
-  1,
-);
+const templateIndex = ON_SERVER.findIndex((code) => code.includes("tidegate@"));
+const [ALL_CORES] = ON_SERVER.splice(templateIndex, 1);
 
+/** The script that runs in the container. A line that begins with a colon is a heading, which shows in the trace. */
 const STEPS = `
 trap 'journalctl --unit=tidegate\\* --no-pager' EXIT
 fails() { if "$@"; then exit 1; fi; }
@@ -151,19 +152,26 @@ systemctl status --no-pager --full tidegate | grep 'policies must have at least 
 : passed
 `;
 
-test("the service runs under systemd", { skip: withoutSystemd || withoutRoot }, async (context) => {
-  const root = temporaryFolder("systemd");
+/** Writes the few files that the container needs to boot and to run the steps. */
+function writeSystem(root: string): void {
   chmodSync(root, 0o755);
   const write = (path: string, text: string) => {
     mkdirSync(dirname(join(root, path)), { recursive: true });
     writeFileSync(join(root, path), text);
   };
+
   for (const name of ["bin", "sbin", "lib", "lib64"]) symlinkSync(`usr/${name}`, join(root, name));
   write("etc/os-release", readFileSync("/etc/os-release", "utf8"));
   // Without this file systemd asks the user to set up a new machine.
   write("etc/machine-id", "");
+  write("etc/hosts", "127.0.0.1 localhost redis.example.com\n");
   write("etc/systemd/system/steps.service", STEPS_UNIT);
   write("steps.sh", STEPS);
+}
+
+test("the service runs under systemd", { skip: withoutSystemd || withoutRoot }, async (context) => {
+  const root = temporaryFolder("systemd");
+  writeSystem(root);
 
   const clone = new Terminal();
   context.onTestFinished(() => clone.stop());
@@ -177,7 +185,6 @@ test("the service runs under systemd", { skip: withoutSystemd || withoutRoot }, 
     (umask 077; printf 'offline=true\\nregistry=%s' "$(npm config get registry)" > ${root}/admin/.npmrc)
     ln -s /node/node ${root}/local/bin/node
     ln -s /npm/bin/npm-cli.js ${root}/local/bin/npm`);
-  write("etc/hosts", "127.0.0.1 localhost redis.example.com\n");
 
   // The container has the programs of this machine, and the Node, npm and Redis of this test.
   const programs = [
@@ -191,6 +198,7 @@ test("the service runs under systemd", { skip: withoutSystemd || withoutRoot }, 
   const boot = ["--boot", `--directory=${root}`, "--", "--unit=steps.service", "--show-status=no"];
   const args = [...settings, ...programs, ...boot];
   const { stdout } = spawnSync("systemd-nspawn", args, { encoding: "utf8", timeout: 240_000 });
+
   const output = join(root, "output");
   const steps = existsSync(output) ? readFileSync(output, "utf8") : "";
   assert.match(steps, /^\+ : passed$/m, `${stdout}\n${steps}`);

@@ -24,6 +24,7 @@ test("the tabs of a user share a limit, and only the sender sees a denial", asyn
     server.kill("SIGKILL");
   });
   const url = String(await once(server.stdout, "data")).trim();
+
   const errors: Error[] = [];
   async function join(name: string) {
     const page = (await browser.newPage()).on("pageerror", (error) => errors.push(error));
@@ -33,12 +34,17 @@ test("the tabs of a user share a limit, and only the sender sees a denial", asyn
     await page.getByLabel("Message").waitFor();
     return page;
   }
+
   const [ada, adaAgain, bob] = [await join("ada"), await join("ada"), await join("bob")];
+
+  // Five messages use up Ada's limit.
   for (const text of "12345") await enter(ada, "Message", text);
   await see(bob, "ada: 5");
+
   await enter(adaAgain, "Message", "6");
   await see(adaAgain, "Too fast. Send it again in 3 s.");
   assert.equal(await adaAgain.getByLabel("Message").inputValue(), "6");
+
   await enter(bob, "Message", "<b>hello</b>");
   await see(ada, "bob: <b>hello</b>");
   assert.equal(await ada.locator("#log p").count(), 6);

@@ -9,9 +9,11 @@ import { test } from "vitest";
 const STORE = "store: redis://127.0.0.1:6379\n";
 /** The terminal replaces the value of an option only if it is in quotes. */
 const REDIS = "redis-server --port '6379' --appendonly yes";
-const CREDITS =
-  "policies: { api: { limits: [{ algorithm: fixed-window, limit: 100000, window: 36500d }] } }\n";
+const LIMIT = 100_000;
+/** The window does not end during a test. */
+const CREDITS = `policies: { api: { limits: [{ algorithm: fixed-window, limit: ${LIMIT}, window: 36500d }] } }\n`;
 
+/** Controls a service in a terminal. Ada spends units, and Eve gets blocked. */
 function serviceIn(terminal: Terminal) {
   const call = async (name: string, body: object) => {
     const json = JSON.stringify({ policy: "api", key: "ada", ...body });
@@ -22,7 +24,9 @@ function serviceIn(terminal: Terminal) {
     );
   };
   const admin = (path: string) => terminal.run(`curl -fs localhost:8082/${path}`);
+
   return {
+    /** Returns a function that reads the service's log. */
     async start(code = "tidegate serve") {
       const log = await terminal.start(`${code.trim()} & echo $! > pid`, "8082");
       await eventually(() => admin("readyz"));
@@ -31,9 +35,9 @@ function serviceIn(terminal: Terminal) {
     stop: () => terminal.run("kill $(cat pid); while kill -0 $(cat pid); do sleep 0.05; done"),
     spend: (cost: number) => call("check", { cost }),
     hasSpent: (units: number) =>
-      eventually(async () => assert.equal((await call("peek", {})).remaining, 100_000 - units)),
+      eventually(async () => assert.equal((await call("peek", {})).remaining, LIMIT - units)),
     block: () => terminal.run("tidegate block api eve --reason abuse"),
-    blocks: () =>
+    hasBlock: () =>
       eventually(async () => assert.equal((await call("peek", { key: "eve" })).allowed, false)),
     showsNoLoss: async () =>
       assert.match(await admin("metrics"), /data_loss_timestamp_seconds 0$/m),
@@ -57,6 +61,7 @@ for (const data of ["", "data: { directory: kept }\n"]) {
       await service.start();
       await service.spend(40_000);
       await service.block();
+
       await assert.rejects(terminal.run("tidegate migrate"), /Set store/);
       await terminal.write("tidegate.yaml", data + block(STORE));
       await assert.rejects(
@@ -66,6 +71,7 @@ for (const data of ["", "data: { directory: kept }\n"]) {
       await service.stop();
       await terminal.start(REDIS, "6379");
 
+      // A service that starts on Redis before the migration ignores the files, and says so.
       const early = await service.start();
       await service.spend(100);
       await service.stop();
@@ -75,13 +81,13 @@ for (const data of ["", "data: { directory: kept }\n"]) {
       const log = await service.start(block("tidegate migrate"));
       assert.match(await terminal.run("tidegate migrate"), /added: 0, added earlier: 1/);
       await service.hasSpent(40_100);
-      await service.blocks();
+      await service.hasBlock();
       assert.doesNotMatch(log(), /ignored|lost/);
       await service.stop();
-      assert.match(
-        (await service.start("TIDEGATE_STORE=memory tidegate serve"))(),
-        /was migrated to Redis/,
-      );
+
+      // The service returns to memory. A second migration adds what it spends there.
+      const memoryLog = await service.start("TIDEGATE_STORE=memory tidegate serve");
+      assert.match(memoryLog(), /was migrated to Redis/);
       await service.spend(5_000);
       await service.stop();
       await service.start(block("tidegate migrate"));
@@ -92,6 +98,7 @@ for (const data of ["", "data: { directory: kept }\n"]) {
 test("backups of files and of Redis are restored, and the loss shows", () =>
   followPage("docs/backup.md", async (terminal, block) => {
     const service = serviceIn(terminal);
+    /** Spends 100 units before the backup, and 50,000 after it. */
     const spendAround = async (backUp: string) => {
       await service.start();
       await service.spend(100);
@@ -106,9 +113,11 @@ test("backups of files and of Redis are restored, and the loss shows", () =>
       await service.showsNoLoss();
       return log;
     };
+
     await terminal.write("tidegate.yaml", CREDITS);
     await spendAround(block("VACUUM"));
     await service.stop();
+
     const restore = block("cp backup.db").replaceAll("8080", `${terminal.ports["8080"]}`);
     for (const before of ["", "rm -r tidegate.data\n"]) {
       await service.start(before + restore);
@@ -120,14 +129,17 @@ test("backups of files and of Redis are restored, and the loss shows", () =>
     await terminal.write("tidegate.yaml", STORE + CREDITS);
     await terminal.start(REDIS, "6379");
     const log = await spendAround(block("--rdb"));
+
     await service.block();
     await terminal.run("redis-cli -p 6379 shutdown");
     await eventually(() => assert.match(log(), /the store is unavailable/));
+
     await terminal.start(block("mkdir restored").replace("6379", "'6379'"), "6379");
     await service.hasSpent(100);
     assert.equal(await terminal.run(block("config set")), "OK\n");
     await service.showsLoss();
+
     await service.stop();
     await service.start();
-    await service.blocks();
+    await service.hasBlock();
   }));

@@ -20,12 +20,21 @@ function write(path: string, text: string): string {
   return join(directory, path);
 }
 
+interface Package {
+  readonly name: string;
+  /** Further lines of its control file. */
+  readonly fields: string;
+  readonly file: string;
+  readonly text: string;
+}
+
 /** Builds a package with one file. Returns its records for the archive and for dpkg's status. */
-function build(name: string, fields: string, file: string, text: string) {
+function build({ name, fields, file, text }: Package) {
   const control = `Package: ${name}\nVersion: 1\nArchitecture: all\n${fields}Maintainer: none\nDescription: a test\n`;
   write(`${name}/DEBIAN/control`, control);
   write(`${name}/${file}`, text);
   execFileSync("dpkg-deb", ["--build", name, `${name}.deb`], { cwd: directory, stdio: "pipe" });
+
   const bytes = readFileSync(join(directory, `${name}.deb`));
   const hash = createHash("sha256").update(bytes).digest("hex");
   return {
@@ -37,15 +46,25 @@ function build(name: string, fields: string, file: string, text: string) {
 test("a program gets the files of its companion packages, but no library that the system has", () => {
   const program = '#!/bin/sh\ncd "$(dirname "$0")" && cat common data\n';
   const packages = [
-    build("viewer", "Depends: libbase, viewer-common (= 1)\n", "usr/lib/viewer/viewer", program),
-    build(
-      "viewer-common",
-      "Source: viewer (1)\nDepends: viewer-data:any (>= 1) | other-data\n",
-      "usr/lib/viewer/common",
-      "common ",
-    ),
-    build("viewer-data", "Source: viewer\nMulti-Arch: allowed\n", "usr/lib/viewer/data", "data"),
-    build("libbase", "Source: base\n", "usr/lib/libbase.so", ""),
+    build({
+      name: "viewer",
+      fields: "Depends: libbase, viewer-common (= 1)\n",
+      file: "usr/lib/viewer/viewer",
+      text: program,
+    }),
+    build({
+      name: "viewer-common",
+      fields: "Source: viewer (1)\nDepends: viewer-data:any (>= 1) | other-data\n",
+      file: "usr/lib/viewer/common",
+      text: "common ",
+    }),
+    build({
+      name: "viewer-data",
+      fields: "Source: viewer\nMulti-Arch: allowed\n",
+      file: "usr/lib/viewer/data",
+      text: "data",
+    }),
+    build({ name: "libbase", fields: "Source: base\n", file: "usr/lib/libbase.so", text: "" }),
   ];
   write("Packages", packages.map(({ offered }) => offered).join("\n"));
   const status = write("status", packages.map(({ installed }) => installed).join("\n"));
@@ -53,7 +72,9 @@ test("a program gets the files of its companion packages, but no library that th
   process.env.APT_CONFIG = write("apt.conf", `Dir::Etc "${directory}/etc";\n`);
 
   const cache = join(directory, "cache");
-  assert.equal(downloadPrograms({ viewer: "viewer" }, cache, status), undefined);
+  const problem = downloadPrograms({ viewer: "viewer" }, cache, status);
+
+  assert.equal(problem, undefined);
   assert.equal(execFileSync(join(cache, "bin/viewer"), { encoding: "utf8" }), "common data");
   assert.deepEqual(readdirSync(join(cache, "root/usr/lib")), ["viewer"]);
 });

@@ -22,6 +22,7 @@ import { userEnvironment } from "tidegate-test-support/packed";
 import { afterAll, test } from "vitest";
 import { allFiles, ROOT, read } from "../../tidy/repository-files.ts";
 
+// The spaces in the name test that the scripts quote their paths.
 const clone = mkdtempSync(join(tmpdir(), "tidegate first start "));
 const at = (path: string) => join(clone, path);
 for (const path of allFiles()) cpSync(join(ROOT, path), at(path));
@@ -32,17 +33,20 @@ const OLD_NODE = `--import=data:text/javascript,${encodeURIComponent(
   `if (process.execPath === ${JSON.stringify(process.execPath)} && /scripts/.test(process.argv[1]))
     Object.defineProperty(process.versions, "node", { value: "20.20.0" })`,
 )}`;
+
 const stops: (() => Promise<unknown>)[] = [];
 afterAll(async () => {
   await Promise.all(stops.map((stop) => stop()));
   rmSync(clone, { recursive: true });
 });
 
+/** Starts Node in the clone, in a process group of its own. */
 function start(args: readonly string[], variables: Record<string, string> = {}) {
   const ports = { TIDEGATE_HTTP_PORT: "0", TIDEGATE_GRPC_PORT: "0", TIDEGATE_ADMIN_PORT: "0" };
   const env = { ...userEnvironment, ...ports, npm_config_prefer_offline: "true", ...variables };
   const child = spawn(process.execPath, args, { cwd: clone, env, detached: true });
   const closed = once(child, "close");
+
   const running = {
     output: "",
     ended: async () => ({ code: (await closed)[0], output: running.output }),
@@ -52,6 +56,7 @@ function start(args: readonly string[], variables: Record<string, string> = {}) 
       return closed;
     },
   };
+
   for (const stream of [child.stdout, child.stderr])
     stream.on("data", (data) => (running.output += data));
   stops.push(running.stop);
@@ -108,6 +113,7 @@ test("an old Node runs the service on the pinned one, which survives the install
 test("after that, neither command installs or removes anything", async () => {
   const service = await serve({ NODE_OPTIONS: OLD_NODE });
   await service.stop();
+
   assert.doesNotMatch(service.output, /Installing/);
   assert.deepEqual(await installAll(), { code: 0, output: "" });
   for (const path of ["package.json", "package-lock.json"])

@@ -35,8 +35,9 @@ function pinned(code: string): string {
   };
   return code.replace(/(?<=npm install ).*/, (line) => {
     const names = line.split(" ");
-    const own = line.includes("tidegate-") ? ["tidegate"] : [];
-    return `--prefix . ${[...new Set([...names, ...own])].map(pin).join(" ")}`;
+    const library = line.includes("tidegate-") ? ["tidegate"] : [];
+    const packages = [...new Set([...names, ...library])];
+    return `--prefix . ${packages.map(pin).join(" ")}`;
   });
 }
 
@@ -45,13 +46,16 @@ async function seeDenial(terminal: Terminal, block: (text: string) => string): P
   const startMs = performance.now();
   const responses = (await terminal.run(block("curl -i"))).toLowerCase().split(/(?=http\/1\.1 )/);
   const seconds = (performance.now() - startMs) / 1000;
-  assert.equal(responses.map((response) => response.split(" ")[1]).join(), "200,200,200,429");
-  // The wait has shrunk since the first request.
-  const lines = responses[3]!
-    .replace(/(?<=;t=|retry-after: )\d+/g, (wait) =>
-      +wait < 60 && +wait + seconds >= 60 ? "60" : wait,
-    )
-    .split("\r\n");
+
+  const statuses = responses.map((response) => response.split(" ")[1]);
+  assert.deepEqual(statuses, ["200", "200", "200", "429"]);
+
+  // The page shows a wait of 60 s. The real one may be shorter by the time that the requests took.
+  const asOnPage = (wait: string) => {
+    const isExplained = Number(wait) < 60 && Number(wait) + seconds >= 60;
+    return isExplained ? "60" : wait;
+  };
+  const lines = responses[3]!.replace(/(?<=;t=|retry-after: )\d+/g, asOnPage).split("\r\n");
   for (const line of block("HTTP/1.1").toLowerCase().trim().split("\n"))
     assert.ok(lines.includes(line), `${line} is not in ${responses[3]}`);
 }
@@ -62,6 +66,7 @@ test("the packed library runs the first program, and the service needs one more 
     await terminal.run(`npm init -y; cp ${clone.directory}/*.tgz .\n${block("npm install")}`);
     await terminal.write("first.mjs", block("import "));
     assert.equal(await terminal.run("node first.mjs"), block("allowed, 1 left"));
+
     await terminal.run(block("tidegate-server-"));
     assert.match(await terminal.run("npx --no-install tidegate simulate --list"), /redis-killed/);
     assert.match(await terminal.run("npx --no-install tidegate simulate regions"), /Allowed/);
@@ -71,10 +76,12 @@ test("the packed library runs the first program, and the service needs one more 
 test("stores.md counts in PostgreSQL and in SQLite", async (context) => {
   const postgres = await startPostgres();
   context.onTestFinished(() => postgres.stop());
+
   await followPage("docs/stores.md", async (terminal, block) => {
     await terminal.run(pinned(block("npm install")));
     await terminal.write("postgres.mjs", block("postgresStore"));
     await terminal.write("sqlite.mjs", block("sqliteStore"));
+
     for (const run of [`DATABASE_URL=${postgres.url} node postgres.mjs`, "node sqlite.mjs"])
       assert.equal(await terminal.run(run), block("store 99"));
     assert.equal(await terminal.run("node sqlite.mjs"), "store 98\n");
@@ -98,6 +105,7 @@ test("the tab NestJS leads to a 429", () =>
     await terminal.run(pinned("npm install @nestjs/common @nestjs/core @nestjs/platform-express"));
     await terminal.run(pinned(block("npm install")));
     await terminal.write("src/app.module.ts", block("AppModule"));
+
     await terminal.start(
       "tsc --noCheck --experimentalDecorators src/*.ts; node src/main.js",
       "3000",
@@ -121,6 +129,7 @@ for (const page of ["docs/start/grpc.md", "docs/start/socket-io.md", "docs/start
     followPage(page, async (terminal, block) => {
       await terminal.run(pinned(block("npm install")));
       await terminal.write("demo.mjs", block("import "));
+
       const output = codeBlocks(page).find(({ flags }) => "output" in flags)!.code;
       assert.equal(await terminal.run("node demo.mjs"), output);
     }));
@@ -141,6 +150,7 @@ for (const page of ["docs/redis.md", "docs/drop-in.md", "packages/tidegate/npm-r
         console.log((await limiter.check({ policy: "api", key: "ada" })).source);
         await limiter.close();`,
       );
+
       await eventually(async () => assert.equal(await terminal.run("node check.mjs"), "store\n"));
     }));
 }
@@ -150,6 +160,7 @@ for (const page of ["docs/client.md", "packages/client/npm-readme.md"]) {
     followPage(page, async (terminal, block) => {
       await terminal.start(pinned(block("npm install")));
       await terminal.write("client.mts", block("import "));
+
       await eventually(() =>
         terminal.run(
           "node client.mts; curl -s localhost:8082/metrics | grep '^rate_limiter_request_total.* [1-9]'",

@@ -26,15 +26,18 @@ const temporary = temporaryFolder("release");
 const copy = join(temporary, "copy");
 /** The PUT requests, by path. */
 const stored = new Map<string, { body: Buffer; headers: IncomingHttpHeaders }>();
+/** Stands in for both registries. Like npm it refuses to replace a package; containers are under /v2/. */
 const registry = createServer(async (request, response) => {
   const path = request.url!.replace(/\?.*/, "");
   const body = await buffer(request);
+
   if (request.method === "POST") return response.writeHead(202, { location: path }).end();
   if (request.method !== "PUT") {
     const found = request.method === "GET" ? stored.get(path) : undefined;
     if (found === undefined) return response.writeHead(404).end();
     return response.setHeader("content-type", found.headers["content-type"]!).end(found.body);
   }
+
   if (stored.has(path) && !path.startsWith("/v2/")) return response.writeHead(403).end();
   stored.set(path, { body, headers: request.headers });
   return response.writeHead(201).end();
@@ -65,14 +68,14 @@ function step(id: string, env: object = {}, prelude = ""): Promise<string> {
 beforeAll(async () => {
   await once(registry.listen(0, "127.0.0.1"), "listening");
   host = `127.0.0.1:${(registry.address() as AddressInfo).port}`;
+
   for (const file of allFiles()) cpSync(join(ROOT, file), join(copy, file));
   await shell(`git init -q -b main; git config user.name Ada; git config user.email ada@example.com
     git add .; git commit -q -m first; git init -q --bare ../origin
     git remote add origin ../origin; git push -q -u origin main`);
-  await shell(
-    codeBlocks("docs/contributing/releases.md").find(({ code }) => code.includes("npm version"))!
-      .code,
-  );
+
+  const blocks = codeBlocks("docs/contributing/releases.md");
+  await shell(blocks.find(({ code }) => code.includes("npm version"))!.code);
 });
 afterAll(() => {
   registry.close();
@@ -85,10 +88,15 @@ test("actionlint and shellcheck accept the workflows", async () => {
 
 test("one command sets the version everywhere, dates the changelog, commits and tags", async () => {
   assert.equal(await shell("git status --short; git -C ../origin tag"), `v${NEXT}\n`);
+
+  // Only files about the past may keep the former version. Lock files have other packages of the same version.
   const past = "':!CHANGELOG.md' ':!findings' ':!docs/design' ':!docs/measurements'";
-  // Lock files have other packages of the same version. The next test installs from ours.
-  const left = `git grep -I -E '(^|[^0-9.^])${FORMER.replaceAll(".", "[.]")}([^0-9]|$)'`;
-  assert.equal(await shell(`${left} -- ${past} ':!*package-lock.json' ':!*.test.ts' || true`), "");
+  const findFormer = `git grep -I -E '(^|[^0-9.^])${FORMER.replaceAll(".", "[.]")}([^0-9]|$)'`;
+  const leftOver = await shell(
+    `${findFormer} -- ${past} ':!*package-lock.json' ':!*.test.ts' || true`,
+  );
+  assert.equal(leftOver, "");
+
   const changelog = readFileSync(join(copy, "CHANGELOG.md"), "utf8");
   assert.match(changelog, new RegExp(`\n## Unreleased\n\n## ${NEXT} - \\d{4}-\\d\\d-\\d\\d\n`));
 });
@@ -109,6 +117,7 @@ test("a first release keeps the version that the packages have, and only dates t
 
 test("a release needs the tag of its version, and a registry", async () => {
   await step("check");
+
   const failure = (pattern: RegExp) => (error: { stdout: string }) => pattern.test(error.stdout);
   await assert.rejects(step("check", { GITHUB_REF_NAME: "v0.0.0" }), failure(/tag is v0\.0\.0/));
   await assert.rejects(step("check", { REGISTRY: "" }), failure(/variable REGISTRY/));
@@ -116,11 +125,12 @@ test("a release needs the tag of its version, and a registry", async () => {
 
 test("the published chart names the published image", async () => {
   // The stand-in has no certificate.
-  await step("chart", {}, 'helm() { command helm "$@" $([ $1 != push ] || echo --plain-http); }\n');
-  assert.ok(
-    stored.has(`/v2/some-owner/charts/tidegate/manifests/${NEXT}`),
-    [...stored.keys()].join(),
-  );
+  const plainHttpHelm = 'helm() { command helm "$@" $([ $1 != push ] || echo --plain-http); }\n';
+
+  await step("chart", {}, plainHttpHelm);
+
+  const manifest = `/v2/some-owner/charts/tidegate/manifests/${NEXT}`;
+  assert.ok(stored.has(manifest), [...stored.keys()].join());
   const objects = await shell(
     `helm template ../tidegate-${NEXT}.tgz --set counts.trialValkey=true`,
   );
@@ -137,7 +147,9 @@ test("the packages are published with their repository, dependencies first; a se
     npm_config_userconfig: join(temporary, "npmrc"),
     npm_config_cache: join(temporary, "cache"),
   };
+
   await step("packages", env);
+
   const order = [...stored.keys()];
   for (const { name } of PACKAGES.map(({ manifest }) => manifest)) {
     const { body, headers } = stored.get(`/${name}`)!;
@@ -146,6 +158,7 @@ test("the packages are published with their repository, dependencies first; a se
     assert.equal(headers.authorization, "Bearer a-token");
     assert.deepEqual(published["dist-tags"], { latest: NEXT });
     assert.equal(repository.url, "git+https://git.example.com/Some-Owner/Limiter.git");
+
     const needed = { ...dependencies, ...peerDependencies };
     assert.equal("tidegate" in needed, name !== "tidegate");
     for (const other of Object.keys(needed).filter((one) => one.startsWith("tidegate"))) {
@@ -153,6 +166,8 @@ test("the packages are published with their repository, dependencies first; a se
       assert.ok(order.indexOf(`/${other}`) < order.indexOf(`/${name}`), `${other} before ${name}`);
     }
   }
+
+  // A second run fails with a 403 unless it skips what is already published.
   stored.delete("/tidegate-client");
   await step("packages", env);
   assert.ok(stored.has("/tidegate-client"));
@@ -168,7 +183,10 @@ test("the tagged Go module builds under the repository's address; a second run k
   tags: "release",
 }, async () => {
   await shell("git clone -q --branch main ../origin ../runner");
-  for (const _ of ["first", "second"]) await step("go", {}, "cd ../runner\n");
+
+  await step("go", {}, "cd ../runner\n");
+  await step("go", {}, "cd ../runner\n");
+
   const built = await shell(`git clone -q --branch clients/go/v${NEXT} ../origin ../module
     cd ../module/clients/go; go vet ./...; go list -m`);
   assert.match(built, /^git\.example\.com\/Some-Owner\/Limiter\/clients\/go/);

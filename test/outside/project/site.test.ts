@@ -20,6 +20,7 @@ const HTML = "site/dist/html";
 // Without the address of a repository, links to its files lead to copies.
 const env = { ...process.env, GITHUB_REPOSITORY: "", NODE_ENV: undefined };
 execFileSync(process.execPath, ["scripts/docs.mjs", "--build"], { cwd: ROOT, env });
+
 const server = express()
   .use(express.static(ROOT + HTML))
   .listen(0, "127.0.0.1");
@@ -31,10 +32,16 @@ const base = `http://127.0.0.1:${(server.address() as AddressInfo).port}/`;
 async function open(scope: Scope, path: string, width = 1_400): Promise<Page> {
   const page = await browser.newPage({ viewport: { width, height: 900 } });
   page.setDefaultTimeout(60_000);
+
   const problems: string[] = [];
   page.on("pageerror", (error) => problems.push(String(error)));
-  page.on("console", (message) => message.type() === "error" && problems.push(message.text()));
-  page.on("request", (request) => request.url().startsWith(base) || problems.push(request.url()));
+  page.on("console", (message) => {
+    if (message.type() === "error") problems.push(message.text());
+  });
+  page.on("request", (request) => {
+    if (!request.url().startsWith(base)) problems.push(request.url());
+  });
+
   scope.onTestFinished(async () => {
     await page.close();
     assert.deepEqual(problems, []);
@@ -46,11 +53,11 @@ async function open(scope: Scope, path: string, width = 1_400): Promise<Page> {
 test("no page or style sheet embeds a file of another host", () => {
   const files = globSync(`${HTML}/**/*.{html,css}`, { cwd: ROOT });
   assert.ok(files.length > 50);
+
+  // Any address of another host, except in a link.
   const foreign = /(<(?!a )\w+ [^>]*\b(src|href)=|url\(|@import )["']?(https?:)?\/\//;
-  assert.deepEqual(
-    files.filter((file) => foreign.test(read(file))),
-    [],
-  );
+  const embedding = files.filter((file) => foreign.test(read(file)));
+  assert.deepEqual(embedding, []);
 });
 
 test("the sidebar leads to a page with its picture", async (t) => {
@@ -179,6 +186,7 @@ test("llms.txt leads to the Markdown of every page in the sidebar", async () => 
   const get = async (path: string) => (await fetch(base + path)).text();
   const text = await get("llms.txt");
   assert.match(text, /^# Tidegate\n\n> .+\n\n## Start\n/);
+
   const links = [...text.matchAll(/^- \[.+?\]\((\S+\.md)\)(: .+)?$/gm)];
   assert.equal(links.length, read("docs/README.md").match(/^- /gm)!.length);
   for (const [, path] of links) assert.match(await get(path!), /^# /m, path);
@@ -194,6 +202,7 @@ test("the browser builds no index, and the one of the build has only pages for u
 
 test("a link to a measurement leads to its copy", async (t) => {
   const page = await open(t, "gossip.html");
+
   const opened = page.waitForEvent("popup");
   await page.getByRole("link", { name: "close to the limit" }).click();
   assert.match(await (await opened).locator(":target").innerText(), /Typical figures/);
@@ -203,11 +212,13 @@ test("in a workflow, it leads to the repository", async () => {
   const directory = temporaryFolder("site");
   const { copyPages } = await import(`${ROOT}site/pages.mjs`);
   const reference = { pageOf: (_: string, path: string) => /\.ts$/.exec(path)?.[0] };
+
   copyPages(directory, reference, {
     GITHUB_SERVER_URL: "https://example.com",
     GITHUB_REPOSITORY: "a/b",
     GITHUB_REF_NAME: "v1",
   });
+
   const link = "(https://example.com/a/b/blob/v1/docs/measurements/gossip.md#typical-figures)";
   assert.ok(readFileSync(join(directory, "gossip.md"), "utf8").includes(link));
   assert.deepEqual(globSync("public/files", { cwd: directory }), []);
@@ -220,9 +231,11 @@ test("the landing page has the logo of the dashboard, the version, and the way t
     .locator("header")
     .getByRole("link", { name: `Version ${version}` })
     .waitFor();
+
   await page.locator("header img[src$='icon.svg']").evaluate((image) => image.decode());
   const [drawing] = / d="[^"]+"/.exec(read(`${HTML}/icon.svg`))!;
   assert.ok(read("packages/server/src/frontends/admin/dashboard-files.ts").includes(drawing));
+
   await page.getByText(codeBlocks("docs/install.md")[0]!.code.trim()).waitFor();
   await page.getByRole("link", { name: "Run the service" }).click();
   await page.waitForURL("**/start/service.html");
@@ -239,35 +252,33 @@ async function openReference(t: TestContext, name: string): Promise<Page> {
 test("two clicks lead to every option of createLimiter, with its default", async (t) => {
   const page = await openReference(t, "LimiterOptions");
   const rows = await page.locator(".rp-doc tbody tr").allInnerTexts();
+
   const source = read("packages/tidegate/src/limiter-options.ts");
   const names = source.slice(0, source.indexOf("@internal")).match(/(?<=^ {2}readonly )\w+\??/gm);
-  assert.deepEqual(
-    rows.map((row) => row.trim().split(/\s/)[0]),
-    names,
-  );
+  const listed = rows.map((row) => row.trim().split(/\s/)[0]);
+  assert.deepEqual(listed, names);
+
   const optional = rows.filter((row) => /^\s*\w+\?/.test(row));
-  assert.deepEqual(
-    optional.filter((row) => !/\bdefault\b/i.test(row)),
-    [],
-  );
+  const withoutDefault = optional.filter((row) => !/\bdefault\b/i.test(row));
+  assert.deepEqual(withoutDefault, []);
 });
 
 test("two clicks lead to every telemetry hook", async (t) => {
   const page = await openReference(t, "Telemetry");
   const headings = await page.locator(".rp-doc h3").allInnerTexts();
-  const names = ["onDecision", "onThreshold", "onWarning", "onCircuitChange"];
-  assert.deepEqual(
-    headings.map((heading) => /\w+/.exec(heading)![0]),
-    names,
-  );
+
+  const hooks = headings.map((heading) => /\w+/.exec(heading)![0]);
+  assert.deepEqual(hooks, ["onDecision", "onThreshold", "onWarning", "onCircuitChange"]);
 });
 
 test("the overview of the reference leads to each public entry point", async (t) => {
   const page = await open(t, "reference/index.html");
+
   const { exports } = JSON.parse(read("packages/tidegate/package.json"));
   const names = Object.keys(exports)
     .filter((path) => !/^\.\/(internal|validation|package)/.test(path))
     .map((path) => `tidegate${path.slice(1)}`);
+
   const listed = await page.locator(".rp-doc table a[href$='/index.html'] code").allInnerTexts();
   assert.deepEqual(
     listed.sort(),
@@ -282,15 +293,18 @@ test("a missing docstring, export or example fails the reference", () => {
     cpSync(ROOT + file, join(copy, file));
   for (const folder of ["node_modules", "site/node_modules"])
     symlinkSync(ROOT + folder, join(copy, folder));
+
   const gap = `interface Hidden {}
     /** Options. */ export interface NewOptions { bare: Hidden }
     /** A function. */ export function added() {}`;
   appendFileSync(join(copy, "packages/tidegate/src/index.ts"), gap);
+
   const program = '(await import("./site/reference.mjs")).writeReference("pages")';
   const { status, stdout, stderr } = spawnSync(process.execPath, ["-e", program], {
     cwd: copy,
     encoding: "utf8",
   });
+
   assert.notEqual(status, 0);
   assert.match(stdout + stderr, /added has no example/);
   assert.match(stdout + stderr, /NewOptions\.bare has no docstring/);

@@ -12,8 +12,10 @@ test("npm start prints a command that works", () =>
     terminal.linkRepository();
     // .ci/run has the second command.
     const output = await terminal.start(block("npm start").replace("npm test\n", ""));
+
     const printed = await eventually(() => /^ *(curl .*)$/m.exec(output())![1]!);
     assert.match(await terminal.run(printed), /"allowed":true/);
+
     const [, pack] = /`(npm pack .*?)`/.exec(read("README.md"))!;
     assert.match(await terminal.run(pack!), /^tidegate-.*\.tgz$/m);
   }));
@@ -26,13 +28,19 @@ test("grpcurl lists the service, and calls it", () =>
 
 test("redis-cli prints the transcripts", () =>
   followPage("docs/redis-protocol.md", async (terminal, block) => {
-    const transcripts = { "resp:": "8084 TIDEGATE.CHECK", throttlePolicy: "--csv CL.THROTTLE" };
-    for (const [yaml, transcript] of Object.entries(transcripts)) {
+    // Each text finds a block of the page.
+    const examples = [
+      { yaml: "resp:", transcript: "8084 TIDEGATE.CHECK" },
+      { yaml: "throttlePolicy", transcript: "--csv CL.THROTTLE" },
+    ];
+    for (const { yaml, transcript } of examples) {
       await terminal.write("tidegate.yaml", block(yaml));
       await terminal.start("tidegate serve", "8084");
+
       const [, command, output] = /^\$ (.*?)\n(.*)/s.exec(block(transcript))!;
       // In a terminal, --no-raw is the default.
       assert.equal(await terminal.run(command!.replace(" ", " --no-raw ")), output);
+
       const piped = String.raw`printf '*1\r\n$4\r\nPING\r\n' | redis-cli -p 8084 --pipe`;
       assert.match(await terminal.run(piped), /errors: 0, replies: 1/);
       await terminal.stop();
@@ -44,7 +52,9 @@ test("three services share one count by gossip", () =>
     terminal.linkRepository();
     const log = await terminal.start(`export TIDEGATE_PEERS_PORT=8083\n${block("npm start &")}`);
     await eventually(() => assert.equal(log().match(/"joined/g)?.length, 3, log()));
+
     assert.equal((await terminal.run(block("for port"))).match(/^\{"allowed":true/gm)?.length, 6);
+
     // On a busy machine, counts arrive later than the page waits, and a unit may return. A node alone has 98.
     for (const port of [8080, 8090, 8100]) {
       const status = `curl -s 'localhost:${port}/v1/status?policy=api&key=user:42'`;
@@ -58,12 +68,16 @@ test("ghz and autocannon load the service, and it and Redis report the five figu
     t.onTestFinished(redis.stop);
     await redis.client.set("key", "db0 is listed only if it has a key");
     await terminal.start(`TIDEGATE_STORE=${redis.url} tidegate serve`, "8082");
+
     const ghz = await terminal.run(block("ghz").replace("150000", "500"));
     assert.match(ghz, /\[OK\] +500 responses/);
+
     const autocannon = block("autocannon").replace("--duration 30", "--amount 500");
     assert.match(await terminal.run(`exec 2>&1\n${autocannon}`), /Latency/);
+
     const metrics = await terminal.run("curl -s localhost:8082/metrics");
     assert.match(metrics, /^rate_limiter_request_total\{policy="api",allowed="true".*\} 1000$/m);
+
     const output = await terminal.run(
       block("redis-cli INFO").replace("INFO", `-p ${redis.port} $&`),
     );

@@ -25,47 +25,64 @@ const KINDS = {
 /** Kinds of the Prometheus Operator, by the name of their definition. */
 const CUSTOM_KINDS = { ServiceMonitor: "servicemonitors", PrometheusRule: "prometheusrules" };
 
+/** The keywords that are copied as they are. */
 const KEPT = ["type", "required", "enum", "pattern", "minimum", "maximum", "minLength", "minItems"];
 
+/** Schemas by the name under which others refer to them. */
 const definitions = {};
+/** For each kind: its `apiVersion`, and the name of its definition. */
 const kinds = {};
-const specifications = join(directoryOf(MODULES.kubernetes), "api", "openapi-spec", "v3");
-for (const [part, names] of Object.entries(KINDS)) {
-  const { schemas } = readJson(join(specifications, `${part}_openapi.json`)).components;
-  for (const kind of names) {
-    const isKind = (schema) => schema["x-kubernetes-group-version-kind"]?.[0].kind === kind;
-    const [name, schema] = Object.entries(schemas).find(([, schema]) => isKind(schema));
-    const { group, version } = schema["x-kubernetes-group-version-kind"][0];
-    define(name, schemas);
-    kinds[kind] = { apiVersion: group === "" ? version : `${group}/${version}`, name };
+
+addBuiltInKinds();
+addCustomKinds();
+writeSchema();
+
+function addBuiltInKinds() {
+  const specifications = join(directoryOf(MODULES.kubernetes), "api", "openapi-spec", "v3");
+  for (const [part, names] of Object.entries(KINDS)) {
+    const { schemas } = readJson(join(specifications, `${part}_openapi.json`)).components;
+    for (const kind of names) {
+      const isKind = (schema) => schema["x-kubernetes-group-version-kind"]?.[0].kind === kind;
+      const [name, schema] = Object.entries(schemas).find(([, schema]) => isKind(schema));
+      const { group, version } = schema["x-kubernetes-group-version-kind"][0];
+      define(name, schemas);
+      kinds[kind] = { apiVersion: group === "" ? version : `${group}/${version}`, name };
+    }
   }
 }
-for (const [kind, plural] of Object.entries(CUSTOM_KINDS)) {
-  const folder = join(directoryOf(MODULES.operator), "jsonnet", "prometheus-operator");
-  const { group, versions } = readJson(join(folder, `${plural}-crd.json`)).spec;
-  const [{ name: version, schema }] = versions;
-  definitions[kind] = reduce(schema.openAPIV3Schema, {});
-  definitions[kind].properties.metadata = { $ref: `#/definitions/${nameOf("ObjectMeta")}` };
-  kinds[kind] = { apiVersion: `${group}/${version}`, name: kind };
+
+function addCustomKinds() {
+  for (const [kind, plural] of Object.entries(CUSTOM_KINDS)) {
+    const folder = join(directoryOf(MODULES.operator), "jsonnet", "prometheus-operator");
+    const { group, versions } = readJson(join(folder, `${plural}-crd.json`)).spec;
+    const [{ name: version, schema }] = versions;
+    definitions[kind] = reduce(schema.openAPIV3Schema, {});
+    definitions[kind].properties.metadata = { $ref: `#/definitions/${nameOf("ObjectMeta")}` };
+    kinds[kind] = { apiVersion: `${group}/${version}`, name: kind };
+  }
 }
 
-const file = fileURLToPath(new URL("kubernetes.json", import.meta.url));
-const schema = {
-  $schema: "https://json-schema.org/draft/2020-12/schema",
-  $comment: `Written by generate.mjs from ${Object.values(MODULES).join(" and ")}.`,
-  required: ["apiVersion", "kind", "metadata"],
-  properties: { kind: { enum: Object.keys(kinds) } },
-  allOf: Object.entries(kinds).map(([kind, { apiVersion, name }]) => ({
-    if: { properties: { kind: { const: kind } } },
-    // biome-ignore lint/suspicious/noThenProperty: a keyword of JSON Schema.
-    then: { $ref: `#/definitions/${name}`, properties: { apiVersion: { const: apiVersion } } },
-  })),
-};
-const lines = Object.entries(definitions).map(
-  ([name, definition]) => `${JSON.stringify(name)}:${JSON.stringify(definition)}`,
-);
-const text = JSON.stringify(schema).replace(/}$/, `,"definitions":{\n${lines.join(",\n")}\n}}\n`);
-writeFileSync(file, text);
+function writeSchema() {
+  const file = fileURLToPath(new URL("kubernetes.json", import.meta.url));
+  const schema = {
+    $schema: "https://json-schema.org/draft/2020-12/schema",
+    $comment: `Written by generate.mjs from ${Object.values(MODULES).join(" and ")}.`,
+    required: ["apiVersion", "kind", "metadata"],
+    properties: { kind: { enum: Object.keys(kinds) } },
+    allOf: Object.entries(kinds).map(([kind, { apiVersion, name }]) => ({
+      if: { properties: { kind: { const: kind } } },
+      // biome-ignore lint/suspicious/noThenProperty: a keyword of JSON Schema.
+      then: { $ref: `#/definitions/${name}`, properties: { apiVersion: { const: apiVersion } } },
+    })),
+  };
+
+  // One line for each definition keeps the file small, and its diffs readable.
+  const lines = Object.entries(definitions).map(
+    ([name, definition]) => `${JSON.stringify(name)}:${JSON.stringify(definition)}`,
+  );
+  const text = JSON.stringify(schema).replace(/}$/, `,"definitions":{\n${lines.join(",\n")}\n}}\n`);
+  writeFileSync(file, text);
+}
 
 function directoryOf(module) {
   // In a directory without a go.mod, so that the module is no dependency of anything.
@@ -80,6 +97,7 @@ function readJson(path) {
 /** Adds a definition, and those that it refers to. */
 function define(name, schemas) {
   if (definitions[name] !== undefined) return;
+  // The placeholder ends the recursion of a schema that refers to itself.
   definitions[name] = {};
   definitions[name] = reduce(schemas[name], schemas);
 }
@@ -95,6 +113,7 @@ function reduce(schema, schemas) {
     define(reference, schemas);
     return { $ref: `#/definitions/${reference}` };
   }
+
   const reduced = Object.fromEntries(
     KEPT.filter((key) => schema[key] !== undefined).map((key) => [key, schema[key]]),
   );
@@ -102,6 +121,7 @@ function reduce(schema, schemas) {
     if (schema[key] !== undefined) reduced[key] = schema[key].map((one) => reduce(one, schemas));
   }
   if (schema.items !== undefined) reduced.items = reduce(schema.items, schemas);
+
   if (schema.properties !== undefined) {
     const properties = Object.entries(schema.properties).filter(([name]) => name !== "status");
     reduced.properties = Object.fromEntries(
