@@ -9,7 +9,8 @@ import time
 import unittest
 from unittest import mock
 
-from tidegate_client import AsyncClient, TidegateError, _call_pool
+from tidegate_client import AsyncClient, TidegateError
+from tidegate_client._aio import call_pool as _call_pool
 from tidegate_client._async_client import guard_request
 from tidegate_client._fallback import buckets as _buckets
 from tidegate_client._transport import remote as _remote

@@ -12,7 +12,8 @@ from unittest import mock
 from fastapi import Depends, FastAPI, Request
 from flask import Flask, session
 from tidegate_client import AsyncClient, Client, TidegateError, asgi, wsgi
-from tidegate_client import _core, _keeper
+from tidegate_client import _core
+from tidegate_client._reservations import keeper as _keeper
 from tidegate_client._errors import OverloadError
 from tidegate_client._transport.call_queue import queued
 from tidegate_client._transport.connections import NotSentError

@@ -14,7 +14,7 @@ import unittest
 from unittest import mock
 
 from tidegate_client import AsyncClient, Client, TidegateError
-from tidegate_client._batches import MAX_CALLS
+from tidegate_client._aio.batches import MAX_CALLS
 from tidegate_client._transport.call_queue import MAX_IN_FLIGHT
 
 URL = os.environ["URL"]
@@ -45,7 +45,7 @@ class Mishaps(unittest.TestCase):
         with (
             own.reserve("jobs", "interrupted") as reservation,
             mock.patch.object(own._core.remote, "_post", side_effect=KeyboardInterrupt),
-            mock.patch("tidegate_client._keeper.RETRY_SECONDS", 3600),
+            mock.patch("tidegate_client._reservations.keeper.RETRY_SECONDS", 3600),
         ):
             self.assertRaises(KeyboardInterrupt, own.settle, reservation)
         own.close()
@@ -66,7 +66,7 @@ class Mishaps(unittest.TestCase):
 
         for work in before_work, in_settlement:
             # Such a worker ends before the thread of the keeper runs again.
-            with self.subTest(work.__name__), mock.patch("tidegate_client._keeper.Keeper._run"):
+            with self.subTest(work.__name__), mock.patch("tidegate_client._reservations.keeper.Keeper._run"):
                 self.assertRaises(SystemExit, work, Client(URL, timeout=20))
                 self.assertTrue(client.check("jobs", "terminated"))
 
@@ -106,7 +106,7 @@ class Mishaps(unittest.TestCase):
         # `if True:` permits the indentation, and os.stat("") raises an OSError, as a lost connection does.
         program = """if True:
             import os, tidegate_client
-            tidegate_client._keeper.RETRY_SECONDS = 3600
+            tidegate_client._reservations.keeper.RETRY_SECONDS = 3600
             client = tidegate_client.Client(os.environ["URL"], timeout=20)
             with client.reserve("jobs", "exit") as reservation:
                 client._core.remote._post = lambda *_: os.stat("")
@@ -120,7 +120,7 @@ class Mishaps(unittest.TestCase):
 
     def test_the_end_of_a_child_of_multiprocessing_sends_a_pending_settlement(self):
         def work():
-            mock.patch("tidegate_client._keeper.RETRY_SECONDS", 3600).start()
+            mock.patch("tidegate_client._reservations.keeper.RETRY_SECONDS", 3600).start()
             with client.reserve("jobs", "child") as reservation:
                 with mock.patch.object(client._core.remote, "_post", side_effect=OSError("cut")):
                     assert client.settle(reservation).pending

@@ -9,8 +9,8 @@ from functools import wraps
 from ssl import SSLContext
 from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack
 
-from ._batches import decide_in_batch
-from ._call_pool import estimate_bytes
+from ._aio.batches import decide_in_batch
+from ._aio.call_pool import estimate_bytes
 from ._catalog import lacks_plan, may_await_permit
 from ._client import Client
 from ._core import Core

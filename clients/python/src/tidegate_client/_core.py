@@ -8,15 +8,15 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from typing import Any
 
-from ._call_pool import CallPool
+from ._aio.call_pool import CallPool
 from ._catalog import lacks_plan
 from ._errors import OverloadError, TidegateError, UnavailableError
 from ._fallback.fallback import Fallback
 from ._fallback.local_counts import LocalHold
-from ._keeper import Keeper
 from ._log import ThrottledLog
 from ._parsing import parse_decision
 from ._requests import Json, Used, validate_cost, without_none
+from ._reservations.keeper import Keeper
 from ._results import Decision, Settlement
 from ._transport.busy_keys import BusyKeys
 from ._transport.remote import Remote

@@ -9,7 +9,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
-from ._transport.call_queue import MAX_IN_FLIGHT, MAX_QUEUE_SECONDS, queued
+from .._transport.call_queue import MAX_IN_FLIGHT, MAX_QUEUE_SECONDS, queued
 
 T = TypeVar("T")
 

@@ -9,14 +9,14 @@ from collections.abc import Hashable, Sequence
 from dataclasses import dataclass
 from functools import partial
 
-from ._call_pool import estimate_bytes
-from ._core import Core
-from ._errors import TidegateError, UnavailableError
-from ._requests import Json
-from ._results import Decision
-from ._transport.busy_keys import keys_of
-from ._transport.call_queue import MAX_IN_FLIGHT
-from ._transport.protocol import MAX_BYTES, encode_call, raise_for_problem
+from .._core import Core
+from .._errors import TidegateError, UnavailableError
+from .._requests import Json
+from .._results import Decision
+from .._transport.busy_keys import keys_of
+from .._transport.call_queue import MAX_IN_FLIGHT
+from .._transport.protocol import MAX_BYTES, encode_call, raise_for_problem
+from .call_pool import estimate_bytes
 
 # Two batches can be in flight, so the answer to one shows that the timeout of the other is no outage.
 MAX_CALLS = MAX_IN_FLIGHT // 2

@@ -15,12 +15,12 @@ from dataclasses import dataclass
 from functools import cache
 from weakref import WeakSet
 
-from ._errors import TidegateError, UnavailableError
-from ._log import ThrottledLog
-from ._parsing import parse_crossings
-from ._requests import Json
-from ._results import Settlement
-from ._transport.remote import Remote
+from .._errors import TidegateError, UnavailableError
+from .._log import ThrottledLog
+from .._parsing import parse_crossings
+from .._requests import Json
+from .._results import Settlement
+from .._transport.remote import Remote
 
 EXTENSIONS_PER_TTL = 3
 RETRY_SECONDS = 0.5

@@ -1,0 +1,1 @@
+"""Makes the blocking calls of the client available to asyncio tasks."""
