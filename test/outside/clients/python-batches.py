@@ -11,7 +11,6 @@ from unittest import mock
 
 from tidegate_client import AsyncClient, TidegateError
 from tidegate_client._aio import call_pool as _call_pool
-from tidegate_client._async_client import guard_request
 from tidegate_client._fallback import buckets as _buckets
 from tidegate_client._transport import remote as _remote
 
@@ -39,7 +38,7 @@ class Batches(unittest.IsolatedAsyncioTestCase):
         return asyncio.create_task(self.client.check("api", self.id() + key, **fields))
 
     def guard(self, policy):
-        return asyncio.create_task(guard_request(self.client._core, {"policy": policy, "key": self.id()}))
+        return asyncio.create_task(self.client._async_core.guard({"policy": policy, "key": self.id()}))
 
     def cancel_in_flight(self, task):
         self.before_answer = lambda: task.get_loop().call_soon_threadsafe(task.cancel)
@@ -146,8 +145,8 @@ class Batches(unittest.IsolatedAsyncioTestCase):
 
     async def test_a_stall_does_not_let_the_rest_of_a_batch_pass(self):
         remote, now = self.client._core.remote, time.monotonic()
-        remote._timeout, remote._failed_at = 0.25, now
-        remote._answered_at = remote._endpoints[0].answered_at = now - 1
+        remote._timeout, remote._load._failed_at = 0.25, now
+        remote._load._answered_at = remote._endpoints[0].answered_at = now - 1
 
         with mock.patch.object(_remote, "MAX_QUEUE_SECONDS", 60), self.assertLogs("tidegate_client"):
             sources = [self.source_after_queueing(seconds, "check") for seconds in (30, 0.5)]

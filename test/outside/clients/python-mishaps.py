@@ -13,7 +13,7 @@ import time
 import unittest
 from unittest import mock
 
-from tidegate_client import AsyncClient, Client, TidegateError
+from tidegate_client import AsyncClient, Client, TidegateError, _core
 from tidegate_client._aio.batches import MAX_CALLS
 from tidegate_client._transport.call_queue import MAX_IN_FLIGHT
 
@@ -155,7 +155,7 @@ class Mishaps(unittest.TestCase):
 
         async def work():
             async with own.schedule("jobs", "dropped"):
-                own._core.settle_pool.shutdown()
+                own._async_core.settler._pool._executor.shutdown()
                 raise GeneratorExit
 
         async def drop():
@@ -223,14 +223,14 @@ class Mishaps(unittest.TestCase):
 
         def slowly(reservation, used, **options):
             time.sleep(0.2 if used else 0)
-            return Client.settle(own._sync, reservation, used, **options)
+            return _core.Core.settle(own._core, reservation, used, **options)
 
         async def work():
             async with own.reserve("llm", "cancelled", cost={"tokens": 1}) as reservation:
                 asyncio.current_task().cancel()
                 await own.settle(reservation, {"tokens": 30})
 
-        own._sync.settle = slowly
+        own._core.settle = slowly
 
         self.assertRaises(asyncio.CancelledError, asyncio.run, work())
         self.assertEqual(client.usage("llm", "cancelled").limits[0].used, 30)

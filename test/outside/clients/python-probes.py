@@ -101,7 +101,7 @@ class Probes(unittest.TestCase):
 
         with a_day_later():
             # The thread wakes first.
-            client._core.remote._endpoints[0].circuit._expect_progress_within(20)
+            client._core.remote._endpoints[0].circuit._outage.expect_progress_within(20)
             self.assertEqual(client.check("api", "probes").source, "local")
 
     def test_a_call_after_a_freeze_prefers_a_healthy_endpoint(self):

@@ -2,43 +2,29 @@
 
 import asyncio
 import math
-from collections.abc import AsyncIterator, Awaitable, Callable, Coroutine, Sequence
-from concurrent.futures import Future, wait
-from contextlib import AbstractAsyncContextManager, asynccontextmanager, suppress
-from functools import wraps
+from collections.abc import AsyncIterator, Awaitable, Callable, Sequence
+from contextlib import AbstractAsyncContextManager, asynccontextmanager
+from functools import partial
 from ssl import SSLContext
-from typing import Any, Concatenate, ParamSpec, TypeVar, Unpack
+from typing import Unpack
 
-from ._aio.batches import decide_in_batch
-from ._aio.call_pool import estimate_bytes
-from ._catalog import lacks_plan, may_await_permit
-from ._client import Client
+from ._aio.async_core import AsyncCore
+from ._client import Client, runtime_of
 from ._core import Core
-from ._errors import TidegateError
-from ._requests import Fields, Json, Key, OnFailure, Requests, Used, build_body, format_duration, without_none
-from ._results import Decision, Settlement
-from ._transport.busy_keys import keys_of
-from ._waiting.job import advance
-
-P = ParamSpec("P")
-T = TypeVar("T")
-
-UNBATCHED_CALL_BYTES = 4_500
-"""The additional memory of a call that is not part of a batch, mostly for its futures."""
-
-
-def _in_thread(
-    method: Callable[Concatenate[Client, P], T],
-) -> Callable[Concatenate["AsyncClient", P], Coroutine[Any, Any, T]]:
-    """Turn a method of Client into one of AsyncClient, with the same signature and docstring."""
-
-    @wraps(method)
-    async def call(self: "AsyncClient", /, *args: P.args, **kwargs: P.kwargs) -> T:
-        size = UNBATCHED_CALL_BYTES + estimate_bytes(repr((args, kwargs)))
-        future = self._core.call_pool.submit_or_shed(lambda: method(self._sync, *args, **kwargs), size)
-        return await asyncio.wrap_future(future)
-
-    return call
+from ._requests import (
+    CheckRequest,
+    Choice,
+    Fields,
+    Json,
+    Key,
+    OnFailure,
+    Requests,
+    Used,
+    build_body,
+    format_duration,
+    without_none,
+)
+from ._results import Decision, Settlement, Usage
 
 
 class AsyncClient:
@@ -63,55 +49,24 @@ class AsyncClient:
             on_service_failure=on_service_failure,
             expected_clients=expected_clients,
         )
+        self._runtime = runtime_of(self._sync)
 
     async def check(
         self, policy: Requests, key: Key | None = None, *, id: str | None = None, **fields: Unpack[Fields]
     ) -> Decision:
         """See Client.check(). Concurrent checks of a policy share a request."""
-        return await decide_in_batch(self._core, "check", build_body(policy, key, fields) | without_none(id=id))
+        return await self._async_core.check(build_body(policy, key, fields) | without_none(id=id))
 
     async def peek(self, policy: str, key: Key, **fields: Unpack[Fields]) -> Decision:
         """See Client.peek()."""
-        body = build_body(policy, key, fields)
-        return await _run_unbatched(self._core, body, lambda: self._core.decide("peek", body))
-
-    usage = _in_thread(Client.usage)
-    usage_all = _in_thread(Client.usage_all)
-    refund = _in_thread(Client.refund)
-    reset = _in_thread(Client.reset)
-    block = _in_thread(Client.block)
-    unblock = _in_thread(Client.unblock)
-    ping = _in_thread(Client.ping)
-
-    async def extend(self, reservation: Decision) -> bool:
-        """See Client.extend()."""
-        future = self._core.settle_pool.submit_in_order(lambda: self._sync.extend(reservation))
-        return await asyncio.wrap_future(future)
-
-    async def settle(self, reservation: Decision, used: Used = None) -> Settlement:
-        """See Client.settle()."""
-        earlier = reservation._settling.copy()
-
-        def settle() -> Settlement:
-            # The end of a block must not overtake the settlement of a task that was cancelled.
-            wait(earlier)
-            return self._sync.settle(reservation, used)
-
-        future = self._core.settle_pool.submit_in_order(settle)
-        reservation._settling.append(future)
-        return await asyncio.shield(asyncio.wrap_future(future))
-
-    async def close(self, timeout: float = 5) -> None:  # noqa: ASYNC109 (it goes on after the timeout)
-        """See Client.close()."""
-        self._core.queues.close()
-        await asyncio.to_thread(self._core.close, timeout, asyncio.current_task())
+        return await self._async_core.decide("peek", build_body(policy, key, fields))
 
     def reserve(
         self, policy: Requests, key: Key | None = None, *, ttl: float | None = None, **fields: Unpack[Fields]
     ) -> AbstractAsyncContextManager[Decision]:
         """See Client.reserve()."""
         body = build_body(policy, key, fields) | without_none(ttl=format_duration(ttl))
-        return self._reserving(lambda: _run_unbatched(self._core, body, lambda: self._core.decide("reserve", body)))
+        return self._reserving(partial(self._async_core.decide, "reserve", body))
 
     def schedule(
         self,
@@ -126,14 +81,60 @@ class AsyncClient:
         body = build_body(policy, key, fields) | without_none(ttl=format_duration(ttl))
         return self._schedule(body, max_wait)
 
+    async def settle(self, reservation: Decision, used: Used = None) -> Settlement:
+        """See Client.settle()."""
+        return await self._async_core.settler.settle(reservation, used)
+
+    async def extend(self, reservation: Decision) -> bool:
+        """See Client.extend()."""
+        return await self._async_core.settler.extend(reservation)
+
+    async def usage(self, policy: str, key: Key, **choice: Unpack[Choice]) -> Usage:
+        """See Client.usage()."""
+        return await self._async_core.to_thread(self._sync.usage, policy, key, **choice)
+
+    async def usage_all(self, requests: Sequence[CheckRequest]) -> list[Usage]:
+        """See Client.usage_all()."""
+        return await self._async_core.to_thread(self._sync.usage_all, requests)
+
+    async def refund(self, policy: str, key: Key, *, id: str | None = None, **fields: Unpack[Fields]) -> Decision:
+        """See Client.refund()."""
+        return await self._async_core.to_thread(self._sync.refund, policy, key, id=id, **fields)
+
+    async def reset(
+        self, policy: str, key: Key, *, limit: str | None = None, previous: bool = False, **choice: Unpack[Choice]
+    ) -> None:
+        """See Client.reset()."""
+        await self._async_core.to_thread(self._sync.reset, policy, key, limit=limit, previous=previous, **choice)
+
+    async def block(self, policy: str, key: Key, seconds: float | str, **choice: Unpack[Choice]) -> None:
+        """See Client.block()."""
+        await self._async_core.to_thread(self._sync.block, policy, key, seconds, **choice)
+
+    async def unblock(self, policy: str, key: Key, **choice: Unpack[Choice]) -> None:
+        """See Client.unblock()."""
+        await self._async_core.to_thread(self._sync.unblock, policy, key, **choice)
+
+    async def ping(self) -> None:
+        """See Client.ping()."""
+        await self._async_core.to_thread(self._sync.ping)
+
+    async def close(self, timeout: float = 5) -> None:  # noqa: ASYNC109 (it goes on after the timeout)
+        """See Client.close()."""
+        await self._async_core.close(timeout)
+
     @property
     def _core(self) -> Core:
-        return self._sync._core
+        return self._runtime.core
+
+    @property
+    def _async_core(self) -> AsyncCore:
+        return self._runtime.async_core
 
     @asynccontextmanager
     async def _schedule(self, body: Json, max_wait: float) -> AsyncIterator[Decision]:
-        with self._core.track_job(asyncio.current_task()) as job:
-            async with self._reserving(lambda: _wait_for_turn(self._core, body, max_wait)) as reservation:
+        with self._core.open_jobs.track(owner=asyncio.current_task()) as job:
+            async with self._reserving(partial(self._async_core.wait_for_turn, body, max_wait)) as reservation:
                 job.reservation = reservation
                 yield reservation
 
@@ -144,89 +145,15 @@ class AsyncClient:
         try:
             yield reservation
         except GeneratorExit:
-            self._settle_collected(reservation)
+            # The task is being garbage collected, so it cannot await anything.
+            self._async_core.settler.settle_later(reservation)
             raise
         except BaseException:
             await self.settle(reservation)
             raise
         await self.settle(reservation)
 
-    def _settle_collected(self, reservation: Decision) -> None:
-        """Settle for a task that is being garbage collected. Use no pool, because this thread may hold its lock."""
-        if reservation._settling:
-            reservation._settling[-1].add_done_callback(lambda _: self._core.settle_later(reservation))
-        else:
-            self._core.settle_later(reservation)
 
-
-async def guard_request(core: Core, body: Json) -> Decision:
-    """Like Core.guard(), for asyncio. A call that may wait for a permit is sent alone, or it would delay its batch."""
-    if not may_await_permit(core.remote.catalog, body):
-        future = decide_in_batch(core, "guard", body)
-        try:
-            return await future
-        except asyncio.CancelledError:
-            if not future.cancelled() and not future.exception():
-                core.abandon(future.result())
-            raise
-        except TidegateError:
-            # The response may have brought a catalog without the plan. Core.guard() handles that.
-            if not lacks_plan(core.remote.catalog, body):
-                raise
-    return await _run_unbatched(core, body, lambda: core.guard(body))
-
-
-async def _wait_for_turn(core: Core, body: Json, max_wait: float) -> Decision:
-    """Run the steps of a job in threads, and its pauses in the event loop."""
-    loop = asyncio.get_running_loop()
-    woken = asyncio.Event()
-
-    def wake() -> None:
-        # The loop may have ended.
-        with suppress(RuntimeError):
-            loop.call_soon_threadsafe(woken.set)
-
-    steps = core.find_turn(body, max_wait, wake=wake, abandon=core.abandon)
-    # The first step joins the queue. It runs here, because threads would change the order of the jobs.
-    next(steps)
-
-    while True:
-        step = await _run_unbatched(core, body, lambda: advance(steps), after_cancel=steps.close)
-        if isinstance(step, Decision):
-            return step
-
-        timer = loop.call_later(step, woken.set)
-        try:
-            await woken.wait()
-        except BaseException:
-            steps.close()
-            raise
-        finally:
-            timer.cancel()
-        woken.clear()
-
-
-async def _run_unbatched(
-    core: Core, body: Json, call: Callable[[], T], after_cancel: Callable[[], object] | None = None
-) -> T:
-    """Run `call` in a thread. If the task is cancelled, abandon the reservation that the call still returns."""
-
-    def clean_up(done: Future[T]) -> None:
-        if not done.cancelled() and not done.exception():
-            result = done.result()
-            if isinstance(result, Decision):
-                core.abandon(result)
-        if after_cancel:
-            after_cancel()
-
-    keys = keys_of(body)
-    is_busy = core.busy_keys.enter(keys)
-    pool = core.busy_pool if is_busy else core.call_pool
-    future = pool.submit_or_shed(call, UNBATCHED_CALL_BYTES + estimate_bytes(repr(body)))
-    future.add_done_callback(lambda _: core.busy_keys.leave(keys))
-
-    try:
-        return await asyncio.wrap_future(future)
-    except asyncio.CancelledError:
-        future.add_done_callback(clean_up)
-        raise
+def sync_client_of(client: AsyncClient) -> Client:
+    """Return the Client with which an AsyncClient shares its state. This is for the middlewares of this package."""
+    return client._sync

@@ -1,15 +1,13 @@
 """The synchronous client. It has no event loop."""
 
 import math
-import os
 import queue
-import re
 import threading
 import time
 from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, closing, contextmanager, suppress
 from ssl import SSLContext
-from typing import Unpack, get_args
+from typing import Unpack
 
 from ._core import Core
 from ._fallback.fallback import Fallback
@@ -29,23 +27,12 @@ from ._requests import (
     without_none,
 )
 from ._results import Decision, Settlement, Usage
+from ._runtime import Runtime
+from ._settings import validate_settings
 from ._transport.remote import Remote
 from ._waiting.job import advance
 
-MAX_TIMEOUT_SECONDS = 60
 MAX_SLEEP_SECONDS = 0.25
-
-VALID_URL = re.compile(r"https?://[^?#@\s]+")
-VALID_TOKEN = re.compile("[!-~]+")
-# A variable that no program has expanded. A random token may well contain "${x}".
-PLACEHOLDER = re.compile(
-    r"""
-    ^ \$ ( \{.+\} | \(.+\) | [A-Z\d]+_[A-Z\d_]{3,} ) $    # all of it is ${name}, $(name) or $SOME_NAME
-    | ^ \{\{.+\}\} $                                      # all of it is {{name}}
-    | \$ [{(] [A-Z][A-Z\d_]{2,} (:[-?].*)? [})]           # it contains ${NAME} or ${NAME:-default}
-    """,
-    re.VERBOSE,
-)
 
 
 class Client:
@@ -63,24 +50,14 @@ class Client:
     ) -> None:
         """Create a client, before or after a fork. One is enough for an application. It connects at the first call."""
         urls = [url] if isinstance(url, str) else list(url)
-        _validate_urls(urls)
-        _validate_token(token)
-        if not 0 < timeout <= MAX_TIMEOUT_SECONDS:
-            raise ValueError(f"timeout must be above 0 and at most {MAX_TIMEOUT_SECONDS} seconds, got {timeout!r}")
-        if on_service_failure not in (None, *get_args(OnFailure)):
-            raise ValueError(f"on_service_failure must be one of {get_args(OnFailure)}, got {on_service_failure!r}")
-        if expected_clients < 1:
-            raise ValueError(f"expected_clients must be at least 1, got {expected_clients!r}")
+        validate_settings(
+            urls, token=token, timeout=timeout, on_service_failure=on_service_failure, expected_clients=expected_clients
+        )
 
         def create_core() -> Core:
             return Core(Remote(urls, token, ssl, timeout), Fallback(on_service_failure, expected_clients))
 
-        self._create_core = create_core
-        self._cores_by_pid: dict[int, Core] = {}
-
-        # For the middlewares: two clients with the same URLs share their counts, and each warning is logged once.
-        self._urls = frozenset(url.rstrip("/") for url in urls)
-        self._logged_warnings: set[str] = set()
+        self._runtime = Runtime(urls, create_core)
 
     def check(
         self, policy: Requests, key: Key | None = None, *, id: str | None = None, **fields: Unpack[Fields]
@@ -175,16 +152,7 @@ class Client:
 
     @property
     def _core(self) -> Core:
-        """The state in the current process. It is created at the first call, so after a fork and gevent's patches."""
-        pid = os.getpid()
-        if pid not in self._cores_by_pid:
-            core = self._create_core()
-            # With its parent's policies, a child can decide even if it starts during an outage.
-            if ancestors := list(self._cores_by_pid.values()):
-                core.remote.catalog = ancestors[-1].remote.catalog
-            # If two threads get here at once, both use the first one's.
-            self._cores_by_pid.setdefault(pid, core)
-        return self._cores_by_pid[pid]
+        return self._runtime.core
 
     @contextmanager
     def _reserve(self, body: Json) -> Iterator[Decision]:
@@ -196,7 +164,7 @@ class Client:
 
     @contextmanager
     def _schedule(self, body: Json, max_wait: float) -> Iterator[Decision]:
-        with self._core.track_job(threading.get_ident()) as job:
+        with self._core.open_jobs.track(owner=threading.get_ident()) as job:
             reservation = self._wait_for_turn(body, max_wait)
             try:
                 job.reservation = reservation
@@ -221,7 +189,12 @@ class Client:
                 _sleep_until_woken(step, wakeups)
 
 
-def _sleep_until_woken(max_seconds: float, wakeups: "queue.SimpleQueue[None]") -> None:
+def runtime_of(client: Client) -> Runtime:
+    """Return the state of a client. This is for AsyncClient and the middlewares of this package."""
+    return client._runtime
+
+
+def _sleep_until_woken(max_seconds: float, wakeups: queue.SimpleQueue[None]) -> None:
     # An exception from another thread, such as Dramatiq's time limit, arrives only between two sleeps.
     deadline = time.monotonic() + max_seconds
     while (remaining := deadline - time.monotonic()) > 0:
@@ -231,17 +204,3 @@ def _sleep_until_woken(max_seconds: float, wakeups: "queue.SimpleQueue[None]") -
 
     while not wakeups.empty():
         wakeups.get()
-
-
-def _validate_urls(urls: list[str]) -> None:
-    if not urls or not all(VALID_URL.fullmatch(url) for url in urls):
-        raise ValueError('url must be a URL such as "http://127.0.0.1:8080" without a user, or a list of them')
-
-
-def _validate_token(token: str | None) -> None:
-    if token is None:
-        return
-    if PLACEHOLDER.search(token):
-        raise ValueError('token has a placeholder such as ${NAME}; pass the token itself, as in os.environ["NAME"]')
-    if not VALID_TOKEN.fullmatch(token):
-        raise ValueError("token must be printable ASCII without spaces; check for a trailing newline")

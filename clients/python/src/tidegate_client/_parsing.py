@@ -1,4 +1,8 @@
-"""Converts the JSON of the service into the dataclasses that the client returns."""
+"""Converts the JSON of the service into the dataclasses that the client returns.
+
+Fields are matched by name: `limitName` fills `limit_name`, and `delayMs` fills `delay`, in seconds. A field that is
+annotated as a datetime is parsed from ISO 8601. Unknown fields are ignored, since the service may be newer.
+"""
 
 import re
 from datetime import datetime
@@ -6,7 +10,7 @@ from functools import lru_cache
 from typing import Any, TypeVar
 
 from ._requests import Json
-from ._results import Crossing, Decision, LimitStatus, LimitUsage, Room, Step, Usage
+from ._results import Crossing, Decision, LimitStatus, LimitUsage, Usage
 
 Result = TypeVar("Result", Decision, Crossing, LimitStatus, LimitUsage, Usage)
 
@@ -24,9 +28,6 @@ def parse_decision(answer: Json) -> Decision:
         crossed=parse_crossings(result),
         parts=[parse_decision({"result": part}) if part else None for part in result.get("parts", ())],
         limits=[_parse(LimitStatus, status) for status in result.get("limits", ())],
-        _min_pause=result.get("restMs", 0) / 1000,
-        _step=Step(units=result.get("stepUnits", 0), seconds=result.get("stepUs", 0) / 1e6),
-        _room=[Room(jobs=room["jobs"], gap=room["gapUs"] / 1e6) for room in result.get("room", ())],
     )
 
 
@@ -41,10 +42,7 @@ def parse_usage(result: Json) -> Usage:
 
 
 def _parse(cls: type[Result], source: Json, **values: Any) -> Result:
-    """Build a dataclass from `values`, and take its other fields from `source`.
-
-    For example, `delayMs` becomes `delay`, in seconds. Unknown fields are ignored, since the service may be newer.
-    """
+    """Build a dataclass from `values`, and take its other fields from `source`."""
     for json_name, value in source.items():
         field = cls.__dataclass_fields__.get(_python_name(json_name))
         if field is None:

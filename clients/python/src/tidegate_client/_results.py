@@ -2,7 +2,6 @@
 
 from dataclasses import dataclass, field
 from datetime import datetime
-from typing import Any, NamedTuple
 
 from ._requests import Json
 
@@ -83,26 +82,6 @@ class Settlement:
         return self.settled
 
 
-@dataclass(frozen=True)
-class Room:
-    """The capacity that the limits of a request have left, right after they have allowed a job of schedule()."""
-
-    jobs: int
-    """How many more requests with the same cost fit."""
-    gap: float
-    """The seconds that a leaky bucket keeps between two of them."""
-
-
-class Step(NamedTuple):
-    """The pace of a limit: at most `units` pass in every `seconds`. Both are 0 if the pace is unknown."""
-
-    units: int = 0
-    seconds: float = 0
-
-
-UNKNOWN_STEP = Step()
-
-
 @dataclass(frozen=True, kw_only=True)
 class Decision:
     """Whether a request may proceed. Its numbers belong to the most restrictive limit; times are in seconds."""
@@ -129,42 +108,31 @@ class Decision:
     delay: float = 0
     """Time that an allowed request must wait, in the queue of a leaky bucket."""
     headers: dict[str, str] = field(default_factory=dict)
+    """The rate-limit headers for an HTTP response."""
     problem: Json | None = None
     """The body of a denial, with its HTTP status."""
     only_held: bool = False
     """Whether a denied request lacks only permits or reserved units. `retry_after` is then a hint."""
     crossed: list[Crossing] = field(default_factory=list)
+    """The thresholds that this call has reached."""
     parts: list["Decision | None"] = field(default_factory=list)
     """For a list: the decision of each request. After a denial, the others may be None."""
-    limits: list[LimitStatus] = field(default_factory=list)
-    """For a peek: every limit."""
-    plan: str | None = None
-    override: str | None = None
-    """For a peek: the plan that applies, and with the permission `read`, the key or pattern of the override."""
-    estimated: bool = False
-    """For a peek: whether the numbers lack units that nodes have allowed on credit."""
 
-    # The remaining fields are internal. The lists are mutable, although the decision is frozen.
-    _holds: list[Any] = field(default_factory=list, repr=False)
-    """Until it is settled: one ServiceHold or LocalHold. It is a list because pop() is atomic without a lock."""
-    _settling: list[Any] = field(default_factory=list, repr=False)
-    """The futures of AsyncClient.settle(), so that each settlement can wait for the earlier ones."""
-    _min_pause: float = field(default=0, repr=False)
-    """For a denied job: how long it must leave the key to an older job of another process."""
-    _step: Step = field(default=UNKNOWN_STEP, repr=False)
-    """For a denied job: the pace of the limit that denied it."""
-    _room: list[Room] = field(default_factory=list, repr=False)
-    """For an allowed job: one for each request. Empty if the service has not reported it."""
+    # Only peek() sets these fields.
+    limits: list[LimitStatus] = field(default_factory=list)
+    """The state of every limit."""
+    plan: str | None = None
+    """The plan that applies."""
+    override: str | None = None
+    """The key or pattern of the override that applies, if the client has the permission `read`."""
+    estimated: bool = False
+    """Whether the numbers lack units that nodes have allowed on credit."""
+
+    _handle: object = field(default=None, repr=False)
+    """Opaque. With it, settle() and extend() find the units and permits that the request holds."""
 
     def __bool__(self) -> bool:
         return self.allowed
-
-    def _take_hold(self) -> Any:
-        """Remove and return the hold, or None. If several threads settle at once, only one gets it."""
-        try:
-            return self._holds.pop()
-        except IndexError:
-            return None
 
 
 def denied_index(denial: Decision) -> int:

@@ -4,10 +4,12 @@ import asyncio
 from collections.abc import Awaitable, Callable, MutableMapping
 from typing import Any, Unpack
 
-from ._async_client import AsyncClient, guard_request
-from ._middleware.address import Origin
+from ._async_client import AsyncClient, sync_client_of
 from ._middleware.denial import build_denial
-from ._middleware.guard import Guard, Options, validate_client
+from ._middleware.guard import Guard, validate_client
+from ._middleware.options import Options
+from ._middleware.origin import Origin
+from ._reservations.hold_slot import has_hold
 from ._results import Decision
 
 __all__ = ["RateLimitMiddleware"]
@@ -29,17 +31,17 @@ class RateLimitMiddleware:
         validate_client(client, AsyncClient)
         self._app = app
         self._client = client
-        self._guard = Guard(client._sync, **options)
+        self._guard = Guard(sync_client_of(client), **options)
 
     async def __call__(self, scope: Scope, receive: Receive, send: Send) -> None:
-        call = await self._guard.build_call_async(scope, origin_of(scope)) if scope["type"] == "http" else None
+        call = None
+        if scope["type"] == "http":
+            call = await self._guard.build_call_async(scope, Origin.from_scope(scope), scope)
         if call is None:
             await self._app(scope, receive, send)
             return
 
-        self._guard.record_call(call, scope)
-        decision = await guard_request(self._client._core, call)
-        self._guard.warn_if_proxy_denied(decision)
+        decision = await self._guard.decide_async(call)
         scope.setdefault("state", {})["rate_limit"] = decision
         if not decision.allowed:
             await _send_denial(scope, send, decision)
@@ -54,15 +56,8 @@ class RateLimitMiddleware:
             await asyncio.sleep(decision.delay)
             await self._app(scope, receive, send_with_headers)
         finally:
-            if decision._holds:
+            if has_hold(decision):
                 await self._client.settle(decision)
-
-
-def origin_of(scope: Scope) -> Origin:
-    """Return the peer and the X-Forwarded-For header of a request."""
-    peer = scope["client"][0] if scope.get("client") else ""
-    forwarded_for = b",".join(value for name, value in scope["headers"] if name == b"x-forwarded-for")
-    return Origin(peer, forwarded_for.decode("latin-1"))
 
 
 async def _send_denial(scope: Scope, send: Send, decision: Decision) -> None:

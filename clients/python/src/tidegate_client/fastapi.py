@@ -7,11 +7,13 @@ from typing import Unpack
 from fastapi import HTTPException, Request, Response
 from fastapi.requests import HTTPConnection
 
-from ._async_client import AsyncClient, guard_request
+from ._async_client import AsyncClient, sync_client_of
 from ._middleware.denial import build_denial
-from ._middleware.guard import Guard, Options, validate_client
+from ._middleware.guard import Guard, validate_client
+from ._middleware.options import Options
+from ._middleware.origin import Origin
+from ._reservations.hold_slot import has_hold
 from ._results import Decision
-from .asgi import origin_of
 
 __all__ = ["DeniedError", "rate_limit", "send_denial"]
 
@@ -40,18 +42,18 @@ def rate_limit(
     To count by user, list the authentication before it in the same `dependencies`. Those run before the parameters.
     """
     validate_client(client, AsyncClient)
-    guard = Guard(client._sync, **options)
+    guard = Guard(sync_client_of(client), **options)
 
     # FastAPI also calls the dependencies of a router for its WebSockets, and has no Request for those.
     async def dependency(request: HTTPConnection, response: Response) -> AsyncIterator[Decision | None]:
-        call = await guard.build_call_async(request, origin_of(request.scope)) if isinstance(request, Request) else None
+        call = None
+        if isinstance(request, Request):
+            call = await guard.build_call_async(request, Origin.from_scope(request.scope), request.scope)
         if call is None:
             yield None
             return
 
-        guard.record_call(call, request.scope)
-        decision = await guard_request(client._core, call)
-        guard.warn_if_proxy_denied(decision)
+        decision = await guard.decide_async(call)
         if not decision.allowed:
             request.state.rate_limit = decision
             raise DeniedError(decision)
@@ -63,7 +65,7 @@ def rate_limit(
             await asyncio.sleep(decision.delay)
             yield decision
         finally:
-            if decision._holds:
+            if has_hold(decision):
                 await client.settle(decision)
 
     return dependency

@@ -1,4 +1,7 @@
-"""Limits requests inside Flask. So functions see the session, and a denial gets the headers of Flask-CORS."""
+"""Limits requests inside Flask.
+
+Unlike with the WSGI middleware, the functions in the options see the session, and a denial gets Flask-CORS's headers.
+"""
 
 import time
 from collections.abc import Iterable
@@ -10,8 +13,10 @@ from flask import Blueprint, Flask, Request, Response, after_this_request, g, re
 from ._client import Client
 from ._middleware.allowed_request import AllowedRequest
 from ._middleware.denial import build_denial
-from ._middleware.guard import Guard, Options, validate_client
-from .wsgi import origin_of, settle_on_close
+from ._middleware.guard import Guard, validate_client
+from ._middleware.options import Options
+from ._middleware.origin import Origin
+from ._middleware.wsgi_body import settle_on_close
 
 __all__ = ["limit_requests"]
 
@@ -28,13 +33,11 @@ def limit_requests(app: Flask | Blueprint, client: Client, **options: Unpack[Opt
     def limit() -> Response | None:
         if _is_automatic_preflight():
             return None
-        call = guard.build_call(request, origin_of(request.environ))
+        call = guard.build_call(request, Origin.from_environ(request.environ), request.environ)
         if call is None:
             return None
 
-        guard.record_call(call, request.environ)
-        decision = client._core.guard(call)
-        guard.warn_if_proxy_denied(decision)
+        decision = guard.decide(call)
         g.rate_limit = decision
         if not decision.allowed:
             denial = build_denial(decision, request.headers.get("accept", ""))
@@ -49,6 +52,7 @@ def limit_requests(app: Flask | Blueprint, client: Client, **options: Unpack[Opt
 
     @app.teardown_request
     def settle_unanswered(_error: BaseException | None) -> None:
+        """Settle the requests that got no response, because an exception has propagated."""
         for allowed in g.pop("tidegate_unanswered", ()):
             allowed.settle_later()
 

@@ -1,25 +1,58 @@
-"""A thread pool that makes the blocking calls of asyncio tasks."""
+"""The thread pools that make the blocking calls of asyncio tasks.
+
+The transport denies a call as overload once it has queued for too long. The wait for a thread counts towards that time.
+"""
 
 import math
 import threading
 import time
 from collections import deque
-from collections.abc import Callable
+from collections.abc import Callable, Hashable, Sequence
 from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
+from .._transport.busy_keys import BusyKeys
 from .._transport.call_queue import MAX_IN_FLIGHT, MAX_QUEUE_SECONDS, queued
 
 T = TypeVar("T")
 
 MAX_QUEUED_BYTES = 128 * 2**20
 CALL_OVERHEAD_BYTES = 768
+UNBATCHED_CALL_BYTES = 4_500
+"""The additional memory of a call that is not part of a batch, mostly for its futures."""
 
 
 def estimate_bytes(encoded_call: str) -> int:
     """Estimate the memory of a queued call: its objects, its key and its JSON."""
     return CALL_OVERHEAD_BYTES + 2 * len(encoded_call)
+
+
+def estimate_unbatched_bytes(arguments: object) -> int:
+    """Estimate the memory of a queued call that is sent alone."""
+    return UNBATCHED_CALL_BYTES + estimate_bytes(repr(arguments))
+
+
+class CallPools:
+    """Gives busy keys, which have many open calls, a separate pool. So a flood of one key delays no other key."""
+
+    def __init__(self) -> None:
+        self.quiet = CallPool()
+        self._busy = CallPool()
+        self._busy_keys = BusyKeys()
+
+    def enter(self, keys: Hashable) -> bool:
+        """Count a call as open, and return whether its keys are busy. Pass both on to submit()."""
+        return self._busy_keys.enter(keys)
+
+    def submit(
+        self, work: Callable[[], T], size: int, keys_of_calls: Sequence[Hashable], *, is_busy: bool
+    ) -> Future[T]:
+        """Queue the work that sends some open calls, and stop counting them when it ends."""
+        pool = self._busy if is_busy else self.quiet
+        future = pool.submit_or_shed(work, size)
+        future.add_done_callback(lambda _: self._busy_keys.leave(*keys_of_calls))
+        return future
 
 
 @dataclass(slots=True)
@@ -37,18 +70,18 @@ class _WorkItem(Generic[T]):
             self.future.set_exception(error)
 
 
-class CallPool(ThreadPoolExecutor):
-    """Runs functions that call the service. Their wait for a thread counts as time in the call queue."""
+class CallPool:
+    """Runs functions that call the service."""
 
     def __init__(self) -> None:
-        super().__init__(max_workers=MAX_IN_FLIGHT, thread_name_prefix="tidegate")
+        self._executor = ThreadPoolExecutor(max_workers=MAX_IN_FLIGHT, thread_name_prefix="tidegate")
         self._lock = threading.RLock()
         self._waiting: deque[_WorkItem[Any]] = deque()
         self._bytes = 0
 
     def submit_in_order(self, work: Callable[[], T]) -> Future[T]:
         """Queue work that is never shed. It starts in FIFO order, so it may wait for earlier work."""
-        return self.submit(_run_queued, work, time.monotonic())
+        return self._executor.submit(_run_queued, work, time.monotonic())
 
     def submit_or_shed(self, work: Callable[[], T], size: int) -> Future[T]:
         """Queue work that takes `size` bytes of memory. If there is no room, its call ends at once as overload."""
@@ -59,7 +92,8 @@ class CallPool(ThreadPoolExecutor):
             return future
 
         with self._lock:
-            self.submit(self._run_next)
+            # The executor only supplies a thread for each item. That thread chooses its item when it starts.
+            self._executor.submit(self._run_next)
             self._waiting.append(_WorkItem(work, future, queued_at=time.monotonic()))
             self._bytes += size
         future.add_done_callback(lambda _: self._release_bytes(size))
@@ -79,6 +113,7 @@ class CallPool(ThreadPoolExecutor):
 
 
 def _run_queued(work: Callable[[], T], queued_at: float) -> T:
+    """Run `work`, and tell the transport since when its call has been waiting."""
     queued.since = queued_at
     try:
         return work()

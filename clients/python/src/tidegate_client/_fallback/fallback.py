@@ -1,4 +1,4 @@
-"""Decides without the service, by the `onStoreFailure` of each policy in the catalog.
+"""Decides without the service, by the `onStoreFailure` in the catalog, which is the client's copy of the policies.
 
 "allow" and "deny" need no count. "local" counts the whole limit in this process, and "share" counts the limit divided
 by the expected number of clients.
@@ -6,27 +6,18 @@ by the expected number of clients.
 
 import threading
 from contextlib import suppress
-from dataclasses import dataclass, replace
+from dataclasses import replace
 from itertools import chain
 
-from .._catalog import NO_PLAN, Catalog, Limit
+from .._catalog import Catalog
 from .._errors import TidegateError
 from .._requests import Json, OnFailure, cost_of, requests_in
+from .._reservations.hold_slot import with_hold
 from .._results import Decision
-from .ad_hoc_limits import parse_ad_hoc_limits
 from .decisions import deny_too_large, deny_unavailable, strictest, unlimited
-from .local_counts import Charge, LocalCounts, LocalHold, LocalRequest, amount_for
-
-
-@dataclass(frozen=True, kw_only=True)
-class _Rules:
-    """The settings that apply to one request."""
-
-    policy: str
-    mode: OnFailure
-    is_shadow: bool
-    limits: list[Limit]
-    """Without the soft ones, which deny nothing."""
+from .local_counts import LocalCounts, LocalRequest, amount_for
+from .local_hold import Charge, LocalHold
+from .rules import Rules, find_rules
 
 
 class Fallback:
@@ -56,12 +47,14 @@ class Fallback:
                 raise
 
             decision = strictest(parts)
-            if method == "peek" or not decision.allowed:
+            keeps_charges = decision.allowed and method != "peek"
+            if not keeps_charges:
                 hold.roll_back()
 
+        if "requests" in body:
+            decision = replace(decision, parts=list(parts))
         is_counted = any(part.source == "fallback" for part in parts)
-        is_held = is_counted and decision.allowed and method != "peek"
-        return replace(decision, parts=list(parts) if "requests" in body else [], _holds=[hold] if is_held else [])
+        return with_hold(decision, hold) if keeps_charges and is_counted else decision
 
     def replaces_service(self, catalog: Catalog | None, request: Json) -> bool:
         """Return whether a refund or a reset in this process is enough during an outage."""
@@ -80,7 +73,7 @@ class Fallback:
         if not catalog:
             return
         with suppress(TidegateError):
-            rules = self._find_rules(catalog, request)
+            rules = find_rules(catalog, request, self._forced_mode)
             if rules.limits:
                 all_limits = chain(rules.limits, *catalog["limits"][rules.policy].values())
                 with self._lock:
@@ -89,48 +82,25 @@ class Fallback:
     def _decide_request(
         self, catalog: Catalog | None, method: str, request: Json, *, is_overload: bool
     ) -> tuple[Decision, list[Charge]]:
-        rules = self._find_rules(catalog, request)
+        rules = find_rules(catalog, request, self._forced_mode)
         uncounted = _decide_uncounted(request, rules, is_overload=is_overload)
         if uncounted is not None:
             return uncounted, []
         return self._counts.take(self._to_local(request, rules), takes_permits=method != "check")
 
-    def _to_local(self, request: Json, rules: _Rules) -> LocalRequest:
+    def _to_local(self, request: Json, rules: Rules) -> LocalRequest:
         clients = self._expected_clients if rules.mode == "share" else 1
         return LocalRequest(rules.policy, request["key"], cost_of(request), rules.limits, clients)
 
-    def _find_local_rules(self, catalog: Catalog | None, request: Json) -> _Rules | None:
+    def _find_local_rules(self, catalog: Catalog | None, request: Json) -> Rules | None:
         try:
-            rules = self._find_rules(catalog, request)
+            rules = find_rules(catalog, request, self._forced_mode)
         except TidegateError:
             return None
         return rules if rules.mode == "local" and rules.limits else None
 
-    def _find_rules(self, catalog: Catalog | None, request: Json) -> _Rules:
-        """Raise TidegateError if the catalog shows that the service would reject the request."""
-        if not catalog:
-            return _Rules(policy=request["policy"], mode=self._forced_mode or "allow", is_shadow=False, limits=[])
 
-        name = request["policy"] if request["policy"] in catalog["policies"] else catalog.get("defaultPolicy")
-        if name is None:
-            raise TidegateError(f"policy must be one of {list(catalog['policies'])}, got {request['policy']!r}")
-
-        plans = catalog["limits"][name]
-        plan_limits = plans.get(request.get("plan", NO_PLAN))
-        if plan_limits is None:
-            raise TidegateError(f"plan must be a plan of policy {name}, got {request['plan']!r}")
-        _validate_units(request, plan_limits, plans)
-
-        limits = parse_ad_hoc_limits(request)
-        if limits is None:
-            limits = [limit for limit in plan_limits if not limit["soft"]]
-
-        policy = catalog["policies"][name]
-        mode = self._forced_mode or policy.get("onStoreFailure", "allow")
-        return _Rules(policy=name, mode=mode, is_shadow=policy.get("shadow", False), limits=limits)
-
-
-def _decide_uncounted(request: Json, rules: _Rules, *, is_overload: bool) -> Decision | None:
+def _decide_uncounted(request: Json, rules: Rules, *, is_overload: bool) -> Decision | None:
     """Return the decision if it needs no count."""
     cost = cost_of(request)
     fail_open = unlimited(rules.policy, request["key"], "fail-open")
@@ -156,20 +126,3 @@ def _decide_uncounted(request: Json, rules: _Rules, *, is_overload: bool) -> Dec
     if rules.mode in ("local", "share") and rules.limits:
         return None
     return fail_open
-
-
-def _validate_units(request: Json, limits: list[Limit], plans: dict[str, list[Limit]]) -> None:
-    """Reject a misspelt unit, which would count nothing.
-
-    An unknown unit alone is no mistake, because its limit may have been removed. A needed unit must be missing too.
-    """
-    cost = request.get("cost")
-    if not isinstance(cost, dict) or "limits" in request:
-        return
-
-    needed = {limit["unit"] for limit in limits if "unit" in limit}
-    known = {limit.get("unit") for plan in plans.values() for limit in plan}
-    missing = needed - cost.keys()
-    unknown = cost.keys() - known
-    if missing and unknown:
-        raise TidegateError(f"cost must be given in {sorted(needed)}, got {sorted(unknown)}")

@@ -1,16 +1,16 @@
 """Counts requests in the memory of this process, for the failure modes "local" and "share"."""
 
 import math
-import threading
 import time
 from collections.abc import Iterable
 from dataclasses import dataclass, replace
 
 from .._catalog import Limit, has_permits
-from .._requests import Cost, Used
+from .._requests import Cost
 from .._results import Decision
 from .buckets import Bucket, Buckets
 from .decisions import RETRY_SECONDS, deny_for, deny_too_large, strictest, unlimited
+from .local_hold import Charge
 
 MIN_WAIT_SECONDS = 0.001
 
@@ -29,56 +29,6 @@ class LocalRequest:
     def share_of(self, limit: Limit) -> int:
         """Return the units of a limit that this process may use: at least one."""
         return max(1, limit["limit"] // self.clients)
-
-
-@dataclass(frozen=True)
-class Charge:
-    """Units that a request takes from one bucket."""
-
-    limit: Limit
-    bucket: Bucket
-    amount: int
-    share: int
-
-    def settle(self, used: Cost | None) -> None:
-        """Replace the amount by the actual cost. A key can go into debt by one full limit at most."""
-        corrected = self.bucket.used + self._actual_amount(used) - self.amount
-        self.bucket.used = min(max(0, corrected), self.share + self.limit["limit"])
-
-    def _actual_amount(self, used: Cost | None) -> int:
-        if has_permits(self.limit):
-            return 0
-        if isinstance(used, dict):
-            return used.get(self.limit.get("unit", ""), self.amount)
-        return self.amount if used is None else used
-
-
-class LocalHold:
-    """The charges of a reservation that the fallback has granted."""
-
-    def __init__(self, lock: threading.RLock) -> None:
-        """`lock` is the one that guards the buckets."""
-        self._lock = lock
-        self._charges_by_request: list[list[Charge]] = []
-
-    def __deepcopy__(self, memo: dict[int, object]) -> "LocalHold":
-        """Let a copy of a decision, as from `dataclasses.asdict()`, refer to the same buckets."""
-        return self
-
-    def add(self, charges: list[Charge]) -> None:
-        """Record the charges of the next request of the list."""
-        self._charges_by_request.append(charges)
-
-    def settle(self, used: Used) -> None:
-        """Correct the charges, and release the permits. Call it only once."""
-        with self._lock:
-            for index, charges in enumerate(self._charges_by_request):
-                for charge in charges:
-                    charge.settle(_used_by(used, index))
-
-    def roll_back(self) -> None:
-        """Return everything that was taken."""
-        self.settle(0)
 
 
 class LocalCounts:
@@ -178,9 +128,3 @@ def _decide_zero_limit(request: LocalRequest, limit: Limit, amount: int) -> Deci
 def _allowed(request: LocalRequest, limit: Limit, *, size: int, remaining: int) -> Decision:
     decision = unlimited(request.policy, request.key, "fallback")
     return replace(decision, limit_name=limit["name"], limit=size, remaining=remaining)
-
-
-def _used_by(used: Used, index: int) -> Cost | None:
-    if not isinstance(used, list):
-        return used
-    return used[index] if index < len(used) else None

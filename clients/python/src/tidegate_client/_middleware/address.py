@@ -5,6 +5,7 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_add
 from typing import NamedTuple
 
 from .._errors import TidegateError
+from .origin import Origin
 
 MAX_PROXIES = 16
 
@@ -20,18 +21,11 @@ IPV4_COMPATIBLE = IPv6Network("::/96")
 NOT_IPV4_COMPATIBLE = IPv6Network("::/112")
 # In this range, the position of the IPv4 address varies.
 LOCAL_NAT64 = IPv6Network("64:ff9b:1::/48")
+RESERVED_OCTET = 8
+IPV4_OCTETS = 4
 
 Proxies = int | list[IPv4Network | IPv6Network]
 """The trusted proxies: their number, or their IP ranges."""
-
-
-class Origin(NamedTuple):
-    """Where a request has come from."""
-
-    peer: str
-    """The other end of the connection."""
-    forwarded_for: str
-    """The X-Forwarded-For header, or an empty string."""
 
 
 class ClientAddress(NamedTuple):
@@ -134,7 +128,7 @@ def _embedded_ipv4(address: IPv6Address) -> IPv4Address | None:
 
     is_compatible = address in IPV4_COMPATIBLE and address not in NOT_IPV4_COMPATIBLE
     if is_compatible or address in IPV4_MAPPED or address in IPV4_TRANSLATED or address in NAT64:
-        return IPv4Address(address.packed[-4:])
+        return IPv4Address(address.packed[-IPV4_OCTETS:])
     if address.teredo:
         _server, client = address.teredo
         return client
@@ -144,10 +138,12 @@ def _embedded_ipv4(address: IPv6Address) -> IPv4Address | None:
 def _ipv4_in_local_nat64(address: IPv6Address) -> IPv4Address:
     """See RFC 8215, and section 2.2 of RFC 6052.
 
-    The IPv4 address follows a prefix of 48, 56, 64 or 96 bits, and skips byte 8. Only zeros come after it.
+    The IPv4 address follows a prefix of 48, 56, 64 or 96 bits, and skips the reserved octet. Only zeros come after it.
     """
-    after_48_bits = address.packed[6:8] + address.packed[9:]
-    for start in 0, 1, 2:
-        if not any(after_48_bits[start + 4 :]):
-            return IPv4Address(after_48_bits[start : start + 4])
-    return IPv4Address(address.packed[-4:])
+    octets = address.packed[:RESERVED_OCTET] + address.packed[RESERVED_OCTET + 1 :]
+    for prefix_bits in 48, 56, 64:
+        start = prefix_bits // 8
+        end = start + IPV4_OCTETS
+        if not any(octets[end:]):
+            return IPv4Address(octets[start:end])
+    return IPv4Address(address.packed[-IPV4_OCTETS:])

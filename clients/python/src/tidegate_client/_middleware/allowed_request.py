@@ -3,7 +3,8 @@
 import weakref
 from dataclasses import dataclass
 
-from .._client import Client
+from .._client import Client, runtime_of
+from .._reservations.hold_slot import has_hold
 from .._results import Decision
 
 
@@ -17,7 +18,7 @@ class AllowedRequest:
     @property
     def needs_settlement(self) -> bool:
         """Whether it still holds anything."""
-        return bool(self.decision._holds)
+        return has_hold(self.decision)
 
     def settle(self) -> None:
         """Settle now, and wait for the service."""
@@ -25,7 +26,7 @@ class AllowedRequest:
 
     def settle_later(self) -> None:
         """Settle in the background. This is safe in an event loop and in a finalizer."""
-        self.client._core.settle_later(self.decision)
+        runtime_of(self.client).core.settle_later(self.decision)
 
     def settle_when_collected(self, response: object) -> None:
         """Make sure that a response that nobody closes, as in a test, does not keep its permit for ever."""

@@ -1,13 +1,10 @@
-"""Sends calls to the first endpoint that is available, and tells an outage from an overload.
+"""Sends calls to the first endpoint that is available.
 
-The difference matters. In an outage (UnavailableError) a policy may allow every request. If a flood of calls could
-cause the same, it would switch its own limit off. So a call that is late because of a burst is denied (OverloadError).
-
-All instants are readings of the monotonic clock, in seconds.
+A call that gets no answer raises UnavailableError, or OverloadError if a burst of calls is the cause. LoadMonitor tells
+the two apart. All instants are readings of the monotonic clock, in seconds.
 """
 
 import json
-from dataclasses import dataclass
 from functools import partial
 from http import HTTPStatus
 from http.client import HTTPException
@@ -22,13 +19,12 @@ from .busy_keys import BusyKeys, keys_of
 from .call_queue import MAX_MIDDLEWARE_SECONDS, MAX_QUEUE_SECONDS, CallQueue, queued
 from .connections import Connections, NotSentError
 from .endpoint import Endpoint
+from .load import Batch, LoadMonitor
 from .protocol import encode_batch, encode_call, raise_for_problem
 from .response import Deadline
 
 FIRST_CALL_SECONDS = 1
 """The minimum timeout of the first call to an endpoint, which must also connect."""
-CROWDED_WAIT_SHARE = 0.1
-"""A call that has queued for this share of the timeout shows that there is a burst."""
 
 CALL_FAILURES = (NotSentError, HTTPException, OSError, ValueError)
 
@@ -46,16 +42,6 @@ class UnauthorizedError(NotSentError):
     """The endpoint has rejected the credentials."""
 
 
-@dataclass(slots=True)
-class _Batch:
-    data: str
-    call_count: int
-    is_busy: bool
-    """Whether its keys have many open calls, and so may be the cause of a flood."""
-    queued_at: float
-    give_up_at: float
-
-
 class Remote:
     """The service, as one process sees it. Any thread may use it."""
 
@@ -65,24 +51,23 @@ class Remote:
             headers["Authorization"] = f"Bearer {token}"
         urls = [url.rstrip("/") for url in urls]
 
+        # The client's copy of the policies. A response replaces it whenever they have changed.
         self.catalog: Catalog | None = None
         self._timeout = timeout
         self._endpoints = [Endpoint(url, Connections(url, headers, ssl), timeout, self._probe) for url in urls]
+        # The error message, once an endpoint has rejected the credentials before any catalog has arrived.
         self._rejection: str | None = None
 
-        # Busy keys have a queue of their own, so that a flood of one key delays no other key.
+        # Keys with many open calls are busy. They have a separate queue, so that a flood delays no other key.
         self._busy_keys = BusyKeys()
         self._quiet_queue = CallQueue()
         self._busy_queue = CallQueue()
-
-        # When a call was last answered, last failed, and last found its queue crowded.
-        self._answered_at = 0.0
-        self._failed_at = 0.0
-        self._crowded_at = 0.0
+        self._load = LoadMonitor()
 
     def call(self, method: str, body: Json, granted_by: str | None = None) -> tuple[str, Json]:
         """Send one call. Return the URL that answered, and its answer. See send()."""
         calls = [encode_call(method, body)]
+        # A settlement or an extension names no key, so these calls are counted together.
         keys = None if granted_by else keys_of(body)
         is_busy = self._busy_keys.enter(keys)
         try:
@@ -101,18 +86,26 @@ class Remote:
         `granted_by` is for a settlement or an extension: the URL that granted the reservation. It is tried first.
         """
         queued_at = queued.take() or monotonic()
+        # "guard" is the call of a middleware, whose user is waiting for an HTTP response.
         max_wait = MAX_MIDDLEWARE_SECONDS if method == "guard" else MAX_QUEUE_SECONDS
-        data = encode_batch(calls, self._timeout, self.catalog)
-        batch = _Batch(data, len(calls), is_busy, queued_at, give_up_at=queued_at + max(max_wait, self._timeout))
+        batch = Batch(
+            data=encode_batch(calls, self._timeout, self.catalog),
+            call_count=len(calls),
+            timeout=self._timeout,
+            is_busy=is_busy,
+            queued_at=queued_at,
+            give_up_at=queued_at + max(max_wait, self._timeout),
+        )
         queue = self._busy_queue if is_busy else self._quiet_queue
 
         if granted_by:
             # It skips the queue, because a flood would otherwise keep permits from returning.
-            self._record_crowding(queue, waited=0)
+            self._load.record_wait(queue, batch, waited=0)
             return self._try_endpoints(sorted(self._endpoints, key=lambda endpoint: endpoint.url != granted_by), batch)
 
-        with queue.slots(max(len(calls), 1), queued_at, batch.give_up_at, self._is_failing):
-            self._record_crowding(queue, waited=monotonic() - queued_at)
+        slot_count = max(len(calls), 1)  # a ping has no calls
+        with queue.slots(slot_count, queued_at, batch.give_up_at, self._load.is_failing):
+            self._load.record_wait(queue, batch, waited=monotonic() - queued_at)
             return self._try_endpoints(self._endpoints, batch)
 
     def close(self) -> None:
@@ -120,25 +113,17 @@ class Remote:
         for endpoint in self._endpoints:
             endpoint.close()
 
-    def _try_endpoints(self, endpoints: list[Endpoint], batch: _Batch) -> tuple[str, list[Json]]:
-        # The wait in the queue counts towards the timeout only if a call ahead has failed since the last answer.
-        silent_since = max(batch.queued_at, self._answered_at)
-        is_behind_failure = self._failed_at > silent_since
-        timeout_start = silent_since if is_behind_failure else monotonic()
-
-        # Neither a flood that has made the service fail, nor the rest of a burst during a stall, may fail open.
-        is_stalled = monotonic() >= timeout_start + self._timeout
-        is_shed_in_burst = is_behind_failure and (batch.is_busy or is_stalled)
-
+    def _try_endpoints(self, endpoints: list[Endpoint], batch: Batch) -> tuple[str, list[Json]]:
+        timeout_start, is_shed_in_burst = self._load.departure_of(batch)
         for endpoint in endpoints:
-            if is_shed_in_burst and self._is_in_burst(endpoint, batch):
+            if is_shed_in_burst and self._load.is_in_burst(endpoint, batch):
                 raise OverloadError
             if not self._claim_call(endpoint):
                 continue
 
             timeout = max(self._timeout, FIRST_CALL_SECONDS) if endpoint.is_new else self._timeout
             deadline = timeout_start + timeout
-            if deadline <= monotonic() and self._failed_at > timeout_start:
+            if deadline <= monotonic() and self._load.has_failed_since(timeout_start):
                 break
 
             try:
@@ -151,41 +136,27 @@ class Remote:
                     break
         raise self._outage_error()
 
-    def _try_endpoint(self, endpoint: Endpoint, batch: _Batch, deadline: float) -> list[Json]:
+    def _try_endpoint(self, endpoint: Endpoint, batch: Batch, deadline: float) -> list[Json]:
         sent_at = monotonic()
-        moving_deadline = partial(self._extend_deadline, endpoint, batch, deadline)
+        moving_deadline = partial(self._load.current_deadline, endpoint, batch, deadline)
         try:
             answers = self._post(endpoint, batch.data, batch.call_count, moving_deadline)
         except CALL_FAILURES as error:
-            if isinstance(error.__cause__ or error, TimeoutError) and self._is_in_burst(endpoint, batch):
-                self._raise_if_overloaded(endpoint, batch)
-            self._failed_at = monotonic()
+            is_timeout = isinstance(error.__cause__ or error, TimeoutError)
+            is_burst_timeout = is_timeout and self._load.is_in_burst(endpoint, batch)
+            if is_burst_timeout and monotonic() < endpoint.answered_at + self._timeout:
+                # Other calls are still being answered, so the service has not failed.
+                raise OverloadError from None
+
+            self._load.record_failure()
+            if is_burst_timeout and batch.is_busy:
+                # The flood of this key may have caused the failure, so it must not open the circuit.
+                raise OverloadError from None
             self._record_failure(endpoint, error, sent_at)
             raise
 
         self._record_answer(endpoint)
         return answers
-
-    def _raise_if_overloaded(self, endpoint: Endpoint, batch: _Batch) -> None:
-        """Judge a timeout in a burst. It is an outage only for a quiet key, and only if all answers have stopped."""
-        is_silent = monotonic() >= endpoint.answered_at + self._timeout
-        if is_silent:
-            self._failed_at = monotonic()
-        if batch.is_busy or not is_silent:
-            raise OverloadError from None
-
-    def _extend_deadline(self, endpoint: Endpoint, batch: _Batch, deadline: float) -> float:
-        """Give a late call more time while others of its burst are answered."""
-        if not self._is_in_burst(endpoint, batch):
-            return deadline
-        return max(deadline, min(endpoint.answered_at, batch.give_up_at) + self._timeout)
-
-    def _is_in_burst(self, endpoint: Endpoint, batch: _Batch) -> bool:
-        """Return whether a queue was crowded, and the endpoint has answered, since the batch was queued."""
-        return min(self._crowded_at, endpoint.answered_at) > batch.queued_at
-
-    def _is_failing(self) -> bool:
-        return self._failed_at > self._answered_at
 
     def _claim_call(self, endpoint: Endpoint) -> bool:
         """Return whether a call may go to the endpoint now. If its circuit is open, the call replaces a probe."""
@@ -221,13 +192,9 @@ class Remote:
             raise UnauthorizedError(message)
         raise ValueError(message)
 
-    def _record_crowding(self, queue: CallQueue, waited: float) -> None:
-        if waited > self._timeout * CROWDED_WAIT_SHARE or queue.is_crowded():
-            self._crowded_at = monotonic()
-
     def _record_answer(self, endpoint: Endpoint) -> None:
         endpoint.succeeded()
-        self._answered_at = monotonic()
+        self._load.record_answer()
 
     def _record_failure(self, endpoint: Endpoint, error: Exception, sent_at: float) -> None:
         is_misconfigured = isinstance(error, UnauthorizedError) and self.catalog is None

@@ -12,8 +12,10 @@ from .._errors import TidegateError
 from .._requests import Json, requests_in
 from .._results import Decision, denied_index
 from .queues import WaitQueues
-from .send_window import Reply, Sender
-from .wait_queue import Waiter, WaitQueue
+from .reply import Reply
+from .send_window import Sender
+from .wait_queue import WaitQueue
+from .waiter import Waiter
 from .waiter_hints import WaiterHints
 
 MIN_PAUSE_SECONDS = 0.001
@@ -43,15 +45,19 @@ class Job:
         *,
         client_id: str,
         queues: WaitQueues,
-        decide: Callable[[str, Json], Decision],
+        reserve: Callable[[Json], Reply],
         wake: Callable[[], object],
         abandon: Callable[[Decision], object],
     ) -> None:
-        """`wake` ends the current pause. `abandon` returns the cost and the permits of an unused reservation."""
+        """Create a job that arrives now.
+
+        `reserve` calls the service, `wake` ends the job's current pause, and `abandon` returns the cost and the permits
+        of a reservation that is not used.
+        """
         arrived_at = time.monotonic()
         self._body = body
         self._queues = queues
-        self._decide = decide
+        self._reserve = reserve
         self._abandon = abandon
         self._waiter = Waiter(requests_in(body), deadline=arrived_at + max_wait, wake=wake)
         self._hints = WaiterHints(client_id, arrived_at, request_count=len(self._waiter.requests))
@@ -73,11 +79,11 @@ class Job:
 
             time_left = self._time_left()
             hint, max_pause = self._hints.for_next_call(time_left)
-            reply = yield from self._reserve(hint)
+            reply = yield from self._call_service(hint)
             decision = reply.decision
 
             if decision.allowed:
-                self._queues.time_next_call(self._waiter, reply)
+                self._queues.plan_next_call(self._waiter, reply)
                 return decision
             if not _can_outwait(decision, time_left):
                 self._queues.share_denial(self._waiter, reply)
@@ -85,8 +91,8 @@ class Job:
 
             self._move_to_denying_key(reply)
             self._hints.record_denial(decision)
-            pause = min(max_pause, self._queues.time_next_call(self._waiter, reply))
-            yield min(max(pause, decision._min_pause, MIN_PAUSE_SECONDS), self._time_left())
+            pause = min(max_pause, self._queues.plan_next_call(self._waiter, reply))
+            yield min(max(pause, reply.min_pause, MIN_PAUSE_SECONDS), self._time_left())
 
     def _wait_in_queue(self) -> Generator[float, None, Decision | None]:
         """Wait until the job may call the service, or return the denial with which it gives up."""
@@ -100,9 +106,16 @@ class Job:
                 return self._give_up(waiter.queue)
             yield min(wait, self._time_left(), UNTIL_WOKEN_SECONDS)
 
-        while waiter.queue and 0 < (delay := waiter.queue.delay_before_call(waiter)) < self._time_left():
-            yield delay
+        yield from self._wait_for_planned_call()
         return None
+
+    def _wait_for_planned_call(self) -> Generator[float, None, None]:
+        """Hold back an early call to a distant service, because it would only be denied."""
+        while queue := self._waiter.queue:
+            delay = queue.delay_before_call(self._waiter)
+            if not 0 < delay < self._time_left():
+                return
+            yield delay
 
     def _give_up(self, queue: WaitQueue) -> Decision | None:
         """Leave the queue from behind other jobs. Return None if the job should still make one call."""
@@ -114,11 +127,11 @@ class Job:
 
         # The service has not seen this denial, so report it. In an outage, the fallback may take units for the report.
         report = self._waiter.request_in(queue) | {"waiter": self._hints.for_report(denial)}
-        self._abandon(self._decide("reserve", report))
+        self._abandon(self._reserve(report).decision)
         return denial
 
-    def _reserve(self, hint: Json) -> Generator[float, None, Reply]:
-        """Call the service, and return the job's reply. That may be the reply to the call of an equal job."""
+    def _call_service(self, hint: Json) -> Generator[float, None, Reply]:
+        """Return the job's next reply. Jobs with equal bodies pool their replies, so it may be from another's call."""
         self._raise_if_closed()
         waiter = self._waiter
         window = self._queues.window_of(waiter)
@@ -127,9 +140,8 @@ class Job:
 
         try:
             self._queues.begin_call(waiter, window, sender)
-            sent_at = time.monotonic()
-            decision = self._decide("reserve", self._body | {"waiter": hint})
-            self._abandon_spare(window.deliver(sender, Reply(decision, sent_at)))
+            received = self._reserve(self._body | {"waiter": hint})
+            self._abandon_spare(window.deliver(sender, received))
 
             while True:
                 self._raise_if_closed()
@@ -140,7 +152,7 @@ class Job:
             self._abandon_spare(window.withdraw(sender))
 
     def _abandon_spare(self, reply: Reply | None) -> None:
-        """Return a reply that is left over, because a job has ended during its call."""
+        """Abandon a reply that no job needs, because one has ended during its call."""
         if reply is not None:
             self._abandon(reply.decision)
 
@@ -148,7 +160,7 @@ class Job:
         """Wait in the queue of the key that has denied a list, so that the job holds up none of its other keys."""
         name = self._waiter.queue_names[denied_index(reply.decision)]
         denial_of_key = replace(reply.decision, parts=[], crossed=[])
-        self._queues.wait_for(self._waiter, name, Reply(denial_of_key, reply.sent_at))
+        self._queues.wait_for(self._waiter, name, replace(reply, decision=denial_of_key))
 
     def _time_left(self) -> float:
         return max(self._waiter.deadline - time.monotonic(), 0)

@@ -1,11 +1,16 @@
-"""All wait queues of a process. A job with several keys is in one queue at a time: that of the key that holds it up."""
+"""All wait queues of a process, in which the jobs of schedule() wait until a limit allows them.
+
+There is a queue for each key. A job with several keys is in one queue at a time: that of the key that holds it up.
+"""
 
 import math
 import threading
 from dataclasses import replace
 
-from .send_window import Reply, Sender, SendWindow
-from .wait_queue import QueueName, Waiter, WaitQueue
+from .reply import Reply
+from .send_window import Sender, SendWindow
+from .wait_queue import WaitQueue
+from .waiter import QueueName, Waiter
 
 
 class WaitQueues:
@@ -37,11 +42,11 @@ class WaitQueues:
             # Nothing holds it up. It still needs a queue, so that later jobs line up behind it.
             name = with_older_jobs[0].name if with_older_jobs else waiter.queue_names[0]
             queue = waiter.queue or self._move(waiter, name)
-            queue.denial = None
+            queue.clear_denial()
             return 0
 
     def window_of(self, waiter: Waiter) -> SendWindow:
-        """Return the window for a job's call. A job that has left its queue makes its last call alone."""
+        """Return the calls in flight that a job's call joins. A job that has left its queue calls alone."""
         return waiter.queue.window if waiter.queue else SendWindow(self._lock)
 
     def begin_call(self, waiter: Waiter, window: SendWindow, sender: Sender) -> None:
@@ -71,9 +76,9 @@ class WaitQueues:
                     return
                 waiter.end_with(replace(denial, crossed=[]))
 
-    def time_next_call(self, waiter: Waiter, reply: Reply) -> float:
+    def plan_next_call(self, waiter: Waiter, reply: Reply) -> float:
         """Plan the next call of a job's queue, and return the seconds until then."""
-        return waiter.queue.time_next_call(waiter, reply) if waiter.queue else 0
+        return waiter.queue.plan_next_call(waiter, reply) if waiter.queue else 0
 
     def leave(self, waiter: Waiter) -> None:
         """Remove a job from its queue, if it is in one."""
@@ -90,8 +95,7 @@ class WaitQueues:
         """Wake the first job of each queue that a settlement may have helped, or of all queues after close()."""
         with self._lock:
             for queue in list(self._queues.values()):
-                waits_for_refill = queue.denial is not None and not queue.denial.only_held
-                if queue.waiters and (self.is_closed or not waits_for_refill):
+                if queue.waiters and (self.is_closed or not queue.waits_for_refill):
                     queue.waiters[0].wake()
 
     def close(self) -> None:

@@ -7,58 +7,19 @@ import itertools
 import math
 import time
 from bisect import bisect_left, insort
-from collections.abc import Callable, Iterator
+from collections.abc import Iterator
 from dataclasses import dataclass, replace
 
-from .._requests import Json, cost_of
-from .._results import Decision, Step
-from .send_window import Reply, SendWindow
+from .._requests import cost_of
+from .._results import Decision
+from .call_timer import CallTimer
+from .reply import Pace, Reply
+from .send_window import SendWindow
+from .waiter import QueueName, Waiter
 
 FORECAST_SECONDS_PER_JOB = 0.0001
 """A forecast visits every job, so a long queue gets a new one less often."""
-PACE_VALID_SECONDS = 1
-DISTANT_ROUND_TRIP_SECONDS = 0.005
 MIN_RETRY_SECONDS = 0.001
-
-QueueName = tuple[object, ...]
-
-_arrivals = itertools.count()
-
-
-def queue_name(request: Json) -> QueueName:
-    """Identify the queue of a request. A job waits only behind jobs with the same key, limits and units."""
-    cost = request.get("cost")
-    units = sorted(unit for unit in cost if cost[unit]) if isinstance(cost, dict) else []
-    return request["policy"], request["key"], request.get("plan"), repr(request.get("limits")), *units
-
-
-class Waiter:
-    """A job as its queue sees it. Waiters are ordered by their arrival."""
-
-    def __init__(self, requests: list[Json], deadline: float, wake: Callable[[], object]) -> None:
-        self.requests = requests
-        self.queue_names = tuple(queue_name(request) for request in requests)
-        self.deadline = deadline
-        self.wake = wake
-        self.arrival = next(_arrivals)
-        self.queue: WaitQueue | None = None
-        self.final_denial: Decision | None = None
-
-    def __lt__(self, other: "Waiter") -> bool:
-        return self.arrival < other.arrival
-
-    def index_in(self, queue: "WaitQueue") -> int:
-        """Return the index of the request that belongs to a queue."""
-        return self.queue_names.index(queue.name)
-
-    def request_in(self, queue: "WaitQueue") -> Json:
-        """Return the request that belongs to a queue."""
-        return self.requests[self.index_in(queue)]
-
-    def end_with(self, denial: Decision) -> None:
-        """Make the job give up, because its turn would come after its deadline."""
-        self.final_denial = denial
-        self.wake()
 
 
 @dataclass
@@ -67,23 +28,23 @@ class _Forecast:
 
     first_turn: float
     first_units: float
-    step: Step
+    pace: Pace
     units_ahead: dict[tuple[QueueName, ...], float]
-    """Of the jobs counted so far, by all their keys. A job with other keys may be held up elsewhere."""
+    """The units of the jobs counted so far, by all their keys. A job with other keys may be held up elsewhere."""
 
     def turn_of(self, waiter: Waiter, units: float) -> float:
         """Return the earliest start of a job that follows those counted so far."""
         # A job that is cheaper than the first needs that much less to be refilled.
         saving = max(self.first_units - units, 0)
         missing = max(self.units_ahead.get(waiter.queue_names, 0) - saving, 0)
-        return self.first_turn + self.step.seconds * (missing // max(self.step.units, 1))
+        return self.first_turn + self.pace.seconds * (missing // max(self.pace.units, 1))
 
     def add(self, waiter: Waiter, units: float) -> None:
         self.units_ahead[waiter.queue_names] = self.units_ahead.get(waiter.queue_names, 0) + units
 
 
 class WaitQueue:
-    """Orders its jobs, times their calls, and ends those early that cannot wait for their turn."""
+    """Orders its jobs, and ends those early whose turn would come after their deadline."""
 
     def __init__(self, name: QueueName, window: SendWindow) -> None:
         self.name = name
@@ -96,11 +57,12 @@ class WaitQueue:
         self._forecast: _Forecast | None = None
         self._next_forecast_at = 0.0
 
-        self._seconds_per_unit = 0.0
-        self._pace_expires_at = 0.0
-        # A call that is sent at this time reaches the service just when the limit allows it.
-        self._next_call_at = 0.0
-        self._last_round_trip = math.inf
+        self._timer = CallTimer()
+
+    @property
+    def waits_for_refill(self) -> bool:
+        """Whether only time can end the wait, and no settlement."""
+        return self.denial is not None and not self.denial.only_held
 
     def add(self, waiter: Waiter) -> None:
         """Insert a job by its arrival."""
@@ -112,7 +74,7 @@ class WaitQueue:
         if denial is None:
             return
         # A reset, a refund or a raised limit may have come since the forecast. If there is time, get a new one.
-        if self._next_forecast_at <= time.monotonic() < waiter.deadline - self._last_round_trip:
+        if self._next_forecast_at <= time.monotonic() < waiter.deadline - self._timer.last_round_trip:
             self.waiters[0].wake()
         else:
             waiter.end_with(denial)
@@ -132,21 +94,23 @@ class WaitQueue:
         denial = reply.decision
         self.denial = denial
         self._forecast = None
-        if denial._step.units == 1:
-            self._seconds_per_unit = denial._step.seconds
-            self._pace_expires_at = reply.sent_at + PACE_VALID_SECONDS
+        self._timer.record_denial(reply)
 
         first_turn = reply.sent_at + (denial.retry_after or 0)
         if denial.only_held or first_turn < self._next_forecast_at:
             return
 
         units = self._units_of(first)
-        self._forecast = _Forecast(first_turn, units, denial._step, units_ahead={first.queue_names: units})
+        self._forecast = _Forecast(first_turn, units, reply.pace, units_ahead={first.queue_names: units})
         self._next_forecast_at = reply.sent_at + FORECAST_SECONDS_PER_JOB * len(self.waiters)
         for waiter in list(self.behind(first)):
             late_denial = self._count_or_deny(waiter)
             if late_denial is not None:
                 waiter.end_with(late_denial)
+
+    def clear_denial(self) -> None:
+        """Stop holding up the queue, because a job is about to call the service."""
+        self.denial = None
 
     def behind(self, waiter: Waiter) -> Iterator[Waiter]:
         """Iterate over the later jobs."""
@@ -163,28 +127,13 @@ class WaitQueue:
             return math.inf
         return self.window.time_until_send(cost_of(waiter.request_in(self)))
 
-    def time_next_call(self, waiter: Waiter, reply: Reply) -> float:
+    def plan_next_call(self, waiter: Waiter, reply: Reply) -> float:
         """Plan the next call after a job's reply, and return the time until then."""
-        now = time.monotonic()
-        if reply.decision.allowed and now < self._pace_expires_at:
-            wait = self._units_of(waiter) * self._seconds_per_unit
-        else:
-            wait = reply.decision.retry_after or 0
-
-        # The wait began a round trip ago. Take the shorter of the last two, in case this call was slow by chance.
-        round_trip = now - reply.sent_at
-        wait -= min(round_trip, self._last_round_trip)
-        self._next_call_at = now + wait
-        self._last_round_trip = round_trip
-        return wait
+        return self._timer.plan_next_call(reply, self._units_of(waiter))
 
     def delay_before_call(self, waiter: Waiter) -> float:
-        """Return the time until the planned call, if a call that is sent now would still be in flight then."""
-        if self.waiters[0] is not waiter:
-            return 0
-        until_planned = self._next_call_at - time.monotonic()
-        is_distant = self._last_round_trip > DISTANT_ROUND_TRIP_SECONDS
-        return until_planned if is_distant and until_planned < self._last_round_trip else 0
+        """Return the time for which a job should hold back its call. Only the first job follows the plan."""
+        return self._timer.delay_before_call() if self.waiters[0] is waiter else 0
 
     def _count_or_deny(self, waiter: Waiter) -> Decision | None:
         """Add a job to the forecast, or return its denial if its turn would come after its deadline."""

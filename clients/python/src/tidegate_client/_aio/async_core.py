@@ -1,0 +1,138 @@
+"""The operations of Core, for asyncio tasks. Each runs the blocking code in a thread.
+
+A thread cannot be interrupted. So if a task is cancelled during a call, the call goes on, and may return a reservation
+that nobody will use. Such a reservation is abandoned: its cost and its permits are returned.
+"""
+
+import asyncio
+from collections.abc import Callable
+from concurrent.futures import Future
+from contextlib import suppress
+from functools import partial
+from typing import Any, ParamSpec, TypeVar
+
+from .._catalog import lacks_plan, may_await_permit
+from .._core import Core
+from .._errors import TidegateError
+from .._requests import Json
+from .._results import Decision
+from .._transport.busy_keys import keys_of
+from .._waiting.job import Steps, advance
+from .batches import Batcher
+from .call_pool import CallPools, estimate_unbatched_bytes
+from .settler import Settler
+
+P = ParamSpec("P")
+T = TypeVar("T")
+
+
+class AsyncCore:
+    """Serves the tasks of any event loop in one process. It starts threads only when it is used."""
+
+    def __init__(self, core: Core) -> None:
+        self.settler = Settler(core)
+        self._core = core
+        self._pools = CallPools()
+        self._batcher = Batcher(core, self._pools)
+
+    def check(self, body: Json) -> asyncio.Future[Decision]:
+        """Make a check, in one HTTP request with the concurrent checks of its policy."""
+        return self._batcher.add("check", body)
+
+    async def decide(self, method: str, body: Json) -> Decision:
+        """See Core.decide()."""
+        return await self._result_or_abandon(self._submit(body, partial(self._core.decide, method, body)))
+
+    async def guard(self, body: Json) -> Decision:
+        """See Core.guard(). A call that may wait for a permit is sent alone, or it would delay its batch."""
+        if not may_await_permit(self._core.remote.catalog, body):
+            try:
+                return await self._result_or_abandon(self._batcher.add("guard", body))
+            except TidegateError:
+                # The response may have brought a catalog without the plan. Core.guard() handles that.
+                if not lacks_plan(self._core.remote.catalog, body):
+                    raise
+        return await self._result_or_abandon(self._submit(body, partial(self._core.guard, body)))
+
+    async def wait_for_turn(self, body: Json, max_wait: float) -> Decision:
+        """Wait until a job of schedule() is allowed or gives up. Its steps run in threads, and its pauses here."""
+        pause = _Pause()
+        steps = self._core.find_turn(body, max_wait, wake=pause.interrupt, abandon=self._core.abandon)
+        # The first step joins the queue. It runs here, because threads would change the order of the jobs.
+        next(steps)
+
+        while True:
+            step = await self._advance(body, steps)
+            if isinstance(step, Decision):
+                return step
+            try:
+                await pause.sleep(step)
+            except BaseException:
+                steps.close()
+                raise
+
+    async def to_thread(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
+        """Like asyncio.to_thread(), for a function that calls the service and reserves nothing."""
+        size = estimate_unbatched_bytes((args, kwargs))
+        return await asyncio.wrap_future(self._pools.quiet.submit_or_shed(partial(function, *args, **kwargs), size))
+
+    async def close(self, timeout: float) -> None:  # noqa: ASYNC109 (it goes on after the timeout)
+        """See Core.close()."""
+        # No further job may start while this waits for a thread.
+        self._core.queues.close()
+        await asyncio.to_thread(self._core.close, timeout, caller=asyncio.current_task())
+
+    async def _advance(self, body: Json, steps: Steps) -> float | Decision:
+        future = self._submit(body, partial(advance, steps))
+        try:
+            return await self._result_or_abandon(future)
+        except asyncio.CancelledError:
+            # A generator cannot be closed while a thread runs it.
+            future.add_done_callback(lambda _: steps.close())
+            raise
+
+    def _submit(self, body: Json, call: Callable[[], T]) -> Future[T]:
+        """Start `call` in the pool for the keys of `body`."""
+        keys = keys_of(body)
+        is_busy = self._pools.enter(keys)
+        return self._pools.submit(call, estimate_unbatched_bytes(body), [keys], is_busy=is_busy)
+
+    async def _result_or_abandon(self, future: Future[T] | asyncio.Future[T]) -> T:
+        try:
+            return await asyncio.wrap_future(future)
+        except asyncio.CancelledError:
+            # An asyncio future is done by now, and would delay a callback until the next tick.
+            if future.done():
+                self._abandon_result(future)
+            else:
+                future.add_done_callback(self._abandon_result)
+            raise
+
+    def _abandon_result(self, future: Future[Any] | asyncio.Future[Any]) -> None:
+        if future.cancelled() or future.exception():
+            return
+        result = future.result()
+        if isinstance(result, Decision):
+            self._core.abandon(result)
+
+
+class _Pause:
+    """Lets a task sleep until its time is up, or until any thread interrupts it."""
+
+    def __init__(self) -> None:
+        self._loop = asyncio.get_running_loop()
+        self._ended = asyncio.Event()
+
+    async def sleep(self, seconds: float) -> None:
+        timer = self._loop.call_later(seconds, self._ended.set)
+        try:
+            await self._ended.wait()
+        finally:
+            timer.cancel()
+        self._ended.clear()
+
+    def interrupt(self) -> None:
+        """End the current sleep, or else the next one."""
+        # The loop may have ended.
+        with suppress(RuntimeError):
+            self._loop.call_soon_threadsafe(self._ended.set)

@@ -1,0 +1,65 @@
+"""The units and permits that the fallback has taken for a reservation, and their correction when it is settled."""
+
+import threading
+from dataclasses import dataclass
+
+from .._catalog import Limit, has_permits
+from .._requests import Cost, Used
+from .buckets import Bucket
+
+
+@dataclass(frozen=True)
+class Charge:
+    """Units that a request takes from one bucket."""
+
+    limit: Limit
+    bucket: Bucket
+    amount: int
+    share: int
+    """The units of the limit that this process may use."""
+
+    def settle(self, used: Cost | None) -> None:
+        """Replace the amount by the actual cost. A key can go into debt by one full limit at most."""
+        corrected = self.bucket.used + self._actual_amount(used) - self.amount
+        self.bucket.used = min(max(0, corrected), self.share + self.limit["limit"])
+
+    def _actual_amount(self, used: Cost | None) -> int:
+        if has_permits(self.limit):
+            return 0
+        if isinstance(used, dict):
+            return used.get(self.limit.get("unit", ""), self.amount)
+        return self.amount if used is None else used
+
+
+class LocalHold:
+    """The charges of a reservation that the fallback has granted."""
+
+    def __init__(self, lock: threading.RLock) -> None:
+        """`lock` is the one that guards the buckets."""
+        self._lock = lock
+        self._charges_by_request: list[list[Charge]] = []
+
+    def __deepcopy__(self, memo: dict[int, object]) -> "LocalHold":
+        """Let a copy of a decision, as from `dataclasses.asdict()`, refer to the same buckets."""
+        return self
+
+    def add(self, charges: list[Charge]) -> None:
+        """Record the charges of the next request of the list."""
+        self._charges_by_request.append(charges)
+
+    def settle(self, used: Used) -> None:
+        """Correct the charges, and release the permits. Call it only once."""
+        with self._lock:
+            for index, charges in enumerate(self._charges_by_request):
+                for charge in charges:
+                    charge.settle(_used_by(used, index))
+
+    def roll_back(self) -> None:
+        """Return everything that was taken."""
+        self.settle(0)
+
+
+def _used_by(used: Used, index: int) -> Cost | None:
+    if not isinstance(used, list):
+        return used
+    return used[index] if index < len(used) else None

@@ -1,0 +1,114 @@
+"""The reservations that the service has granted, and the times at which a background thread must look after them.
+
+All instants are readings of the monotonic clock, in seconds.
+"""
+
+import queue
+import threading
+import time
+from collections.abc import Iterator
+from contextlib import suppress
+from dataclasses import dataclass
+from typing import Self
+
+from .._requests import Json
+
+EXTENSIONS_PER_TTL = 3
+MIN_SLEEP_SECONDS = 0.05
+
+
+@dataclass(eq=False, kw_only=True)
+class ServiceHold:
+    """The units and permits that the service holds for a reservation."""
+
+    url: str
+    """The endpoint that granted it."""
+    body: Json
+    """Identifies it in later calls."""
+    ttl: float
+    extend_interval: float
+    expires_at: float
+    due_at: float = 0
+    """When the thread makes its next call."""
+    settlement: Json | None = None
+    """If set, the next call settles with these fields. Otherwise it extends."""
+    pending_bytes: int = 0
+    """The memory that is counted for it while a failed settlement waits for its retry."""
+
+    @classmethod
+    def from_result(cls, url: str, result: Json) -> Self:
+        """Read the result of an allowed call."""
+        ttl = result["ttlMs"] / 1000
+        permit_ttl = result["permitTtlMs"] / 1000 or ttl
+        return cls(
+            url=url,
+            body={name: result[name] for name in ("id", "requests", "ttlMs")},
+            ttl=ttl,
+            extend_interval=min(ttl, permit_ttl) / EXTENSIONS_PER_TTL,
+            expires_at=time.monotonic() + ttl,
+        )
+
+
+class Timetable:
+    """A set of holds. Any thread may change it, and one background thread sleeps until the next hold is due."""
+
+    def __init__(self) -> None:
+        self._wakeups: queue.SimpleQueue[None] = queue.SimpleQueue()
+
+        # Guards the fields below. Single operations on the set are atomic without it.
+        self._lock = threading.RLock()
+        self._holds: set[ServiceHold] = set()
+        self._has_thread = False
+        self._wake_at = 0.0
+
+    def __contains__(self, hold: ServiceHold) -> bool:
+        return hold in self._holds
+
+    def __iter__(self) -> Iterator[ServiceHold]:
+        return iter(self._holds.copy())
+
+    def add(self, hold: ServiceHold, delay: float) -> bool:
+        """Make a hold due after `delay`. Return True if the caller must start the background thread."""
+        hold.due_at = time.monotonic() + delay
+        with self._lock:
+            self._holds.add(hold)
+            had_thread = self._has_thread
+            self._has_thread = True
+            would_oversleep = hold.due_at < self._wake_at
+
+        if had_thread and would_oversleep:
+            self._wakeups.put(None)
+        return not had_thread
+
+    def make_due(self, hold: ServiceHold) -> None:
+        """Make a hold of this set due at once. This takes no lock."""
+        hold.due_at = 0
+        self._wakeups.put(None)
+
+    def discard(self, hold: ServiceHold) -> None:
+        """Remove a hold, if it is there."""
+        self._holds.discard(hold)
+
+    def discard_if_unchanged(self, hold: ServiceHold, settlement: Json | None) -> bool:
+        """Remove a hold unless another thread has removed it or replaced its settlement. Return whether it did."""
+        with self._lock:
+            if hold not in self._holds or hold.settlement is not settlement:
+                return False
+            self._holds.discard(hold)
+            return True
+
+    def wait_for_due_holds(self) -> Iterator[ServiceHold]:
+        """Yield each hold whenever it is due, until none is left. This is the loop of the background thread."""
+        while True:
+            with self._lock:
+                if not self._holds:
+                    self._has_thread = False
+                    return
+                self._wake_at = min((hold.due_at for hold in self), default=0)
+
+            with suppress(queue.Empty):
+                self._wakeups.get(timeout=max(self._wake_at - time.monotonic(), MIN_SLEEP_SECONDS))
+
+            for hold in self:
+                if hold.due_at <= time.monotonic():
+                    yield hold

@@ -1,0 +1,51 @@
+"""A job of schedule(), as the wait queues see it."""
+
+import itertools
+from collections.abc import Callable
+from typing import TYPE_CHECKING
+
+from .._requests import Json
+from .._results import Decision
+
+if TYPE_CHECKING:
+    from .wait_queue import WaitQueue
+
+QueueName = tuple[object, ...]
+
+_arrivals = itertools.count()
+
+
+def _queue_name(request: Json) -> QueueName:
+    """Identify the queue of a request. A job waits only behind jobs with the same key, limits and units."""
+    cost = request.get("cost")
+    units = sorted(unit for unit in cost if cost[unit]) if isinstance(cost, dict) else []
+    return request["policy"], request["key"], request.get("plan"), repr(request.get("limits")), *units
+
+
+class Waiter:
+    """Waiters are ordered by their arrival. `deadline` is by the monotonic clock."""
+
+    def __init__(self, requests: list[Json], deadline: float, wake: Callable[[], object]) -> None:
+        self.requests = requests
+        self.queue_names = tuple(_queue_name(request) for request in requests)
+        self.deadline = deadline
+        self.wake = wake
+        self.arrival = next(_arrivals)
+        self.queue: WaitQueue | None = None
+        self.final_denial: Decision | None = None
+
+    def __lt__(self, other: "Waiter") -> bool:
+        return self.arrival < other.arrival
+
+    def index_in(self, queue: "WaitQueue") -> int:
+        """Return the index of the request that belongs to a queue."""
+        return self.queue_names.index(queue.name)
+
+    def request_in(self, queue: "WaitQueue") -> Json:
+        """Return the request that belongs to a queue."""
+        return self.requests[self.index_in(queue)]
+
+    def end_with(self, denial: Decision) -> None:
+        """Make the job give up, because its turn would come after its deadline."""
+        self.final_denial = denial
+        self.wake()
