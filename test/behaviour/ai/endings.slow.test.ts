@@ -21,7 +21,7 @@ const TEXT = "sea ".repeat(WORDS);
 /** 20 tokens of input at 1, 10 from the cache at 0.1, and 12 of output at 5. */
 const TRUE_COST = { tokens: INPUT.input + WORDS, money: 81 };
 
-/** Reads a stream. The loop may throw or end quietly; that is the client's choice. */
+/** Returns the text of a stream, up to its end or its failure. `leave` gives up after the first word. */
 async function read(client: Client, prompt: string, leave?: "break" | "abort"): Promise<string> {
   const abort = new AbortController();
   let text = "";
@@ -32,7 +32,7 @@ async function read(client: Client, prompt: string, leave?: "break" | "abort"): 
       if (word && leave === "abort") abort.abort();
     }
   } catch {
-    return text;
+    // Whether a broken stream throws or ends quietly is the client's choice.
   }
   return text;
 }
@@ -40,10 +40,11 @@ async function read(client: Client, prompt: string, leave?: "break" | "abort"): 
 interface Ending {
   readonly run: (client: Client, isAiSdk: boolean) => Promise<unknown>;
   readonly charged: "the usage" | "the estimate" | "nothing";
-  /** If it differs. */
+  /** What is charged with the AI SDK, if that differs. */
   readonly withAiSdk?: "the usage";
 }
 
+/** Returns a run that streams the answer to `prompt`, and expects its text to match `pattern`. */
 const reads =
   (prompt: string, pattern: RegExp, leave?: "break" | "abort") => async (client: Client) =>
     assert.match(await read(client, prompt, leave), pattern);
@@ -67,10 +68,12 @@ const ENDINGS: Record<string, Ending> = {
   "an error status": { run: reads("#down", /^$/), charged: "nothing" },
 };
 
+/** Starts the model server, and the gateway if asked. The limiter records its settlements and its tries. */
 async function setUp(t: TestContext, connect: Connect, isGateway: boolean) {
   const clock = manualClock();
   const real: Limiter = createLimiter<string>({ policies, clock });
   t.onTestFinished(() => real.close());
+
   const settled: string[] = [];
   const seen = { tries: 0, requests: 0, onDenied: () => {} };
   const limiter: Limiter = {
@@ -84,11 +87,13 @@ async function setUp(t: TestContext, connect: Connect, isGateway: boolean) {
       return result;
     },
   };
+
   const model = await listen(
     t,
     createModelServer().on("request", () => (seen.requests += 1)),
   );
   const url = isGateway ? await listen(t, createGateway(limiter, standInSettings(model))) : model;
+
   const budget = {
     limiter,
     budgets: [USER, ORG],
@@ -105,6 +110,7 @@ async function setUp(t: TestContext, connect: Connect, isGateway: boolean) {
     );
   };
   const client = (maxRetries = 0) => connect(url, isGateway ? undefined : budget, maxRetries);
+
   return { limiter, clock, settled, seen, inUse, client };
 }
 
@@ -123,17 +129,21 @@ for (const [name, connect] of Object.entries(CLIENTS))
         const charged = (isAiSdk && row.withAiSdk) || row.charged;
         it(`${ending}: charges ${charged} once, and releases the permit`, async (t) => {
           const { client, settled, inUse } = await setUp(t, connect, isGateway);
+
           await row.run(client(), isAiSdk);
           await eventually(() => assert.equal(settled.length, 1), undefined, 2);
+
           const { calls, streams, tokens, money } = await inUse();
           assert.deepEqual({ calls, streams }, { calls: 1, streams: 0 });
-          if (charged === "the usage") assert.deepEqual({ tokens, money }, TRUE_COST);
-          else if (charged === "nothing") assert.deepEqual([tokens, money], [0, 0]);
-          else
-            assert.ok(
-              tokens! > MAX_TOKENS && tokens! < 2 * MAX_TOKENS && money! > 5 * MAX_TOKENS,
-              `${tokens}`,
-            );
+          if (charged === "the usage") {
+            assert.deepEqual({ tokens, money }, TRUE_COST);
+          } else if (charged === "nothing") {
+            assert.deepEqual({ tokens, money }, { tokens: 0, money: 0 });
+          } else {
+            // The estimate is the short prompt plus the longest answer, whose tokens cost 5 each.
+            assert.ok(tokens! > MAX_TOKENS && tokens! < 2 * MAX_TOKENS, `${tokens} tokens`);
+            assert.ok(money! > 5 * MAX_TOKENS, `a cost of ${money}`);
+          }
         });
       }
 
@@ -141,29 +151,36 @@ for (const [name, connect] of Object.entries(CLIENTS))
         const { client, limiter, clock, seen } = await setUp(t, connect, isGateway);
         await limiter.block(USER, "5ms");
         seen.onDenied = () => clock.advanceMs(5);
-        assert.equal(await client(2).ask("Hello"), TEXT);
-        assert.deepEqual([seen.tries, seen.requests], [2, 1]);
+
+        const text = await client(2).ask("Hello");
+
+        assert.equal(text, TEXT);
+        assert.partialDeepStrictEqual(seen, { tries: 2, requests: 1 });
       });
 
       it("reports a denial as a 429 with its reason, and does not retry for a long wait", async (t) => {
         const { client, limiter, seen } = await setUp(t, connect, isGateway);
         await limiter.block(ORG, "2m");
+
         // The AI SDK ignores x-should-retry.
         const asked = client(isAiSdk && isGateway ? 0 : 2).ask("Hello");
         const error = await asked.catch((thrown) => thrown);
+
         assert.equal(statusOf(error), 429);
         assert.match(error.message, /Try again in 2 minutes/);
-        assert.deepEqual([seen.tries, seen.requests], [1, 0]);
+        assert.partialDeepStrictEqual(seen, { tries: 1, requests: 0 });
       });
 
       it("pauses the provider's key after its 429, and no other", async (t) => {
         const { client, limiter, inUse, settled } = await setUp(t, connect, isGateway);
         await assert.rejects(client().ask("#busy"), (error) => statusOf(error) === 429);
+
         const peeks = await Promise.all([PROVIDER, USER, ORG].map((one) => limiter.peek(one)));
         assert.deepEqual(
           peeks.map(({ retryAfterMs }) => retryAfterMs),
           [30_000, 0, 0],
         );
-        assert.deepEqual([(await inUse()).tokens, settled.length], [0, 1]);
+        assert.equal((await inUse()).tokens, 0);
+        assert.equal(settled.length, 1);
       });
     });

@@ -18,6 +18,9 @@ for (const name of ["OpenAI, chat", "AI SDK, chat"] as const)
         .end(JSON.stringify({ ...usage(0, 0), choices }));
     });
     const { budget, inUse } = setUp(t, { prices: { [model]: { input: 1, output: 1 } } });
-    await CLIENTS[name](await listen(t, server), budget).ask("Hello");
+    const url = await listen(t, server);
+
+    await CLIENTS[name](url, budget).ask("Hello");
+
     assert.equal((await inUse()).output, 11);
   });

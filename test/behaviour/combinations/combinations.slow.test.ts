@@ -8,12 +8,13 @@ import { afterAll, test } from "vitest";
 import { findFault } from "./run-history.ts";
 import { createWorlds } from "./worlds.ts";
 
-/** These worlds are the fastest, and their model is exact. */
+/** More histories for the worlds that are fastest, and whose model is exact. */
 const HISTORIES: Record<string, number> = {
   local: sized(400, 30),
   "central-slots": sized(100, 8),
   "central-redis": sized(100, 8),
 };
+const DEFAULT_HISTORIES = sized(20, 2);
 
 let server: RedisServer | undefined;
 afterAll(() => server?.stop());
@@ -24,7 +25,9 @@ for (const [name, kind] of Object.entries(createWorlds(() => server!))) {
     skip: needsRedis && withoutRedis,
   }, async () => {
     if (needsRedis) server ??= await startRedis();
-    for (let seed = SEED; seed < SEED + (HISTORIES[name] ?? sized(20, 2)); seed += 1) {
+    const histories = HISTORIES[name] ?? DEFAULT_HISTORIES;
+
+    for (let seed = SEED; seed < SEED + histories; seed += 1) {
       const fault = await findFault(`npm run explore -- combinations 1 ${name}`, kind, seed);
       if (fault !== undefined) assert.fail(fault);
     }

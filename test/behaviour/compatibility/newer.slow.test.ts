@@ -45,19 +45,32 @@ function editFiles(files: DataFiles, paths: RegExp, edit: Edit): DataFiles {
 
 const editCounts = (files: DataFiles, edit: Edit) => editFiles(files, /^counts/, edit);
 
-const NEWER_PAGES: [name: string, edit: Edit, message: RegExp][] = [
-  ["format", (page) => page.replace(/^\[3,/, "[4,"), /format is 4, not 3: another version/],
-  ["kind of row", (page) => page.replace(/\["[kp]",/g, '["z",'), /kind "z" needs a newer version/],
-  ["algorithm", (page) => page.replaceAll("fixed-window", "new"), /"new" needs a newer version/],
+const NEWER_PAGES: { name: string; edit: Edit; message: RegExp }[] = [
+  {
+    name: "format",
+    edit: (page) => page.replace(/^\[3,/, "[4,"),
+    message: /format is 4, not 3: another version/,
+  },
+  {
+    name: "kind of row",
+    edit: (page) => page.replace(/\["[kp]",/g, '["z",'),
+    message: /kind "z" needs a newer version/,
+  },
+  {
+    name: "algorithm",
+    edit: (page) => page.replaceAll("fixed-window", "new"),
+    message: /"new" needs a newer version/,
+  },
 ];
 
-for (const [name, edit, message] of NEWER_PAGES) {
+for (const { name, edit, message } of NEWER_PAGES) {
   test(`a row with a newer ${name} fails its calls, and stays as it is`, async () => {
     const saved = readSample("rows").map(
       ([object, key, state, expires]): ObjectRow => [object, key, edit(state), expires],
     );
     const objects = openObjects(saved);
     const limiter = limiterOn(objects.store);
+
     await assert.rejects(limiter.refund(ANN), message);
     await assert.rejects(limiter.usage(ANN), /run one version, and delete old rows/);
     assert.equal((await limiter.check(ANN)).source, "fail-open");
@@ -66,11 +79,15 @@ for (const [name, edit, message] of NEWER_PAGES) {
 
   test(`a file of counts with a newer ${name} is reported, and kept`, async (context) => {
     const files = editCounts(readSample("data-files"), edit);
+
     const node = await startWith(context, files);
+
     assert.match((await node.status()).nodes[0]!.problems.join(), message);
     assert.equal((await node.client.usage(ANN)).limits[0]!.used, 0);
+
     const path = "counts/1";
-    assert.equal((await node.stop(".damaged"))[path], files[path]);
+    const setAside = await node.stop(".damaged");
+    assert.equal(setAside[path], files[path]);
   });
 }
 
@@ -81,6 +98,7 @@ test("a Worker and a Durable Object of different versions reject each other", as
     new DurableObjectStore(1, async (_, body) => objects.answer(0, newer(body))),
     new DurableObjectStore(1, async (_, body) => newer(objects.answer(0, body))),
   ];
+
   for (const store of stores)
     await assert.rejects(limiterOn(store).refund(ANN), /different versions of Tidegate/);
 });
@@ -117,6 +135,7 @@ for (const kind of ["limiter", "serverless limiter"]) {
     await client.set("tidegate:v4:{fixed:ann}", "a newer value");
     const options = kind === "limiter" ? { url } : { client: upstashOver(redis) };
     const { limiter, warnings } = watchedLimiter(context, options);
+
     await eventually(async () => {
       await limiter.check(ANN);
       assert.match(warnings.join(), /TIDEGATE_OTHER_VERSION .* in format v4/);
@@ -135,12 +154,13 @@ test("a count of a newer algorithm in Redis starts anew, with one warning", {
 }, async (context) => {
   const { client, url } = await redisWith(context);
   const name = "tidegate:v3:{fixed:ann}";
-  const number = Buffer.from(new Float64Array([7]).buffer);
-  // An announced kind has its count of numbers, so the other limits of its key can be read.
-  for (const [rule, used] of [
-    ["1xy,5", 3],
-    ["xy,5", 0],
-  ] as const) {
+  const newerState = Buffer.from(new Float64Array([7]).buffer);
+  const newerRules = [
+    // The leading digit announces the size of the state, so the other limits of the key can still be read.
+    { rule: "1xy,5", used: 3 },
+    { rule: "xy,5", used: 0 },
+  ];
+  for (const { rule, used } of newerRules) {
     const { limiter, warnings } = watchedLimiter(context, { url });
     const found = () =>
       warnings.filter((one) => /^TIDEGATE_OTHER_VERSION .*newer algorithm/.test(one));
@@ -148,10 +168,18 @@ test("a count of a newer algorithm in Redis starts anew, with one warning", {
     await limiter.check({ ...ANN, cost: 3 });
     await limiter.usage(ANN);
     assert.deepEqual(found(), []);
+
+    // A value is "rules|states". Append the newer limit to both.
     const value = (await client.getBuffer(name))!;
     const bar = value.indexOf("|");
-    const parts = [value.subarray(0, bar), Buffer.from(`;${rule}`), value.subarray(bar), number];
+    const parts = [
+      value.subarray(0, bar),
+      Buffer.from(`;${rule}`),
+      value.subarray(bar),
+      newerState,
+    ];
     await client.set(name, Buffer.concat(parts));
+
     assert.equal((await limiter.usage(ANN)).limits[0]!.used, used);
     assert.equal((await limiter.check(ANN)).source, "store");
     assert.equal((await limiter.usage(ANN)).limits[0]!.used, used + 1);
@@ -165,7 +193,9 @@ const newerMessage = (text: string) => Buffer.from(text, "base64").fill(255, 2, 
 test("gossip in a newer format is rejected, with one warning", async (context) => {
   const codes: string[] = [];
   const b = openPeer(context, "b", undefined, { onWarning: ({ code }) => void codes.push(code) });
+
   for (const message of readSample("gossip-messages")) await b.receive(newerMessage(message));
+
   assert.deepEqual(codes, ["TIDEGATE_OTHER_VERSION"]);
 });
 
@@ -173,7 +203,9 @@ test("saved counts of gossip in a newer format are skipped, with a warning", asy
   const files = editCounts(readSample("gossip-files"), (line) =>
     line.replace(/(?<=^g\d+ \w+ ).*/, (message) => newerMessage(message).toString("base64")),
   );
+
   const node = await startWith(context, files, await aloneWithGossip());
+
   assert.match(
     JSON.stringify(node.log.lines),
     /gossip counts were skipped, because another version/,
@@ -185,7 +217,9 @@ test("a peer rejects a request of a newer kind", async () => {
   const body = Buffer.from('{"kind":"transfer"}');
   const signature = createHmac("sha256", SECRET).update("admin request").update(body).digest();
   const { serve, asked } = openAdminPeer();
+
   const response = Buffer.from(await serve(Buffer.concat([signature, body])));
+
   assert.match(response.toString(), /"error":.*transfer.* needs a newer version/);
   assert.deepEqual(asked, []);
 });
@@ -208,7 +242,9 @@ test("a service does not start on a file of changes in a newer format", (context
 
 test("an override with a newer option is reported, and not applied in part", async (context) => {
   const files = editChanges((text) => text.replace('"until":"2099', '"from":"2098","until":"2099'));
+
   const node = await startWith(context, files);
+
   assert.match((await node.status()).nodes[0]!.problems.join(), /#4 could not be applied.*from/);
   assert.equal((await node.check("eve", 1, "fixed")).allowed, true);
 });
@@ -218,6 +254,7 @@ test("a change of a newer kind is reported, kept and passed on", {
 }, async (context) => {
   const files = editChanges((text) => text.replace('"kind":"plan"', '"kind":"credit"'));
   const settings = withRedis((await redisWith(context)).url);
+
   // The first node has the change from its file, and the second through Redis.
   for (const own of [files, {}]) {
     const node = await startWith(context, own, settings);
@@ -236,10 +273,13 @@ test("a step of history in a newer format is skipped, reported, and not replaced
   const bytes = brotliCompressSync('{"format":2,"tallies":[{"policy":"added","allowed":[1,2]}]}');
   const newer = hash("sha256", bytes).slice(0, VERSION_LENGTH) + bytes.toString("base64");
   const files = editFiles(readSample("data-files"), /^history/, () => newer);
+
   const node = await startWith(context, files);
+
   const { policies, gaps } = await node.history();
   assert.deepEqual(policies, []);
   assert.match(gaps.join(), /skipped, because a newer version of Tidegate wrote them/);
+
   // The node may add a step that the sample lacks, but must keep each step that it found.
   const stored = await node.stop();
   const found = Object.keys(files).filter((path) => path.startsWith("history"));
@@ -252,6 +292,7 @@ test("the status leaves out a node with a newer report, and says so", {
   const dump = readSample("redis-of-services");
   const redis = await redisWith(context, dump);
   const node = await startWith(context, {}, withRedis(redis.url));
+
   await eventually(async () => {
     await redis.client.set((await listNodeOf(redis, dump)).key, '{"format":2,"state":{}}');
     assert.match((await node.status()).degraded.join(), /runs a newer version of Tidegate/);
@@ -264,16 +305,23 @@ test("the service rejects a field or a call of a newer client, and takes nothing
     { method: "check", body: { ...ANN, discount: 1 } },
     { method: "transfer", body: ANN },
   ];
+
   const { text } = await http("POST", "/v1/batch", { calls });
+
   assert.match(text, /"status":400.*unknown field \\"discount.*"status":400.*transfer/);
   assert.equal((await client.usage(ANN)).limits[0]!.used, 0);
 });
 
-test("the client ignores new fields of an answer, and warns about policies that it cannot read", async () => {
+test("the client ignores new fields of an answer", async () => {
   const responses = readSample("client-calls").map(([, response]) => response);
+
   await expectClientReads(
     responses.map((text) => text.replaceAll('"result":', '"new":1,"result":')),
   );
+});
+
+test("the client warns about policies that it cannot read", async () => {
+  const responses = readSample("client-calls").map(([, response]) => response);
   const codes: string[] = [];
   const client = createClient({
     url: "http://service",
@@ -283,7 +331,10 @@ test("the client ignores new fields of an answer, and warns about policies that 
     fetch: async () => new Response(responses[0]!.replaceAll("sliding-window", "new")),
     telemetry: { onWarning: ({ code }) => void codes.push(code) },
   });
-  assert.equal((await client.check({ policy: "bucket", key: "ann", cost: 3 })).remaining, 7);
+
+  const decision = await client.check({ policy: "bucket", key: "ann", cost: 3 });
+
+  assert.equal(decision.remaining, 7);
   assert.deepEqual(codes, ["TIDEGATE_CLIENT_OUTDATED"]);
   await client.close();
 });

@@ -27,6 +27,7 @@ for (const [name, format] of Object.entries<StoredFormat<unknown>>(FORMATS)) {
     async (context) => {
       const text = JSON.stringify(await format.record(context), undefined, 1);
       await format.read(context, JSON.parse(text));
+
       if (RECORD === undefined) return;
       const path = join(SAMPLES, RECORD, `${name}.sample`);
       mkdirSync(join(SAMPLES, RECORD), { recursive: true });
@@ -42,5 +43,7 @@ for (const { version, name } of listSamples()) {
 }
 
 test("each format has a sample", () => {
-  assert.deepEqual(new Set(listSamples().map(({ name }) => name)), new Set(Object.keys(FORMATS)));
+  const sampled = new Set(listSamples().map(({ name }) => name));
+
+  assert.deepEqual(sampled, new Set(Object.keys(FORMATS)));
 });

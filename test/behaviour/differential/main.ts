@@ -7,6 +7,7 @@ import { holdEqual } from "tidegate-test-support/hold-equal";
 import { withLists } from "tidegate-test-support/list-histories";
 import { startRedis } from "tidegate-test-support/redis-server";
 
+/** Histories between two lines of progress. Each slice has its own seed, so that it can be replayed alone. */
 const SLICE = 5_000;
 
 const [histories = "10000", algorithm, seed = String(process.pid)] = process.argv.slice(2);
@@ -17,25 +18,10 @@ if (!Number.isInteger(count) || count < 1 || chosen.length === 0 || !/^-?\d+$/.t
   console.error(`Usage: ${usage}, with ALGORITHM one of ${ALGORITHMS.join(", ")}`);
   process.exit(2);
 }
+
 const server = await startRedis();
 try {
-  for (const one of chosen) {
-    let done = 0;
-    let answers = 0;
-    for (let slice = 0; done < count; slice += 1) {
-      const numRuns = Math.min(SLICE, count - done);
-      const sliceSeed = Number(seed) + slice;
-      answers += await holdEqual(server, withEdges(withLists(historyArbitrary(one, true))), {
-        numRuns,
-        seed: sliceSeed,
-      }).catch((error) => {
-        console.error(`Replay: npm run explore -- differential ${numRuns} ${one} ${sliceSeed}`);
-        throw error;
-      });
-      done += numRuns;
-      console.log(`${one}: ${done} of ${count} histories, ${answers} answers equal`);
-    }
-  }
+  for (const one of chosen) await compare(one);
 } catch (error) {
   console.error(error instanceof Error ? error.message : error);
   // The difference between the two decisions.
@@ -43,4 +29,24 @@ try {
   process.exitCode = 1;
 } finally {
   await server.stop();
+}
+
+async function compare(one: (typeof ALGORITHMS)[number]): Promise<void> {
+  let done = 0;
+  let answers = 0;
+  for (let slice = 0; done < count; slice += 1) {
+    const numRuns = Math.min(SLICE, count - done);
+    const sliceSeed = Number(seed) + slice;
+    const arbitrary = withEdges(withLists(historyArbitrary(one, true)));
+
+    try {
+      answers += await holdEqual(server, arbitrary, { numRuns, seed: sliceSeed });
+    } catch (error) {
+      console.error(`Replay: npm run explore -- differential ${numRuns} ${one} ${sliceSeed}`);
+      throw error;
+    }
+
+    done += numRuns;
+    console.log(`${one}: ${done} of ${count} histories, ${answers} answers equal`);
+  }
 }

@@ -10,7 +10,7 @@ import { MODES } from "./orders.ts";
 import { runFault } from "./run-fault.ts";
 import { wrongAnswers, wrongNodes } from "./verdict.ts";
 
-const TELLING = [
+const CENTRAL_FAULTS = [
   "killed-empty",
   "killed-with-data",
   "frozen",
@@ -31,28 +31,28 @@ const TELLING = [
 ];
 
 /** Those of them for which credit makes a difference. */
-const TELLING_OF_CREDIT = ["killed-empty", "killed-with-data", "frozen", "blocked-loop"];
+const HYBRID_FAULTS = ["killed-empty", "killed-with-data", "frozen", "blocked-loop"];
 
 /** `npm test` runs these, with `central`. */
 const COMMONEST = ["killed-empty", "frozen", "cut-mid-reply"];
 
 const unhandled: string[] = [];
-const note = (error: unknown) => unhandled.push(String(error));
+const recordUnhandled = (error: unknown) => unhandled.push(String(error));
 
 describe("under load from three nodes", { skip: withoutRedis }, () => {
   let nodes: Nodes;
   beforeAll(() => {
-    process.on("unhandledRejection", note);
+    process.on("unhandledRejection", recordUnhandled);
     nodes = new Nodes(3);
   });
   afterAll(async () => {
-    process.off("unhandledRejection", note);
+    process.off("unhandledRejection", recordUnhandled);
     await nodes.stop();
   });
 
   const runs = [
-    ...TELLING.map((name) => ({ name, coordination: "central" as const })),
-    ...TELLING_OF_CREDIT.map((name) => ({ name, coordination: "hybrid" as const })),
+    ...CENTRAL_FAULTS.map((name) => ({ name, coordination: "central" as const })),
+    ...HYBRID_FAULTS.map((name) => ({ name, coordination: "hybrid" as const })),
   ];
   for (const { name, coordination } of runs) {
     const fault = FAULTS.find((one) => one.name === name);
@@ -69,6 +69,7 @@ describe("under load from three nodes", { skip: withoutRedis }, () => {
         outageMs: 1_000,
         afterMs: 200,
       });
+
       assert.deepEqual(wrongNodes(run), []);
       for (const mode of MODES) assert.deepEqual(wrongAnswers(run, mode), [], mode);
       assert.deepEqual(unhandled, []);

@@ -24,8 +24,10 @@ const COLD_KEYS = 2_000;
 /** Durations kept for each failure policy: the latest ones. They are outside the heap, which is measured. */
 const MAX_TIMES = 2 ** 19;
 
-/** One check. */
-interface Question {
+/** Sources of decisions that come from the store. */
+const BY_STORE = new Set(["store", "cache", "credit"]);
+
+interface Check {
   readonly mode: OnStoreFailure;
   readonly policy: string;
   readonly key: string;
@@ -66,7 +68,7 @@ export class Load {
     this.#cancel = systemTimer.after(EVERY_MS, () => {
       if (this.phase !== "before") this.stallMs = Math.max(this.stallMs, monotonicMs() - dueMs);
       this.start();
-      this.#askAll();
+      this.#sendTurn();
     });
   }
 
@@ -75,7 +77,7 @@ export class Load {
     this.#cancel?.();
     this.#cancel = undefined;
     // End with a check that has an id, because it pays the debt of SUM_KEY first.
-    if (this.#turn % 2 === 1) this.#askAll();
+    if (this.#turn % 2 === 1) this.#sendTurn();
     await Promise.all(this.#pending);
     for (const [mode, times] of Object.entries(this.#times)) {
       this.modes[mode]!.durationsMs = times.durationsMs();
@@ -85,19 +87,22 @@ export class Load {
 
   /** Blocks the event loop for a while, with checks in flight. */
   block(ms: number): void {
-    this.#askAll();
+    this.#sendTurn();
     const endMs = monotonicMs() + ms;
     // Wait until the checks are sent.
     setImmediate(() => {
-      while (monotonicMs() < endMs);
+      while (monotonicMs() < endMs) {
+        // Spin, so that nothing else runs.
+      }
       this.#blockedMs += ms;
     });
   }
 
-  #askAll(): void {
+  #sendTurn(): void {
     this.#turn += 1;
     const pool = `${poolOf(this.phase)}-${this.#turn % POOL_KEYS}`;
     const cold = `cold-${this.#node}-${this.#turn % COLD_KEYS}`;
+
     for (const mode of Object.keys(this.modes) as OnStoreFailure[]) {
       const policy = policyName(mode);
       for (const key of [HOT_KEY, pool, cold]) this.#track({ mode, policy, key });
@@ -107,16 +112,17 @@ export class Load {
     }
   }
 
-  #track(question: Question): void {
-    const asked = this.#ask(question).finally(() => this.#pending.delete(asked));
+  #track(check: Check): void {
+    const asked = this.#send(check).finally(() => this.#pending.delete(asked));
     this.#pending.add(asked);
   }
 
-  async #ask({ mode, ...request }: Question): Promise<void> {
+  async #send({ mode, ...request }: Check): Promise<void> {
     const report = this.modes[mode]!;
     const { phase } = this;
     const blockedMs = this.#blockedMs;
     report.asked += 1;
+
     const askedAtMs = monotonicMs();
     let decision: Decision;
     try {
@@ -127,15 +133,16 @@ export class Load {
       return;
     }
     report.answered += 1;
+
     const atMs = monotonicMs();
     if (phase !== "before") {
-      this.#times[mode]!.note(atMs - askedAtMs, this.#blockedMs - blockedMs);
+      this.#times[mode]!.add(atMs - askedAtMs, this.#blockedMs - blockedMs);
     }
     if (request.key === HOT_KEY && BY_STORE.has(decision.source)) {
       if (decision.allowed) this.spent.delete(mode);
       else this.spent.add(mode);
     }
-    note(report, phase, request.key, decision, atMs);
+    countDecision(report, phase, request.key, decision, atMs);
   }
 }
 
@@ -145,7 +152,7 @@ class Times {
   readonly #blocked = new Float64Array(MAX_TIMES);
   #count = 0;
 
-  note(durationMs: number, blockedMs: number): void {
+  add(durationMs: number, blockedMs: number): void {
     this.#durations[this.#count % MAX_TIMES] = durationMs;
     this.#blocked[this.#count % MAX_TIMES] = blockedMs;
     this.#count += 1;
@@ -160,30 +167,37 @@ class Times {
   }
 }
 
-function note(report: ModeReport, phase: Phase, key: string, decision: Decision, atMs: number) {
+/** Adds a decision to the report. Cold keys appear only in the tally, because there are too many to list. */
+function countDecision(
+  report: ModeReport,
+  phase: Phase,
+  key: string,
+  decision: Decision,
+  atMs: number,
+) {
   const { source, allowed } = decision;
   const name = `${phase} ${source}`;
   report.tally[name] ??= { allowed: 0, denied: 0 };
   report.tally[name][allowed ? "allowed" : "denied"] += 1;
+
   const isCold = key.startsWith("cold-");
   if (allowed && !isCold) {
     const taken = `${key} ${phase} ${source}`;
     report.allowed[taken] = (report.allowed[taken] ?? 0) + 1;
   }
+
   if (phase === "down" && !isCold) {
     report.outageKeys[key] ??= { all: 0, degraded: 0 };
     report.outageKeys[key].all += 1;
     if (!BY_STORE.has(source)) report.outageKeys[key].degraded += 1;
   }
+
   if (phase === "down" && source === "credit" && allowed) report.lastCreditAtMs = atMs;
   // HOT_KEY may be denied from the cache.
   if (phase === "after" && source === "store" && !isCold && key !== HOT_KEY) {
     report.recoveredAtMs[key] ??= atMs;
   }
 }
-
-/** Sources of decisions that come from the store. */
-const BY_STORE = new Set(["store", "cache", "credit"]);
 
 /** The keys of an outage stay the same until it ends. */
 function poolOf(phase: Phase): string {

@@ -16,9 +16,9 @@ import { type RunOptions, runFault } from "./run-fault.ts";
 
 const NODES = 3;
 const PAGE = fileURLToPath(new URL("../../../docs/measurements/faults.md", import.meta.url));
-const END = "<!-- end of the table -->";
+const TABLE_END = "<!-- end of the table -->";
 
-const { values } = parse();
+const { values } = parseOptions();
 const OPTIONS: RunOptions = {
   coordination: coordinationOf(values.coordination ?? "central"),
   modes: MODES,
@@ -34,17 +34,18 @@ process.on("unhandledRejection", (error) => unhandled.push(String(error)));
 const coordinations = values.coordination === undefined ? COORDINATIONS : [OPTIONS.coordination];
 const faults = values.only === undefined ? FAULTS : values.only.map(faultOf);
 const outageMs = values.outage === undefined ? undefined : parseDuration("--outage", values.outage);
+
 const startedMs = monotonicMs();
 const nodes = new Nodes(NODES);
 try {
-  const failed = outageMs === undefined ? await all() : await long(outageMs);
+  const failed = outageMs === undefined ? await runAll() : await runLongOutage(outageMs);
   if (unhandled.length > 0) console.error(`Not handled in the suite itself: ${unhandled}`);
   process.exitCode = failed || unhandled.length > 0 ? 1 : 0;
 } finally {
   await nodes.stop();
 }
 
-function parse() {
+function parseOptions() {
   const options = {
     only: { type: "string", multiple: true },
     outage: { type: "string" },
@@ -65,7 +66,7 @@ function fail(message: string): never {
 }
 
 /** Runs the faults, and writes the table if all of them ran. Returns whether there was a problem. */
-async function all(): Promise<boolean> {
+async function runAll(): Promise<boolean> {
   let failed = false;
   for (const coordination of coordinations) {
     const rows: Row[] = [];
@@ -94,7 +95,7 @@ function coordinationOf(name: string) {
 }
 
 /** Runs one outage under load, and checks whether the nodes' memory grows. */
-async function long(lastsMs: number): Promise<boolean> {
+async function runLongOutage(lastsMs: number): Promise<boolean> {
   const fault = values.only === undefined ? faultOf("refused") : faults[0]!;
   const heaps: number[] = [];
   const sample = async () => {
@@ -102,8 +103,11 @@ async function long(lastsMs: number): Promise<boolean> {
     heaps.push(Math.max(...used));
     console.log(`[${seconds()} s] heap used, MB: ${used.map(megabytes).join(", ")}`);
   };
+
   const rows = rowsOf(await runFault(fault, nodes, { ...OPTIONS, outageMs: lastsMs, sample }));
   for (const row of rows) console.log(lineOf(row, startedMs));
+
+  // In the first quarter the heap is still warming up.
   const quarter = Math.floor(heaps.length / 4);
   const second = mean(heaps.slice(quarter, 2 * quarter));
   const last = mean(heaps.slice(-quarter));
@@ -118,12 +122,13 @@ function writeTable(coordination: string, rows: readonly Row[]): void {
   const page = readFileSync(PAGE, "utf8");
   const begin = `<!-- table: npm run explore -- faults --coordination ${coordination} -->`;
   const [before, rest] = page.split(begin);
-  if (!rest?.includes(END)) throw new Error(`${PAGE} has no ${begin}`);
+  if (!rest?.includes(TABLE_END)) throw new Error(`${PAGE} has no ${begin}`);
+
   const asked = rows.reduce((sum, row) => sum + row.asked, 0).toLocaleString("en");
   const setup =
     `${NODES} nodes, ${asked} checks. Timeout ${OPTIONS.timeoutMs} ms, Node ${process.versions.node}, ` +
     `${cpus().length} × ${cpus()[0]?.model.trim() ?? "CPU"}.`;
-  const after = rest.slice(rest.indexOf(END));
+  const after = rest.slice(rest.indexOf(TABLE_END));
   writeFileSync(PAGE, `${before}${begin}\n\n${setup}\n\n${tableOf(rows)}\n\n${after}`);
 }
 

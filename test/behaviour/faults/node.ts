@@ -35,7 +35,7 @@ process.on("unhandledRejection", (error) => {
 });
 process.on("disconnect", () => process.exit());
 
-/** A limiter, and how to close the connection below it. */
+/** The limiter of the current fault, its load, and what was observed. */
 interface Opened {
   readonly setup: Setup;
   readonly limiter: Limiter;
@@ -94,9 +94,10 @@ function createNode(setup: Setup, telemetry: InternalTelemetry) {
 }
 
 function open(setup: Setup): void {
-  // The last fault may have changed both.
+  // The last fault may have left the clock or the DNS changed.
   steppedMs = 0;
   namesResolve = true;
+
   const circuits: CircuitEvent[] = [];
   const calls: Record<string, number> = {};
   const telemetry: InternalTelemetry = {
@@ -112,6 +113,7 @@ function open(setup: Setup): void {
       if (kind === "sum") opened!.load.modes[mode]!.late += 1;
     },
   };
+
   const { limiter, disconnect } = createNode(setup, telemetry);
   const load = new Load(limiter, setup.modes, String(process.pid));
   const newcomers: string[] = [];
@@ -119,7 +121,8 @@ function open(setup: Setup): void {
   opened = { setup, limiter, load, disconnect, ...seen };
 }
 
-async function newcomer({ setup, newcomers }: Opened): Promise<void> {
+/** Creates another limiter during the fault, records the sources of its first decisions, and closes it. */
+async function tryNewcomer({ setup, newcomers }: Opened): Promise<void> {
   const { limiter, disconnect } = createNode(setup, {});
   const answers = await Promise.allSettled(
     setup.modes.map((mode) => limiter.check({ policy: policyName(mode), key: "newcomer" })),
@@ -146,7 +149,7 @@ async function close(limiter: Limiter): Promise<void> {
   if (closed === "late") opened!.unsettled += 1;
 }
 
-async function report(one: Opened): Promise<NodeReport> {
+async function closeAndReport(one: Opened): Promise<NodeReport> {
   const { load, limiter, circuits, calls, newcomers } = one;
   for (const mode of one.setup.modes) {
     load.modes[mode]!.sumRemaining = await eventually(async () => {
@@ -155,24 +158,27 @@ async function report(one: Opened): Promise<NodeReport> {
       return decision.remaining;
     });
   }
+
   await close(limiter);
   one.disconnect();
   opened = undefined;
+
   const { modes, stallMs } = load;
   return { modes, circuits, calls, newcomers, stallMs, unsettled: one.unsettled };
 }
 
-function unready({ setup, load }: Opened): string[] {
+function listUnreadyModes({ setup, load }: Opened): string[] {
   const lacksCredit = (mode: string) =>
     setup.coordination === "hybrid" && !load.modes[mode]!.tally["before credit"];
   return setup.modes.filter((mode) => !load.spent.has(mode) || lacksCredit(mode));
 }
 
-function recovered({ load }: Opened): number {
+function countRecoveredKeys({ load }: Opened): number {
   const all = Object.values(load.modes);
   return all.reduce((sum, { recoveredAtMs }) => sum + Object.keys(recoveredAtMs).length, 0);
 }
 
+// The order "step" moves the wall clock of this process.
 let steppedMs = 0;
 const wallClock = Date.now;
 Date.now = () => wallClock() + steppedMs;
@@ -191,7 +197,7 @@ dns.lookup = ((host: string, options: object, callback: (...args: unknown[]) => 
 setFlagsFromString("--expose-gc");
 const collectGarbage = runInNewContext("gc") as () => void;
 
-async function obey(order: Order): Promise<unknown> {
+async function execute(order: Order): Promise<unknown> {
   switch (order.do) {
     case "open":
       return open(order.setup);
@@ -200,7 +206,7 @@ async function obey(order: Order): Promise<unknown> {
       if (!opened!.load.isRunning) opened!.load.start();
       return;
     case "newcomer":
-      return newcomer(opened!);
+      return tryNewcomer(opened!);
     case "block":
       return opened!.load.block(order.ms);
     case "step":
@@ -210,13 +216,13 @@ async function obey(order: Order): Promise<unknown> {
       namesResolve = order.works;
       return;
     case "unready":
-      return unready(opened!);
+      return listUnreadyModes(opened!);
     case "recovered":
-      return recovered(opened!);
+      return countRecoveredKeys(opened!);
     case "stop":
       return opened!.load.stop();
     case "report":
-      return report(opened!);
+      return closeAndReport(opened!);
     case "heap":
       collectGarbage();
       return process.memoryUsage().heapUsed;
@@ -224,12 +230,12 @@ async function obey(order: Order): Promise<unknown> {
 }
 
 process.on("message", ({ id, order }: Ask) => {
-  obey(order).then(
-    (value) => answer({ id, value }),
-    (error: unknown) => answer({ id, error: String(error) }),
+  execute(order).then(
+    (value) => reply({ id, value }),
+    (error: unknown) => reply({ id, error: String(error) }),
   );
 });
 
-function answer(one: Answer): void {
+function reply(one: Answer): void {
   process.send!(one);
 }

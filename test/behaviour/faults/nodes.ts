@@ -7,6 +7,7 @@ import type { Answer, NodeReport, Order, Phase, Setup, Unhandled } from "./order
 
 const PROGRAM = fileURLToPath(new URL("./node.ts", import.meta.url));
 
+/** No node may outlive this process, even if a run is aborted. */
 const running = new Set<ChildProcess>();
 process.on("exit", () => {
   for (const child of running) child.kill("SIGKILL");
@@ -22,10 +23,11 @@ export class Nodes {
   readonly unhandled: string[] = [];
 
   constructor(count: number) {
-    const tell = (what: string) => this.unhandled.push(what);
-    this.all = Array.from({ length: count }, () => new NodeProcess(tell));
+    const onUnhandled = (what: string) => this.unhandled.push(what);
+    this.all = Array.from({ length: count }, () => new NodeProcess(onUnhandled));
   }
 
+  /** Sends an order to all nodes, and returns their answers. */
   async tell(order: Order): Promise<unknown[]> {
     return Promise.all(this.all.map((node) => node.tell(order)));
   }
@@ -51,6 +53,7 @@ export class Nodes {
   }
 }
 
+/** One child process. Matches its answers to the orders by their ids. */
 class NodeProcess implements Node {
   readonly #child: ChildProcess;
   readonly #exited: Promise<unknown>;
@@ -58,20 +61,23 @@ class NodeProcess implements Node {
   #lastId = 0;
   #isStopped = false;
 
-  constructor(unhandled: (what: string) => void) {
+  constructor(onUnhandled: (what: string) => void) {
     const child = fork(PROGRAM, [], {
       execArgv: ["--conditions=@tidegate/source"],
+      // The node's stdout and stderr both go to our stderr.
       stdio: ["ignore", 2, 2, "ipc"],
     });
     this.#child = child;
     running.add(child);
+
     child.on("message", (message: Answer | Unhandled) => {
-      if ("unhandled" in message) unhandled(message.unhandled);
+      if ("unhandled" in message) onUnhandled(message.unhandled);
       else this.#pending.get(message.id)?.(message);
     });
+
     this.#exited = once(child, "exit").then(([code, signal]) => {
       running.delete(child);
-      if (!this.#isStopped) unhandled(`a node ended with ${code ?? signal}`);
+      if (!this.#isStopped) onUnhandled(`a node ended with ${code ?? signal}`);
       for (const [id, settle] of this.#pending) settle({ id, error: "the node ended" });
     });
   }

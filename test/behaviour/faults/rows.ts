@@ -43,6 +43,7 @@ const DEGRADED_SOURCES = ["fail-open", "fail-closed", "fallback"];
 /** Measures a run. Returns a row for each failure policy. */
 export function rowsOf(run: Run): Row[] {
   const { fault, options, downAtMs, downMs, endedAtMs, heard } = run;
+  // Turns a count of all nodes over the whole outage into a rate per node and second.
   const perSecond = 1_000 / downMs / run.reports.length;
   return options.modes.map((mode) => {
     const reports = run.reports.map(({ modes }) => modes[mode]!);
@@ -56,6 +57,7 @@ export function rowsOf(run: Run): Row[] {
       (sum, report) => sum + probesOf(report, downAtMs, downAtMs + downMs),
       0,
     );
+
     return {
       title: fault.title,
       coordination: options.coordination,
@@ -68,6 +70,7 @@ export function rowsOf(run: Run): Row[] {
       wrong: [...wrongAnswers(run, mode), ...wrongNodes(run)],
       probesPerSecond: probes * perSecond,
       callsPerSecond: calls * perSecond,
+      // The traffic was counted for a quarter of the outage.
       connectsPerSecond: 4 * (heard?.connections ?? Number.NaN) * perSecond,
       recoveredMs: Math.max(...recovered.map((atMs) => atMs - endedAtMs), 0),
       takenUnanswered: (fault.losses ?? 0) > 0 ? 0 : chargedOf(reports) - inTimeOf(reports),
@@ -79,6 +82,7 @@ function sorted(numbers: number[]): number[] {
   return numbers.sort((a, b) => a - b);
 }
 
+/** Returns each source's share of the decisions while the store was down. */
 function sharesOf(run: Run, mode: OnStoreFailure): Record<string, number> {
   const tally = sumOfTallies(run.reports.map(({ modes }) => modes[mode]!));
   const shares: Record<string, number> = {};
@@ -89,6 +93,7 @@ function sharesOf(run: Run, mode: OnStoreFailure): Record<string, number> {
     all += allowed + denied;
     shares[source] = (shares[source] ?? 0) + allowed + denied;
   }
+
   return Object.fromEntries(Object.entries(shares).map(([source, count]) => [source, count / all]));
 }
 
@@ -134,10 +139,12 @@ export function lineOf(row: Row, startedMs: number): string {
   const { title, mode, asked, wrong, longestMs, beyondMs, recoveredMs, degraded } = row;
   const shares = Object.entries(degraded).map(([source, share]) => `${source} ${percent(share)}`);
   const seconds = ((monotonicMs() - startedMs) / 1_000).toFixed(0);
-  return (
-    `[${seconds} s] ${title}, ${mode}: ${asked} asked, longest ${longestMs.toFixed(1)} ms, p99.9 ` +
-    `${beyondMs.toFixed(1)} ms beyond the timeout, ${shares.join(", ")}; back after ` +
-    `${recoveredMs.toFixed(0)} ms, ${row.takenUnanswered} taken late, ` +
-    `${row.probesPerSecond.toFixed(1)} probes/s${wrong.map((one) => `\n    WRONG: ${one}`).join("")}`
-  );
+  const measurements =
+    `${asked} asked, longest ${longestMs.toFixed(1)} ms, ` +
+    `p99.9 ${beyondMs.toFixed(1)} ms beyond the timeout, ${shares.join(", ")}`;
+  const recovery =
+    `back after ${recoveredMs.toFixed(0)} ms, ${row.takenUnanswered} taken late, ` +
+    `${row.probesPerSecond.toFixed(1)} probes/s`;
+  const errors = wrong.map((one) => `\n    WRONG: ${one}`).join("");
+  return `[${seconds} s] ${title}, ${mode}: ${measurements}; ${recovery}${errors}`;
 }

@@ -56,20 +56,24 @@ export async function runFault(fault: Fault, nodes: Nodes, options: RunOptions):
     if (fault.fromTheStart !== true) {
       await nodes.phase("before");
       await pass(options.beforeMs);
-      await ready(nodes);
+      await waitUntilReady(nodes);
       await nodes.phase("failing");
       await scene.begin(nodes);
     }
+
     await nodes.phase("down");
     const downAtMs = monotonicMs();
-    const heard = await outage(fault.lastsMs ?? options.outageMs, nodes, scene, options);
+    const heard = await runOutage(fault.lastsMs ?? options.outageMs, nodes, scene, options);
     const downMs = monotonicMs() - downAtMs;
+
     await nodes.phase("healing");
     await scene.end(nodes);
     const endedAtMs = monotonicMs();
+
     await nodes.phase("after");
     await pass(options.afterMs);
-    await recovered(nodes, modes.length * RECOVERING_KEYS);
+    await waitForRecovery(nodes, modes.length * RECOVERING_KEYS);
+
     await nodes.tell({ do: "stop" });
     const reports = await nodes.report();
     const unhandled = nodes.unhandled.slice(unhandledBefore);
@@ -86,25 +90,27 @@ export async function runFault(fault: Fault, nodes: Nodes, options: RunOptions):
  * Returns the traffic of the second quarter: by then all nodes have noticed the outage, and the new limiter does not
  * exist yet.
  */
-async function outage(
+async function runOutage(
   ms: number,
   nodes: Nodes,
   scene: Scene,
   { sample }: RunOptions,
 ): Promise<Heard | undefined> {
-  const quarter = async () => {
+  const passQuarter = async () => {
     for (let index = 0; index < SAMPLES; index += 1) {
       await pass(ms / 4 / SAMPLES);
       await sample?.();
     }
   };
-  await quarter();
+
+  await passQuarter();
   const before = scene.heard?.();
-  await quarter();
+  await passQuarter();
   const after = scene.heard?.();
   await nodes.all[0]!.tell({ do: "newcomer" });
-  await quarter();
-  await quarter();
+  await passQuarter();
+  await passQuarter();
+
   if (before === undefined || after === undefined) return undefined;
   return {
     connections: after.connections - before.connections,
@@ -114,16 +120,17 @@ async function outage(
 }
 
 /** Waits until each node is denied HOT_KEY, and gives credit under `hybrid`. */
-function ready(nodes: Nodes): Promise<void> {
+function waitUntilReady(nodes: Nodes): Promise<void> {
   return eventually(async () => {
     const modes = (await nodes.tell({ do: "unready" })).flat();
-    if (modes.length > 0)
+    if (modes.length > 0) {
       throw new Error(`the hot key is not used up, or credit is missing, under ${modes}`);
+    }
   });
 }
 
 /** Waits until each node has a decision of the store for each key. If one never gets it, the table shows that. */
-async function recovered(nodes: Nodes, keys: number): Promise<void> {
+async function waitForRecovery(nodes: Nodes, keys: number): Promise<void> {
   const all = async () => {
     const counts = (await nodes.tell({ do: "recovered" })) as number[];
     if (counts.some((count) => count < keys)) throw new Error(`${counts} of ${keys}`);

@@ -3,12 +3,13 @@
 import assert from "node:assert/strict";
 import { describe, test } from "vitest";
 import type { Fault, Heard } from "./fault.ts";
-import type { ModeReport, NodeReport } from "./orders.ts";
+import { type ModeReport, type NodeReport, SUM_LIMIT } from "./orders.ts";
 import type { Run } from "./run-fault.ts";
 import { wrongAnswers, wrongNodes } from "./verdict.ts";
 
 const KEYS = ["sum", ...[0, 1, 2, 3, 4, 5].map((index) => `after-${index}`)];
 
+/** A correct report: 400 checks, of which 100 were for the key "sum", and 50 of those were allowed and charged. */
 function reportOf(changes: Partial<ModeReport> = {}): ModeReport {
   return {
     asked: 400,
@@ -21,7 +22,7 @@ function reportOf(changes: Partial<ModeReport> = {}): ModeReport {
       "down fallback": { allowed: 6, denied: 9 },
     },
     allowed: { "sum before store": 50, "outage-1 down fallback": 6, "after-1 after store": 20 },
-    sumRemaining: 500_000 - 50,
+    sumRemaining: SUM_LIMIT - 50,
     late: 0,
     lastCreditAtMs: Number.NaN,
     outageKeys: { hot: { all: 10, degraded: 10 } },
@@ -87,7 +88,7 @@ describe("the judge of a fault", () => {
     assert.deepEqual(judged(), []);
     assert.deepEqual(judged({ node: { circuits: [opened(0), probed(50), opened(60)] } }), []);
     assert.deepEqual(judged({ heard: { connections: 9, probes: 0, checks: 0 } }), []);
-    assert.deepEqual(judged({ fault: { losses: 1 }, report: { sumRemaining: 500_000 } }), []);
+    assert.deepEqual(judged({ fault: { losses: 1 }, report: { sumRemaining: SUM_LIMIT } }), []);
   });
 
   test("accepts a correct run with credit", () => {
@@ -101,80 +102,158 @@ describe("the judge of a fault", () => {
       "outage-1 failing store": 8,
     };
     const report = { tally, allowed, lastCreditAtMs: 2_000 };
+
     assert.deepEqual(judged({ coordination: "hybrid", report }), []);
   });
 
+  /** A report with a fallback that works, and these decisions of another source while the store is down. */
   const down = (name: string, allowed: number, denied: number) => ({
     tally: { "down fallback": { allowed: 1, denied: 1 }, [`down ${name}`]: { allowed, denied } },
   });
-  const wrong: readonly (readonly [string, Changes, RegExp])[] = [
-    ["an unanswered call", { report: { answered: 399 } }, /1 of 400 are not answered/],
-    ["a rejection", { report: { rejected: ["TidegateError"] } }, /1 rejected: TidegateError/],
-    ["another policy's answer", { report: down("fail-open", 1, 0) }, /fail-open under local/],
-    ["a decision by a store that is down", { report: down("store", 0, 1) }, /store that is down/],
-    ["an allowed request from memory", { report: down("cache", 1, 0) }, /1 allowed by cache/],
-    ["a fault without effect", { report: { tally: {} } }, /the fault was not there/],
-    [
-      "more than the limit from the fallback of one node",
-      { report: { allowed: { "outage-1 down fallback": 21 } } },
-      /21 of 20 units/,
-    ],
-    [
-      "too many units from the store",
-      { report: { allowed: { "after-1 after store": 21 } } },
-      /21 of 20/,
-    ],
-    ["a used-up key", { report: { allowed: { "hot after store": 1 } } }, /was used up/],
-    ["a double charge", { report: { sumRemaining: 500_000 - 101 } }, /101 units charged for 100/],
-    ["a lost charge", { report: { sumRemaining: 500_000 - 49 } }, /49 units charged, and 50/],
-    ["a lost late charge", { report: { late: 1 } }, /50 units charged, and 51 allowed/],
-    ["no recovery", { report: { recoveredAtMs: { sum: 1 } } }, /only 1 of 7 keys recovered/],
-    ["degraded neighbours", { isDown: () => false }, /10 of 10 answers degraded/],
-    ["credit under central", { report: down("credit", 0, 1) }, /answers from credit under local/],
-    [
-      "credit that lasts too long",
-      { coordination: "hybrid", report: { lastCreditAtMs: 2_003 } },
-      /credit given 2003 ms after/,
-    ],
-    [
-      "too many units from credit and the store",
-      { report: { allowed: { "after-1 after store": 11, "after-1 after credit": 15 } } },
-      /26 of 25/,
-    ],
-    ["credit for a used-up key", { report: { allowed: { "hot down credit": 1 } } }, /was used up/],
-    [
-      "unpaid credit although the store always answered",
-      { fault: { leaves: "all" }, report: { tally: {}, allowed: { "sum down credit": 51 } } },
-      /50 units charged, and 51/,
-    ],
-    [
-      "too much unpaid credit",
-      { coordination: "hybrid", report: { allowed: { "sum down credit": 63 } } },
-      /50 units charged, and 63/,
-    ],
-    ["an unhandled rejection", { unhandled: ["Error: x"] }, /not handled: Error: x/],
-    ["an early probe", { node: { circuits: [opened(0), probed(40)] } }, /after 40 ms, and not 48/],
-    [
-      "a second probe too early",
-      { node: { circuits: [opened(0), probed(50), opened(60), probed(120)] } },
-      /after 60 ms, and not 98/,
-    ],
-    [
-      "calls while it is down",
-      { heard: { connections: 0, probes: 0, checks: 1 } },
-      /1 script calls/,
-    ],
-    [
-      "pings without a probe",
-      { heard: { connections: 0, probes: 1, checks: 0 } },
-      /1 pings for 0 probes/,
-    ],
-    ["a newcomer's rejection", { node: { newcomers: ["rejected: x"] } }, /newcomer rejected: x/],
-    ["a close that hangs", { node: { unsettled: 1 } }, /1 close\(\) did not settle/],
+  const wrong: readonly { what: string; changes: Changes; message: RegExp }[] = [
+    {
+      what: "an unanswered call",
+      changes: { report: { answered: 399 } },
+      message: /1 of 400 are not answered/,
+    },
+    {
+      what: "a rejection",
+      changes: { report: { rejected: ["TidegateError"] } },
+      message: /1 rejected: TidegateError/,
+    },
+    {
+      what: "another policy's answer",
+      changes: { report: down("fail-open", 1, 0) },
+      message: /fail-open under local/,
+    },
+    {
+      what: "a decision by a store that is down",
+      changes: { report: down("store", 0, 1) },
+      message: /store that is down/,
+    },
+    {
+      what: "an allowed request from memory",
+      changes: { report: down("cache", 1, 0) },
+      message: /1 allowed by cache/,
+    },
+    {
+      what: "a fault without effect",
+      changes: { report: { tally: {} } },
+      message: /the fault was not there/,
+    },
+    {
+      what: "more than the limit from the fallback of one node",
+      changes: { report: { allowed: { "outage-1 down fallback": 21 } } },
+      message: /21 of 20 units/,
+    },
+    {
+      what: "too many units from the store",
+      changes: { report: { allowed: { "after-1 after store": 21 } } },
+      message: /21 of 20/,
+    },
+    {
+      what: "a used-up key",
+      changes: { report: { allowed: { "hot after store": 1 } } },
+      message: /was used up/,
+    },
+    {
+      what: "a double charge",
+      changes: { report: { sumRemaining: SUM_LIMIT - 101 } },
+      message: /101 units charged for 100/,
+    },
+    {
+      what: "a lost charge",
+      changes: { report: { sumRemaining: SUM_LIMIT - 49 } },
+      message: /49 units charged, and 50/,
+    },
+    {
+      what: "a lost late charge",
+      changes: { report: { late: 1 } },
+      message: /50 units charged, and 51 allowed/,
+    },
+    {
+      what: "no recovery",
+      changes: { report: { recoveredAtMs: { sum: 1 } } },
+      message: /only 1 of 7 keys recovered/,
+    },
+    {
+      what: "degraded neighbours",
+      changes: { isDown: () => false },
+      message: /10 of 10 answers degraded/,
+    },
+    {
+      what: "credit under central",
+      changes: { report: down("credit", 0, 1) },
+      message: /answers from credit under local/,
+    },
+    {
+      what: "credit that lasts too long",
+      changes: { coordination: "hybrid", report: { lastCreditAtMs: 2_003 } },
+      message: /credit given 2003 ms after/,
+    },
+    {
+      what: "too many units from credit and the store",
+      changes: { report: { allowed: { "after-1 after store": 11, "after-1 after credit": 15 } } },
+      message: /26 of 25/,
+    },
+    {
+      what: "credit for a used-up key",
+      changes: { report: { allowed: { "hot down credit": 1 } } },
+      message: /was used up/,
+    },
+    {
+      what: "unpaid credit although the store always answered",
+      changes: {
+        fault: { leaves: "all" },
+        report: { tally: {}, allowed: { "sum down credit": 51 } },
+      },
+      message: /50 units charged, and 51/,
+    },
+    {
+      what: "too much unpaid credit",
+      changes: { coordination: "hybrid", report: { allowed: { "sum down credit": 63 } } },
+      message: /50 units charged, and 63/,
+    },
+    {
+      what: "an unhandled rejection",
+      changes: { unhandled: ["Error: x"] },
+      message: /not handled: Error: x/,
+    },
+    {
+      what: "an early probe",
+      changes: { node: { circuits: [opened(0), probed(40)] } },
+      message: /after 40 ms, and not 48/,
+    },
+    {
+      what: "a second probe too early",
+      changes: { node: { circuits: [opened(0), probed(50), opened(60), probed(120)] } },
+      message: /after 60 ms, and not 98/,
+    },
+    {
+      what: "calls while it is down",
+      changes: { heard: { connections: 0, probes: 0, checks: 1 } },
+      message: /1 script calls/,
+    },
+    {
+      what: "pings without a probe",
+      changes: { heard: { connections: 0, probes: 1, checks: 0 } },
+      message: /1 pings for 0 probes/,
+    },
+    {
+      what: "a newcomer's rejection",
+      changes: { node: { newcomers: ["rejected: x"] } },
+      message: /newcomer rejected: x/,
+    },
+    {
+      what: "a close that hangs",
+      changes: { node: { unsettled: 1 } },
+      message: /1 close\(\) did not settle/,
+    },
   ];
-  for (const [what, changes, message] of wrong) {
+  for (const { what, changes, message } of wrong) {
     test(`reports ${what}`, () => {
       const found = judged(changes);
+
       assert.ok(
         found.some((one) => message.test(one)),
         `${message} is not in ${JSON.stringify(found)}`,

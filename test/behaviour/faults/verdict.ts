@@ -28,14 +28,15 @@ const DEGRADED = {
 
 /** A timer may fire this much too early, in milliseconds. */
 const EARLY_MS = 2;
-const STEP_MS_MIN = 50;
-const STEP_MS_MAX = 250;
+/** A circuit's backoff doubles from the first value up to the second. */
+const BACKOFF_MS_MIN = 50;
+const BACKOFF_MS_MAX = 250;
 
 /** Returns the errors in the decisions under one failure policy. */
 export function wrongAnswers(run: Run, mode: OnStoreFailure): string[] {
   const reports = run.reports.map(({ modes }) => modes[mode]!);
   return [
-    ...reports.flatMap(wrongBooks),
+    ...reports.flatMap(wrongSettling),
     ...wrongSources(run, sumOfTallies(reports), mode),
     ...wrongWhileDown(run, sumOfTallies(reports), mode),
     ...wrongCredit(run, reports),
@@ -55,22 +56,22 @@ export function wrongNodes(run: Run): string[] {
     ...run.reports
       .filter(({ unsettled }) => unsettled > 0)
       .map(({ unsettled }) => `${unsettled} close() did not settle`),
-    ...run.reports.flatMap(({ newcomers }) => {
-      return newcomers
-        .filter((answer) => answer.startsWith("rejected"))
-        .map((a) => `newcomer ${a}`);
-    }),
+    ...run.reports
+      .flatMap(({ newcomers }) => newcomers)
+      .filter((answer) => answer.startsWith("rejected"))
+      .map((answer) => `newcomer ${answer}`),
   ];
 }
 
 /** Every call must settle, and none may reject. */
-function wrongBooks({ asked, answered, rejected }: ModeReport): string[] {
-  const rejections = rejected.length > 0 ? [`${rejected.length} rejected: ${rejected[0]}`] : [];
-  return asked === answered
-    ? rejections
-    : [...rejections, `${asked - answered} of ${asked} are not answered`];
+function wrongSettling({ asked, answered, rejected }: ModeReport): string[] {
+  const wrong: string[] = [];
+  if (rejected.length > 0) wrong.push(`${rejected.length} rejected: ${rejected[0]}`);
+  if (asked !== answered) wrong.push(`${asked - answered} of ${asked} are not answered`);
+  return wrong;
 }
 
+/** Each decision must come from the store or from the failure policy, and be one that its source can make. */
 function wrongSources({ options }: Run, tally: Tally, mode: OnStoreFailure): string[] {
   const credit = options.coordination === "hybrid" ? ["credit"] : [];
   const fine = new Set(["store", "cache", DEGRADED[mode], ...credit]);
@@ -86,16 +87,18 @@ function wrongSources({ options }: Run, tally: Tally, mode: OnStoreFailure): str
   });
 }
 
+/** While the whole store is down, the failure policy must decide, and the store must not. */
 function wrongWhileDown({ fault }: Run, tally: Tally, mode: OnStoreFailure): string[] {
   if (fault.leaves !== "down") return [];
   const store = tally["down store"];
   const degraded = tally[`down ${DEGRADED[mode]}`];
-  return [
-    ...(store === undefined
-      ? []
-      : [`${store.allowed + store.denied} answers of a store that is down`]),
-    ...(degraded === undefined ? ["no degraded answer: the fault was not there"] : []),
-  ];
+
+  const wrong: string[] = [];
+  if (store !== undefined) {
+    wrong.push(`${store.allowed + store.denied} answers of a store that is down`);
+  }
+  if (degraded === undefined) wrong.push("no degraded answer: the fault was not there");
+  return wrong;
 }
 
 /** Credit must end soon after the store went down. */
@@ -114,24 +117,12 @@ function wrongCredit({ fault, reports: nodes, downAtMs }: Run, reports: readonly
  * one unit for each node, and "local" allows it on each node.
  */
 function wronglyAllowed(run: Run, mode: OnStoreFailure, reports: readonly ModeReport[]): string[] {
+  // Each loss of the counters hands out the limit once more.
   const lives = 1 + (run.fault.losses ?? 0);
   const nodes = run.reports.length;
-  const byStore = new Map<string, number>();
-  const withCredit = new Map<string, number>();
-  const byFallback = new Map<string, number>();
+  const { byStore, withCredit, byFallback, hotLate } = sumAllowedUnits(reports);
+
   const wrong: string[] = [];
-  let hotLate = 0;
-  for (const { allowed } of reports) {
-    for (const [name, units] of Object.entries(allowed)) {
-      const [key, phase, source] = name.split(" ") as [string, string, string];
-      if (key === SUM_KEY) continue;
-      const isStored = source === "store" || source === "credit";
-      const sums = source === "store" ? byStore : source === "fallback" ? byFallback : undefined;
-      sums?.set(key, (sums.get(key) ?? 0) + units);
-      if (isStored) withCredit.set(key, (withCredit.get(key) ?? 0) + units);
-      if (key === HOT_KEY && isStored && phase !== "before") hotLate += units;
-    }
-  }
   for (const [key, units] of byStore) {
     const bound = lives * POOL_LIMIT;
     if (units > bound) wrong.push(`${units} of ${bound} units of ${key} allowed by the store`);
@@ -150,6 +141,27 @@ function wronglyAllowed(run: Run, mode: OnStoreFailure, reports: readonly ModeRe
   return wrong;
 }
 
+/** Adds up the allowed units of each key that can run out. `hotLate` are those of HOT_KEY after it was used up. */
+function sumAllowedUnits(reports: readonly ModeReport[]) {
+  const byStore = new Map<string, number>();
+  const withCredit = new Map<string, number>();
+  const byFallback = new Map<string, number>();
+  let hotLate = 0;
+
+  for (const [name, units] of reports.flatMap(({ allowed }) => Object.entries(allowed))) {
+    const [key, phase, source] = name.split(" ") as [string, string, string];
+    if (key === SUM_KEY) continue;
+
+    const addTo = (sums: Map<string, number>) => sums.set(key, (sums.get(key) ?? 0) + units);
+    const isStored = source === "store" || source === "credit";
+    if (source === "store") addTo(byStore);
+    if (source === "fallback") addTo(byFallback);
+    if (isStored) addTo(withCredit);
+    if (key === HOT_KEY && isStored && phase !== "before") hotLate += units;
+  }
+  return { byStore, withCredit, byFallback, hotLate };
+}
+
 /** Redis must hold all units of SUM_KEY that were allowed in time, and none of them twice. */
 function wrongCharges({ fault }: Run, reports: readonly ModeReport[]): string[] {
   const charged = chargedOf(reports);
@@ -157,7 +169,8 @@ function wrongCharges({ fault }: Run, reports: readonly ModeReport[]): string[] 
   const inTime = inTimeOf(reports);
   const late = reports.reduce((sum, report) => sum + report.late, 0);
   if (charged > asked) return [`${charged} units charged for ${asked} asked for`];
-  // A payment without an answer is not sent again.
+
+  // A payment without an answer is not sent again, so some credit may stay unpaid if the store ever failed to answer.
   const isCalm = Object.keys(sumOfTallies(reports)).every((name) =>
     / (store|cache|credit)$/.test(name),
   );
@@ -177,12 +190,10 @@ export function chargedOf(reports: readonly ModeReport[]): number {
 
 /** Returns the units of SUM_KEY that were allowed in time, by the store or on credit. */
 export function inTimeOf(reports: readonly ModeReport[], sources = / (store|credit)$/): number {
-  return reports.reduce((sum, { allowed }) => {
-    const own = Object.entries(allowed).filter(([name]) => {
-      return name.startsWith(`${SUM_KEY} `) && sources.test(name);
-    });
-    return own.reduce((units, [, one]) => units + one, sum);
-  }, 0);
+  return reports
+    .flatMap(({ allowed }) => Object.entries(allowed))
+    .filter(([name]) => name.startsWith(`${SUM_KEY} `) && sources.test(name))
+    .reduce((sum, [, units]) => sum + units, 0);
 }
 
 /** Every fourth check is for SUM_KEY. */
@@ -210,9 +221,10 @@ function wrongProbes(events: readonly CircuitEvent[]): string[] {
     if (state === "closed") opened.set(circuit, 0);
     if (state === "open") opened.set(circuit, (opened.get(circuit) ?? 0) + 1);
     if (state !== "half-open") continue;
+
     if (before?.state !== "open") wrong.push(`a probe of a circuit that was ${before?.state}`);
     const steps = opened.get(circuit)! - 1;
-    const min = Math.min(STEP_MS_MIN * 2 ** Math.min(steps, 8), STEP_MS_MAX) - EARLY_MS;
+    const min = Math.min(BACKOFF_MS_MIN * 2 ** Math.min(steps, 8), BACKOFF_MS_MAX) - EARLY_MS;
     const waited = atMs - before!.atMs;
     if (waited < min) wrong.push(`a probe after ${waited} ms, and not ${min}`);
   }
@@ -225,10 +237,11 @@ function wrongCalls({ fault, heard, reports, downAtMs, downMs }: Run): string[] 
   const probes = reports.reduce((sum, report) => {
     return sum + probesOf(report, downAtMs, downAtMs + downMs);
   }, 0);
-  return [
-    ...(heard.checks > 0 ? [`${heard.checks} script calls to a store that is down`] : []),
-    ...(heard.probes > probes ? [`${heard.probes} pings for ${probes} probes`] : []),
-  ];
+
+  const wrong: string[] = [];
+  if (heard.checks > 0) wrong.push(`${heard.checks} script calls to a store that is down`);
+  if (heard.probes > probes) wrong.push(`${heard.probes} pings for ${probes} probes`);
+  return wrong;
 }
 
 /** A failing part of the store must not degrade the others. */

@@ -74,8 +74,7 @@ const NODES: Record<string, (t: TestContext, options: DropInOptions) => Promise<
       providers: [{ provide: APP_GUARD, useClass: ThrottlerGuard }],
     });
     t.onTestFinished(() => app.close());
-    const url = await serve(t, (await app.init()).getHttpServer());
-    return url;
+    return await serve(t, (await app.init()).getHttpServer());
   },
 };
 
@@ -94,9 +93,11 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
       t.onTestFinished(extendTimeouts());
       const node = (prefix: string) => start(t, { store: redisStore({ url: redis.url }), prefix });
       const urls = [await node("a"), await node("a"), await node("a")];
+
       const responses = await Promise.all(
         Array.from({ length: 60 }, (_, index) => fetch(urls[index % 3]!)),
       );
+
       const left = responses
         .filter(({ ok }) => ok)
         .map(({ headers }) => Number(headers.get("x-ratelimit-remaining")));
@@ -114,6 +115,7 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
     test(`${name} counts in memory without Redis, if the option is set`, async (t) => {
       const store = redisStore({ url: `redis://127.0.0.1:${await freePort()}` });
       const url = await start(t, { store, prefix: "a", onStoreFailure: "local" });
+
       for (let hit = 1; hit <= 21; hit += 1)
         assert.equal((await fetch(url)).status, hit <= 20 ? 200 : 429);
     });
@@ -139,6 +141,7 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
       providers: [{ provide: APP_GUARD, useClass: ThrottlerGuard }],
     };
     const start = async () => (await createApplication(module)).init();
+
     for (const expected of [200, 200, 429]) {
       const [other, app] = [await start(), await start()];
       await other.close();
@@ -157,9 +160,11 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
     await store.shutdown();
     store.init({ windowMs: CENTURY_MS });
     const startMs = Date.now();
+
     const first = await store.increment("k");
     await store.increment("k");
     await store.decrement("k");
+
     for (const count of [first, await store.get("k"), await store.increment("other")]) {
       assert.equal(count?.totalHits, 1);
       // A window that is aligned to the clock would end decades earlier.
@@ -183,9 +188,11 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
         .use(limit)
         .use((req, res) => res.sendStatus(Number(req.query.status))),
     );
+
     await fetch(`${url}?status=401`);
     assert.equal((await fetch(`${url}?status=200`)).headers.get("x-ratelimit-remaining"), "0");
     await eventually(async () => assert.equal((await limit.getKey("127.0.0.1"))?.totalHits, 1));
+
     await limit.resetKey("127.0.0.1");
     assert.equal(await limit.getKey("127.0.0.1"), undefined);
   });
@@ -216,11 +223,16 @@ test("express-rate-limit: middlewares with other prefixes count apart", async (t
       .use(limits)
       .use((_req, res) => res.end()),
   );
-  assert.deepEqual([(await fetch(url)).status, (await fetch(url)).status], [200, 429]);
+
+  assert.equal((await fetch(url)).status, 200);
+  assert.equal((await fetch(url)).status, 429);
 });
 
-/** Runs hits at random times, with `Date` as the clock of a library's own store and of the drop-in. */
-function compareHits(start: (options: DropInOptions) => () => Promise<[unknown, unknown]>) {
+/** Makes one hit on the drop-in and one on the library's own store, and returns both answers. */
+type HitBoth = () => Promise<{ dropIn: unknown; original: unknown }>;
+
+/** Expects equal answers to hits at random times. `Date` is the clock of both stores. */
+function compareHits(start: (options: DropInOptions) => HitBoth) {
   vi.useFakeTimers({ toFake: ["Date", "setInterval", "clearInterval"], now: 1_234_567 });
   const gaps = fc.array(fc.oneof(fc.nat(500), fc.nat(12_000)), { maxLength: 30, size: "max" });
   return fc.assert(
@@ -228,7 +240,8 @@ function compareHits(start: (options: DropInOptions) => () => Promise<[unknown, 
       const hit = start({ store: memoryStore({ clock: { now: () => 1_000 * Date.now() } }) });
       for (const gapMs of gapsMs) {
         vi.setSystemTime(Date.now() + gapMs);
-        assert.deepEqual(...(await hit()));
+        const { dropIn, original } = await hit();
+        assert.deepEqual(dropIn, original);
       }
     }),
     { numRuns: 30 },
@@ -237,9 +250,13 @@ function compareHits(start: (options: DropInOptions) => () => Promise<[unknown, 
 
 test("express-rate-limit: counts and reset times equal those of its own store", () =>
   compareHits((options) => {
-    const [own, theirs] = [expressRateLimitStore(options), new MemoryStore()];
-    for (const store of [own, theirs]) store.init({ windowMs: 10_000 } as Options);
-    return async () => [await own.increment("k"), { ...(await theirs.increment("k")) }];
+    const dropIn = expressRateLimitStore(options);
+    const original = new MemoryStore();
+    for (const store of [dropIn, original]) store.init({ windowMs: 10_000 } as Options);
+    return async () => ({
+      dropIn: await dropIn.increment("k"),
+      original: { ...(await original.increment("k")) },
+    });
   }));
 
 describe("@fastify/rate-limit", () => {
@@ -258,12 +275,20 @@ describe("@fastify/rate-limit", () => {
     assert.throws(() => app.get("/d", route({ continueExceeding: true }), ok), {
       field: "continueExceeding",
     });
-    const statuses: number[] = [];
-    for (const line of ["GET /a", "HEAD /a", "GET /a", "POST /a", "GET /b", "GET /c"]) {
-      const [method, url] = line.split(" ") as ["GET", string];
-      statuses.push((await app.inject({ method, url })).statusCode);
+
+    const steps = [
+      { method: "GET", url: "/a", status: 200 },
+      { method: "HEAD", url: "/a", status: 429 },
+      // The second denial is a ban.
+      { method: "GET", url: "/a", status: 403 },
+      { method: "POST", url: "/a", status: 200 },
+      { method: "GET", url: "/b", status: 200 },
+      { method: "GET", url: "/c", status: 429 },
+    ] as const;
+    for (const { method, url, status } of steps) {
+      const response = await app.inject({ method, url });
+      assert.equal(response.statusCode, status, `${method} ${url}`);
     }
-    assert.deepEqual(statuses, [200, 429, 403, 200, 200, 429]);
   });
 
   test("createRateLimit() counts, reads and refunds", async () => {
@@ -274,6 +299,7 @@ describe("@fastify/rate-limit", () => {
       await limit(request, { increment: false }),
       await limit(request, { refund: true }),
     ]);
+
     const counts: { remaining: number; ttl: number }[] = (await app.inject("/")).json();
     assert.deepEqual(
       counts.map(({ remaining }) => remaining),
@@ -284,14 +310,15 @@ describe("@fastify/rate-limit", () => {
 });
 
 describe("@nestjs/throttler", () => {
-  for (const [blockMs, seconds] of [
-    [0, 10],
-    [30_000, 30],
-  ] as const) {
+  for (const { blockMs, seconds } of [
+    { blockMs: 0, seconds: 10 },
+    { blockMs: 30_000, seconds: 30 },
+  ]) {
     test(`with a blockDuration of ${blockMs}, a denial lasts ${seconds} seconds`, async () => {
       const clock = manualClock();
       const storage = nestThrottlerStorage({ store: memoryStore({ clock }) });
       const hit = () => storage.increment("k", 10_000, 1, blockMs, "default");
+
       assert.deepEqual(await hit(), {
         totalHits: 1,
         timeToExpire: 10,
@@ -309,8 +336,9 @@ describe("@nestjs/throttler", () => {
   for (const blockMs of [0, 3_000, 10_000, 25_000]) {
     test(`with a blockDuration of ${blockMs}, the answers equal those of its own storage`, () =>
       compareHits((options) => {
-        const storages = [nestThrottlerStorage(options), new ThrottlerStorageService()] as const;
-        const hit = async (storage: (typeof storages)[number]) => {
+        const dropIn = nestThrottlerStorage(options);
+        const original = new ThrottlerStorageService();
+        const hit = async (storage: typeof dropIn | typeof original) => {
           const { isBlocked, totalHits, timeToExpire, timeToBlockExpire } = await storage.increment(
             "k",
             10_000,
@@ -320,7 +348,7 @@ describe("@nestjs/throttler", () => {
           );
           return isBlocked ? { timeToExpire, timeToBlockExpire } : { timeToExpire, totalHits };
         };
-        return async () => [await hit(storages[0]), await hit(storages[1])];
+        return async () => ({ dropIn: await hit(dropIn), original: await hit(original) });
       }));
   }
 
@@ -331,9 +359,11 @@ describe("@nestjs/throttler", () => {
     const hit = () => storage.increment("k", 60_000, 3, 1_000, "default");
     await hit();
     await hit();
+
     const shed = { allowed: false, remaining: 0, retryAfterMs: 1_000, source: "overload" } as const;
     memory.check = (part) => ({ ...memory.peek(part), ...shed });
     assert.equal((await hit()).isBlocked, true);
+
     memory.check = check;
     assert.equal((await hit()).totalHits, 3);
   });
@@ -342,11 +372,14 @@ describe("@nestjs/throttler", () => {
     const storage = nestThrottlerStorage({ store: memoryStore({ clock: manualClock() }) });
     const hit = (key: string, limit: number) =>
       storage.increment(key, 60_000, limit, 60_000, "default");
+
     for (let limit = 1; limit <= 1_100; limit += 1)
       assert.equal((await hit("k", limit)).totalHits, limit);
+
     for (const limit of [0, 1.5, 1e6, 1e12, Number.POSITIVE_INFINITY]) {
       assert.equal((await hit(String(limit), limit)).isBlocked, limit === 0);
     }
+
     const closed = await storage.increment("closed", 60_000, 0, 5_000, "default");
     assert.partialDeepStrictEqual(closed, { isBlocked: true, timeToBlockExpire: 5 });
   });
@@ -358,8 +391,10 @@ test("the numbers of a host are validated, and may be digits", async () => {
   const hit = (...args: unknown[]) => Reflect.apply(increment, undefined, ["k", ...args]);
   await assert.rejects(hit(60), { field: "limit", message: /version 6/ });
   assert.equal((await hit("60000", "1", "60000", "default")).timeToExpire, 60);
+
   const { consume } = betterAuthStorage({ store });
   await assert.rejects(consume("k", { window: 10, max: Number.NaN }), { field: "max" });
+
   const counts = expressRateLimitStore({ store });
   assert.throws(() => counts.init({ windowMs: Number.NaN }), { field: "windowMs" });
   await assert.rejects(counts.increment("k"), { field: "windowMs" });
@@ -370,12 +405,15 @@ test("two open stores with one name are reported once, but a reload and a restar
   const store = memoryStore();
   asDevServer(t);
   await betterAuthStorage({ store }).close();
+
   const reloaded = { store, prefix: "dev", singleton: "dev" };
   for (const options of [{ store }, { store: memoryStore() }, reloaded, reloaded])
     t.onTestFinished(betterAuthStorage(options).close);
   assert.equal(mock.calls.length, 0);
+
   for (const options of [{ store }, { store }]) t.onTestFinished(betterAuthStorage(options).close);
   assert.equal(mock.calls.length, 1);
+
   process.env.NODE_ENV = "production";
   t.onTestFinished(betterAuthStorage(reloaded).close);
   assert.equal(mock.calls.length, 2);
@@ -385,6 +423,7 @@ test("the storage for better-auth counts in seconds, and accepts any key and lim
   const clock = manualClock();
   const { consume } = betterAuthStorage({ store: memoryStore({ clock }) });
   const hit = (max = 1) => consume("/path".repeat(3_000), { window: 10, max });
+
   assert.deepEqual(await hit(), { allowed: true, retryAfter: null });
   clock.advanceMs(2_500);
   assert.deepEqual(await hit(), { allowed: false, retryAfter: 8 });

@@ -13,6 +13,7 @@ test("two services on one Redis allow exactly the limit", {
   skip: withoutRedis,
 }, async () => {
   const results = await showExactness({ requests: REQUESTS, concurrency: 256, roomMs: 10_000 });
+
   assert.deepEqual(
     results.map(({ limit }) => limit),
     ["fixed window", "token bucket"],

@@ -35,12 +35,23 @@ const LIMITS: readonly (readonly Limit[])[] = [
 ];
 
 const doubles = (...numbers: number[]) => Buffer.from(new Float64Array(numbers).buffer);
+/** A stored value is its rules as text, up to a "|", and then their states as doubles. */
 const bytesOf = (head: string, ...numbers: number[]) => {
   return Buffer.concat([Buffer.from(head), doubles(...numbers)]);
 };
 
 const NOW_US = Date.UTC(2026, 5, 1, 12) * 1_000;
-const SOON = NOW_US + 3_600_000_000;
+const IN_AN_HOUR_US = NOW_US + 3_600_000_000;
+
+/** One reservation in a ledger: four doubles and eight bytes of text. */
+const hold = (at: number, held: number, until = IN_AN_HOUR_US) =>
+  Buffer.concat([doubles(at, 0, held, until), Buffer.alloc(8, " ")]);
+const HOLD_BYTES = 40;
+
+/** A ledger follows the state of a key. The last of its first three doubles is the number of its holds. */
+const ledger = (count: number, ...rest: Buffer[]) =>
+  Buffer.concat([doubles(IN_AN_HOUR_US, 0, count), ...rest]);
+const LEDGER_HEAD_BYTES = 3 * 8;
 
 /** More numbers than Lua can unpack at once. */
 const MANY = new Array<number>(20_000).fill(1);
@@ -61,20 +72,20 @@ const FOREIGN: readonly Buffer[] = [
     return Buffer.from(text);
   }),
   // Possible values of a newer version.
-  bytesOf("zz,1|", SOON, 5),
-  bytesOf("zz,1;tb,100000,1,10|", SOON, 5, SOON, 5),
-  bytesOf("tb,100000,1,10;zz,1|", SOON, 5, SOON, 5),
-  bytesOf("tb2,100000,1|", SOON, 5),
-  bytesOf("tb,100000,1|", SOON, 5),
-  bytesOf("tb,100000|", SOON, 5),
-  bytesOf("tb,100000,1,10#|", SOON, 5),
-  bytesOf("2:tb,100000,1,10|", SOON, 5),
+  bytesOf("zz,1|", IN_AN_HOUR_US, 5),
+  bytesOf("zz,1;tb,100000,1,10|", IN_AN_HOUR_US, 5, IN_AN_HOUR_US, 5),
+  bytesOf("tb,100000,1,10;zz,1|", IN_AN_HOUR_US, 5, IN_AN_HOUR_US, 5),
+  bytesOf("tb2,100000,1|", IN_AN_HOUR_US, 5),
+  bytesOf("tb,100000,1|", IN_AN_HOUR_US, 5),
+  bytesOf("tb,100000|", IN_AN_HOUR_US, 5),
+  bytesOf("tb,100000,1,10#|", IN_AN_HOUR_US, 5),
+  bytesOf("2:tb,100000,1,10|", IN_AN_HOUR_US, 5),
   bytesOf("fwx,3600000000|", NOW_US, 5),
   bytesOf("fw3600000000|", NOW_US, 5),
   bytesOf("fw,3600000000,|", NOW_US, 5),
-  bytesOf("cwx|", NOW_US, 5, SOON),
-  bytesOf("cc,5|", 5, SOON, SOON, SOON),
-  bytesOf("ccx|", 5, SOON, SOON, SOON),
+  bytesOf("cwx|", NOW_US, 5, IN_AN_HOUR_US),
+  bytesOf("cc,5|", 5, IN_AN_HOUR_US, IN_AN_HOUR_US, IN_AN_HOUR_US),
+  bytesOf("ccx|", 5, IN_AN_HOUR_US, IN_AN_HOUR_US, IN_AN_HOUR_US),
   // Numbers that Lua parses, but no rule contains.
   ...["0", "-5", "0x10", "1e5", "nan", "inf", " 7", "", "9".repeat(40), "3600000000.5"].map(
     (window) => {
@@ -83,13 +94,13 @@ const FOREIGN: readonly Buffer[] = [
   ),
   ...["0,0", "0,1", "1,0", "9".repeat(40), `1,${"9".repeat(40)}`, `${"9".repeat(40)},7`].map(
     (rule) => {
-      return bytesOf(`tb,${rule},10|`, SOON, 5);
+      return bytesOf(`tb,${rule},10|`, IN_AN_HOUR_US, 5);
     },
   ),
   // Known rules with numbers that no version writes.
   ...[Number.NaN, Number.POSITIVE_INFINITY, 1e300, -5].flatMap((wrong) => [
     bytesOf("tb,100000,1,10|", wrong, 5),
-    bytesOf("tb,1000000,3,10|", SOON, wrong),
+    bytesOf("tb,1000000,3,10|", IN_AN_HOUR_US, wrong),
     bytesOf("fw,3600000000|", NOW_US, wrong),
     bytesOf("sw,3600000000|", NOW_US, 5, wrong),
     bytesOf("sl,3600000000|", wrong, NOW_US, NOW_US),
@@ -109,14 +120,14 @@ describe("foreign values", { skip: withoutRedis }, () => {
     store = openManualRedis(server, clock, "tidegate");
   });
   afterAll(() => server.stop());
-  beforeEach(async () => {
+  beforeEach(resetRedis);
+
+  async function resetRedis(): Promise<void> {
     await server.client.flushdb();
     await setRedisClock(server, NOW_US);
-  });
+  }
 
-  /**
-   * Puts a value under one key with `prepare`. Then checks that key and another one in the same tick, with each script.
-   */
+  /** Puts a value under one key with `prepare`. Expects each script to treat that key like a new one beside it. */
   async function expectUnused(
     policy: Policy,
     what: string,
@@ -124,27 +135,29 @@ describe("foreign values", { skip: withoutRedis }, () => {
   ): Promise<void> {
     const name = redisKey("tidegate", policy.name, "k");
     for (const script of ["checks", "works"] as const) {
-      await server.client.flushdb();
-      await setRedisClock(server, NOW_US);
+      await resetRedis();
       await prepare(name);
       const ask = async (key: string, cost: number) => {
         if (script === "checks") return store.check({ policy, key, cost });
         return (await store.run({ kind: "take", parts: [{ policy, key, cost }] })).decision;
       };
+
       const [foreign, beside] = await Promise.all([ask("k", 4), ask("other", 4)]);
-      const said = `${script} of ${policy.rules} over ${what}`;
-      assert.deepEqual({ ...foreign, key: "other" }, beside, said);
-      assert.equal(foreign!.remaining, 6, said);
-      assert.equal((await ask("k", 1)).remaining, 5, `${said}: counted from then on`);
+
+      const message = `${script} of ${policy.rules} over ${what}`;
+      assert.deepEqual({ ...foreign, key: "other" }, beside, message);
+      assert.equal(foreign!.remaining, 6, message);
+      assert.equal((await ask("k", 1)).remaining, 5, `${message}: counted from then on`);
       const expiry = await server.client.pttl(name);
-      assert.ok(expiry > 0, `${said}: it expires`);
+      assert.ok(expiry > 0, `${message}: it expires`);
     }
   }
 
   for (const limits of LIMITS.slice(0, sized(LIMITS.length, 3))) {
     const policy = createPolicy("api", { limits });
+    const label = `${policy.rules}${numbersOf(limits[0]!).soft ? ", soft" : ""}`;
 
-    test(`are ignored by the limits of ${policy.rules}${numbersOf(limits[0]!).soft ? ", soft" : ""}`, async () => {
+    test(`are ignored by the limits of ${label}`, async () => {
       for (const value of FOREIGN) {
         await expectUnused(policy, JSON.stringify(value.toString("latin1")), (name) => {
           return server.client.set(name, value);
@@ -152,7 +165,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
       }
     });
 
-    test(`of another type are ignored: ${policy.rules}${numbersOf(limits[0]!).soft ? ", soft" : ""}`, async () => {
+    test(`of another type are ignored: ${label}`, async () => {
       await expectUnused(policy, "a list", (name) => server.client.rpush(name, "x"));
       await expectUnused(policy, "a hash", (name) => server.client.hset(name, "x", "1"));
       await expectUnused(policy, "a sorted set", (name) => server.client.zadd(name, 1, "1:x"));
@@ -170,7 +183,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
 
   test("random bytes and truncated values are ignored", async () => {
     const policies = LIMITS.map((limits) => createPolicy("api", { limits }));
-    const whole = bytesOf("fw,3600000000;tb,100000,1,10|", NOW_US, 5, SOON, 5);
+    const whole = bytesOf("fw,3600000000;tb,100000,1,10|", NOW_US, 5, IN_AN_HOUR_US, 5);
     const bytes = fc.oneof(
       fc.uint8Array({ maxLength: 60 }).map((list) => Buffer.from(list)),
       fc
@@ -198,13 +211,13 @@ describe("foreign values", { skip: withoutRedis }, () => {
     };
     for (const value of [
       ...FOREIGN,
-      bytesOf("cc|", Number.NaN, SOON, SOON, 5),
-      bytesOf("cc|", 2, SOON),
+      bytesOf("cc|", Number.NaN, IN_AN_HOUR_US, IN_AN_HOUR_US, 5),
+      bytesOf("cc|", 2, IN_AN_HOUR_US),
     ]) {
-      await server.client.flushdb();
-      await setRedisClock(server, NOW_US);
+      await resetRedis();
       await server.client.set(name, value);
-      await server.client.zadd(`${name}:cc`, SOON, "1:a", SOON, "1:b");
+      await server.client.zadd(`${name}:cc`, IN_AN_HOUR_US, "1:a", IN_AN_HOUR_US, "1:b");
+
       assert.equal((await acquire("p")).decision.remaining, 1, value.toString("latin1"));
       assert.deepEqual(await server.client.zrange(`${name}:cc`, "0", "-1"), ["1:p"]);
     }
@@ -218,29 +231,35 @@ describe("foreign values", { skip: withoutRedis }, () => {
     const reserve = () => store.run({ kind: "take", parts: [part], record, receiptUs: 60_000_000 });
     await reserve();
     const written = (await server.client.getBuffer(name))!;
+
     const values = [
       ...FOREIGN,
       bytesOf("A"),
-      bytesOf("A", SOON, 1, NOW_US, 8),
+      bytesOf("A", IN_AN_HOUR_US, 1, NOW_US, 8),
+      // NaN in each of the four doubles that follow the first byte.
       ...[0, 1, 2, 3].map((at) => {
         return Buffer.from(written).fill(doubles(Number.NaN), 1 + 8 * at, 9 + 8 * at);
       }),
       ...[1, 7, 20, 60].map((cut) => written.subarray(0, written.length - cut)),
       Buffer.concat([Buffer.from("Q"), written.subarray(1)]),
-      bytesOf("A", SOON, 1, NOW_US, ...MANY),
+      bytesOf("A", IN_AN_HOUR_US, 1, NOW_US, ...MANY),
     ];
+
     for (const value of values) {
-      const said = JSON.stringify(value.toString("latin1"));
-      await server.client.flushdb();
-      await setRedisClock(server, NOW_US);
+      const message = JSON.stringify(value.toString("latin1"));
+      await resetRedis();
       await server.client.set(name, value);
+
       const { decision, done } = await reserve();
-      assert.deepEqual([done, decision.remaining], [true, 7], said);
+      assert.equal(done, true, message);
+      assert.equal(decision.remaining, 7, message);
+
       const settled = await store.run({ kind: "settle", parts: [{ ...part, used: 1 }], id: "r" });
-      assert.deepEqual([settled.done, settled.decision.remaining], [true, 9], said);
+      assert.equal(settled.done, true, message);
+      assert.equal(settled.decision.remaining, 9, message);
     }
-    await server.client.flushdb();
-    await setRedisClock(server, NOW_US);
+
+    await resetRedis();
     await server.client.rpush(name, "x");
     assert.equal((await reserve()).done, true, "other types too");
   });
@@ -254,52 +273,50 @@ describe("foreign values", { skip: withoutRedis }, () => {
         const parts = [{ policy, key: "k", cost }];
         return (await store.run({ kind: "take", parts, record, receiptUs: record.ttlUs })).done;
       };
-      const hold = (at: number, held: number, until = SOON) => {
-        return Buffer.concat([doubles(at, 0, held, until), Buffer.alloc(8, " ")]);
-      };
-      const ledger = (count: number, ...rest: Buffer[]) => {
-        return Buffer.concat([doubles(SOON, 0, count), ...rest]);
-      };
-      await server.client.flushdb();
-      await setRedisClock(server, NOW_US);
+
+      // Two units in use, and then a real ledger behind that state.
+      await resetRedis();
       await store.check({ policy, key: "k", cost: 2 });
       const state = (await server.client.getBuffer(name))!;
       assert.equal(state.length, `${policy.rules}|`.length + 8 * policy.width);
       await reserve("a", 5);
       const written = (await server.client.getBuffer(name))!.subarray(state.length);
-      assert.equal(written.length, 3 * 8 + 40);
+      assert.equal(written.length, LEDGER_HEAD_BYTES + HOLD_BYTES);
+
       const id = Buffer.from("rules id");
       const ledgers = [
         ...FOREIGN,
         doubles(Number.NaN, 0, 0),
-        doubles(SOON, Number.NaN, 0),
+        doubles(IN_AN_HOUR_US, Number.NaN, 0),
         ledger(Number.NaN, hold(NOW_US, 5)),
         ledger(2, hold(NOW_US, 5)),
         ledger(0.5, hold(NOW_US, 5)),
         ledger(1, hold(1, 5)),
-        ledger(1, hold(SOON, 5)),
+        ledger(1, hold(IN_AN_HOUR_US, 5)),
         ledger(1, hold(Number.NaN, 5)),
         ledger(1, hold(NOW_US, Number.NaN)),
         ledger(1, hold(NOW_US, -5)),
         ledger(1, hold(NOW_US, 1e300)),
         ledger(1, hold(NOW_US, 5, Number.NaN)),
         // Refunds that no version writes.
-        ...[[], [Number.NaN, 0], [5, 1e9], [5, Number.NaN], [5, 2, SOON, 5], MANY].map(
+        ...[[], [Number.NaN, 0], [5, 1e9], [5, Number.NaN], [5, 2, IN_AN_HOUR_US, 5], MANY].map(
           (numbers) => {
             return ledger(0, id, doubles(...numbers));
           },
         ),
         ...[1, 2, 10].map((cut) => written.subarray(0, written.length - cut)),
       ];
+
       for (const one of ledgers) {
-        await server.client.flushdb();
-        await setRedisClock(server, NOW_US);
+        await resetRedis();
         await server.client.set(name, Buffer.concat([state, one]), "PX", 3_600_000);
-        const said = `${policy.rules} ${JSON.stringify(one.toString("latin1"))}`;
-        assert.deepEqual([await reserve("c", 5), await reserve("d", 1)], [true, true], said);
+        const message = `${policy.rules} ${JSON.stringify(one.toString("latin1"))}`;
+
+        assert.equal(await reserve("c", 5), true, message);
+        assert.equal(await reserve("d", 1), true, message);
         const part = { policy, key: "k", cost: 1 };
         await store.run({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY });
-        assert.equal((await store.peek({ policy, key: "k", cost: 0 })).remaining, 3, said);
+        assert.equal((await store.peek({ policy, key: "k", cost: 0 })).remaining, 3, message);
         assert.ok((await server.client.pttl(name)) > 0);
       }
     }
@@ -310,11 +327,9 @@ describe("foreign values", { skip: withoutRedis }, () => {
     const name = redisKey("tidegate", "api", "k");
     await store.check({ policy, key: "k", cost: 4 });
     await server.client.del(`${name}:sl,3600000000`);
-    assert.equal(
-      (await store.check({ policy, key: "k", cost: 3 })).remaining,
-      3,
-      "at the same instant",
-    );
+
+    const sameInstant = await store.check({ policy, key: "k", cost: 3 });
+    assert.equal(sameInstant.remaining, 3);
     assert.equal((await store.check({ policy, key: "k", cost: 4 })).allowed, false);
     await store.run({
       kind: "give",
@@ -333,17 +348,21 @@ describe("foreign values", { skip: withoutRedis }, () => {
     const record = { id: "r", ttlUs: 60_000_000 };
     await store.run({ kind: "take", parts: [part], record });
     const written = (await server.client.getBuffer(recordKey(name, "r")))!;
+
     for (const value of [Buffer.concat([written, doubles(7)]), written.subarray(0, -8)]) {
       await server.client.set(recordKey(name, "r"), value);
       const { done, decision } = await store.run({ kind: "take", parts: [part], record });
-      assert.deepEqual([done, decision.allowed, decision.remaining], [true, true, 7]);
+
+      assert.equal(done, true);
+      assert.equal(decision.allowed, true);
+      assert.equal(decision.remaining, 7);
+
       await store.run({ kind: "settle", parts: [{ ...part, used: 1 }], id: "r" });
-      assert.equal(
-        (await store.peek({ policy, key: "k", cost: 0 })).remaining,
-        7,
-        "nothing is given back",
-      );
-      await server.client.del(redisKey("tidegate", "api", "k"));
+      const afterSettling = await store.peek({ policy, key: "k", cost: 0 });
+      assert.equal(afterSettling.remaining, 7, "nothing is given back");
+
+      // Restore the count for the next value.
+      await server.client.del(name);
       await store.check({ policy, key: "k", cost: 3 });
     }
   });

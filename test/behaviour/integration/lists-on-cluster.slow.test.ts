@@ -46,6 +46,7 @@ describe("on a Cluster, a denied list hurts nobody else", { skip: withoutRedis }
       policy: (req) => Object.keys(req.query),
       key: (req, policy) => `${req.query[policy]}`,
     });
+
     let underWay = 0;
     const arrived: (() => void)[] = [];
     // Connections open one by one. This lets their requests reach the middleware at once.
@@ -55,10 +56,12 @@ describe("on a Cluster, a denied list hurts nobody else", { skip: withoutRedis }
       if (underWay === 0) for (const proceed of arrived.splice(0)) proceed();
     };
     const application = express().use(gather, limit, (_req, res) => void res.end());
-    const server = application.listen(0, "127.0.0.1", 2_000);
+    const backlog = 2_000;
+    const server = application.listen(0, "127.0.0.1", backlog);
     t.onTestFinished(() => server.close().closeAllConnections());
     await once(server, "listening");
     const url = `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
+
     await assertDeniedListsHurtNobody(async (keys) => {
       underWay += 1;
       return (await fetch(`${url}?${new URLSearchParams(keys)}`)).ok;

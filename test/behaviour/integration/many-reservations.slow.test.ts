@@ -26,13 +26,14 @@ test("memory and Redis give back the same for 300 reservations, more than are tr
   const clock = createManualClock();
   const redis = openManualRedis(server, clock, "many");
   const memory = new InMemory({ clock });
-  for (const [name, refill] of [
-    ["whole", "100/s"],
-    ["parts", "97/s"],
+  // At 97/s, the refill of a unit is no whole number of microseconds.
+  for (const { name, refill } of [
+    { name: "whole", refill: "100/s" },
+    { name: "parts", refill: "97/s" },
   ] as const) {
     const policy = createPolicy(name, { limits: [tokenBucket({ capacity: 1_000, refill })] });
     const part = (cost: number) => ({ policy, key: "k", cost });
-    const both = async (work: Command) => {
+    const runOnBoth = async (work: Command) => {
       await setRedisClock(server, clock.now());
       const ask = async (store: StoreProtocol) => {
         // Stores need not return `decisions` for a command with a record.
@@ -43,17 +44,21 @@ test("memory and Redis give back the same for 300 reservations, more than are tr
       assert.deepEqual(actual, expected);
       return actual.decision;
     };
+
     const ids = Array.from({ length: COUNT }, (_, index) => `r${index}`);
     for (const id of ids) {
       const record = { id, ttlUs: 60_000_000 };
-      await both({ kind: "take", parts: [part(3)], record, receiptUs: 60_000_000 });
+      await runOnBoth({ kind: "take", parts: [part(3)], record, receiptUs: 60_000_000 });
     }
+
+    // A step of 101 visits each of the 300 ids once, out of order.
     for (let index = 0; index < COUNT; index += 1) {
       clock.setUs(clock.now() + (index % 3) * 333);
       const id = ids[(index * 101) % COUNT]!;
-      await both({ kind: "settle", parts: [{ ...part(0), used: index % 3 }], id });
+      await runOnBoth({ kind: "settle", parts: [{ ...part(0), used: index % 3 }], id });
     }
-    const { remaining } = await both({ kind: "settle", parts: [part(0)], id: "none" });
+
+    const { remaining } = await runOnBoth({ kind: "settle", parts: [part(0)], id: "none" });
     // On average one unit of each reservation is in use, less the refill of a tenth of a second.
     assert.ok(remaining >= 700 && remaining <= 710, `${remaining} remain`);
   }

@@ -18,21 +18,28 @@ const requests = Array.from({ length: 20_000 }, (_, index) => ({
 const usedIn = (usages: readonly KeyUsage[]) =>
   new Set(usages.map(({ limits }) => limits[0]!.used));
 
+/** Uses 100 units of each key. */
 async function charge(limiter: Limiter): Promise<void> {
-  for (let from = 0; from < requests.length; from += 200)
-    await limiter.checkEach(requests.slice(from, from + 200).map((one) => ({ ...one, cost: 100 })));
+  for (let from = 0; from < requests.length; from += 200) {
+    const batch = requests.slice(from, from + 200);
+    await limiter.checkEach(batch.map((one) => ({ ...one, cost: 100 })));
+  }
 }
 
 /** Reads all keys at once, one by one and as a list. Meanwhile no check may be shed. */
 async function readAll(limiter: Limiter): Promise<void> {
   const reads = [Promise.all(requests.map((one) => limiter.usage(one))), limiter.usage(requests)];
   let isDone = false;
-  const all = Promise.all(reads).finally(() => (isDone = true));
+  const all = Promise.all(reads).finally(() => {
+    isDone = true;
+  });
+
   const decisions = [];
   while (!isDone) {
     decisions.push(await limiter.check({ policy: "api", key: `other${decisions.length}` }));
     await new Promise(setImmediate);
   }
+
   assert.deepEqual(usedIn((await all).flat()), new Set([100]));
   assert.ok(decisions.length >= 10, `${decisions.length} checks had a turn`);
   assert.deepEqual(
@@ -53,6 +60,7 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
     const store = redisStore({ url: server.url });
     const limiter = createLimiter({ store, policies: patient({ api: quota }) });
     context.onTestFinished(() => limiter.close());
+
     await charge(limiter);
     await readAll(limiter);
   });
@@ -67,12 +75,15 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
     context.onTestFinished(async () => {
       await Promise.all(limiters.map((one) => one.close()));
     });
+
     const request = { policy: "api", key: "k" };
     for (const limiter of limiters) {
       await limiter.check({ ...request, cost: 10_000 });
       await eventually(async () => assert.equal((await limiter.check(request)).allowed, false));
     }
+
     await server.stop();
+
     for (const limiter of limiters)
       await assert.rejects(limiter.usage([request, ...requests]), { code: "STORE_UNAVAILABLE" });
   });
@@ -85,8 +96,10 @@ test("trap 44: a client reads 20,000 customers at once, and rejects without the 
   const url = `http://127.0.0.1:${service.addresses.http.port}`;
   const client = createClient({ url, timeout: "5s", telemetry: { onWarning() {} } });
   context.onTestFinished(() => client.close());
+
   await charge(client);
   await readAll(client);
+
   await service.drain();
   await assert.rejects(client.usage(requests[0]!), { code: "STORE_UNAVAILABLE" });
   assert.deepEqual((await client.peek(requests[0]!)).limits, []);

@@ -13,42 +13,46 @@ const RESERVATIONS_EACH = 400;
 
 type Usage = { input: number; output: number; microdollars: number };
 
-/** Returns the settled cost by policy and key, and how many reservations were denied. */
+type Spent = Usage & { requests: number };
+
+const NOTHING_SPENT: Spent = { requests: 0, input: 0, output: 0, microdollars: 0 };
+
+/** Returns the settled cost by "policy key", and how many reservations were denied. */
 async function raceBudgets(fleet: Fleet, round: Round) {
-  const sums = new Map<string, Usage & { requests: number }>();
+  const sums = new Map<string, Spent>();
   let count = 0;
   let denied = 0;
   await race(fleet, round, async (random, position) => {
     const id = `${round.seed}-${count++}`;
     const org = `${round.seed}-${Math.floor(count / RESERVATIONS_EACH)}`;
-    const usage = ({ input, output, microdollars }: Usage) => ({
+    const drawUpTo = ({ input, output, microdollars }: Usage) => ({
       input: random.between(1, input),
       output: random.between(1, output),
       microdollars: random.between(1, microdollars),
     });
-    const cost = usage({ input: 20, output: 40, microdollars: 100 });
+    const cost = drawUpTo({ input: 20, output: 40, microdollars: 100 });
     const requests = [
       { policy: "ai-user", key: `${org}-${random.below(4)}`, cost },
       { policy: "ai-org", key: org, cost },
     ];
+
     const reservation = await insist(position, (at) =>
       fleet.call(at, "reserve", requests, { id, ttl: "10m" }),
     );
-    if (!reservation.allowed) denied += 1;
-    if (!reservation.allowed) return;
-    const used = usage(cost);
+    if (!reservation.allowed) {
+      denied += 1;
+      return;
+    }
+
+    const used = drawUpTo(cost);
     // Two processes settle it at the same time.
     const settle = (first: number) =>
       insist(first, (at) => fleet.call(at, "settle", reservation, used));
-    for (const { settled } of await Promise.all([settle(position), settle(position + 3)]))
-      assert.ok(settled);
+    const settlements = await Promise.all([settle(position), settle(position + 3)]);
+    for (const { settled } of settlements) assert.ok(settled);
+
     for (const { policy, key } of requests) {
-      const sum = sums.get(`${policy} ${key}`) ?? {
-        requests: 0,
-        input: 0,
-        output: 0,
-        microdollars: 0,
-      };
+      const sum = sums.get(`${policy} ${key}`) ?? { ...NOTHING_SPENT };
       sum.requests += 1;
       for (const unit of ["input", "output", "microdollars"] as const) sum[unit] += used[unit];
       sums.set(`${policy} ${key}`, sum);
@@ -57,22 +61,25 @@ async function raceBudgets(fleet: Fleet, round: Round) {
   return { sums, denied };
 }
 
-for (const position of ["one Redis", "a Cluster"]) {
-  test(`no budget is over its limit, and each cost is charged once, to the unit, in ${position}`, {
+for (const store of ["one Redis", "a Cluster"]) {
+  test(`no budget is over its limit, and each cost is charged once, to the unit, in ${store}`, {
     tags: "long",
     skip: withoutRedis,
   }, async (t) => {
-    const redis = position === "a Cluster" ? await startRedisCluster() : await startRedis();
+    const redis = store === "a Cluster" ? await startRedisCluster() : await startRedis();
     const fleet = await startFleet(redis);
     t.onTestFinished(() => fleet.stop().then(() => redis.stop()));
+
     await runRounds(fleet, 5_000, async (round) => {
       const { sums, denied } = await raceBudgets(fleet, round);
+
       assert.ok(denied > 0 && sums.size > 0, `${denied} denials, ${sums.size} keys`);
       for (const [name, sum] of sums) {
         const [policy, key] = name.split(" ") as [keyof typeof BUDGETS, string];
         const { limits } = await fleet.call(0, "peek", { policy, key, cost: 0 });
         assert.equal(limits.length, BUDGETS[policy].limits.length);
         for (const { name: limitName, unit = "requests", limit, remaining } of limits) {
+          // Settling releases the permits.
           const expected = limitName === "streams" ? 0 : sum[unit as keyof typeof sum];
           assert.equal(limit - remaining, expected, `${limitName} of ${name}`);
         }

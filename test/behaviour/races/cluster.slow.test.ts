@@ -52,6 +52,7 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
     const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
     const seen = { allowed: 0, denied: 0 };
     let count = 0;
+
     await race(fleet, round, async (random, position) => {
       count += 1;
       const id = `${round.seed}-${count}`;
@@ -60,11 +61,14 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
         return repeated ? askTwice(position, entries, id) : fleet.call(position, "check", entries);
       });
       seen[allowed ? "allowed" : "denied"] += 1;
+
+      // Now and then, look into Redis in the middle of the race.
       if (random.below(10) > 0) return;
       const { policy, key } = random.pick(entries);
       const units = await readAccount(ledger, client, { policy, key });
       assert.ok(units <= LIMITS[policy as PolicyName], `${units} of ${policy}:${key} in use`);
     });
+
     assert.ok(seen.allowed > 100 && seen.denied > 100, JSON.stringify(seen));
     return ledger;
   }
@@ -72,6 +76,7 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
   test("traps 2, 3: no limit is ever exceeded, and denied groups are refunded exactly", async () => {
     await runRounds(fleet, 4_000, async (round) => {
       const ledger = await raceGroups({ ...round, kills: 0 }, { repeated: false });
+
       const { exact } = await checkAccounts(ledger, fleet, client);
       assert.equal(exact, ledger.accounts.length, "all sums are exact");
     });
@@ -80,6 +85,7 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
   test("trap 2: processes killed before a refund leave no limit exceeded", async () => {
     await runRounds(fleet, 4_000, async (round) => {
       const ledger = await raceGroups(round, { repeated: false });
+
       await checkAccounts(ledger, fleet, client);
     });
   });
@@ -88,6 +94,7 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
     await runRounds(fleet, 4_000, async (round) => {
       const twice = { ...round, calls: 2 * round.calls };
       const ledger = await raceGroups(twice, { repeated: true });
+
       const { exact } = await checkAccounts(ledger, fleet, client);
       assert.equal(exact, ledger.accounts.length, "all sums are exact");
     });

@@ -21,28 +21,30 @@ describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
   /** Runs a round. Returns its ledger, and the numbers of allowed and denied groups. */
   async function raceGroups(round: Round) {
     const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
+    const seen = { allowed: 0, denied: 0 };
     let groups = 0;
-    let passed = 0;
-    let denied = 0;
+
     await race(fleet, round, async (random, position) => {
       groups += 1;
       const entries = groupOf(random, `${round.seed}-${Math.floor(groups / GROUPS_EACH)}`);
       const { allowed } = await askFor(ledger, entries, () => {
         return fleet.call(position, "check", entries);
       });
-      if (allowed) passed += 1;
-      else denied += 1;
+      seen[allowed ? "allowed" : "denied"] += 1;
+
       if (random.below(20) === 0) await readAccount(ledger, redis.client, random.pick(entries));
     });
-    return { ledger, allowed: passed, denied };
+    return { ledger, ...seen };
   }
 
   test("traps 2, 3: check and add are atomic, and a denied group takes nothing", async () => {
     await runRounds(fleet, 6_000, async (round) => {
       const { ledger, allowed, denied } = await raceGroups({ ...round, kills: 0 });
+
       const { units, exact } = await checkAccounts(ledger, fleet, redis.client);
       assert.equal(exact, ledger.accounts.length, "all sums are exact");
-      assert.ok(allowed > round.calls / 10 && denied > round.calls / 10, `${allowed}, ${denied}`);
+      assert.ok(allowed > round.calls / 10, `${allowed} groups were allowed`);
+      assert.ok(denied > round.calls / 10, `${denied} groups were denied`);
       assert.ok(units > allowed, `${units} units in ${allowed} groups`);
     });
   });
@@ -52,16 +54,16 @@ describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
   }, async () => {
     await runRounds(fleet, 6_000, async (round) => {
       const { ledger } = await raceGroups(round);
+
       await checkAccounts(ledger, fleet, redis.client);
       for (const { policy, key, limit, low } of ledger.accounts) {
         assert.ok(low <= limit, `${low} of ${policy}:${key} were allowed`);
       }
+
       const names = await redis.client.keys("*");
       const expiries = await Promise.all(names.map((name) => redis.client.pttl(name)));
-      assert.deepEqual(
-        names.filter((_name, index) => expiries[index]! < 0),
-        [],
-      );
+      const withoutExpiry = names.filter((_name, index) => expiries[index]! < 0);
+      assert.deepEqual(withoutExpiry, []);
     });
   });
 

@@ -26,6 +26,7 @@ describe("plain checks beside groups, ids and refunds, in 8 processes at once", 
     const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
     const seen = { allowed: 0, denied: 0 };
     let count = 0;
+
     /** Sends a random call. Returns the entries that it took, if any. */
     const ask = async (random: SeededRandom, position: number): Promise<readonly Entry[]> => {
       count += 1;
@@ -33,37 +34,42 @@ describe("plain checks beside groups, ids and refunds, in 8 processes at once", 
       const entries = entriesOf(random, phase);
       const single = entries.slice(0, 1);
       const id = `${round.seed}-${count}`;
-      const kinds = [
-        [single, () => fleet.call(position, "check", single[0]!)],
-        [single, () => fleet.call(position, "check", single[0]!)],
-        [single, () => fleet.call(position, "check", { ...single[0]!, id })],
-        [entries, () => fleet.call(position, "check", entries)],
-      ] as const;
-      const [asked, call] = random.pick(kinds);
+      const plain = { asked: single, call: () => fleet.call(position, "check", single[0]!) };
+      const withId = {
+        asked: single,
+        call: () => fleet.call(position, "check", { ...single[0]!, id }),
+      };
+      const group = { asked: entries, call: () => fleet.call(position, "check", entries) };
+
+      const { asked, call } = random.pick([plain, plain, withId, group]);
       const { allowed } = await askFor(ledger, asked, call);
       seen[allowed ? "allowed" : "denied"] += 1;
       return allowed ? asked : [];
     };
+
     await race(fleet, round, async (random, position) => {
       const taken = await ask(random, position);
+
       const [{ policy, key }] = entriesOf(random, `${round.seed}-0`) as [Entry];
       if (random.below(8) === 0) await readAccount(ledger, redis.client, { policy, key });
+
+      // Refund a part of about every third allowed request.
       if (taken.length === 0 || random.below(3) > 0) return;
       const entry = random.pick(taken);
       const done = ledger.give(entry);
       await fleet.call(position, "refund", entry);
       done();
     });
-    assert.ok(
-      seen.allowed > round.calls / 10 && seen.denied > round.calls / 20,
-      JSON.stringify(seen),
-    );
+
+    assert.ok(seen.allowed > round.calls / 10, `${seen.allowed} were allowed`);
+    assert.ok(seen.denied > round.calls / 20, `${seen.denied} were denied`);
     return ledger;
   }
 
   test("trap 2: both scripts share one exact count", async () => {
     await runRounds(fleet, 10_000, async (round) => {
       const ledger = await raceAll({ ...round, kills: 0 });
+
       const { exact } = await checkAccounts(ledger, fleet, redis.client);
       assert.equal(exact, ledger.accounts.length, "all sums are exact");
     });
@@ -72,6 +78,7 @@ describe("plain checks beside groups, ids and refunds, in 8 processes at once", 
   test("trap 2: killed processes leave no limit exceeded", async () => {
     await runRounds(fleet, 10_000, async (round) => {
       const ledger = await raceAll(round);
+
       await checkAccounts(ledger, fleet, redis.client);
     });
   });

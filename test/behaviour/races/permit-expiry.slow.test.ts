@@ -34,14 +34,15 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
 
   /** Kills the holders of all permits of a key. Returns the number of denials until the permits have returned. */
   async function denialsUntilReturn(key: string): Promise<number> {
-    const asked = { policy: "expiring", key, cost: LIMITS.expiring / 4 };
     const positions = [0, 1, 2, 3];
+    const asked = { policy: "expiring", key, cost: LIMITS.expiring / positions.length };
     const beforeMs = await nowMs(redis.client);
     const permits = await Promise.all(
       positions.map((position) => fleet.call(position, "reserve", asked)),
     );
     const afterMs = await nowMs(redis.client);
     assert.ok(permits.every(({ allowed }) => allowed));
+
     await Promise.all(positions.map((position) => fleet.kill(position)));
     const all = { ...asked, cost: LIMITS.expiring };
     const denials: { readonly askedMs: number; readonly retryAfterMs: number | null }[] = [];
@@ -51,12 +52,14 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
       if (!allowed) denials.push({ askedMs, retryAfterMs });
       return allowed;
     });
+
     assert.ok(allowedMs >= beforeMs + TTL_MS, "none is allowed before the ttls end");
     for (const { askedMs, retryAfterMs } of denials) {
       assert.ok(askedMs < afterMs + TTL_MS, "none is denied once the ttls have ended");
       const isInTime = retryAfterMs !== null && retryAfterMs <= TTL_MS;
       assert.ok(isInTime, `retry after ${retryAfterMs} ms`);
     }
+
     const { id } = permits[0]!;
     assert.equal(await fleet.call(5, "release", { ...asked, id }), false, "the ttl has ended");
     return denials.length;
@@ -76,34 +79,41 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
         assert.ok(await fleet.call(position, "isWorking", `work-${position}`));
       }
     });
+
+    // The other processes keep asking for more than two ttls.
     const begunMs = await nowMs(redis.client);
-    const allowedOf = async () => {
-      const others = Array.from({ length: FLEET_SIZE - 3 }, (_, index) => index + 3);
+    const countGrantsToOthers = async () => {
+      const others = Array.from(
+        { length: FLEET_SIZE - workers.length },
+        (_, index) => index + workers.length,
+      );
       const asks = others.map((position) => fleet.call(position, "reserve", guarded));
       return (await Promise.all(asks)).filter(({ allowed }) => allowed).length;
     };
     let allowed = 0;
     await eventually(async () => {
-      allowed += await allowedOf();
+      allowed += await countGrantsToOthers();
       assert.ok((await nowMs(redis.client)) > begunMs + 2.2 * TTL_MS);
     });
     assert.equal(allowed, 0, "no other holder was allowed for more than two ttls");
+
     await fleet.kill(0);
     const killedMs = await nowMs(redis.client);
     let deniedMs = 0;
     await untilAllowed(async () => {
       const askedMs = await nowMs(redis.client);
-      allowed = await allowedOf();
+      allowed = await countGrantsToOthers();
       if (allowed === 0) deniedMs = askedMs;
       return allowed > 0;
     });
     assert.equal(allowed, 1, "the permit of the one that was killed, and no other");
-    assert.ok(deniedMs < killedMs + 2 * TTL_MS);
+    assert.ok(deniedMs < killedMs + 2 * TTL_MS, "the permit returns within two ttls");
     await killed;
+
     for (const position of [1, 2]) {
       await fleet.call(position, "endWork", `work-${position}`);
       const result = await works[position]!;
-      assert.equal(result.allowed && result.value, "done");
+      assert.partialDeepStrictEqual(result, { allowed: true, value: "done" });
     }
     const { remaining } = await fleet.call(3, "peek", guarded);
     assert.equal(remaining, LIMITS.guarded - 1, "permits are given back when the work is done");

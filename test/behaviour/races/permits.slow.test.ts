@@ -32,6 +32,7 @@ describe("permits, in 8 processes at once", { tags: "long", skip: withoutRedis }
     await runRounds(fleet, 5_000, async (round) => {
       const holds = new Map(KEYS.map((key) => [key, new Holds(limit, TTL_MS)]));
       let held = 0;
+
       await race(fleet, round, async (random, position) => {
         const asked = { policy: "expiring", key: random.pick(KEYS), cost: random.between(1, 3) };
         const { key, cost } = asked;
@@ -40,27 +41,31 @@ describe("permits, in 8 processes at once", { tags: "long", skip: withoutRedis }
         if (!permit.allowed) return;
         const hold = holds.get(key)!.begin(cost, askedMs);
         held += 1;
+
         for (let step = random.below(4); step > 0; step -= 1) {
           if (random.below(3) === 0) {
             const extendedMs = performance.now();
-            hold.extended(
-              await fleet.call(position, "extend", { ...asked, id: permit.id }),
-              extendedMs,
-            );
+            const extension = await fleet.call(position, "extend", { ...asked, id: permit.id });
+            hold.extended(extension, extendedMs);
           }
           const name = `tidegate:v3:{expiring:${key}}:cc`;
           const units = Number(await redis.client.eval(HELD_NOW, 1, name));
           assert.ok(units <= limit, `Redis holds ${units} of ${limit} units of ${key}`);
         }
+
         hold.ending();
+        // Any process may release a permit.
         const elsewhere = random.below(4) === 0 ? random.below(FLEET_SIZE) : position;
         hold.ended(await fleet.call(elsewhere, "release", { ...asked, id: permit.id }));
       });
+
       assert.ok(held > round.calls / 20, `${held} held`);
       for (const key of KEYS) {
         const { resetAfterMs } = await fleet.call(0, "peek", { policy: "expiring", key });
         assert.ok(resetAfterMs <= TTL_MS, `all of ${key} comes back within ${resetAfterMs} ms`);
       }
+
+      // The permits of killed processes return by their ttl.
       await eventually(async () => {
         for (const key of KEYS) {
           const { remaining } = await fleet.call(0, "peek", { policy: "expiring", key });
@@ -74,8 +79,10 @@ describe("permits, in 8 processes at once", { tags: "long", skip: withoutRedis }
   test("trap 4: a permit acquired or released again by another process after a kill counts once", async () => {
     await runRounds(fleet, 5_000, async (round) => {
       const ledger = new Ledger(() => LIMITS.held);
-      const left: { readonly policy: string; readonly key: string; readonly id: string }[] = [];
+      const unreleased: { readonly policy: string; readonly key: string; readonly id: string }[] =
+        [];
       let count = 0;
+
       await race(fleet, round, async (random, position) => {
         count += 1;
         const key = `${round.seed}-${random.pick(KEYS)}`;
@@ -85,19 +92,22 @@ describe("permits, in 8 processes at once", { tags: "long", skip: withoutRedis }
           return insist(position, (at) => fleet.call(at, "reserve", asked));
         });
         if (!permit.allowed) return;
+
         if (random.below(4) === 0) await readAccount(ledger, redis.client, asked);
         if (random.below(100) === 0) {
-          left.push(asked);
+          unreleased.push(asked);
           return;
         }
         const done = ledger.give(asked);
         await insist(position, (at) => fleet.call(at, "release", asked));
         done();
       });
-      assert.ok(left.length > 0, `${left.length} left`);
+
+      assert.ok(unreleased.length > 0, `${unreleased.length} unreleased`);
       const { exact } = await checkAccounts(ledger, fleet, redis.client);
       assert.equal(exact, KEYS.length, "all sums are exact");
-      for (const permit of left) {
+
+      for (const permit of unreleased) {
         assert.equal(await fleet.call(1, "release", permit), true);
         assert.equal(await fleet.call(2, "release", permit), false, "released before");
       }

@@ -11,7 +11,7 @@ import {
 } from "tidegate";
 
 /** The longest possible window. */
-const AGE = "36500d";
+const CENTURY = "36500d";
 
 /**
  * Ttl of the permits of `expiring` and `guarded`, if they are not extended. A third of it, after which a holder extends
@@ -40,21 +40,23 @@ export const LIMITS = {
 export type PolicyName = keyof typeof LIMITS;
 
 export const policies: Readonly<Record<PolicyName, PolicyOptions>> = {
-  user: { limits: [tokenBucket({ capacity: LIMITS.user, refill: `${LIMITS.user}/${AGE}` })] },
-  organisation: { limits: [slidingLog({ limit: LIMITS.organisation, window: AGE })] },
-  endpoint: { limits: [fixedWindow({ limit: LIMITS.endpoint, window: AGE })] },
+  user: { limits: [tokenBucket({ capacity: LIMITS.user, refill: `${LIMITS.user}/${CENTURY}` })] },
+  organisation: { limits: [slidingLog({ limit: LIMITS.organisation, window: CENTURY })] },
+  endpoint: { limits: [fixedWindow({ limit: LIMITS.endpoint, window: CENTURY })] },
   // 350 units make the refill time of a unit a fraction of a microsecond: 350 has a factor of 7, and 36500 days have
   // none.
-  bucket: { limits: [tokenBucket({ capacity: LIMITS.bucket, refill: `${LIMITS.bucket}/${AGE}` })] },
-  counter: { limits: [slidingWindow({ limit: LIMITS.counter, window: AGE })] },
+  bucket: {
+    limits: [tokenBucket({ capacity: LIMITS.bucket, refill: `${LIMITS.bucket}/${CENTURY}` })],
+  },
+  counter: { limits: [slidingWindow({ limit: LIMITS.counter, window: CENTURY })] },
   pair: {
     limits: [
-      fixedWindow({ limit: LIMITS.pair + 150, window: AGE, name: "wide" }),
-      tokenBucket({ capacity: LIMITS.pair, refill: `${LIMITS.pair}/${AGE}`, name: "tight" }),
+      fixedWindow({ limit: LIMITS.pair + 150, window: CENTURY, name: "wide" }),
+      tokenBucket({ capacity: LIMITS.pair, refill: `${LIMITS.pair}/${CENTURY}`, name: "tight" }),
     ],
   },
-  estimate: { limits: [fixedWindow({ limit: LIMITS.estimate, window: AGE })] },
-  "estimate-log": { limits: [slidingLog({ limit: LIMITS["estimate-log"], window: AGE })] },
+  estimate: { limits: [fixedWindow({ limit: LIMITS.estimate, window: CENTURY })] },
+  "estimate-log": { limits: [slidingLog({ limit: LIMITS["estimate-log"], window: CENTURY })] },
   "estimate-bucket": {
     limits: [
       tokenBucket({
@@ -65,8 +67,8 @@ export const policies: Readonly<Record<PolicyName, PolicyOptions>> = {
     ],
   },
   // One entry per unit: a log in debt is full.
-  "estimate-few": { limits: [slidingLog({ limit: LIMITS["estimate-few"], window: AGE })] },
-  contest: { limits: [fixedWindow({ limit: LIMITS.contest, window: AGE })] },
+  "estimate-few": { limits: [slidingLog({ limit: LIMITS["estimate-few"], window: CENTURY })] },
+  contest: { limits: [fixedWindow({ limit: LIMITS.contest, window: CENTURY })] },
   held: { limits: [concurrency({ limit: LIMITS.held, ttl: "10m" })] },
   expiring: { limits: [concurrency({ limit: LIMITS.expiring, ttl: `${TTL_MS}ms` })] },
   guarded: {
@@ -77,7 +79,7 @@ export const policies: Readonly<Record<PolicyName, PolicyOptions>> = {
 
 export const QUOTA_UNITS = 1_000;
 const quotaOf = (soft: boolean) => ({
-  limits: [fixedWindow({ name: "quota", limit: QUOTA_UNITS, window: AGE, soft })],
+  limits: [fixedWindow({ name: "quota", limit: QUOTA_UNITS, window: CENTURY, soft })],
   thresholds: { quota: ["25%", "50%", "80%", "100%"] },
 });
 export const QUOTAS = { quota: quotaOf(false), "soft-quota": quotaOf(true) };
@@ -86,16 +88,21 @@ export const QUOTAS = { quota: quotaOf(false), "soft-quota": quotaOf(true) };
 export const BUDGETS = {
   "ai-user": {
     limits: [
-      fixedWindow({ name: "requests", limit: 60, window: AGE }),
-      tokenBucket({ name: "input", unit: "input", capacity: 500, refill: `500/${AGE}` }),
-      slidingLog({ name: "output", unit: "output", limit: 800, window: AGE }),
-      slidingWindow({ name: "money", unit: "microdollars", limit: 2_000, window: AGE }),
+      fixedWindow({ name: "requests", limit: 60, window: CENTURY }),
+      tokenBucket({ name: "input", unit: "input", capacity: 500, refill: `500/${CENTURY}` }),
+      slidingLog({ name: "output", unit: "output", limit: 800, window: CENTURY }),
+      slidingWindow({ name: "money", unit: "microdollars", limit: 2_000, window: CENTURY }),
     ],
   },
   "ai-org": {
     limits: [
-      fixedWindow({ name: "input", unit: "input", limit: 1_500, window: AGE }),
-      tokenBucket({ name: "money", unit: "microdollars", capacity: 6_000, refill: `6000/${AGE}` }),
+      fixedWindow({ name: "input", unit: "input", limit: 1_500, window: CENTURY }),
+      tokenBucket({
+        name: "money",
+        unit: "microdollars",
+        capacity: 6_000,
+        refill: `6000/${CENTURY}`,
+      }),
       concurrency({ name: "streams", limit: 60, ttl: "10m" }),
     ],
   },

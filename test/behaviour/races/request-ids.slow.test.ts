@@ -21,7 +21,10 @@ describe("request ids, in 8 processes at once", { tags: "long", skip: withoutRed
   useFleet((started) => ({ redis, fleet } = started));
 
   /** Sends a request to 2 to 5 processes at once. */
-  function askAlike<T>(random: SeededRandom, ask: (position: number) => Promise<T>): Promise<T> {
+  function askFromSeveral<T>(
+    random: SeededRandom,
+    ask: (position: number) => Promise<T>,
+  ): Promise<T> {
     const from = random.below(FLEET_SIZE);
     const positions = Array.from({ length: random.between(2, 5) }, (_, index) => from + index);
     return askSeveral(positions, ask);
@@ -32,6 +35,7 @@ describe("request ids, in 8 processes at once", { tags: "long", skip: withoutRed
       const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
       const seen = { allowed: 0, denied: 0 };
       let count = 0;
+
       await race(fleet, round, async (random) => {
         count += 1;
         const id = `${round.seed}-${count}`;
@@ -42,23 +46,28 @@ describe("request ids, in 8 processes at once", { tags: "long", skip: withoutRed
         const [entry] = entries as [Entry];
         const kind = random.pick(["check", "list", "reserve"] as const);
         const asked = kind === "list" ? entries : [entry];
+
         const { allowed } = await askFor(ledger, asked, () => {
-          return askAlike(random, (position) => {
+          return askFromSeveral(random, (position) => {
             return kind === "list"
               ? fleet.call(position, "check", entries, { id })
               : fleet.call(position, kind, { ...entry, id });
           });
         });
         seen[allowed ? "allowed" : "denied"] += 1;
+
+        // Refund about every third allowed request, again from several processes at once.
         if (!allowed || random.below(3) > 0) return;
         const refund = { ...entry, id: `${id}-back` };
         const done = ledger.give(entry);
-        await askAlike(random, (position) => fleet.call(position, "refund", refund));
+        await askFromSeveral(random, (position) => fleet.call(position, "refund", refund));
         done();
       });
+
       const { exact } = await checkAccounts(ledger, fleet, redis.client);
       assert.equal(exact, ledger.accounts.length, "all sums are exact");
-      assert.ok(seen.allowed > 100 && seen.denied > 100, JSON.stringify(seen));
+      assert.ok(seen.allowed > 100, `${seen.allowed} were allowed`);
+      assert.ok(seen.denied > 100, `${seen.denied} were denied`);
     });
   });
 
@@ -69,9 +78,11 @@ describe("request ids, in 8 processes at once", { tags: "long", skip: withoutRed
         count += 1;
         const asked = { policy: "contest", key: `${round.seed}-${count}`, id: "same" };
         const costs = Array.from({ length: FLEET_SIZE }, (_, index) => 1 + index);
+
         const answers = await Promise.allSettled(
           costs.map((cost, position) => fleet.call(position, "check", { ...asked, cost })),
         );
+
         const decided = costs.filter(
           (_cost, position) => answers[position]!.status === "fulfilled",
         );

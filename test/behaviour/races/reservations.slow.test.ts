@@ -15,6 +15,7 @@ import { LIMITS, type PolicyName } from "./policies.ts";
 /** The estimates of a round. */
 interface Kind {
   readonly name: string;
+  /** The largest estimate. */
   readonly max: number;
   /** Number of keys in use at a time, by policy. */
   readonly keysOf: Partial<Record<PolicyName, number>>;
@@ -25,7 +26,7 @@ const FEW_KEYS: Kind = {
   max: 8,
   keysOf: { estimate: 1, "estimate-log": 1, "estimate-bucket": 1 },
 };
-const FLOORED = ["estimate", "estimate-log", "estimate-bucket"] as const;
+const DEBT_POLICIES = ["estimate", "estimate-log", "estimate-bucket"] as const;
 const KINDS = [
   FEW_KEYS,
   { name: "few units of many keys", max: 1, keysOf: { "estimate-few": 100 } },
@@ -44,6 +45,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     const room = estimated.reduce((sum, policy) => sum + LIMITS[policy] * keysOf[policy]!, 0);
     let asked = 0;
     let count = 0;
+
     await race(fleet, round, async (random, position) => {
       count += 1;
       const policy = random.pick(estimated);
@@ -57,20 +59,24 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
         fleet.call(position, "reserve", entry),
       );
       if (!allowed) return;
+
       const name = `${policy}:${key}`;
       const open = (unsettled.get(name) ?? 0) + cost;
       unsettled.set(name, open);
       assert.ok(open <= LIMITS[policy], `${open} units of ${name} are reserved and not settled`);
+
       // The work takes time, and some reservations are never settled.
       for (let wait = random.below(4); wait > 0; wait -= 1) {
         await readAccount(ledger, redis.client, held);
       }
       if (random.below(10) === 0) return;
+
       unsettled.set(name, unsettled.get(name)! - cost);
       const actual = random.between(0, 2 * cost);
       const done = ledger.settle(entry, actual);
       assert.ok((await fleet.call(somewhere(random, position), "settle", held, actual)).settled);
       done();
+
       if (random.below(3) > 0) return;
       const again = await fleet.call(somewhere(random, position), "settle", held, random.below(20));
       assert.ok(again.settled, "a second settlement changes nothing");
@@ -84,6 +90,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     }, async () => {
       await runRounds(fleet, 5_000, async (round) => {
         const ledger = await raceReservations({ ...round, kills: 0 }, kind);
+
         const { exact, units } = await checkAccounts(ledger, fleet, redis.client);
         assert.equal(exact, ledger.accounts.length, "all sums are exact");
         assert.ok(units > round.calls / 10, `${units} units`);
@@ -96,12 +103,14 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
   }, async () => {
     await runRounds(fleet, 5_000, async (round) => {
       const ledger = await raceReservations(round, FEW_KEYS);
+
       await checkAccounts(ledger, fleet, redis.client);
     });
   });
 
   test("trap 4: a reservation settled by several processes at once is settled once", async () => {
     await runRounds(fleet, 3_000, async (round) => {
+      // Each key has one reservation. `possible` are the units that may be in use after its settlements.
       const contests: { readonly key: string; readonly possible: readonly number[] }[] = [];
       await race(fleet, round, async (random, position) => {
         const key = `${round.seed}-${contests.length}`;
@@ -110,7 +119,9 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
         const estimate = random.between(1, 50);
         const reserve = { policy: "contest", key, id: "r", cost: estimate };
         assert.ok((await fleet.call(position, "reserve", reserve)).allowed);
+
         const from = random.below(FLEET_SIZE);
+        // The actual costs all differ, so the count tells which settlement won.
         const actuals = Array.from({ length: random.between(2, 4) }, (_, index) => {
           return 25 * index + random.below(25);
         });
@@ -119,10 +130,14 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
             return fleet.call((from + index) % FLEET_SIZE, "settle", reserve, actual);
           }),
         );
-        const answered = settlements.flatMap((one) => (one.status === "fulfilled" ? [one] : []));
+
+        const answered = settlements.filter((one) => one.status === "fulfilled");
         assert.ok(answered.every(({ value }) => value.settled));
-        possible.push(...actuals, ...(answered.length === 0 ? [estimate] : []));
+        possible.push(...actuals);
+        // If all these processes were killed, none may have reached Redis.
+        if (answered.length === 0) possible.push(estimate);
       });
+
       for (const { key, possible } of contests) {
         if (possible.length === 0) continue;
         const units = await unitsInRedis(redis.client, "contest", key);
@@ -134,28 +149,35 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     });
   });
 
-  for (const policy of FLOORED) {
+  for (const policy of DEBT_POLICIES) {
     test(`concurrent debts count in full, and stop at the floor of a bucket: ${policy}`, async () => {
       const limit = LIMITS[policy];
       const asks = Array.from({ length: Math.floor(limit / 5) }, (_, index) => {
         return { policy, key: "floor", id: `r${index}`, cost: 5 };
       });
-      const each = async (method: "reserve" | "settle") => {
-        const answers = asks.map((ask, index) => {
-          return method === "reserve"
-            ? fleet.call(index % FLEET_SIZE, method, ask)
-            : fleet.call((index + 1) % FLEET_SIZE, method, ask, 10 + (index % 11));
-        });
-        return Promise.all<{ allowed: boolean }>(answers);
-      };
-      assert.ok((await each("reserve")).every(({ allowed }) => allowed));
-      await each("settle");
-      const spent = asks.reduce((sum, _, index) => sum + 10 + (index % 11), 0);
-      const counted = /bucket/.test(policy) ? 2 * limit : spent;
+      const actualCost = (index: number) => 10 + (index % 11);
+
+      const reservations = await Promise.all(
+        asks.map((ask, index) => fleet.call(index % FLEET_SIZE, "reserve", ask)),
+      );
+      assert.ok(reservations.every(({ allowed }) => allowed));
+
+      // Another process settles each for at least twice its estimate.
+      await Promise.all(
+        asks.map((ask, index) =>
+          fleet.call((index + 1) % FLEET_SIZE, "settle", ask, actualCost(index)),
+        ),
+      );
+
+      const spent = asks.reduce((sum, _, index) => sum + actualCost(index), 0);
+      // A bucket's debt is at most its capacity.
+      const counted = policy === "estimate-bucket" ? 2 * limit : spent;
       assert.equal(await unitsInRedis(redis.client, policy, "floor"), counted);
       await checkEntries(redis.client, policy, "floor");
+
       const { allowed, remaining } = await fleet.call(0, "reserve", { policy, key: "floor" });
       assert.deepEqual({ allowed, remaining }, { allowed: false, remaining: 0 });
+
       const later = await fleet.call(1, "settle", asks[0]!, 0);
       assert.ok(later.settled, "a second settlement changes nothing");
       assert.equal(await unitsInRedis(redis.client, policy, "floor"), counted);
@@ -179,10 +201,12 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
       }),
     );
     const answeredMs = await nowMs(redis.client);
+
     await Promise.all([fleet.kill(0), fleet.kill(4)]);
     await eventually(async () => {
       assert.ok((await nowMs(redis.client)) >= answeredMs + ttlMs);
     });
+
     for (const { id } of reservations) {
       const { settled } = await fleet.call(1, "settle", { policy: "contest", key, id }, 0);
       assert.equal(settled, false);

@@ -9,58 +9,65 @@ import { sized } from "tidegate-test-support/size";
 import { describe, test } from "vitest";
 import { QUOTA_UNITS } from "./policies.ts";
 
+interface Spending {
+  readonly answers: Decision[];
+  readonly units: number;
+}
+
 describe("thresholds, in 8 processes at once", { skip: withoutRedis }, () => {
   let fleet: Fleet;
   useFleet((started) => ({ fleet } = started));
   const random = createSeededRandom(45);
   const position = () => random.below(FLEET_SIZE);
 
-  /** Spends `cost` units of a key by a random call. Returns all answers, and the units that were spent. */
-  async function spend(policy: string, key: string, id: string): Promise<[Decision[], number]> {
+  /** Spends units of a key by a random call. Returns all answers, and the units that were spent. */
+  async function spend(policy: string, key: string, id: string): Promise<Spending> {
     const cost = random.between(1, 9);
     const request = { policy, key, cost };
     const twice = (call: () => Promise<Decision>) => Promise.all([call(), call()]);
     const kind = random.pick(["check", "list", "id", "afterwards", "reserve"]);
+
     if (kind === "reserve") {
       const held = await fleet.call(position(), "reserve", { ...request, cost: 20, ttl: "1h" });
-      if (!held.allowed) return [[held], 0];
-      return [[held, ...(await twice(() => fleet.call(position(), "settle", held, cost)))], cost];
+      if (!held.allowed) return { answers: [held], units: 0 };
+      const settlements = await twice(() => fleet.call(position(), "settle", held, cost));
+      return { answers: [held, ...settlements], units: cost };
     }
-    // The record of a denial ends, so a repeated id may be allowed later.
-    const answers =
-      kind === "id"
-        ? await twice(() => fleet.call(position(), "check", { ...request, id }))
-        : [
-            await fleet.call(
-              position(),
-              "check",
-              kind === "list" ? [request, { policy: "endpoint", key: id }] : request,
-              {
-                chargeDenied: kind === "afterwards",
-              },
-            ),
-          ];
-    return [answers, kind === "afterwards" || answers.some(({ allowed }) => allowed) ? cost : 0];
+
+    if (kind === "id") {
+      // The record of a denial ends, so a repeated id may be allowed later.
+      const answers = await twice(() => fleet.call(position(), "check", { ...request, id }));
+      return { answers, units: answers.some(({ allowed }) => allowed) ? cost : 0 };
+    }
+
+    const asked = kind === "list" ? [request, { policy: "endpoint", key: id }] : request;
+    const chargeDenied = kind === "afterwards";
+    const answer = await fleet.call(position(), "check", asked, { chargeDenied });
+    return { answers: [answer], units: chargeDenied || answer.allowed ? cost : 0 };
   }
 
   for (const policy of ["quota", "soft-quota"]) {
     test(`each crossing is reported once, and \`used\` equals the callers' own count: ${policy}`, async () => {
       for (let round = 0; round < sized(100); round += 1) {
         const key = `customer-${round}`;
-        const told: number[] = [];
+        const reported: number[] = [];
         let spent = 0;
         const caller = async (_: unknown, index: number) => {
           for (let call = 0; spent < 1.1 * QUOTA_UNITS; call += 1) {
-            const [answers, units] = await spend(policy, key, `${key}-${index}-${call}`);
+            const { answers, units } = await spend(policy, key, `${key}-${index}-${call}`);
             spent += units;
-            for (const { crossed = [] } of answers)
-              told.push(...crossed.map(({ threshold }) => threshold));
+            for (const { crossed = [] } of answers) {
+              reported.push(...crossed.map(({ threshold }) => threshold));
+            }
           }
         };
+
         await Promise.all(Array.from({ length: 32 }, caller));
-        assert.deepEqual(told.sort(), [0.25, 0.5, 0.8, 1]);
+
+        assert.deepEqual(reported.sort(), [0.25, 0.5, 0.8, 1]);
         const { limits } = await fleet.call(position(), "usage", { policy, key });
-        assert.deepEqual([limits[0]!.used, limits[0]!.held], [spent, 0]);
+        assert.equal(limits[0]!.used, spent);
+        assert.equal(limits[0]!.held, 0);
       }
     });
   }

@@ -16,7 +16,9 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
   let fleet: Fleet;
   useFleet((started) => ({ redis, fleet } = started));
 
-  function useKey(key: string, costOfOthers: number) {
+  /** Returns the steps of a test on one key. `costOfLater` is that of the later jobs of process 0. */
+  function useKey(key: string, costOfLater: number) {
+    /** The process of each job that has not ended, by the job's name. */
     const open = new Map<string, number>();
     const begin = (position: number, name: string, cost: number) => {
       open.set(`${key} ${name}`, position);
@@ -26,20 +28,27 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
         { policy: "guarded", key, cost },
         `${key} ${name}`,
       );
+      // The job of a killed process rejects.
       job.catch(() => undefined);
     };
+
+    /** Resolves with the name of a job that holds its permits. */
     const untilRunning = () =>
       eventually(async () => {
-        for (const [name, position] of open)
+        for (const [name, position] of open) {
           if (await fleet.call(position, "isWorking", name)) return name;
+        }
         throw new Error("no job runs");
       });
+
     /** Resolves when Redis has recorded a waiter that came more than a second ago. */
     const untilOld = () =>
       eventually(async () => {
         const entry = await redis.client.getBuffer(`tidegate:v3:{guarded:${key}}:waiter`);
-        assert.ok(entry!.readDoubleLE(0) / 1_000 < (await nowMs(redis.client)) - 1_000);
+        const waitsSinceMs = entry!.readDoubleLE(0) / 1_000;
+        assert.ok(waitsSinceMs < (await nowMs(redis.client)) - 1_000);
       });
+
     return {
       open,
       /** Process 0 holds all permits. The others then wait, and after them its later jobs. */
@@ -48,7 +57,7 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
         await untilRunning();
         for (const position of positions) begin(position, `other ${position}`, LIMITS.guarded);
         await untilOld();
-        for (let count = 0; count < LATER; count += 1) begin(0, `later ${count}`, costOfOthers);
+        for (let count = 0; count < LATER; count += 1) begin(0, `later ${count}`, costOfLater);
       },
       /** Ends one job after the other. Returns their processes. */
       async drain() {
@@ -69,7 +78,9 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
     test(`trap 48: three jobs for all permits go before later ones with a cost of ${cost}`, async () => {
       const { fill, drain } = useKey(`cost ${cost}`, cost);
       await fill([1, 2, 3]);
+
       const order = await drain();
+
       assert.equal(order.at(-1), 0, order.join());
     });
   }
@@ -77,8 +88,10 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
   test("a job with a larger plan passes the waiters of its own process and of another", async () => {
     const { fill, drain } = useKey("upgraded", LIMITS.guarded);
     await fill([1]);
+
     const request = { policy: "guarded", key: "upgraded", plan: "pro" };
     fleet.call(0, "beginWork", request, "pro").catch(() => undefined);
+
     await eventually(async () => assert.ok(await fleet.call(0, "isWorking", "pro")));
     await fleet.call(0, "endWork", "pro");
     await drain();
@@ -87,8 +100,10 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
   test("the jobs behind a waiter that was killed get their turns", async () => {
     const { open, fill, drain } = useKey("killed", LIMITS.guarded);
     await fill([1]);
+
     await fleet.kill(1);
     open.delete("killed other 1");
+
     assert.deepEqual(await drain(), Array(1 + LATER).fill(0));
   });
 });

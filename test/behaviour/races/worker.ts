@@ -22,6 +22,7 @@ let limiter = await connect();
 /** Functions that end the running work, by its name. */
 const endings = new Map<string, () => void>();
 
+/** The argument is the URL of Redis or PostgreSQL, or else the directory of SQLite. */
 async function openStore(url: string): Promise<Store> {
   if (url.startsWith("redis")) return redisStore({ url });
   if (url.startsWith("postgres")) return (await import("tidegate/postgres")).postgresStore({ url });
@@ -38,6 +39,7 @@ async function connect(): Promise<Limiter> {
     store: await openStore(process.argv[2]!),
     policies: Object.fromEntries(all),
   });
+
   // Eight processes that start together keep a busy machine so busy that a connection may be late. In a Cluster, the
   // keys are on all masters.
   const policy = Object.keys(policies)[0]!;
@@ -49,8 +51,10 @@ async function connect(): Promise<Limiter> {
   return opened;
 }
 
-/** Moves the options out of a request. */
-function split<Name extends "check" | "reserve" | "refund">(name: Name): WorkerCalls[Name] {
+/** Returns a call that takes `id` and `ttl` in its request, as the tests send them, and passes them on as options. */
+function withInlineOptions<Name extends "check" | "reserve" | "refund">(
+  name: Name,
+): WorkerCalls[Name] {
   return (asked: object, options?: object) => {
     const call = limiter[name] as (asked: unknown, options: unknown) => never;
     if (Array.isArray(asked)) return call(asked, options);
@@ -69,9 +73,9 @@ const calls: WorkerCalls = {
   peek: (...args) => limiter.peek(...args),
   usage: (request) => limiter.usage(request),
   extend: (...args) => limiter.extend(...args),
-  check: split("check"),
-  reserve: split("reserve"),
-  refund: split("refund"),
+  check: withInlineOptions("check"),
+  reserve: withInlineOptions("reserve"),
+  refund: withInlineOptions("refund"),
   settle,
   release: async (held) => (await settle(held)).settled,
   beginWork(request, name) {
@@ -91,6 +95,7 @@ const calls: WorkerCalls = {
   },
 };
 
+/** The answers that have not been sent yet. Those of one turn of the event loop share a message. */
 let answers: Answer[] = [];
 
 async function answer({ id, method, args }: Ask): Promise<void> {
@@ -99,7 +104,10 @@ async function answer({ id, method, args }: Ask): Promise<void> {
     (value): Answer => ({ id, value }),
     (error: unknown): Answer => ({ id, error: describe(error) }),
   );
-  if (answers.push(one) > 1) return;
+
+  answers.push(one);
+  const isSendScheduled = answers.length > 1;
+  if (isSendScheduled) return;
   setImmediate(() => {
     process.send!(answers);
     answers = [];
@@ -115,6 +123,8 @@ process.on("message", (asks: Ask[]) => {
   // All calls start in one tick, so that they share a batch, as in a busy process.
   for (const ask of asks) void answer(ask);
 });
+
+// An empty message tells the parent that this worker is ready.
 process.send!([]);
 // Write the cache now, since a killed process cannot.
 flushCompileCache();

@@ -23,9 +23,11 @@ for (const { file, test: name, seed, full } of FAILED) {
     const options = ["--long", `--seed=${seed}`, `--testNamePattern=(^| )${escaped}$`];
     const args = ["scripts/test.mjs", ...options, file];
     const env = { ...process.env, FORCE_COLOR: "0", TIDEGATE_TEST_RELEASE: full ? "1" : "" };
+
     const { stdout } = await promisify(execFile)(process.execPath, args, { cwd: ROOT, env }).catch(
       (error) => assert.fail(error.stdout + error.stderr),
     );
+
     assert.ok(
       /^[1-9]\d* passed, 0 failed/m.test(stdout),
       `${file} has no test of this name:\n${stdout}`,

@@ -28,10 +28,12 @@ export function drawCallers(random: SeededRandom, of: Limit): TrafficOptions[] {
   const { limit, windowUs } = numbersOf(of);
   return Array.from({ length: 6 }, (_, index): TrafficOptions => {
     const cost = Math.ceil(random.pick([1, 1, 0.03 * limit, 0.15 * limit, 0.6 * limit]));
+    // In each window, a caller asks for 20 to 95 % of the limit.
     const requests = (ratioBetween(random, 0.2, 0.95) * limit) / cost;
     const rate = Math.min((requests * 1e6) / windowUs, MAX_RATE);
     const from = 3_000 + random.below(1_000);
     const every = Math.ceil((random.pick([1_000, 2_000]) * requests) / rate);
+
     return {
       keys: [`caller:${index + 1}`],
       cost,

@@ -24,44 +24,66 @@ import { drawFault } from "./draw-fault.ts";
 /** Nodes give credit once they have discovered each other. Until then they get hardly any requests. */
 const QUIET_S = 6;
 
-/** Draws a scenario. */
+/** Draws a scenario. Recorded seeds depend on the order of all draws in this file. */
 export function drawCredit(seed: number, random: SeededRandom): Scenario {
-  const moves = chance(random) < 0.25;
-  const isFaulty = !moves && chance(random) < 0.5;
-  const nodes = random.pick(moves ? [2, 3, 5] : [1, 2, 3, 5, 8, 12]);
-  const keys = random.pick(moves ? [10, 30] : [1, 1, 2, 5]);
-  const limits = moves ? [drawSlow(random)] : nameTwins(drawLimits(random));
-  // A moving node needs time to discover the others again.
-  const seconds = QUIET_S + random.pick(moves ? [50, 90] : [2, 5, 10]);
+  // In a quarter of the scenarios, nodes keep leaving and joining under a slow limit.
+  const hasTurnover = chance(random) < 0.25;
+  const isFaulty = !hasTurnover && chance(random) < 0.5;
+  const nodes = random.pick(hasTurnover ? [2, 3, 5] : [1, 2, 3, 5, 8, 12]);
+  const keys = random.pick(hasTurnover ? [10, 30] : [1, 1, 2, 5]);
+  const limits = hasTurnover ? [drawSlowLimit(random)] : nameTwins(drawLimits(random));
+  // A restarted node needs time to discover the others again.
+  const seconds = QUIET_S + random.pick(hasTurnover ? [50, 90] : [2, 5, 10]);
+
   const hybrid = {
     limits,
     coordination: "hybrid",
     timeout: random.pick([5, 50, 50, 500]),
     onStoreFailure: random.pick(["allow", "deny", "local", "share"]),
-    maxOvershoot: random.pick(moves ? [0.5, 1] : [0.05, 0.25, 0.5, 1]),
+    maxOvershoot: random.pick(hasTurnover ? [0.5, 1] : [0.05, 0.25, 0.5, 1]),
     minCredit: random.pick([0, 0, 5, 20]),
   } satisfies PolicyOptions;
+
   const perSecond = Math.min(
     ...limits.map(numbersOf).map(({ limit, windowUs }) => (limit * 1e6) / windowUs),
   );
-  const [min, from, to] = moves ? ([0.1, 2, 6] as const) : ([20, 0.3, 30] as const);
-  const rate =
-    keys * Math.min(Math.max(perSecond * ratioBetween(random, from, to), min), moves ? 50 : 3_000);
+  const load = hasTurnover
+    ? { minRatio: 2, maxRatio: 6, minRate: 0.1, maxRate: 50 }
+    : { minRatio: 0.3, maxRatio: 30, minRate: 20, maxRate: 3_000 };
+  const wantedRate = perSecond * ratioBetween(random, load.minRatio, load.maxRatio);
+  const rate = keys * Math.min(Math.max(wantedRate, load.minRate), load.maxRate);
+
+  const rules = limits.map(numbersOf).map(({ limit, rule }) => `${limit} of ${rule}`);
   const scenario: Scenario = {
-    name: `seed ${seed}: ${limits
-      .map(numbersOf)
-      .map(({ limit, rule }) => `${limit} of ${rule}`)
-      .join(" and ")}`,
+    name: `seed ${seed}: ${rules.join(" and ")}`,
     seed,
     duration: `${seconds}s`,
     nodes: { count: nodes, clockSkewMs: 3_600_000 },
     network: drawNetwork(random, isFaulty),
     traffic: [
       { rate: 0.5, keys: { count: keys } },
-      ...drawTraffic(random, { rate, keys, nodes, seconds, moves }),
+      ...drawTraffic(random, { rate, keys, nodes, seconds, hasTurnover }),
     ],
     configurations: { hybrid },
   };
+  return {
+    ...scenario,
+    faults: drawFaults(random, scenario, { nodes, seconds, hasTurnover, isFaulty }),
+  };
+}
+
+/** Draws each kind of fault at a rate of its own. */
+function drawFaults(
+  random: SeededRandom,
+  scenario: Scenario,
+  shape: {
+    readonly nodes: number;
+    readonly seconds: number;
+    readonly hasTurnover: boolean;
+    readonly isFaulty: boolean;
+  },
+): FaultOptions[] {
+  const { nodes, seconds, hasTurnover, isFaulty } = shape;
   const faults: FaultOptions[] = [];
   const add = (perSecond: number, draw: () => FaultOptions) => {
     for (let turn = 0; turn < perSecond * seconds; turn += 1) {
@@ -77,23 +99,28 @@ export function drawCredit(seed: number, random: SeededRandom): Scenario {
     at: random.below(seconds * 1_000),
     nodes: [random.between(1, nodes)],
   });
+
   // Nodes receive the number of nodes late.
-  add(moves ? random.pick([0, 0.1]) : 0, () => ({
+  add(hasTurnover ? random.pick([0, 0.1]) : 0, () => ({
     fault: "network",
     at: random.below(seconds * 1_000),
     for: 500,
     latencyMs: random.between(100, 3_000),
   }));
-  add(moves ? random.pick([0, 0.1, 0.3]) : 0, () => ({ fault: "crash", for: 1, ...anyNode() }));
+  add(hasTurnover ? random.pick([0, 0.1, 0.3]) : 0, () => ({
+    fault: "crash",
+    for: 1,
+    ...anyNode(),
+  }));
   add(isFaulty ? random.pick([0.2, 1, 3]) : 0, () => drawFault(random, seconds, nodes));
-  const restarts = moves || chance(random) < 0.3 ? random.pick([0.1, 0.3]) : 0;
+  const restarts = hasTurnover || chance(random) < 0.3 ? random.pick([0.1, 0.3]) : 0;
   add(restarts, () => ({ fault: "restart", ...anyNode() }));
-  add(random.pick([0, 0, 0, 0.1, moves ? 1 : 10]), () => ({ fault: "reload", ...anyNode() }));
-  return { ...scenario, faults };
+  add(random.pick([0, 0, 0, 0.1, hasTurnover ? 1 : 10]), () => ({ fault: "reload", ...anyNode() }));
+  return faults;
 }
 
 /** A few units in a long time, so that a share outlasts the node that has used it. */
-function drawSlow(random: SeededRandom): Limit {
+function drawSlowLimit(random: SeededRandom): Limit {
   const limit = random.between(15, 40);
   return tokenBucket({ capacity: limit, refill: `${limit}/${random.pick(["m", "2m"])}` });
 }
@@ -130,14 +157,14 @@ function drawTraffic(
     readonly keys: number;
     readonly nodes: number;
     readonly seconds: number;
-    readonly moves: boolean;
+    readonly hasTurnover: boolean;
   },
 ): TrafficOptions[] {
-  const { rate, nodes, seconds, moves } = load;
+  const { rate, nodes, seconds, hasTurnover } = load;
   const distribution = random.pick(["even", "zipf"] as const);
   const weights = Array.from({ length: nodes }, (_, node) => (node === 0 ? 9 * nodes : 1));
   const isSkewed = nodes > 1 && chance(random) < 0.3;
-  const costs = random.pick(moves ? [[1], [2], [5]] : [[1], [1], [1, 2, 5], [1, 3, 10, 40]]);
+  const costs = random.pick(hasTurnover ? [[1], [2], [5]] : [[1], [1], [1, 2, 5], [1, 3, 10, 40]]);
   return costs.map((cost, index) => {
     const startMs = index === 0 ? 0 : random.below((seconds - QUIET_S) * 900);
     const restMs = (seconds - QUIET_S) * 1_000 - startMs;

@@ -5,13 +5,13 @@ import { chance, ratioBetween, type SeededRandom } from "tidegate-test-support/s
 
 /** Draws a network, which loses nothing if it is calm. */
 export function drawNetwork(random: SeededRandom, isCalm: boolean): NetworkOptions {
-  const often = () => (isCalm ? 0 : random.pick([0, 0, 0.01, 0.1]));
+  const drawProbability = () => (isCalm ? 0 : random.pick([0, 0, 0.01, 0.1]));
   return {
     latencyMs: ratioBetween(random, 0.05, 5),
     jitterMs: random.pick([0, 0.1, 1]),
-    loss: often(),
-    duplication: often(),
-    reordering: often(),
+    loss: drawProbability(),
+    duplication: drawProbability(),
+    reordering: drawProbability(),
   };
 }
 
@@ -21,11 +21,11 @@ export function drawFault(random: SeededRandom, seconds: number, nodes: number):
     at: Math.ceil(chance(random) * (seconds * 1_000 - 1)),
     for: Math.ceil(ratioBetween(random, 10, 2_000)),
   };
-  const some = Array.from({ length: nodes }, (_, node) => node + 1).filter(() => {
-    return chance(random) < 0.4;
-  });
-  const hit = some.length === 0 ? [random.between(1, nodes)] : some;
+  const allNodes = Array.from({ length: nodes }, (_, node) => node + 1);
+  const picked = allNodes.filter(() => chance(random) < 0.4);
+  const hit = picked.length === 0 ? [random.between(1, nodes)] : picked;
   const forgets = chance(random) < 0.3;
+
   const draws: readonly (() => FaultOptions)[] = [
     () => ({ ...time, fault: "store-refuses", forgets }),
     () => ({ ...time, fault: "store-hangs", forgets }),
@@ -60,6 +60,7 @@ function drawSides(
     const side = random.pick([0, 0, 1, 1, 2, undefined]);
     if (side !== undefined) sides[side]!.push(node);
   }
+
   const lost = random.pick(["both", "both", "forward", "back"] as const);
   const filled = sides.filter((side) => side.length > 0);
   return {

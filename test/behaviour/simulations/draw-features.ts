@@ -8,45 +8,50 @@ import { chance, type SeededRandom } from "tidegate-test-support/seeded-random";
 /** Leaves out the configurations whose coordination rejects a feature. */
 export function withFeatures(scenario: Scenario, random: SeededRandom): Scenario {
   const hasBackend = chance(random) < 0.7;
-  const some = <Value>(share: number, value: Value) => (chance(random) < share ? [value] : []);
+  /** Returns a list with the value, or an empty one. The value's own draws happen in either case. */
+  const maybe = <Value>(share: number, value: Value) => (chance(random) < share ? [value] : []);
   const bucket = () => ({
     capacity: random.between(10, 900),
     refill: `${random.between(10, 900)}/s`,
   });
+
   const added: Limit[] = [
-    ...some(0.5, tokenBucket({ ...bucket(), unit: "tokens" })),
-    ...some(
+    ...maybe(0.5, tokenBucket({ ...bucket(), unit: "tokens" })),
+    ...maybe(
       hasBackend ? 0.4 : 0,
       concurrency({ limit: random.between(1, 20), ttl: random.pick(["50ms", "2s"]) }),
     ),
   ];
   const pro = [tokenBucket(bucket())];
   const raised = tokenBucket(bucket());
+
   const traffic = scenario.traffic.map((stream) => ({
     ...stream,
     cost: { tokens: random.between(1, 20) },
     ...(hasBackend && { used: { tokens: random.between(0, 30) } }),
     ...(chance(random) < 0.3 && { plan: "pro" }),
   }));
-  const keys = some(0.5, "user:2");
+  const overriddenKeys = maybe(0.5, "user:2");
   const backend = { latency: random.pick([5, 100]) };
-  const next = {
+  const extended = {
     ...scenario,
     name: `${scenario.name}, with features`,
     traffic,
     ...(hasBackend && { backend }),
   };
+
   const configurations = Object.entries(scenario.configurations).flatMap(([name, given]) => {
     const one: ConfigurationOptions = {
       ...given,
       limits: [...given.limits, ...added],
       plans: { pro },
-      overrides: keys.map((key) => ({
+      overrides: overriddenKeys.map((key) => ({
         key,
         limits: [{ ...raised, name: readLimitId(given.limits[0]!) }],
       })),
     };
-    return "checked" in validateScenario({ ...next, configurations: { one } }) ? [[name, one]] : [];
+    const isValid = "checked" in validateScenario({ ...extended, configurations: { one } });
+    return isValid ? [[name, one]] : [];
   });
-  return { ...next, configurations: Object.fromEntries(configurations) };
+  return { ...extended, configurations: Object.fromEntries(configurations) };
 }

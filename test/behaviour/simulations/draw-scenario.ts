@@ -31,6 +31,7 @@ import { drawCredit } from "./draw-credit.ts";
 import { drawFault, drawNetwork } from "./draw-fault.ts";
 import { withFeatures } from "./draw-features.ts";
 
+/** Most requests of a stream in a second, so that a scenario stays quick. */
 const MAX_RATE = 800;
 
 /**
@@ -42,6 +43,7 @@ export function drawScenario(seed: number): Scenario {
   const scenario = drawByKind(seed, random);
   const { gossip } = scenario.configurations;
   if (gossip === undefined || chance(random) < 0.5) return scenario;
+
   const credit = {
     ...gossip,
     maxOvershoot: random.pick([0.1, 0.25, 1]),
@@ -65,24 +67,25 @@ function drawByKind(seed: number, random: SeededRandom): Scenario {
 function drawSteady(seed: number, random: SeededRandom): Scenario {
   const count = random.between(2, 5);
   const units = random.between(50, 200);
-  const fewest = Math.ceil(random.between(750, 1_000) / units);
+  const fewestKeys = Math.ceil(random.between(750, 1_000) / units);
   const limits = [tokenBucket({ capacity: units, refill: `${units}/s` })];
   const half = Math.ceil(count / 2);
   const nodes = Array.from({ length: count }, (_, node) => node + 1);
   const sides = [nodes.slice(0, half), nodes.slice(half)];
-  const isCut = chance(random) < 0.5;
+  const hasPartition = chance(random) < 0.5;
   // Convergence is judged within 2 %. With the fewest keys, chance alone has a standard deviation of 0.7 %.
-  const keys = isCut ? 2 * fewest : fewest;
+  const keys = hasPartition ? 2 * fewestKeys : fewestKeys;
   const configurations = drawConfigurations(random, limits, { count });
   const { gossip } = configurations;
+
   return {
     name: `seed ${seed}: a steady load on ${units} units a second`,
     seed,
-    duration: isCut ? "11s" : "9s",
+    duration: hasPartition ? "11s" : "9s",
     nodes: { count },
     traffic: [{ rate: keys * units * ratioBetween(random, 2, 3), keys: { count: keys } }],
     configurations: { ...configurations, gossip: { ...gossip!, gossip: { interval: "100ms" } } },
-    faults: isCut ? [{ fault: "partition", at: "2s", for: "2s", sides }] : [],
+    faults: hasPartition ? [{ fault: "partition", at: "2s", for: "2s", sides }] : [],
   };
 }
 
@@ -103,17 +106,16 @@ function drawWithin(seed: number, random: SeededRandom): Scenario {
   };
 }
 
+/** Any nodes, limits and traffic. Three of four such scenarios have up to five faults. */
 function drawAny(seed: number, random: SeededRandom): Scenario {
   const seconds = random.between(2, 6);
   const nodes = drawNodes(random);
   const count = nodeCount(nodes);
   const isCalm = chance(random) < 0.25;
   const limits = nameTwins(drawLimits(random));
+  const rules = limits.map(numbersOf).map(({ limit, rule }) => `${limit} of ${rule}`);
   const scenario: Scenario = {
-    name: `seed ${seed}: ${limits
-      .map(numbersOf)
-      .map(({ limit, rule }) => `${limit} of ${rule}`)
-      .join(" and ")}`,
+    name: `seed ${seed}: ${rules.join(" and ")}`,
     seed,
     duration: `${seconds}s`,
     nodes,
@@ -124,13 +126,14 @@ function drawAny(seed: number, random: SeededRandom): Scenario {
     configurations: drawConfigurations(random, limits, nodes),
   };
   if (isCalm) return scenario;
+
   const faults: FaultOptions[] = [];
   const wanted = random.between(1, 5);
   for (let turn = 0; turn < wanted; turn += 1) {
     const fault = drawFault(random, seconds, count);
-    // Those of one kind must not overlap.
-    if ("checked" in validateScenario({ ...scenario, faults: [...faults, fault] }))
-      faults.push(fault);
+    // Faults of one kind must not overlap.
+    const isValid = "checked" in validateScenario({ ...scenario, faults: [...faults, fault] });
+    if (isValid) faults.push(fault);
   }
   return { ...scenario, faults };
 }
@@ -180,6 +183,7 @@ function drawConfigurations(
     onStoreFailure: random.pick(["allow", "deny", "local", "share"] as const),
     timeout: random.pick([5, 50, 500]),
   } as const;
+
   const all: Record<string, ConfigurationOptions> = {
     local: { limits, coordination: "local" },
     central: { ...store, coordination: "central" },
@@ -200,10 +204,13 @@ function drawConfigurations(
       maxMessageBytes: random.pick([1_024, 262_144]),
     },
   } as const;
-  const isWrong = (configuration: ConfigurationOptions) => {
+
+  const isRejected = (configuration: ConfigurationOptions) => {
     return "problems" in validateScenario({ ...PROBE, nodes, configurations: { configuration } });
   };
-  return Object.fromEntries(Object.entries({ ...all, gossip }).filter(([, one]) => !isWrong(one)));
+  return Object.fromEntries(
+    Object.entries({ ...all, gossip }).filter(([, one]) => !isRejected(one)),
+  );
 }
 
 /** A scenario that is valid except, perhaps, for its configurations. */
@@ -224,12 +231,13 @@ function drawTraffic(
   nodes: number,
 ): TrafficOptions {
   const count = random.pick([1, 1, 2, 5]);
-  const ofLimit = Math.min(
+  const allowedPerSecond = Math.min(
     ...limits.map(numbersOf).map(({ limit, windowUs }) => (limit * 1e6) / windowUs),
   );
-  const asked = ofLimit * ratioBetween(random, 0.3, 20) * count;
+  const asked = allowedPerSecond * ratioBetween(random, 0.3, 20) * count;
   const from = random.between(0, seconds - 1);
   const spread = random.pick(["random", "random", "round-robin", "by-key"] as const);
+
   return {
     rate: Math.min(Math.max(asked, 5), MAX_RATE),
     arrivals: random.pick(["poisson", "constant"]),

@@ -9,6 +9,7 @@ if (!Number.isInteger(count) || count < 1 || !/^\d{1,9}$/.test(from)) {
   console.error("Usage: npm run explore -- simulations RUNS [FROM_SEED]");
   process.exit(2);
 }
+
 let requests = 0;
 let failures = 0;
 for (let seed = Number(from); seed < Number(from) + count; seed += 1) {
@@ -18,5 +19,6 @@ for (let seed = Number(from); seed < Number(from) + count; seed += 1) {
   failures += 1;
   console.error(finding.wrong);
 }
+
 console.log(`${count} seeds, ${requests} requests, ${failures} seeds with a failure`);
 if (failures > 0) process.exitCode = 1;

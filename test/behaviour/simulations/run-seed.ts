@@ -14,7 +14,8 @@ export interface Finding {
 }
 
 /** One in so many seeds runs twice, to check that the simulation is deterministic. */
-const TWICE = 25;
+const REPEAT_EVERY = 25;
+/** How long a call may wait for a store that is busy. */
 const MAX_QUEUE_MS = 5_000;
 
 /** Runs the scenario of a seed. */
@@ -25,12 +26,16 @@ export async function runSeed(seed: number): Promise<Finding> {
   const wrong: string[] = [];
   try {
     report = await simulate(scenario);
-    if (seed % TWICE === 0 && JSON.stringify(await simulate(scenario)) !== JSON.stringify(report)) {
+    if (
+      seed % REPEAT_EVERY === 0 &&
+      JSON.stringify(await simulate(scenario)) !== JSON.stringify(report)
+    ) {
       wrong.push("the same seed gave another report");
     }
   } catch (error) {
     throw new Error(`${replay}  (${scenario.name})`, { cause: error });
   }
+
   for (const { name, verdicts, requests, ...counts } of report.configurations) {
     for (const { check, held, detail, atMs } of verdicts) {
       const when = atMs === undefined ? "" : `, ${atMs} ms after the start`;
@@ -38,10 +43,12 @@ export async function runSeed(seed: number): Promise<Finding> {
     }
     wrong.push(...unusualExcesses(scenario, name, verdicts));
     wrong.push(...timeoutProblems(scenario, name, counts));
+
     const answered = Object.values(counts.sources).reduce((sum, count) => sum + count, 0);
     const known = answered + counts.lostRequests + counts.unansweredRequests;
     if (known !== requests) wrong.push(`${name}: of ${requests} requests ${known} are known`);
   }
+
   return {
     requests: report.configurations.reduce((sum, { requests }) => sum + requests, 0),
     checks: report.configurations.flatMap(({ coordination, verdicts }) => {
@@ -53,34 +60,57 @@ export async function runSeed(seed: number): Promise<Finding> {
 
 /** Checks that no request waits longer than the timeout, and that a store in time answers all of them. */
 function timeoutProblems(
-  { nodes, network = {}, faults = [], configurations, traffic, backend }: Scenario,
+  scenario: Scenario,
   name: string,
   { latencyMs, sources }: Pick<ConfigurationReport, "latencyMs" | "sources">,
 ): string[] {
-  const { timeout, limits } = configurations[name]!;
+  const { timeout } = scenario.configurations[name]!;
   if (typeof timeout !== "number") return [];
   const problems: string[] = [];
-  const isPaused = faults.some(({ fault }) => fault === "pause");
-  const { latencyMs: travelMs = 0.25, jitterMs = 0.1, loss = 0 } = network;
-  // A store counts as busy, and calls may wait for it, from 50 calls in flight, or 25 reservations or calls with two
-  // units. A settlement that gets lost stays in flight for a second.
+
+  const isPaused = (scenario.faults ?? []).some(({ fault }) => fault === "pause");
+  const maxWaitMs = mayQueue(scenario, name, timeout) ? MAX_QUEUE_MS : timeout;
+  if (!isPaused && latencyMs.max > maxWaitMs) {
+    problems.push(`${name}: an answer took ${latencyMs.max} ms, with a timeout of ${timeout} ms`);
+  }
+
+  const degraded = (["fail-open", "fail-closed", "fallback"] as const).filter(
+    (one) => sources[one],
+  );
+  if (isStoreInTime(scenario, timeout) && degraded.length > 0) {
+    problems.push(`${name}: not in time: ${degraded.join(", ")}`);
+  }
+  return problems;
+}
+
+/** Whether the traffic can make the store count as busy, so that calls wait for it beyond their timeout. */
+function mayQueue(
+  { network = {}, configurations, traffic, backend }: Scenario,
+  name: string,
+  timeoutMs: number,
+): boolean {
+  const { limits } = configurations[name]!;
+  const { loss = 0 } = network;
+
+  // A store is busy from 50 calls in flight, or 25 reservations or calls with two units. A settlement that gets lost
+  // stays in flight for a second.
   const isHeavy = backend !== undefined || limits.some(({ unit }) => unit === "tokens");
   const hasBusyStream = traffic.some(({ rate = 0, burst }) => {
     const lostSettlements = backend === undefined ? 0 : 2 * loss * rate;
-    const inFlight = (rate * timeout) / 1_000 + lostSettlements;
+    const inFlight = (rate * timeoutMs) / 1_000 + lostSettlements;
     return inFlight >= 50 || (isHeavy && burst !== undefined && burst.requests >= 25);
   });
+
   // The bursts of several streams can coincide, and 100 calls in flight make any store busy.
   const inBursts = traffic.reduce((sum, { burst }) => sum + (burst?.requests ?? 0), 0);
-  const mayQueue = hasBusyStream || inBursts >= 100;
-  if (!isPaused && latencyMs.max > (mayQueue ? MAX_QUEUE_MS : timeout)) {
-    problems.push(`${name}: an answer took ${latencyMs.max} ms, with a timeout of ${timeout} ms`);
-  }
+  return hasBusyStream || inBursts >= 100;
+}
+
+/** Whether nothing in the scenario can keep the store from answering within the timeout. */
+function isStoreInTime({ nodes, network = {}, faults = [] }: Scenario, timeoutMs: number): boolean {
+  const { latencyMs = 0.25, jitterMs = 0.1, loss = 0 } = network;
   const isCalm = faults.every(({ fault }) => fault === "restart" || fault === "reload");
   // A round trip takes half of the timeout at most.
-  const isNear = nodes.regions === undefined && 4 * (travelMs + 10 * jitterMs) <= timeout;
-  const isInTime = isCalm && isNear && loss === 0;
-  const instead = (["fail-open", "fail-closed", "fallback"] as const).filter((one) => sources[one]);
-  if (isInTime && instead.length > 0) problems.push(`${name}: not in time: ${instead.join(", ")}`);
-  return problems;
+  const isNear = nodes.regions === undefined && 4 * (latencyMs + 10 * jitterMs) <= timeoutMs;
+  return isCalm && isNear && loss === 0;
 }

@@ -9,6 +9,7 @@ import { runSeed } from "./run-seed.ts";
 const SEEDS = sized(500, 8);
 /** A test has a time limit, so each runs a part of the seeds. */
 const SEEDS_IN_TEST = sized(50, 4);
+/** The checks that the scenarios have made so far, for the last test. */
 const checks = new Set<string>();
 
 for (let first = SEED; first < SEED + SEEDS; first += SEEDS_IN_TEST) {

@@ -1,5 +1,6 @@
-// The excess of gossip in the random scenarios. It is no promise: a flood exceeds it. But the bound of
-// docs/measurements/bounds.md grows with the allowed units, so only this check fails if early reports or thinning stop.
+// Checks that gossip exceeds a limit by no more than is usual in the random scenarios. That is no promise: a flood
+// exceeds it. But the promised bound, in docs/measurements/bounds.md, grows with the allowed units, so only this check
+// fails if early reports or thinning stop.
 
 import type { CompiledLimit } from "tidegate/internal";
 import type { CheckResult, Scenario } from "tidegate-simulator";
@@ -31,8 +32,10 @@ export function unusualExcesses(
   verdicts: readonly CheckResult[],
 ): string[] {
   const excesses = verdicts.flatMap((verdict) => verdict.excesses ?? []);
-  const result = excesses.length > 0 && validateScenario(options);
-  if (!result || !("checked" in result)) return [];
+  if (excesses.length === 0) return [];
+  const result = validateScenario(options);
+  if (!("checked" in result)) return [];
+
   const { checked: scenario } = result;
   const configuration = scenario.configurations.find((one) => one.name === name)!;
   return excesses.flatMap(({ algorithm, limit, windowMs, units }) => {
@@ -50,24 +53,29 @@ function gossipAllowance(subject: RunSetup, limit: Numbers): number {
   const detectedUs = Math.max(SILENT_ROUNDS * roundUs(subject), MIN_SILENCE_US);
   const spreadUs = spreadTimeUs(subject);
   const whole = (spanUs: number) => limit.limit + refilled(limit, spanUs);
+
   // During a fault, and until updates have spread after it, some nodes may apply the whole limit alone.
-  const alone = scenario.faults.reduce((sum, fault) => {
+  const duringFaults = scenario.faults.reduce((sum, fault) => {
     const lastsUs = Math.min(fault.untilUs, scenario.durationUs) - fault.atUs;
     const isDivided = fault.fault === "partition" && configuration.policy.partition === "share";
     const aloneUs = isDivided ? Math.min(lastsUs, detectedUs) : lastsUs;
     return sum + soloNodes(fault, subject) * whole(aloneUs + spreadUs);
   }, 0);
-  const shifted = isBucket(limit) ? 0 : shiftedWindows(subject, limit) * limit.limit;
-  const largest = Math.max(...scenario.traffic.map(costOf));
-  const rounded = scenario.nodes * largest;
+
+  const fromClockSkew = isBucket(limit) ? 0 : shiftedWindows(subject, limit) * limit.limit;
+  const largestCost = Math.max(...scenario.traffic.map(costOf));
+  const fromRounding = scenario.nodes * largestCost;
+
   // If a window ends before updates have spread, each node applies the whole limit alone.
   const isTooShort = !isBucket(limit) && spreadUs >= limit.windowUs;
-  const unknown = isTooShort ? (scenario.nodes - 1) * limit.limit : burst(limit, spreadUs);
+  const beforeSpread = isTooShort ? (scenario.nodes - 1) * limit.limit : burst(limit, spreadUs);
+
   const { maxOvershoot, minCredit } = configuration.policy;
   const credit = Math.max(maxOvershoot * limit.limit, minCredit * scenario.nodes);
-  const renewed =
+  const renewedCredit =
     maxOvershoot * (isBucket(limit) ? refilled(limit, scenario.durationUs) : limit.limit);
-  return unknown + alone + shifted + rounded + credit + renewed;
+
+  return beforeSpread + duringFaults + fromClockSkew + fromRounding + credit + renewedCredit;
 }
 
 /**

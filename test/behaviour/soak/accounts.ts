@@ -39,13 +39,14 @@ const sumOf = (bookings: readonly Booking[]) => bookings.reduce((sum, { units })
 /** Whether the stated bounds allow that the count lacks this booking. */
 function mayBeLost({ coordination }: KeyAccount, booking: Booking, round: Disturbance): boolean {
   const { killed, slowestMs } = round;
-  if (coordination === "gossip")
-    return (
-      killed?.position === booking.position &&
-      booking.sentMs <= killed.atMs &&
-      booking.endedMs >= killed.atMs - CRASH_MS - slowestMs
-    );
-  return isDuringFailover(booking, round);
+  if (coordination === "central") return isDuringFailover(booking, round);
+
+  // Under gossip, a killed node loses what it allowed just before.
+  return (
+    killed?.position === booking.position &&
+    booking.sentMs <= killed.atMs &&
+    booking.endedMs >= killed.atMs - CRASH_MS - slowestMs
+  );
 }
 
 function isDuringFailover(booking: Booking, { failover }: Disturbance): boolean {
@@ -56,7 +57,9 @@ function isDuringFailover(booking: Booking, { failover }: Disturbance): boolean 
 /** Returns the count that the callers saw, and the least and the most that `usage` may show. */
 export function rangeOf(account: KeyAccount, round: Disturbance) {
   const counted = account.base + sumOf(account.bookings.filter((one) => one.outcome === "done"));
-  let [min, max] = [account.base, account.base];
+
+  let min = account.base;
+  let max = account.base;
   for (const booking of account.bookings) {
     if (booking.outcome === "denied") continue;
     const isSure = booking.outcome === "done" && !mayBeLost(account, booking, round);
@@ -74,10 +77,11 @@ export function findExcess(account: KeyAccount, limit: number, round: Disturbanc
     account.coordination === "gossip" &&
     other.position !== by.position &&
     other.endedMs >= (by.knowsUntilMs ?? Number.NEGATIVE_INFINITY);
+
   for (const booking of kept) {
     const known = kept.filter((one) => one.endedMs <= booking.endedMs && !isUnseen(one, booking));
-    if (sumOf(known) > limit)
-      return `${sumOf(known)} units were allowed, and the bound is ${limit}`;
+    const units = sumOf(known);
+    if (units > limit) return `${units} units were allowed, and the bound is ${limit}`;
   }
   return undefined;
 }

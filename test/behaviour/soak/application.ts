@@ -10,18 +10,22 @@ import { redisStore } from "tidegate/redis";
 import { joinDashboard } from "tidegate-dashboard-agent";
 
 const file = process.argv.at(-1)!;
-const read = (): { store: string; policies: Record<string, PolicyOptions> } =>
+const readConfig = (): { store: string; policies: Record<string, PolicyOptions> } =>
   JSON.parse(readFileSync(file, "utf8"));
 const onWarning = (warning: Warning) =>
   console.error(JSON.stringify({ level: "warn", ...warning }));
 
-const { store: url, policies } = read();
+const { store: url, policies } = readConfig();
 const isOnRedis = url.startsWith("redis");
 const store = isOnRedis ? redisStore({ url }) : postgresStore({ url });
 const limiter = createLimiter({ store, policies, telemetry: { onWarning } });
 if (isOnRedis) await joinDashboard(limiter, { name: "soak" });
+
+// A reload by the soak rewrites the file.
 watchFile(file, { interval: 200, persistent: false }, () => {
-  for (const [name, policy] of Object.entries(read().policies)) limiter.setPolicy(name, policy);
+  for (const [name, policy] of Object.entries(readConfig().policies)) {
+    limiter.setPolicy(name, policy);
+  }
 });
 
 const app = express().use(express.json());
@@ -37,12 +41,13 @@ app.post(
   }),
   (req, res) => res.json(req.rateLimit),
 );
+// Calls any method of the limiter. The body is the list of its arguments.
 app.post("/limiter/:method", async (req, res) => {
   res.json(await Reflect.get(limiter, req.params.method)(...req.body));
 });
-const report: ErrorRequestHandler = (error, _req, res, _next) =>
+const reportError: ErrorRequestHandler = (error, _req, res, _next) =>
   res.status(500).send(`${error.code}: ${error.message}`);
-app.use(report);
+app.use(reportError);
 
 const server = app.listen(Number(process.env.TIDEGATE_HTTP_PORT), "127.0.0.1");
 // The callers close idle connections. If the server did, it could cut off a request.

@@ -81,13 +81,15 @@ export class Auditor {
   /** @throws AssertionError if a promise is broken. */
   async run(event: SoakEvent): Promise<void> {
     const { round } = this.traffic;
-    await this.#flow(round);
+    await this.#awaitTraffic(round);
     const effects = await event();
-    await this.#flow(round);
+    await this.#awaitTraffic(round);
     if (this.#nodes.store) await this.#awaitCredit(round);
+
     this.#rounds += 1;
     this.traffic.round = new Round(this.#rounds);
     await eventually(() => assert.equal(round.busy, 0, "calls are in flight"));
+
     const disturbance = { ...effects, slowestMs: round.slowestMs };
     for (const policy of AUDITED) {
       for (const key of round.sumKeys) await this.#audit(round, policy, key, disturbance);
@@ -97,6 +99,7 @@ export class Auditor {
       if (small.used >= SMALL_LIMIT) this.totals.exhausted += 1;
       this.totals.overshoot = Math.max(this.totals.overshoot, small.counted - SMALL_LIMIT);
     }
+
     if (this.#nodes.store) this.#auditCredit(round, disturbance);
     assert.deepEqual([...this.traffic.problems, ...this.#nodes.errors].slice(0, 5), []);
   }
@@ -104,12 +107,15 @@ export class Auditor {
   /** Gives a key in use another limit through any node, or removes that override. */
   readonly override: SoakEvent = async () => {
     const random = this.#random;
-    const [policy, key] = [random.pick(AUDITED), random.pick(this.traffic.round.sumKeys)];
+    const policy = random.pick(AUDITED);
+    const key = random.pick(this.traffic.round.sumKeys);
     const { admin } = random.pick(this.#nodes.running);
+
     const name = `${policy} ${key}`;
     const limit = 2 * LARGE_LIMIT + this.#rounds;
     const isRemoval = this.#overrides.delete(name);
     if (!isRemoval) this.#overrides.set(name, limit);
+
     await changeOverride(
       admin,
       { policy, key },
@@ -118,15 +124,20 @@ export class Auditor {
     return undefined;
   };
 
-  /** A node that gives only degraded answers would keep every bound. So each must allow requests again. */
-  async #flow(round: Round): Promise<void> {
-    const [enough, sinceMs] = [round.finished + VISITS, monotonicMs()];
+  /**
+   * Waits for more traffic. A node that gives only degraded answers would keep every bound, so each must allow requests
+   * again.
+   */
+  async #awaitTraffic(round: Round): Promise<void> {
+    const enough = round.finished + VISITS;
+    const sinceMs = monotonicMs();
+    const names = AUDITED.flatMap((policy) => POSITIONS.map((position) => `${policy} ${position}`));
+
     await eventually(() => {
       assert.ok(round.finished >= enough, "the traffic stands still");
-      for (const name of AUDITED.flatMap((policy) =>
-        POSITIONS.map((position) => `${policy} ${position}`),
-      ))
+      for (const name of names) {
         assert.ok(round.allowedMs.get(name)! > sinceMs, `policy and node ${name} allow nothing`);
+      }
     });
   }
 
@@ -162,6 +173,7 @@ export class Auditor {
     };
     const { counted, min, max } = rangeOf(account, disturbance);
     const limit = isSmall ? SMALL_LIMIT : (this.#overrides.get(name) ?? this.#nodes.fileLimit);
+
     const read = async () => {
       const { running } = this.#nodes;
       const usages = await Promise.all(
@@ -170,16 +182,20 @@ export class Auditor {
       const shown = usages.map(({ limits }) => limits[0]!);
       const { used } = shown[0]!;
       const expected = `${min} to ${max} of ${limit} after ${JSON.stringify(disturbance)}`;
+      const isInRange = min <= used && used <= max;
+      const allAgree = shown.every(
+        (one) => one.used === used && one.held === 0 && one.limit === limit,
+      );
       assert.ok(
-        min <= used &&
-          used <= max &&
-          shown.every((one) => one.used === used && one.held === 0 && one.limit === limit),
+        isInRange && allAgree,
         `${name}: the callers counted ${expected}, and the nodes show ${JSON.stringify(shown)}`,
       );
       return used;
     };
+
     const used = await eventually(read, undefined, 100);
     if (!isSmall) this.#bases.set(name, used);
+
     const { totals } = this;
     totals.audits += 1;
     totals.exact += Number(used === counted);

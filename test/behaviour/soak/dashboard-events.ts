@@ -28,6 +28,7 @@ export function dashboardEvents(dashboard: TidegateProcess, nodes: Nodes, random
     return undefined;
   };
 
+  /** The dashboard must list every process, have a history, and explain a key. */
   const view: SoakEvent = () =>
     eventually(
       async () => {

@@ -40,9 +40,12 @@ export const COLLECT_ON_SIGNAL = [
 export async function readProcess({ pid, log }: TidegateProcess): Promise<Gauges> {
   const from = log().length;
   process.kill(pid, "SIGUSR2");
-  const { heapUsed, external, code, rss, handles } = await eventually(
-    () => JSON.parse(/^\{"collected":.*/m.exec(log().slice(from))![0]).collected,
-  );
+  const { heapUsed, external, code, rss, handles } = await eventually(() => {
+    // Throws until the process has logged its line.
+    const line = /^\{"collected":.*/m.exec(log().slice(from))![0];
+    return JSON.parse(line).collected;
+  });
+
   return {
     "heap, MiB": (heapUsed + external) / MIB,
     "heap less code, MiB": (heapUsed + external - code) / MIB,
@@ -56,7 +59,7 @@ export async function readProcess({ pid, log }: TidegateProcess): Promise<Gauges
 
 /** Reads the data directories of all services. */
 export function readFolders(directory: string): Gauges {
-  const folders = readdirSync(directory).map((name) => filesIn(join(directory, name)));
+  const folders = readdirSync(directory).map((name) => fileSizesIn(join(directory, name)));
   return {
     files: folders.flat().length,
     "largest folder, MiB": Math.max(0, ...folders.map(sumOf)) / MIB,
@@ -65,8 +68,7 @@ export function readFolders(directory: string): Gauges {
 
 const sumOf = (numbers: readonly number[]) => numbers.reduce((sum, one) => sum + one, 0);
 
-/** Returns the sizes of the files. */
-function filesIn(folder: string): number[] {
+function fileSizesIn(folder: string): number[] {
   return readdirSync(folder, { recursive: true, encoding: "utf8" })
     .map((path) => statSync(join(folder, path), { throwIfNoEntry: false }))
     .flatMap((file) => (file?.isFile() ? [file.size] : []));
@@ -91,6 +93,7 @@ function mediansOf(values: readonly number[], parts: number): number[] {
   const length = values.length / parts;
   return Array.from({ length: parts }, (_, index) => {
     const part = values.slice(Math.floor(index * length), Math.ceil((index + 1) * length));
-    return part.sort((a, b) => a - b)[part.length >> 1]!;
+    part.sort((a, b) => a - b);
+    return part[Math.floor(part.length / 2)]!;
   });
 }

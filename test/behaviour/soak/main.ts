@@ -16,6 +16,7 @@ try {
   console.error(`${(error as Error).message}\nUsage: npm run explore -- soak [DURATION] [SEED]`);
   process.exit(2);
 }
+
 // The servers end with this process, if it runs its exit handlers.
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
 
@@ -27,37 +28,43 @@ function reportGrowth(setup: string, samples: readonly Sample[]): void {
   const trends = Object.keys(samples[0]!).flatMap((owner) =>
     trendsOf(samples.map((sample) => sample[owner]!)).map((trend) => ({ owner, ...trend })),
   );
+
   console.log(`${setup}: the median in each sixth of the events; heaps after a garbage collection`);
   for (const { owner, name, sixths } of trends) {
     const cells = sixths.map((value) => value.toFixed(name.endsWith("MiB") ? 1 : 0).padStart(7));
     console.log(`  ${owner.padEnd(12)}${name.padEnd(22)}${cells.join("")}`);
   }
+
   const grown = trends.find(({ isFlat }) => !isFlat);
   if (grown) throw new Error(`${setup}: "${grown.name}" of the ${grown.owner} has grown`);
 }
 
+/** Runs one setup and prints its results. Calls `onStarted` after each event, and after a failure. */
+async function runSetup(setup: keyof typeof SETUPS, onStarted: () => void): Promise<void> {
+  const progress = (event: string, gauges: object) => {
+    onStarted();
+    const seconds = Math.round(performance.now() / 1_000);
+    console.log(`${seconds} s, ${setup}, ${event}: ${JSON.stringify(gauges, rounded)}`);
+  };
+
+  try {
+    const { samples, ...counts } = await soak({ setup, durationMs, seed, progress });
+    console.log(`${setup}: all counts are within their bounds`, counts);
+    if (samples.length < MIN_SAMPLES) console.log("The run is too short to show a leak.");
+    else reportGrowth(setup, samples);
+  } catch (error) {
+    console.error(`FAILED: ${(error as Error).message}`);
+    process.exitCode = 1;
+    onStarted();
+  }
+}
+
 console.log(`npm run explore -- soak ${duration} ${seed}`);
 // Each setup waits for the first event of the one before: a busy machine cannot start all processes at once.
-let lastStart = Promise.resolve();
-await Promise.all(
-  (Object.keys(SETUPS) as (keyof typeof SETUPS)[]).map(async (setup) => {
-    const [turn, started] = [lastStart, Promise.withResolvers<void>()];
-    lastStart = started.promise;
-    await turn;
-    const progress = (event: string, gauges: object) => {
-      started.resolve();
-      const seconds = Math.round(performance.now() / 1_000);
-      console.log(`${seconds} s, ${setup}, ${event}: ${JSON.stringify(gauges, rounded)}`);
-    };
-    try {
-      const { samples, ...counts } = await soak({ setup, durationMs, seed, progress });
-      console.log(`${setup}: all counts are within their bounds`, counts);
-      if (samples.length < MIN_SAMPLES) return console.log("The run is too short to show a leak.");
-      reportGrowth(setup, samples);
-    } catch (error) {
-      console.error(`FAILED: ${(error as Error).message}`);
-      process.exitCode = 1;
-      started.resolve();
-    }
-  }),
-);
+const runs: Promise<void>[] = [];
+for (const setup of Object.keys(SETUPS) as (keyof typeof SETUPS)[]) {
+  const started = Promise.withResolvers<void>();
+  runs.push(runSetup(setup, started.resolve));
+  await started.promise;
+}
+await Promise.all(runs);

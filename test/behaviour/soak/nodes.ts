@@ -89,8 +89,9 @@ export class Nodes {
   }
 
   async startAll(command?: readonly string[]): Promise<void> {
-    for (const _ of POSITIONS)
+    for (const _ of POSITIONS) {
       this.#ports.push({ http: await freePort(), peers: await freePort() });
+    }
     await Promise.all(POSITIONS.map((position) => this.start(position, command)));
   }
 
@@ -100,10 +101,11 @@ export class Nodes {
     const resp = await freePort();
     this.#respPorts[position] = resp;
     const { http } = this.#ports[position]!;
-    const started = await restartTidegate(this.#file(position), http, [
+    const started = await restartTidegate(this.#configOf(position), http, [
       ...COLLECT_ON_SIGNAL,
       ...command,
     ]);
+
     this.#members.set(position, {
       position,
       process: started,
@@ -119,6 +121,7 @@ export class Nodes {
     const member = this.at(position);
     member.isEnding = true;
     await member.process[how]();
+
     this.#members.delete(position);
     await member.closeFrontends();
     for (const reject of member.inFlight) reject(new Error("the service has ended"));
@@ -129,7 +132,7 @@ export class Nodes {
   reload(): void {
     this.fileLimit += 1;
     for (const { position, process } of this.running) {
-      writeFileSync(`${process.file}.new`, this.#file(position));
+      writeFileSync(`${process.file}.new`, this.#configOf(position));
       renameSync(`${process.file}.new`, process.file);
     }
   }
@@ -146,7 +149,8 @@ export class Nodes {
     this.errors.push(...lines.filter((line) => /^[^{]|"level":"(error|fatal)"/.test(line)));
   }
 
-  #file(position: number): string {
+  /** Returns the configuration file of a node. */
+  #configOf(position: number): string {
     const { store } = this;
     const members = this.#ports.map(({ peers }) => `127.0.0.1:${peers}`);
     const peers = { port: this.#ports[position]!.peers, members, secret: TOKEN };
@@ -155,6 +159,7 @@ export class Nodes {
       { policy: "web", key: "header:X-Key", cost },
     ];
     const rule = { key: "rule", value: "own", descriptors: [{ key: "key", policy: "web" }] };
+
     return JSON.stringify({
       ...(store ? { store } : { coordination: "gossip", peers }),
       data: { directory: join(this.directory, `node-${position}`) },
@@ -180,6 +185,7 @@ export class Nodes {
       { name: "log", algorithm: "sliding-log", limit: 10, window: "2s" },
       { name: "permits", algorithm: "concurrency", limit: 2, ttl: "2s" },
     ];
+
     return {
       api: audited("central"),
       // With thresholds, the store counts every unit, so that `usage` can audit them.

@@ -6,6 +6,7 @@ import { pass } from "../faults/run-fault.ts";
 import type { SoakEvent } from "./audit.ts";
 import { type Gauges, MIB } from "./growth.ts";
 
+/** The connections of the nodes, without the one that asks. */
 const CLIENTS =
   "pg_stat_activity WHERE backend_type = 'client backend' AND pid <> pg_backend_pid()";
 

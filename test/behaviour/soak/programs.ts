@@ -31,12 +31,14 @@ export const SERVICE: Program = {
       resp: { host: "127.0.0.1", port: respPort },
     };
     const { frontends, close } = openFrontends({ addresses }, TOKEN);
+
     const client = createClient({
       url: `http://127.0.0.1:${httpPort}`,
       token: TOKEN,
       timeout: "10s",
       telemetry: { onWarning() {} },
     });
+
     return {
       frontends: [...frontends, { ...client, name: "client" }],
       async closeFrontends() {
@@ -60,6 +62,8 @@ export const APPLICATION: Program = {
       assert.equal(status, 200, text);
       return json as never;
     };
+
+    // Each method of the limiter becomes a POST with its arguments; see application.ts.
     const methods = ["check", "peek", "usage", "reserve", "settle", "extend", "refund"].map(
       (method) => [method, (...given: unknown[]) => post(`/limiter/${method}`, given)],
     );
@@ -68,6 +72,7 @@ export const APPLICATION: Program = {
       can: (requests, id) => requests.length === 1 && id === undefined,
       check: (request) => post("/limited", request),
     };
+
     return {
       frontends: [{ name: "library", ...Object.fromEntries(methods) }, middleware],
       closeFrontends: async () => agent.destroy(),

@@ -29,6 +29,7 @@ export async function startFailingRedis(random: SeededRandom) {
 
   /** The primary is killed before the promotion or after it, and returns as an empty replica. */
   const failover: SoakEvent = async () => {
+    // Once the replica confirms a write, nothing before it can be lost.
     const fromMs = await eventually(async () => {
       const [known] = (await sentinel("REPLICAS", "main")) as unknown[];
       assert.doesNotMatch(JSON.stringify(known), /disconnected|s_down/);
@@ -37,6 +38,7 @@ export async function startFailingRedis(random: SeededRandom) {
       assert.equal(await master.client.wait(1, 50), 1, "the replica is behind");
       return nowMs;
     });
+
     if (random.below(2) === 0) await master.stop();
     await eventually(() => sentinel("FAILOVER", "main"));
     await eventually(async () => {
@@ -44,8 +46,11 @@ export async function startFailingRedis(random: SeededRandom) {
     });
     await master.stop();
     const toMs = monotonicMs();
+
     const args = ["--replicaof", "127.0.0.1", `${replica.port}`, "--repl-diskless-sync-delay", "0"];
-    [master, replica] = [replica, await startRedis({ port: master.port, args })];
+    const newReplica = await startRedis({ port: master.port, args });
+    master = replica;
+    replica = newReplica;
     return { failover: { fromMs, toMs } };
   };
 

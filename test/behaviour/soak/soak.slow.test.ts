@@ -25,11 +25,12 @@ describe("a short soak", { concurrent: true, tags: "release" }, () => {
         durationMs: 0,
         seed: SEED,
       });
+
       for (const frontend of FRONTENDS) assert.ok(calls[frontend]! > 0, `${frontend} got calls`);
       assert.ok(exhausted > 0, "some keys have reached their limit");
       if (setup === "redis") assert.ok(exhaustedOnCredit > 0, "so have some keys on credit");
-      for (const [name, value] of Object.values(samples.at(-1)!).flatMap(Object.entries))
-        assert.ok(value >= 0, name);
+      const lastGauges = Object.values(samples.at(-1)!).flatMap(Object.entries);
+      for (const [name, value] of lastGauges) assert.ok(value >= 0, name);
     });
   }
 });

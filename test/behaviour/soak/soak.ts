@@ -47,6 +47,7 @@ export async function soak({ setup, durationMs, seed, progress }: SoakOptions) {
   const happened: Record<string, number> = {};
   const samples: Sample[] = [];
   let auditor: Auditor | undefined;
+
   try {
     const dashboard = setup === "dashboard" && (await nodes.startDashboard());
     await nodes.startAll();
@@ -58,19 +59,19 @@ export async function soak({ setup, durationMs, seed, progress }: SoakOptions) {
       ...(dashboard && dashboardEvents(dashboard, nodes, random)),
       ...store?.events,
     };
+
     const endMs = monotonicMs() + durationMs;
-    const due = Object.entries<SoakEvent>(events);
+    const all = Object.entries<SoakEvent>(events);
+    const due = [...all];
     while (due.length > 0 || monotonicMs() < endMs) {
-      const [[name, event] = random.pick(Object.entries<SoakEvent>(events))] = due.splice(
-        random.below(due.length),
-        1,
-      );
+      // First each kind of event once, in a random order, and then any.
+      const [nextDue] = due.splice(random.below(due.length), 1);
+      const [name, event] = nextDue ?? random.pick(all);
       await auditor.run(event).catch((error) => {
-        const log = nodes.running
-          .flatMap(({ process }) => process.log().split("\n").slice(-LOG_LINES))
-          .join("\n");
-        throw new Error(`${setup}, after "${name}": ${error.message}\n${log}`, { cause: error });
+        const message = `${setup}, after "${name}": ${error.message}\n${readLastLogs(nodes)}`;
+        throw new Error(message, { cause: error });
       });
+
       happened[name] = (happened[name] ?? 0) + 1;
       samples.push({
         ...(program === SERVICE
@@ -86,9 +87,14 @@ export async function soak({ setup, durationMs, seed, progress }: SoakOptions) {
     await nodes.stop();
     await store?.stop();
   }
+
   assert.deepEqual([...auditor.traffic.problems, ...nodes.errors].slice(0, 5), []);
   const calls = Object.fromEntries(auditor.traffic.calls);
   return { happened, calls, ...auditor.totals, samples };
+}
+
+function readLastLogs({ running }: Nodes): string {
+  return running.flatMap(({ process }) => process.log().split("\n").slice(-LOG_LINES)).join("\n");
 }
 
 /** It also scrapes the metrics, because that could leak too. */
@@ -113,6 +119,9 @@ function nodeEvents(nodes: Nodes, random: SeededRandom): Record<string, SoakEven
   return {
     restart: () => replace("drain").then(() => undefined),
     kill: async () => ({ killed: await replace("stop") }),
-    reload: async () => void nodes.reload(),
+    async reload() {
+      nodes.reload();
+      return undefined;
+    },
   };
 }

@@ -47,13 +47,25 @@ type Verdict = { readonly allowed: boolean; readonly source?: Source | undefined
 /** The calls of one caller between two pauses. */
 type Visit = { readonly round: Round; readonly member: Member } & Pick<Booking, "knowsUntilMs">;
 
-/** The lag of the bounds is `lagMs` plus 1.1 intervals. It covers only the peers that are not unreachable. */
-async function readLag({ process }: Member): Promise<number | undefined> {
+/** 1.1 gossip intervals, which the bounds add to the lag that a node reports. */
+const LAG_MARGIN_MS = 110;
+
+/** Returns the time up to which a node has counted the units of all its peers; undefined if one is unreachable. */
+async function readKnowsUntilMs({ process }: Member): Promise<number | undefined> {
   const askedMs = monotonicMs();
   const gossip = await fetch(`http://127.0.0.1:${process.httpPort}/readyz`)
     .then(async (response) => ((await response.json()) as ReadinessAnswer).gossip)
     .catch(() => undefined);
-  return gossip?.reachable === POSITIONS.length ? askedMs - gossip.lagMs - 110 : undefined;
+  if (gossip?.reachable !== POSITIONS.length) return undefined;
+  return askedMs - gossip.lagMs - LAG_MARGIN_MS;
+}
+
+function outcomeOf(answer: Verdict | undefined): Booking["outcome"] {
+  if (!answer) return "unknown";
+  // A proxy gets no source. The audited policies deny if Redis fails, so only its allowed requests are sure.
+  const isSure = answer.source ? isCounted({ source: answer.source }) : answer.allowed;
+  if (!isSure) return "unknown";
+  return answer.allowed ? "done" : "denied";
 }
 
 export class Traffic {
@@ -70,7 +82,7 @@ export class Traffic {
   constructor(nodes: Nodes, random: SeededRandom) {
     this.#nodes = nodes;
     this.#random = random;
-    this.#callers = Promise.all(Array.from({ length: CALLERS }, () => this.#run()));
+    this.#callers = Promise.all(Array.from({ length: CALLERS }, () => this.#runCaller()));
   }
 
   async stop(): Promise<void> {
@@ -78,9 +90,17 @@ export class Traffic {
     await this.#callers;
   }
 
-  async #run(): Promise<void> {
-    const kinds = [this.#check, this.#check, this.#exhaust, this.#reserve, this.#peek, this.#pass];
+  async #runCaller(): Promise<void> {
+    const kinds = [
+      this.#check,
+      this.#check,
+      this.#exhaust,
+      this.#reserve,
+      this.#peek,
+      this.#useFreshKeys,
+    ];
     if (this.#nodes.store) kinds.push(this.#useCredit);
+
     while (!this.#isStopped) {
       const { round } = this;
       const member = this.#random.pick(this.#nodes.running);
@@ -100,22 +120,27 @@ export class Traffic {
     const id = this.#random.below(8) === 0 ? randomUUID() : undefined;
     const frontend = this.#frontendFor(visit, "check", requests, id);
     const check = () => frontend.check!(requests.length > 1 ? requests : requests[0]!, { id });
-    if (!(await this.#take(visit, frontend, requests, check))) return;
+
+    const answer = await this.#take(visit, frontend, requests, check);
+    if (!answer) return;
+
     if (id !== undefined) await this.#send(visit, frontend, check);
-    else if (this.#random.below(8) === 0) {
-      const [request] = requests as [Request];
-      // Envoy's answer does not show whether a refund has failed.
-      const frontends = visit.member.frontends.filter(({ name }) => !/Envoy|THROTTLE/.test(name));
-      const giver = this.#random.pick(frontends.filter(({ refund }) => refund));
-      const { answer, times } = await this.#send(visit, giver, () => giver.refund!(request));
-      this.#book(visit, request, -Number(request.cost), times, answer ? "done" : "unknown");
-    }
+    else if (this.#random.below(8) === 0) await this.#refund(visit, requests[0]!);
   }
 
+  async #refund(visit: Visit, request: Request): Promise<void> {
+    // Envoy's answer does not show whether a refund has failed.
+    const frontends = visit.member.frontends.filter(({ name }) => !/Envoy|THROTTLE/.test(name));
+    const frontend = this.#random.pick(frontends.filter(({ refund }) => refund));
+    const { answer, times } = await this.#send(visit, frontend, () => frontend.refund!(request));
+    this.#book(visit, request, -Number(request.cost), times, answer ? "done" : "unknown");
+  }
+
+  /** A check of the key that runs out. */
   async #exhaust(visit: Visit): Promise<void> {
     const request = { ...this.#sumRequest(visit), key: visit.round.smallKey };
     const frontend = this.#frontendFor(visit, "check", [request]);
-    const knowsUntilMs = this.#nodes.store ? undefined : await readLag(visit.member);
+    const knowsUntilMs = this.#nodes.store ? undefined : await readKnowsUntilMs(visit.member);
     await this.#take({ ...visit, knowsUntilMs }, frontend, [request], () =>
       frontend.check!(request, {}),
     );
@@ -141,9 +166,12 @@ export class Traffic {
     const reserve = () => frontend.reserve!(request, { ttl: `${TTL_MS}ms` });
     const reservation = await this.#take(visit, frontend, [request], reserve);
     if (!reservation) return;
+
     const held = { id: reservation.id, ttlMs: reservation.ttlMs, requests: [request] };
-    if (this.#random.below(4) === 0)
+    if (this.#random.below(4) === 0) {
       await this.#send(visit, frontend, () => frontend.extend!(held));
+    }
+
     const used = this.#random.below(6);
     const { answer, times } = await this.#send(visit, frontend, () => frontend.settle!(held, used));
     const outcome = answer?.settled ? "done" : "unknown";
@@ -158,7 +186,7 @@ export class Traffic {
   }
 
   /** Keys that never return, and permits that are never released. */
-  async #pass(visit: Visit): Promise<void> {
+  async #useFreshKeys(visit: Visit): Promise<void> {
     const requestOf = (policy: string) => ({ policy, key: randomUUID(), cost: 1 });
     const throttle = visit.member.frontends.find(({ name }) => name === "CL.THROTTLE");
     const kind = this.#random.below(this.#nodes.store && throttle ? 4 : 3);
@@ -178,7 +206,8 @@ export class Traffic {
 
   #sumRequest({ round }: Visit): Request {
     const random = this.#random;
-    const [policy, key] = [random.pick(AUDITED), random.pick(round.sumKeys)];
+    const policy = random.pick(AUDITED);
+    const key = random.pick(round.sumKeys);
     return { policy, key, cost: random.between(1, 3) };
   }
 
@@ -200,30 +229,36 @@ export class Traffic {
     call: () => Promise<Result>,
   ): Promise<Result | undefined> {
     const { answer, times } = await this.#send(visit, frontend, call);
-    // A proxy gets no source. The audited policies deny if Redis fails, so only its allowed requests are sure.
-    const isSure = answer?.source ? isCounted({ source: answer.source }) : answer?.allowed;
-    const outcome = !isSure ? "unknown" : answer!.allowed ? "done" : "denied";
-    for (const request of requests)
+    const outcome = outcomeOf(answer);
+    for (const request of requests) {
       this.#book(visit, request, Number(request.cost), times, outcome);
-    if (outcome === "denied" && requests[0]!.key !== visit.round.smallKey)
+    }
+    if (outcome === "denied" && requests[0]!.key !== visit.round.smallKey) {
       this.problems.push(`${frontend.name} denied a key with room: ${JSON.stringify(answer)}`);
+    }
     return outcome === "done" ? answer : undefined;
   }
 
+  /** Sends a call and times it. If it fails, there is no answer; a failure that no fault explains is a problem. */
   async #send<Result>({ round, member }: Visit, frontend: Frontend, call: () => Promise<Result>) {
     this.calls.set(frontend.name, (this.calls.get(frontend.name) ?? 0) + 1);
     const sentMs = monotonicMs();
+
     const { promise, resolve, reject } = Promise.withResolvers<Result>();
     const cancel = systemTimer.after(HANG_MS, () => reject(new Error("the call hangs")));
     member.inFlight.add(reject);
     if (this.#nodes.at(member.position) === member) call().then(resolve, reject);
     else reject(new Error("the service has ended"));
+
     const answer = await promise.catch((error) => {
       const text = `${error.message} ${error.code}`;
-      if (!member.isEnding && !(this.#nodes.store && STORE_ERRORS.test(text)))
+      const isExplained = member.isEnding || (this.#nodes.store && STORE_ERRORS.test(text));
+      if (!isExplained) {
         this.problems.push(`${frontend.name} of node ${member.position} failed: ${text}`);
+      }
       return undefined;
     });
+
     cancel();
     member.inFlight.delete(reject);
     const endedMs = monotonicMs();

@@ -32,14 +32,17 @@ function unpack(commit: string, directory: string): void {
     git("rev-parse", "--verify", "--quiet", `${commit}^{commit}`),
     `${commit} is no commit of this clone. If the clone is shallow, run "git fetch --unshallow --tags".`,
   );
+
   const archive = join(directory, "packages.tar");
   execFileSync("git", ["archive", "-o", archive, commit, "packages"], { cwd: ROOT });
   execFileSync("tar", ["-xf", archive], { cwd: directory });
+
   const modules = join(directory, "node_modules");
   mkdirSync(modules);
-  for (const name of readdirSync(join(ROOT, "node_modules")))
-    if (!name.startsWith("tidegate"))
-      symlinkSync(join(ROOT, "node_modules", name), join(modules, name));
+  for (const name of readdirSync(join(ROOT, "node_modules"))) {
+    if (name.startsWith("tidegate")) continue;
+    symlinkSync(join(ROOT, "node_modules", name), join(modules, name));
+  }
   for (const folder of readdirSync(join(directory, "packages"))) {
     const own = join(directory, "packages", folder);
     symlinkSync(own, join(modules, folder === "tidegate" ? folder : `tidegate-${folder}`));
@@ -54,7 +57,8 @@ async function checkViews({ running }: Nodes): Promise<void> {
       const { nodes } = await admin.status();
       assert.ok(nodes.length >= POSITIONS.length, "the nodes see each other");
       const history = await admin.call<{ gaps: string[]; policies: unknown[] }>("GET", "/history");
-      assert.deepEqual([history.gaps, history.policies.length > 0], [[], true]);
+      assert.deepEqual(history.gaps, []);
+      assert.ok(history.policies.length > 0, "the history has policies");
     });
     assert.doesNotMatch(process.log(), /damaged|rejected a gossip message|version of Tidegate/);
   }
@@ -79,6 +83,7 @@ describe(`three services of ${COMMIT}`, { concurrent: true, tags: "release" }, (
         await nodes.startAll([former]);
         auditor = new Auditor(nodes, createSeededRandom(SEED));
         const { override } = auditor;
+
         for (const command of [TIDEGATE_COMMAND, former]) {
           for (const position of POSITIONS) {
             await auditor.run(async () => {

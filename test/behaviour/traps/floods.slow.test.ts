@@ -14,7 +14,7 @@ import {
   createHttpClient,
 } from "../../../packages/server/test/service-support.ts";
 
-/** Makes the metrics show the peak of the resident memory in place of its current size. */
+/** Makes the metrics show the peak of the resident memory in place of its current size, as a share of 512 MiB. */
 const SHOW_PEAK = `const usage = process.memoryUsage;
   const rss = () => process.resourceUsage().maxRSS * 1024;
   process.memoryUsage = Object.assign(() => ({ ...usage(), rss: rss() }), { rss });
@@ -44,6 +44,7 @@ policies: { api: { limits: [{ algorithm: token-bucket, capacity: 1000, refill: 1
     NODE_OPTIONS,
   );
   scope.onTestFinished(service.stop);
+
   const { httpPort: http, grpcPort: grpc, adminPort: admin } = service;
   const openRedis = () =>
     new Redis({ port: resp, host: "127.0.0.1", password: "good", retryStrategy: () => null });
@@ -68,20 +69,25 @@ describe("trap 38: floods on all ports fit into 512 MiB, and a caller is served"
       const { ports, openRedis, pooled } = service;
       const { http, grpc, admin, peers } = ports;
       const sockets = await flood(one, ports[one.port]);
-      const [redis, channel] = [openRedis(), createGrpcClient(grpc)];
+      const redis = openRedis();
+      const channel = createGrpcClient(grpc);
       context.onTestFinished(() => {
         for (const socket of sockets) socket.destroy();
         redis.disconnect();
         channel.close();
       });
-      for (const client of [pooled, redis])
+
+      // A connection from before the flood, and a new one. A reply that begins with 1 allows.
+      for (const client of [pooled, redis]) {
         assert.match(String(await client.call("TIDEGATE.CHECK", "api", "k")), /^1,/);
-      assert.equal((await channel.call("CheckLimit", CHECK, headers)).allowed, true);
-      assert.equal(
-        (await createHttpClient(http)("POST", "/v1/check", CHECK, { headers })).status,
-        200,
-      );
-      assert.equal((await createHttpClient(peers)("GET", "/")).status, 400);
+      }
+      const overGrpc = await channel.call("CheckLimit", CHECK, headers);
+      assert.equal(overGrpc.allowed, true);
+      const overHttp = await createHttpClient(http)("POST", "/v1/check", CHECK, { headers });
+      assert.equal(overHttp.status, 200);
+      const fromPeerPort = await createHttpClient(peers)("GET", "/");
+      assert.equal(fromPeerPort.status, 400, "the port still answers, although this is no gossip");
+
       const { text } = await createHttpClient(admin)("GET", "/metrics");
       const used = Number(/^rate_limiter_memory_used_ratio (.*)$/m.exec(text)?.[1]);
       assert.ok(used < 1, `${used} of the container's memory`);

@@ -6,17 +6,20 @@ import { openNetwork } from "./network.ts";
 
 const HOUR_MS = 3_600_000;
 
-async function blocked(): Promise<Scene> {
+async function openBlockedLoop(): Promise<Scene> {
   const server = await startRedis();
   return {
     connection: { kind: "url", url: server.url },
-    begin: async (nodes) => void (await nodes.tell({ do: "block", ms: 1_000 })),
+    async begin(nodes) {
+      await nodes.tell({ do: "block", ms: 1_000 });
+    },
     end: async () => {},
     stop: () => server.stop(),
   };
 }
 
-async function stepped(ms: number): Promise<Scene> {
+/** Refuses all connections, and then moves the wall clock of the nodes by `ms`. */
+async function openClockStep(ms: number): Promise<Scene> {
   const { scene } = await openNetwork(
     "127.0.0.1",
     async (proxy, nodes) => {
@@ -33,18 +36,18 @@ export const CLOCK_FAULTS: readonly Fault[] = [
     name: "blocked-loop",
     title: "Each node's event loop blocked for 1 s",
     leaves: "some",
-    open: blocked,
+    open: openBlockedLoop,
   },
   {
     name: "clock-forward",
     title: "Clock of the nodes set 1 h forward, Redis refused",
     leaves: "down",
-    open: () => stepped(HOUR_MS),
+    open: () => openClockStep(HOUR_MS),
   },
   {
     name: "clock-back",
     title: "Clock of the nodes set 1 h back, Redis refused",
     leaves: "down",
-    open: () => stepped(-HOUR_MS),
+    open: () => openClockStep(-HOUR_MS),
   },
 ];

@@ -17,17 +17,19 @@ import type { Fault, Scene } from "../fault.ts";
 import { HOT_KEY, MODES, POOL_KEYS, policyName, SUM_KEY, sumPolicyName } from "../orders.ts";
 import { pass } from "../run-fault.ts";
 
+const SLOTS = 16_384;
+
 /** After this silence the Sentinel takes a master for dead. */
 const DOWN_AFTER_MS = 1_000;
 
 /** A master and its replica, and a Sentinel that promotes it. */
-async function sentinel(): Promise<Scene> {
+async function openSentinelFailover(): Promise<Scene> {
   const { master, replica, sentinel: watcher, url, stop } = await startWatched(DOWN_AFTER_MS);
   return {
     connection: { kind: "url", url },
     begin: () => master.stop(),
     async end() {
-      await hasRole(replica, "master");
+      await waitForRole(replica, "master");
       // Wait until the Sentinel has noticed the failure.
       await eventually(async () => {
         const ask = ["GET-MASTER-ADDR-BY-NAME", "main"] as const;
@@ -39,55 +41,55 @@ async function sentinel(): Promise<Scene> {
   };
 }
 
-async function hasRole({ client }: RedisServer, role: string): Promise<void> {
-  const attempt = async () => {
-    const [is] = (await client.call("ROLE")) as string[];
-    if (is !== role) throw new Error(`it is a ${is}`);
-  };
-  await eventually(attempt);
+async function waitForRole({ client }: RedisServer, role: string): Promise<void> {
+  await eventually(async () => {
+    const [actual] = (await client.call("ROLE")) as string[];
+    if (actual !== role) throw new Error(`it is a ${actual}`);
+  });
 }
 
 /** Whether a key lies on the first of three masters. */
-function isOnFirst(policy: string, key: string): boolean {
-  return slotOf(redisKey("tidegate", policy, key)) < Math.floor(16_384 / 3);
+function isOnFirstMaster(policy: string, key: string): boolean {
+  return slotOf(redisKey("tidegate", policy, key)) < Math.floor(SLOTS / 3);
 }
 
 /** One of three masters is killed, and comes back with its data; the others go on without it. */
-async function masterLost(): Promise<Scene> {
+async function openLostMaster(): Promise<Scene> {
   const directories = [0, 1, 2].map(() => temporaryFolder("cluster"));
   const cluster = await startRedisCluster((place) => {
     const data = ["--dir", directories[place]!, "--appendonly", "yes", "--appendfsync", "no"];
     return ["--cluster-require-full-coverage", "no", ...data];
   });
+
   return {
     connection: { kind: "url", url: cluster.url },
-    isDown: isOnFirst,
+    isDown: isOnFirstMaster,
     begin: () => cluster.nodes[0]!.stop(),
     async end() {
       await cluster.restart(0);
-      await isWhole(cluster.nodes);
+      await waitForAllSlots(cluster.nodes);
     },
     stop: () => cluster.stop(),
   };
 }
 
-async function isWhole(nodes: readonly RedisServer[]): Promise<void> {
-  const attempt = async () => {
+async function waitForAllSlots(nodes: readonly RedisServer[]): Promise<void> {
+  await eventually(async () => {
     for (const { client } of nodes) {
       const info = String(await client.call("CLUSTER", "INFO"));
       if (!info.includes("cluster_state:ok") || !info.includes("cluster_slots_ok:16384")) {
         throw new Error(info);
       }
     }
-  };
-  await eventually(attempt);
+  });
 }
 
 /** One of three masters is killed, and its replica takes its place. */
-async function masterReplaced(): Promise<Scene> {
+async function openReplacedMaster(): Promise<Scene> {
   const cluster = await startRedisCluster(() => ["--cluster-require-full-coverage", "no"]);
   const replica = await startRedis({ args: await clusterArgs() });
   const [first] = cluster.nodes as [RedisServer];
+
   await meet(replica, first);
   const id = String(await first.client.call("CLUSTER", "MYID"));
   await eventually(() => replica.client.call("CLUSTER", "REPLICATE", id));
@@ -95,13 +97,14 @@ async function masterReplaced(): Promise<Scene> {
     const replication = await replica.client.info("replication");
     if (!replication.includes("master_link_status:up")) throw new Error(replication);
   });
+
   return {
     connection: { kind: "url", url: cluster.url },
-    isDown: isOnFirst,
+    isDown: isOnFirstMaster,
     begin: () => first.stop(),
     async end() {
-      await hasRole(replica, "master");
-      await isWhole([replica, ...cluster.nodes.slice(1)]);
+      await waitForRole(replica, "master");
+      await waitForAllSlots([replica, ...cluster.nodes.slice(1)]);
     },
     async stop() {
       await replica.stop();
@@ -121,22 +124,26 @@ interface Move {
 const STEP_MS = 40;
 
 /** Moves a slot with its keys, as `redis-cli --cluster reshard` does, with time for checks in between. */
-async function move({ slot, from, to }: Move, all: readonly RedisServer[]): Promise<void> {
+async function moveSlot({ slot, from, to }: Move, all: readonly RedisServer[]): Promise<void> {
   const name = String(slot);
   const [fromId, toId] = await Promise.all(
     [from, to].map(async ({ client }) => String(await client.call("CLUSTER", "MYID"))),
   );
+
   await to.client.call("CLUSTER", "SETSLOT", name, "IMPORTING", fromId!);
   await from.client.call("CLUSTER", "SETSLOT", name, "MIGRATING", toId!);
   await pass(STEP_MS);
+
   for (;;) {
     const keys = (await from.client.call("CLUSTER", "GETKEYSINSLOT", name, "20")) as string[];
     if (keys.length === 0) break;
+    // An empty key says that KEYS follow. Then come the database and the timeout in milliseconds.
     const target = ["127.0.0.1", String(to.port), "", "0", "5000", "KEYS"];
     await from.client.call("MIGRATE", ...target, ...keys);
     if (keys.length > 1) await pass(1);
   }
   await pass(STEP_MS);
+
   // Inform the two owners first, so that no node redirects to an owner that is not yet aware of the slot.
   for (const { client } of [to, from, ...all.filter((one) => one !== to && one !== from)]) {
     await client.call("CLUSTER", "SETSLOT", name, "NODE", toId!);
@@ -144,14 +151,14 @@ async function move({ slot, from, to }: Move, all: readonly RedisServer[]): Prom
 }
 
 /** The slots of all keys that every node uses keep moving. */
-async function moving(): Promise<Scene> {
+async function openMovingSlots(): Promise<Scene> {
   const cluster = await startRedisCluster();
   let isOver = false;
   let moved: Promise<void> = Promise.resolve();
   return {
     connection: { kind: "url", url: cluster.url },
     async begin() {
-      moved = moveAll(cluster, () => isOver);
+      moved = keepSlotsMoving(cluster, () => isOver);
     },
     async end() {
       isOver = true;
@@ -165,22 +172,26 @@ async function moving(): Promise<Scene> {
   };
 }
 
-async function moveAll({ nodes }: RedisCluster, isOver: () => boolean): Promise<void> {
+/** Passes each slot in use on to the next master, round after round. */
+async function keepSlotsMoving({ nodes }: RedisCluster, isOver: () => boolean): Promise<void> {
   const pool = Array.from({ length: POOL_KEYS }, (_, index) => `outage-${index}`);
   const names = MODES.flatMap((mode) => [
     ...[HOT_KEY, ...pool].map((key) => redisKey("tidegate", policyName(mode), key)),
     redisKey("tidegate", sumPolicyName(mode), SUM_KEY),
   ]);
+
+  // The index of each slot's master. At first, the masters have equal ranges of slots.
   const places = new Map<number, number>();
   for (const name of names) {
     const slot = slotOf(name);
-    places.set(slot, Math.min(Math.floor((slot * nodes.length) / 16_384), nodes.length - 1));
+    places.set(slot, Math.min(Math.floor((slot * nodes.length) / SLOTS), nodes.length - 1));
   }
+
   for (;;) {
     for (const [slot, place] of places) {
       if (isOver()) return;
       const next = (place + 1) % nodes.length;
-      await move({ slot, from: nodes[place]!, to: nodes[next]! }, nodes);
+      await moveSlot({ slot, from: nodes[place]!, to: nodes[next]! }, nodes);
       places.set(slot, next);
     }
   }
@@ -193,13 +204,13 @@ export const CLUSTER_FAULTS: readonly Fault[] = [
     leaves: "down",
     losses: 1,
     lastsMs: 900,
-    open: sentinel,
+    open: openSentinelFailover,
   },
   {
     name: "cluster-master-lost",
     title: "Cluster: one of three masters killed, back with its data",
     leaves: "some",
-    open: masterLost,
+    open: openLostMaster,
   },
   {
     name: "cluster-failover",
@@ -207,12 +218,12 @@ export const CLUSTER_FAULTS: readonly Fault[] = [
     leaves: "some",
     losses: 1,
     lastsMs: 1_500,
-    open: masterReplaced,
+    open: openReplacedMaster,
   },
   {
     name: "cluster-slots-move",
     title: "Cluster: slots in use move (MOVED, ASK, TRYAGAIN)",
     leaves: "some",
-    open: moving,
+    open: openMovingSlots,
   },
 ];

@@ -6,17 +6,21 @@ import type { Fault, Scene } from "../fault.ts";
 
 const PASSWORD = "the-password-of-the-nodes";
 
-async function locked(
-  begin: (server: RedisServer) => Promise<unknown>,
-  end: (server: RedisServer) => Promise<unknown>,
-): Promise<Scene> {
+type Action = (server: RedisServer) => Promise<unknown>;
+
+/** A server that requires PASSWORD. */
+async function openWithPassword(begin: Action, end: Action): Promise<Scene> {
   const server = await startRedis();
   const proxy = await startFaultProxy({ target: server.port });
   await server.client.config("SET", "requirepass", PASSWORD);
   return {
     connection: { kind: "url", url: `redis://:${PASSWORD}@127.0.0.1:${proxy.port}` },
-    begin: async () => void (await begin(server)),
-    end: async () => void (await end(server)),
+    async begin() {
+      await begin(server);
+    },
+    async end() {
+      await end(server);
+    },
     async stop() {
       await proxy.stop();
       await server.stop();
@@ -25,9 +29,15 @@ async function locked(
 }
 
 /** Sets another password. Existing connections stay. */
-const setPassword = (password: string) => (server: RedisServer) => {
-  return server.client.config("SET", "requirepass", password);
-};
+function setPassword(password: string): Action {
+  return (server) => server.client.config("SET", "requirepass", password);
+}
+
+/** Sets another password, and ends all connections but the test's own. */
+async function rotatePassword(server: RedisServer): Promise<void> {
+  await setPassword("another")(server);
+  await server.client.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes");
+}
 
 export const CREDENTIAL_FAULTS: readonly Fault[] = [
   {
@@ -35,17 +45,12 @@ export const CREDENTIAL_FAULTS: readonly Fault[] = [
     title: "Wrong password at the start, then the right one",
     leaves: "down",
     fromTheStart: true,
-    open: () => locked(setPassword("another"), setPassword(PASSWORD)),
+    open: () => openWithPassword(setPassword("another"), setPassword(PASSWORD)),
   },
   {
     name: "rotated-password",
     title: "Password changed at run time, connections ended, then changed back",
     leaves: "down",
-    open: () =>
-      locked(async (server) => {
-        await setPassword("another")(server);
-        // All connections but this one.
-        await server.client.call("CLIENT", "KILL", "TYPE", "normal", "SKIPME", "yes");
-      }, setPassword(PASSWORD)),
+    open: () => openWithPassword(rotatePassword, setPassword(PASSWORD)),
   },
 ];

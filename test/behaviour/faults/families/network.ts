@@ -6,7 +6,7 @@ import type { Fault, Scene } from "../fault.ts";
 import type { Nodes } from "../nodes.ts";
 
 /** Host name of the proxy, for faults that need a name. */
-const NAME = "redis.test";
+const HOST_NAME = "redis.test";
 
 interface Network {
   readonly proxy: FaultProxy;
@@ -20,6 +20,7 @@ export async function openNetwork(
   end: (proxy: FaultProxy, nodes: Nodes) => Promise<void>,
 ): Promise<Network> {
   const server = await startRedis();
+
   let probes = 0;
   let scripts = 0;
   const heard = (piece: Buffer) => {
@@ -29,6 +30,7 @@ export async function openNetwork(
     scripts += count(text, /\bEVAL(SHA)?\r\n/g);
   };
   const proxy = await startFaultProxy({ target: server.port, heard });
+
   const scene: Scene = {
     connection: { kind: "url", url: `redis://${host}:${proxy.port}` },
     begin: (nodes) => begin(proxy, nodes),
@@ -49,7 +51,8 @@ function count(text: string, pattern: RegExp): number {
   return text.match(pattern)?.length ?? 0;
 }
 
-async function weather(kind: Weather): Promise<Scene> {
+/** The proxy treats all traffic as `kind` says while the fault lasts. */
+async function openWithWeather(kind: Weather): Promise<Scene> {
   const { scene } = await openNetwork(
     "127.0.0.1",
     (proxy) => proxy.turn(kind),
@@ -58,15 +61,17 @@ async function weather(kind: Weather): Promise<Scene> {
   return scene;
 }
 
-async function nameless(): Promise<Scene> {
+async function openUnresolvedName(): Promise<Scene> {
   const { scene } = await openNetwork(
-    NAME,
+    HOST_NAME,
     async (proxy, nodes) => {
       await nodes.tell({ do: "resolve", works: false });
       // Names are resolved only for new connections.
       proxy.disconnect();
     },
-    async (_proxy, nodes) => void (await nodes.tell({ do: "resolve", works: true })),
+    async (_proxy, nodes) => {
+      await nodes.tell({ do: "resolve", works: true });
+    },
   );
   return scene;
 }
@@ -76,50 +81,50 @@ export const NETWORK_FAULTS: readonly Fault[] = [
     name: "slow-20ms",
     title: "20 ms more in each direction",
     leaves: "all",
-    open: () => weather({ kind: "delay", ms: 20 }),
+    open: () => openWithWeather({ kind: "delay", ms: 20 }),
   },
   {
     name: "slow-200ms",
     title: "200 ms more in each direction",
     leaves: "down",
     isOnlySlow: true,
-    open: () => weather({ kind: "delay", ms: 200 }),
+    open: () => openWithWeather({ kind: "delay", ms: 200 }),
   },
   {
     name: "slow-2000ms",
     title: "2,000 ms more in each direction",
     leaves: "down",
-    open: () => weather({ kind: "delay", ms: 2_000 }),
+    open: () => openWithWeather({ kind: "delay", ms: 2_000 }),
   },
   {
     name: "dropped",
     title: "3 % of the packets are lost for good",
     leaves: "some",
-    open: () => weather({ kind: "drop", percent: 3 }),
+    open: () => openWithWeather({ kind: "drop", percent: 3 }),
   },
   {
     name: "cut-mid-reply",
     title: "Connections closed in the middle of a reply",
     // If two replies arrive together, half of the data is one complete reply.
     leaves: "some",
-    open: () => weather({ kind: "cut" }),
+    open: () => openWithWeather({ kind: "cut" }),
   },
   {
     name: "mute",
     title: "Connections accepted and never answered",
     leaves: "down",
-    open: () => weather({ kind: "mute" }),
+    open: () => openWithWeather({ kind: "mute" }),
   },
   {
     name: "refused",
     title: "Connections cut, and refused",
     leaves: "down",
-    open: () => weather({ kind: "refuse" }),
+    open: () => openWithWeather({ kind: "refuse" }),
   },
   {
     name: "name-lost",
     title: "The name of Redis does not resolve any more",
     leaves: "down",
-    open: nameless,
+    open: openUnresolvedName,
   },
 ];

@@ -9,7 +9,7 @@ import type { Connection } from "../orders.ts";
 const onPort = (port: number): Connection => ({ kind: "url", url: `redis://127.0.0.1:${port}` });
 
 /** Kills the server without a shutdown, and restarts it on the same port. */
-async function killed(args: readonly string[] = []): Promise<Scene> {
+async function openKilled(args: readonly string[] = []): Promise<Scene> {
   let server = await startRedis({ args });
   const { port } = server;
   return {
@@ -22,24 +22,29 @@ async function killed(args: readonly string[] = []): Promise<Scene> {
   };
 }
 
-/** Like `killed`, but the data survives in a directory. The machine keeps running, so no fsync is needed. */
-async function killedWithData(): Promise<Scene> {
+/** Like `openKilled`, but the data survives in a directory. The machine keeps running, so no fsync is needed. */
+async function openKilledWithData(): Promise<Scene> {
   const directory = temporaryFolder("faults");
-  return await killed(["--dir", directory, "--appendonly", "yes", "--appendfsync", "no"]);
+  return await openKilled(["--dir", directory, "--appendonly", "yes", "--appendfsync", "no"]);
 }
 
 /** A server that hangs (SIGSTOP). `reach` chooses the connection to it. */
-async function frozen(reach: (port: number) => Connection): Promise<Scene> {
+async function openFrozen(reach: (port: number) => Connection): Promise<Scene> {
   const server = await startRedis();
   return {
     connection: reach(server.port),
-    begin: async () => void process.kill(server.pid, "SIGSTOP"),
-    end: async () => void process.kill(server.pid, "SIGCONT"),
+    async begin() {
+      process.kill(server.pid, "SIGSTOP");
+    },
+    async end() {
+      process.kill(server.pid, "SIGCONT");
+    },
     stop: () => server.stop(),
   };
 }
 
-async function absent(): Promise<Scene> {
+/** A port on which the server starts only when the fault ends. */
+async function openAbsent(): Promise<Scene> {
   const port = await freePort();
   let server: RedisServer | undefined;
   return {
@@ -57,7 +62,7 @@ const LOADED_KEYS = 4_000;
 const LOAD_US = 1_000;
 
 /** A server that restarts and loads its data for seconds. */
-async function loading(): Promise<Scene> {
+async function openLoading(): Promise<Scene> {
   const directory = temporaryFolder("faults");
   const args = ["--dir", directory];
   let server = await startRedis({ args });
@@ -68,11 +73,13 @@ async function loading(): Promise<Scene> {
     async begin() {
       const keys = Array.from({ length: LOADED_KEYS }, (_, index) => `filler:${index}`);
       await Promise.all(keys.map((key) => server.client.set(key, "x")));
-      // Save everything up to the last moment.
+      // Save everything up to the last moment. The server exits without a reply, so the call rejects.
       await server.client.call("SHUTDOWN", "SAVE").catch(() => {});
       await server.stop();
-      const slow = ["--key-load-delay", String(LOAD_US), "--loading-process-events-interval-bytes"];
-      restarted = startRedis({ args: [...args, ...slow, "1024"], port });
+
+      const slowLoad = ["--key-load-delay", String(LOAD_US)];
+      const replyWhileLoading = ["--loading-process-events-interval-bytes", "1024"];
+      restarted = startRedis({ args: [...args, ...slowLoad, ...replyWhileLoading], port });
     },
     async end() {
       server = await restarted!;
@@ -90,43 +97,43 @@ export const PROCESS_FAULTS: readonly Fault[] = [
     title: "Redis killed (kill −9), back empty",
     leaves: "down",
     losses: 1,
-    open: () => killed(),
+    open: () => openKilled(),
   },
   {
     name: "killed-with-data",
     title: "Redis killed (kill −9), back with its data",
     leaves: "down",
-    open: killedWithData,
+    open: openKilledWithData,
   },
   {
     name: "frozen",
     title: "Redis hangs (SIGSTOP, SIGCONT)",
     leaves: "down",
-    open: () => frozen(onPort),
+    open: () => openFrozen(onPort),
   },
   {
     name: "frozen-ioredis",
     title: "Redis hangs, an application's client of ioredis",
     leaves: "down",
-    open: () => frozen((port) => ({ kind: "ioredis", port })),
+    open: () => openFrozen((port) => ({ kind: "ioredis", port })),
   },
   {
     name: "frozen-redis",
     title: "Redis hangs, an application's client of redis",
     leaves: "down",
-    open: () => frozen((port) => ({ kind: "redis", port })),
+    open: () => openFrozen((port) => ({ kind: "redis", port })),
   },
   {
     name: "refused-at-start",
     title: "Connection refused at the start",
     leaves: "down",
     fromTheStart: true,
-    open: absent,
+    open: openAbsent,
   },
   {
     name: "loading",
     title: "Redis loads its data (LOADING)",
     leaves: "down",
-    open: loading,
+    open: openLoading,
   },
 ];

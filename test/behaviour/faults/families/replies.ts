@@ -6,29 +6,38 @@ import { type RedisServer, startRedis } from "tidegate-test-support/redis-server
 import { systemTimer } from "../../../../packages/tidegate/src/runtime/system.ts";
 import type { Fault, Scene } from "../fault.ts";
 
-type Act = (server: RedisServer) => Promise<unknown>;
+type Action = (server: RedisServer) => Promise<unknown>;
 
-async function told(begin: Act, end: Act, args: readonly string[] = []): Promise<Scene> {
+/** A server whose fault is caused and repaired by commands. */
+async function openWithCommands(
+  begin: Action,
+  end: Action,
+  args: readonly string[] = [],
+): Promise<Scene> {
   const server = await startRedis({ args });
   return {
     connection: { kind: "url", url: server.url },
-    begin: async () => void (await begin(server)),
-    end: async () => void (await end(server)),
+    async begin() {
+      await begin(server);
+    },
+    async end() {
+      await end(server);
+    },
     stop: () => server.stop(),
   };
 }
 
 /** Repeats an action while the fault lasts. */
-async function repeated(act: Act, everyMs: number): Promise<Scene> {
+async function openRepeating(act: Action, everyMs: number): Promise<Scene> {
   let cancel = () => {};
-  const again = (server: RedisServer) => {
+  const scheduleNext = (server: RedisServer) => {
     cancel = systemTimer.after(everyMs, () => {
-      again(server);
+      scheduleNext(server);
       act(server).catch(() => {});
     });
   };
-  const scene = await told(
-    async (server) => again(server),
+  const scene = await openWithCommands(
+    async (server) => scheduleNext(server),
     async () => cancel(),
   );
   return {
@@ -44,9 +53,9 @@ async function repeated(act: Act, everyMs: number): Promise<Scene> {
 const ENDLESS = "while true do end";
 
 /** Another application's script blocks the server until it is killed. */
-function busy(): Promise<Scene> {
+function openBusy(): Promise<Scene> {
   let running: Promise<unknown> | undefined;
-  return told(
+  return openWithCommands(
     async (server) => {
       const other = server.client.duplicate();
       other.on("error", () => {});
@@ -68,7 +77,7 @@ function busy(): Promise<Scene> {
 }
 
 /** A failover turns the master into a replica, and its address still leads to it. */
-async function demoted(): Promise<Scene> {
+async function openDemoted(): Promise<Scene> {
   const first = await startRedis();
   const second = await startRedis({ args: ["--replicaof", "127.0.0.1", String(first.port)] });
   const proxy = await startFaultProxy({ target: first.port });
@@ -77,9 +86,10 @@ async function demoted(): Promise<Scene> {
     async begin() {
       // FAILOVER waits for the replica to catch up, so that nothing is lost.
       await first.client.call("FAILOVER");
-      for (let role = ""; role !== "slave"; ) {
-        const [one] = (await first.client.call("ROLE")) as string[];
-        role = one!;
+      let role = "";
+      while (role !== "slave") {
+        const reply = (await first.client.call("ROLE")) as string[];
+        role = reply[0]!;
       }
     },
     async end() {
@@ -98,7 +108,7 @@ export const REPLY_FAULTS: readonly Fault[] = [
     title: "Redis full (maxmemory, noeviction)",
     leaves: "some",
     open: () =>
-      told(
+      openWithCommands(
         ({ client }) => client.config("SET", "maxmemory", "1"),
         ({ client }) => client.config("SET", "maxmemory", "0"),
       ),
@@ -107,18 +117,18 @@ export const REPLY_FAULTS: readonly Fault[] = [
     name: "read-only",
     title: "Failover, the address still leads to the replica",
     leaves: "down",
-    open: demoted,
+    open: openDemoted,
   },
   {
     name: "scripts-flushed",
     title: "SCRIPT FLUSH, every 50 ms",
     leaves: "all",
-    open: () => repeated(({ client }) => client.script("FLUSH"), 50),
+    open: () => openRepeating(({ client }) => client.script("FLUSH"), 50),
   },
   {
     name: "busy",
     title: "A script that does not end (BUSY), killed in the end",
     leaves: "down",
-    open: busy,
+    open: openBusy,
   },
 ];
