@@ -3,11 +3,13 @@ package tidegate
 import (
 	"sync"
 	"time"
+
+	"tidegate/internal/callqueue"
 )
 
 const (
-	// Two full batches can be in flight, so the reply to one shows that the timeout of the other is no outage.
-	maxBatchCalls = maxInFlight / 2
+	// Two full batches fit in flight. If one of them is slow, the reply to the other shows that the service is up.
+	maxBatchCalls = callqueue.MaxInFlight / 2
 	// Without this bound, a check would wait for two round trips to a distant or slow service.
 	maxGatherTime = time.Millisecond
 )
@@ -19,13 +21,13 @@ type batcher struct {
 
 	mu        sync.Mutex
 	gathering map[batchKind]*batch
-	inFlight  int // without the calls that were sent alone
+	inFlight  int // batches, without the calls that were sent alone
 }
 
 // Only calls of one batchKind share a batch.
 type batchKind struct {
-	policy string // because a reply waits for its slowest call
-	lane   lane
+	policy string // a reply waits for its slowest call, so a slow policy must not delay others
+	class  trafficClass
 }
 
 // A batch is the calls of one HTTP request.
@@ -62,11 +64,11 @@ func newBatch(first outgoingCall) *batch {
 }
 
 // sendAlone sends a call in a request of its own, without blocking.
-func (b *batcher) sendAlone(call outgoingCall, lane lane) ticket {
+func (b *batcher) sendAlone(call outgoingCall, class trafficClass) ticket {
 	alone := newBatch(call)
 	go func() {
 		defer close(alone.done)
-		alone.reply, alone.err = b.remote.send(alone.calls, lane)
+		alone.reply, alone.err = b.remote.send(alone.calls, class)
 	}()
 	return ticket{batch: alone}
 }
@@ -75,7 +77,7 @@ func (b *batcher) sendAlone(call outgoingCall, lane lane) ticket {
 func (b *batcher) add(call outgoingCall, kind batchKind) ticket {
 	// A full batch of larger calls would exceed the size of a request.
 	if len(call.encoded) > maxCallBytes/maxBatchCalls {
-		return b.sendAlone(call, kind.lane)
+		return b.sendAlone(call, kind.class)
 	}
 
 	b.mu.Lock()
@@ -91,7 +93,7 @@ func (b *batcher) add(call outgoingCall, kind batchKind) ticket {
 
 	created := newBatch(call)
 	if b.inFlight == 0 {
-		b.sendLocked(created, kind.lane)
+		b.sendLocked(created, kind.class)
 	} else {
 		b.gatherLocked(created, kind)
 	}
@@ -115,18 +117,19 @@ func (b *batcher) flushLocked(kind batchKind) {
 	open := b.gathering[kind]
 	delete(b.gathering, kind)
 	open.timer.Stop()
-	b.sendLocked(open, kind.lane)
+	b.sendLocked(open, kind.class)
 }
 
-func (b *batcher) sendLocked(sent *batch, lane lane) {
+func (b *batcher) sendLocked(sent *batch, class trafficClass) {
 	b.inFlight++
 	go func() {
 		defer close(sent.done)
-		sent.reply, sent.err = b.remote.send(sent.calls, lane)
+		sent.reply, sent.err = b.remote.send(sent.calls, class)
 		b.onBatchEnded()
 	}()
 }
 
+// onBatchEnded sends the open batches once nothing is in flight, because waiting would then only add latency.
 func (b *batcher) onBatchEnded() {
 	b.mu.Lock()
 	defer b.mu.Unlock()

@@ -94,7 +94,7 @@ func TestAMiddlewareSharesARequestWithinAPolicyWithoutPermits(t *testing.T) {
 
 		together(3*len(policies), func(index int) {
 			request := Request{Policy: policies[index%len(policies)], Key: rand.Text()}
-			_, err := client.decide(t.Context(), methodGuard, nil, request)
+			_, err := client.decide(t.Context(), decisionCall{method: methodGuard, requests: []Request{request}})
 			assert.NoError(t, err)
 		})
 

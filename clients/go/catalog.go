@@ -1,6 +1,10 @@
 package tidegate
 
-import "slices"
+import (
+	"slices"
+
+	"tidegate/internal/limit"
+)
 
 // A catalog is the client's copy of the service's policies, without their overrides and grants. It arrives with a reply
 // whenever it has changed, and is never modified.
@@ -12,28 +16,13 @@ type catalog struct {
 }
 
 // limitsByPlan has the limits for requests without a plan under "".
-type limitsByPlan = map[string][]limit
+type limitsByPlan = map[string][]limit.Spec
 
+// A policy has the settings that matter during an outage.
 type policy struct {
 	OnStoreFailure FailureMode
 	Shadow         bool
 }
-
-// A limit has the fields of a limit that the client needs.
-type limit struct {
-	ID        string
-	Name      string
-	Algorithm string
-	Unit      string
-	Limit     int64
-	WindowMs  float64
-	Start     string // of a fixed window: "first-request" if it is not aligned with the clock
-	Soft      bool
-	isAdHoc   bool // it comes from a request, and not from the catalog
-}
-
-// hasPermits reports whether the limit counts running requests. Each holds a permit until it is settled.
-func (l limit) hasPermits() bool { return l.Algorithm == "concurrency" }
 
 // policyFor returns the name of the policy that decides a request.
 func (c *catalog) policyFor(request Request) string {
@@ -53,27 +42,27 @@ func (c *catalog) lacksPlan(request Request) bool {
 	return plans != nil && !hasPlan
 }
 
-// mayAwaitPermit reports whether the service may delay its answer until a permit is free. Unknown limits count as yes.
-// c may be nil.
+// mayAwaitPermit reports whether the service may delay its answer until a permit is free. It assumes so if the
+// limits are unknown. c may be nil.
 func (c *catalog) mayAwaitPermit(request Request) bool {
 	if c == nil || request.Limits != nil {
 		return true
 	}
 	limits, isKnown := c.Limits[c.policyFor(request)][request.Plan]
-	return !isKnown || slices.ContainsFunc(limits, limit.hasPermits)
+	return !isKnown || slices.ContainsFunc(limits, limit.Spec.HasPermits)
 }
 
 // hardLimits returns the limits of a request's plan that are not soft, or the error with which the service would reject
 // the request.
-func (c *catalog) hardLimits(request Request) ([]limit, error) {
+func (c *catalog) hardLimits(request Request) ([]limit.Spec, error) {
 	name := c.policyFor(request)
 	plans := c.Limits[name]
 	if plans == nil {
-		return nil, mistakef("policy must be a policy of the service, got %q", request.Policy)
+		return nil, invalidf("policy must be a policy of the service, got %q", request.Policy)
 	}
 	limits, ok := plans[request.Plan]
 	if !ok {
-		return nil, mistakef("plan must be a plan of policy %s, got %q", name, request.Plan)
+		return nil, invalidf("plan must be a plan of policy %s, got %q", name, request.Plan)
 	}
 
 	if cost, ok := request.Cost.(ByUnit); ok && request.Limits == nil {
@@ -81,13 +70,13 @@ func (c *catalog) hardLimits(request Request) ([]limit, error) {
 			return nil, err
 		}
 	}
-	return slices.DeleteFunc(slices.Clone(limits), func(l limit) bool { return l.Soft }), nil
+	return slices.DeleteFunc(slices.Clone(limits), func(l limit.Spec) bool { return l.Soft }), nil
 }
 
-// validateUnits rejects a misspelt unit, which would count nothing. An unknown unit alone is no mistake, because its
-// limit may have been removed. The unit of one of the limits must be missing too.
-func validateUnits(cost ByUnit, limits []limit, plans limitsByPlan) error {
-	missing := slices.IndexFunc(limits, func(l limit) bool {
+// validateUnits rejects a misspelt unit, which would count nothing. A unit is misspelt if the policy does not have it,
+// and the cost also lacks the unit of a limit. The first alone is valid, because a limit may have been removed.
+func validateUnits(cost ByUnit, limits []limit.Spec, plans limitsByPlan) error {
+	missing := slices.IndexFunc(limits, func(l limit.Spec) bool {
 		_, isGiven := cost[l.Unit]
 		return l.Unit != "" && !isGiven
 	})
@@ -97,7 +86,7 @@ func validateUnits(cost ByUnit, limits []limit, plans limitsByPlan) error {
 
 	for unit := range cost {
 		if !hasUnit(plans, unit) {
-			return mistakef("cost must be given in %s, got %q", limits[missing].Unit, unit)
+			return invalidf("cost must be given in %s, got %q", limits[missing].Unit, unit)
 		}
 	}
 	return nil
@@ -105,7 +94,7 @@ func validateUnits(cost ByUnit, limits []limit, plans limitsByPlan) error {
 
 func hasUnit(plans limitsByPlan, unit string) bool {
 	for _, limits := range plans {
-		if slices.ContainsFunc(limits, func(l limit) bool { return l.Unit == unit }) {
+		if slices.ContainsFunc(limits, func(l limit.Spec) bool { return l.Unit == unit }) {
 			return true
 		}
 	}

@@ -21,6 +21,7 @@ import (
 type flakyNetwork struct {
 	isUp          atomic.Bool
 	calls, probes atomic.Int64
+	frozenHours   atomic.Int64 // by which the wall clock is ahead of the timers
 }
 
 func (f *flakyNetwork) RoundTrip(request *http.Request) (*http.Response, error) {
@@ -44,6 +45,7 @@ func clientInOutage(t *testing.T, otherURLs ...string) (*Client, *flakyNetwork) 
 	client := newTestClient(t, time.Minute, append([]string{"http://flaky"}, otherURLs...)...)
 	network := &flakyNetwork{}
 	client.remote.transport.RegisterProtocol("http", network)
+	client.remote.endpoints[0].circuit.WallClock = network.wallClock
 
 	// The circuit opens if the first call fails.
 	client.Check(t.Context(), Request{Policy: "api", Key: "ada"})
@@ -51,11 +53,15 @@ func clientInOutage(t *testing.T, otherURLs ...string) (*Client, *flakyNetwork) 
 	return client, network
 }
 
-// thaw acts as if the process had been frozen for an hour, and the timer of the probe had then fired first.
-func thaw(client *Client) {
-	circuit := &client.remote.endpoints[0].circuit
-	circuit.overdueAt = circuit.overdueAt.Add(-time.Hour)
-	circuit.continueProbing(time.Second)
+// freeze acts as if the process had been frozen for an hour, and the timer of the probe had then fired first.
+func (f *flakyNetwork) freeze() {
+	f.frozenHours.Add(1)
+	time.Sleep(time.Second)
+	synctest.Wait()
+}
+
+func (f *flakyNetwork) wallClock() time.Time {
+	return time.Now().Add(time.Duration(f.frozenHours.Load()) * time.Hour)
 }
 
 func TestProbesReplaceTheCallsUntilOneIsAnswered(t *testing.T) {
@@ -89,11 +95,11 @@ func TestCloseEndsTheProbesButALaterCallStillFindsTheService(t *testing.T) {
 
 func TestDroppingTheClientEndsTheProbes(t *testing.T) {
 	client, _ := clientInOutage(t)
-	circuit := &client.remote.endpoints[0].circuit
+	breaker := client.remote.endpoints[0].circuit
 
 	// The client is unreachable from here on.
 	deadline := time.Now().Add(time.Minute)
-	for circuit.continueProbing(probePause) {
+	for breaker.NeedsProbes() {
 		if time.Now().After(deadline) {
 			t.Fatal("the probes go on")
 		}
@@ -104,13 +110,13 @@ func TestDroppingTheClientEndsTheProbes(t *testing.T) {
 func TestAfterAFreezeOneCallIsTheProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, network := clientInOutage(t)
-		thaw(client)
+		network.freeze()
 		assertCheckSource(t, client, "fail-open")
 		assertCheckSource(t, client, "fail-open")
 		assert.Equal(t, "calls", network.calls.Load(), 1)
 
+		network.freeze()
 		network.isUp.Store(true)
-		thaw(client)
 		assertCheckSource(t, client, "local")
 		assertCheckSource(t, client, "local")
 	})
@@ -119,30 +125,8 @@ func TestAfterAFreezeOneCallIsTheProbe(t *testing.T) {
 func TestACallAfterAFreezePrefersAHealthyEndpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, network := clientInOutage(t, "http://healthy")
-		thaw(client)
+		network.freeze()
 		assertCheckSource(t, client, "local")
 		assert.Equal(t, "calls to the flaky host", network.calls.Load(), 0)
 	})
-}
-
-func TestCallsFromAPastOutageDoNotOpenTheCircuitAgain(t *testing.T) {
-	breaker := &circuit{probe: func() {}}
-	defer breaker.stop()
-	duringOutage := time.Now().Add(-time.Second)
-	breaker.failed(duringOutage)
-	breaker.succeeded()
-
-	for range maxFailures {
-		breaker.failed(duringOutage)
-	}
-	if breaker.isOpen() {
-		t.Fatal("old calls have opened the circuit")
-	}
-
-	for range maxFailures {
-		breaker.failed(time.Now())
-	}
-	if !breaker.isOpen() {
-		t.Fatal("new failures have not opened the circuit")
-	}
 }

@@ -1,10 +1,17 @@
 package tidegate
 
+// This file posts to single endpoints, and tracks the health of each.
+
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net/http"
 	"sync/atomic"
 	"time"
+
+	"tidegate/internal/async"
+	"tidegate/internal/circuit"
 )
 
 const (
@@ -17,8 +24,8 @@ const (
 // An endpoint is one URL of the service, behind its circuit breaker.
 type endpoint struct {
 	url         string
-	circuit     circuit
-	answeredAt  timestamp
+	circuit     *circuit.Breaker
+	repliedAt   timestamp               // when it last sent a complete reply
 	lastAttempt atomic.Pointer[attempt] // nil before the first call
 }
 
@@ -27,7 +34,7 @@ type attempt struct{ err error }
 
 func (r *remote) newEndpoint(url string) *endpoint {
 	e := &endpoint{url: url}
-	e.circuit = circuit{probe: func() { r.probe(e) }, timeout: r.timeout}
+	e.circuit = circuit.New(r.timeout, func() { r.probe(e) })
 	return e
 }
 
@@ -41,30 +48,55 @@ func (e *endpoint) lastFailure() error {
 	return nil
 }
 
-// claimCall reports whether a call may go to the endpoint now. If its circuit is open, the call replaces a probe.
+// post sends a request to one endpoint, and stores the catalog or the rejection in its response.
+func (r *remote) post(ctx context.Context, e *endpoint, body []byte, callCount int) (reply, error) {
+	response, err := r.transport.Post(ctx, e.url+"/v1/batch", body)
+	if err != nil {
+		return reply{}, err
+	}
+	defer response.Body.Close()
+
+	received, err := readReply(response, callCount)
+	if errors.Is(err, errUnauthorized) {
+		detail := fmt.Sprintf("the service at %s rejects the client (%v)", e.url, err)
+		r.rejection.Store(&Problem{Status: http.StatusUnauthorized, Detail: detail})
+	}
+	if err != nil {
+		return reply{}, err
+	}
+
+	if received.Catalog != nil {
+		r.catalog.Store(received.Catalog)
+	}
+	e.repliedAt.setNow()
+	received.from = e
+	return received, nil
+}
+
+// claimCall asks for permission to send a call to the endpoint. If its circuit is open, a call gets permission only to
+// replace an overdue probe.
 func (r *remote) claimCall(e *endpoint) bool {
-	if !e.circuit.isOpen() {
+	if !e.circuit.IsOpen() {
 		return true
 	}
 
 	// A call is never risked as a probe if another endpoint can decide it.
 	for _, other := range r.endpoints {
-		if other != e && !other.circuit.isOpen() {
+		if other != e && !other.circuit.IsOpen() {
 			return false
 		}
 	}
-	return e.circuit.claimOverdueProbe()
+	return e.circuit.ClaimOverdueProbe()
 }
 
 // probe sends an empty batch. Like any reply, its reply closes the circuit and brings the policies.
 func (r *remote) probe(e *endpoint) {
 	sentAt := time.Now()
-	lagAtStart := r.lag.sample(r.timeout)
+	processLag := r.lag.Start(r.timeout)
 
 	// If this process was busy or frozen, the reply may be waiting unread. The probe then gets more time, once.
-	ctx, stop := withMovingDeadline(sentAt.Add(r.timeout), func(extensions int) (time.Duration, error) {
-		lag := r.lag.sample(r.timeout)
-		if extensions == 0 && lag.wasTooBusySince(lagAtStart) {
+	ctx, stop := async.WithMovingDeadline(sentAt.Add(r.timeout), func(extensions int) (time.Duration, error) {
+		if extensions == 0 && processLag.WasBusy() {
 			return r.timeout, nil
 		}
 		return 0, context.DeadlineExceeded
@@ -77,7 +109,7 @@ func (r *remote) probe(e *endpoint) {
 
 func (r *remote) stopProbes() {
 	for _, e := range r.endpoints {
-		e.circuit.stop()
+		e.circuit.Stop()
 	}
 }
 
@@ -86,13 +118,13 @@ func (r *remote) recordResult(e *endpoint, sentAt time.Time, err error) {
 	e.lastAttempt.Store(&attempt{err: err})
 
 	if err == nil {
-		if hasClosed := e.circuit.succeeded(); hasClosed {
+		if hasClosed := e.circuit.RecordSuccess(); hasClosed {
 			r.log.Info("The Tidegate service is available again.", "url", e.url)
 		}
 		return
 	}
 
-	if hasOpened := e.circuit.failed(sentAt); !hasOpened {
+	if hasOpened := e.circuit.RecordFailure(sentAt); !hasOpened {
 		return
 	}
 	message := warnUnavailable
@@ -100,4 +132,33 @@ func (r *remote) recordResult(e *endpoint, sentAt time.Time, err error) {
 		message = warnRejected
 	}
 	r.log.Warn(message, "url", e.url, "error", err)
+}
+
+// outageError returns the error of a call to which no endpoint has replied.
+func (r *remote) outageError() error {
+	// A client with wrong credentials never gets the policies, so its fallback would allow everybody for ever.
+	if rejection := r.rejection.Load(); rejection != nil && r.catalog.Load() == nil {
+		return rejection
+	}
+
+	err := ErrUnavailable
+	for _, e := range r.endpoints {
+		if failure := e.lastFailure(); failure != nil {
+			err = fmt.Errorf("%w; %s: %v", err, e.url, failure)
+		}
+	}
+	return err
+}
+
+// A timestamp records when something last happened. It is safe for concurrent use.
+type timestamp struct{ last atomic.Pointer[time.Time] }
+
+func (t *timestamp) setNow() { t.last.Store(new(time.Now())) }
+
+// get returns the zero time before the first call of setNow.
+func (t *timestamp) get() time.Time {
+	if last := t.last.Load(); last != nil {
+		return *last
+	}
+	return time.Time{}
 }

@@ -30,8 +30,8 @@ type Problem struct {
 
 func (p *Problem) Error() string { return "tidegate: " + p.Detail }
 
-// mistakef returns a Problem for a wrong argument.
-func mistakef(format string, args ...any) error {
+// invalidf returns the Problem for an invalid argument or option.
+func invalidf(format string, args ...any) error {
 	return &Problem{Status: http.StatusBadRequest, Detail: fmt.Sprintf(format, args...)}
 }
 

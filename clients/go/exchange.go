@@ -3,8 +3,11 @@ package tidegate
 import (
 	"context"
 	"errors"
-	"sync"
 	"time"
+
+	"tidegate/internal/async"
+	"tidegate/internal/lag"
+	"tidegate/internal/transport"
 )
 
 // firstCallTimeout is the minimum for the first call to an endpoint, which must also connect.
@@ -18,22 +21,24 @@ const firstCallTimeout = time.Second
 type exchange struct {
 	remote    *remote
 	body      []byte
-	callCount int
-	lane      lane
+	callCount int // 0 for a ping
+	class     trafficClass
 	queuedAt  time.Time
-	lag       lagSample // taken at the start, and again at each deadline
+	lag       lag.Measurement // since the start, or since the last deadline
 }
 
 // exchange posts encoded calls to the first of the endpoints that is available.
-func (r *remote) exchange(endpoints []*endpoint, calls [][]byte, lane lane, queuedAt time.Time) (reply, error) {
-	if time.Since(queuedAt) > r.maxWait() {
+func (r *remote) exchange(
+	endpoints []*endpoint, calls [][]byte, class trafficClass, queuedAt time.Time,
+) (reply, error) {
+	if r.hasQueuedTooLong(queuedAt) {
 		return reply{}, errOverload
 	}
 
 	body := encodeBatch(calls, r.timeout, r.catalog.Load())
-	x := &exchange{remote: r, body: body, callCount: len(calls), lane: lane, queuedAt: queuedAt}
-	// Before the timeout starts: in a flood, the wait for the meter's mutex is long, and is not the service's fault.
-	x.lag = r.lag.sample(x.longestTimeout())
+	x := &exchange{remote: r, body: body, callCount: len(calls), class: class, queuedAt: queuedAt}
+	// This precedes the timeout, because in a flood the wait for the meter's mutex is long.
+	x.lag = r.lag.Start(x.longestTimeout())
 	return x.tryEndpoints(endpoints)
 }
 
@@ -42,19 +47,15 @@ func (x *exchange) tryEndpoints(endpoints []*endpoint) (reply, error) {
 	start, isBehindFailure := r.timeoutStart(x.queuedAt)
 
 	for _, e := range endpoints {
-		// Neither a flood that has made the service fail, nor the rest of a burst during a stall, may fail open.
-		isStalled := time.Since(start) >= r.timeout
-		if isBehindFailure && (x.lane == busyLane || isStalled) && x.hasAnsweredInBurst(e) {
+		if isBehindFailure && x.mustNotFailOpen(e, start) {
 			return reply{}, errOverload
 		}
 		if !r.claimCall(e) {
 			continue
 		}
 
-		deadline := start.Add(r.timeout)
-		if e.isNew() {
-			deadline = start.Add(x.longestTimeout())
-		}
+		// If the time is up and a call has failed meanwhile, a further attempt is pointless.
+		deadline := start.Add(x.timeoutFor(e))
 		if time.Now().After(deadline) && r.failedAt.get().After(start) {
 			break
 		}
@@ -63,8 +64,7 @@ func (x *exchange) tryEndpoints(endpoints []*endpoint) (reply, error) {
 		if err == nil || errors.Is(err, errOverload) {
 			return received, err
 		}
-		// If the endpoint may have carried out the calls, they are not sent again.
-		if x.callCount > 0 && !wasNotCarriedOut(err) {
+		if !x.isSafeToResend(err) {
 			break
 		}
 	}
@@ -74,48 +74,45 @@ func (x *exchange) tryEndpoints(endpoints []*endpoint) (reply, error) {
 // tryEndpoint makes one attempt. Its circuit counts the result, unless that is errOverload.
 func (x *exchange) tryEndpoint(e *endpoint, deadline time.Time) (reply, error) {
 	r := x.remote
-	replacesProbe := e.circuit.isOpen()
+	replacesProbe := e.circuit.IsOpen()
 	sentAt := time.Now()
 
-	ctx, stop := withMovingDeadline(deadline, func(extensions int) (time.Duration, error) {
-		return x.extraTime(e, extensions)
+	ctx, stop := async.WithMovingDeadline(deadline, func(extensions int) (time.Duration, error) {
+		return x.extendDeadline(e, extensions)
 	})
 	received, err := r.post(ctx, e, x.body, x.callCount)
 	timeoutCause := context.Cause(ctx)
 	stop()
 
-	if err != nil && timeoutCause != nil {
-		if errors.Is(timeoutCause, errOverload) {
-			return reply{}, errOverload
-		}
-		// The service has fallen silent during a flood, of which this request is a part.
-		if x.lane == busyLane && x.hasAnsweredInBurst(e) {
-			r.failedAt.setNow()
-			return reply{}, errOverload
-		}
-	}
-
-	if err != nil && !replacesProbe {
+	switch {
+	case err == nil:
+	case errors.Is(timeoutCause, errOverload):
+		return reply{}, errOverload
+	case timeoutCause != nil && x.class == hotKeyTraffic && x.hasRepliedInBurst(e):
+		// The service has fallen silent during a flood, to which this request belongs.
+		r.failedAt.setNow()
+		return reply{}, errOverload
+	case !replacesProbe:
 		r.failedAt.setNow()
 	}
 	r.recordResult(e, sentAt, err)
 	return received, err
 }
 
-// extraTime is called at a deadline. It returns how much longer to wait, or the reason to give up.
+// extendDeadline is called at a deadline. It returns how much longer to wait, or the reason to give up.
 //
-// A request gets more time once if this process was too busy. In a burst, it gets more for as long as that lasts, or
-// as other calls are answered.
-func (x *exchange) extraTime(e *endpoint, extensions int) (time.Duration, error) {
+// A request gets more time once if this process was too busy. In a burst, it gets more for as long as the process stays
+// busy, or other calls get replies.
+func (x *exchange) extendDeadline(e *endpoint, extensions int) (time.Duration, error) {
 	r := x.remote
 	isInBurst := x.isInBurst()
-	previous := x.lag
-	x.lag = r.lag.sample(x.longestTimeout())
-	untilSilent := r.timeout - time.Since(e.answeredAt.get())
+	wasBusy := x.lag.WasBusy()
+	x.lag = r.lag.Start(x.longestTimeout())
+	untilSilent := r.timeout - time.Since(e.repliedAt.get())
 
 	var extra time.Duration
 	switch {
-	case x.lag.wasTooBusySince(previous):
+	case wasBusy:
 		extra = r.timeout
 	case isInBurst && untilSilent > 0:
 		extra = untilSilent
@@ -123,55 +120,37 @@ func (x *exchange) extraTime(e *endpoint, extensions int) (time.Duration, error)
 		return 0, context.DeadlineExceeded
 	}
 
-	if time.Since(x.queuedAt) > r.maxWait() || (extensions > 0 && !isInBurst) {
+	if r.hasQueuedTooLong(x.queuedAt) || (extensions > 0 && !isInBurst) {
 		return 0, errOverload
 	}
 	return extra, nil
 }
 
-// isInBurst reports whether any call has had to queue since this request arrived.
-func (x *exchange) isInBurst() bool { return x.remote.crowdedAt.get().After(x.queuedAt) }
+// mustNotFailOpen reports whether a request that has queued behind a failure counts as overload. That applies to a
+// flood of one key, which may have caused the failure, and to the rest of a burst when the service stalls.
+func (x *exchange) mustNotFailOpen(e *endpoint, silentSince time.Time) bool {
+	isStalled := time.Since(silentSince) >= x.remote.timeout
+	return (x.class == hotKeyTraffic || isStalled) && x.hasRepliedInBurst(e)
+}
 
-func (x *exchange) hasAnsweredInBurst(e *endpoint) bool {
-	return x.isInBurst() && e.answeredAt.get().After(x.queuedAt)
+// isSafeToResend reports whether a failed attempt has certainly charged nothing.
+func (x *exchange) isSafeToResend(err error) bool {
+	return x.callCount == 0 || errors.Is(err, transport.ErrNotSent) || errors.Is(err, errUnauthorized)
+}
+
+// isInBurst reports whether any call has had to wait for a slot since this request arrived.
+func (x *exchange) isInBurst() bool { return x.remote.congestedAt.get().After(x.queuedAt) }
+
+// hasRepliedInBurst reports whether the endpoint was still up when the burst of this request began.
+func (x *exchange) hasRepliedInBurst(e *endpoint) bool {
+	return x.isInBurst() && e.repliedAt.get().After(x.queuedAt)
+}
+
+func (x *exchange) timeoutFor(e *endpoint) time.Duration {
+	if e.isNew() {
+		return x.longestTimeout()
+	}
+	return x.remote.timeout
 }
 
 func (x *exchange) longestTimeout() time.Duration { return max(x.remote.timeout, firstCallTimeout) }
-
-// withMovingDeadline returns a context whose deadline can be extended. At each deadline it calls extend with the number
-// of earlier extensions. extend returns the extra time, or the cause that ends the context. It is not running, and is
-// never called again, once stop has returned.
-func withMovingDeadline(
-	deadline time.Time, extend func(extensions int) (time.Duration, error),
-) (ctx context.Context, stop func()) {
-	ctx, cancel := context.WithCancelCause(context.Background())
-	var mu sync.Mutex // guards timer and extensions
-	var timer *time.Timer
-	extensions := 0
-
-	onDeadline := func() {
-		mu.Lock()
-		defer mu.Unlock()
-		if ctx.Err() != nil {
-			return
-		}
-		extra, cause := extend(extensions)
-		if cause != nil {
-			cancel(cause)
-			return
-		}
-		extensions++
-		timer.Reset(extra)
-	}
-	stop = func() {
-		mu.Lock()
-		defer mu.Unlock()
-		timer.Stop()
-		cancel(nil)
-	}
-
-	mu.Lock()
-	defer mu.Unlock()
-	timer = time.AfterFunc(time.Until(deadline), onDeadline)
-	return ctx, stop
-}

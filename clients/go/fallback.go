@@ -2,47 +2,40 @@ package tidegate
 
 import (
 	"cmp"
-	"errors"
-	"slices"
 	"sync"
+
+	"tidegate/internal/bucket"
+	"tidegate/internal/limit"
 )
 
-// A fallback decides without the service, by the FailureMode of each policy in the catalog. Its methods accept a nil
-// catalog, which a client has until the service first answers.
+// A fallback decides without the service, by the FailureMode of each policy in the catalog, which is the client's copy
+// of the policies. Its methods accept a nil catalog, which a client has until the service first replies.
 type fallback struct {
 	forcedMode      FailureMode // replaces that of all policies, unless it is empty
 	expectedClients int64
 
 	mu      sync.Mutex
-	buckets *buckets
-}
-
-// rules are the settings that apply to one request.
-type rules struct {
-	policy   string
-	mode     FailureMode
-	isShadow bool
-	limits   []limit // without the soft ones, which deny nothing
+	buckets *bucket.Store
 }
 
 func newFallback(options Options) *fallback {
 	return &fallback{
 		forcedMode:      options.OnServiceFailure,
 		expectedClients: int64(options.ExpectedClients),
-		buckets:         newBuckets(),
+		buckets:         bucket.NewStore(),
 	}
 }
 
 // decide decides a call that has failed with cause. It charges the requests one by one, and rolls all charges back
 // unless all requests are allowed.
-func (f *fallback) decide(known *catalog, m method, requests []Request, cause error) (*Reservation, error) {
+func (f *fallback) decide(known *catalog, call decisionCall, cause error) (*Reservation, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.buckets.makeRoom()
+	f.buckets.MakeRoom()
 
 	var parts []*Decision
 	hold := &localHold{mu: &f.mu}
-	for _, request := range requests {
+	for _, request := range call.requests {
 		rules, err := f.findRules(known, request)
 		if err != nil {
 			hold.rollBackLocked()
@@ -50,9 +43,9 @@ func (f *fallback) decide(known *catalog, m method, requests []Request, cause er
 		}
 
 		var charges []charge
-		decision, isDecided := decideUncounted(request, rules, cause)
+		decision, isDecided := rules.decideWithoutCounting(request, cause)
 		if !isDecided {
-			decision, charges = f.localRequest(request, rules).take(f.buckets, m)
+			decision, charges = f.localRequest(request, rules).take(f.buckets, call.method)
 		}
 		parts = append(parts, &decision)
 		hold.charges = append(hold.charges, charges)
@@ -62,7 +55,7 @@ func (f *fallback) decide(known *catalog, m method, requests []Request, cause er
 	if len(parts) > 1 {
 		reservation.Parts = parts
 	}
-	if m == methodPeek || !reservation.Allowed {
+	if call.method == methodPeek || !reservation.Allowed {
 		hold.rollBackLocked()
 	} else if !hold.isEmpty() {
 		reservation.hold = hold
@@ -97,9 +90,9 @@ func (f *fallback) reset(known *catalog, request Request) {
 
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	f.buckets.remove(rules.policy, request.Key, rules.limits)
+	f.buckets.Remove(rules.policy, request.Key, rules.limits)
 	for _, limits := range known.Limits[rules.policy] {
-		f.buckets.remove(rules.policy, request.Key, limits)
+		f.buckets.Remove(rules.policy, request.Key, limits)
 	}
 }
 
@@ -113,7 +106,7 @@ func (f *fallback) findRules(known *catalog, request Request) (rules, error) {
 	if err != nil {
 		return rules{}, err
 	}
-	if adHoc, ok := parseAdHocLimits(request.Limits); ok {
+	if adHoc, ok := limit.ParseAdHoc(request.Limits); ok {
 		limits = adHoc
 	}
 
@@ -138,46 +131,4 @@ func (f *fallback) localRequest(request Request, rules rules) localRequest {
 		local.clients = f.expectedClients
 	}
 	return local
-}
-
-// decideUncounted reports false if the decision needs a count.
-func decideUncounted(request Request, rules rules, cause error) (Decision, bool) {
-	failOpen := unlimited(rules.policy, request.Key, "fail-open")
-
-	// Only the service can validate the limits that a request brings, so they serve for nothing but counting.
-	trusted := rules.limits
-	if request.Limits != nil {
-		trusted = nil
-	}
-
-	switch {
-	case rules.isShadow || isFree(request.Cost, trusted):
-		return failOpen, true
-	case errors.Is(cause, errOverload):
-		return failOpen.deniedAsUnavailable("overload"), true
-	case rules.mode == Allow:
-		// Any cost passes, since the key may have an override or a grant that the catalog lacks.
-		return failOpen, true
-	}
-
-	for _, l := range trusted {
-		if amountOf(request.Cost, l.Unit) > l.Limit {
-			return failOpen.underLimit(l.Name, l.Limit, l.Limit).deniedFor(Never), true
-		}
-	}
-
-	switch {
-	case rules.mode == Deny:
-		return failOpen.deniedAsUnavailable("fail-closed"), true
-	case (rules.mode == Local || rules.mode == Share) && len(rules.limits) > 0:
-		return Decision{}, false
-	default:
-		return failOpen, true
-	}
-}
-
-// isFree reports whether a cost is known to take nothing from any limit.
-func isFree(cost Cost, limits []limit) bool {
-	isCharged := func(l limit) bool { return amountOf(cost, l.Unit) > 0 }
-	return cost == Units(0) || (len(limits) > 0 && !slices.ContainsFunc(limits, isCharged))
 }

@@ -6,6 +6,8 @@ import (
 	"net/http"
 	"net/netip"
 	"slices"
+
+	"tidegate/internal/clientip"
 )
 
 const (
@@ -42,25 +44,32 @@ type Guard[R any] struct {
 	Denied http.HandlerFunc
 }
 
+// A Peer is the origin of a request.
+type Peer struct {
+	Address      string   // of the connection's other end
+	ForwardedFor []string // the values of X-Forwarded-For
+}
+
 // MustBeValid panics if an option is wrong.
 func (g Guard[R]) MustBeValid() {
 	switch {
 	case g.Policy == "":
-		panic(mistakef(`Policy must be the name of a policy, got ""`))
+		panic(invalidf(`Policy must be the name of a policy, got ""`))
 	case g.TrustProxy < 0 || g.TrustProxy > maxProxies:
-		panic(mistakef("TrustProxy must be from 0 to %d, got %d", maxProxies, g.TrustProxy))
+		panic(invalidf("TrustProxy must be from 0 to %d, got %d", maxProxies, g.TrustProxy))
 	case g.TrustProxy > 0 && len(g.TrustedProxies) > 0:
-		panic(mistakef("TrustProxy must be 0 if TrustedProxies is set, got %d", g.TrustProxy))
+		panic(invalidf("TrustProxy must be 0 if TrustedProxies is set, got %d", g.TrustProxy))
 	case slices.Contains(g.TrustedProxies, netip.Prefix{}):
-		panic(mistakef("TrustedProxies must be IP ranges such as 10.0.0.0/8, got %v", g.TrustedProxies))
+		panic(invalidf("TrustedProxies must be IP ranges such as 10.0.0.0/8, got %v", g.TrustedProxies))
 	case g.IPv6Prefix != 0 && (g.IPv6Prefix < minIPv6Prefix || g.IPv6Prefix > maxIPv6Prefix):
-		panic(mistakef("IPv6Prefix must be from %d to %d, got %d", minIPv6Prefix, maxIPv6Prefix, g.IPv6Prefix))
+		panic(invalidf("IPv6Prefix must be from %d to %d, got %d", minIPv6Prefix, maxIPv6Prefix, g.IPv6Prefix))
 	}
 }
 
-// Serve decides a request, and waits for its turn in a leaky bucket. Then it calls respond, also for a denial, and
-// extends the permits meanwhile. It settles afterwards, also after a panic. After an error it does not call
-// respond. It logs a mistake.
+// Serve decides a request, and calls respond with the decision, whether it allows or denies. A request that a leaky
+// bucket delays waits for its turn first. Its permits are held until respond returns or panics.
+//
+// If Serve returns an error, it has not called respond. It has logged the error, unless ctx has ended.
 func (g Guard[R]) Serve(
 	ctx context.Context, client *Client, r R, peer Peer, respond func(context.Context, Decision),
 ) error {
@@ -69,14 +78,8 @@ func (g Guard[R]) Serve(
 		return nil
 	}
 
-	request := Request{
-		Policy: g.Policy,
-		Key:    callIfSet(g.Key, r),
-		Cost:   callIfSet(g.Cost, r),
-		Plan:   callIfSet(g.Plan, r),
-		Limits: callIfSet(g.Limits, r),
-	}
-	reservation, err := g.decide(ctx, client, request, peer)
+	request := g.requestFor(r)
+	reservation, err := g.reserve(ctx, client, request, peer)
 	if err != nil {
 		if ctx.Err() == nil {
 			client.log.ErrorContext(ctx, "The rate limiter failed.", "policy", g.Policy, "error", err)
@@ -87,57 +90,64 @@ func (g Guard[R]) Serve(
 		ctx = markCounted(ctx, client, g.Policy, reservation.Key)
 	}
 
-	if err := reservation.awaitStart(ctx); err != nil {
-		return err
+	work := func() error {
+		respond(withDecision(ctx, reservation.Decision), reservation.Decision)
+		return nil
 	}
-	defer func() {
-		if _, err := reservation.Settle(Settlement{}); err != nil {
-			client.log.ErrorContext(ctx, "A permit was not released.", "policy", g.Policy, "error", err)
-		}
-	}()
-	stopExtending := reservation.keepExtending()
-	defer stopExtending()
-
-	respond(context.WithValue(ctx, decisionKey{}, reservation.Decision), reservation.Decision)
-	return nil
+	return reservation.holdDuring(ctx, work, func(err error) {
+		client.log.ErrorContext(ctx, "A permit was not released.", "policy", g.Policy, "error", err)
+	})
 }
 
-// decide uses the client's IP address if the request has no key, and then warns about wrong set-ups of proxies.
-func (g Guard[R]) decide(ctx context.Context, client *Client, request Request, peer Peer) (*Reservation, error) {
+func (g Guard[R]) requestFor(r R) Request {
+	return Request{
+		Policy: g.Policy,
+		Key:    callIfSet(g.Key, r),
+		Cost:   callIfSet(g.Cost, r),
+		Plan:   callIfSet(g.Plan, r),
+		Limits: callIfSet(g.Limits, r),
+	}
+}
+
+// reserve uses the client's IP address if the request has no key. It then warns of signs of a misconfigured proxy.
+func (g Guard[R]) reserve(ctx context.Context, client *Client, request Request, peer Peer) (*Reservation, error) {
 	if request.Key != "" {
-		return client.guard(ctx, request)
+		return reserveUnderKnownPlan(ctx, client, request)
 	}
 
-	address, isProxy := peer.clientAddress(g.TrustProxy, g.TrustedProxies)
-	if address == peer.Address && !isProxy && peer.forwardsForOthers() {
-		client.log.warnOnce(warnForwardedForIgnored)
+	origin := clientip.Peer(peer)
+	address, isProxy := origin.Client(clientip.Proxies{Count: g.TrustProxy, Ranges: g.TrustedProxies})
+	if address == peer.Address && !isProxy && origin.ForwardsForOthers() {
+		client.log.WarnOnce(warnForwardedForIgnored)
 	}
-	key, err := addressKey(address, cmp.Or(g.IPv6Prefix, defaultIPv6Prefix))
-	if err != nil {
-		return nil, err
+	key, ok := clientip.Key(address, cmp.Or(g.IPv6Prefix, defaultIPv6Prefix))
+	if !ok {
+		return nil, invalidf("key must come from an IPv4 or IPv6 address, got %.60q; behind a proxy, set TrustProxy; "+
+			"without an IP address, set Key", address)
 	}
 
 	request.Key = key
-	reservation, err := client.guard(ctx, request)
+	reservation, err := reserveUnderKnownPlan(ctx, client, request)
 	if err == nil && isProxy && !reservation.Allowed {
-		client.log.warnThrottled(warnProxyDenied)
+		client.log.WarnThrottled(warnProxyDenied)
 	}
 	return reservation, err
 }
 
-// guard makes the call of a middleware. A caller whose plan does not exist is neither locked out nor unlimited.
-func (c *Client) guard(ctx context.Context, request Request) (*Reservation, error) {
-	if !c.remote.catalog.Load().lacksPlan(request) {
-		reservation, err := c.decide(ctx, methodGuard, nil, request)
-		// The reply may have brought the first catalog, so look again.
-		if err == nil || !c.remote.catalog.Load().lacksPlan(request) {
+// reserveUnderKnownPlan replaces a plan that does not exist by the policy's default limits, so that its callers are
+// neither locked out nor unlimited.
+func reserveUnderKnownPlan(ctx context.Context, client *Client, request Request) (*Reservation, error) {
+	if !client.remote.catalog.Load().lacksPlan(request) {
+		reservation, err := client.decide(ctx, decisionCall{method: methodGuard, requests: []Request{request}})
+		// An error may have come with the first catalog, which shows that the plan was the cause.
+		if err == nil || !client.remote.catalog.Load().lacksPlan(request) {
 			return reservation, err
 		}
 	}
 
-	c.log.warnThrottled("Using the default limits of policy " + request.Policy + " for an unknown plan.")
+	client.log.WarnThrottled("Using the default limits of policy " + request.Policy + " for an unknown plan.")
 	request.Plan = ""
-	return c.decide(ctx, methodGuard, nil, request)
+	return client.decide(ctx, decisionCall{method: methodGuard, requests: []Request{request}})
 }
 
 // callIfSet returns the zero value if option is nil.
@@ -146,26 +156,4 @@ func callIfSet[R, T any](option func(R) T, r R) (value T) {
 		value = option(r)
 	}
 	return value
-}
-
-// A countKey marks the context of a request that a middleware has counted. Clients with the same URLs share counts.
-type countKey struct{ urls, policy, key string }
-
-// markCounted returns a context with a countKey. It warns if an outer middleware has left the same one.
-func markCounted(ctx context.Context, client *Client, policy, key string) context.Context {
-	mark := countKey{urls: client.urls, policy: policy, key: key}
-	if ctx.Value(mark) != nil {
-		client.log.warnOnce(`The policy "` + policy + `" counted one request twice under the same key, ` +
-			"so callers get half of its limit. The middleware is mounted twice on the path of that request, " +
-			"for instance on the application and on a route: remove one of them, or give each its own policy.")
-	}
-	return context.WithValue(ctx, mark, true)
-}
-
-type decisionKey struct{}
-
-// FromContext returns the decision of the innermost middleware or interceptor that has counted the request.
-func FromContext(ctx context.Context) (Decision, bool) {
-	decision, ok := ctx.Value(decisionKey{}).(Decision)
-	return decision, ok
 }

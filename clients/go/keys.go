@@ -1,16 +1,21 @@
 package tidegate
 
+// This file has the calls that read or change the counts of a key, without deciding a request.
+
 import (
 	"context"
 	"regexp"
 	"slices"
 	"time"
+
+	"tidegate/internal/async"
 )
 
 const warnNoPatterns = `Reset and Block do not support "*" patterns or IP ranges, so only the key with exactly that ` +
 	"name was changed. To reset many keys, include a version number in them and increase it. To block many, use an " +
 	"override."
 
+// looksLikePattern matches a key with a "*", or an IPv4 range such as "10.0.0.0/8".
 var looksLikePattern = regexp.MustCompile(`\*|^(\d+\.){3}\d+/\d+$`)
 
 // Usage has the true counts of a key.
@@ -45,12 +50,12 @@ type ResetOptions struct {
 func (c *Client) Usage(ctx context.Context, requests ...Request) ([]Usage, error) {
 	var all []Usage
 	for chunk := range slices.Chunk(requests, maxListLength) {
-		var list callBody
+		var body callBody
 		for _, request := range chunk {
-			list.Requests = append(list.Requests, keyBody(request))
+			body.Requests = append(body.Requests, keyBody(request))
 		}
 
-		usages, err := callService[[]Usage](ctx, c.remote, methodUsage, list)
+		usages, err := callService[[]Usage](ctx, c.remote, methodUsage, body)
 		if err != nil {
 			return nil, err
 		}
@@ -95,7 +100,7 @@ func (c *Client) ResetWith(ctx context.Context, request Request, options ResetOp
 	if err != nil && !isResetLocally {
 		return err
 	}
-	// Also after an answer, or the count of one outage would come back in the next.
+	// The fallback is reset even if the service is up. Otherwise the count of one outage would return in the next.
 	c.fallback.reset(known, request)
 	return nil
 }
@@ -112,9 +117,10 @@ func (c *Client) Unblock(ctx context.Context, request Request) error {
 	return c.changeKey(ctx, methodUnblock, request.Key, keyBody(request))
 }
 
+// changeKey makes a call that has no result, and warns if the caller seems to mean many keys.
 func (c *Client) changeKey(ctx context.Context, m method, key string, body callBody) error {
 	if looksLikePattern.MatchString(key) {
-		c.log.warnThrottled(warnNoPatterns)
+		c.log.WarnThrottled(warnNoPatterns)
 	}
 	_, err := callService[any](ctx, c.remote, m, body)
 	return err
@@ -126,7 +132,7 @@ func callService[T any](ctx context.Context, r *remote, m method, body callBody)
 		var zero T
 		return zero, err
 	}
-	return detach(ctx, func() (T, error) {
+	return async.Detach(ctx, func() (T, error) {
 		var result T
 		err := r.call(m, body, &result)
 		return result, err

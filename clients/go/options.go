@@ -55,17 +55,17 @@ func (o Options) validate() error {
 
 	switch {
 	case len(o.URLs) == 0 || slices.ContainsFunc(o.URLs, isInvalidURL):
-		return mistakef(`URLs must look like "http://127.0.0.1:8080", without a user or a query`)
+		return invalidf(`URLs must look like "http://127.0.0.1:8080", without a user or a query`)
 	case placeholder.MatchString(o.Token):
-		return mistakef(`Token has a placeholder such as ${NAME}; pass the token itself, such as os.Getenv("NAME")`)
+		return invalidf(`Token has a placeholder such as ${NAME}; pass the token itself, such as os.Getenv("NAME")`)
 	case !validToken.MatchString(o.Token):
-		return mistakef("Token must be printable ASCII without spaces; check for a trailing newline")
+		return invalidf("Token must be printable ASCII without spaces; check for a trailing newline")
 	case o.Timeout < time.Millisecond || o.Timeout > time.Minute:
-		return mistakef("Timeout must be from 1ms to 1m, got %v", o.Timeout)
+		return invalidf("Timeout must be from 1ms to 1m, got %v", o.Timeout)
 	case !slices.Contains([]FailureMode{"", Allow, Deny, Local, Share}, o.OnServiceFailure):
-		return mistakef("OnServiceFailure must be Allow, Deny, Local or Share, got %q", o.OnServiceFailure)
+		return invalidf("OnServiceFailure must be Allow, Deny, Local or Share, got %q", o.OnServiceFailure)
 	case o.ExpectedClients < 1:
-		return mistakef("ExpectedClients must be at least 1, got %d", o.ExpectedClients)
+		return invalidf("ExpectedClients must be at least 1, got %d", o.ExpectedClients)
 	}
 	return nil
 }

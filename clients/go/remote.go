@@ -2,31 +2,43 @@ package tidegate
 
 import (
 	"context"
-	"errors"
-	"fmt"
-	"net/http"
 	"slices"
 	"strings"
 	"sync/atomic"
 	"time"
+
+	"tidegate/internal/callqueue"
+	"tidegate/internal/lag"
+	"tidegate/internal/logging"
+	"tidegate/internal/transport"
 )
 
-// A remote is the service as one client sees it. It queues calls, and sends them to the first available endpoint.
-type remote struct {
-	timeout    time.Duration
-	log        *logger
-	transport  *transport
-	endpoints  []*endpoint
-	quietQueue *callQueue
-	busyQueue  *callQueue
+const (
+	// A call that has queued for longer than this, and than its timeout, ends with errOverload.
+	maxQueueTime = 5 * time.Second
 
-	catalog   atomic.Pointer[catalog] // nil until an endpoint has answered
+	// Estimates of the memory that waiting in a call queue takes.
+	bytesPerCall    = 768     // its objects
+	bytesPerRequest = 4 << 10 // its goroutine
+)
+
+// A remote is the service as one client sees it. It queues calls, and then starts an exchange, which sends them to the
+// first available endpoint. It is safe for concurrent use.
+type remote struct {
+	timeout     time.Duration
+	log         *logging.Logger
+	transport   *transport.Transport
+	endpoints   []*endpoint
+	normalQueue *callqueue.Queue
+	hotKeyQueue *callqueue.Queue
+
+	catalog   atomic.Pointer[catalog] // nil until an endpoint has replied
 	rejection atomic.Pointer[Problem] // of the last response with status 401
 
 	// With these, an exchange tells an outage from an overload.
-	failedAt  timestamp // of the last call that failed, other than a probe
-	crowdedAt timestamp // of the last call that had to queue
-	lag       lagMeter
+	failedAt    timestamp // when a call last failed; probes do not count
+	congestedAt timestamp // when a call last got its slots only after waiting
+	lag         lag.Meter
 }
 
 // An outgoingCall is a call in JSON, with the context of its caller.
@@ -35,10 +47,15 @@ type outgoingCall struct {
 	encoded []byte
 }
 
-func newRemote(options Options, log *logger) *remote {
-	r := &remote{timeout: options.Timeout, log: log, transport: newTransport(options)}
-	r.quietQueue = &callQueue{isDoomed: r.isDoomed}
-	r.busyQueue = &callQueue{isDoomed: r.isDoomed}
+func newRemote(options Options, log *logging.Logger) *remote {
+	config := transport.Config{
+		Token:        options.Token,
+		TLS:          options.TLS,
+		MaxIdleConns: 2 * callqueue.MaxInFlight, // for both queues
+	}
+	r := &remote{timeout: options.Timeout, log: log, transport: transport.New(config)}
+	r.normalQueue = callqueue.New(r.hasExpired)
+	r.hotKeyQueue = callqueue.New(r.hasExpired)
 	for _, url := range options.URLs {
 		r.endpoints = append(r.endpoints, r.newEndpoint(strings.TrimRight(url, "/")))
 	}
@@ -46,18 +63,34 @@ func newRemote(options Options, log *logger) *remote {
 }
 
 // send queues the calls, and then posts them in one request. The reply has an answer for each.
-func (r *remote) send(calls []outgoingCall, lane lane) (reply, error) {
+func (r *remote) send(calls []outgoingCall, class trafficClass) (reply, error) {
 	queuedAt := time.Now()
-	release, err := r.acquireSlots(calls, lane)
+	release, err := r.acquireSlots(calls, class)
 	if err != nil {
 		return reply{}, err
 	}
 	defer release()
 
-	// A caller who has left during a long wait is not charged.
+	encoded, dropped := r.dropAbandoned(calls, queuedAt)
+	if len(dropped) > 0 && len(encoded) == 0 {
+		return reply{}, context.Canceled
+	}
+	received, err := r.exchange(r.endpoints, encoded, class, queuedAt)
+	if err != nil {
+		return reply{}, err
+	}
+
+	// Callers find their answers by index, so each dropped call gets an empty one.
+	for _, i := range dropped {
+		received.Answers = slices.Insert(received.Answers, i, answer{})
+	}
+	return received, nil
+}
+
+// dropAbandoned returns the calls to send, and the indexes of the others. A caller who has left during a long wait in
+// the queue is not charged.
+func (r *remote) dropAbandoned(calls []outgoingCall, queuedAt time.Time) (encoded [][]byte, dropped []int) {
 	hasWaitedLong := time.Since(queuedAt) > r.timeout/2
-	var encoded [][]byte
-	var dropped []int
 	for i, call := range calls {
 		if hasWaitedLong && call.ctx.Err() != nil {
 			dropped = append(dropped, i)
@@ -65,18 +98,7 @@ func (r *remote) send(calls []outgoingCall, lane lane) (reply, error) {
 			encoded = append(encoded, call.encoded)
 		}
 	}
-	if len(dropped) > 0 && len(encoded) == 0 {
-		return reply{}, context.Canceled
-	}
-
-	received, err := r.exchange(r.endpoints, encoded, lane, queuedAt)
-	if err != nil {
-		return reply{}, err
-	}
-	for _, i := range dropped {
-		received.Answers = slices.Insert(received.Answers, i, answer{})
-	}
-	return received, nil
+	return encoded, dropped
 }
 
 // call sends one call, and unmarshals its result.
@@ -85,7 +107,7 @@ func (r *remote) call(m method, body, result any) error {
 	if err != nil {
 		return err
 	}
-	received, err := r.send([]outgoingCall{{ctx: context.Background(), encoded: encoded}}, quietLane)
+	received, err := r.send([]outgoingCall{{ctx: context.Background(), encoded: encoded}}, normalTraffic)
 	if err != nil {
 		return err
 	}
@@ -102,7 +124,7 @@ func (r *remote) callGranter(granter *endpoint, m method, body, result any) erro
 	}
 	i := slices.Index(r.endpoints, granter)
 	granterFirst := slices.Concat([]*endpoint{granter}, r.endpoints[:i], r.endpoints[i+1:])
-	received, err := r.exchange(granterFirst, [][]byte{encoded}, quietLane, time.Now())
+	received, err := r.exchange(granterFirst, [][]byte{encoded}, normalTraffic, time.Now())
 	if err != nil {
 		return err
 	}
@@ -116,39 +138,50 @@ func (r *remote) close() {
 }
 
 // acquireSlots waits until the calls may be in flight. It returns errOverload if their queue is full.
-func (r *remote) acquireSlots(calls []outgoingCall, lane lane) (release func(), err error) {
-	queue := r.quietQueue
-	if lane == busyLane {
-		queue = r.busyQueue
+func (r *remote) acquireSlots(calls []outgoingCall, class trafficClass) (release func(), err error) {
+	queue := r.normalQueue
+	if class == hotKeyTraffic {
+		queue = r.hotKeyQueue
 	}
 
 	slots := max(len(calls), 1) // a ping has no calls
-	hasWaited, err := queue.acquire(slots, queuedBytes(calls))
+	hasWaited, err := queue.Acquire(slots, queuedBytes(calls))
 	if err != nil {
-		return nil, err
+		return nil, errOverload
 	}
 	if hasWaited {
-		r.crowdedAt.setNow()
+		r.congestedAt.setNow()
 	}
-	return func() { queue.release(slots) }, nil
+	return func() { queue.Release(slots) }, nil
 }
 
-// maxWait returns how long a call may queue before it is overload.
-func (r *remote) maxWait() time.Duration { return max(maxQueueTime, r.timeout) }
+// queuedBytes estimates the memory of a waiting request. Each call has its arguments twice: as values and as JSON.
+func queuedBytes(calls []outgoingCall) int64 {
+	size := bytesPerRequest
+	for _, call := range calls {
+		size += bytesPerCall + 2*len(call.encoded)
+	}
+	return int64(size)
+}
 
-// isDoomed reports whether a queued call has waited too long, or is behind a failure.
-func (r *remote) isDoomed(queuedAt time.Time) bool {
+// hasExpired reports whether a queued call should leave its queue first, because its time is up or running out.
+func (r *remote) hasExpired(queuedAt time.Time) bool {
 	_, isBehindFailure := r.timeoutStart(queuedAt)
-	return isBehindFailure || time.Since(queuedAt) > r.maxWait()
+	return isBehindFailure || r.hasQueuedTooLong(queuedAt)
 }
 
-// timeoutStart returns when the timeout of a call begins. Its wait in the queue counts only if it is behind a failure:
-// if another call has failed during that wait, and none has been answered since.
+func (r *remote) hasQueuedTooLong(queuedAt time.Time) bool {
+	return time.Since(queuedAt) > max(maxQueueTime, r.timeout)
+}
+
+// timeoutStart returns when the timeout of a call begins. Normally that is now, because the timeout bounds only the
+// silence of the service. But a call is behind a failure if another has failed while it queued, and no reply has come
+// since. Its timeout has then begun with that silence.
 func (r *remote) timeoutStart(queuedAt time.Time) (start time.Time, isBehindFailure bool) {
 	silentSince := queuedAt
 	for _, e := range r.endpoints {
-		if answeredAt := e.answeredAt.get(); answeredAt.After(silentSince) {
-			silentSince = answeredAt
+		if repliedAt := e.repliedAt.get(); repliedAt.After(silentSince) {
+			silentSince = repliedAt
 		}
 	}
 
@@ -156,39 +189,4 @@ func (r *remote) timeoutStart(queuedAt time.Time) (start time.Time, isBehindFail
 		return time.Now(), false
 	}
 	return silentSince, true
-}
-
-// post sends a request to one endpoint, and stores the catalog of its reply.
-func (r *remote) post(ctx context.Context, e *endpoint, body []byte, callCount int) (reply, error) {
-	received, err := r.transport.postBatch(ctx, e.url, body, callCount)
-	if errors.Is(err, errUnauthorized) {
-		detail := fmt.Sprintf("the service at %s rejects the client (%v)", e.url, err)
-		r.rejection.Store(&Problem{Status: http.StatusUnauthorized, Detail: detail})
-	}
-	if err != nil {
-		return reply{}, err
-	}
-
-	if received.Catalog != nil {
-		r.catalog.Store(received.Catalog)
-	}
-	e.answeredAt.setNow()
-	received.from = e
-	return received, nil
-}
-
-// outageError returns the error of a call that no endpoint has answered.
-func (r *remote) outageError() error {
-	// A client with wrong credentials never gets the policies, so its fallback would allow everybody for ever.
-	if rejection := r.rejection.Load(); rejection != nil && r.catalog.Load() == nil {
-		return rejection
-	}
-
-	err := ErrUnavailable
-	for _, e := range r.endpoints {
-		if failure := e.lastFailure(); failure != nil {
-			err = fmt.Errorf("%w; %s: %v", err, e.url, failure)
-		}
-	}
-	return err
 }

@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"tidegate/internal/assert"
+	"tidegate/internal/callqueue"
 )
 
 // newSilentClient returns a client whose service has answered once, and now accepts no connection.
@@ -24,7 +25,7 @@ func newSilentClient(t *testing.T) *Client {
 		<-t.Context().Done()
 		return nil, io.EOF
 	}
-	client.remote.endpoints[0].circuit.succeeded()
+	client.remote.endpoints[0].circuit.RecordSuccess()
 	return client
 }
 
@@ -35,20 +36,27 @@ func newNearlyTimedOutClient(t *testing.T) *Client {
 	return client
 }
 
-// takeSlots waits for slots of the quiet lane.
+// takeSlots waits for slots of the queue for normal traffic.
 func takeSlots(client *Client, count int) (release func()) {
-	release, _ = client.remote.acquireSlots(make([]outgoingCall, count), quietLane)
+	release, _ = client.remote.acquireSlots(make([]outgoingCall, count), normalTraffic)
 	return release
 }
 
 func blockQueueFor(client *Client, d time.Duration) {
-	time.AfterFunc(d, takeSlots(client, maxInFlight))
+	time.AfterFunc(d, takeSlots(client, callqueue.MaxInFlight))
+}
+
+// fillQueue adds a waiter that takes all the memory of the queue, and that stays for a second.
+func fillQueue(client *Client) {
+	blockQueueFor(client, time.Second)
+	go client.remote.normalQueue.Acquire(1, callqueue.MaxBytes)
+	synctest.Wait()
 }
 
 func TestACallIsShedUnsent(t *testing.T) {
 	for name, overload := range map[string]func(*Client){
 		"after five seconds":   func(c *Client) { blockQueueFor(c, 5001*time.Millisecond) },
-		"if the queue is full": func(c *Client) { c.remote.quietQueue.bytes.Store(maxQueuedBytes) },
+		"if the queue is full": fillQueue,
 	} {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
@@ -60,6 +68,7 @@ func TestACallIsShedUnsent(t *testing.T) {
 				assertCheckSource(t, client, "overload")
 				assert.Contains(t, "log", log.String(), "too busy")
 				assert.Equal(t, "endpoint is untried", client.remote.endpoints[0].isNew(), true)
+				time.Sleep(time.Second) // synctest requires that all goroutines end
 			})
 		})
 	}
@@ -138,7 +147,7 @@ func TestTheOldestCallGoesFirst(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				client := newSilentClient(t)
-				unblock := takeSlots(client, maxInFlight)
+				unblock := takeSlots(client, callqueue.MaxInFlight)
 				time.AfterFunc(test.wait, func() {
 					if test.hasFailed {
 						client.remote.failedAt.setNow()
@@ -148,7 +157,7 @@ func TestTheOldestCallGoesFirst(t *testing.T) {
 
 				var order []int
 				together(2, func(index int) {
-					release := takeSlots(client, maxInFlight)
+					release := takeSlots(client, callqueue.MaxInFlight)
 					order = append(order, index)
 					release()
 				})
@@ -161,7 +170,7 @@ func TestTheOldestCallGoesFirst(t *testing.T) {
 func TestALateCallBehindAFailedCallIsAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := newSilentClient(t)
-		takeSlots(client, maxInFlight-1)
+		takeSlots(client, callqueue.MaxInFlight-1)
 
 		var ahead sync.WaitGroup
 		ahead.Go(func() { assertCheckSource(t, client, "fail-open") })
@@ -174,16 +183,16 @@ func TestALateCallBehindAFailedCallIsAnOutage(t *testing.T) {
 // A busy service accepts new connections late, so the first calls of a burst may wait longest.
 func TestInABurstTheTimeoutBeginsWithTheLastAnswer(t *testing.T) {
 	const lastAnswer = 200 * time.Millisecond
-	for lane, wantOverload := range map[lane]bool{quietLane: false, busyLane: true} {
+	for class, wantOverload := range map[trafficClass]bool{normalTraffic: false, hotKeyTraffic: true} {
 		synctest.Test(t, func(t *testing.T) {
 			r, start := newSilentClient(t).remote, time.Now()
 			r.endpoints[0].lastAttempt.Store(&attempt{}) // a first call would get more time
 			time.AfterFunc(lastAnswer, func() {
-				r.crowdedAt.setNow()
-				r.endpoints[0].answeredAt.setNow()
+				r.congestedAt.setNow()
+				r.endpoints[0].repliedAt.setNow()
 			})
 
-			_, err := r.send(nil, lane)
+			_, err := r.send(nil, class)
 			assert.Equal(t, "is overload", err == errOverload, wantOverload)
 			assert.Equal(t, "latency", time.Since(start), lastAnswer+250*time.Millisecond)
 		})
@@ -195,7 +204,7 @@ func TestAStallDoesNotLetTheRestOfABurstPass(t *testing.T) {
 		const lastAnswer = 100 * time.Millisecond
 		const failure = lastAnswer + defaultTimeout
 		client := newSilentClient(t)
-		time.AfterFunc(lastAnswer, client.remote.endpoints[0].answeredAt.setNow)
+		time.AfterFunc(lastAnswer, client.remote.endpoints[0].repliedAt.setNow)
 		time.AfterFunc(failure, client.remote.failedAt.setNow)
 		blockQueueFor(client, failure+time.Millisecond)
 

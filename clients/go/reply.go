@@ -5,22 +5,31 @@ package tidegate
 import (
 	"cmp"
 	"encoding/json"
+	"errors"
 	"fmt"
+	"io"
 	"net/http"
 	"time"
+
+	"tidegate/internal/millis"
 )
 
 const (
-	notFromTidegate  = "the response is not from Tidegate"
+	notFromTidegate = "the response is not from Tidegate"
+	maxReplyBytes   = 64 << 20
+	// A reservation is extended this often within its ttl, so that one lost extension does no harm.
 	extensionsPerTTL = 3
 )
+
+var errUnauthorized = errors.New("HTTP 401")
 
 // A reply is the body of a response, with an answer for each call of the request.
 type reply struct {
 	Answers []answer
 	Catalog *catalog // nil if the client has the current one
 	Detail  string   // of an error that concerns the whole request
-	from    *endpoint
+
+	from *endpoint // its sender
 }
 
 // An answer has the result of one call, or a problem.
@@ -29,7 +38,27 @@ type answer struct {
 	Problem *Problem
 	Headers map[string]string // for the caller's HTTP response
 	Denial  *Problem          // the body of that response, if the result is a denial
-	from    *endpoint
+
+	from *endpoint // the sender of its reply
+}
+
+// readReply returns a reply with an answer for each call, or an error.
+func readReply(response *http.Response, callCount int) (reply, error) {
+	// The body of an error replaces this detail, if it has one.
+	received := reply{Detail: notFromTidegate}
+	content, readErr := io.ReadAll(io.LimitReader(response.Body, maxReplyBytes))
+	parseErr := json.Unmarshal(content, &received)
+	isComplete := parseErr == nil && received.Answers != nil && len(received.Answers) == callCount
+
+	switch {
+	case response.StatusCode == http.StatusUnauthorized:
+		return reply{}, fmt.Errorf("%w: %s", errUnauthorized, received.Detail)
+	case readErr != nil:
+		return reply{}, readErr
+	case response.StatusCode != http.StatusOK || !isComplete:
+		return reply{}, fmt.Errorf("HTTP %d: %s", response.StatusCode, received.Detail)
+	}
+	return received, nil
 }
 
 // read returns the answer to the call with this index, and unmarshals its result into the value that result points to.
@@ -50,6 +79,7 @@ func (r reply) read(index int, result any) (answer, error) {
 }
 
 // A decisionResult is a decision or a reservation in JSON. Fields that need no conversion go straight into Decision.
+// Parts and Limits hide its fields of the same names.
 type decisionResult struct {
 	Decision
 	RetryAfterMs    *float64 // nil if no wait helps
@@ -77,16 +107,16 @@ type limitStatusResult struct {
 
 func (r decisionResult) decision() Decision {
 	d := r.Decision
-	d.Delay = duration(r.DelayMs)
-	d.ResetAfter = duration(r.ResetAfterMs)
-	d.NextUnitAfter = duration(r.NextUnitAfterMs)
+	d.Delay = millis.Duration(r.DelayMs)
+	d.ResetAfter = millis.Duration(r.ResetAfterMs)
+	d.NextUnitAfter = millis.Duration(r.NextUnitAfterMs)
 	d.RetryAfter = Never
 	if r.RetryAfterMs != nil {
-		d.RetryAfter = duration(*r.RetryAfterMs)
+		d.RetryAfter = millis.Duration(*r.RetryAfterMs)
 	}
 
 	for _, status := range r.Limits {
-		status.ResetAfter = duration(status.ResetAfterMs)
+		status.ResetAfter = millis.Duration(status.ResetAfterMs)
 		d.Limits = append(d.Limits, status.LimitStatus)
 	}
 	for _, part := range r.Parts {
@@ -102,15 +132,16 @@ func (r decisionResult) decision() Decision {
 // holdsAnything reports whether the service holds units or permits that must be settled.
 func (r decisionResult) holdsAnything() bool { return r.TTLMs > 0 }
 
+// extendInterval follows the ttl of the permits if that is shorter than the ttl of the reservation.
 func (r decisionResult) extendInterval() time.Duration {
 	shortestTTLMs := min(r.TTLMs, cmp.Or(r.PermitTTLMs, r.TTLMs))
-	return duration(shortestTTLMs / extensionsPerTTL)
+	return millis.Duration(shortestTTLMs / extensionsPerTTL)
 }
 
 func (r decisionResult) pacing() pacing {
 	return pacing{
-		minPause: duration(r.RestMs),
-		step:     step{units: r.StepUnits, ms: r.StepUs / 1000},
+		minPause: millis.Duration(r.RestMs),
+		pace:     pace{units: r.StepUnits, ms: r.StepUs / 1000},
 		room:     r.Room,
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"tidegate/internal/async"
+	"tidegate/internal/syncset"
 )
 
 // A Settlement ends a reservation. All fields are optional.
@@ -22,7 +25,7 @@ type Receipt struct {
 	Crossed []Crossing
 }
 
-// A hold is the units and permits of a reservation, which the service or the fallback keeps.
+// A hold is the units and permits of a reservation. The service keeps them, or the fallback does during an outage.
 type hold interface {
 	settle(Settlement) (Receipt, error)
 	extend() (isHeld bool, err error)
@@ -34,32 +37,27 @@ type Reservation struct {
 	startAt        time.Time     // the end of its Delay
 	extendInterval time.Duration // 0 if it needs no extensions
 	pacing         pacing        // only for Schedule
-	runningJobs    *sync.Map     // where Run registers it, so that Client.Close can wait; may be nil
-	onSettled      func()
+
+	// The links to its client. A denial that the client has predicted for a waiting job has none.
+	runningJobs *syncset.Set[*Reservation] // Run registers it there, so that Client.Close can wait
+	onSettled   func()
 
 	mu   sync.Mutex
 	hold hold // nil if nothing is held
 }
 
-// Run calls work, and extends the reservation meanwhile. Then it settles, also after a panic, unless work has settled.
-// It waits for Delay first. For a denial it returns [ErrDenied] at once.
+// Run waits for Delay, calls work, and extends the reservation meanwhile. When work returns or panics, Run settles the
+// reservation, unless work has done so. For a denial it returns [ErrDenied] at once.
 func (r *Reservation) Run(ctx context.Context, work func() error) error {
 	if !r.Allowed {
 		return fmt.Errorf("%w: %s", ErrDenied, r.Denial.Detail)
 	}
 
 	if r.runningJobs != nil {
-		r.runningJobs.Store(r, nil)
+		r.runningJobs.Add(r)
 		defer r.runningJobs.Delete(r)
 	}
-	if err := r.awaitStart(ctx); err != nil {
-		return err
-	}
-
-	defer func() { _, _ = r.Settle(Settlement{}) }()
-	stopExtending := r.keepExtending()
-	defer stopExtending()
-	return work()
+	return r.holdDuring(ctx, work, func(error) {})
 }
 
 // Settle corrects the cost and releases the permits. A second call is harmless. It has no context, because the work of
@@ -88,7 +86,7 @@ func (r *Reservation) Settle(settlement Settlement) (Receipt, error) {
 // Extend restarts the ttl. It returns false if the reservation is not held any more. [Reservation.Run] and the
 // middlewares call it by themselves.
 func (r *Reservation) Extend(ctx context.Context) (bool, error) {
-	return detach(ctx, func() (bool, error) {
+	return async.Detach(ctx, func() (bool, error) {
 		r.mu.Lock()
 		defer r.mu.Unlock()
 		if r.hold == nil {
@@ -96,6 +94,22 @@ func (r *Reservation) Extend(ctx context.Context) (bool, error) {
 		}
 		return r.hold.extend()
 	})
+}
+
+// holdDuring waits for Delay, and keeps the reservation alive until work returns or panics. Then it settles.
+func (r *Reservation) holdDuring(ctx context.Context, work func() error, onSettleError func(error)) error {
+	if err := r.awaitStart(ctx); err != nil {
+		return err
+	}
+
+	defer func() {
+		if _, err := r.Settle(Settlement{}); err != nil {
+			onSettleError(err)
+		}
+	}()
+	stopExtending := r.keepExtending()
+	defer stopExtending()
+	return work()
 }
 
 // keepExtending extends the reservation in the background, until stop is called or the reservation is lost.
@@ -107,7 +121,7 @@ func (r *Reservation) keepExtending() (stop func()) {
 	ctx, stop := context.WithCancel(context.Background())
 	go func() {
 		pause := r.extendInterval
-		for sleep(ctx, pause, nil) == nil {
+		for async.Sleep(ctx, pause, nil) == nil {
 			isHeld, err := r.Extend(ctx)
 			switch {
 			case err != nil:
@@ -130,7 +144,7 @@ func (r *Reservation) awaitStart(ctx context.Context) error {
 	stopExtending := r.keepExtending()
 	defer stopExtending()
 
-	err := sleep(ctx, time.Until(r.startAt), nil)
+	err := async.Sleep(ctx, time.Until(r.startAt), nil)
 	if err != nil {
 		r.abandon()
 	}

@@ -6,23 +6,19 @@ import (
 	"context"
 	"slices"
 	"time"
+
+	"tidegate/internal/async"
 )
 
 // A job is one call of Schedule. It repeats "reserve" until it is allowed, or until no wait within maxWait helps.
 type job struct {
 	client *Client
+	queues *waitQueues
 	waiter *waiter // its entry in the wait queues
 	hints  *waiterHints
 	// callCtx is the context of the caller. Close does not end it, because the permits of a call that is in flight
 	// must still be returned.
 	callCtx context.Context
-}
-
-// pacing is the advice that the service adds to its decision for a job.
-type pacing struct {
-	minPause time.Duration // after a denial: how long to leave the key to an older job of another process
-	step     step          // after a denial
-	room     []room        // after an allowed decision: one for each request
 }
 
 // An outcome is the result of a job's call, with the time at which that call was sent.
@@ -43,9 +39,9 @@ func (c *Client) Schedule(ctx context.Context, maxWait time.Duration, requests .
 	c.waitingJobs.Add(1)
 	defer c.waitingJobs.Add(-1)
 
-	w := c.queues.newWaiter(requests, maxWait)
+	w := newWaiter(requests, maxWait, c.queues.arrivals.Add(1))
 	defer c.queues.leave(w)
-	j := &job{client: c, waiter: w, hints: newWaiterHints(c.id, w), callCtx: ctx}
+	j := &job{client: c, queues: c.queues, waiter: w, hints: newWaiterHints(c.id, w), callCtx: ctx}
 
 	// Unlike its calls, the pauses of a job also end with Close.
 	waitCtx, cancel := context.WithCancel(ctx)
@@ -65,7 +61,6 @@ func (c *Client) Schedule(ctx context.Context, maxWait time.Duration, requests .
 
 // findTurn returns a reservation, or a denial.
 func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
-	queues, w := j.client.queues, j.waiter
 	for {
 		denial, err := j.waitInQueue(ctx)
 		if err != nil {
@@ -75,7 +70,7 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 			return j.giveUp(*denial), nil
 		}
 
-		timeLeft := w.timeLeft()
+		timeLeft := j.waiter.timeLeft()
 		hint, maxPause := j.hints.forNextCall(timeLeft)
 		result, err := j.reserve(ctx, hint, timeLeft)
 		if err != nil {
@@ -84,42 +79,45 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 
 		switch {
 		case result.Allowed:
-			queues.timeNextCall(w, result)
+			j.queues.planNextCall(j.waiter, result)
 			return result.Reservation, nil
 		case result.RetryAfter == Never:
 			return result.Reservation, nil
 		case !canOutwait(result.Decision, timeLeft):
-			queues.shareDenial(w, result.Decision)
+			j.queues.shareDenial(j.waiter, result.Decision)
 			return result.Reservation, nil
 		}
 
-		queues.waitFor(w, result)
-		j.hints.recordDenial(result.Decision)
-		untilNextCall := queues.timeNextCall(w, result)
-		pause := max(min(untilNextCall, maxPause), result.pacing.minPause, time.Millisecond)
-		if err := sleep(ctx, min(pause, w.timeLeft()), w.wake); err != nil {
+		if err := j.backOff(ctx, result, maxPause); err != nil {
 			return nil, err
 		}
 	}
+}
+
+// backOff records a denial, and pauses until the next call. maxPause is the pause that the job's hint has promised.
+func (j *job) backOff(ctx context.Context, denied outcome, maxPause time.Duration) error {
+	j.queues.waitFor(j.waiter, denied)
+	j.hints.recordDenial(denied.Decision)
+
+	untilNextCall := j.queues.planNextCall(j.waiter, denied)
+	pause := max(min(untilNextCall, maxPause), denied.pacing.minPause, time.Millisecond)
+	return async.Sleep(ctx, min(pause, j.waiter.timeLeft()), j.waiter.wake)
 }
 
 // waitInQueue returns nil when the job may call the service, or the denial with which it must give up.
 func (j *job) waitInQueue(ctx context.Context) (*Decision, error) {
 	for {
 		timeLeft := j.waiter.timeLeft()
-		wait, denial := j.client.queues.lineUp(j.waiter)
+		wait, denial := j.queues.lineUp(j.waiter)
 		if denial != nil {
 			return denial, nil
-		}
-		if wait == 0 {
-			wait = j.client.queues.delayBeforeCall(j.waiter)
 		}
 
 		// A job whose time is up makes a last call. Its queue has no denial, so the limits may have room for it.
 		if wait <= 0 || timeLeft == 0 {
 			return nil, nil
 		}
-		if err := sleep(ctx, min(wait, timeLeft), j.waiter.wake); err != nil {
+		if err := async.Sleep(ctx, min(wait, timeLeft), j.waiter.wake); err != nil {
 			return nil, err
 		}
 	}
@@ -132,37 +130,39 @@ func (j *job) reserve(ctx context.Context, hint *waiterHint, timeLeft time.Durat
 		return j.call(hint)
 	}
 
-	queues := j.client.queues
-	s := queues.beginCall(j.waiter)
+	s := j.queues.beginCall(j.waiter)
 	result, err := j.call(hint)
 	if err != nil {
-		abandonSpare(queues.withdraw(s))
+		abandonSpare(j.queues.withdraw(s))
 		return outcome{}, err
 	}
 
-	abandonSpare(queues.deliver(s, result))
+	// Equal jobs pool their outcomes, and take them in the order of their arrival.
+	abandonSpare(j.queues.deliver(s, result))
 	select {
 	case <-s.ready:
-		return queues.take(s), nil
+		return j.queues.take(s), nil
 	case <-ctx.Done():
-		abandonSpare(queues.withdraw(s))
+		abandonSpare(j.queues.withdraw(s))
 		return outcome{}, ctx.Err()
 	}
 }
 
 func (j *job) call(hint *waiterHint) (outcome, error) {
 	sentAt := time.Now()
-	reservation, err := j.client.decide(j.callCtx, methodReserve, hint, j.waiter.requests...)
+	call := decisionCall{method: methodReserve, requests: j.waiter.requests, hint: hint}
+	reservation, err := j.client.decide(j.callCtx, call)
 	return outcome{Reservation: reservation, sentAt: sentAt}, err
 }
 
 // giveUp ends a job that is behind others. The service has not seen its denial, so the job reports it.
 func (j *job) giveUp(denial Decision) *Reservation {
 	request := j.waiter.requestIn(j.waiter.queue)
-	j.client.queues.leave(j.waiter)
+	j.queues.leave(j.waiter)
 
-	if report, err := j.client.decide(j.callCtx, methodReserve, j.hints.forReport(denial), request); err == nil {
-		report.abandon() // in an outage, the fallback may have taken units
+	report := decisionCall{method: methodReserve, requests: []Request{request}, hint: j.hints.forReport(denial)}
+	if reservation, err := j.client.decide(j.callCtx, report); err == nil {
+		reservation.abandon() // in an outage, the fallback may have taken units
 	}
 	return &Reservation{Decision: denial}
 }
@@ -174,6 +174,7 @@ func abandonSpare(spare *Reservation) {
 	}
 }
 
+// canOutwait reports whether a denial may end within the time that a job has left.
 func canOutwait(denial Decision, timeLeft time.Duration) bool {
 	// A settlement may free held units at any moment, so their RetryAfter is only a hint.
 	return timeLeft > 0 && (denial.OnlyHeld || denial.RetryAfter <= timeLeft)

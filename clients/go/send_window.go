@@ -4,10 +4,13 @@ import (
 	"math"
 	"slices"
 	"time"
+
+	"tidegate/internal/async"
+	"tidegate/internal/callqueue"
 )
 
 const (
-	// A late timer must not lower the pace, so later calls make up for this much.
+	// If a timer fires late, the following calls may make up for this much of the delay.
 	maxCatchUp = 2 * time.Millisecond
 	// This bound prevents an overflow. It delays nobody, because the first job of a queue ignores the gap.
 	maxGap = time.Hour
@@ -26,16 +29,10 @@ const (
 type sendWindow struct {
 	senders     []*sender // the oldest first
 	size        float64   // how many senders there may be
-	hasOvershot bool      // jobs that called together were denied, as happens if other processes take the same room
+	hasOvershot bool      // a denial came with several calls in flight, as happens if other processes take the same room
 	room        room      // zero after a denial
-	roomCost    Cost      // room counts jobs of this cost
-	nextSlot    time.Time // under a leaky bucket, the earliest time of the next call
-}
-
-// room is the capacity that the limits of a request have left, right after they have allowed it.
-type room struct {
-	Jobs  float64 // how many more requests with the same cost fit
-	GapUs float64 // the time that a leaky bucket keeps between two of them
+	roomCost    Cost      // the cost of the job that has reported room
+	nextCallAt  time.Time // under a leaky bucket, the earliest time of the next call
 }
 
 // A sender is a job, from the start of its call until it takes an outcome.
@@ -58,11 +55,12 @@ func (w *sendWindow) timeUntilSend(cost Cost) time.Duration {
 	if float64(len(w.senders)+1) > w.size || needed > w.room.Jobs {
 		return Never
 	}
-	return max(time.Until(w.nextSlot), 0)
+	return max(time.Until(w.nextCallAt), 0)
 }
 
+// add inserts a job by its arrival, when its call begins.
 func (w *sendWindow) add(s *sender) {
-	w.takeSlot(s.cost())
+	w.advanceNextCall(s.cost())
 
 	i := len(w.senders)
 	for i > 0 && s.isOlderThan(w.senders[i-1].waiter) {
@@ -78,23 +76,23 @@ func (w *sendWindow) remove(s *sender) {
 	w.signalOldest()
 }
 
-// takeSlot moves nextSlot on by the gap that a call of this cost needs.
-func (w *sendWindow) takeSlot(cost Cost) {
+// advanceNextCall moves nextCallAt on by the gap that a leaky bucket needs after a call of this cost.
+func (w *sendWindow) advanceNextCall(cost Cost) {
 	now := time.Now()
 	if len(w.senders) == 0 {
-		w.nextSlot = now
-	} else if now.Sub(w.nextSlot) > maxCatchUp {
-		w.nextSlot = now.Add(-maxCatchUp)
+		w.nextCallAt = now
+	} else if now.Sub(w.nextCallAt) > maxCatchUp {
+		w.nextCallAt = now.Add(-maxCatchUp)
 	}
 
 	if w.room.GapUs > 0 {
 		gap := w.room.GapUs * float64(time.Microsecond) * relativeCost(cost, w.roomCost)
-		w.nextSlot = w.nextSlot.Add(time.Duration(min(gap, float64(maxGap))))
+		w.nextCallAt = w.nextCallAt.Add(time.Duration(min(gap, float64(maxGap))))
 	}
 }
 
-// handOver gives an outcome to the job that is due, among those equal to from. It returns the reservation if all of
-// them have an outcome already.
+// handOver gives an outcome to a job whose requests equal those of from: to the oldest if it is allowed, and otherwise
+// to the youngest. It returns the reservation if all such jobs have an outcome already.
 func (w *sendWindow) handOver(from *sender, result outcome) (spare *Reservation) {
 	candidates := slices.All(w.senders)
 	if !result.Allowed {
@@ -111,9 +109,10 @@ func (w *sendWindow) handOver(from *sender, result outcome) (spare *Reservation)
 	return result.Reservation
 }
 
+// signalOldest lets the oldest job take its outcome, if it has one.
 func (w *sendWindow) signalOldest() {
 	if len(w.senders) > 0 && w.senders[0].result != nil {
-		signal(w.senders[0].ready)
+		async.Signal(w.senders[0].ready)
 	}
 }
 
@@ -134,6 +133,7 @@ func (w *sendWindow) resize(s *sender, result outcome) {
 	}
 }
 
+// grow stores the room of an allowed decision, and widens the window.
 func (w *sendWindow) grow(s *sender, roomByRequest []room) {
 	// The fallback reports no room.
 	w.room = room{}
@@ -148,27 +148,5 @@ func (w *sendWindow) grow(s *sender, roomByRequest []room) {
 		growth /= max(w.size, 1)
 	}
 	// Further calls would only wait in the client's call queue, where the newest goes first.
-	w.size = min(w.size+growth, maxInFlight)
-}
-
-// relativeCost returns how many jobs of the measured cost a job counts as: 3,000 tokens count as 30 jobs of 100. A
-// smaller job counts as a whole one, because another limit may count requests.
-func relativeCost(cost, measured Cost) float64 {
-	largest := relativeCostIn("", cost, measured)
-	for _, either := range []Cost{cost, measured} {
-		byUnit, _ := either.(ByUnit)
-		for unit := range byUnit {
-			largest = max(largest, relativeCostIn(unit, cost, measured))
-		}
-	}
-	return largest
-}
-
-// relativeCostIn is relativeCost for one unit. It is infinite if only the measured cost is 0.
-func relativeCostIn(unit string, cost, measured Cost) float64 {
-	amount, measuredAmount := amountOf(cost, unit), amountOf(measured, unit)
-	if amount <= measuredAmount {
-		return 1
-	}
-	return float64(amount) / float64(measuredAmount)
+	w.size = min(w.size+growth, callqueue.MaxInFlight)
 }

@@ -4,49 +4,42 @@ import (
 	"cmp"
 	"slices"
 	"time"
+
+	"tidegate/internal/millis"
 )
 
-// docs/design/waiting.md explains these times.
-const (
-	// A forecast visits every job, so a long queue gets a new one less often.
-	forecastTimePerJob = 100 * time.Microsecond
-	paceValidity       = time.Second
-	distantRoundTrip   = 5 * time.Millisecond
-)
+// A forecast visits every job, so a long queue gets a new one less often.
+const forecastTimePerJob = 100 * time.Microsecond
 
-// A waitQueue has the jobs that wait for one key. It orders them, times their calls, and ends those early that cannot
-// wait for their turn. The mutex of waitQueues guards it.
+// A waitQueue has the jobs of Schedule that wait for one key. It keeps them in order, and ends a job early if its turn
+// would come after its maxWait. The mutex of waitQueues guards it.
 type waitQueue struct {
 	name    queueName
 	waiters []*waiter // the oldest first
 	denial  *Decision // the reason why the first job waits; nil while it calls the service
 	window  sendWindow
+	planner callPlanner
 
 	forecast       *forecast // follows from denial, and is valid only with it
 	nextForecastAt time.Time
-
-	msPerUnit     float64 // the pace of the last denial
-	paceExpiresAt time.Time
-	nextCallAt    time.Time     // a call that is sent then reaches the service just when the limit allows it
-	lastRoundTrip time.Duration // 0 before the first call
 }
 
-// add inserts a job by its arrival.
+// add inserts a job by its arrival. At the end of the queue, the job also joins the forecast.
 func (q *waitQueue) add(w *waiter) {
 	position := q.position(w)
 	q.waiters = slices.Insert(q.waiters, position, w)
-	if isLast := position == len(q.waiters)-1; !isLast {
+	if isLast := position == len(q.waiters)-1; !isLast || !q.canForecast(w) {
 		return
 	}
 
-	denial, isLate := q.countOrDeny(w)
-	if !isLate {
-		return
-	}
-	// A reset, a refund or a raised limit may have come since the forecast. If there is time, get a new one.
-	if time.Now().After(q.nextForecastAt) && w.timeLeft() > q.lastRoundTrip {
+	denial, isLate := q.predictDenial(w)
+	switch {
+	case !isLate:
+		q.forecast.add(w, w.unitsIn(q))
+	case time.Now().After(q.nextForecastAt) && w.timeLeft() > q.planner.lastRoundTrip:
+		// A reset, a refund or a raised limit may have come since the forecast, and there is time to get a new one.
 		q.waiters[0].wakeUp()
-	} else {
+	default:
 		w.endWith(denial)
 	}
 }
@@ -66,76 +59,54 @@ func (q *waitQueue) remove(w *waiter) {
 
 // recordDenial holds up the queue with the denial of a job, and ends the later jobs that cannot wait.
 func (q *waitQueue) recordDenial(first *waiter, denied outcome) {
-	// Other jobs may end with this denial, so it keeps only what concerns the key.
+	// Other jobs may end with this denial, so it drops the fields that belong to this job.
 	denial := denied.Decision
 	denial.Parts, denial.Crossed = nil, nil
 	q.denial = &denial
 	q.forecast = nil
+	q.planner.recordPace(denied)
 
-	step := denied.pacing.step
-	if step.units == 1 {
-		q.msPerUnit = step.ms
-		q.paceExpiresAt = denied.sentAt.Add(paceValidity)
-	}
-
+	// Held units may return at any moment, so their denial predicts nothing.
 	firstTurn := denied.sentAt.Add(denial.RetryAfter)
 	if denial.OnlyHeld || firstTurn.Before(q.nextForecastAt) {
 		return
 	}
-
-	units := first.unitsIn(q)
-	q.forecast = &forecast{firstTurn: firstTurn, firstUnits: units, step: step, unitsAhead: map[string]float64{}}
-	q.forecast.add(first, units)
+	q.forecast = newForecast(first, first.unitsIn(q), firstTurn, denied.pacing.pace)
 	q.nextForecastAt = denied.sentAt.Add(forecastTimePerJob * time.Duration(len(q.waiters)))
-	for _, later := range q.behind(first) {
-		if lateDenial, isLate := q.countOrDeny(later); isLate {
-			later.endWith(lateDenial)
+	q.applyForecast(q.behind(first))
+}
+
+// applyForecast ends the jobs whose turn would come too late, and adds the others to the forecast.
+func (q *waitQueue) applyForecast(jobs []*waiter) {
+	for _, w := range jobs {
+		if !q.canForecast(w) {
+			continue
+		}
+		if denial, isLate := q.predictDenial(w); isLate {
+			w.endWith(denial)
+		} else {
+			q.forecast.add(w, w.unitsIn(q))
 		}
 	}
 }
 
-// countOrDeny adds a job to the forecast, or returns its denial if its turn would come too late.
-func (q *waitQueue) countOrDeny(w *waiter) (denial Decision, isLate bool) {
-	if q.denial == nil || q.forecast == nil || w.finalDenial != nil {
+// canForecast reports whether the queue has a valid forecast, and the job is still waiting.
+func (q *waitQueue) canForecast(w *waiter) bool {
+	return q.denial != nil && q.forecast != nil && w.finalDenial == nil
+}
+
+// predictDenial returns the denial of a job if, by the forecast, its turn would come too late.
+func (q *waitQueue) predictDenial(w *waiter) (denial Decision, isLate bool) {
+	waitMs := q.forecast.waitMs(w, w.unitsIn(q))
+	if w.maxWait == Never || waitMs <= millis.Of(w.timeLeft()) {
 		return Decision{}, false
 	}
-
-	units := w.unitsIn(q)
-	waitMs := q.forecast.waitMs(w, units)
-	if w.maxWait != Never && waitMs > milliseconds(w.timeLeft()) {
-		denial = *q.denial
-		denial.RetryAfter = duration(waitMs)
-		return denial, true
-	}
-	q.forecast.add(w, units)
-	return Decision{}, false
+	denial = *q.denial
+	denial.RetryAfter = millis.Duration(waitMs)
+	return denial, true
 }
 
-// timeNextCall plans the next call after the outcome of a job, and returns the time until then.
-func (q *waitQueue) timeNextCall(w *waiter, result outcome) time.Duration {
-	wait := result.RetryAfter
-	if result.Allowed && time.Now().Before(q.paceExpiresAt) {
-		wait = duration(w.unitsIn(q) * q.msPerUnit)
-	}
-
-	// The wait began a round trip ago. Take the shorter of the last two, in case this call was slow by chance.
-	roundTrip := time.Since(result.sentAt)
-	wait -= min(roundTrip, cmp.Or(q.lastRoundTrip, roundTrip))
-	q.nextCallAt = time.Now().Add(wait)
-	q.lastRoundTrip = roundTrip
-	return wait
-}
-
-// delayBeforeCall returns the time until the planned call, if a call that is sent now would still be in flight then.
-func (q *waitQueue) delayBeforeCall(w *waiter) time.Duration {
-	untilPlanned := time.Until(q.nextCallAt)
-	if q.waiters[0] == w && q.lastRoundTrip > distantRoundTrip && untilPlanned < q.lastRoundTrip {
-		return untilPlanned
-	}
-	return 0
-}
-
-// timeUntilSend returns the time until a job may call beside the earlier ones. It never passes one that has to wait.
+// timeUntilSend returns the time until a job may call beside the older ones. It is Never while one of them has to wait.
 func (q *waitQueue) timeUntilSend(w *waiter) time.Duration {
 	if q.denial != nil {
 		return Never

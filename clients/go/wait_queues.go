@@ -1,8 +1,6 @@
 package tidegate
 
 import (
-	"cmp"
-	"fmt"
 	"slices"
 	"sync"
 	"sync/atomic"
@@ -12,33 +10,18 @@ import (
 // waitQueues has all jobs of Schedule that wait, under one mutex. A job with several keys is in one queue at a time:
 // that of the key that holds it up. A queue exists only while it has jobs.
 //
-// A job first calls lineUp, which puts it into a queue, and finally leave.
+// A job calls lineUp until it may call the service. It brackets that call with beginCall and take, and reports a denial
+// with waitFor. Finally it calls leave.
 type waitQueues struct {
-	arrivals atomic.Int64
+	arrivals atomic.Int64 // numbers the jobs
 
 	mu     sync.Mutex
 	byName map[queueName]*waitQueue
-	byKey  map[policyKey][]*waitQueue // the same queues
+	byKey  map[policyKey][]*waitQueue // the same queues, for wake
 }
 
 func newWaitQueues() *waitQueues {
 	return &waitQueues{byName: map[queueName]*waitQueue{}, byKey: map[policyKey][]*waitQueue{}}
-}
-
-func (qs *waitQueues) newWaiter(requests []Request, maxWait time.Duration) *waiter {
-	names := make([]queueName, len(requests))
-	for i, request := range requests {
-		names[i] = queueNameOf(request)
-	}
-	return &waiter{
-		requests:   requests,
-		queueNames: names,
-		allKeys:    fmt.Sprintf("%q", names),
-		arrivedAt:  time.Now(),
-		arrival:    qs.arrivals.Add(1),
-		maxWait:    maxWait,
-		wake:       make(chan struct{}, 1),
-	}
 }
 
 // lineUp moves a job to the queue in which older jobs hold it up, if there is one. It returns the time until the job
@@ -50,30 +33,52 @@ func (qs *waitQueues) lineUp(w *waiter) (wait time.Duration, denial *Decision) {
 		return Never, w.finalDenial
 	}
 
-	home := w.queue
-	for _, name := range w.queueNames {
-		q := qs.byName[name]
-		if q == nil || !q.waiters[0].isOlderThan(w) {
-			continue
+	if blocking, wait := qs.findBlockingLocked(w); blocking != nil {
+		qs.moveLocked(w, blocking.name) // its forecast may end the job
+		if w.finalDenial == nil && w.timeLeft() == 0 {
+			return wait, blocking.denial
 		}
-		if wait := q.timeUntilSend(w); wait > 0 {
-			qs.moveLocked(w, name)
-			if w.finalDenial == nil && w.timeLeft() == 0 {
-				return wait, q.denial
-			}
-			return wait, w.finalDenial
-		}
-		home = cmp.Or(home, q)
+		return wait, w.finalDenial
 	}
 
 	// Nothing holds it up. It still needs a queue, so that later jobs line up behind it.
-	name := w.queueNames[0]
-	if home != nil {
-		name = home.name
+	if w.queue == nil {
+		qs.moveLocked(w, qs.chooseQueueLocked(w))
 	}
-	qs.moveLocked(w, name)
 	w.queue.denial = nil
+	if w.queue.waiters[0] == w {
+		return w.queue.planner.delayBeforeCall(), nil
+	}
 	return 0, nil
+}
+
+// findBlockingLocked returns the first queue in which older jobs keep a job from calling, and for how long, or nil.
+func (qs *waitQueues) findBlockingLocked(w *waiter) (*waitQueue, time.Duration) {
+	for _, name := range w.queueNames {
+		if !qs.hasOlderJobLocked(name, w) {
+			continue
+		}
+		q := qs.byName[name]
+		if wait := q.timeUntilSend(w); wait > 0 {
+			return q, wait
+		}
+	}
+	return nil, 0
+}
+
+// chooseQueueLocked prefers a queue with older jobs, so that a new job keeps its order with them.
+func (qs *waitQueues) chooseQueueLocked(w *waiter) queueName {
+	for _, name := range w.queueNames {
+		if qs.hasOlderJobLocked(name, w) {
+			return name
+		}
+	}
+	return w.queueNames[0]
+}
+
+func (qs *waitQueues) hasOlderJobLocked(name queueName, w *waiter) bool {
+	q := qs.byName[name]
+	return q != nil && q.waiters[0].isOlderThan(w)
 }
 
 // waitFor moves a job to the queue of the key that has denied it, so that it holds up none of its other keys.
@@ -84,7 +89,7 @@ func (qs *waitQueues) waitFor(w *waiter, denied outcome) {
 	w.queue.recordDenial(w, denied)
 }
 
-// shareDenial passes a denial that ends a job on to the equal jobs right behind it. They would get it one by one.
+// shareDenial also ends the equal jobs right behind a job that gives up. Otherwise each would call only to be denied.
 func (qs *waitQueues) shareDenial(w *waiter, denial Decision) {
 	if denial.OnlyHeld || len(w.requests) > 1 {
 		return
@@ -101,16 +106,11 @@ func (qs *waitQueues) shareDenial(w *waiter, denial Decision) {
 	}
 }
 
-func (qs *waitQueues) timeNextCall(w *waiter, result outcome) time.Duration {
+// planNextCall plans the next call of a job's queue, and returns the time until then.
+func (qs *waitQueues) planNextCall(w *waiter, result outcome) time.Duration {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
-	return w.queue.timeNextCall(w, result)
-}
-
-func (qs *waitQueues) delayBeforeCall(w *waiter) time.Duration {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	return w.queue.delayBeforeCall(w)
+	return w.queue.planner.planNextCall(result, w.unitsIn(w.queue))
 }
 
 // beginCall adds a job to the send window of its queue, and lets the next job follow if there is room. The job must
@@ -174,6 +174,7 @@ func (qs *waitQueues) leave(w *waiter) {
 	qs.leaveLocked(w)
 }
 
+// moveLocked puts a job into the named queue, which it creates if necessary.
 func (qs *waitQueues) moveLocked(w *waiter, name queueName) {
 	if w.queue != nil && w.queue.name == name {
 		return

@@ -5,6 +5,8 @@ import (
 	"reflect"
 	"slices"
 	"time"
+
+	"tidegate/internal/async"
 )
 
 // A waiter is a job of Schedule, as the wait queues see it.
@@ -17,7 +19,7 @@ type waiter struct {
 	maxWait    time.Duration
 	wake       chan struct{} // ends the job's pause
 
-	// The mutex of waitQueues guards the rest. Only the job's goroutine changes queue, and may read it without.
+	// The mutex of waitQueues guards the rest. Only the job's goroutine changes queue, so it may read that unlocked.
 	queue       *waitQueue
 	isSending   bool      // whether it is in the send window of its queue
 	finalDenial *Decision // set if its turn lies beyond maxWait
@@ -30,6 +32,22 @@ type queueName struct {
 }
 
 type policyKey struct{ policy, key string }
+
+func newWaiter(requests []Request, maxWait time.Duration, arrival int64) *waiter {
+	names := make([]queueName, len(requests))
+	for i, request := range requests {
+		names[i] = queueNameOf(request)
+	}
+	return &waiter{
+		requests:   requests,
+		queueNames: names,
+		allKeys:    fmt.Sprintf("%q", names),
+		arrivedAt:  time.Now(),
+		arrival:    arrival,
+		maxWait:    maxWait,
+		wake:       make(chan struct{}, 1),
+	}
+}
 
 func queueNameOf(request Request) queueName {
 	var units []string
@@ -69,7 +87,7 @@ func (w *waiter) unitsIn(q *waitQueue) float64 {
 	return 1
 }
 
-func (w *waiter) wakeUp() { signal(w.wake) }
+func (w *waiter) wakeUp() { async.Signal(w.wake) }
 
 // endWith makes the job give up.
 func (w *waiter) endWith(denial Decision) {

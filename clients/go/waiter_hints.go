@@ -3,6 +3,8 @@ package tidegate
 import (
 	"math"
 	"time"
+
+	"tidegate/internal/millis"
 )
 
 // "Waiting for a turn" in clients/README.md specifies these numbers and their formulas.
@@ -33,25 +35,25 @@ type waiterHints struct {
 	arrivedAt     time.Time
 	firstDeniedAt time.Time   // zero before the first denial
 	lastDeniedAt  []time.Time // by request
-	waitsFor      string
-	awaitsPermit  bool
+	waitsFor      string      // the limit of the last denial
+	awaitsPermit  bool        // whether that denial ends with a settlement
 }
 
 func newWaiterHints(clientID string, w *waiter) *waiterHints {
 	return &waiterHints{clientID: clientID, arrivedAt: w.arrivedAt, lastDeniedAt: make([]time.Time, len(w.requests))}
 }
 
-// forNextCall also returns the longest pause after which the job promises to call again.
+// forNextCall returns the hint of a call, and the longest pause after which it promises that the job calls again.
 func (h *waiterHints) forNextCall(timeLeft time.Duration) (hint *waiterHint, maxPause time.Duration) {
 	hint = &waiterHint{
 		ID:       h.clientID,
-		WaitedMs: milliseconds(time.Since(h.arrivedAt)),
+		WaitedMs: millis.Of(time.Since(h.arrivedAt)),
 		WaitsFor: h.waitsFor,
-		LeftMs:   milliseconds(timeLeft),
+		LeftMs:   millis.Of(timeLeft),
 		KeepMs:   make([]float64, len(h.lastDeniedAt)),
 	}
 	if !h.firstDeniedAt.IsZero() {
-		hint.DeniedMs = milliseconds(time.Since(h.firstDeniedAt))
+		hint.DeniedMs = millis.Of(time.Since(h.firstDeniedAt))
 	}
 
 	// A list keeps its position only at keys that have denied it recently. Otherwise, one exhausted user would stop
@@ -63,7 +65,7 @@ func (h *waiterHints) forNextCall(timeLeft time.Duration) (hint *waiterHint, max
 			hint.KeepMs[i] = min(pauseMs, hint.LeftMs)
 		}
 	}
-	return hint, duration(pauseMs)
+	return hint, millis.Duration(pauseMs)
 }
 
 // forReport returns the hint of a job that gives up with a denial that the service has not seen.
@@ -72,7 +74,7 @@ func (h *waiterHints) forReport(denial Decision) *waiterHint {
 		ID:       h.clientID,
 		KeepMs:   []float64{},
 		DeniedBy: &denial.LimitName,
-		TurnMs:   milliseconds(denial.RetryAfter),
+		TurnMs:   millis.Of(denial.RetryAfter),
 	}
 }
 
@@ -91,6 +93,7 @@ func (h *waiterHints) recordDenial(denial Decision) {
 	}
 }
 
+// backoffMs returns the longest pause between two calls. It grows with the time that the job has waited.
 func (h *waiterHints) backoffMs(waitedMs float64) float64 {
 	growthMs := waitedMs / 4
 	if h.awaitsPermit {

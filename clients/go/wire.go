@@ -41,16 +41,17 @@ func encodeBatch(calls [][]byte, timeout time.Duration, known *catalog) []byte {
 		timeout.Milliseconds(), version.quoted(), bytes.Join(calls, []byte(",")))
 }
 
+// encodeCall returns one item of the list of calls.
 func encodeCall(m method, body any) ([]byte, error) {
 	encoded, err := json.Marshal(struct {
 		Method method `json:"method"`
 		Body   any    `json:"body"`
-	}{m, body})
+	}{Method: m, Body: body})
 	if err != nil {
-		return nil, mistakef("limits must have plain values: %v", err)
+		return nil, invalidf("limits must have plain values: %v", err)
 	}
 	if len(encoded) > maxCallBytes {
-		return nil, mistakef("a call must have at most %d bytes in JSON, got %d", maxCallBytes, len(encoded))
+		return nil, invalidf("a call must have at most %d bytes in JSON, got %d", maxCallBytes, len(encoded))
 	}
 	return encoded, nil
 }
@@ -66,11 +67,11 @@ type callBody struct {
 	Requests []callBody      `json:"requests,omitempty"`
 
 	// The options of particular methods.
-	ID       losslessString `json:"id,omitempty"`
-	TTL      string         `json:"ttl,omitempty"`
-	Duration string         `json:"duration,omitempty"`
-	Waiter   *waiterHint    `json:"waiter,omitempty"`
-	ResetOptions
+	ID           losslessString `json:"id,omitempty"`       // check, reserve, guard and refund
+	TTL          string         `json:"ttl,omitempty"`      // reserve
+	Duration     string         `json:"duration,omitempty"` // block
+	Waiter       *waiterHint    `json:"waiter,omitempty"`   // reserve
+	ResetOptions                // reset
 }
 
 // keyBody returns a request without its cost.
@@ -82,29 +83,30 @@ func keyBody(request Request) callBody {
 	return body
 }
 
+// requestBody returns a request with its cost.
 func requestBody(request Request) callBody {
 	body := keyBody(request)
 	body.Cost = cloneCost(request.Cost)
 	return body
 }
 
-// decisionBody returns the body of a check, a peek, a reserve or a guard.
-func decisionBody(m method, requests []Request, hint *waiterHint) callBody {
+// body returns a single request as it is, and several as a list.
+func (call decisionCall) body() callBody {
 	var body callBody
-	if len(requests) == 1 {
-		body = requestBody(requests[0])
+	if len(call.requests) == 1 {
+		body = requestBody(call.requests[0])
 	} else {
-		for _, request := range requests {
+		for _, request := range call.requests {
 			body.Requests = append(body.Requests, requestBody(request))
 		}
 	}
-	body.Waiter = hint
-	if m == methodPeek {
+	body.Waiter = call.hint
+	if call.method == methodPeek {
 		return body
 	}
 
 	// A list has one ID and one TTL, which any of its requests may set.
-	for _, request := range requests {
+	for _, request := range call.requests {
 		if request.ID != "" {
 			body.ID = losslessString(request.ID)
 		}

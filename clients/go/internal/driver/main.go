@@ -6,6 +6,7 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
+	"log/slog"
 	"os"
 	"sync"
 	"sync/atomic"
@@ -14,17 +15,14 @@ import (
 	"tidegate"
 )
 
-// An object is a JSON object in a result.
-type object map[string]any
-
 // A driver has the state that lasts from one step to the next.
 type driver struct {
 	client      *tidegate.Client
 	warnings    *warningCounter
-	reservation *tidegate.Reservation // the last one
-	jobs        map[string]*job
-	lastClosed  atomic.Pointer[tidegate.Client]
-	release     chan struct{} // ends a response of /hold
+	reservation *tidegate.Reservation           // the last one, for settle and extend
+	jobs        map[string]*job                 // by name
+	lastClosed  atomic.Pointer[tidegate.Client] // the last client whose Close has returned
+	release     chan struct{}                   // ends a response of /hold
 }
 
 func main() {
@@ -116,7 +114,7 @@ func (d *driver) open(s step) (err error) {
 		Timeout:          s.TimeoutMs.duration(),
 		OnServiceFailure: s.OnServiceFailure,
 		ExpectedClients:  s.ExpectedClients,
-		Logger:           d.warnings.logger(),
+		Logger:           slog.New(d.warnings),
 	})
 	return err
 }
@@ -147,7 +145,7 @@ func (d *driver) reserve(ctx context.Context, requests []tidegate.Request) (_ an
 	return toJSON(d.reservation.Decision), nil
 }
 
-// burst makes Count checks at once, and returns how many were allowed.
+// burst makes s.Count checks at once, and returns how many were allowed. s.Others of them each get a key of their own.
 func (d *driver) burst(ctx context.Context, s step) int64 {
 	common := s.requests()[0]
 	var allowed atomic.Int64
@@ -167,35 +165,6 @@ func (d *driver) burst(ctx context.Context, s step) int64 {
 	group.Wait()
 	return allowed.Load()
 }
-
-// A job is a call of Schedule in the background. Its work lasts until finish is closed.
-type job struct {
-	result atomic.Pointer[any] // an empty object while it waits
-	finish chan struct{}
-	cancel context.CancelFunc
-}
-
-func startJob(ctx context.Context, client *tidegate.Client, s step) *job {
-	ctx, cancel := context.WithCancel(ctx)
-	j := &job{finish: make(chan struct{}), cancel: cancel}
-	j.setResult(object{})
-
-	go func() {
-		turn, err := client.Schedule(ctx, s.maxWait(), s.requests()...)
-		if err != nil {
-			j.setResult(errorResult(err))
-			return
-		}
-		j.setResult(toJSON(turn.Decision))
-		_ = turn.Run(ctx, func() error {
-			<-j.finish
-			return nil
-		})
-	}()
-	return j
-}
-
-func (j *job) setResult(result any) { j.result.Store(&result) }
 
 // check panics on an error that no case expects.
 func check(err error) {

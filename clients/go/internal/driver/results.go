@@ -1,15 +1,18 @@
 package main
 
+// This file converts the results of the client into the JSON that the cases expect. It uses reflection, so that a new
+// field of the client needs no change here.
+
 import (
-	"bytes"
-	"log/slog"
 	"reflect"
 	"strings"
-	"sync/atomic"
 	"time"
 
 	"tidegate"
 )
+
+// An object is a JSON object in a result.
+type object map[string]any
 
 func errorResult(err error) object { return object{"error": err.Error()} }
 
@@ -53,23 +56,11 @@ func toJSON(value any) any {
 	}
 }
 
+// jsonName returns the name of a field in camel case, with the unit if it is a duration.
 func jsonName(field reflect.StructField) string {
 	name := strings.ToLower(field.Name[:1]) + field.Name[1:]
 	if field.Type == reflect.TypeFor[time.Duration]() {
 		return name + "Ms"
 	}
 	return name
-}
-
-// A warningCounter counts the warnings of a client. It ignores those of overload, which depend on the machine.
-type warningCounter struct{ count atomic.Int64 }
-
-func (c *warningCounter) logger() *slog.Logger { return slog.New(slog.NewTextHandler(c, nil)) }
-
-// Write receives one record of the logger.
-func (c *warningCounter) Write(record []byte) (int, error) {
-	if bytes.Contains(record, []byte("level=WARN")) && !bytes.Contains(record, []byte("too busy")) {
-		c.count.Add(1)
-	}
-	return len(record), nil
 }

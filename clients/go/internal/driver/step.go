@@ -31,14 +31,15 @@ type step struct {
 	tidegate.ResetOptions
 
 	// For jobs.
-	Job       string
-	MaxWaitMs *milliseconds
+	Job       string        // its name
+	MaxWaitMs *milliseconds // nil waits for ever
 
 	// For burst.
-	Count, Others int
+	Count  int // the number of checks
+	Others int // how many of them have a key of their own
 
 	// For serve.
-	Inner      string
+	Inner      string // the policy of a second middleware
 	IPv6Prefix int
 	TrustProxy json.RawMessage // a number, or a list of IP ranges
 }
@@ -53,6 +54,7 @@ type milliseconds int64
 
 func (ms milliseconds) duration() time.Duration { return time.Duration(ms) * time.Millisecond }
 
+// requests returns the list of the step, or else its single request.
 func (s step) requests() []tidegate.Request {
 	given := s.Requests
 	if given == nil {
@@ -81,6 +83,7 @@ func (s step) maxWait() time.Duration {
 	return s.MaxWaitMs.duration()
 }
 
+// settlement parses Used, which is a cost or a list of costs.
 func (s step) settlement() tidegate.Settlement {
 	var list []json.RawMessage
 	if json.Unmarshal(s.Used, &list) != nil {

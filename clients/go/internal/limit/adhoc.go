@@ -1,8 +1,8 @@
-package tidegate
+package limit
 
-// This file converts the Limits that a request brings into the form of the catalog, so that the fallback can count
-// them. For example, {"capacity": 100, "refill": "10/s"} becomes a limit of 100 in a window of 10 seconds. Parsing is
-// lenient, because only the service validates them.
+// This file parses ad hoc limits, which a request brings in the format of tidegate.yaml. For example,
+// {"capacity": 100, "refill": "10/s"} becomes a limit of 100 in a window of 10 seconds. Parsing is lenient, because
+// only the service validates them.
 
 import (
 	"cmp"
@@ -17,30 +17,31 @@ import (
 const dayMs = 86_400_000
 
 var (
-	// A unit is recognised by its first letters.
+	// A unit is recognised by its first letters. Months and years have their shortest length.
 	msByUnit = map[string]float64{
 		"ms": 1, "mil": 1, "s": 1000, "m": 60_000, "h": 3_600_000,
 		"d": dayMs, "w": 7 * dayMs, "mo": 28 * dayMs, "y": 365 * dayMs,
 	}
+	// durationTerm matches "1h" and "30min" in "1h30min". The count is optional, as in "10/s".
 	durationTerm = regexp.MustCompile(`(?P<count>[\d.]*)(?P<unit>ms|mil|mo|[smhdwy])[a-z]*`)
 	normalizer   = strings.NewReplacer(" ", "", ",", "", "_", "", "per", "/")
 )
 
 // A writtenLimit has the fields of a limit in tidegate.yaml. Each algorithm uses only some of them.
 type writtenLimit struct {
-	limit
+	Spec
 	Capacity, Queue  int64
 	Refill, Rate     string // such as "10/s"
 	Window, TTL, Per any    // a string such as "1h30m", or a number of milliseconds
 }
 
-// parseAdHocLimits returns the limits that are not soft. It reports false for nil, or if one cannot be parsed.
-func parseAdHocLimits(given []Limit) (limits []limit, ok bool) {
+// ParseAdHoc returns the limits that are not soft. It reports false for nil, or if one cannot be parsed.
+func ParseAdHoc[Fields ~map[string]any](given []Fields) (limits []Spec, ok bool) {
 	if given == nil {
 		return nil, false
 	}
 
-	// The way through JSON accepts the same Go types as a call to the service does.
+	// A round trip through JSON accepts the same Go types as a call to the service does.
 	var written []writtenLimit
 	encoded, err := json.Marshal(given)
 	if err != nil || json.Unmarshal(encoded, &written) != nil {
@@ -48,36 +49,39 @@ func parseAdHocLimits(given []Limit) (limits []limit, ok bool) {
 	}
 
 	for _, w := range written {
-		l, ok := w.parse()
+		spec, ok := w.parse()
 		if !ok {
 			return nil, false
 		}
-		if !l.Soft {
-			limits = append(limits, l)
+		if !spec.Soft {
+			limits = append(limits, spec)
 		}
 	}
 	return limits, true
 }
 
-func (w writtenLimit) parse() (l limit, ok bool) {
-	l = w.limit
-	l.isAdHoc = true
-	l.Limit = w.size()
+func (w writtenLimit) parse() (Spec, bool) {
+	spec := w.Spec
+	spec.IsAdHoc = true
+	spec.Limit = w.size()
 
+	// A valid limit has only one of the fields that give its period. The others are empty, and add nothing.
 	units, periodMs := parseRate(w.Refill + w.Rate)
 	if units > 0 {
-		l.WindowMs = periodMs * float64(l.Limit) / units
+		spec.WindowMs = periodMs * float64(spec.Limit) / units
 	} else {
-		l.WindowMs = parseDurationMs(w.Window) + parseDurationMs(w.TTL) + parseDurationMs(w.Per)
-	}
-	if l.Limit < 0 || l.WindowMs <= 0 || l.Algorithm == "burst" {
-		return limit{}, false
+		spec.WindowMs = parseDurationMs(w.Window) + parseDurationMs(w.TTL) + parseDurationMs(w.Per)
 	}
 
-	if l.Name == "" {
-		l.Name = l.Unit + "/" + w.formatPeriod(cmp.Or(periodMs, l.WindowMs))
+	// The client cannot count the algorithm "burst".
+	if spec.Limit < 0 || spec.WindowMs <= 0 || spec.Algorithm == "burst" {
+		return Spec{}, false
 	}
-	return l, true
+
+	if spec.Name == "" {
+		spec.Name = spec.Unit + "/" + w.formatPeriod(cmp.Or(periodMs, spec.WindowMs))
+	}
+	return spec, true
 }
 
 func (w writtenLimit) size() int64 {
@@ -90,7 +94,7 @@ func (w writtenLimit) size() int64 {
 
 // formatPeriod returns the period as the service writes it in the id of a limit.
 func (w writtenLimit) formatPeriod(ms float64) string {
-	if w.hasPermits() {
+	if w.HasPermits() {
 		return w.Algorithm
 	}
 	if w.Per == "month" || w.Per == "year" {

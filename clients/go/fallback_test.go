@@ -1,14 +1,18 @@
 package tidegate
 
 import (
+	"strconv"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"tidegate/internal/assert"
+	"tidegate/internal/bucket"
+	"tidegate/internal/limit"
+	"tidegate/internal/millis"
 )
 
-var oncePerMinute = limit{Limit: 1, WindowMs: 60_000}
+var oncePerMinute = limit.Spec{Limit: 1, WindowMs: 60_000}
 
 // A localPolicy is the policy "api" in a fallback with the mode Local.
 type localPolicy struct {
@@ -16,7 +20,7 @@ type localPolicy struct {
 	catalog *catalog
 }
 
-func newLocalPolicy(limits ...limit) localPolicy {
+func newLocalPolicy(limits ...limit.Spec) localPolicy {
 	return localPolicy{
 		fallback: newFallback(Options{OnServiceFailure: Local}),
 		catalog:  &catalog{Limits: map[string]limitsByPlan{"api": {"": limits}}},
@@ -25,22 +29,46 @@ func newLocalPolicy(limits ...limit) localPolicy {
 
 func (p localPolicy) check(key string, adHoc ...Limit) Decision {
 	requests := []Request{{Policy: "api", Key: key, Limits: adHoc}}
-	reservation, _ := p.decide(p.catalog, methodCheck, requests, ErrUnavailable)
+	reservation, _ := p.decide(p.catalog, decisionCall{method: methodCheck, requests: requests}, ErrUnavailable)
 	return reservation.Decision
 }
 
-// fillTable adds buckets to a table until it is full. They are in use for the given time.
-func fillTable(table bucketTable, inUse time.Duration) {
-	used := &bucket{used: 1, unitsPerWindow: 1, windowMs: milliseconds(inUse), updatedAt: time.Now()}
-	for id := uint64(0); len(table) < maxBuckets; id++ {
-		table[id] = used
+// use takes the only unit of a bucket, for the given time.
+func use(store *bucket.Store, key string, l limit.Spec, inUse time.Duration) {
+	l.WindowMs = millis.Of(inUse)
+	b := store.GetOrCreate("other", key, l)
+	b.Refill(l, 1)
+	b.Used = 1
+}
+
+// fillPrivate adds keys until no private bucket is left.
+func fillPrivate(store *bucket.Store, inUse time.Duration) {
+	for i := 0; privateCount(store) < bucket.MaxBuckets; i++ {
+		use(store, strconv.Itoa(i), limit.Spec{}, inUse)
 	}
+}
+
+// fillSharedAdHoc adds ad hoc limits until no shared bucket is left for them. Call fillPrivate first.
+func fillSharedAdHoc(store *bucket.Store, inUse time.Duration) {
+	for i := 0; sharedAdHocCount(store) < bucket.MaxBuckets; i++ {
+		use(store, "key", limit.Spec{ID: strconv.Itoa(i), IsAdHoc: true}, inUse)
+	}
+}
+
+func privateCount(store *bucket.Store) int {
+	count, _ := store.Len()
+	return count
+}
+
+func sharedAdHocCount(store *bucket.Store) int {
+	_, count := store.Len()
+	return count
 }
 
 func TestAFixedWindowOfTheFallbackEndsOnTime(t *testing.T) {
 	for start, wantWait := range map[string]time.Duration{"": time.Second, "first-request": time.Minute} {
 		synctest.Test(t, func(t *testing.T) {
-			policy := newLocalPolicy(limit{Algorithm: "fixed-window", Limit: 1, WindowMs: 60_000, Start: start})
+			policy := newLocalPolicy(limit.Spec{Algorithm: "fixed-window", Limit: 1, WindowMs: 60_000, Start: start})
 
 			// The fake clock starts at a full minute.
 			time.Sleep(59 * time.Second)
@@ -58,27 +86,27 @@ func TestAFullFallbackKeepsItsCountsUntilTheyExpire(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		policy := newLocalPolicy(oncePerMinute)
 		policy.check("ada")
-		fillTable(policy.buckets.private, time.Second)
+		fillPrivate(policy.buckets, time.Second)
 
 		assert.Equal(t, "first check of a new key allowed", policy.check("new").Allowed, true)
 		assert.Equal(t, "second check of a new key allowed", policy.check("new").Allowed, false)
-		assert.Equal(t, "private buckets", len(policy.buckets.private), 262_144)
+		assert.Equal(t, "private buckets", privateCount(policy.buckets), 262_144)
 
 		time.Sleep(time.Second)
 		assert.Equal(t, "old key allowed", policy.check("ada").Allowed, false)
-		assert.Equal(t, "private buckets after the sweep", len(policy.buckets.private), 1)
+		assert.Equal(t, "private buckets after the sweep", privateCount(policy.buckets), 1)
 	})
 }
 
 func TestASharedBucketFollowsTheIDOfItsLimit(t *testing.T) {
-	all := newBuckets()
-	fillTable(all.private, 24*time.Hour)
-	isAllowed := func(limits ...limit) bool {
+	all := bucket.NewStore()
+	fillPrivate(all, 24*time.Hour)
+	isAllowed := func(limits ...limit.Spec) bool {
 		decision, _ := localRequest{policy: "api", key: "ada", limits: limits, clients: 1}.take(all, methodCheck)
 		return decision.Allowed
 	}
-	twoPerDay := limit{ID: "/1d", Limit: 2, WindowMs: dayMs}
-	ninePerSecond := limit{ID: "/1s", Limit: 9, WindowMs: 1000}
+	twoPerDay := limit.Spec{ID: "/1d", Limit: 2, WindowMs: 86_400_000}
+	ninePerSecond := limit.Spec{ID: "/1s", Limit: 9, WindowMs: 1000}
 
 	assert.Equal(t, "allowed under both", isAllowed(twoPerDay, ninePerSecond), true)
 	assert.Equal(t, "allowed under both in reverse", isAllowed(ninePerSecond, twoPerDay), true)
@@ -93,18 +121,18 @@ func TestEverNewLimitsOfRequestsTakeBoundedMemory(t *testing.T) {
 			decision := policy.check("ada", Limit{"name": limitName, "capacity": 2, "refill": "1/h"})
 			return decision.RetryAfter.Round(time.Second)
 		}
-		fillTable(policy.buckets.private, 24*time.Hour)
+		fillPrivate(policy.buckets, 24*time.Hour)
 		waitUnder("old")
-		fillTable(policy.buckets.sharedAdHoc, time.Second)
+		fillSharedAdHoc(policy.buckets, time.Second)
 
 		assert.Equal(t, "wait under a new limit", waitUnder("new"), time.Second)
 		assert.Equal(t, "wait under the old limit", waitUnder("old"), 0)
 		assert.Equal(t, "allowed under the catalog's limit", policy.check("ada").Allowed, true)
-		assert.Equal(t, "buckets", len(policy.buckets.sharedAdHoc), 262_144)
+		assert.Equal(t, "buckets", sharedAdHocCount(policy.buckets), 262_144)
 
 		time.Sleep(time.Second)
 		assert.Equal(t, "wait under a new limit after the sweep", waitUnder("new"), 0)
 		assert.Equal(t, "wait under the exhausted old limit", waitUnder("old"), time.Hour-time.Second)
-		assert.Equal(t, "buckets after the sweep", len(policy.buckets.sharedAdHoc), 2)
+		assert.Equal(t, "buckets after the sweep", sharedAdHocCount(policy.buckets), 2)
 	})
 }

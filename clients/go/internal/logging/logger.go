@@ -1,4 +1,5 @@
-package tidegate
+// Package logging keeps warnings that every request may cause from flooding the log.
+package logging
 
 import (
 	"log/slog"
@@ -8,14 +9,14 @@ import (
 
 const warningInterval = time.Minute
 
-// A logger keeps warnings that every request may cause from flooding the log.
-type logger struct {
+// A Logger is a [slog.Logger] that can drop repeated warnings. It is safe for concurrent use.
+type Logger struct {
 	*slog.Logger
 	warnedAt sync.Map // from a message to the time.Time at which it was last logged
 }
 
-// warnThrottled logs a message once a minute at most.
-func (l *logger) warnThrottled(message string) {
+// WarnThrottled logs a message once a minute at most.
+func (l *Logger) WarnThrottled(message string) {
 	last, wasLogged := l.warnedAt.LoadOrStore(message, time.Now())
 	if wasLogged {
 		isDue := time.Since(last.(time.Time)) > warningInterval
@@ -26,8 +27,8 @@ func (l *logger) warnThrottled(message string) {
 	l.Warn(message)
 }
 
-// warnOnce logs a message once in the life of the client.
-func (l *logger) warnOnce(message string) {
+// WarnOnce logs a message once in the life of the client.
+func (l *Logger) WarnOnce(message string) {
 	if _, wasLogged := l.warnedAt.LoadOrStore(message, time.Now()); !wasLogged {
 		l.Warn(message)
 	}

@@ -1,6 +1,6 @@
 //go:build !unix
 
-package tidegate
+package transport
 
 import "net"
 

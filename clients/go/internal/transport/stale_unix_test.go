@@ -1,6 +1,6 @@
 //go:build unix
 
-package tidegate
+package transport
 
 import (
 	"context"
@@ -10,7 +10,6 @@ import (
 	"net/http/httptest"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"tidegate/internal/assert"
 )
@@ -40,28 +39,42 @@ func (c frozenConnection) Write(part []byte) (int, error) {
 	return c.TCPConn.Write(part)
 }
 
+// assertPost sends a request, and checks that its reply arrives.
+func assertPost(t *testing.T, transport *Transport, url string) {
+	t.Helper()
+	response, err := transport.Post(t.Context(), url, []byte("{}"))
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer response.Body.Close()
+
+	body, err := io.ReadAll(response.Body)
+	assert.NoError(t, err)
+	assert.Equal(t, "body", string(body), "reply")
+}
+
 func TestACallAvoidsAConnectionThatWasClosedWhileTheProcessWasFrozen(t *testing.T) {
 	var calls atomic.Int64
 	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) {
 		calls.Add(1)
-		io.WriteString(w, `{"answers":[{"result":{"allowed":false,"source":"local"}}]}`)
+		io.WriteString(w, "reply")
 	}))
 	defer server.Close()
 
-	client := newTestClient(t, time.Minute, server.URL)
+	transport := New(Config{})
 	opened := make(chan frozenConnection, 2)
-	client.remote.transport.DialContext = func(_ context.Context, network, address string) (net.Conn, error) {
+	transport.DialContext = func(_ context.Context, network, address string) (net.Conn, error) {
 		conn, _ := net.Dial(network, address)
 		frozen := frozenConnection{TCPConn: conn.(*net.TCPConn), ended: make(chan struct{}), thawed: make(chan struct{})}
 		opened <- frozen
 		return frozen, nil
 	}
 
-	assertCheckSource(t, client, "local")
+	assertPost(t, transport, server.URL)
 	first := <-opened
 	server.CloseClientConnections()
 	<-first.ended
 
-	assertCheckSource(t, client, "local")
+	assertPost(t, transport, server.URL)
 	assert.Equal(t, "calls", calls.Load(), 2)
 }

@@ -1,0 +1,105 @@
+package tidegate
+
+// This file has the path of every decision: from the caller to the service, or to the fallback during an outage.
+
+import (
+	"cmp"
+	"context"
+	"errors"
+	"time"
+
+	"tidegate/internal/async"
+	"tidegate/internal/millis"
+)
+
+const warnTooBusy = `This process is too busy to make its calls in time. Some are denied with the source "overload". ` +
+	"Make fewer calls at once."
+
+// A decisionCall is a check, a peek, a reserve or a guard.
+type decisionCall struct {
+	method   method
+	requests []Request
+	hint     *waiterHint // nil unless the call comes from Schedule
+}
+
+// decide makes a call, and returns its decision as a reservation, which may hold nothing. If ctx ends first, the call
+// goes on in the background, and its reservation is returned to the service.
+func (c *Client) decide(ctx context.Context, given decisionCall) (*Reservation, error) {
+	if err := cmp.Or(ctx.Err(), validateRequests(given.requests)); err != nil {
+		return nil, err
+	}
+
+	// The caller may reuse its arguments while the call goes on.
+	call := decisionCall{method: given.method, requests: cloneRequests(given.requests), hint: given.hint}
+	encoded, err := encodeCall(call.method, call.body())
+	if err != nil {
+		return nil, err
+	}
+
+	class, leave := c.hotKeys.enter(call.requests)
+	sent := c.dispatch(call, outgoingCall{ctx: ctx, encoded: encoded}, class)
+	finish := func() (*Reservation, error) {
+		leave()
+		return c.finishDecision(call, sent)
+	}
+	return async.Await(ctx, sent.done(), finish, (*Reservation).abandon)
+}
+
+// dispatch sends a call without blocking, in a batch if possible.
+func (c *Client) dispatch(call decisionCall, outgoing outgoingCall, class trafficClass) ticket {
+	if call.isBatchable(c.remote.catalog.Load()) {
+		return c.batcher.add(outgoing, batchKind{policy: call.requests[0].Policy, class: class})
+	}
+	return c.batcher.sendAlone(outgoing, class)
+}
+
+// isBatchable reports whether a call is a plain check. A call that may wait for a permit would hold up its batch.
+func (call decisionCall) isBatchable(known *catalog) bool {
+	if len(call.requests) > 1 {
+		return false
+	}
+	return call.method == methodCheck || (call.method == methodGuard && !known.mayAwaitPermit(call.requests[0]))
+}
+
+// finishDecision returns the service's decision of a call that has ended, or else that of the fallback.
+func (c *Client) finishDecision(call decisionCall, sent ticket) (*Reservation, error) {
+	reservation, err := c.readReservation(sent)
+	if errors.Is(err, errOverload) {
+		c.log.WarnThrottled(warnTooBusy)
+	}
+	if errors.Is(err, ErrUnavailable) {
+		reservation, err = c.fallback.decide(c.remote.catalog.Load(), call, err)
+	}
+	if err != nil {
+		return nil, err
+	}
+
+	// Whichever has granted it, Close must wait for its work, and its settlement may make room for a waiting job.
+	reservation.runningJobs = &c.runningJobs
+	reservation.onSettled = func() { c.queues.wake(call.requests) }
+	return reservation, nil
+}
+
+// readReservation decodes the service's answer to a call that has ended.
+func (c *Client) readReservation(sent ticket) (*Reservation, error) {
+	var result decisionResult
+	answer, err := sent.read(&result)
+	if err != nil {
+		return nil, err
+	}
+
+	decision := result.decision()
+	decision.Headers, decision.Denial = answer.Headers, answer.Denial
+	reservation := &Reservation{Decision: decision, startAt: time.Now().Add(decision.Delay), pacing: result.pacing()}
+	if result.holdsAnything() {
+		reservation.extendInterval = result.extendInterval()
+		reservation.hold = &serviceHold{
+			remote:    c.remote,
+			pending:   c.pending,
+			granter:   answer.from,
+			ref:       result.holdRef,
+			expiresAt: time.Now().Add(millis.Duration(result.TTLMs)),
+		}
+	}
+	return reservation, nil
+}

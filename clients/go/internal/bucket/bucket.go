@@ -1,0 +1,68 @@
+// Package bucket counts units in bounded memory, while the service cannot be reached.
+package bucket
+
+import (
+	"math"
+	"time"
+
+	"tidegate/internal/limit"
+	"tidegate/internal/millis"
+)
+
+// A Bucket counts the units that a key has used of one limit. The Limiter of x/time/rate does not fit, because it
+// cannot take back a part of a reservation.
+type Bucket struct {
+	Kind Kind
+	Used float64 // up to date after Refill
+
+	updatedAt      time.Time // for a fixed window: the start of the current window
+	unitsPerWindow float64
+	windowMs       float64
+	isFixedWindow  bool
+}
+
+// A Kind says how many keys a bucket counts.
+type Kind uint8
+
+const (
+	Private  Kind = iota // belongs to one key
+	Shared               // belongs to several keys
+	Unstored             // there was no room for it, so it cannot count
+)
+
+// Refill adopts the current settings of the limit, and subtracts the units that have returned since the last refill.
+// unitsPerWindow is the share of the limit that this process may use.
+func (b *Bucket) Refill(l limit.Spec, unitsPerWindow float64) {
+	b.unitsPerWindow = unitsPerWindow
+	b.windowMs = l.WindowMs
+	b.isFixedWindow = l.IsFixedWindow()
+
+	now := time.Now()
+	windows := millis.Of(now.Sub(b.updatedAt)) / b.windowMs
+	if b.isFixedWindow {
+		windows = math.Floor(windows)
+	}
+	b.Used = max(0, b.Used-windows*unitsPerWindow)
+
+	switch {
+	case !b.isFixedWindow:
+		b.updatedAt = now
+	case b.Used > 0:
+		// A window that is in use keeps its alignment.
+		b.updatedAt = b.updatedAt.Add(millis.Duration(windows * b.windowMs))
+	case l.StartsAtFirstRequest():
+		b.updatedAt = now
+	default:
+		sinceBoundary := millis.Duration(math.Mod(float64(now.UnixMilli()), b.windowMs))
+		b.updatedAt = now.Add(-sinceBoundary)
+	}
+}
+
+// RefilledAt returns the time by which the given number of units will have returned.
+func (b *Bucket) RefilledAt(units float64) time.Time {
+	windows := units / b.unitsPerWindow
+	if b.isFixedWindow {
+		windows = math.Ceil(windows)
+	}
+	return b.updatedAt.Add(millis.Duration(windows * b.windowMs))
+}

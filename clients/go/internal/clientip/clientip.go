@@ -1,0 +1,88 @@
+// Package clientip finds the IP address of a request's client behind proxies, and turns it into a rate-limit key.
+//
+// A hop is an address on the path of a request. Each proxy appends the previous hop to X-Forwarded-For, so the last
+// entries can be trusted, but the client may have forged those before them.
+package clientip
+
+import (
+	"net/netip"
+	"slices"
+	"strings"
+)
+
+// A Peer is the origin of a request.
+type Peer struct {
+	Address      string   // of the connection's other end
+	ForwardedFor []string // the values of X-Forwarded-For
+}
+
+// Proxies identifies the trusted proxies, by their number or by their IP ranges.
+type Proxies struct {
+	Count  int
+	Ranges []netip.Prefix
+}
+
+// Client returns the last hop that is not a trusted proxy. If all hops are trusted, it returns the first, and reports
+// that it is a proxy.
+func (p Peer) Client(trusted Proxies) (hop string, isProxy bool) {
+	hops := append(p.forwardedHops(), p.Address)
+	candidates := hops[:max(len(hops)-trusted.Count, 0)]
+
+	for _, candidate := range slices.Backward(candidates) {
+		if !isInRanges(candidate, trusted.Ranges) {
+			return candidate, false
+		}
+	}
+	return hops[0], true
+}
+
+// ForwardsForOthers reports whether the peer has sent X-Forwarded-For, and is not in it. A middleware such as chi's
+// RealIP replaces the peer by an entry of the header, and leaves the header in place.
+func (p Peer) ForwardsForOthers() bool {
+	hops := p.forwardedHops()
+	isPeer := func(hop string) bool { return parseHop(hop) == parseHop(p.Address) }
+	return len(hops) > 0 && !slices.ContainsFunc(hops, isPeer)
+}
+
+// Key returns the IPv4 address of a hop, or the prefix of its IPv6 address, because one subscriber usually has a whole
+// /64. It reports false if the hop is not an IP address.
+func Key(hop string, ipv6Prefix int) (key string, ok bool) {
+	ip := parseHop(hop)
+	if !ip.IsValid() {
+		return "", false
+	}
+
+	// By their prefix, all clients of a translator or a tunnel would share one limit.
+	if embedded, ok := embeddedIPv4(ip); ok {
+		return embedded.String(), true
+	}
+	if ip.Is4() || ipv6Prefix == ip.BitLen() {
+		return ip.String(), true
+	}
+	return netip.PrefixFrom(ip, ipv6Prefix).Masked().String(), true
+}
+
+// forwardedHops returns the entries of X-Forwarded-For.
+func (p Peer) forwardedHops() []string {
+	joined := strings.Join(p.ForwardedFor, ",")
+	if joined == "" {
+		return nil
+	}
+	return strings.Split(joined, ",")
+}
+
+func isInRanges(hop string, ranges []netip.Prefix) bool {
+	// Only a mapped IPv4 address is unwrapped, because the user of a tunnel can choose the other embedded ones.
+	ip := parseHop(hop).Unmap()
+	return slices.ContainsFunc(ranges, func(r netip.Prefix) bool { return r.Contains(ip) })
+}
+
+// parseHop drops spaces, brackets, a port and a zone. The result is invalid if the hop is no IP address.
+func parseHop(hop string) netip.Addr {
+	hop = strings.TrimSpace(hop)
+	if withPort, err := netip.ParseAddrPort(hop); err == nil {
+		return withPort.Addr().WithZone("")
+	}
+	ip, _ := netip.ParseAddr(strings.TrimSuffix(strings.TrimPrefix(hop, "["), "]"))
+	return ip.WithZone("")
+}

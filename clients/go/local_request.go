@@ -1,0 +1,112 @@
+package tidegate
+
+// This file counts requests in the memory of the process, for the failure modes Local and Share.
+
+import (
+	"math"
+	"time"
+
+	"tidegate/internal/bucket"
+	"tidegate/internal/limit"
+)
+
+// A localRequest is a request with the limits that apply to it. Its methods need the mutex that guards the buckets.
+type localRequest struct {
+	policy  string
+	key     string
+	cost    Cost
+	limits  []limit.Spec
+	clients int64 // each limit is divided by this number
+}
+
+// take charges the request to each limit that allows it. After a denial, the caller must roll the charges back.
+func (r localRequest) take(store *bucket.Store, m method) (Decision, []charge) {
+	var decisions []*Decision
+	var charges []charge
+	for _, l := range r.limits {
+		amount := amountOf(r.cost, l.Unit)
+		if l.Limit == 0 {
+			decisions = append(decisions, new(r.decideZeroLimit(l, amount)))
+			continue
+		}
+
+		b := r.refilledBucket(store, l)
+		decision := r.decide(l, b, amount)
+		// A check needs a free permit, but does not take it, because it is never settled.
+		onlyTests := m == methodCheck && l.HasPermits()
+		if decision.Allowed && !onlyTests {
+			decision.Remaining -= min(amount, r.share(l))
+			charges = append(charges, charge{limit: l, bucket: b, amount: amount, share: r.share(l)})
+		}
+		decisions = append(decisions, &decision)
+	}
+
+	// Limits with the same id share a bucket, so none is charged until all have decided.
+	for _, c := range charges {
+		c.bucket.Used += float64(c.amount)
+	}
+	return strictest(decisions), charges
+}
+
+// refund returns the cost of the request. Permits stay taken, and so do the units of a bucket that keys share.
+func (r localRequest) refund(store *bucket.Store) Decision {
+	var decisions []*Decision
+	for _, l := range r.limits {
+		if l.Limit == 0 {
+			decisions = append(decisions, new(r.decideZeroLimit(l, 0)))
+			continue
+		}
+
+		b := r.refilledBucket(store, l)
+		if b.Kind == bucket.Private && !l.HasPermits() {
+			b.Used = max(0, b.Used-float64(amountOf(r.cost, l.Unit)))
+		}
+		decisions = append(decisions, new(r.decide(l, b, 0)))
+	}
+	return strictest(decisions)
+}
+
+// decide decides under one limit, without taking anything.
+func (r localRequest) decide(l limit.Spec, b *bucket.Bucket, amount int64) Decision {
+	share := r.share(l)
+	remaining := max(0, share-int64(math.Ceil(b.Used)))
+	decision := r.allowed().underLimit(l.Name, share, remaining)
+	// A cost above the share passes when the share is unused, and leaves a debt.
+	needed := min(amount, share)
+
+	switch {
+	case amount > l.Limit:
+		return decision.deniedFor(Never)
+	case needed > 0 && b.Kind == bucket.Unstored:
+		decision.Remaining = 0
+		return decision.deniedFor(defaultRetryAfter)
+	case needed <= remaining:
+		return decision
+	case l.HasPermits():
+		decision.OnlyHeld = true
+		return decision.deniedFor(defaultRetryAfter)
+	default:
+		missing := b.Used + float64(needed-share)
+		wait := time.Until(b.RefilledAt(missing))
+		return decision.deniedFor(max(wait, time.Millisecond))
+	}
+}
+
+// decideZeroLimit needs no bucket, because a limit of 0 allows only a cost of 0.
+func (r localRequest) decideZeroLimit(l limit.Spec, amount int64) Decision {
+	if amount == 0 {
+		return r.allowed()
+	}
+	return r.allowed().underLimit(l.Name, 0, 0).deniedFor(Never)
+}
+
+func (r localRequest) allowed() Decision { return unlimited(r.policy, r.key, "fallback") }
+
+// share returns the units of a limit that this process may use: at least one.
+func (r localRequest) share(l limit.Spec) int64 { return max(1, l.Limit/r.clients) }
+
+func (r localRequest) refilledBucket(store *bucket.Store, l limit.Spec) *bucket.Bucket {
+	b := store.GetOrCreate(r.policy, r.key, l)
+	b.Refill(l, float64(l.Limit)/float64(r.clients))
+	return b
+}
