@@ -18,16 +18,17 @@ func TestEachCheckGetsItsOwnAnswerAndOnlyAnOpenBatchWaits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, network := newSlowClient(t)
 
+		// The first call goes alone, the next 32 fill a batch, and the last 7 wait a millisecond for more.
 		together(40, func(index int) {
 			request, start := requestWithNewKey(), time.Now()
-			decision, _ := client.Check(t.Context(), request)
+			decision := mustCheck(t, client, request)
 
 			wantLatency := time.Second
 			if isInOpenBatch := index > maxBatchCalls; isInOpenBatch {
 				wantLatency += time.Millisecond
 			}
 			assert.Equal(t, "Key", decision.Key, request.Key)
-			assert.Equal(t, "Source", decision.Source, "local")
+			assert.Equal(t, "Source", decision.Source, sourceService)
 			assert.Equal(t, "latency", time.Since(start), wantLatency)
 		})
 
@@ -40,9 +41,8 @@ func TestAMistakeOrATimeoutAffectsOnlyItsCaller(t *testing.T) {
 		client, network := newSlowClient(t)
 
 		valid := func() {
-			decision, err := client.Check(t.Context(), requestWithNewKey())
-			assert.NoError(t, err)
-			assert.Equal(t, "Source", decision.Source, "local")
+			decision := mustCheck(t, client, requestWithNewKey())
+			assert.Equal(t, "Source", decision.Source, sourceService)
 		}
 		impatient := func() {
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second/2)
@@ -54,11 +54,13 @@ func TestAMistakeOrATimeoutAffectsOnlyItsCaller(t *testing.T) {
 		assertMistake := func(request Request) {
 			decision, err := client.Check(t.Context(), request)
 			_, isProblem := errors.AsType[*Problem](err)
-			assert.Equal(t, "error is a Problem", isProblem, true)
+			assert.True(t, "error is a Problem", isProblem)
 			assert.Equal(t, "Source after a mistake", decision.Source, "")
 		}
 		unknownPlan := func() { assertMistake(Request{Policy: "api", Key: rand.Text(), Plan: "misspelt"}) }
-		notJSON := func() { assertMistake(Request{Policy: "api", Key: rand.Text(), Limits: []Limit{{"limit": valid}}}) }
+		notJSON := func() {
+			assertMistake(Request{Policy: "api", Key: rand.Text(), Limits: []Limit{{"limit": func() {}}}})
+		}
 
 		callers := []func(){valid, valid, impatient, unknownPlan, notJSON, valid}
 		together(len(callers), func(index int) { callers[index]() })
@@ -70,19 +72,21 @@ func TestAMistakeOrATimeoutAffectsOnlyItsCaller(t *testing.T) {
 
 func TestALostBatchIsNotSentAgain(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const capacity, lostCalls = 10, 7
+		const capacity = 10 // of the plan "pro"
+		const lostCalls = 7
 		client, network := newSlowClient(t)
 		request := Request{Policy: "api", Key: rand.Text(), Plan: "pro"}
 
 		network.losesResponses = true
 		together(lostCalls, func(int) {
-			decision, _ := client.Check(t.Context(), request)
-			assert.Equal(t, "Source", decision.Source, "fail-open")
+			decision := mustCheck(t, client, request)
+			assert.Equal(t, "Source", decision.Source, sourceOutage)
 		})
 
 		network.losesResponses = false
-		decision, _ := client.Check(t.Context(), request)
+		decision := mustCheck(t, client, request)
 		assert.Equal(t, "Remaining", decision.Remaining, capacity-lostCalls-1)
+		// The lost calls went as 1 and 6, and the last check alone.
 		network.assertBatchSizes(t, 1, 1, 6)
 	})
 }
@@ -90,7 +94,7 @@ func TestALostBatchIsNotSentAgain(t *testing.T) {
 func TestAMiddlewareSharesARequestWithinAPolicyWithoutPermits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, network := newSlowClient(t)
-		policies := []string{"jobs", "api", "queue"}
+		policies := []string{"jobs", "api", "queue"} // only "jobs" has permits
 
 		together(3*len(policies), func(index int) {
 			request := Request{Policy: policies[index%len(policies)], Key: rand.Text()}

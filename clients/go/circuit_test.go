@@ -1,7 +1,6 @@
 package tidegate
 
-// The probes of an open circuit, mostly on the fake clock of synctest. An outage shows as the source "fail-open", and a
-// decision of the service as "local".
+// The probes of an open circuit, mostly on the fake clock of synctest.
 
 import (
 	"io"
@@ -26,16 +25,22 @@ type flakyNetwork struct {
 
 func (f *flakyNetwork) RoundTrip(request *http.Request) (*http.Response, error) {
 	body, _ := io.ReadAll(request.Body)
-	counter, answers := &f.calls, `{"answers":[{"result":{"source":"local"}}]}`
-	if strings.Contains(string(body), `"calls":[]`) {
-		counter, answers = &f.probes, `{"answers":[]}`
-	}
+	isProbe := strings.Contains(string(body), `"calls":[]`)
 
 	if request.URL.Host == "flaky" {
-		counter.Add(1)
+		if isProbe {
+			f.probes.Add(1)
+		} else {
+			f.calls.Add(1)
+		}
 		if !f.isUp.Load() {
 			return nil, io.EOF
 		}
+	}
+
+	answers := `{"answers":[{"result":{"source":"local"}}]}`
+	if isProbe {
+		answers = `{"answers":[]}`
 	}
 	return &http.Response{StatusCode: http.StatusOK, Body: io.NopCloser(strings.NewReader(answers))}, nil
 }
@@ -67,9 +72,11 @@ func (f *flakyNetwork) wallClock() time.Time {
 func TestProbesReplaceTheCallsUntilOneIsAnswered(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, network := clientInOutage(t)
+
+		// There is a probe every second.
 		for range 5 {
 			time.Sleep(1500 * time.Millisecond)
-			assertCheckSource(t, client, "fail-open")
+			assertCheckSource(t, client, sourceOutage)
 		}
 		assert.Equal(t, "calls", network.calls.Load(), 0)
 		assert.Equal(t, "probes in 7.5 seconds", network.probes.Load(), 7)
@@ -77,7 +84,7 @@ func TestProbesReplaceTheCallsUntilOneIsAnswered(t *testing.T) {
 		network.isUp.Store(true)
 		time.Sleep(time.Minute)
 		assert.Equal(t, "probes until the recovery", network.probes.Load(), 8)
-		assertCheckSource(t, client, "local")
+		assertCheckSource(t, client, sourceService)
 	})
 }
 
@@ -89,7 +96,7 @@ func TestCloseEndsTheProbesButALaterCallStillFindsTheService(t *testing.T) {
 
 		time.Sleep(time.Minute)
 		assert.Equal(t, "probes", network.probes.Load(), 0)
-		assertCheckSource(t, client, "local")
+		assertCheckSource(t, client, sourceService)
 	})
 }
 
@@ -110,15 +117,18 @@ func TestDroppingTheClientEndsTheProbes(t *testing.T) {
 func TestAfterAFreezeOneCallIsTheProbe(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, network := clientInOutage(t)
+
+		// The first call replaces the probe and fails, so the second is not sent.
 		network.freeze()
-		assertCheckSource(t, client, "fail-open")
-		assertCheckSource(t, client, "fail-open")
+		assertCheckSource(t, client, sourceOutage)
+		assertCheckSource(t, client, sourceOutage)
 		assert.Equal(t, "calls", network.calls.Load(), 1)
 
+		// The first call closes the circuit, so the second is sent too.
 		network.freeze()
 		network.isUp.Store(true)
-		assertCheckSource(t, client, "local")
-		assertCheckSource(t, client, "local")
+		assertCheckSource(t, client, sourceService)
+		assertCheckSource(t, client, sourceService)
 	})
 }
 
@@ -126,7 +136,8 @@ func TestACallAfterAFreezePrefersAHealthyEndpoint(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, network := clientInOutage(t, "http://healthy")
 		network.freeze()
-		assertCheckSource(t, client, "local")
+
+		assertCheckSource(t, client, sourceService)
 		assert.Equal(t, "calls to the flaky host", network.calls.Load(), 0)
 	})
 }

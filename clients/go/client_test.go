@@ -1,6 +1,7 @@
 package tidegate_test
 
-// The behaviour that clients/cases.yaml cannot express. test/outside/clients/go.test.ts starts the service.
+// The behaviour that clients/cases.yaml cannot express. test/outside/clients/go.test.ts starts the service, whose
+// decisions have the source "local". Its policy "api" allows 3 requests, "llm" 1,000 tokens, and "jobs" has one permit.
 
 import (
 	"context"
@@ -41,18 +42,22 @@ func TestPlainCalls(t *testing.T) {
 }
 
 func TestUsageTakesAnyNumberOfKeys(t *testing.T) {
+	client := testservice.Start(t).Client
 	var requests []tidegate.Request
-	for i := range 600 {
+	for i := range 600 { // one call takes at most 256
 		requests = append(requests, tidegate.Request{Policy: "api", Key: fmt.Sprint("customer:", i)})
 	}
 
-	usages, err := testservice.Start(t).Client.Usage(t.Context(), requests...)
+	usages, err := client.Usage(t.Context(), requests...)
+
 	assert.NoError(t, err)
 	assert.Equal(t, "last key", usages[599].Key, "customer:599")
 }
 
 func TestAMistakeIsAProblem(t *testing.T) {
-	_, err := testservice.Start(t).Client.Check(t.Context(), tidegate.Request{Policy: "misspelt", Key: "ada"})
+	client := testservice.Start(t).Client
+
+	_, err := client.Check(t.Context(), tidegate.Request{Policy: "misspelt", Key: "ada"})
 
 	problem, ok := errors.AsType[*tidegate.Problem](err)
 	if !ok {
@@ -72,56 +77,33 @@ func TestPingReportsAnOutage(t *testing.T) {
 func TestBinaryKeysStayDifferent(t *testing.T) {
 	client := testservice.Start(t).Client
 
-	// The policy has one permit for each key, so the second of two keys that were merged would be denied.
+	// A lossy encoding would merge invalid bytes with each other, or with their replacements.
+	keys := []string{"\xff", "\xfe", "\uFFFD", `\udcff`, "\xc3", "é"}
+
+	// The policy has one permit for each key, so the second of two merged keys would be denied.
 	var reservations []*tidegate.Reservation
-	for _, key := range []string{"\xff", "\xfe", "\uFFFD", `\udcff`, "\xc3", "é"} {
+	for _, key := range keys {
 		reservation, err := client.Reserve(t.Context(), tidegate.Request{Policy: "jobs", Key: key})
 		if err != nil {
 			t.Fatal(err)
 		}
-		assert.Equal(t, fmt.Sprintf("%q allowed", key), reservation.Allowed, true)
+		assert.True(t, fmt.Sprintf("%q allowed", key), reservation.Allowed)
 		assert.Equal(t, "Source", reservation.Source, "local")
 		reservations = append(reservations, reservation)
 	}
 
 	for _, reservation := range reservations {
 		receipt, _ := reservation.Settle(tidegate.Settlement{})
-		assert.Equal(t, "Settled", receipt.Settled, true)
-	}
-}
-
-func TestWrongOptionsAreNamed(t *testing.T) {
-	urls := []string{"http://127.0.0.1:8080"}
-	for want, options := range map[string]tidegate.Options{
-		"URLs must":             {URLs: []string{"127.0.0.1:8080"}},
-		"Token must":            {URLs: urls, Token: "secret\n"},
-		"has a placeholder":     {URLs: urls, Token: "${TOKEN}"},
-		"Timeout must":          {URLs: urls, Timeout: 250},
-		"OnServiceFailure must": {URLs: urls, OnServiceFailure: "closed"},
-		"ExpectedClients must":  {URLs: urls, ExpectedClients: -1},
-	} {
-		_, err := tidegate.New(options)
-		assert.Contains(t, "error", fmt.Sprint(err), want)
-	}
-}
-
-func TestWrongMiddlewareOptionsAreNamed(t *testing.T) {
-	for want, options := range map[string]tidegate.MiddlewareOptions{
-		"Policy must":     {},
-		"TrustProxy must": {Policy: "api", TrustProxy: -1},
-		"IPv6Prefix must": {Policy: "api", IPv6Prefix: 129},
-	} {
-		recovered := panicOf(func() { new(tidegate.Client).Middleware(options) })
-		assert.Contains(t, "panic", fmt.Sprint(recovered), want)
+		assert.True(t, "Settled", receipt.Settled)
 	}
 }
 
 func TestACallerThatLeavesIsNoFailureAndKeepsNoPermit(t *testing.T) {
-	const moreThanOpenACircuit = 7
+	const callers = 7 // so many failures would open the circuit
 	service := testservice.Start(t)
 	request := tidegate.Request{Policy: "jobs", Key: rand.Text()}
 
-	for range moreThanOpenACircuit {
+	for range callers {
 		ctx, cancel := context.WithCancel(t.Context())
 		service.BeforeNextAnswer(cancel)
 		_, err := service.Client.Reserve(ctx, request)
@@ -130,7 +112,7 @@ func TestACallerThatLeavesIsNoFailureAndKeepsNoPermit(t *testing.T) {
 	}
 
 	decision, _ := service.Client.Check(t.Context(), request)
-	assert.Equal(t, "Allowed", decision.Allowed, true)
+	assert.True(t, "Allowed", decision.Allowed)
 	assert.Equal(t, "Source", decision.Source, "local")
 }
 
@@ -140,19 +122,10 @@ func TestATimeoutInABusyProcessIsADenial(t *testing.T) {
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
 	service.BeforeNextAnswer(func() { <-ctx.Done() })
-
-	// Eight goroutines spin on one processor.
-	processors := runtime.GOMAXPROCS(1)
-	defer runtime.GOMAXPROCS(processors)
-	for range 8 {
-		go func() {
-			for ctx.Err() == nil {
-			}
-		}()
-	}
+	overloadProcess(t)
 
 	decision, _ := client.Check(ctx, tidegate.Request{Policy: "api", Key: rand.Text()})
-	assert.Equal(t, "Allowed", decision.Allowed, false)
+	assert.False(t, "Allowed", decision.Allowed)
 	assert.Equal(t, "Source", decision.Source, "overload")
 }
 
@@ -168,6 +141,20 @@ func TestALostAnswerOnAReusedConnectionIsChargedOnce(t *testing.T) {
 
 	next, _ := service.Client.Check(t.Context(), request)
 	assert.Equal(t, "units left of 3", next.Remaining, 1)
+}
+
+// overloadProcess lets eight goroutines spin on one processor until the test ends.
+func overloadProcess(t *testing.T) {
+	processors := runtime.GOMAXPROCS(1)
+	t.Cleanup(func() { runtime.GOMAXPROCS(processors) })
+
+	ctx := t.Context()
+	for range 8 {
+		go func() {
+			for ctx.Err() == nil {
+			}
+		}()
+	}
 }
 
 // panicOf returns the value with which f panics, or nil.

@@ -1,5 +1,7 @@
 package tidegate
 
+// The counts in the process during an outage, and the bounds on their memory.
+
 import (
 	"strconv"
 	"testing"
@@ -27,6 +29,7 @@ func newLocalPolicy(limits ...limit.Spec) localPolicy {
 	}
 }
 
+// check decides a request as during an outage. Ad hoc limits replace those of the policy.
 func (p localPolicy) check(key string, adHoc ...Limit) Decision {
 	requests := []Request{{Policy: "api", Key: key, Limits: adHoc}}
 	reservation, _ := p.decide(p.catalog, decisionCall{method: methodCheck, requests: requests}, ErrUnavailable)
@@ -66,18 +69,28 @@ func sharedAdHocCount(store *bucket.Store) int {
 }
 
 func TestAFixedWindowOfTheFallbackEndsOnTime(t *testing.T) {
-	for start, wantWait := range map[string]time.Duration{"": time.Second, "first-request": time.Minute} {
-		synctest.Test(t, func(t *testing.T) {
-			policy := newLocalPolicy(limit.Spec{Algorithm: "fixed-window", Limit: 1, WindowMs: 60_000, Start: start})
+	tests := []struct {
+		name     string
+		start    string
+		wantWait time.Duration
+	}{
+		{name: "at the next full minute", start: "", wantWait: time.Second},
+		{name: "a minute after its first request", start: "first-request", wantWait: time.Minute},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				window := limit.Spec{Algorithm: "fixed-window", Limit: 1, WindowMs: 60_000, Start: test.start}
+				policy := newLocalPolicy(window)
+				time.Sleep(59 * time.Second) // the fake clock starts at a full minute
 
-			// The fake clock starts at a full minute.
-			time.Sleep(59 * time.Second)
-			assert.Equal(t, "first check allowed", policy.check("ada").Allowed, true)
-			assert.Equal(t, "RetryAfter", policy.check("ada").RetryAfter, wantWait)
+				assert.True(t, "first check allowed", policy.check("ada").Allowed)
+				assert.Equal(t, "RetryAfter", policy.check("ada").RetryAfter, test.wantWait)
 
-			time.Sleep(policy.check("ada").RetryAfter)
-			assert.Equal(t, "first check of the next window allowed", policy.check("ada").Allowed, true)
-			assert.Equal(t, "second check of the next window allowed", policy.check("ada").Allowed, false)
+				time.Sleep(policy.check("ada").RetryAfter)
+				assert.True(t, "first check of the next window allowed", policy.check("ada").Allowed)
+				assert.False(t, "second check of the next window allowed", policy.check("ada").Allowed)
+			})
 		})
 	}
 }
@@ -88,30 +101,32 @@ func TestAFullFallbackKeepsItsCountsUntilTheyExpire(t *testing.T) {
 		policy.check("ada")
 		fillPrivate(policy.buckets, time.Second)
 
-		assert.Equal(t, "first check of a new key allowed", policy.check("new").Allowed, true)
-		assert.Equal(t, "second check of a new key allowed", policy.check("new").Allowed, false)
+		// A new key counts in a shared bucket.
+		assert.True(t, "first check of a new key allowed", policy.check("new").Allowed)
+		assert.False(t, "second check of a new key allowed", policy.check("new").Allowed)
 		assert.Equal(t, "private buckets", privateCount(policy.buckets), 262_144)
 
+		// The sweep drops all buckets but that of "ada", which is in use for a minute.
 		time.Sleep(time.Second)
-		assert.Equal(t, "old key allowed", policy.check("ada").Allowed, false)
+		assert.False(t, "old key allowed", policy.check("ada").Allowed)
 		assert.Equal(t, "private buckets after the sweep", privateCount(policy.buckets), 1)
 	})
 }
 
 func TestASharedBucketFollowsTheIDOfItsLimit(t *testing.T) {
-	all := bucket.NewStore()
-	fillPrivate(all, 24*time.Hour)
+	store := bucket.NewStore()
+	fillPrivate(store, 24*time.Hour)
 	isAllowed := func(limits ...limit.Spec) bool {
-		decision, _ := localRequest{policy: "api", key: "ada", limits: limits, clients: 1}.take(all, methodCheck)
+		decision, _ := localRequest{policy: "api", key: "ada", limits: limits, clients: 1}.take(store, methodCheck)
 		return decision.Allowed
 	}
 	twoPerDay := limit.Spec{ID: "/1d", Limit: 2, WindowMs: 86_400_000}
 	ninePerSecond := limit.Spec{ID: "/1s", Limit: 9, WindowMs: 1000}
 
-	assert.Equal(t, "allowed under both", isAllowed(twoPerDay, ninePerSecond), true)
-	assert.Equal(t, "allowed under both in reverse", isAllowed(ninePerSecond, twoPerDay), true)
-	assert.Equal(t, "allowed a third time today", isAllowed(twoPerDay), false)
-	assert.Equal(t, "allowed a third time this second", isAllowed(ninePerSecond), true)
+	assert.True(t, "allowed under both", isAllowed(twoPerDay, ninePerSecond))
+	assert.True(t, "allowed under both in reverse", isAllowed(ninePerSecond, twoPerDay))
+	assert.False(t, "allowed a third time today", isAllowed(twoPerDay))
+	assert.True(t, "allowed a third time this second", isAllowed(ninePerSecond))
 }
 
 func TestEverNewLimitsOfRequestsTakeBoundedMemory(t *testing.T) {
@@ -122,12 +137,13 @@ func TestEverNewLimitsOfRequestsTakeBoundedMemory(t *testing.T) {
 			return decision.RetryAfter.Round(time.Second)
 		}
 		fillPrivate(policy.buckets, 24*time.Hour)
-		waitUnder("old")
+		waitUnder("old") // takes the first of its two units
 		fillSharedAdHoc(policy.buckets, time.Second)
 
+		// A limit without a bucket is denied for a second. The others still count.
 		assert.Equal(t, "wait under a new limit", waitUnder("new"), time.Second)
 		assert.Equal(t, "wait under the old limit", waitUnder("old"), 0)
-		assert.Equal(t, "allowed under the catalog's limit", policy.check("ada").Allowed, true)
+		assert.True(t, "allowed under the catalog's limit", policy.check("ada").Allowed)
 		assert.Equal(t, "buckets", sharedAdHocCount(policy.buckets), 262_144)
 
 		time.Sleep(time.Second)

@@ -1,5 +1,8 @@
 package tidegate_test
 
+// Warnings of a misconfigured middleware, with the real service. Its policies "llm" and "jobs" allow every request of
+// these tests.
+
 import (
 	"crypto/rand"
 	"net/http"
@@ -13,11 +16,9 @@ import (
 	"tidegate/internal/testservice"
 )
 
-type options = tidegate.MiddlewareOptions
-
 // logAfterTwoRequests sends requests from 10.0.0.1 through the middlewares, and returns the log of their client.
 // The first middleware is the innermost.
-func logAfterTwoRequests(t *testing.T, forwardedFor string, middlewares ...options) string {
+func logAfterTwoRequests(t *testing.T, forwardedFor string, middlewares ...tidegate.MiddlewareOptions) string {
 	service := testservice.Start(t)
 	handler := http.NotFoundHandler()
 	for _, middleware := range middlewares {
@@ -30,51 +31,92 @@ func logAfterTwoRequests(t *testing.T, forwardedFor string, middlewares ...optio
 		request.Header.Set("X-Forwarded-For", forwardedFor)
 		response := httptest.NewRecorder()
 		handler.ServeHTTP(response, request)
-		assert.Equal(t, "status", response.Code, http.StatusNotFound)
+		assert.Equal(t, "status", response.Code, statusAllowed)
 	}
 	return service.Log.String()
 }
 
 func newKey(*http.Request) string { return rand.Text() }
 
+func ipRange(prefix string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(prefix)} }
+
 func TestAnUntrustedProxyCausesOneWarning(t *testing.T) {
-	trust := func(prefix string) []netip.Prefix { return []netip.Prefix{netip.MustParsePrefix(prefix)} }
-	for name, test := range map[string]struct {
-		options      options
+	tests := []struct {
+		name         string
+		options      tidegate.MiddlewareOptions
 		forwardedFor string
-		warnings     int
+		wantWarnings int
 	}{
-		"no trust":        {options{}, "192.0.2.1", 1},
-		"another range":   {options{TrustedProxies: trust("172.16.0.0/12")}, "192.0.2.1", 1},
-		"its range":       {options{TrustedProxies: trust("10.0.0.0/8")}, "192.0.2.1", 0},
-		"a number":        {options{TrustProxy: 1}, "192.0.2.1", 0},
-		"a key":           {options{Key: newKey}, "192.0.2.1", 0},
-		"a replaced peer": {options{}, "192.0.2.1, 10.0.0.1", 0},
-		"no header":       {options{}, "", 0},
-	} {
-		t.Run(name, func(t *testing.T) {
+		{
+			name:         "no proxy is trusted",
+			forwardedFor: "192.0.2.1",
+			wantWarnings: 1,
+		},
+		{
+			name:         "the proxy is outside the trusted range",
+			options:      tidegate.MiddlewareOptions{TrustedProxies: ipRange("172.16.0.0/12")},
+			forwardedFor: "192.0.2.1",
+			wantWarnings: 1,
+		},
+		{
+			name:         "the proxy is inside the trusted range",
+			options:      tidegate.MiddlewareOptions{TrustedProxies: ipRange("10.0.0.0/8")},
+			forwardedFor: "192.0.2.1",
+		},
+		{
+			name:         "one proxy is trusted, whatever its address",
+			options:      tidegate.MiddlewareOptions{TrustProxy: 1},
+			forwardedFor: "192.0.2.1",
+		},
+		{
+			name:         "the key does not depend on the IP address",
+			options:      tidegate.MiddlewareOptions{Key: newKey},
+			forwardedFor: "192.0.2.1",
+		},
+		{
+			name:         "an outer middleware has taken the peer from the header",
+			forwardedFor: "192.0.2.1, 10.0.0.1",
+		},
+		{
+			name:         "the request was not forwarded",
+			forwardedFor: "",
+		},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
 			test.options.Policy = "llm"
+
 			log := logAfterTwoRequests(t, test.forwardedFor, test.options)
-			assert.Equal(t, "warnings", strings.Count(log, "not come from a trusted proxy"), test.warnings)
+
+			assert.Equal(t, "warnings", strings.Count(log, "not come from a trusted proxy"), test.wantWarnings)
 		})
 	}
 }
 
 func TestARequestThatCountsTwiceCausesOneWarning(t *testing.T) {
 	free := func(*http.Request) tidegate.Cost { return tidegate.Units(0) }
-	tokens := func(*http.Request) tidegate.Cost { return tidegate.ByUnit{"tokens": 1} }
-	for name, test := range map[string]struct {
-		inner    options
-		warnings int
+	oneToken := func(*http.Request) tidegate.Cost { return tidegate.ByUnit{"tokens": 1} }
+	outer := tidegate.MiddlewareOptions{Policy: "llm"}
+
+	tests := []struct {
+		name         string
+		inner        tidegate.MiddlewareOptions
+		wantWarnings int
 	}{
-		"the same key":   {options{Policy: "llm", Cost: tokens}, 1},
-		"another key":    {options{Policy: "llm", Key: newKey}, 0},
-		"another policy": {options{Policy: "jobs"}, 0},
-		"no cost":        {options{Policy: "llm", Cost: free}, 0},
-	} {
-		t.Run(name, func(t *testing.T) {
-			log := logAfterTwoRequests(t, "", test.inner, options{Policy: "llm"})
-			assert.Equal(t, "warnings", strings.Count(log, "counted one request twice"), test.warnings)
+		{
+			name:         "the inner middleware charges the same policy and key",
+			inner:        tidegate.MiddlewareOptions{Policy: "llm", Cost: oneToken},
+			wantWarnings: 1,
+		},
+		{name: "it has another key", inner: tidegate.MiddlewareOptions{Policy: "llm", Key: newKey}},
+		{name: "it has another policy", inner: tidegate.MiddlewareOptions{Policy: "jobs"}},
+		{name: "it charges nothing", inner: tidegate.MiddlewareOptions{Policy: "llm", Cost: free}},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			log := logAfterTwoRequests(t, "", test.inner, outer)
+
+			assert.Equal(t, "warnings", strings.Count(log, "counted one request twice"), test.wantWarnings)
 		})
 	}
 }

@@ -3,10 +3,14 @@ package tidegate
 // Helpers for the tests that reach inside the package. Most of them run on the fake clock of synctest.
 
 import (
+	"bufio"
 	"bytes"
+	"context"
 	"crypto/rand"
+	"fmt"
 	"io"
 	"log/slog"
+	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -31,13 +35,28 @@ func newTestClient(t *testing.T, timeout time.Duration, urls ...string) *Client 
 // serviceURL is that of the real service, which test/outside/clients/go.test.ts starts.
 func serviceURL() string { return os.Getenv("TIDEGATE_URL") }
 
+// requestWithNewKey returns a request that the real service allows, because its key is unused.
 func requestWithNewKey() Request { return Request{Policy: "api", Key: rand.Text()} }
+
+// mustCheck makes a check that is expected to return a decision. Any goroutine may call it.
+func mustCheck(t *testing.T, client *Client, request Request) Decision {
+	t.Helper()
+	decision, err := client.Check(t.Context(), request)
+	assert.NoError(t, err)
+	return decision
+}
+
+// The sources of a decision.
+const (
+	sourceService  = "local" // the service counts in its own memory
+	sourceOutage   = "fail-open"
+	sourceOverload = "overload"
+)
 
 // assertCheckSource makes a check, and compares the source of its decision.
 func assertCheckSource(t *testing.T, client *Client, want string) {
 	t.Helper()
-	decision, err := client.Check(t.Context(), Request{Policy: "api", Key: "ada"})
-	assert.NoError(t, err)
+	decision := mustCheck(t, client, Request{Policy: "api", Key: "ada"})
 	assert.Equal(t, "Source", decision.Source, want)
 }
 
@@ -51,9 +70,29 @@ func together(count int, call func(index int)) {
 	group.Wait()
 }
 
+// serveOverPipes connects a client to serve, through a new connection in memory for each request. The argument of serve
+// is the body of a request, and its result is the JSON of the only answer's result.
+func serveOverPipes(client *Client, serve func(body []byte) string) {
+	handle := func(conn net.Conn) {
+		defer conn.Close()
+		request, err := http.ReadRequest(bufio.NewReader(conn))
+		if err != nil {
+			return
+		}
+		body, _ := io.ReadAll(request.Body)
+		fmt.Fprintf(conn, "HTTP/1.0 200 OK\r\n\r\n"+`{"answers":[{"result":%s}]}`, serve(body))
+	}
+
+	client.remote.transport.DialContext = func(context.Context, string, string) (net.Conn, error) {
+		clientEnd, serverEnd := net.Pipe()
+		go handle(serverEnd)
+		return clientEnd, nil
+	}
+}
+
 // A slowNetwork delays each request by a second, and records the number of calls in it.
 type slowNetwork struct {
-	losesResponses bool
+	losesResponses bool // after the service has carried out the calls
 
 	mu         sync.Mutex
 	batchSizes []int

@@ -37,17 +37,20 @@ func TestMiddlewareOptions(t *testing.T) {
 		Skip:   func(r *http.Request) bool { return r.FormValue("skip") != "" },
 	})
 
-	for _, step := range []struct {
-		path string
-		want int
+	// Each step continues with the counts of the earlier ones.
+	steps := []struct {
+		name       string
+		path       string
+		wantStatus int
 	}{
-		{"/a", statusAllowed},
-		{"/a", http.StatusTooManyRequests},
-		{"/a?skip=1", statusAllowed},
-		{"/b?plan=pro", statusAllowed},
-		{"/b?plan=pro", statusAllowed},
-	} {
-		assert.Equal(t, "status of "+step.path, get(t.Context(), limit, step.path).Code, step.want)
+		{name: "a cost of 3 uses up the limit", path: "/a", wantStatus: statusAllowed},
+		{name: "the same key is denied", path: "/a", wantStatus: http.StatusTooManyRequests},
+		{name: "a skipped request passes", path: "/a?skip=1", wantStatus: statusAllowed},
+		{name: "another key has its own count", path: "/b?plan=pro", wantStatus: statusAllowed},
+		{name: "its plan has room for more", path: "/b?plan=pro", wantStatus: statusAllowed},
+	}
+	for _, step := range steps {
+		assert.Equal(t, step.name+": status", get(t.Context(), limit, step.path).Code, step.wantStatus)
 	}
 }
 
@@ -68,7 +71,7 @@ func TestCustomLimitsAndACustomDenial(t *testing.T) {
 	denial := get(t.Context(), limit, "/")
 	assert.Equal(t, "second status", denial.Code, http.StatusPaymentRequired)
 	assert.Equal(t, "body", denial.Body.String(), "Buy credits\n")
-	assert.Equal(t, "has Retry-After", denial.Header().Get("Retry-After") != "", true)
+	assert.True(t, "has Retry-After", denial.Header().Get("Retry-After") != "")
 }
 
 func TestARequestThatEndsInTheQueueIsNotAllowed(t *testing.T) {
@@ -100,31 +103,52 @@ func TestMiddlewareSettlesHoweverTheResponseEnds(t *testing.T) {
 		Key:    func(*http.Request) string { return t.Name() },
 	})
 
-	for _, test := range []struct {
+	tests := []struct {
 		name     string
 		respond  func(http.ResponseWriter)
 		wantBody string
 	}{
-		{"panic", func(http.ResponseWriter) { panic("failed") }, ""},
-		{"only a status", func(w http.ResponseWriter) { w.WriteHeader(http.StatusNotFound) }, ""},
-		{"interim response", func(w http.ResponseWriter) {
-			w.WriteHeader(http.StatusEarlyHints)
-			w.WriteHeader(http.StatusServiceUnavailable)
-		}, ""},
-		{"optional interfaces", func(w http.ResponseWriter) {
-			w.(http.Flusher).Flush()
-			err := http.NewResponseController(w).SetWriteDeadline(time.Time{})
-			fmt.Fprint(w, err)
-		}, "<nil>"},
-		{"hijack", func(w http.ResponseWriter) {
-			conn, _, _ := http.NewResponseController(w).Hijack()
-			fmt.Fprint(conn, "HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nhijacked")
-			t.Cleanup(func() { conn.Close() })
-		}, "hijacked"},
-	} {
+		{
+			name:    "with a panic",
+			respond: func(http.ResponseWriter) { panic("failed") },
+		},
+		{
+			name:    "with only a status",
+			respond: func(w http.ResponseWriter) { w.WriteHeader(http.StatusNotFound) },
+		},
+		{
+			name: "after an interim response",
+			respond: func(w http.ResponseWriter) {
+				w.WriteHeader(http.StatusEarlyHints)
+				w.WriteHeader(http.StatusServiceUnavailable)
+			},
+		},
+		{
+			name: "after using the optional interfaces of the writer",
+			respond: func(w http.ResponseWriter) {
+				w.(http.Flusher).Flush()
+				err := http.NewResponseController(w).SetWriteDeadline(time.Time{})
+				fmt.Fprint(w, "error: ", err)
+			},
+			wantBody: "error: <nil>",
+		},
+		{
+			name: "on a hijacked connection",
+			respond: func(w http.ResponseWriter) {
+				conn, _, _ := http.NewResponseController(w).Hijack()
+				fmt.Fprint(conn, "HTTP/1.1 200 OK\r\nContent-Length: 8\r\n\r\nhijacked")
+				t.Cleanup(func() { conn.Close() })
+			},
+			wantBody: "hijacked",
+		},
+	}
+	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			handler := http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { test.respond(w) })
-			assert.Equal(t, "body", fetchBody(t, limit(handler)), test.wantBody)
+
+			body := fetchBody(t, limit(handler))
+
+			assert.Equal(t, "body", body, test.wantBody)
 			service.AwaitSettlement(t)
 		})
 	}

@@ -1,7 +1,6 @@
 package tidegate
 
-// Calls that queue for a slot, on the fake clock of synctest. An outage shows as the source "fail-open", and a decision
-// of the service as "local".
+// Calls that queue for a slot, on the fake clock of synctest.
 
 import (
 	"context"
@@ -42,6 +41,7 @@ func takeSlots(client *Client, count int) (release func()) {
 	return release
 }
 
+// blockQueueFor takes all slots, and releases them after d.
 func blockQueueFor(client *Client, d time.Duration) {
 	time.AfterFunc(d, takeSlots(client, callqueue.MaxInFlight))
 }
@@ -54,20 +54,24 @@ func fillQueue(client *Client) {
 }
 
 func TestACallIsShedUnsent(t *testing.T) {
-	for name, overload := range map[string]func(*Client){
-		"after five seconds":   func(c *Client) { blockQueueFor(c, 5001*time.Millisecond) },
-		"if the queue is full": fillQueue,
-	} {
-		t.Run(name, func(t *testing.T) {
+	tests := []struct {
+		name     string
+		overload func(*Client)
+	}{
+		{name: "after five seconds", overload: func(c *Client) { blockQueueFor(c, 5001*time.Millisecond) }},
+		{name: "if the queue is full", overload: fillQueue},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				client := newSilentClient(t)
 				var log strings.Builder
 				client.log.Logger = slog.New(slog.NewTextHandler(&log, nil))
-				overload(client)
+				test.overload(client)
 
-				assertCheckSource(t, client, "overload")
+				assertCheckSource(t, client, sourceOverload)
 				assert.Contains(t, "log", log.String(), "too busy")
-				assert.Equal(t, "endpoint is untried", client.remote.endpoints[0].isNew(), true)
+				assert.True(t, "endpoint is untried", client.remote.endpoints[0].isNew())
 				time.Sleep(time.Second) // synctest requires that all goroutines end
 			})
 		})
@@ -81,7 +85,7 @@ func TestACallerWhoHasLeftTheQueueIsNotCharged(t *testing.T) {
 
 		patient := func() {
 			request := requestWithNewKey()
-			decision, _ := client.Check(t.Context(), request)
+			decision := mustCheck(t, client, request)
 			assert.Equal(t, "Key", decision.Key, request.Key)
 		}
 		impatient := func() {
@@ -93,26 +97,32 @@ func TestACallerWhoHasLeftTheQueueIsNotCharged(t *testing.T) {
 		callers := []func(){impatient, impatient, patient, impatient, patient}
 		together(len(callers), func(index int) { callers[index]() })
 
+		// Only the two patient calls are sent.
 		network.assertBatchSizes(t, 2)
 	})
 }
 
+// backlogSize is a number of calls that takes several round trips.
+const backlogSize = 249
+
 func TestAFloodOfOneKeyIsServedAndDelaysNoOtherKey(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		const floodSize = 249
-		client := newNearlyTimedOutClient(t)
-		hot, start := requestWithNewKey(), time.Now()
+		client, start := newNearlyTimedOutClient(t), time.Now()
+		hotRequest := requestWithNewKey()
+		var flood sync.WaitGroup
+		for range backlogSize {
+			flood.Go(func() {
+				assert.Equal(t, "Source for the hot key", mustCheck(t, client, hotRequest).Source, sourceService)
+			})
+			synctest.Wait()
+		}
 
-		together(floodSize+1, func(index int) {
-			if index < floodSize {
-				decision, _ := client.Check(t.Context(), hot)
-				assert.Equal(t, "Source for the hot key", decision.Source, "local")
-				return
-			}
-			decision, _ := client.Check(t.Context(), requestWithNewKey())
-			assert.Equal(t, "other key allowed", decision.Allowed, true)
-			assert.Equal(t, "latency of the other key", time.Since(start), time.Second+time.Millisecond)
-		})
+		decision := mustCheck(t, client, requestWithNewKey())
+
+		assert.True(t, "other key allowed", decision.Allowed)
+		// It waits for its batch to gather, and for one round trip.
+		assert.Equal(t, "latency of the other key", time.Since(start), time.Millisecond+time.Second)
+		flood.Wait()
 	})
 }
 
@@ -120,8 +130,8 @@ func TestANewCallGoesBeforeABacklogOfDistinctKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, start := newNearlyTimedOutClient(t), time.Now()
 		check := func() {
-			decision, _ := client.Check(t.Context(), requestWithNewKey())
-			assert.Equal(t, "Source", decision.Source, "local")
+			decision := mustCheck(t, client, requestWithNewKey())
+			assert.Equal(t, "Source", decision.Source, sourceService)
 		}
 
 		var latecomer sync.WaitGroup
@@ -131,24 +141,26 @@ func TestANewCallGoesBeforeABacklogOfDistinctKeys(t *testing.T) {
 			// It gets a slot after the first round trip, and then needs one itself.
 			assert.Equal(t, "end of the new call", time.Since(start), 2*time.Second)
 		})
-		together(249, func(int) { check() })
+		together(backlogSize, func(int) { check() })
 		latecomer.Wait()
 	})
 }
 
 func TestTheOldestCallGoesFirst(t *testing.T) {
-	for name, test := range map[string]struct {
-		wait      time.Duration
-		hasFailed bool
+	tests := []struct {
+		name       string
+		blockedFor time.Duration
+		hasFailed  bool // another call fails just before the queue moves
 	}{
-		"behind a failure": {wait: time.Second, hasFailed: true},
-		"if it is late":    {wait: 6 * time.Second},
-	} {
-		t.Run(name, func(t *testing.T) {
+		{name: "behind a failure", blockedFor: time.Second, hasFailed: true},
+		{name: "if it has queued for over five seconds", blockedFor: 6 * time.Second},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
 				client := newSilentClient(t)
 				unblock := takeSlots(client, callqueue.MaxInFlight)
-				time.AfterFunc(test.wait, func() {
+				time.AfterFunc(test.blockedFor, func() {
 					if test.hasFailed {
 						client.remote.failedAt.setNow()
 					}
@@ -161,6 +173,7 @@ func TestTheOldestCallGoesFirst(t *testing.T) {
 					order = append(order, index)
 					release()
 				})
+
 				assert.EqualSlices(t, "order", order, []int{0, 1})
 			})
 		})
@@ -170,12 +183,12 @@ func TestTheOldestCallGoesFirst(t *testing.T) {
 func TestALateCallBehindAFailedCallIsAnOutage(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client := newSilentClient(t)
-		takeSlots(client, callqueue.MaxInFlight-1)
+		takeSlots(client, callqueue.MaxInFlight-1) // so the second call must queue behind the first
 
 		var ahead sync.WaitGroup
-		ahead.Go(func() { assertCheckSource(t, client, "fail-open") })
+		ahead.Go(func() { assertCheckSource(t, client, sourceOutage) })
 		time.Sleep(time.Millisecond)
-		assertCheckSource(t, client, "fail-open")
+		assertCheckSource(t, client, sourceOutage)
 		ahead.Wait()
 	})
 }
@@ -183,18 +196,29 @@ func TestALateCallBehindAFailedCallIsAnOutage(t *testing.T) {
 // A busy service accepts new connections late, so the first calls of a burst may wait longest.
 func TestInABurstTheTimeoutBeginsWithTheLastAnswer(t *testing.T) {
 	const lastAnswer = 200 * time.Millisecond
-	for class, wantOverload := range map[trafficClass]bool{normalTraffic: false, hotKeyTraffic: true} {
-		synctest.Test(t, func(t *testing.T) {
-			r, start := newSilentClient(t).remote, time.Now()
-			r.endpoints[0].lastAttempt.Store(&attempt{}) // a first call would get more time
-			time.AfterFunc(lastAnswer, func() {
-				r.congestedAt.setNow()
-				r.endpoints[0].repliedAt.setNow()
-			})
+	tests := []struct {
+		name         string
+		class        trafficClass
+		wantOverload bool
+	}{
+		{name: "a normal call ends as an outage", class: normalTraffic, wantOverload: false},
+		{name: "a call of a hot key ends as overload", class: hotKeyTraffic, wantOverload: true},
+	}
+	for _, test := range tests {
+		t.Run(test.name, func(t *testing.T) {
+			synctest.Test(t, func(t *testing.T) {
+				r, start := newSilentClient(t).remote, time.Now()
+				r.endpoints[0].lastAttempt.Store(&attempt{}) // a first call would get more time
+				time.AfterFunc(lastAnswer, func() {
+					r.congestedAt.setNow()
+					r.endpoints[0].repliedAt.setNow()
+				})
 
-			_, err := r.send(nil, class)
-			assert.Equal(t, "is overload", err == errOverload, wantOverload)
-			assert.Equal(t, "latency", time.Since(start), lastAnswer+250*time.Millisecond)
+				_, err := r.send(nil, test.class)
+
+				assert.Equal(t, "is overload", err == errOverload, test.wantOverload)
+				assert.Equal(t, "latency", time.Since(start), lastAnswer+250*time.Millisecond)
+			})
 		})
 	}
 }
@@ -209,7 +233,7 @@ func TestAStallDoesNotLetTheRestOfABurstPass(t *testing.T) {
 		blockQueueFor(client, failure+time.Millisecond)
 
 		// The first check has queued since before the last answer. The second arrives during the outage.
-		assertCheckSource(t, client, "overload")
-		assertCheckSource(t, client, "fail-open")
+		assertCheckSource(t, client, sourceOverload)
+		assertCheckSource(t, client, sourceOutage)
 	})
 }

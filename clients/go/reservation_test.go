@@ -16,9 +16,20 @@ import (
 
 func newJobRequest() tidegate.Request { return tidegate.Request{Policy: "jobs", Key: rand.Text()} }
 
-func TestRunSettlesAndReturnsTheErrorOfItsWork(t *testing.T) {
-	service, ctx, request := testservice.Start(t), t.Context(), newJobRequest()
+func mustReserve(t *testing.T, ctx context.Context, client *tidegate.Client, r tidegate.Request) *tidegate.Reservation {
+	t.Helper()
+	reservation, err := client.Reserve(ctx, r)
+	if err != nil {
+		t.Fatal(err)
+	}
+	return reservation
+}
 
+func TestRunSettlesAndReturnsTheErrorOfItsWork(t *testing.T) {
+	service, ctx := testservice.Start(t), t.Context()
+	request := newJobRequest()
+
+	// The second job starts only if the first has released the permit.
 	for _, workErr := range []error{nil, io.EOF} {
 		turn, _ := service.Client.Schedule(ctx, time.Minute, request)
 		err := turn.Run(ctx, func() error { return workErr })
@@ -28,8 +39,9 @@ func TestRunSettlesAndReturnsTheErrorOfItsWork(t *testing.T) {
 }
 
 func TestRunRunsNothingAfterADenial(t *testing.T) {
-	service, ctx, request := testservice.Start(t), t.Context(), newJobRequest()
-	service.Client.Reserve(ctx, request)
+	service, ctx := testservice.Start(t), t.Context()
+	request := newJobRequest()
+	mustReserve(t, ctx, service.Client, request) // takes the only permit
 	denial, _ := service.Client.Schedule(ctx, 0, request)
 
 	err := denial.Run(ctx, func() error { panic("the work has run") })
@@ -38,7 +50,7 @@ func TestRunRunsNothingAfterADenial(t *testing.T) {
 
 func TestRunSettlesAfterAPanic(t *testing.T) {
 	service, ctx := testservice.Start(t), t.Context()
-	reservation, _ := service.Client.Reserve(ctx, newJobRequest())
+	reservation := mustReserve(t, ctx, service.Client, newJobRequest())
 
 	recovered := panicOf(func() { reservation.Run(ctx, func() error { panic("failed") }) })
 	assert.Equal(t, "panic", recovered, "failed")
@@ -46,9 +58,11 @@ func TestRunSettlesAfterAPanic(t *testing.T) {
 }
 
 func TestAJobThatLeavesItsQueueHoldsUpNobody(t *testing.T) {
-	service, ctx, request := testservice.Start(t), t.Context(), newJobRequest()
-	first, _ := service.Client.Reserve(ctx, request)
+	service, ctx := testservice.Start(t), t.Context()
+	request := newJobRequest()
+	first := mustReserve(t, ctx, service.Client, request)
 
+	// A job is denied, and leaves before it gets that answer.
 	leaving, leave := context.WithCancel(ctx)
 	service.BeforeNextAnswer(leave)
 	_, err := service.Client.Schedule(leaving, tidegate.Never, request)
@@ -56,13 +70,14 @@ func TestAJobThatLeavesItsQueueHoldsUpNobody(t *testing.T) {
 
 	first.Settle(tidegate.Settlement{})
 	next, _ := service.Client.Schedule(ctx, time.Minute, request)
-	assert.Equal(t, "next job allowed", next.Allowed, true)
+	assert.True(t, "next job allowed", next.Allowed)
 }
 
 func TestALateSettlementIsLogged(t *testing.T) {
-	service, ctx, request := testservice.Start(t), t.Context(), newJobRequest()
-	reservation, _ := service.Client.Reserve(ctx, request)
-	assert.NoError(t, service.Client.Reset(ctx, request))
+	service, ctx := testservice.Start(t), t.Context()
+	request := newJobRequest()
+	reservation := mustReserve(t, ctx, service.Client, request)
+	assert.NoError(t, service.Client.Reset(ctx, request)) // the service forgets the reservation
 
 	reservation.Settle(tidegate.Settlement{})
 	assert.Contains(t, "log", service.Log.String(), "no longer has a reservation")
@@ -70,11 +85,11 @@ func TestALateSettlementIsLogged(t *testing.T) {
 
 func TestALostSettlementIsLogged(t *testing.T) {
 	service, ctx := testservice.Start(t), t.Context()
-	reservation, _ := service.Client.Reserve(ctx, newJobRequest())
+	reservation := mustReserve(t, ctx, service.Client, newJobRequest())
 	service.Close()
 
 	receipt, _ := reservation.Settle(tidegate.Settlement{})
-	assert.Equal(t, "Pending", receipt.Pending, true)
+	assert.True(t, "Pending", receipt.Pending)
 
 	service.Client.Close(ctx)
 	assert.Contains(t, "log", service.Log.String(), "A settlement was lost")
@@ -87,7 +102,7 @@ func TestTheSettlementOfACallerWhoHasLeftIsCharged(t *testing.T) {
 
 	for range callers {
 		ctx, leave := context.WithCancel(t.Context())
-		reservation, _ := client.Reserve(ctx, request)
+		reservation := mustReserve(t, ctx, client, request)
 		reservation.Run(ctx, func() error {
 			leave()
 			_, err := reservation.Settle(tidegate.Settlement{Used: tidegate.ByUnit{"tokens": tokensEach}})
@@ -100,15 +115,16 @@ func TestTheSettlementOfACallerWhoHasLeftIsCharged(t *testing.T) {
 }
 
 func TestAWrongSettlementThatIsSentAgainStillReleasesItsPermit(t *testing.T) {
-	service, ctx, request := testservice.Start(t), t.Context(), newJobRequest()
-	reservation, _ := service.Client.Reserve(ctx, request)
+	service, ctx := testservice.Start(t), t.Context()
+	request := newJobRequest()
+	reservation := mustReserve(t, ctx, service.Client, request)
 	twoCostsForOneRequest := tidegate.Settlement{UsedEach: []tidegate.Cost{tidegate.Units(1), tidegate.Units(1)}}
 
 	service.LoseNextAnswer()
 	receipt, _ := reservation.Settle(twoCostsForOneRequest)
-	assert.Equal(t, "Pending", receipt.Pending, true)
+	assert.True(t, "Pending", receipt.Pending)
 
-	service.Client.Close(ctx)
+	service.Client.Close(ctx) // sends the settlement again
 	decision, _ := service.Client.Check(ctx, request)
-	assert.Equal(t, "permit is free", decision.Allowed, true)
+	assert.True(t, "permit is free", decision.Allowed)
 }

@@ -29,6 +29,7 @@ import (
 const (
 	pushbackTrailer  = "grpc-retry-pushback-ms"
 	retryInfoTrailer = "google.rpc.retryinfo-bin"
+	doNotRetry       = "-1" // as a pushback
 )
 
 // An echoServer sends the key of the decision as a trailer or a header. Check ends with the status code in its request.
@@ -83,10 +84,16 @@ func assertCheck(t *testing.T, ctx context.Context, client health.HealthClient, 
 	return trailers
 }
 
-// assertMetadata compares all values of a header or a trailer.
-func assertMetadata(t *testing.T, md metadata.MD, name string, want ...string) {
+// assertNoMetadata checks that a header or a trailer is absent.
+func assertNoMetadata(t *testing.T, md metadata.MD, name string) {
 	t.Helper()
-	assert.EqualSlices(t, name, md[name], want)
+	assert.EqualSlices(t, name, md[name], nil)
+}
+
+// assertMetadata checks that a header or a trailer has exactly one value.
+func assertMetadata(t *testing.T, md metadata.MD, name, want string) {
+	t.Helper()
+	assert.EqualSlices(t, name, md[name], []string{want})
 }
 
 func TestADenialHasTrailersAndAPushback(t *testing.T) {
@@ -96,9 +103,10 @@ func TestADenialHasTrailersAndAPushback(t *testing.T) {
 	allowed := assertCheck(t, ctx, client, codes.OK)
 	assertMetadata(t, allowed, "ratelimit", `"api";r=2;t=86400`)
 	assertMetadata(t, allowed, "key", "2001:db8::/64")
+
 	assertCheck(t, ctx, client, codes.OK)
 	lastAllowed := assertCheck(t, ctx, client, codes.OK)
-	assertMetadata(t, lastAllowed, pushbackTrailer)
+	assertNoMetadata(t, lastAllowed, pushbackTrailer)
 
 	denied := assertCheck(t, ctx, client, codes.ResourceExhausted)
 	assertMetadata(t, denied, "ratelimit-policy", `"api";q=3;w=259200`)
@@ -107,20 +115,22 @@ func TestADenialHasTrailersAndAPushback(t *testing.T) {
 		t.Errorf("pushback = %q, want about a day", got)
 	}
 
+	// Without the header, the key is the address of the connection, which has its own count.
 	withoutProxy := assertCheck(t, t.Context(), client, codes.OK)
 	assertMetadata(t, withoutProxy, "key", "127.0.0.1")
 
 	// A wait beyond the deadline of the call stops its retries.
 	ctx, cancel := context.WithTimeout(ctx, time.Hour)
 	defer cancel()
-	assertMetadata(t, assertCheck(t, ctx, client, codes.ResourceExhausted), pushbackTrailer, "-1")
+	impatient := assertCheck(t, ctx, client, codes.ResourceExhausted)
+	assertMetadata(t, impatient, pushbackTrailer, doNotRetry)
 }
 
 func TestAMistakeIsInternalAndNotRetried(t *testing.T) {
 	client := serve(t, testservice.Start(t).Client, tidegategrpc.Options{Policy: "misspelt"})
 
 	trailers := assertCheck(t, t.Context(), client, codes.Internal)
-	assertMetadata(t, trailers, pushbackTrailer, "-1")
+	assertMetadata(t, trailers, pushbackTrailer, doNotRetry)
 }
 
 func TestACostAboveTheLimitIsNotRetried(t *testing.T) {
@@ -128,8 +138,8 @@ func TestACostAboveTheLimitIsNotRetried(t *testing.T) {
 	client := serve(t, testservice.Start(t).Client, tidegategrpc.Options{Policy: "api", Cost: cost})
 
 	trailers := assertCheck(t, t.Context(), client, codes.ResourceExhausted)
-	assertMetadata(t, trailers, pushbackTrailer, "-1")
-	assertMetadata(t, trailers, retryInfoTrailer)
+	assertMetadata(t, trailers, pushbackTrailer, doNotRetry)
+	assertNoMetadata(t, trailers, retryInfoTrailer)
 }
 
 func TestADenialDuringAnOutageIsUnavailableForASecond(t *testing.T) {
@@ -149,7 +159,7 @@ func TestADenialDuringAnOutageIsUnavailableForASecond(t *testing.T) {
 }
 
 func TestAMethodCanBeExempt(t *testing.T) {
-	options := tidegategrpc.Options{Policy: "misspelt"}
+	options := tidegategrpc.Options{Policy: "misspelt"} // so every call that is not exempt fails
 	// docs/start/go.md quotes this statement.
 	options.Skip = func(ctx context.Context) bool {
 		method, _ := grpc.Method(ctx)
@@ -158,7 +168,7 @@ func TestAMethodCanBeExempt(t *testing.T) {
 	client := serve(t, testservice.Start(t).Client, options)
 
 	trailers := assertCheck(t, t.Context(), client, codes.OK)
-	assertMetadata(t, trailers, pushbackTrailer)
+	assertNoMetadata(t, trailers, pushbackTrailer)
 
 	_, err := client.List(t.Context(), &health.HealthListRequest{})
 	assert.Equal(t, "code of another method", status.Code(err), codes.Internal)
@@ -178,7 +188,7 @@ func TestAStreamKeepsItsPermitBeyondTheTTL(t *testing.T) {
 	}
 
 	trailers := assertCheck(t, t.Context(), client, codes.ResourceExhausted)
-	assertMetadata(t, trailers, "key")
+	assertNoMetadata(t, trailers, "key")
 }
 
 func TestACallHoldsItsPermitUntilItEnds(t *testing.T) {

@@ -24,6 +24,18 @@ func EqualSlices[T comparable](t *testing.T, name string, got, want []T) {
 	}
 }
 
+// True fails the test unless a condition holds. statement describes the condition.
+func True(t *testing.T, statement string, condition bool) {
+	t.Helper()
+	Equal(t, statement, condition, true)
+}
+
+// False fails the test if a condition holds. statement describes the condition.
+func False(t *testing.T, statement string, condition bool) {
+	t.Helper()
+	Equal(t, statement, condition, false)
+}
+
 // Contains fails the test unless got contains part.
 func Contains(t *testing.T, name, got, part string) {
 	t.Helper()

@@ -3,6 +3,8 @@ package circuit
 import (
 	"testing"
 	"time"
+
+	"tidegate/internal/assert"
 )
 
 func TestCallsFromAPastOutageDoNotOpenTheCircuitAgain(t *testing.T) {
@@ -15,14 +17,10 @@ func TestCallsFromAPastOutageDoNotOpenTheCircuitAgain(t *testing.T) {
 	for range MaxFailures {
 		breaker.RecordFailure(duringOutage)
 	}
-	if breaker.IsOpen() {
-		t.Fatal("old calls have opened the circuit")
-	}
+	assert.False(t, "open after old calls have failed", breaker.IsOpen())
 
 	for range MaxFailures {
 		breaker.RecordFailure(time.Now())
 	}
-	if !breaker.IsOpen() {
-		t.Fatal("new failures have not opened the circuit")
-	}
+	assert.True(t, "open after new calls have failed", breaker.IsOpen())
 }
