@@ -31,13 +31,15 @@ type Measurement struct {
 	lagAtStart time.Duration
 }
 
-// Start begins a measurement, and keeps the heartbeat running for the given length of time.
+// Start begins a measurement, and keeps the heartbeat running for at least the given length of time.
 func (m *Meter) Start(length time.Duration) Measurement {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 
 	now := time.Now()
-	m.runUntil = now.Add(length)
+	if end := now.Add(length); end.After(m.runUntil) {
+		m.runUntil = end
+	}
 	if m.nextBeat.IsZero() {
 		m.scheduleBeatLocked()
 	}
