@@ -16,7 +16,7 @@ import {
   createRemoteUnits,
   type Moment,
 } from "../counts/remote-units.ts";
-import type { PreviousCount } from "./write-merger.ts";
+import type { PreviousCount } from "../replication/write-merger.ts";
 
 /** The received write that made the cut of its key grow. */
 interface ResettingWrite {

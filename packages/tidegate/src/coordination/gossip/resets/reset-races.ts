@@ -13,8 +13,8 @@ import { type CountedKey, type Register, registersOf } from "../counts/counted-k
 import { type Cut, isLocalReset, type LocalReset, unitsAfter } from "../counts/cut.ts";
 import { type NodeContext, sharesCount } from "../counts/node-context.ts";
 import type { NodeState } from "../counts/node-state.ts";
-import type { Compactor } from "./compactor.ts";
-import type { Replica } from "./replica.ts";
+import type { Compactor } from "../replication/compactor.ts";
+import type { Replica } from "../replication/replica.ts";
 
 export class ResetRaces {
   readonly #context: NodeContext;

@@ -16,12 +16,12 @@ import {
 } from "../counts/counted-key.ts";
 import { type Cut, type CutChange, extendCut, totalOf, type WriterCut } from "../counts/cut.ts";
 import { type NodeContext, sharesCount } from "../counts/node-context.ts";
-import type { Compactor } from "./compactor.ts";
-import { startWindows } from "./own-windows.ts";
-import type { Replica } from "./replica.ts";
+import type { Compactor } from "../replication/compactor.ts";
+import { startWindows } from "../replication/own-windows.ts";
+import type { Replica } from "../replication/replica.ts";
 import { hasRefundedClearedUnits, ResetRaces } from "./reset-races.ts";
-import type { PreviousCount } from "./write-merger.ts";
-import { writeRegister } from "./write-register.ts";
+import type { PreviousCount } from "../replication/write-merger.ts";
+import { writeRegister } from "../replication/write-register.ts";
 
 export class Resets {
   readonly #context: NodeContext;
