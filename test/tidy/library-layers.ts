@@ -114,7 +114,7 @@ export const LAYERS: readonly Layer[] = [
   },
   {
     files: [
-      "coordination/gossip/wire/state-page.ts",
+      "coordination/gossip/wire/count-format.ts",
       "coordination/gossip/state-transfer/saved-gossip.ts",
     ],
     may: [...DOWN, "coordination/gossip/", "stores/rows/"],
@@ -134,7 +134,7 @@ export const LAYERS: readonly Layer[] = [
       "coordination/gossip/counts/key-counts.ts",
       "coordination/gossip/state-transfer/saved-gossip.ts",
       "coordination/gossip/wire/signed-transport.ts",
-      "coordination/gossip/wire/state-page.ts",
+      "coordination/gossip/wire/count-format.ts",
     ],
     packages: [],
   },

@@ -3,14 +3,14 @@
 import type { GossipContext } from "../../ports/gossip-context.ts";
 import type { GossipStatus, Warning } from "../../ports/telemetry.ts";
 import { Allowance } from "./allowance/allowance.ts";
+import { evictKeys } from "./allowance/eviction.ts";
 import { KeyPolicies, type LimitLookup } from "./allowance/key-policies.ts";
-import { evictKeys, sumDebts, sweepKeys } from "./allowance/key-scans.ts";
+import { sumDebts, sweepKeys } from "./allowance/key-scans.ts";
 import { CountedKeys } from "./counts/counted-keys.ts";
 import type { CountingStore } from "./counts/counting-store.ts";
 import { Credit } from "./counts/credit.ts";
 import { createClusterView, type NodeContext } from "./counts/node-context.ts";
 import { NodeState } from "./counts/node-state.ts";
-import { HORIZON, OVER_LIMIT, RETENTION, spanUs, UNREACHABLE_AFTER } from "./spans.ts";
 import type { CheckedGossip } from "./gossip-options.ts";
 import { Gossiper } from "./gossiper.ts";
 import { Joining } from "./membership/joining.ts";
@@ -19,7 +19,9 @@ import { Compactor } from "./replication/compactor.ts";
 import { Publisher } from "./replication/publisher.ts";
 import { RemoteUsage } from "./replication/remote-usage.ts";
 import { Replica } from "./replication/replica.ts";
+import { Retirement } from "./replication/retirement.ts";
 import { Resets } from "./resets/resets.ts";
+import { HORIZON, OVER_LIMIT, RETENTION, spanUs, UNREACHABLE_AFTER } from "./spans.ts";
 import { KeyStates } from "./state-transfer/key-states.ts";
 import { PageServer } from "./state-transfer/page-server.ts";
 import { SavedGossip } from "./state-transfer/saved-gossip.ts";
@@ -130,8 +132,9 @@ function assembleCounting(options: GossipingOptions) {
     (MESSAGES_PER_ROUND * gossip.maxMessageBytes) / MIN_BYTES_PER_KEY,
   );
   const publisher = new Publisher(context, ownNode, maxKeysPerRound);
-  const compactor = new Compactor(context, replica);
-  const resets = new Resets(context, replica, compactor);
+  const retirement = new Retirement(context, replica);
+  const compactor = new Compactor(context, replica, retirement);
+  const resets = new Resets(context, replica, retirement);
 
   return { context, policies, usage, replica, publisher, compactor, resets };
 }
@@ -190,7 +193,7 @@ function readStatus(counting: Counting, peers: Peers, joining: Joining): GossipS
     joinTimedOut: joining.hasTimedOut,
     slowPeers: joining.slowPeers,
     lacksCounts: replica.catchUp.lacksCounts,
-    peers: peers.all(now),
+    peers: peers.status(now),
     rounds: cluster.round,
     lagMs: Math.round(peers.lagUs(now) / 1_000),
     keys: Math.max(store.size, keys.size),

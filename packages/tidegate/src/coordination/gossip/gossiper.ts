@@ -81,7 +81,7 @@ export class Gossiper {
     if (this.#phase === "closed") return;
 
     this.#cancelNextRound?.();
-    this.#requests.queue.stop();
+    this.#requests.stop();
     this.#earlyUpdates.stop();
     this.#phase = "leaving";
     await this.#leave();
@@ -119,7 +119,7 @@ export class Gossiper {
     if (this.#phase === "opening") return;
     pageServer.dropIdleListings(now);
     this.#sendProbes(now);
-    this.#requests.queue.start(this.#choosePartners(now), roundMs);
+    this.#requests.askInTurn(this.#choosePartners(now), roundMs);
     joining.update(now);
   }
 
@@ -138,7 +138,7 @@ export class Gossiper {
   /** Returns the peers to ask in this round, in order: some near ones, and when due, one in each other region. */
   #choosePartners(now: number): string[] {
     const { peers, gossip, replica } = this.#options;
-    const near = this.#chooseRandom(peers.near(), gossip.fanout);
+    const near = this.#chooseRandom(peers.nearAddresses(), gossip.fanout);
     if (now < this.#nextFarExchangeAt) return near;
     this.#nextFarExchangeAt = now + 1_000 * gossip.regionIntervalMs;
 
@@ -147,7 +147,9 @@ export class Gossiper {
     if (!isBridge) return near;
 
     // Far peers go first: a round may end before its last requests, and near ones are asked again in the next round.
-    const far = [...peers.far().values()].flatMap((addresses) => this.#chooseRandom(addresses, 1));
+    const far = [...peers.farAddressesByRegion().values()].flatMap((addresses) =>
+      this.#chooseRandom(addresses, 1),
+    );
     return [...far, ...near];
   }
 
@@ -157,7 +159,7 @@ export class Gossiper {
     const { hasJoined } = this.#context.cluster;
 
     const unreachableCount = hasJoined ? 1 : MAX_PROBES_WHILE_JOINING;
-    const unreachable = this.#chooseRandom(peers.unreachable(), unreachableCount);
+    const unreachable = this.#chooseRandom(peers.unreachableAddresses(), unreachableCount);
     // A node that lacks counts looks for a peer whose store it can copy.
     const possibleSources = stateTransfer.startRound(now);
     const transferSource = this.#chooseRandom(possibleSources, 1);
@@ -174,22 +176,22 @@ export class Gossiper {
   /** Starts up to `max` exchanges between two rounds, and returns their number. */
   #askNearPeersNow(max: number): number {
     // A peer that we have just asked gets the new counts in the push that follows its answer, unless it declines that.
-    const near = this.#options.peers.near();
+    const near = this.#options.peers.nearAddresses();
     const notYetAsked = near.filter((address) => !this.#requests.isWaitingFor(address));
 
     const chosen = this.#chooseRandom(notYetAsked, max);
-    this.#requests.queue.add(chosen);
+    this.#requests.enqueue(chosen);
     return chosen.length;
   }
 
   /** Publishes the last counts and the departure, and waits until a peer has them. */
   async #leave(): Promise<void> {
     const { peers, publisher, replica, timer } = this.#options;
-    const near = peers.near();
+    const near = peers.nearAddresses();
     publisher.publishAll(this.#context.steady());
     replica.own.announceDeparture();
 
-    const candidates = near.length > 0 ? near : [...peers.far().values()].flat();
+    const candidates = near.length > 0 ? near : [...peers.farAddressesByRegion().values()].flat();
     const targets = this.#chooseRandom(candidates, LEAVE_PEERS);
     if (targets.length === 0) return;
 

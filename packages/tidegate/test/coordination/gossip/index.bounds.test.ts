@@ -106,7 +106,7 @@ test("keys are found by policy and name, and take memory until they have no regi
   node.recordWrite(keys.addRegister(node, 2, one, 2), 2);
   for (const policy of [one.policyName, "login"]) keys.activate(policy, "k");
   assert.equal(keys.size, 2);
-  assert.equal(keys.recordsFill, usage.bytes / 10_000);
+  assert.equal(keys.budget.recordsFill, usage.bytes / 10_000);
 
   keys.filterActive(() => false);
   assert.equal(keys.size, 1);

@@ -13,8 +13,8 @@ import type { InternalTelemetry } from "../../../ports/telemetry.ts";
 import type { ActiveKey } from "../counts/counted-key.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import { clampWindows, startWindows } from "../replication/own-windows.ts";
+import { evictKeys } from "./eviction.ts";
 import type { KeyPolicies } from "./key-policies.ts";
-import { evictKeys } from "./key-scans.ts";
 import { passingFractionOf } from "./thinning.ts";
 
 export class OwnUsage {

@@ -1,4 +1,4 @@
-// The index of gossip's per-key records, and the accounts of their memory.
+// The index of gossip's per-key records.
 //
 // A key has a record while it has registers (the running totals that the nodes exchange), or while it is active (it
 // gets requests on this node). The records share one memory budget with the store that holds the counts. So all
@@ -8,44 +8,29 @@ import { LargeMap } from "../../../platform/large-map.ts";
 import { ownCopy } from "../../../policy/counted-key.ts";
 import { ActiveKeyOf } from "./active-key.ts";
 import { type ActiveKey, CountedKey, type KeyEstimates, type Register } from "./counted-key.ts";
-import type { Cut, Reset } from "./cut.ts";
+import type { Reset } from "./cut.ts";
+import {
+  ESTIMATES_BYTES,
+  MemoryBudget,
+  measureCut,
+  measureKey,
+  REGISTER_BYTES,
+  WINDOW_BYTES,
+} from "./memory-budget.ts";
 import type { NodeState } from "./node-state.ts";
 import { ResetHistory } from "./reset-history.ts";
 import type { WindowCount } from "./window-counts.ts";
 
-/** Measured sizes in memory, in bytes. KEY_BYTES does not include the key's name. */
-const KEY_BYTES = 244;
-const ESTIMATES_BYTES = 300;
-const REGISTER_BYTES = 200;
-/** Includes the state of thinning, which any active key may get. */
-const ACTIVE_BYTES = 410;
-/** Counted even for a window that registers share, because each needs its own when the window ends. */
-const WINDOW_BYTES = 72;
-/** Estimates for the cut of a reset, and for each writer and each total in it. */
-const CUT_BYTES = 200;
-const CUT_ENTRY_BYTES = 120;
-
-// A "fill" is a fraction of the memory budget.
-/** The records may grow until they and the store together reach this fill. */
-const MAX_TOTAL_FILL = 0.95;
-/** Even if the store has taken all memory, the records may grow to this fill. */
-const GUARANTEED_FILL = 0.5;
-/** This fill is reserved for active keys, so that registers cannot crowd them out. */
-const RESERVED_ACTIVE_FILL = 0.1;
-
 export class CountedKeys {
   readonly byPolicy = new Map<string, LargeMap<CountedKey>>();
   readonly resets = new ResetHistory();
-  readonly #maxBytes: number;
-  readonly #totalUsage: { bytes: number };
+  readonly budget: MemoryBudget;
   #active: ActiveKey[] = [];
   #size = 0;
-  #bytes = 0;
 
   /** @param totalUsage the store's memory counter. The bytes of the records are added to it. */
   constructor(maxBytes = Number.POSITIVE_INFINITY, totalUsage = { bytes: 0 }) {
-    this.#maxBytes = maxBytes;
-    this.#totalUsage = totalUsage;
+    this.budget = new MemoryBudget(maxBytes, totalUsage);
   }
 
   get size(): number {
@@ -71,7 +56,7 @@ export class CountedKeys {
     keysOfPolicy.set(added.name, added);
     this.byPolicy.set(policy, keysOfPolicy);
     this.#size += 1;
-    this.#addBytes(measureKey(name));
+    this.budget.add(measureKey(name));
     return added;
   }
 
@@ -79,7 +64,7 @@ export class CountedKeys {
   ensureEstimates(key: CountedKey): KeyEstimates {
     if (key.estimates === undefined) {
       key.estimates = { twin: undefined, shares: undefined };
-      this.#addBytes(ESTIMATES_BYTES);
+      this.budget.add(ESTIMATES_BYTES);
     }
     return key.estimates;
   }
@@ -90,7 +75,7 @@ export class CountedKeys {
     if (key.active === undefined) {
       key.active = new ActiveKeyOf(key, key.own);
       this.#active.push(key.active);
-      this.#addBytes(ACTIVE_BYTES);
+      this.budget.addActiveKey();
     }
     return key.active;
   }
@@ -118,7 +103,7 @@ export class CountedKeys {
   /** Adds a register of another node. */
   addRegister(node: NodeState, id: number, key: CountedKey, limitCount: number): Register {
     const register = node.addRegister(id, key, limitCount);
-    this.#addBytes(REGISTER_BYTES);
+    this.budget.add(REGISTER_BYTES);
     // An array that grows by push() takes three times the memory.
     key.registers = key.registers.concat(register);
     return register;
@@ -133,12 +118,12 @@ export class CountedKeys {
     }
 
     key.own = node.addRegister(node.version + 1, key, limitCount);
-    this.#addBytes(REGISTER_BYTES);
+    this.budget.add(REGISTER_BYTES);
     return key.own;
   }
 
   setWindows(register: Register, windows: readonly WindowCount[]): void {
-    this.#addBytes(WINDOW_BYTES * (windows.length - register.windowCount));
+    this.budget.add(WINDOW_BYTES * (windows.length - register.windowCount));
     register.windows = windows;
   }
 
@@ -149,7 +134,7 @@ export class CountedKeys {
 
     register.reset = reset;
     this.resets.addCut(key, reset.cut);
-    this.#addBytes(measureCut(reset.cut) + measureCut(this.resets.cutOf(key)) - bytesBefore);
+    this.budget.add(measureCut(reset.cut) + measureCut(this.resets.cutOf(key)) - bytesBefore);
   }
 
   /** Removes a node's registers that were last written at or before a version. All these writes must have arrived. */
@@ -166,52 +151,13 @@ export class CountedKeys {
       key.registers = key.registers.toSpliced(key.registers.indexOf(register), 1);
     }
 
-    this.#addBytes(-(REGISTER_BYTES + WINDOW_BYTES * windowCount + measureCut(reset?.cut)));
+    this.budget.add(-(REGISTER_BYTES + WINDOW_BYTES * windowCount + measureCut(reset?.cut)));
     this.#removeIfUnused(key);
-  }
-
-  /** The memory of the records. */
-  get bytes(): number {
-    return this.#bytes;
-  }
-
-  /** The fraction of the budget that the records take. */
-  get recordsFill(): number {
-    return this.#bytes / this.#maxBytes;
-  }
-
-  /** The fraction of the budget that the records and the store take together. */
-  get fillWithStore(): number {
-    return this.#totalUsage.bytes / this.#maxBytes;
-  }
-
-  /** Whether an active key must be evicted before another one is added. */
-  get isFull(): boolean {
-    return this.#spareFill <= 0 && this.#activeFill > RESERVED_ACTIVE_FILL;
-  }
-
-  /** How many more keys with one register would fit, if active keys were evicted to make room. */
-  get roomForKeys(): number {
-    const fillAfterEvictions = this.#spareFill + this.#activeFill - RESERVED_ACTIVE_FILL;
-    const bytesPerKey = KEY_BYTES + REGISTER_BYTES + WINDOW_BYTES;
-    return (fillAfterEvictions * this.#maxBytes) / bytesPerKey;
-  }
-
-  /**
-   * The fraction of the budget by which the records may still grow. If they take 20 % and the store 30 %, it is 45 %.
-   * If the store takes 80 %, it is still 30 %, and the store must evict keys.
-   */
-  get #spareFill(): number {
-    return Math.max(MAX_TOTAL_FILL - this.fillWithStore, GUARANTEED_FILL - this.recordsFill);
-  }
-
-  get #activeFill(): number {
-    return (this.#active.length * ACTIVE_BYTES) / this.#maxBytes;
   }
 
   #deactivate({ counted }: ActiveKey): void {
     counted.active = undefined;
-    this.#addBytes(-ACTIVE_BYTES);
+    this.budget.removeActiveKey();
     this.#removeIfUnused(counted);
   }
 
@@ -228,26 +174,6 @@ export class CountedKeys {
     const estimatesBytes = key.estimates === undefined ? 0 : ESTIMATES_BYTES;
     const cutBytes = measureCut(this.resets.cutOf(key));
     this.#size -= 1;
-    this.#addBytes(-(measureKey(key.name) + cutBytes + estimatesBytes));
+    this.budget.add(-(measureKey(key.name) + cutBytes + estimatesBytes));
   }
-
-  #addBytes(bytes: number): void {
-    this.#bytes += bytes;
-    this.#totalUsage.bytes += bytes;
-  }
-}
-
-/** A string takes up to two bytes for each code unit. */
-function measureKey(name: string): number {
-  return KEY_BYTES + 2 * name.length;
-}
-
-function measureCut(cut: Cut | undefined): number {
-  if (cut === undefined) return 0;
-
-  let entries = cut.size;
-  for (const { totals } of cut.values()) {
-    entries += totals.length;
-  }
-  return CUT_BYTES + CUT_ENTRY_BYTES * entries;
 }

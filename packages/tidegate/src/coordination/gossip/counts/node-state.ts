@@ -30,10 +30,13 @@ export class NodeState implements Writer {
   readonly instance: string;
   readonly address: string;
   readonly region: string;
+  /** The `asOf` of an earlier run at the same address, if there was one. */
+  readonly previousRunEnd: number;
   readonly liveness: Liveness = { isUnreachable: true, isObsolete: false };
   readonly log = new WriteLog();
   readonly windowPacker = new WindowPacker();
 
+  // The marks of the diagram. They only rise, and only through the methods below.
   /** All writes up to this version have arrived, or a later write has replaced them. */
   version = 0;
   /** Registers whose last write is not after this version are closed: compacted, and never written again. */
@@ -46,19 +49,21 @@ export class NodeState implements Writer {
   /** Our copy was complete at this time. Later writes may be missing. */
   asOf = Number.NEGATIVE_INFINITY;
   /** The node itself had the writes of all its peers up to this time, so it will not ask for older ones. */
-  knownAsOf = Number.NEGATIVE_INFINITY;
-  /** The `asOf` of an earlier run at the same address, if there was one. */
-  startedAfter = Number.NEGATIVE_INFINITY;
+  caughtUpUntil = Number.NEGATIVE_INFINITY;
 
   /** Whether the node has announced that it stops. */
   hasLeft = false;
   /** Whether the node ended long ago, and was already removed here once. Its registers must not count again. */
   isForgotten = false;
 
-  constructor(instance: string, { address = "", region = "" } = {}) {
+  constructor(
+    instance: string,
+    { address = "", region = "", previousRunEnd = Number.NEGATIVE_INFINITY } = {},
+  ) {
     this.instance = instance;
     this.address = address;
     this.region = region;
+    this.previousRunEnd = previousRunEnd;
   }
 
   /**
@@ -84,8 +89,8 @@ export class NodeState implements Writer {
     this.asOf = Math.max(this.asOf, time);
   }
 
-  raiseKnownAsOf(time: number): void {
-    this.knownAsOf = Math.max(this.knownAsOf, time);
+  raiseCaughtUpUntil(time: number): void {
+    this.caughtUpUntil = Math.max(this.caughtUpUntil, time);
   }
 
   /** For this node's own state, which always has all its writes. Call it before a message reports their age. */

@@ -45,15 +45,15 @@ export class ClusterSummary {
     const { replica, cluster, unreachableAfterUs } = this.#options;
     const isCatchingUp = now - replica.catchUp.lastTruncatedAt <= unreachableAfterUs;
     if (!isCatchingUp) {
-      replica.own.raiseKnownAsOf(Math.min(oldestAsOf(peers), now));
+      replica.own.raiseCaughtUpUntil(Math.min(oldestAsOf(peers), now));
     }
 
-    const reports = peers.map(({ knownAsOf, since, region }) => {
+    const reports = peers.map(({ caughtUpUntil, since, region }) => {
       // Soon after a peer has appeared, its report may be from before it had met this node.
-      const isValid = knownAsOf > since + this.#detector.timeoutUsFor(region);
-      return isValid ? knownAsOf : NEVER;
+      const isValid = caughtUpUntil > since + this.#detector.timeoutUsFor(region);
+      return isValid ? caughtUpUntil : NEVER;
     });
-    cluster.stableAsOf = Math.min(replica.own.knownAsOf, ...reports);
+    cluster.stableAsOf = Math.min(replica.own.caughtUpUntil, ...reports);
   }
 }
 

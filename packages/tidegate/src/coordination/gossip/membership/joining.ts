@@ -152,7 +152,7 @@ export class Joining {
     const { transport, peers } = this.#options;
     if (transport.isRejected?.() !== true) return false;
 
-    const reachesNoPeer = peers.unreachable().length === peers.addresses().length;
+    const reachesNoPeer = peers.unreachableAddresses().length === peers.addresses().length;
     return reachesNoPeer || now - this.#startedAt < MEMBERS_TIMEOUT_US;
   }
 }

@@ -14,7 +14,7 @@ export interface PeerRecord {
   /** We have all its counts up to this time. */
   readonly asOf: number;
   /** It has all counts of its own peers up to this time. */
-  readonly knownAsOf: number;
+  readonly caughtUpUntil: number;
 }
 
 /** In place of the instance id of a member from which no counts have arrived. */

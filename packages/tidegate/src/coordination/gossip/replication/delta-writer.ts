@@ -4,6 +4,7 @@
 import type { Register } from "../counts/counted-key.ts";
 import type { NodeState } from "../counts/node-state.ts";
 import type { MessageWriter } from "../wire/message-writer.ts";
+import type { NodeTable } from "./node-table.ts";
 
 /** Selects the writes that a peer needs. */
 export interface DeltaFilter {
@@ -21,13 +22,12 @@ export interface WrittenDelta {
 }
 
 export class DeltaWriter {
-  readonly #nodes: ReadonlyMap<string, NodeState>;
+  readonly #table: NodeTable;
   /** Selects the first node of the next message. It moves on, so that each node finds room in some message. */
   #cursor = 0;
 
-  /** @param nodes the live map of all nodes, including this one. */
-  constructor(nodes: ReadonlyMap<string, NodeState>) {
-    this.#nodes = nodes;
+  constructor(table: NodeTable) {
+    this.#table = table;
   }
 
   /**
@@ -40,7 +40,7 @@ export class DeltaWriter {
     { needsNode, needsRegister } = EVERYTHING,
   ): { isComplete: boolean; deltas: WrittenDelta[] } {
     const peerVersionOf = ({ instance }: NodeState) => peerVersions.get(instance) ?? 0;
-    const due = [...this.#nodes.values()].filter((node) => {
+    const due = [...this.#table.nodes()].filter((node) => {
       return node.version > peerVersionOf(node) && !node.isForgotten && needsNode(node);
     });
 

@@ -101,7 +101,7 @@ export function payAfterSilence(
 ): void {
   const { key, node: peer } = register;
   const now = steady();
-  const silenceUs = now - Math.max(peer.asOf, peer.startedAfter);
+  const silenceUs = now - Math.max(peer.asOf, peer.previousRunEnd);
   const isFirstContact = !Number.isFinite(peer.asOf);
   key.dropTwin();
 

@@ -4,20 +4,17 @@
 //
 // A message has a digest, which is the sender's version of each node, and deltas: for some nodes, the writes that the
 // receiver lacks. Old writes are compacted: each node's registers are removed up to a version, its low watermark.
-// If we lack writes that the sender has compacted, we have a gap, and must copy a peer's whole store. A node that ended
-// long ago is forgotten: its units stay in the store, so its registers must not count if a peer sends them again.
+// If we lack writes that the sender has compacted, we have a gap, and must copy a peer's whole store.
+// This file merges messages. node-table.ts keeps the nodes, and write-merger.ts updates their registers.
 
 import type { CountedKeys } from "../counts/counted-keys.ts";
-import { NodeState } from "../counts/node-state.ts";
+import type { NodeState } from "../counts/node-state.ts";
 import { MAX_AGE_MS, MAX_VERSION } from "../wire/layout.ts";
 import type { Delta, DigestEntry, Message } from "../wire/message.ts";
-import type { PageHead } from "../wire/state-page.ts";
 import { CatchUp } from "./catch-up.ts";
 import { DeltaWriter } from "./delta-writer.ts";
+import { NodeTable } from "./node-table.ts";
 import { type OnUpdate, WriteMerger } from "./write-merger.ts";
-
-/** The maximum number of tracked nodes, including their earlier runs. */
-const MAX_NODES = 2_048;
 
 /** The time of an event that has not happened. It is earlier than all others. */
 export const NEVER = Number.NEGATIVE_INFINITY;
@@ -50,23 +47,18 @@ export function versionsOf(digest: readonly DigestEntry[]): Map<string, number> 
   return new Map(digest.map(({ instance, version }) => [instance, version]));
 }
 
-export class Replica {
-  readonly own: NodeState;
+export class Replica extends NodeTable {
   readonly catchUp = new CatchUp();
-  /** By instance, which is the id of one run of a node. */
-  readonly #nodes = new Map<string, NodeState>();
   /** Writes the deltas of outgoing messages. */
-  readonly deltaWriter = new DeltaWriter(this.#nodes);
+  readonly deltaWriter = new DeltaWriter(this);
   readonly #keys: CountedKeys;
   readonly #writeMerger: WriteMerger;
   #phase: StartPhase = "joined";
-  #forgottenAsOf = NEVER;
 
   constructor(ownNode: NodeState, keys: CountedKeys, onUpdate: OnUpdate) {
-    this.own = ownNode;
+    super(ownNode, keys);
     this.#keys = keys;
     this.#writeMerger = new WriteMerger(keys, this.catchUp, onUpdate);
-    this.#nodes.set(ownNode.instance, ownNode);
   }
 
   /**
@@ -95,53 +87,12 @@ export class Replica {
     return { header, digest, page, isAnswer, roundTripUs: now - askedAt, versions, isComplete };
   }
 
-  /** All nodes, including this one. */
-  nodes(): Iterable<NodeState> {
-    return this.#nodes.values();
-  }
-
-  /** Returns the nodes that a digest lists. */
-  listed(): NodeState[] {
-    return [...this.#nodes.values()].filter(({ version }) => version > 0);
-  }
-
-  find(instance: string): NodeState | undefined {
-    return this.#nodes.get(instance);
-  }
-
-  /** Returns our version of an instance; 0 if it is unknown. */
-  versionOf(instance: string): number {
-    return this.#nodes.get(instance)?.version ?? 0;
-  }
-
-  /** Removes a node and its registers. Their units stay in the store. */
-  remove(node: NodeState): void {
-    this.#keys.compact(node, Number.POSITIVE_INFINITY);
-    this.#nodes.delete(node.instance);
-  }
-
   enterPhase(phase: StartPhase): void {
     this.#phase = phase;
   }
 
-  /** Nodes that ended before this time may have been removed here, although the store includes their units. */
-  get forgottenAsOf(): number {
-    return this.#forgottenAsOf;
-  }
-
-  raiseForgottenAsOf(time: number): void {
-    this.#forgottenAsOf = Math.max(this.#forgottenAsOf, time);
-  }
-
-  /** Call it with each copied page of a store. Its states include the nodes that its writer has removed. */
-  adoptForgotten({ forgottenAgeMs }: PageHead, writtenAt: number): void {
-    if (forgottenAgeMs < MAX_AGE_MS) {
-      this.raiseForgottenAsOf(writtenAt - 1_000 * forgottenAgeMs);
-    }
-  }
-
   #mergeDigestEntry(entry: DigestEntry, askedAt: number): void {
-    const node = this.#nodes.get(entry.instance);
+    const node = this.find(entry.instance);
     if (node === this.own) {
       this.#jumpPastPeerIfAhead(entry);
       return;
@@ -150,7 +101,7 @@ export class Replica {
 
     // Our copy is as complete as the sender's, so it is also as recent.
     node.raiseAsOf(askedAt - entry.ageUs);
-    node.raiseKnownAsOf(askedAt - entry.knownAgeUs);
+    node.raiseCaughtUpUntil(askedAt - entry.caughtUpAgeUs);
     if (node.isConsistent) {
       this.#keys.compact(node, entry.lowWatermark);
     }
@@ -201,9 +152,7 @@ export class Replica {
       this.#skipForgottenWrites(node, delta, asOf);
     }
 
-    const lacksCompactedWrites = delta.loggedAfter > node.version;
-    const hasFirstTotals = versionBefore === 0 && delta.registers.length > 0;
-    if (lacksCompactedWrites || (hasFirstTotals && this.#isJoiningEmpty(arrival))) {
+    if (this.#revealsGap(delta, node, versionBefore, arrival)) {
       this.catchUp.recordGap();
     }
     if (isNewer) {
@@ -225,12 +174,15 @@ export class Replica {
     }
   }
 
-  /**
-   * An empty node that joins a running cluster has a gap even if nothing is compacted, because a total does not show
-   * how far a bucket has refilled since.
-   */
-  #isJoiningEmpty({ senderHasJoined }: Arrival): boolean {
-    return this.#phase === "empty" && senderHasJoined;
+  /** Whether we need a copy of a peer's store, because the writes of a delta are not enough. */
+  #revealsGap(delta: Delta, node: NodeState, versionBefore: number, arrival: Arrival): boolean {
+    const lacksCompactedWrites = delta.loggedAfter > node.version;
+    if (lacksCompactedWrites) return true;
+
+    // An empty node that joins a running cluster has a gap even if nothing is compacted, because a total does not show
+    // how far a bucket has refilled since.
+    const hasFirstTotals = versionBefore === 0 && delta.registers.length > 0;
+    return hasFirstTotals && this.#phase === "empty" && arrival.senderHasJoined;
   }
 
   /**
@@ -240,50 +192,22 @@ export class Replica {
   #admitNode(delta: Delta, asOf: number | undefined): NodeState | undefined {
     if (delta.instance === this.own.instance) return undefined;
 
-    const known = this.#nodes.get(delta.instance);
+    const known = this.find(delta.instance);
     if (known !== undefined && delta.hasLeft) {
       known.hasLeft = true;
     }
 
     if (delta.from > (known?.version ?? 0)) return undefined;
-    return known ?? this.#addNode(delta, asOf);
+    return known ?? this.add(delta, asOf);
   }
 
-  #addNode({ instance, address, region, hasLeft }: Delta, asOf: number | undefined): NodeState {
-    if (this.#nodes.size >= MAX_NODES) {
-      this.remove(this.#findLeastUseful());
-    }
-
-    const node = new NodeState(instance, { address, region });
-    node.hasLeft = hasLeft;
-    node.isForgotten = asOf !== undefined && asOf <= this.#forgottenAsOf;
-
-    const earlierRun = this.listed().find((other) => other.address === address);
-    if (earlierRun !== undefined && earlierRun.asOf < (asOf ?? NEVER)) {
-      node.startedAfter = earlierRun.asOf;
-    }
-
-    this.#nodes.set(instance, node);
-    return node;
-  }
-
-  /** Returns an obsolete node if there is one, and among equals the one with the oldest counts. */
-  #findLeastUseful(): NodeState {
-    const others = [...this.#nodes.values()].filter((node) => node !== this.own);
-    return others.reduce((worst, node) => {
-      const { isObsolete } = node.liveness;
-      if (isObsolete !== worst.liveness.isObsolete) return isObsolete ? node : worst;
-      return node.asOf < worst.asOf ? node : worst;
-    });
-  }
-
-  /** The store already includes the units of a forgotten node, so we take its version without its registers. */
+  /** A node that was removed here once has its units in the store. So we take its version, without its registers. */
   #skipForgottenWrites(node: NodeState, delta: Delta, asOf: number | undefined): void {
     node.raiseVersion(delta.to);
     this.#keys.compact(node, node.version);
 
     // If the node turns out to have run since, we may have skipped new units.
-    const hasRunSince = asOf !== undefined && asOf > this.#forgottenAsOf;
+    const hasRunSince = asOf !== undefined && asOf > this.forgottenAsOf;
     if (hasRunSince) {
       node.isForgotten = false;
       this.catchUp.recordGap();

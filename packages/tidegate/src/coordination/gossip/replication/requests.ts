@@ -6,6 +6,7 @@
 // - A peer whose counts need several messages gets a bounded number of follow-ups.    followUp()
 // - Extra requests between two rounds skip a peer that was just asked.                isWaitingFor()
 //
+// The answer to a request is an "ack". A peer that has asked us may also answer our ack, with a "push" of its counts.
 // A node may answer under another address than the one that was asked. Answers are recorded under the asked one.
 
 import type { Timer } from "../../../ports/timer.ts";
@@ -34,9 +35,10 @@ const MAX_FOLLOW_UPS = 16;
 const ASK_AGAIN_US = 50_000;
 
 export class Requests {
-  readonly answers: ExpectedAnswers;
+  /** Shows whether a large answer is in flight. */
+  readonly #answers: ExpectedAnswers;
   /** Passes the addresses of a round to `ask()`, at its own pace. */
-  readonly queue: RequestQueue;
+  readonly #queue: RequestQueue;
   readonly #options: RequestsOptions;
   readonly #congestion = new Congestion();
 
@@ -47,14 +49,14 @@ export class Requests {
   constructor(options: RequestsOptions) {
     const { gossip, timer, steady } = options;
     this.#options = options;
-    this.answers = new ExpectedAnswers({
+    this.#answers = new ExpectedAnswers({
       steady,
       timeoutMs: gossip.intervalMs / gossip.fanout,
       maxTimeoutMs: MAX_TIMEOUT_ROUNDS * gossip.intervalMs,
     });
-    this.queue = new RequestQueue({
+    this.#queue = new RequestQueue({
       timer,
-      answers: this.answers,
+      answers: this.#answers,
       send: (address) => this.ask(address),
     });
   }
@@ -65,11 +67,31 @@ export class Requests {
     this.#congestion.forgetIdlePeers(now);
   }
 
+  /** Asks the partners of a round, in order. Requests that remain from the round before are dropped. */
+  askInTurn(addresses: readonly string[], roundMs: number): void {
+    this.#queue.start(addresses, roundMs);
+  }
+
+  /** Adds partners to the present round. */
+  enqueue(addresses: readonly string[]): void {
+    this.#queue.add(addresses);
+  }
+
+  /** Goes on with the round. Call it once an answer has been handled, so that its follow-ups go first. */
+  askNext(): void {
+    this.#queue.sendNext();
+  }
+
+  /** Drops the requests that are still queued. */
+  stop(): void {
+    this.#queue.stop();
+  }
+
   /** Sends a request, unless the peer is congested. The queue waits for its answer. */
   ask(address: string): void {
     if (this.#isHeldBack(address)) return;
 
-    this.answers.expect(address);
+    this.#answers.expect(address);
     this.startWaitingFor(address);
     this.#send(address);
   }
@@ -89,8 +111,22 @@ export class Requests {
     this.ask(address);
   }
 
-  /** Records the direct answer to a request. */
+  get isLargeAnswerInFlight(): boolean {
+    return this.#answers.isLargeOneInFlight;
+  }
+
+  /** Makes the queue wait for a peer's push, as for an ack. */
+  expectPush(address: string): void {
+    this.#answers.expect(address);
+  }
+
+  recordPush(address: string, bytes: number): void {
+    this.#answers.record(address, bytes);
+  }
+
+  /** Ends a request: the queue, the congestion control and `isWaitingFor()` all learn of its answer. */
   recordAck(address: string, ack: { roundTripUs: number; bytes: number }, now: number): void {
+    this.#answers.record(address, ack.bytes);
     this.#congestion.recordAnswer(address, ack, now);
     this.#waitingSince.delete(address);
   }

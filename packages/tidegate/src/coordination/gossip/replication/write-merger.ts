@@ -54,7 +54,7 @@ export class WriteMerger {
   /** Only a new register needs memory. A file is read only once, so loading goes on even if the memory is full. */
   #hasRoomFor(received: ReceivedRegister, { source }: Origin): boolean {
     const isNew = received.names !== undefined;
-    const isFull = this.#keys.recordsFill >= 1;
+    const isFull = this.#keys.budget.recordsFill >= 1;
     return !isNew || !isFull || source === "file";
   }
 

@@ -13,18 +13,18 @@ import { type CountedKey, type Register, registersOf } from "../counts/counted-k
 import { type Cut, isLocalReset, type LocalReset, unitsAfter } from "../counts/cut.ts";
 import { type NodeContext, sharesCount } from "../counts/node-context.ts";
 import type { NodeState } from "../counts/node-state.ts";
-import type { Compactor } from "../replication/compactor.ts";
 import type { Replica } from "../replication/replica.ts";
+import type { Retirement } from "../replication/retirement.ts";
 
 export class ResetRaces {
   readonly #context: NodeContext;
   readonly #replica: Replica;
-  readonly #compactor: Compactor;
+  readonly #retirement: Retirement;
 
-  constructor(context: NodeContext, replica: Replica, compactor: Compactor) {
+  constructor(context: NodeContext, replica: Replica, retirement: Retirement) {
     this.#context = context;
     this.#replica = replica;
-    this.#compactor = compactor;
+    this.#retirement = retirement;
   }
 
   /**
@@ -65,7 +65,7 @@ export class ResetRaces {
 
     // The cut omits this node, so all its writes came later. But a retired node has ended, and may be omitted only
     // because the resetting node has forgotten it.
-    return compactedUpTo > 0 && !this.#compactor.isRetired(node);
+    return compactedUpTo > 0 && !this.#retirement.isRetired(node);
   }
 }
 

@@ -16,22 +16,22 @@ import {
 } from "../counts/counted-key.ts";
 import { type Cut, type CutChange, extendCut, totalOf, type WriterCut } from "../counts/cut.ts";
 import { type NodeContext, sharesCount } from "../counts/node-context.ts";
-import type { Compactor } from "../replication/compactor.ts";
 import { startWindows } from "../replication/own-windows.ts";
 import type { Replica } from "../replication/replica.ts";
-import { hasRefundedClearedUnits, ResetRaces } from "./reset-races.ts";
+import type { Retirement } from "../replication/retirement.ts";
 import type { PreviousCount } from "../replication/write-merger.ts";
 import { writeRegister } from "../replication/write-register.ts";
+import { hasRefundedClearedUnits, ResetRaces } from "./reset-races.ts";
 
 export class Resets {
   readonly #context: NodeContext;
   readonly #replica: Replica;
   readonly #races: ResetRaces;
 
-  constructor(context: NodeContext, replica: Replica, compactor: Compactor) {
+  constructor(context: NodeContext, replica: Replica, retirement: Retirement) {
     this.#context = context;
     this.#replica = replica;
-    this.#races = new ResetRaces(context, replica, compactor);
+    this.#races = new ResetRaces(context, replica, retirement);
   }
 
   /** Publishes a reset of all units that this node has of a key. Reset the key in the store first. */

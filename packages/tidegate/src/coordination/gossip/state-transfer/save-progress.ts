@@ -47,25 +47,20 @@ export class SaveProgress {
     return this.#fileVersions.get(instance) ?? 0;
   }
 
-  /** Looks for misses since the last check, and returns the health of the file. */
-  checkHealth(): FileHealth {
+  /** Looks for misses since the last update, and returns the health of the file. */
+  updateHealth(): FileHealth {
     const { pagesApplied } = this.#stateTransfer;
-    let hasMissed = pagesApplied !== this.#checkedPages;
-    this.#checkedPages = pagesApplied;
-
-    // A new map, so that removed nodes drop out.
-    const checked = new Map<string, number>();
-    for (const node of this.#replica.listed()) {
-      const { instance, lowWatermark: compactedUpTo, isForgotten } = node;
-      const savedUpTo = Math.max(this.#checkedVersions.get(instance) ?? 0, this.versionOf(node));
-      hasMissed ||= compactedUpTo > savedUpTo && !isForgotten;
-      checked.set(instance, Math.max(compactedUpTo, savedUpTo));
-    }
-    this.#checkedVersions = checked;
-
-    if (hasMissed) {
+    const nodes = this.#replica.listed();
+    const hasCopiedPage = pagesApplied !== this.#checkedPages;
+    if (hasCopiedPage || nodes.some((node) => this.#hasCompactedUnsavedWrites(node))) {
       this.#health = "broken";
     }
+
+    // Each miss counts only once. The map is a new one, so that removed nodes drop out.
+    this.#checkedPages = pagesApplied;
+    this.#checkedVersions = new Map(
+      nodes.map((node) => [node.instance, Math.max(node.lowWatermark, this.#accountedFor(node))]),
+    );
     return this.#health;
   }
 
@@ -76,12 +71,17 @@ export class SaveProgress {
     }
   }
 
-  /** Records deltas, the runs of writes in one line, as saved. Returns their keys whose state that line must have. */
-  recordDeltas(deltas: readonly WrittenDelta[]): CountedKey[] {
+  /** Records deltas as saved. A delta is a run of one node's writes, from one version to another. */
+  recordDeltas(deltas: readonly WrittenDelta[]): void {
+    for (const { node, to } of deltas) {
+      this.#fileVersions.set(node.instance, to);
+    }
+  }
+
+  /** Returns the keys of some deltas whose present state the file lacks, each once. The caller must save them. */
+  takeUnsavedKeys(deltas: readonly WrittenDelta[]): CountedKey[] {
     const keys: CountedKey[] = [];
     for (const { node, from, to } of deltas) {
-      this.#fileVersions.set(node.instance, to);
-
       node.visitAfter(from, ({ key }, version) => {
         if (version > to) return false;
 
@@ -96,7 +96,7 @@ export class SaveProgress {
   }
 
   beginSnapshot(): void {
-    if (this.checkHealth() === "broken") {
+    if (this.updateHealth() === "broken") {
       this.#health = "repairing";
     }
     this.#fileVersions.clear();
@@ -107,5 +107,15 @@ export class SaveProgress {
     if (this.#health === "repairing") {
       this.#health = "whole";
     }
+  }
+
+  /** A node's registers are compacted up to its low watermark. Those of a forgotten node are skipped, not missed. */
+  #hasCompactedUnsavedWrites(node: NodeState): boolean {
+    return node.lowWatermark > this.#accountedFor(node) && !node.isForgotten;
+  }
+
+  /** Returns the version up to which the writes of a node are saved, or were counted as a miss. */
+  #accountedFor(node: NodeState): number {
+    return Math.max(this.#checkedVersions.get(node.instance) ?? 0, this.versionOf(node));
   }
 }

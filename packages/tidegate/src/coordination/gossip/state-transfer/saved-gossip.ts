@@ -120,7 +120,7 @@ export class SavedGossip implements SavedLines {
   }
 
   get needsSnapshot(): boolean {
-    const isBroken = this.#progress.checkHealth() === "broken";
+    const isBroken = this.#progress.updateHealth() === "broken";
     // During a state transfer, the next page would outdate the snapshot at once.
     const canRepair = isBroken && !this.#options.stateTransfer.isRunning;
     return canRepair || this.#rowSaver.needsSnapshot;
@@ -175,7 +175,8 @@ export class SavedGossip implements SavedLines {
     const writer = this.#startMessage();
 
     const { deltas } = replica.deltaWriter.write(writer, this.#progress.versions);
-    const keys = this.#progress.recordDeltas(deltas);
+    this.#progress.recordDeltas(deltas);
+    const keys = this.#progress.takeUnsavedKeys(deltas);
     writer.page(this.#createPageHead(), states.readRecords(keys), NO_SIZE_LIMIT);
     return this.#endLine(mark, writer);
   }
@@ -192,7 +193,7 @@ export class SavedGossip implements SavedLines {
   #startMessage(): MessageWriter {
     const { replica } = this.#options;
     const { steady } = this.#context;
-    const isWhole = this.#progress.checkHealth() === "whole";
+    const isWhole = this.#progress.updateHealth() === "whole";
     replica.own.markCurrent(steady());
 
     const hasAllCounts = replica.catchUp.hasAllCounts && isWhole;

@@ -45,7 +45,7 @@ export function loadLines(
   const forgotten = closeForgottenNodes(context, replica);
 
   // If the node restarted with less memory, drop the registers so that they do not evict the states.
-  const isMemoryFull = context.keys.roomForKeys < 1;
+  const isMemoryFull = context.keys.budget.roomForKeys < 1;
   if (isMemoryFull) {
     for (const node of replica.nodes()) {
       context.keys.compact(node, node.version);

@@ -15,10 +15,11 @@ import type { NodeContext } from "../counts/node-context.ts";
 import type { Peers } from "../membership/peers.ts";
 import type { ReceivedMessage, Replica } from "../replication/replica.ts";
 import { NO_NEXT_PAGE } from "../wire/layout.ts";
-import type { Header, PageCursor } from "../wire/message.ts";
+import type { PageCursor } from "../wire/message.ts";
 import type { KeyStates } from "./key-states.ts";
 import { MergeProgress } from "./merge-progress.ts";
 import { MAX_BUSY_US, PageClient } from "./page-client.ts";
+import { coversOurWrites, shouldSwitchSource } from "./source-rules.ts";
 
 export interface StateTransferOptions {
   readonly replica: Replica;
@@ -129,42 +130,20 @@ export class StateTransfer {
   }
 
   #shouldCopyFrom({ header, versions }: ReceivedMessage, now: number): boolean {
+    const { replica, peers } = this.#options;
     if (this.hasMerged(header.address) && !header.hasAllCounts) return false;
 
     const running = this.#transfer;
-    if (running !== undefined && !this.#shouldSwitchSource(running, header)) return false;
+    if (running !== undefined && !shouldSwitchSource(replica, running, header)) return false;
 
     // Prefer a peer in this region, because other regions lack our counts of regional policies.
     const isFar = header.region !== this.#context.region;
     const mayFindNearPeer =
       now - this.#firstAnswerInGapAt < this.#context.horizonUs ||
-      this.#options.peers.near().some((address) => !this.hasMerged(address));
+      peers.nearAddresses().some((address) => !this.hasMerged(address));
     if (isFar && mayFindNearPeer) return false;
 
-    return this.#coversOurWrites(versions);
-  }
-
-  /** We abandon a running transfer if its source is gone, or to get exact counts in place of merged ones. */
-  #shouldSwitchSource(running: PageClient, candidate: Header): boolean {
-    const isUnreachable = ({ instance }: Header) => {
-      return this.#options.replica.find(instance)?.liveness.isUnreachable === true;
-    };
-    if (isUnreachable(running.source) && !isUnreachable(candidate)) return true;
-    return candidate.hasAllCounts && !running.isExact;
-  }
-
-  /**
-   * We correct a peer's states by our registers, the nodes' recent totals. That works only if the peer has the writes
-   * that we have compacted, and lists every node that has registers here.
-   */
-  #coversOurWrites(peerVersions: ReadonlyMap<string, number>): boolean {
-    return this.#options.replica.listed().every((node) => {
-      if (node.isForgotten) return true;
-      const peerVersion = peerVersions.get(node.instance) ?? 0;
-      const hasCompactedWrites = peerVersion >= node.loggedAfter;
-      const listsNodeIfNeeded = node.log.size === 0 || peerVersion > 0;
-      return hasCompactedWrites && listsNodeIfNeeded;
-    });
+    return coversOurWrites(replica, versions);
   }
 
   #startTransfer(ack: ReceivedMessage, now: number): void {
@@ -178,7 +157,7 @@ export class StateTransfer {
   /** Handles an answer from the source of the running transfer. Returns whether it had a page that is not the last. */
   #continueTransfer(transfer: PageClient, ack: ReceivedMessage, now: number): boolean {
     const page = transfer.receive(ack, now);
-    if (page === undefined || !this.#coversOurWrites(ack.versions)) return false;
+    if (page === undefined || !coversOurWrites(this.#options.replica, ack.versions)) return false;
 
     const differences = transfer.applyPage(page, ack, now);
     this.#merge.recordPage(differences);

@@ -71,13 +71,13 @@ export class MessageWriter {
   digest(nodes: readonly NodeState[]): void {
     const writer = this.#writer;
     writer.number(nodes.length);
-    for (const { instance, version, lowWatermark, asOf, knownAsOf } of nodes) {
+    for (const { instance, version, lowWatermark, asOf, caughtUpUntil } of nodes) {
       writer.encoded(instance, "hex");
       writer.number(version);
       // The watermark is usually close to the version, so its distance is shorter to write.
       writer.number(version - lowWatermark);
       writer.number(this.#ageMs(asOf));
-      writer.number(this.#ageMs(knownAsOf));
+      writer.number(this.#ageMs(caughtUpUntil));
       writer.emptyExtension();
     }
 

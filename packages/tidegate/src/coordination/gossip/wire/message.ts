@@ -71,7 +71,7 @@ export interface DigestEntry {
   /** The time since this copy was last known to be complete. */
   readonly ageUs: number;
   /** The time since that instance was last known to have the counts of all its peers. */
-  readonly knownAgeUs: number;
+  readonly caughtUpAgeUs: number;
 }
 
 /** The registers that one instance has written after the version `from`, up to the version `to`. */

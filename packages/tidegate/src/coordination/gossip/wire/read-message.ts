@@ -115,9 +115,9 @@ function readDigestEntry(reader: ByteReader): DigestEntry {
   const version = readVersion(reader);
   const lowWatermark = Math.max(version - reader.number(), 0);
   const ageUs = readAgeUs(reader);
-  const knownAgeUs = readAgeUs(reader);
+  const caughtUpAgeUs = readAgeUs(reader);
   reader.skipExtension();
-  return { instance, version, lowWatermark, ageUs, knownAgeUs };
+  return { instance, version, lowWatermark, ageUs, caughtUpAgeUs };
 }
 
 function readDeltas(reader: ByteReader): { deltas: Delta[]; isTruncated: boolean } {

@@ -16,7 +16,7 @@ test("an active key takes about the bytes that are counted for it", () => {
     { length: 20_000 },
     (_, index) => keys.findOrAdd("api", `${index}`).name,
   );
-  const before = { real: heapUsed(), counted: keys.bytes };
+  const before = { real: heapUsed(), counted: keys.budget.bytes };
 
   for (const name of names) {
     const key = keys.activate("api", name);
@@ -27,7 +27,7 @@ test("an active key takes about the bytes that are counted for it", () => {
     Object.assign(key.demand, { unitsPerSecond: 0.5, requestedAt: 0.5 });
   }
 
-  const ratio = (heapUsed() - before.real) / (keys.bytes - before.counted);
+  const ratio = (heapUsed() - before.real) / (keys.budget.bytes - before.counted);
   assert.ok(
     ratio > 0.9 && ratio < 1.1,
     `${names.length} keys take ${ratio} times the counted bytes`,
@@ -36,17 +36,17 @@ test("an active key takes about the bytes that are counted for it", () => {
 
 test("the bytes of resets are counted until their registers are compacted", () => {
   const { keys } = createRig([fixedWindow({ limit: 10, window: "1m" })]).context;
-  const empty = keys.bytes;
+  const empty = keys.budget.bytes;
   const node = nodeStateOf("1".repeat(16));
   const register = keys.addOwn(node, keys.findOrAdd("api", "reset"), 1);
   node.recordWrite(register, register.id);
 
   for (const instance of ["a", "b"]) {
-    const before = keys.bytes;
+    const before = keys.budget.bytes;
     keys.setReset(register, { version: 2, cut: new Map([[instance, { version: 1, totals: [] }]]) });
-    assert.ok(keys.bytes > before);
+    assert.ok(keys.budget.bytes > before);
   }
 
   keys.compact(node, node.version);
-  assert.equal(keys.bytes, empty);
+  assert.equal(keys.budget.bytes, empty);
 });

@@ -59,7 +59,7 @@ function createPeers(members: string[]) {
       readInto(replica, messageOf([[node, 0]], now), now);
       return node;
     },
-    states: (now: number) => peers.all(now).map(({ address, state }) => `${address} ${state}`),
+    states: (now: number) => peers.status(now).map(({ address, state }) => `${address} ${state}`),
   };
 }
 
@@ -104,7 +104,7 @@ test("a node that restarts at its address is one node, with its new instance", (
   assert.equal(cluster.reachable, 2);
   assert.equal(replica.find(first.instance)!.liveness.isObsolete, true);
   assert.equal(replica.find(second.instance)!.liveness.isObsolete, false);
-  assert.equal(peers.all(50_000)[0]!.instance, second.instance);
+  assert.equal(peers.status(50_000)[0]!.instance, second.instance);
   assert.deepEqual(changes, ["b:1 reachable"], "the restart is no change of state");
 });
 
@@ -196,8 +196,8 @@ test("nodes of other regions have a longer timeout, and are reported separately"
   receiveFrom("us:2", 1_000, undefined, "us");
   peers.refresh(1_000);
 
-  assert.deepEqual(peers.near(), ["b:1"]);
-  assert.deepEqual([...peers.far()], [["us", ["us:1", "us:2"]]]);
+  assert.deepEqual(peers.nearAddresses(), ["b:1"]);
+  assert.deepEqual([...peers.farAddressesByRegion()], [["us", ["us:1", "us:2"]]]);
   assert.deepEqual(peers.nearInstances(), ["0000000000000001", "00000000000000aa"]);
 
   refreshBetween(300_000, 3 * SECOND, 300_000);

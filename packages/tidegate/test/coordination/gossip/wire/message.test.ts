@@ -32,7 +32,7 @@ test("a header and a digest survive encoding", () => {
   const node = nodeStateOf(INSTANCE_B);
   node.version = MAX_VERSION;
   node.asOf = 3_498_499;
-  node.knownAsOf = 3_000_000;
+  node.caughtUpUntil = 3_000_000;
   node.lowWatermark = 9;
   const never = nodeStateOf(INSTANCE_A);
   never.asOf = Number.NEGATIVE_INFINITY;
@@ -50,14 +50,14 @@ test("a header and a digest survive encoding", () => {
       version: MAX_VERSION,
       lowWatermark: 9,
       ageUs: 1_502_000,
-      knownAgeUs: 2_000_000,
+      caughtUpAgeUs: 2_000_000,
     },
     {
       instance: INSTANCE_A,
       version: 1,
       lowWatermark: 0,
       ageUs: MAX_AGE_US,
-      knownAgeUs: MAX_AGE_US,
+      caughtUpAgeUs: MAX_AGE_US,
     },
   ]);
 });
