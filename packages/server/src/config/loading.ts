@@ -12,6 +12,7 @@ import {
 } from "tidegate-schema";
 import type { YamlFile } from "tidegate-schema/yaml";
 import type { Environment } from "./environment.ts";
+import { type CsvRows, nameOverride } from "./override-names.ts";
 import { defaultsOf, locateProblem, parseSources } from "./parse-sources.ts";
 import {
   entriesOf,
@@ -66,8 +67,8 @@ export class Loading<Settings = unknown> {
 
   /** The configuration is loaded again when one of these files or folders changes. */
   readonly watched: Versions = new Map();
-  /** For each policy with an `overridesFile`: its name, the index of its first override, and the line of each. */
-  readonly rows = new Map<string, { file: string; start: number; lines: readonly number[] }>();
+  /** By the name of the policy: where its overrides from a CSV file are written. */
+  readonly csvRows = new Map<string, CsvRows>();
   /** The variables in use, by the name of their setting. */
   readonly variables: Map<string, string>;
 
@@ -123,10 +124,7 @@ export class Loading<Settings = unknown> {
 
   /** Names an override by its path, or by its line in a CSV file. */
   nameOverride(policy: string, index: number): string {
-    const rows = this.rows.get(policy);
-    const line = rows?.lines[index - rows.start];
-    if (rows && line) return `the row at ${rows.file}:${line}`;
-    return `policies.${policy}.overrides[${index}]`;
+    return nameOverride(policy, index, this.csvRows.get(policy));
   }
 
   /** Whether the file or a variable sets a value at this path, be it valid or not. */

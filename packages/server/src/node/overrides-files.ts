@@ -6,7 +6,8 @@ import { canonicalKey, describeProblem, didYouMean, show } from "tidegate/intern
 import { overrideEntries, parsePart, type ReportProblem, whyUnreadable } from "tidegate-schema";
 import { MAX_FILE_BYTES } from "../config/find-file.ts";
 import type { Loading } from "../config/loading.ts";
-import { readCsvRows } from "../config/overrides-csv.ts";
+import { type CsvRows, nameOverride } from "../config/override-names.ts";
+import { type CsvRow, readCsvRows } from "../config/overrides-csv.ts";
 
 /** A file that names the wrong plans may have a problem in each row. */
 const MAX_PROBLEMS = 100;
@@ -18,17 +19,23 @@ export function appendOverrideRows(
   { overrides = [], plans = {} }: PolicyOptions,
   loading: Loading,
 ): OverrideOptions[] {
-  const all = [...overrides];
   const bytes = readFile(file, name, loading);
-  if (bytes === undefined) return all;
+  if (bytes === undefined) return [...overrides];
 
-  // Messages name a row by its line, so the load gets the list of lines before we fill it.
-  const lines: number[] = [];
-  loading.rows.set(name, { file, lines, start: all.length });
-  const indexByKey = new Map(all.map(({ key }, index) => [canonicalKey(key), index]));
-
-  // If the plans are wrong, that is reported already. No row can then be checked against them, or be used.
+  const list = new OverrideList(name, file, overrides);
   const arePlansValid = !loading.isWrong(["policies", name, "plans"]);
+
+  /** Adds the row to the list, or returns why it does not. */
+  function addRow(row: CsvRow, line: number): string[] {
+    const problems = findFieldProblems(row);
+    // Invalid plans are reported already. No row can be checked against them, or be used.
+    if (!arePlansValid) return problems;
+
+    if (!Object.hasOwn(plans, row.plan)) {
+      problems.push(describeUnknownPlan(row.plan, name, Object.keys(plans)));
+    }
+    return problems.length > 0 ? problems : list.add(row, line);
+  }
 
   let problemCount = 0;
   function report(message: string, line: number): void {
@@ -38,34 +45,47 @@ export function appendOverrideRows(
   }
 
   const syntaxError = readCsvRows(bytes, (row, line) => {
-    const problems = findFieldProblems(row);
-    if (arePlansValid && !Object.hasOwn(plans, row.plan)) {
-      problems.push(describeUnknownPlan(row.plan, name, Object.keys(plans)));
-    }
-    for (const problem of problems) report(problem, line);
-    if (problems.length > 0 || !arePlansValid) return;
-
-    const key = canonicalKey(row.key);
-    const earlier = indexByKey.get(key);
-    if (earlier !== undefined) {
-      report(
-        `key ${show(row.key)} is written twice, first as ${loading.nameOverride(name, earlier)}`,
-        line,
-      );
-      return;
-    }
-
-    indexByKey.set(key, all.length);
-    all.push(row);
-    lines.push(line);
+    for (const problem of addRow(row, line)) report(problem, line);
   });
-
   if (syntaxError !== undefined) report(syntaxError.message, syntaxError.line);
   if (problemCount > MAX_PROBLEMS) {
     const message = `${file} has ${problemCount} problems; the first ${MAX_PROBLEMS} are listed`;
     loading.problems.push({ message });
   }
-  return all;
+
+  loading.csvRows.set(name, list.rows);
+  return list.overrides;
+}
+
+/** The overrides of a policy, each key at most once, and the lines of those that are rows. */
+class OverrideList {
+  readonly overrides: OverrideOptions[];
+  readonly rows: CsvRows & { readonly lines: number[] };
+  readonly #policy: string;
+  readonly #indexByKey: Map<string, number>;
+
+  /** @param inMainFile the overrides that come before the rows. */
+  constructor(policy: string, file: string, inMainFile: readonly OverrideOptions[]) {
+    this.overrides = [...inMainFile];
+    this.rows = { file, firstIndex: inMainFile.length, lines: [] };
+    this.#policy = policy;
+    this.#indexByKey = new Map(inMainFile.map(({ key }, index) => [canonicalKey(key), index]));
+  }
+
+  /** Adds a row, or returns the problem that its key is taken. */
+  add(row: CsvRow, line: number): string[] {
+    const key = canonicalKey(row.key);
+    const earlierIndex = this.#indexByKey.get(key);
+    if (earlierIndex !== undefined) {
+      const earlier = nameOverride(this.#policy, earlierIndex, this.rows);
+      return [`key ${show(row.key)} is written twice, first as ${earlier}`];
+    }
+
+    this.#indexByKey.set(key, this.overrides.length);
+    this.overrides.push(row);
+    this.rows.lines.push(line);
+    return [];
+  }
 }
 
 function findFieldProblems({ key, until }: OverrideOptions): string[] {

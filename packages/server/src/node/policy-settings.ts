@@ -162,7 +162,7 @@ function validatePolicy(
   if (lacksStore || loading.isWrong("store", "coordination", "region", ["policies", name])) return;
 
   // The rows of a CSV file are checked already, and only choose plans.
-  const overrides = options.overrides?.slice(0, loading.rows.get(name)?.start) ?? [];
+  const overrides = options.overrides?.slice(0, loading.csvRows.get(name)?.firstIndex) ?? [];
   checkPolicy(
     name,
     { ...options, overrides },

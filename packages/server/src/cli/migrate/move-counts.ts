@@ -7,8 +7,8 @@ import { basename, dirname, join } from "node:path";
 import { addKey, createKeyNames, type RedisCommands } from "tidegate/internal/redis";
 import { SavedStore } from "tidegate/internal/service";
 import { namesIn } from "../../base/names-in.ts";
-import type { SaveTimes } from "../../node/counts/counts-clock.ts";
 import { GOSSIP, readCounts } from "../../node/counts/read-counts.ts";
+import type { SaveTimes } from "../../node/counts/restart-plan.ts";
 import type { Database, Owner } from "../../node/database/database.ts";
 
 export interface Target {

@@ -1,8 +1,6 @@
 // Turns edits into changes. An edit is an admin's request: a new value for a target, such as a policy or the override
 // of a key. A change is its entry in the shared log, with a revision, the previous value and a summary.
 
-import { formatNumber } from "tidegate/internal/options";
-import type { Grant } from "tidegate/internal/service";
 import {
   type Action,
   type Change,
@@ -12,16 +10,13 @@ import {
   isPlanOnly,
   type LivePolicies,
   type OverrideDefinition,
-  type PolicyDefinition,
-  summarizeEdits,
-  summarizeOverride,
-  summarizePolicy,
 } from "tidegate-control";
 import { drawBytes, type Steps } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
 import type { Origin } from "../resources.ts";
 import { findAdded, findCaveat } from "./caveats.ts";
 import { conflictWith } from "./change-errors.ts";
+import { summarizeChange } from "./change-summary.ts";
 import { requireRoom } from "./log-capacity.ts";
 
 export interface Edit extends Action {
@@ -41,7 +36,9 @@ export interface Edit extends Action {
 
 export type Authorship = Pick<Origin, "author" | "caller" | "reason">;
 
+/** A change before it has its place in the log. */
 type Draft = Omit<Change, "revision" | "at">;
+/** What an edit was written against. The file or the policy may change later, and the edit must still fit. */
 type Basis = { -readonly [Field in "fileDigest" | "adds" | "ids"]?: Change[Field] };
 
 const ID_BYTES = 6;
@@ -75,26 +72,26 @@ export function* toChanges(
 
 /** An action is a reset or an unblock. It changes counts, and no definition. */
 function draftAction(edit: Edit & Authorship, policies: LivePolicies): Draft {
-  const { value, revision, ...fields } = edit;
   return {
-    id: drawBytes(ID_BYTES).toString("hex"),
+    id: drawId(),
     before: null,
     after: null,
     wasSet: false,
     isSet: false,
-    ...fields,
+    ...copiedFields(edit),
     summary: edit.summary + describeCaveat(edit, policies),
   };
 }
 
+/** For an edit of a policy, an override, a plan or a grant. */
 function draftDefinition(
   log: ChangeLog,
   edit: Edit & Authorship,
   policies: LivePolicies,
   nowMs: number,
 ): Draft {
-  const { value, revision, ...fields } = edit;
-  const id = drawBytes(ID_BYTES).toString("hex");
+  const { value } = edit;
+  const id = drawId();
   const caveat = describeCaveat(edit, policies);
 
   const last = log.latest(edit);
@@ -108,10 +105,10 @@ function draftDefinition(
 
   return {
     id,
-    ...recordBasis(edit, inFile, policies),
+    ...findBasis(edit, inFile, policies),
     // An undo brings the fileDigest of the change that it restores, which replaces the present one.
-    ...fields,
-    summary: summarize(edit, fallback, policies) + caveat,
+    ...copiedFields(edit),
+    summary: summarizeChange(edit, fallback, policies) + caveat,
     before: current?.after ?? fallback,
     after: value ?? fallback,
     // "Set" means by a change at run time, rather than by the file.
@@ -121,8 +118,16 @@ function draftDefinition(
   };
 }
 
-/** Records what an edit was written against. The file or the policy may change later, and the edit must still fit. */
-function recordBasis(edit: Edit, inFile: Change["after"], policies: LivePolicies): Basis {
+/** Returns the fields that a change takes over from its edit as they are: the target, the author, and so on. */
+function copiedFields({ value, revision, ...fields }: Edit & Authorship) {
+  return fields;
+}
+
+function drawId(): string {
+  return drawBytes(ID_BYTES).toString("hex");
+}
+
+function findBasis(edit: Edit, inFile: Change["after"], policies: LivePolicies): Basis {
   const { kind, policy, value } = edit;
   const basis: Basis = { fileDigest: digestOf(inFile) };
 
@@ -167,31 +172,4 @@ function rejectConflict(
 function describeCaveat(edit: Edit, policies: LivePolicies): string {
   const caveat = findCaveat(policies, edit, edit.value);
   return caveat === undefined ? "" : `, but ${caveat}`;
-}
-
-/** @param fallback the definition of the file or the code, which applies again after a removal. */
-function summarize(
-  { policy: name, key, value }: Edit,
-  fallback: Change["after"],
-  policies: LivePolicies,
-): string {
-  const definition = value ?? fallback;
-  if (definition === null) return "removed";
-  if ("units" in definition) return summarizeGrant(definition);
-  if ("edits" in definition) return summarizeEdits(definition);
-
-  const policy = policies.byName.get(name)?.definition;
-  const summary =
-    key === undefined
-      ? summarizePolicy(definition as PolicyDefinition)
-      : summarizeOverride({ key, ...(definition as OverrideDefinition) }, name, policy);
-  if (value !== null) return summary;
-
-  return `as in the ${policies.codeOf(name) ? "code" : "file"}: ${summary}`;
-}
-
-function summarizeGrant({ units, limit, periodEnd, period }: Grant): string {
-  const sooner =
-    period && period.end !== periodEnd ? ` (${period.end} if its period does not change)` : "";
-  return `${formatNumber(units)} more for "${limit}" until ${periodEnd}${sooner}`;
 }

@@ -8,9 +8,10 @@ import { messageOf } from "tidegate/internal/platform";
 import { type SavedLines, SavedStore } from "tidegate/internal/service";
 import { type Logger, type Timers, toIso, withoutOverlap } from "tidegate-control/base";
 import { type Database, remedyFor } from "../database/database.ts";
-import { CountsClock, type SaveTimes } from "./counts-clock.ts";
+import { CountsClock } from "./counts-clock.ts";
 import { CountsWriter, SAVE_EVERY_MS } from "./counts-writer.ts";
 import { GOSSIP, readCounts } from "./read-counts.ts";
+import type { SaveTimes } from "./restart-plan.ts";
 
 export interface CountsOptions {
   readonly database: Database;
@@ -87,7 +88,7 @@ export class SavedCounts {
     const times = await database.readMeta<SaveTimes>("times").catch(() => undefined);
     if (!times) return;
 
-    const { fromMs, toMs } = this.clock.beginLoad(times);
+    const { fromMs, toMs } = this.clock.beginLoad(times).downtime;
     if (toMs - fromMs <= LONG_STOP_MS) return;
 
     const longStop = `the counts were saved at ${toIso(fromMs)}, and the clock shows ${toIso(toMs)}`;

@@ -3,8 +3,9 @@
 
 import { join } from "node:path";
 import { parentPort } from "node:worker_threads";
-import { DatabaseConnection, type Statement } from "./database-connection.ts";
+import { DatabaseConnection } from "./database-connection.ts";
 import { type LockedFile, lockFree, lockLatest, peek, STOP_MS, tryLock } from "./database-files.ts";
+import type { Statement } from "./sqlite-handle.ts";
 
 export type Calls = typeof CALLS;
 
@@ -37,13 +38,13 @@ const CALLS = {
     if (file === undefined) return undefined;
 
     connection = new DatabaseConnection(file);
-    return connection.inspect({ isInUse: false });
+    return connection.open({ isInUse: false });
   },
 
   openFile(path: string) {
     const file = tryLock(path);
     connection = new DatabaseConnection(file ?? { path, lock: undefined });
-    return connection.inspect({ isInUse: file === undefined });
+    return connection.open({ isInUse: file === undefined });
   },
 
   peek,

@@ -8,10 +8,11 @@ import { existsSync } from "node:fs";
 import { TidegateError } from "tidegate";
 import { messageOf } from "tidegate/internal/platform";
 import type { Logger } from "tidegate-control/base";
-import type { Inspection, Statement } from "./database-connection.ts";
+import type { Inspection } from "./database-connection.ts";
 import type { Owner } from "./database-files.ts";
 import { DatabaseThread } from "./database-thread.ts";
 import type { Reply } from "./database-worker.ts";
+import type { Statement } from "./sqlite-handle.ts";
 
 export type { Owner, Statement };
 

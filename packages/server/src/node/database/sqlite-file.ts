@@ -6,7 +6,7 @@ import { pathToFileURL } from "node:url";
 import { crc32 } from "node:zlib";
 import { sqliteCodeOf } from "./database-files.ts";
 
-export const FORMAT = 1;
+const FORMAT = 1;
 
 /** A clean stop deletes the row "open". So a file that has it was left by a crash, or copied from a running service. */
 const SETUP = `PRAGMA page_size = 16384; PRAGMA journal_mode = WAL; PRAGMA journal_size_limit = 16777216;
@@ -19,6 +19,12 @@ const SETUP = `PRAGMA page_size = 16384; PRAGMA journal_mode = WAL; PRAGMA journ
   REPLACE INTO meta VALUES ('open', '');
   PRAGMA user_version = ${FORMAT};
   COMMIT`;
+
+const SELECT_OPEN_ROW = "SELECT 1 FROM meta WHERE name = 'open'";
+
+/** Undoes the setup, so that the next start sees a file that was closed properly. */
+export const RECORD_CLEAN_STOP =
+  "DELETE FROM meta WHERE name = 'open'; PRAGMA journal_mode = DELETE";
 
 const BUSY_TIMEOUT_MS = 1_000;
 const SQLITE_READONLY = 8;
@@ -61,6 +67,31 @@ function openReadOnly(path: string): DatabaseSync {
   const sqlite = openFile(path, `${pathToFileURL(path)}?mode=ro&${option}`);
   sqlite.exec("PRAGMA locking_mode = EXCLUSIVE");
   return sqlite;
+}
+
+/**
+ * Checks a file that was found at the start. `loss` says why its data is incomplete, if there is a sign of that.
+ * @param options.usesLog whether the file is in the mode with a write-ahead log, as a running service keeps it.
+ * @throws Error if it is damaged, or has a newer format.
+ */
+export function checkContents(
+  sqlite: DatabaseSync,
+  { usesLog }: { usesLog: boolean },
+): { hasTables: boolean; loss: string | undefined } {
+  const format = Number(readPragma(sqlite, "user_version"));
+  if (format > FORMAT) throw new Error("a newer version of Tidegate wrote it");
+
+  const hasTables = format > 0;
+  if (!hasTables) {
+    return { hasTables, loss: "the database is empty, and has no blocks or overrides either" };
+  }
+
+  // If the index of `meta` had lost a row, the file would seem to have no changes.
+  if (readPragma(sqlite, "integrity_check(meta)") !== "ok") throw new Error("it is damaged");
+
+  // A clean stop deletes the row "open", and a crash leaves the log on. Only a backup has the row without the log.
+  const isBackup = !usesLog && sqlite.prepare(SELECT_OPEN_ROW).all().length > 0;
+  return { hasTables, loss: isBackup ? "the database was restored from a backup" : undefined };
 }
 
 /** Turns on the write-ahead log, and creates the tables that are missing. */

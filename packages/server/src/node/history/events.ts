@@ -1,15 +1,15 @@
-// Builds the events that the history shows beside its traffic. They come from the log of changes, and from spans. A
-// span is a period that a node has recorded, such as its own lifetime or an outage of Redis.
+// Builds the events that the history shows beside its traffic: deployments, reloads, losses and outages. They come from
+// spans. A span is a period that a node has recorded, such as its own lifetime or an outage of Redis. While it lasts,
+// the node keeps updating `seenMs`. If it ends properly, the node sets `isOver`.
 
-import { type ChangeLog, MINUTE_MS, type Span } from "tidegate-control";
-import { type Steps, toIso } from "tidegate-control/base";
+import { MINUTE_MS, type Span } from "tidegate-control";
+import { toIso } from "tidegate-control/base";
 import type { HistoryEvent } from "../history-resources.ts";
 
 /** A node writes at least once a minute. */
 const SILENT_MS = 3 * MINUTE_MS;
 /** Starts and stops of one application with shorter pauses are one deployment. */
 const DEPLOYMENT_MS = 2 * MINUTE_MS;
-export const MAX_CHANGES = 200;
 
 /** The beginning or the end of a node's lifetime. */
 interface Transition {
@@ -128,24 +128,4 @@ function describeDeployment(deployment: Deployment, application: string | undefi
   const totals = Array.from(byVerb, ([action, group]) => `${group.length} ${action}`);
   const subject = application ? `Processes of ${application}` : "Nodes";
   return { at, kind: "node", text: `${subject}: ${totals.join(", ")}.` };
-}
-
-/** Returns an event for each change in the range. Of more than MAX_CHANGES, it keeps those that arrived last. */
-export function* changesIn(
-  { changes }: ChangeLog,
-  { from, to }: { readonly from: string; readonly to: string },
-  { isShown, showsKeys }: { isShown: (policy: string) => boolean; showsKeys: boolean },
-): Steps<HistoryEvent[]> {
-  const events: HistoryEvent[] = [];
-  for (let index = changes.length - 1; index >= 0 && events.length < MAX_CHANGES; index -= 1) {
-    const { at, policy, key, summary, author, revision } = changes[index]!;
-    if (at >= from && at < to && isShown(policy)) {
-      const keyName = showsKeys ? key : "a key";
-      const target = key === undefined ? policy : `${keyName} in ${policy}`;
-      const text = `User ${author} changed ${target}: ${summary} (#${revision}).`;
-      events.push({ at, kind: "change", policy, text });
-    }
-    yield;
-  }
-  return events.reverse();
 }

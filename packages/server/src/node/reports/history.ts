@@ -14,7 +14,8 @@ import {
 } from "tidegate-control";
 import { inSlices, toMs as parseTime, toIso } from "tidegate-control/base";
 import { listFirstNames } from "../../base/words.ts";
-import { changesIn, findEvents, MAX_CHANGES } from "../history/events.ts";
+import { changesIn, MAX_CHANGES } from "../history/change-events.ts";
+import { findEvents } from "../history/events.ts";
 import type { History, HistoryEvent } from "../history-resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { readSteps } from "./read-steps.ts";

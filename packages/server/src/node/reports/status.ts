@@ -2,14 +2,7 @@
 // of traffic. The node that is asked adds them up, and explains in sentences why the service is degraded, if it is.
 
 import { messageOf } from "tidegate/internal/platform";
-import {
-  addTallies,
-  digestOf,
-  emptyTally,
-  hasOutage,
-  NO_POLICIES,
-  REPORT_FORMAT,
-} from "tidegate-control";
+import { addTallies, digestOf, emptyTally, NO_POLICIES, REPORT_FORMAT } from "tidegate-control";
 import { createSlicer, inSlices, mapSteps } from "tidegate-control/base";
 import { listFirstNames } from "../../base/words.ts";
 import {
@@ -19,10 +12,8 @@ import {
   type PolicyTraffic,
 } from "../resources.ts";
 import type { NodeReport, ServiceNode } from "../service-node.ts";
-import { needsStore } from "../store/store-settings.ts";
+import { describeOutage, type IsShown } from "./outage-words.ts";
 import { showTraffic } from "./show-traffic.ts";
-
-type IsShown = (policy: string) => boolean;
 
 /** Returns the status as a caller may see it. */
 export type StatusView = (isShown: IsShown) => ClusterStatus;
@@ -52,15 +43,11 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
     unknownNodes: collected.unknownNodes,
   };
 
-  return (isShown) => {
-    const shown = traffic.filter(({ policy }) => isShown(policy));
-    const cutOff = nodes.filter(({ readiness }) => hasOutage(readiness));
-    const outage =
-      cutOff.length > 0
-        ? describeOutage(node, { nodes, cutOff }, isShown)
-        : describeRecentOutage(shown);
-    return { ...common, degraded: [...outage, ...nodeProblems], traffic: shown };
-  };
+  return (isShown) => ({
+    ...common,
+    degraded: [...describeOutage(node, { nodes, traffic }, isShown), ...nodeProblems],
+    traffic: traffic.filter(({ policy }) => isShown(policy)),
+  });
 }
 
 async function collectReports(node: ServiceNode): Promise<Reports> {
@@ -143,64 +130,4 @@ function nameDeployment({ control: { policies, changes } }: ServiceNode): string
   return [listFirstNames([...applications].sort()), redis, digestOf(secret)]
     .filter(Boolean)
     .join(" · ");
-}
-
-/** The effect of each onStoreFailure. */
-const EFFECTS = {
-  allow: { singular: "allows all requests", plural: "allow all requests" },
-  deny: { singular: "denies all requests", plural: "deny all requests" },
-  local: { singular: "is counted by each node alone", plural: "are counted by each node alone" },
-  share: { singular: "is divided among the nodes", plural: "are divided among the nodes" },
-};
-
-/** Returns the effect of an outage of Redis, and then its causes. `cutOff` has the nodes that cannot reach Redis. */
-function describeOutage(
-  node: ServiceNode,
-  { nodes, cutOff }: Record<"nodes" | "cutOff", readonly NodeStatus[]>,
-  isShown: IsShown,
-): string[] {
-  const openCircuits = cutOff
-    .flatMap(({ readiness }) => readiness.circuits)
-    .filter(({ state }) => state !== "closed");
-
-  const startTimes = openCircuits.map(({ since }) => since);
-  if (node.storeWatch.state === "unavailable") startTimes.push(node.storeWatch.since);
-  const since = startTimes.length > 0 ? ` since ${startTimes.sort()[0]}` : "";
-
-  const names = cutOff.map(({ name }) => name);
-  const forNodes = cutOff.length < nodes.length ? ` for ${listFirstNames(names)}` : "";
-  const effects = describeEffects(node, isShown);
-
-  // Each shard of a Cluster has a circuit with its address. A single server has one without a name.
-  const shards = [...new Set(openCircuits.map((circuit) => circuit.node))];
-  const isPartial = shards.length > 0 && !shards.includes("");
-  const headline = isPartial
-    ? `Redis at ${listFirstNames(shards)} is down${forNodes}${since}. For its keys, ${effects}.`
-    : `Redis is down${forNodes}${since}: ${effects}.`;
-
-  const causes = cutOff.map(({ readiness }) => `Cause: ${readiness.reason ?? "no answer"}.`);
-  return [headline, ...new Set(causes)];
-}
-
-/** For example: "`api` allows all requests; `login` denies all requests". */
-function describeEffects({ control }: ServiceNode, isShown: IsShown): string {
-  const affected = [...control.policies.byName].filter(
-    ([name, { coordination }]) => isShown(name) && needsStore(coordination),
-  );
-  const byMode = Map.groupBy(affected, ([, { definition }]): string =>
-    definition.shadow ? "allow" : (definition.onStoreFailure ?? "allow"),
-  );
-
-  const effects = Object.entries(EFFECTS).flatMap(([mode, { singular, plural }]) => {
-    const names = byMode.get(mode)?.map(([name]) => `\`${name}\``);
-    if (names === undefined) return [];
-    return `${listFirstNames(names)} ${names.length > 1 ? plural : singular}`;
-  });
-  return effects.join("; ") || "no policy uses it";
-}
-
-function describeRecentOutage(traffic: readonly PolicyTraffic[]): string[] {
-  const names = traffic.filter(({ degraded }) => degraded > 0).map(({ policy }) => `\`${policy}\``);
-  if (names.length === 0) return [];
-  return [`In the last minute, ${listFirstNames(names)} answered some requests without Redis.`];
 }
