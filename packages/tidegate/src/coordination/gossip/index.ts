@@ -3,7 +3,7 @@
 import { type Gossip, wrapGossip } from "../../ports/handles.ts";
 import type { Random } from "../../ports/random.ts";
 import { defaultMaxBytes } from "../../runtime/system.ts";
-import { createLimitLookup } from "./allowance/key-policies.ts";
+import { createLimitLookup } from "./allowance/limit-lookup.ts";
 import { CountingStore } from "./counts/counting-store.ts";
 import { type GossipOptions, validateGossip } from "./gossip-options.ts";
 import { GossipingStore } from "./gossiping-store.ts";

@@ -72,18 +72,12 @@ export class Joining {
 
     // The timeouts do not run while this node has no way to reach its peers.
     const lacksMemberList = this.#lacksMemberList(now);
-    const wait =
-      this.#wait === undefined || lacksMemberList || this.#isWaitingToBeListed(now)
-        ? { since: now, round: cluster.round }
-        : this.#restartAtProgress(this.#wait);
-    this.#wait = wait;
-
-    const waitedUs = now - wait.since;
-    const hasStalled =
-      waitedUs > ABSENT_TIMEOUT_US && cluster.round - wait.round >= ABSENT_TIMEOUT_ROUNDS;
-    this.#slowPeers = hasStalled ? this.#findSlowPeers() : [];
-    const arePeersAbsent = this.#slowPeers.length === 0;
-    this.#hasTimedOut = hasStalled && (arePeersAbsent || waitedUs > SLOW_TIMEOUT_US);
+    if (this.#wait === undefined || lacksMemberList || this.#isWaitingToBeListed(now)) {
+      this.#wait = { since: now, round: cluster.round };
+    } else {
+      this.#wait = this.#restartAtProgress(this.#wait);
+    }
+    this.#checkTimeouts(this.#wait, now);
 
     const isOnlyNode = cluster.nodes === 1 && !lacksMemberList;
     if (this.#hasTimedOut || isOnlyNode) {
@@ -117,6 +111,18 @@ export class Joining {
     }
     this.#completePeers.clear();
     this.#joined.resolve();
+  }
+
+  /** Finds out which peers prolong a wait, and whether it is time to give up. */
+  #checkTimeouts(wait: Wait, now: number): void {
+    const { cluster } = this.#context;
+    const waitedUs = now - wait.since;
+    const hasStalled =
+      waitedUs > ABSENT_TIMEOUT_US && cluster.round - wait.round >= ABSENT_TIMEOUT_ROUNDS;
+    this.#slowPeers = hasStalled ? this.#findSlowPeers() : [];
+
+    const arePeersAbsent = this.#slowPeers.length === 0;
+    this.#hasTimedOut = hasStalled && (arePeersAbsent || waitedUs > SLOW_TIMEOUT_US);
   }
 
   /** Returns a new wait if counts have arrived during this one. */

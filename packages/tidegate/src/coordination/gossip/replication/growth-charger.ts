@@ -67,8 +67,8 @@ export class GrowthCharger {
     }
 
     // Each writer, a node that spends the key, lets the debt grow by one bucket.
-    const hadLargerBucket = hasLoweredLimit(register, policy, units, arrival);
-    units.writers = hadLargerBucket ? 1 : countWriters(key, context.cluster.nodes);
+    const isFromOldLimit = hadLargerBucket(register, policy, units, arrival);
+    units.writers = isFromOldLimit ? 1 : countWriters(key, context.cluster.nodes);
     const forgiven = this.#chargeAndReportThresholds(key, policy, units, arrival.now);
     this.#recordForgiven(register, policy, forgiven);
   }
@@ -114,7 +114,7 @@ export class GrowthCharger {
  * Whether a peer reports more units than its level and the refill explain: say 900, with a bucket of 100. It then
  * allowed them before its limit was lowered, and a debt of one bucket for each node would lock the key out for long.
  */
-function hasLoweredLimit(
+function hadLargerBucket(
   register: Register,
   policy: Policy,
   units: RemoteUnits,

@@ -2,7 +2,7 @@
 //
 // The file is treated as a peer. Each line is a gossip message with the registers (the nodes' running totals) that the
 // earlier lines lack, and with the exact states of their keys. So the lines up to any point are a consistent copy, with
-// versions from which the real peers can continue. saved-lines.ts has the format, and loads it. If the store changes
+// versions from which the real peers can continue. saved-lines.ts loads them again. If the store changes
 // in a way that the registers do not show, a snapshot of all keys begins a new file; save-progress.ts detects that.
 //
 // Request ids and reservations are not part of gossip. `StoreSaver` saves them as JSON rows between these lines.
@@ -19,8 +19,9 @@ import type { Replica } from "../replication/replica.ts";
 import { ByteWriter } from "../wire/bytes.ts";
 import { MessageWriter } from "../wire/message-writer.ts";
 import type { KeyStates, Listing } from "./key-states.ts";
+import { type LineMark, writeLine } from "./line-format.ts";
 import { SaveProgress } from "./save-progress.ts";
-import { type LineMark, loadLines, tryEach, writeLine } from "./saved-lines.ts";
+import { loadLines, tryEach } from "./saved-lines.ts";
 import type { StateTransfer } from "./state-transfer.ts";
 
 export interface SavedGossipOptions {
@@ -97,10 +98,7 @@ export class SavedGossip implements SavedLines {
 
     const fault = messageFault ?? rowFault;
     if (fault !== undefined) {
-      const message =
-        `Saved gossip counts were skipped, because another version of Tidegate wrote them (${fault}). They are ` +
-        "lost unless a peer has them.";
-      warn({ code: "TIDEGATE_OTHER_VERSION", message });
+      warn(otherVersionWarning(fault));
     }
 
     for (const node of replica.listed()) {
@@ -219,4 +217,11 @@ export class SavedGossip implements SavedLines {
 /** A row is a JSON array, and the line of a message begins with a digit. */
 function isRow(line: string): boolean {
   return line.startsWith("[");
+}
+
+function otherVersionWarning(fault: string): Warning {
+  const message =
+    `Saved gossip counts were skipped, because another version of Tidegate wrote them (${fault}). They are ` +
+    "lost unless a peer has them.";
+  return { code: "TIDEGATE_OTHER_VERSION", message };
 }

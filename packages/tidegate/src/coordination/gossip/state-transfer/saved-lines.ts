@@ -1,30 +1,16 @@
-// The format of the lines in which a node saves its counts, and how it loads them at its start. saved-gossip.ts decides
-// what each line contains.
+// Loads the lines in which a node has saved its counts, at its start. line-format.ts has their format.
 //
-//   <sequence number> <mark> <gossip message in base64>          for example: 17 next VEcFAg…
-//
-// The file is read like a peer. Each message has registers, which are the nodes' running totals for each key, and a
-// page with the exact states of some keys. A snapshot is a run of lines from the mark "first" to the mark "last".
+// The file is read like a peer. Each line is a gossip message with registers, which are the nodes' running totals for
+// each key, and a page with the exact states of some keys. A snapshot is a run of lines that has all keys.
 
 import { messageOf } from "../../../platform/message-of.ts";
 import type { NodeContext } from "../counts/node-context.ts";
 import type { NodeState } from "../counts/node-state.ts";
 import { type Replica, versionsOf } from "../replication/replica.ts";
-import { MalformedMessage } from "../wire/bytes.ts";
-import type { Message } from "../wire/message.ts";
-import { readMessage } from "../wire/read-message.ts";
-import type { StatePage } from "../wire/state-page.ts";
 import { applyStates } from "./apply-states.ts";
-
-export type LineMark = "first" | "next" | "last";
-
-type SavedMessage = Message & { readonly page: StatePage };
+import { findLastSnapshot, readLine, type SavedMessage } from "./line-format.ts";
 
 const EVERY_VERSION = Number.POSITIVE_INFINITY;
-
-export function writeLine(sequence: number, mark: LineMark, message: Uint8Array): string {
-  return `${sequence} ${mark} ${Buffer.from(message).toString("base64")}`;
-}
 
 /**
  * Loads lines into a node that has had no message yet. If they may lack counts, the node will copy a peer's store.
@@ -60,33 +46,6 @@ export function loadLines(
   const isComplete = snapshot.isWhole && !isMemoryFull && states.isComplete;
   replica.catchUp.recordCopy({ isComplete });
   return states.fault;
-}
-
-/** Returns the index at which the last complete snapshot begins, and whether no line is missing from there on. */
-function findLastSnapshot(lines: readonly string[]): { from: number; isWhole: boolean } {
-  let from = 0;
-  let isWhole = false;
-  let openSnapshotAt: number | undefined;
-  let expectedSequence = 0;
-
-  for (const [index, line] of lines.entries()) {
-    const [sequence, mark] = line.split(" ", 2);
-    // Each start of the node counts from 0 again.
-    const followsMissingLine = Number(sequence) !== expectedSequence && sequence !== "0";
-    if (followsMissingLine) {
-      openSnapshotAt = undefined;
-      isWhole = false;
-    }
-    expectedSequence = Number(sequence) + 1;
-
-    if (mark === "first") {
-      openSnapshotAt = index;
-    } else if (mark === "last" && openSnapshotAt !== undefined) {
-      from = openSnapshotAt;
-      isWhole = true;
-    }
-  }
-  return { from, isWhole };
 }
 
 /** The first pass. It skips unreadable lines silently, because the second pass meets them again. */
@@ -172,12 +131,4 @@ function mayIncludeLostReset({ digest, page }: SavedMessage, replica: Replica): 
   if (!hasLostWrites) return false;
 
   return page.states.some(({ registers }) => registers.some(({ hasReset }) => hasReset));
-}
-
-/** @throws MalformedMessage if the line is invalid. */
-function readLine(line: string, options: { skipsStates: boolean }): SavedMessage {
-  const [, , base64 = ""] = line.split(" ", 3);
-  const { page, ...message } = readMessage(Buffer.from(base64, "base64"), options);
-  if (page === undefined) throw new MalformedMessage("ends too early");
-  return { ...message, page };
 }
