@@ -23,17 +23,17 @@ export function createClient<Name extends string = string>(options: ClientOption
   const { timer = systemTimer, clock = createSystemClock() } = options?.internal ?? {};
   const remote = new Remote(readSettings(options), timer);
 
-  // Jobs make reservations, and each settlement wakes jobs. No settlement can start before `jobs` exists.
+  // A settlement may make room for a job that waits, so the scheduler follows each.
+  const jobs = new JobScheduler({ timer, clock }, { isShared: true });
   const calls = {
     ...createChecks(remote),
     ...createReservations(remote, (held, result) => jobs.followSettlement(held, result)),
     describe: remote.describe.bind(remote),
   };
-  const jobs: JobScheduler = new JobScheduler(calls, { timer, clock }, { isShared: true });
 
   const client: Limiter = {
     ...calls,
-    schedule: jobs.schedule.bind(jobs) as Limiter["schedule"],
+    schedule: jobs.createSchedule(calls),
     ...createKeyCalls(remote, clock),
     connecting: () =>
       remote.mirror.version === undefined ? remote.ping().catch(() => undefined) : undefined,

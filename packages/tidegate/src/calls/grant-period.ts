@@ -14,7 +14,7 @@ import { DAYS_MAX } from "../algorithms/calendar-window/calendar.ts";
 import { formatInstant } from "../algorithms/state/state.ts";
 import { joinWords, optionError } from "../options/options.ts";
 import { HOUR_US } from "../platform/time-units.ts";
-import type { GrantOptions } from "../policy/grants/grant-table.ts";
+import type { GrantOptions } from "../policy/grants/grant-options.ts";
 import {
   findGrantedWindow,
   type Grant,

@@ -8,7 +8,7 @@ import { readInstant } from "../options/instant.ts";
 import { MAX_UNITS, optionError, positiveInteger, validateOptions } from "../options/options.ts";
 import { invalid } from "../options/problem.ts";
 import { hasField } from "../platform/untyped.ts";
-import type { GrantOptions } from "../policy/grants/grant-table.ts";
+import type { GrantOptions } from "../policy/grants/grant-options.ts";
 import { findGrantedWindow, type Grant } from "../policy/grants/granted-window.ts";
 import type { LimitSet } from "../policy/limit-set.ts";
 import { limitSetsOf } from "../policy/plans.ts";

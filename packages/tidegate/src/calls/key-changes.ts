@@ -16,7 +16,7 @@ import type { Warning } from "../ports/telemetry.ts";
 import type { CallContext } from "./call-context.ts";
 import { createKeyParts, type PartList } from "./requests/parts.ts";
 import type { Resolved } from "./requests/resolve-request.ts";
-import { readKey } from "./usage/usage.ts";
+import { readKey } from "./usage/read-key.ts";
 
 export async function block(
   context: CallContext,
@@ -26,16 +26,16 @@ export async function block(
   const warn = (warning: Warning) => context.warn(warning, "duration");
   const forUs = 1_000 * readBlockMs(duration, context.entries.clock, warn);
   const list = createPartsToChange(context, request);
-  rejectBlockUnderHybrid(list.requests[0]!);
+  rejectBlockUnderHybrid(list.firstRequest);
 
   if (forUs > 0) await changeAllUnits(list, (part) => ({ kind: "block", part, forUs }));
 }
 
 export async function unblock(context: CallContext, request: KeyRequest): Promise<void> {
-  const asked = createPartsToChange(context, request);
-  const list = await findPartsOfLastCharge(asked);
+  const requested = createPartsToChange(context, request);
+  const list = await findPartsOfLastCharge(requested);
   await changeAllUnits(list, (part) => ({ kind: "unblock", part }));
-  rejectIfStillBlocked(asked.requests[0]!);
+  rejectIfStillBlocked(requested.firstRequest);
 }
 
 /** Under "hybrid", nodes allow requests "on credit", without asking the store that would have the block. */
@@ -64,17 +64,17 @@ export function createPartsToChange(context: CallContext, request: KeyRequest): 
 }
 
 /** Returns the key's parts under the plan or the limits of its last charge. */
-export async function findPartsOfLastCharge(asked: PartList): Promise<PartList> {
+export async function findPartsOfLastCharge(requested: PartList): Promise<PartList> {
   // If the store is down, the change that follows reports it.
-  const reading = await readKey(asked).catch(() => undefined);
-  return reading?.list ?? asked;
+  const reading = await readKey(requested).catch(() => undefined);
+  return reading?.list ?? requested;
 }
 
 export async function changeAllUnits(
   list: PartList,
   createCommand: (part: Part) => Command,
 ): Promise<Outcome[]> {
-  list.addOtherUnits(list.requests[0]!);
+  list.addOtherUnits(list.firstRequest);
   const change = async (part: CallPart) => part.store.run(createCommand(withoutCost(part)));
   const outcomes = await Promise.all(list.parts.map(change));
 

@@ -18,7 +18,7 @@ import {
 } from "./key-changes.ts";
 import { createKeyParts, type PartList } from "./requests/parts.ts";
 import type { Resolved } from "./requests/resolve-request.ts";
-import { readKey } from "./usage/usage.ts";
+import { readKey } from "./usage/read-key.ts";
 
 /** See Limiter.reset(). Returns the store's answer for each part that it has cleared. */
 export async function reset(
@@ -26,13 +26,13 @@ export async function reset(
   request: KeyRequest,
   options: ResetOptions,
 ): Promise<Outcome[]> {
-  const asked = createPartsToChange(context, request);
-  const resolved = asked.requests[0]!;
+  const requested = createPartsToChange(context, request);
+  const resolved = requested.firstRequest;
   validateResetOptions(resolved, options, resolved.entry.coordination);
 
   const { limit, previous } = options;
   if (limit !== undefined) {
-    const { part, index } = await findLimit(asked, limit);
+    const { part, index } = await findLimit(requested, limit);
     const command = { kind: "reset", part: withoutCost(part), only: index, previous } as const;
     return [await part.store.run(command)];
   }
@@ -40,7 +40,7 @@ export async function reset(
   // A reset usually leaves no count behind, so any limits will do. But unless `previous` is set, a calendar window may
   // keep last month's total, which must stay under the limits of its charge.
   const mayLeaveCount = hasCalendarWindow(resolved) && !previous;
-  const list = mayLeaveCount ? await findPartsOfLastCharge(asked) : asked;
+  const list = mayLeaveCount ? await findPartsOfLastCharge(requested) : requested;
   return changeAllUnits(list, (part) => ({ kind: "reset", part, previous }));
 }
 
@@ -66,9 +66,9 @@ export async function validateReset(
   options: ResetOptions,
   coordination: string,
 ): Promise<void> {
-  const asked = createKeyParts(contextOf(limiter), request, { withFixed: true });
-  validateResetOptions(asked.requests[0]!, options, coordination);
-  if (options.limit !== undefined) await findLimit(asked, options.limit);
+  const requested = createKeyParts(contextOf(limiter), request, { withFixed: true });
+  validateResetOptions(requested.firstRequest, options, coordination);
+  if (options.limit !== undefined) await findLimit(requested, options.limit);
 }
 
 function validateResetOptions(
@@ -96,11 +96,11 @@ function hasCalendarWindow({ entry, target }: Resolved): boolean {
 
 /** Finds one of the limits that `usage` shows. Returns its part, and its index among the limits of that. */
 async function findLimit(
-  asked: PartList,
+  requested: PartList,
   nameOrId: string,
 ): Promise<{ part: CallPart; index: number }> {
-  const { list } = await readKey(asked);
-  const { parts } = list.requests[0]!;
+  const { list } = await readKey(requested);
+  const { parts } = list.firstRequest;
 
   for (const part of parts) {
     const { limits, limitNames } = part.policy;

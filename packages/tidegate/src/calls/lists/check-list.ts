@@ -12,7 +12,7 @@ import { hasOnlyPermits, withoutUnit } from "../../ports/parts.ts";
 import type { CallPart, Part } from "../../ports/store.ts";
 import type { CallContext } from "../call-context.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
-import { reportDecision } from "./list-decision.ts";
+import { reportDecision } from "./report-decision.ts";
 import { take, takeNow } from "./take.ts";
 
 /** Validates the requests of a check, and returns their parts. */

@@ -13,32 +13,18 @@ import {
   withCrossed,
   withoutStoreFields,
 } from "../../decisions/decision.ts";
-import type { Cost } from "../../limiter.ts";
 import type { Crossing } from "../../policy/crossings.ts";
-import type { WaiterHint } from "../../policy/hints.ts";
-import { costOf } from "../../policy/limit-set.ts";
 import type { Policy } from "../../policy/policy.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 import type { CallPart } from "../../ports/store.ts";
 import type { PartList } from "../requests/parts.ts";
 import type { Resolved } from "../requests/resolve-request.ts";
 import { isShadow } from "../requests/target.ts";
-import { isReported } from "../waiting/keeps-waiting.ts";
 
 /** Returns the decision of a call, from those that its stores have left in its parts. */
 export function buildListDecision(list: PartList): Decision {
-  const decision = list.isList ? combineRequests(list) : combineParts(list.requests[0]!, list)!;
+  const decision = list.isList ? combineRequests(list) : combineParts(list.firstRequest, list)!;
   return withCrossed(decision, collectCrossings(list));
-}
-
-/** Like buildListDecision(), and reports the decision to the telemetry, unless a waiting job is going to ask again. */
-export function reportDecision(list: PartList, waiter?: WaiterHint): Decision {
-  const decision = buildListDecision(list);
-
-  const { decided, telemetry } = list.context;
-  const hasListener = decided !== undefined || telemetry?.alsoCharged !== undefined;
-  if (hasListener && isReported(decision, waiter)) report(list, decision);
-  return decision;
 }
 
 /** Whether a concurrency limit denies a part until a permit is released. */
@@ -79,9 +65,8 @@ function combineParts(resolved: Resolved, list: PartList): Decision | undefined 
 
 function combineUnits(parts: readonly CallPart[]): Decision | undefined {
   const decisions = parts.map(publicDecisionOf);
-  const isUndecided =
-    decisions.includes(undefined) && !decisions.some((decision) => decision?.allowed === false);
-  if (isUndecided) return undefined;
+  const isDenied = decisions.some((decision) => decision?.allowed === false);
+  if (!isDenied && decisions.includes(undefined)) return undefined;
 
   // The remaining amounts of different units can only be compared as shares.
   return combineListParts(decisions, ({ remaining, limit }) => remaining / (limit || 1));
@@ -133,45 +118,4 @@ function collectCrossings({ parts, requests }: PartList): Crossing[] | undefined
     }
   }
   return crossings;
-}
-
-/** Reports a decision with the cost of the key that it describes. The other keys of a list are reported as charged. */
-function report({ context, requests }: PartList, decision: Decision): void {
-  const { decided, telemetry } = context;
-  let describedCost = 0;
-  let describedCostByUnit: Cost | undefined;
-
-  for (const { entry, key, request, target } of requests) {
-    const { cost = 1 } = request;
-    const isByUnit = typeof cost === "object";
-    const units = isByUnit
-      ? costOf(chooseReportedUnit(target.limits.policies, decision), cost)
-      : cost;
-
-    if (entry.name === decision.policy && key === decision.key) {
-      describedCost += units;
-      if (isByUnit) describedCostByUnit = cost;
-    } else if (decision.allowed) {
-      telemetry?.alsoCharged?.(entry.name, key, units);
-    }
-  }
-  decided?.(decision, describedCost, describedCostByUnit);
-}
-
-/**
- * A cost by unit is reported as one number. A denial uses the unit that was lacking. Allowed requests all use the first
- * named unit, so that their costs can be added up.
- * @param policies the limits of a request, by unit.
- */
-function chooseReportedUnit(policies: readonly Policy[], { allowed, limitName }: Decision): Policy {
-  if (!allowed) {
-    for (const policy of policies) {
-      if (policy.limitNames.includes(limitName)) return policy;
-    }
-  }
-  return policies.find(hasNamedUnit) ?? policies[0]!;
-}
-
-function hasNamedUnit({ unit }: Policy): boolean {
-  return unit !== undefined;
 }

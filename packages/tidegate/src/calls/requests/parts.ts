@@ -23,7 +23,8 @@ import {
 import { nameOfPart } from "../../ports/parts.ts";
 import type { CallPart } from "../../ports/store.ts";
 import type { CallContext } from "../call-context.ts";
-import { type Resolved, rejectMisspeltUnit, resolve, warnIfNoUnit } from "./resolve-request.ts";
+import { rejectMisspeltUnit, warnIfNoUnit } from "./cost-units.ts";
+import { type Resolved, resolve } from "./resolve-request.ts";
 
 /** Up to this length of a list, a linear search for a part is faster than a map. */
 const MAX_SEARCHED_REQUESTS = 8;
@@ -88,6 +89,11 @@ export class PartList {
     this.#maxQueueMs = maxQueueMs;
   }
 
+  /** Every call has at least one request, and a call such as `peek` has only this one. */
+  get firstRequest(): Resolved {
+    return this.requests[0]!;
+  }
+
   /** Whether an override denies one of the requests, so that no store needs to be asked. */
   get isBlocked(): boolean {
     return this.requests.some(({ target }) => target.fixed?.allowed === false);
@@ -106,7 +112,7 @@ export class PartList {
     rejectMisspeltUnit(resolved, cost, "cost");
 
     for (const policy of resolved.target.limits.policies) {
-      const part = this.#findPart(policy, resolved.key) ?? this.#createPart(policy, resolved);
+      const part = this.#findPart(policy, resolved.key) ?? this.#addPart(policy, resolved);
       // An earlier request may have created the part under another plan. One counter cannot be decided under both.
       if (part.policy.identity !== policy.identity) {
         const expected = "the same for all requests with this policy and key";
@@ -125,8 +131,15 @@ export class PartList {
    */
   addOtherUnits(resolved: Resolved): void {
     for (const policy of resolved.entry.units.values()) {
-      if (this.#findPart(policy, resolved.key) === undefined) this.#createPart(policy, resolved);
+      if (this.#findPart(policy, resolved.key) === undefined) this.#addPart(policy, resolved);
     }
+  }
+
+  /** Returns the parts that addOtherUnits() would add. */
+  listOtherUnits(resolved: Resolved): CallPart[] {
+    return [...resolved.entry.units.values()]
+      .filter((policy) => this.#findPart(policy, resolved.key) === undefined)
+      .map((policy) => this.#createPart(policy, resolved));
   }
 
   /**
@@ -154,8 +167,15 @@ export class PartList {
     return copy;
   }
 
+  #addPart(policy: Policy, resolved: Resolved): CallPart {
+    const part = this.#createPart(policy, resolved);
+    this.parts.push(part);
+    this.#partsByName?.set(nameOfPart(part), part);
+    return part;
+  }
+
   #createPart(policy: Policy, { entry, key }: Resolved): CallPart {
-    const part = {
+    return {
       policy: this.context.withTimeout?.(policy) ?? policy,
       key,
       cost: 0,
@@ -164,9 +184,6 @@ export class PartList {
       store: entry.store,
       decision: undefined,
     };
-    this.parts.push(part);
-    this.#partsByName?.set(nameOfPart(part), part);
-    return part;
   }
 
   #findPart(policy: Policy, key: string): CallPart | undefined {

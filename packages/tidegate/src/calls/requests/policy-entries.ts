@@ -1,5 +1,7 @@
 // The policies of a limiter, by name. Requests look up their limits here, and setPolicy(), overrides and grants edit
 // them at run time. An "entry" is a compiled policy with its store (policy-entry.ts).
+//
+// An entry is never changed: a new version of a policy gets a new one. Only its table of overrides is edited in place.
 
 import { TidegateError } from "../../errors.ts";
 import type {
@@ -50,20 +52,23 @@ export interface PolicyEntriesOptions {
 /** The edits that an application can make. */
 export type PolicyEditor = Pick<PolicyEntries, "set" | "setOverride" | "setGrant" | "delete">;
 
+/** Called after an edit. If that concerns only one key or pattern, the argument has its "policy:key". */
+type EditListener = (keys?: readonly string[]) => void;
+
 export class PolicyEntries {
   /** The extra units that single keys have been given. */
   readonly grants = new GrantTable();
   /** Finds the limits that decide a request, after its plan, overrides and grants. */
   readonly targets: TargetFinder;
-  /** Called after an edit. If that concerns only one key or pattern, the argument has its "policy:key". */
-  onEdit: ((keys?: readonly string[]) => void) | undefined;
 
   readonly #options: PolicyEntriesOptions;
+  /** Tells the stores and the telemetry which policies are in force. */
   readonly #activation: Activation;
   readonly #entries = new Map<string, PolicyEntry>();
   readonly #describeLimits = memoize(describePolicy);
   #defaultName: string | undefined;
   #generation = 0;
+  #onEdit: EditListener | undefined;
 
   /** @param activation only copy() passes one. The default informs the stores and the telemetry. */
   constructor(options: PolicyEntriesOptions, activation?: Activation) {
@@ -81,6 +86,12 @@ export class PolicyEntries {
   get generation(): number {
     return this.#generation;
   }
+
+  setEditListener(listener: EditListener): void {
+    this.#onEdit = listener;
+  }
+
+  // Lookups.
 
   /**
    * Returns the policy with this name, or else the default.
@@ -112,8 +123,7 @@ export class PolicyEntries {
   /** See Limiter.describe(). */
   describe(name: string, key: string | undefined, choice: LimitChoice = {}): PolicyDescription {
     if (key === undefined) {
-      const entry = this.#entries.get(name);
-      if (entry === undefined) throw this.#unknownPolicyError(name);
+      const entry = this.#require(name);
       return this.#describeLimits(hasChoice(choice) ? entry.choose(choice) : entry.limits);
     }
 
@@ -137,6 +147,8 @@ export class PolicyEntries {
     const field = ["policies", name, "coordination"];
     return validateCoordination(field, options?.coordination) ?? this.#options.coordination;
   }
+
+  // Edits.
 
   /**
    * Returns a copy on which edits can be tried out: it has no default policy, and its edits do not reach the stores.
@@ -171,10 +183,8 @@ export class PolicyEntries {
     if (name === this.#defaultName) {
       throw optionError("name", "a policy other than the defaultPolicy", name);
     }
-    const entry = this.#entries.get(name);
-    if (entry === undefined) throw this.#unknownPolicyError(name);
 
-    this.#activation.retire(entry);
+    this.#activation.retire(this.#require(name));
     this.#entries.delete(name);
     this.#announceEdit();
   }
@@ -193,8 +203,7 @@ export class PolicyEntries {
 
   /** See Limiter.setOverride(). */
   setOverride(name: string, key: string, given: readonly KeyOverride[], dryRun: boolean): void {
-    const overrides = this.#entries.get(name)?.overrides;
-    if (overrides === undefined) throw this.#unknownPolicyError(name);
+    const { overrides } = this.#require(name);
     validateOverrideArguments(key, given);
 
     // Pinning ties an override to the limits that it replaces now, so that it follows them when the policy changes.
@@ -227,6 +236,13 @@ export class PolicyEntries {
   setGrant(name: GrantName, grant: Grant | undefined): void {
     this.grants.set(name, grant, this.#options.clock.now());
     this.#announceEdit([`${name.policy}:${name.key}`]);
+  }
+
+  /** Unlike find(), it does not fall back on the default policy. */
+  #require(name: string): PolicyEntry {
+    const entry = this.#entries.get(name);
+    if (entry === undefined) throw this.#unknownPolicyError(name);
+    return entry;
   }
 
   #compile(name: string, options: PolicyOptions): CompiledPolicy {
@@ -263,7 +279,7 @@ export class PolicyEntries {
 
   #announceEdit(keys?: readonly string[]): void {
     this.#generation += 1;
-    this.onEdit?.(keys);
+    this.#onEdit?.(keys);
   }
 
   #unknownPolicyError(name: unknown): TidegateError {

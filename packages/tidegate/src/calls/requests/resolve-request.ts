@@ -1,14 +1,8 @@
-// Validates a request, and finds its policy and the limits that apply to it. This file also catches mistakes in a cost
-// by unit, such as { tokns: 500 }, which would otherwise go uncounted.
-//
-// An `entry` is a policy as the application knows it. A `Policy` is the store's view: only the limits of one unit.
+// Validates a request, and finds its policy and the limits that apply to it.
 
-import type { CheckRequest, Cost } from "../../limiter.ts";
-import { didYouMean, joinWords } from "../../options/options.ts";
-import type { Policy } from "../../policy/policy.ts";
+import type { CheckRequest } from "../../limiter.ts";
 import {
   rejectOtherFields,
-  requestError,
   validateCost,
   validateKey,
   validateRequest,
@@ -21,6 +15,7 @@ import type { Target } from "./target.ts";
 /** A valid request with its limits. */
 export interface Resolved {
   readonly request: CheckRequest;
+  /** Its policy, compiled and with a store. */
   readonly entry: PolicyEntry;
   /** The limits after the request's plan, overrides and grants. */
   readonly target: Target;
@@ -57,40 +52,6 @@ export function resolve(
   return { request, entry, target, key, parts: [] };
 }
 
-/**
- * Rejects a cost that lacks a unit of the limits, and also has a unit that the policy does not know. An unknown unit
- * alone is no error, because its limit may have been removed while the application runs.
- */
-export function rejectMisspeltUnit(
-  resolved: Resolved,
-  cost: Cost | undefined,
-  field: string,
-): void {
-  if (typeof cost !== "object") return;
-
-  const { policies } = resolved.target.limits;
-  const hasAllUnits = policies.every(({ unit }) => unit === undefined || Object.hasOwn(cost, unit));
-  if (hasAllUnits) return;
-
-  const knownUnits = listKnownUnits(resolved);
-  const unknown = Object.keys(cost).find((unit) => !knownUnits.includes(unit));
-  if (unknown === undefined) return;
-
-  const needed = namedUnitsOf(policies);
-  throw requestError(field, `given in ${joinWords(needed)}`, unknown, didYouMean(unknown, needed));
-}
-
-/** Warns if the first request has a cost by unit, although no policy of the call has any unit. */
-export function warnIfNoUnit({ warn }: CallContext, requests: readonly Resolved[]): void {
-  const { request, entry } = requests[0]!;
-  if (typeof request.cost !== "object" || requests.some(knowsAnyUnit)) return;
-
-  const message =
-    `A request for policy ${entry.name} has a cost by unit, but none of its limits has a unit, so it is charged ` +
-    'a cost of 1. Set the unit on the limit, as in unit: "tokens", or pass a number.';
-  warn({ code: "TIDEGATE_NO_UNIT", message });
-}
-
 /** A cost by unit counts as 1, as it does for limits without a unit. */
 function sumCostsOfKey(requests: readonly Resolved[], entry: PolicyEntry, key: string): number {
   let sum = 0;
@@ -101,22 +62,4 @@ function sumCostsOfKey(requests: readonly Resolved[], entry: PolicyEntry, key: s
     sum += typeof cost === "number" ? cost : 1;
   }
   return sum;
-}
-
-function knowsAnyUnit(resolved: Resolved): boolean {
-  // The first test is only a shortcut, which usually saves building the whole list.
-  return resolved.target.limits.policies.some(hasUnit) || listKnownUnits(resolved).length > 0;
-}
-
-function hasUnit({ unit }: Policy): boolean {
-  return unit !== undefined;
-}
-
-/** Returns the units of the request's limits, and those of the other plans and overrides of its policy. */
-function listKnownUnits({ entry, target }: Resolved): string[] {
-  return namedUnitsOf([...target.limits.policies, ...entry.units.values()]);
-}
-
-function namedUnitsOf(policies: readonly Policy[]): string[] {
-  return policies.map(({ unit }) => unit).filter((unit) => unit !== undefined);
 }

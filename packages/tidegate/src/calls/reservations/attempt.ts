@@ -13,7 +13,7 @@ import { hasOnlyPermits } from "../../ports/parts.ts";
 import type { CallPart, Outcome } from "../../ports/store.ts";
 import { createSystemId } from "../../runtime/system.ts";
 import { readDurationUs } from "../call-duration.ts";
-import { reportDecision } from "../lists/list-decision.ts";
+import { reportDecision } from "../lists/report-decision.ts";
 import { take } from "../lists/take.ts";
 import type { PartList } from "../requests/parts.ts";
 import { prepareWaiterTake } from "../waiting/turns/queue-positions.ts";

@@ -10,7 +10,8 @@ import type { Awaitable } from "../../ports/awaitable.ts";
 import { denies } from "../../ports/parts.ts";
 import type { CallPart } from "../../ports/store.ts";
 import type { CallContext } from "../call-context.ts";
-import { buildListDecision, lacksPermit, reportDecision } from "../lists/list-decision.ts";
+import { buildListDecision, lacksPermit } from "../lists/list-decision.ts";
+import { reportDecision } from "../lists/report-decision.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
 import {
   type Attempt,

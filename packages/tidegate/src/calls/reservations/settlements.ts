@@ -7,16 +7,8 @@
 import type { Decision } from "../../decisions/decision.ts";
 import { holdsNothing, seemsToHaveNoRecord } from "../../decisions/holdings.ts";
 import { createFailOpen } from "../../decisions/store-failure.ts";
-import type { CheckRequest, Cost, Held, Reservation, Settlement, Used } from "../../limiter.ts";
-import { costOf, unitsOf } from "../../policy/limit-set.ts";
-import {
-  isList,
-  requestError,
-  requestsOf,
-  validateCost,
-  validateId,
-  validateUnits,
-} from "../../policy/request.ts";
+import type { CheckRequest, Held, Reservation, Settlement, Used } from "../../limiter.ts";
+import { isList, requestError, requestsOf, validateId } from "../../policy/request.ts";
 import { type Awaitable, andThen } from "../../ports/awaitable.ts";
 import type { CallPart } from "../../ports/store.ts";
 import { reportCrossed } from "../../ports/telemetry.ts";
@@ -24,8 +16,8 @@ import type { CallContext } from "../call-context.ts";
 import { type AnsweredGroup, runInGroups } from "../lists/groups.ts";
 import { buildListDecision } from "../lists/list-decision.ts";
 import { createParts, type PartList } from "../requests/parts.ts";
-import { rejectMisspeltUnit } from "../requests/resolve-request.ts";
 import { wasCharged } from "./build-reservation.ts";
+import { setUsedInParts, validateUsed } from "./true-costs.ts";
 
 /** The caller passes a whole reservation, or only its id with its requests. */
 type MaybeReservation = Held & Partial<Pick<Reservation, "permitTtlMs" | "parts">>;
@@ -127,44 +119,4 @@ function buildUnansweredDecision(list: PartList): Decision {
     list.parts.map((part) => [part, createFailOpen(part.policy, part.key, 0, 0)]),
   );
   return buildListDecision(list.withDecisions(decisions));
-}
-
-function validateUsed({ requests }: PartList, used: Used): void {
-  if (!isList(used)) {
-    if (used !== undefined) validateCost(used, "used");
-    // One cost for several requests has the units of them all, so an unknown unit proves nothing there.
-    if (requests.length === 1) rejectMisspeltUnit(requests[0]!, used, "used");
-    return;
-  }
-
-  if (used.length !== requests.length) {
-    throw requestError("used", `one cost, or a list of ${requests.length}`, used);
-  }
-  for (const [index, cost] of used.entries()) {
-    if (cost !== undefined) validateCost(cost, ["used", index]);
-    rejectMisspeltUnit(requests[index]!, cost, "used");
-  }
-}
-
-/**
- * Sets `used` in each part whose true cost is given. If several requests share a part, it gets their sum, in which a
- * request without a true cost counts with its estimate.
- */
-function setUsedInParts({ requests }: PartList, used: Used): void {
-  const sums = new Map<CallPart, number>();
-
-  for (const [index, { request, parts }] of requests.entries()) {
-    const trueCost: Cost | undefined = isList(used) ? used[index] : used;
-    for (const part of parts) {
-      const trueUnits = trueCost === undefined ? undefined : unitsOf(part.policy, trueCost);
-      const sum = (sums.get(part) ?? 0) + (trueUnits ?? costOf(part.policy, request.cost));
-      sums.set(part, sum);
-
-      const hasTrueCost = trueUnits !== undefined || part.used !== undefined;
-      if (hasTrueCost) {
-        validateUnits(sum, "used");
-        part.used = sum;
-      }
-    }
-  }
 }

@@ -5,11 +5,12 @@
 // its reservation. B is denied and sleeps, and C waits behind B without a call to the store. A's settlement wakes B,
 // which reserves and runs. If C's `maxWait` ends before its turn, it gets B's denial and has taken nothing.
 //
-// turn-search.ts has the wait of a job, open-jobs.ts runs it, and docs/design/waiting.md has the reasons.
+// turn-search.ts has the wait of a job, run-job.ts runs it, and docs/design/waiting.md has the reasons.
 
 import type {
   CheckRequest,
   Held,
+  Limiter,
   Requests,
   Reservation,
   ScheduleOptions,
@@ -32,12 +33,15 @@ import type { Warning } from "../../ports/telemetry.ts";
 import type { Timer } from "../../ports/timer.ts";
 import { createSystemId } from "../../runtime/system.ts";
 import { readDurationUs } from "../call-duration.ts";
-import { type Job, OpenJobs } from "./open-jobs.ts";
+import type { Job } from "./job.ts";
+import { OpenJobs } from "./open-jobs.ts";
 import { keyOfRequest, queueNameOf } from "./queues/queue-name.ts";
 import { createWaiter } from "./queues/wait-queue.ts";
 import { WaitQueues } from "./queues/wait-queues.ts";
+import { runJob } from "./run-job.ts";
 import { Sleeper } from "./sleeper.ts";
 import { awaitTurn, type TurnContext } from "./turn-search.ts";
+import { PermitHolders } from "./turns/permit-holders.ts";
 
 export interface ScheduleTime {
   readonly timer: Timer;
@@ -45,45 +49,27 @@ export interface ScheduleTime {
 }
 
 export class JobScheduler {
-  readonly #context: TurnContext;
+  /** Everything that the jobs share, except for the calls of the limiter. */
+  readonly #state: Omit<TurnContext, "calls">;
   #nextArrival = 0;
   #limiterId: string | undefined;
 
   /** @param isShared whether other limiters share the counts. */
-  constructor(
-    calls: TurnContext["calls"],
-    { timer, clock }: ScheduleTime,
-    { isShared }: { isShared: boolean },
-  ) {
-    const queues = new WaitQueues();
-    const jobs = new OpenJobs({ calls, timer }, queues);
-    const limiterId = () => {
-      // Created on first use, because a Cloudflare Worker has no random numbers while it starts.
-      this.#limiterId ??= createSystemId();
-      return this.#limiterId;
+  constructor({ timer, clock }: ScheduleTime, { isShared }: { isShared: boolean }) {
+    this.#state = {
+      timer,
+      clock,
+      isShared,
+      queues: new WaitQueues(),
+      jobs: new OpenJobs(),
+      permitHolders: new PermitHolders(),
+      limiterId: () => this.#getOrCreateLimiterId(),
     };
-    this.#context = { calls, timer, clock, queues, jobs, isShared, limiterId };
   }
 
-  /** See Limiter.schedule(). With `retry: false`, our middlewares may add hints for its one call of `reserve`. */
-  async schedule(
-    requests: Requests,
-    work?: Work<unknown>,
-    options: ScheduleOptions = {},
-    hints?: ReserveHints,
-  ) {
-    validateArguments(work, options);
-    const job = this.#createJob(requests, options);
-
-    const { jobs } = this.#context;
-    jobs.enter(job);
-    try {
-      const decision = await awaitTurn(this.#context, job, hints);
-      if (!decision.allowed) return decision;
-      return await jobs.run(job, decision as Reservation, work);
-    } finally {
-      jobs.leave();
-    }
+  /** Returns Limiter.schedule(), which works through these calls. Their `settle` must use followSettlement(). */
+  createSchedule(calls: TurnContext["calls"]): Limiter["schedule"] {
+    return this.#schedule.bind(this, { ...this.#state, calls }) as Limiter["schedule"];
   }
 
   /**
@@ -92,8 +78,9 @@ export class JobScheduler {
    * @returns the promise to use in place of `result`.
    */
   followSettlement<Result>(held: Held, result: Promise<Result>): Promise<Result> {
-    const { jobs, queues } = this.#context;
-    jobs.suspendKeepAlive(held, result);
+    const { jobs, queues } = this.#state;
+    // The argument has not been validated, so it may be undefined.
+    jobs.findReservation(held?.id)?.yieldToSettlement(result);
     if (queues.size === 0) return result;
 
     return result.then((value) => {
@@ -104,18 +91,45 @@ export class JobScheduler {
 
   /** Lets the first waiter of each "policy:key" ask again; by default, of all keys. */
   wake(keys?: readonly string[]): void {
-    this.#context.queues.wake(keys);
+    this.#state.queues.wake(keys);
   }
 
   /** For close(): lets no further job start, and waits for the running ones. Returns undefined if there are no jobs. */
   drain(timeoutMs: number, warn: (warning: Warning) => void): Promise<unknown> | undefined {
-    return this.#context.jobs.drain(timeoutMs, warn);
+    return this.#state.jobs.drain(timeoutMs, warn);
+  }
+
+  /** With `retry: false`, our middlewares may add hints for the job's one call of `reserve`. */
+  async #schedule(
+    context: TurnContext,
+    requests: Requests,
+    work?: Work<unknown>,
+    options: ScheduleOptions = {},
+    hints?: ReserveHints,
+  ) {
+    validateArguments(work, options);
+    const job = this.#createJob(requests, options);
+
+    context.jobs.enter(job);
+    try {
+      const decision = await awaitTurn(context, job, hints);
+      if (!decision.allowed) return decision;
+      return await runJob(context, job, decision as Reservation, work);
+    } finally {
+      context.jobs.leave();
+    }
+  }
+
+  /** The id is created on first use, because a Cloudflare Worker has no random numbers while it starts. */
+  #getOrCreateLimiterId(): string {
+    this.#limiterId ??= createSystemId();
+    return this.#limiterId;
   }
 
   #createJob(requests: Requests, options: ScheduleOptions): Job {
     const queueNames = validateAndNameQueues(requests);
     const maxWaitUs = readMaxWaitUs(options);
-    const nowUs = this.#context.clock.now();
+    const nowUs = this.#state.clock.now();
     const waiter = createWaiter({
       arrival: this.#nextArrival++,
       requests: toRequestList(requests),

@@ -4,42 +4,31 @@
 //   1. Wait in the queue of a key, until the older jobs there let this one ask the store.
 //   2. Ask. An allowed answer ends the wait, and so does a denial that lasts too long.
 //   3. Join the queue of the key that has denied the job, and sleep. A settlement in this limiter wakes it early.
+//
+// Jobs with the same requests are "equal". If several of them ask at once, the oldest gets the first reservation.
 
-import { findDeniedIndex } from "../../decisions/combine.ts";
 import type { Decision } from "../../decisions/decision.ts";
-import type { CheckRequest, Limiter, Requests } from "../../limiter.ts";
+import type { Limiter, Requests } from "../../limiter.ts";
 import { IS_WORKER } from "../../platform/node-module.ts";
-import {
-  createGivenUpHint,
-  MAX_KEEP_MS,
-  type ReserveHints,
-  type WaiterHint,
-} from "../../policy/hints.ts";
+import { createGivenUpHint, type ReserveHints, type WaiterHint } from "../../policy/hints.ts";
 import type { Reservations } from "../reservations/reservations.ts";
 import { startHeartbeat } from "./heartbeat.ts";
+import { type Job, wakeOnAbort } from "./job.ts";
 import { keepsWaiting } from "./keeps-waiting.ts";
-import { type Job, wakeOnAbort } from "./open-jobs.ts";
+import type { OpenJobs } from "./open-jobs.ts";
 import type { Reply } from "./queues/calls-in-flight.ts";
 import { timeLeftMs, type Waiter } from "./queues/wait-queue.ts";
+import { requeue } from "./requeue.ts";
 import { type WaitContext, WaitHistory } from "./turns/wait-history.ts";
 import { copyDenial, createOverloadDenial } from "./unasked-denials.ts";
+import type { WaiterAnswer } from "./waiter-answer.ts";
 
 /** The maximum number of waiting jobs in one limiter. Each takes about 2 kB. */
 const MAX_WAITERS = 50_000;
 
-/** The longest pause under a leaky bucket. Its rate may be raised elsewhere, as in the service. */
-const MAX_PACED_PAUSE_MS = 1_000;
-
 export interface TurnContext extends WaitContext {
   readonly calls: Reservations & Pick<Limiter, "describe">;
-}
-
-/** A call that was denied, after which the job keeps waiting. */
-interface DeniedCall {
-  /** How the call has described the job's wait to the store. */
-  readonly hint: WaiterHint;
-  readonly reply: Reply;
-  readonly denial: Decision;
+  readonly jobs: OpenJobs;
 }
 
 /**
@@ -76,8 +65,7 @@ async function askInTurn(context: TurnContext, job: Job, history: WaitHistory): 
   for (;;) {
     const isLastTry = isFull || (await awaitSendTime(context, job)) === "too-late";
     if (isLastTry) {
-      // The queue knows the last denial of a job ahead, and may have marked this one as late because of it.
-      const denialAhead = waiter.late?.denial ?? waiter.queue?.outlook.denial;
+      const denialAhead = findDenialAhead(waiter);
       if (denialAhead !== undefined) return giveUp(context, job, denialAhead);
       // Nobody ahead has been denied, so the limits may have room for this job too. It asks once, on its own.
       queues.leave(waiter);
@@ -86,21 +74,34 @@ async function askInTurn(context: TurnContext, job: Job, history: WaitHistory): 
     waiter.sleeper.clearWakeUp();
     const hint = history.createHint({ isLastTry });
     const reply = await askThroughQueue(context, job, hint);
-    // An equal job has got the answer to this call, so ask again.
+    // Our answer went to an equal job, whose own call then failed. So ask again.
     if (reply === undefined) continue;
 
-    // The answer also has numbers from which the queue plans its calls. The caller must not see those.
-    const { room, restMs, stepUnits, stepUs, ...decision } = reply.answer;
+    const decision = withoutQueueFields(reply.answer);
     if (!keepsWaiting(decision, hint)) {
       passOnLastReply(waiter, reply, decision);
       return decision;
     }
 
-    const deniedCall = { hint, reply, denial: decision };
-    const { queueName, sleepMs } = requeue(context, job, history, deniedCall);
+    const { queueName, sleepMs } = requeue(context, job, history, {
+      hint,
+      reply,
+      denial: decision,
+    });
     await waiter.sleeper.sleep(timer, sleepMs);
     history.recordSleep(queueName, reply.answeredUs);
   }
+}
+
+/** An answer also has numbers from which the queue plans its calls. The caller must not see those. */
+function withoutQueueFields(answer: WaiterAnswer): Decision {
+  const { room, restMs, stepUnits, stepUs, ...decision } = answer;
+  return decision;
+}
+
+/** The queue knows the last denial of a job ahead, and may have marked this one as late because of it. */
+function findDenialAhead({ late, queue }: Waiter): Decision | undefined {
+  return late?.denial ?? queue?.outlook.denial;
 }
 
 /** Lets the jobs behind a waiter use the reply that has ended its wait: for their timing, or as their own denial. */
@@ -145,35 +146,6 @@ function askThroughQueue(context: TurnContext, job: Job, hint: WaiterHint) {
   });
 }
 
-/** Moves a denied job to the queue of the key that has denied it. Returns that queue, and how long to sleep there. */
-function requeue(context: TurnContext, job: Job, history: WaitHistory, call: DeniedCall) {
-  const { queues, jobs, clock } = context;
-  const { waiter } = job;
-  const { hint, reply, denial } = call;
-  const index = findDeniedIndex(denial);
-  const algorithm = findDenyingAlgorithm(context, waiter.requests[index]!, denial);
-
-  const queue = queues.join(waiter, waiter.queueNames[index]!);
-  queue.recordDenial(waiter, denial.parts?.[index] ?? denial, reply);
-  history.recordDenial(queue.name, denial.limitName, reply.answeredUs);
-  jobs.throwIfCancelled(job);
-  queue.recordReply(waiter, reply);
-
-  // The job asks again when its own pause ends, or sooner if a call must leave early to reach the store in time.
-  const pauseMs =
-    algorithm === "concurrency"
-      ? history.planPauseForPermit(denial, hint, queue.name)
-      : history.planPauseForUnits(denial, hint);
-  const dueMs = Math.min(pauseMs, queue.pacer.msUntilNextCall(reply.answeredUs));
-
-  // If the job had to yield to an older one, its answer demands a minimum pause.
-  const minMs = reply.answer.restMs ?? 0;
-  // Even an exact wait has a maximum, because a reset or a raised limit may end it early.
-  const maxMs = algorithm === "leaky-bucket" ? MAX_PACED_PAUSE_MS : MAX_KEEP_MS;
-  const sleepMs = Math.min(Math.max(dueMs, minMs), maxMs, timeLeftMs(waiter, clock));
-  return { queueName: queue.name, sleepMs: Math.max(Math.ceil(sleepMs), 1) };
-}
-
 /** Ends the wait of a job that is behind others, with the denial that one of them got. */
 async function giveUp(context: TurnContext, job: Job, denial: Decision): Promise<Decision> {
   const { waiter } = job;
@@ -194,14 +166,4 @@ function reserve({ calls, jobs }: TurnContext, job: Job, requests: Requests, hin
   const { signal, ttl } = job.options;
   jobs.throwIfCancelled(job);
   return calls.reserve(requests, signal ? { ttl, signal } : { ttl }, hints);
-}
-
-function findDenyingAlgorithm({ calls }: TurnContext, request: CheckRequest, denial: Decision) {
-  try {
-    const { limits } = calls.describe(request.policy!, request.key, request);
-    return limits.find(({ name }) => name === denial.limitName)?.algorithm;
-  } catch {
-    // A client of the service may not have the policy yet.
-    return undefined;
-  }
 }

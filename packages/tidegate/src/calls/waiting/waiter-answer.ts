@@ -10,7 +10,7 @@ import type { WaiterHint } from "../../policy/hints.ts";
 import { denies } from "../../ports/parts.ts";
 import type { Random } from "../../ports/random.ts";
 import type { CallPart, Outcome } from "../../ports/store.ts";
-import { reportDecision } from "../lists/list-decision.ts";
+import { reportDecision } from "../lists/report-decision.ts";
 import { peekParts } from "../lists/take.ts";
 import type { PartList } from "../requests/parts.ts";
 import {

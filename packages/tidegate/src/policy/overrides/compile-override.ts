@@ -4,19 +4,15 @@
 // id, and the others stay in force. Example: a policy has the limits "burst" and "month". An override with a larger
 // "month" leaves "burst" as the policy, or the plan of each request, has it.
 
-import type { Limit } from "../../algorithms/algorithms.ts";
-import type { CompiledLimit } from "../../algorithms/dispatch.ts";
-import { MAX_LIMITS, validateLimit } from "../../algorithms/limits.ts";
-import { optionError } from "../../options/options.ts";
 import { type FieldName, pathOf } from "../../options/problem.ts";
 import { memoize } from "../../platform/memoize.ts";
 import { createLimitSet, type LimitSet } from "../limit-set.ts";
-import { type NamedLimits, readLimits } from "../named-limits.ts";
+import { readLimits } from "../named-limits.ts";
 import { findPlan, limitSetsOf, type Plans } from "../plans.ts";
 import type { OverrideOptions } from "../policy-options.ts";
-import { isListChoice } from "../request-limits.ts";
+import { applyTo, type Replacements, readReplacements, requireRoom } from "./apply-replacements.ts";
 import { type PinnedLimits, pinLimits } from "./pin-limits.ts";
-import { findCounterpart, placeReplacement, type Replacement } from "./replaced-limits.ts";
+import { findCounterpart } from "./replaced-limits.ts";
 
 /** The plan and limits of an override, compiled for its policy. */
 export interface OverrideLimits {
@@ -30,17 +26,6 @@ export interface OverrideLimits {
   readonly replaced?: readonly string[];
   /** Returns its limits, each named after the limit that it replaces. `field` is the path of the override. */
   readonly pin?: (field: FieldName) => PinnedLimits;
-}
-
-/** The limits of an override that replaces single limits. */
-interface Replacements {
-  /** As the user wrote them. A burst is one limit here, but two of `items`. */
-  readonly source: readonly Limit[];
-  readonly items: readonly Replacement[];
-  /** Their path, for errors. */
-  readonly field: FieldName;
-  /** The policy's own limits, as opposed to those of a plan. */
-  readonly policyLimits: LimitSet;
 }
 
 /**
@@ -74,21 +59,6 @@ function forEveryRequest(limits: LimitSet): OverrideLimits {
   return { limits, over: () => limits };
 }
 
-function readReplacements(
-  field: FieldName,
-  limits: readonly Limit[],
-  policyLimits: LimitSet,
-): Replacements {
-  const compiled = readLimits(policyLimits.base.name, field, limits).limits;
-
-  // The caller may change its list later, so keep a copy.
-  const source = limits.map((limit) => ({ ...limit }));
-  const items = source
-    .flatMap(validateLimit)
-    .map((written, index) => ({ written, compiled: compiled[index]! }));
-  return { source, items, field, policyLimits };
-}
-
 /** The plan of an override wins over the choice of a request, so all requests get the same limits. */
 function replaceInPlan(replacements: Replacements, plan: LimitSet): OverrideLimits {
   const limits = applyTo(plan, replacements);
@@ -99,10 +69,7 @@ function replaceInPlan(replacements: Replacements, plan: LimitSet): OverrideLimi
 function replaceInChosenLimits(replacements: Replacements, plans: Plans): OverrideLimits {
   // If a plan would get too many limits, throw now instead of at its first request.
   const sets = limitSetsOf(replacements.policyLimits, plans);
-  for (const set of sets) {
-    const mayExceed = set.limits.length + replacements.items.length > MAX_LIMITS;
-    if (mayExceed) rejectTooMany(replacements.field, replaceLimits(set, replacements));
-  }
+  for (const set of sets) requireRoom(set, replacements);
 
   const limits = applyTo(replacements.policyLimits, replacements);
   const applyToChosen = memoize((chosen: LimitSet) => applyTo(chosen, replacements));
@@ -133,50 +100,4 @@ function describeCounterparts(
     return pinned;
   }
   return { replaced, pin };
-}
-
-/** Returns the limits in force; `set` itself if no replacement affects it. */
-function applyTo(set: LimitSet, replacements: Replacements): LimitSet {
-  const inForce = replaceLimits(set, replacements);
-  const isUnchanged = inForce.limits.every((limit, index) => limit === set.limits[index]);
-  if (isUnchanged) return set;
-
-  rejectTooMany(replacements.field, inForce);
-  return createLimitSet(set, inForce);
-}
-
-function rejectTooMany(field: FieldName, { limits }: NamedLimits): void {
-  if (limits.length <= MAX_LIMITS) return;
-
-  const expected = `at most ${MAX_LIMITS} limits together with those that stay in force`;
-  throw optionError(field, expected, limits.length, "set only: true, or replace some by name");
-}
-
-function replaceLimits(set: LimitSet, { items, policyLimits }: Replacements): NamedLimits {
-  const policy = { name: policyLimits.base.name, limits: policyLimits.limits };
-  const isBroughtByRequest = isListChoice(set.choice);
-  const target = { limits: set.limits, inPlaceOf: isBroughtByRequest ? policy : undefined };
-
-  const limits = [...set.limits];
-  const names = [...set.names];
-  for (const replacement of items) {
-    const { compiled } = replacement;
-    const place = placeReplacement(replacement, target);
-    if (place === "added") {
-      // An added limit has its name as its id. Decisions may already show that name for a limit that has none.
-      limits.push(compiled);
-      names.push(names.includes(compiled.id) ? `${compiled.id}-override` : compiled.id);
-    } else if (place !== "unused") {
-      limits[place] = withIdentityOf(limits[place]!, compiled);
-    }
-  }
-  return { limits, names };
-}
-
-/** Counts follow the id of their limit, so with the identity of its counterpart, a replacement keeps the count. */
-function withIdentityOf(
-  { id, name, isOwnRule }: CompiledLimit,
-  limit: CompiledLimit,
-): CompiledLimit {
-  return Object.freeze(isOwnRule ? { ...limit, id, name, isOwnRule } : { ...limit, id, name });
 }

@@ -8,10 +8,10 @@ import type { Decision } from "../../../decisions/decision.ts";
 import type { WaiterHint } from "../../../policy/hints.ts";
 import type { Clock } from "../../../ports/clock.ts";
 import type { Timer } from "../../../ports/timer.ts";
-import type { OpenJobs } from "../open-jobs.ts";
 import { KeptPositions } from "../queues/kept-positions.ts";
 import { timeLeftMs, type Waiter } from "../queues/wait-queue.ts";
 import type { WaitQueues } from "../queues/wait-queues.ts";
+import type { PermitHolders } from "./permit-holders.ts";
 import {
   FIRST_POLL,
   type Poll,
@@ -26,7 +26,7 @@ export interface WaitContext {
   readonly timer: Timer;
   readonly clock: Clock;
   readonly queues: WaitQueues;
-  readonly jobs: OpenJobs;
+  readonly permitHolders: PermitHolders;
   /** Whether other limiters share the counts. */
   readonly isShared: boolean;
   /** Returns the id under which stores record this limiter's waiters. */
@@ -109,7 +109,7 @@ export class WaitHistory {
   planPauseForPermit(denial: Decision, hint: WaiterHint, queueName: string): number {
     if (this.#poll === undefined) return denial.retryAfterMs!;
 
-    const holdsAllPermits = this.#context.jobs.countPermitHolders(queueName) >= denial.limit;
+    const holdsAllPermits = this.#context.permitHolders.count(queueName) >= denial.limit;
     this.#poll = holdsAllPermits ? pollForOwnPermit(denial, hint) : pollForPermit(denial, hint);
     return this.#poll.pauseMs;
   }

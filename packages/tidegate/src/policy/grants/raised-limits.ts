@@ -1,0 +1,37 @@
+// Adds the extra units of grants to a list of limits, and caches the result. The cache is needed for more than speed:
+// cached denials compare limits by reference, so equal grants must get the same object each time.
+
+import { MAX_UNITS } from "../../options/options.ts";
+import { getOrCreate } from "../../platform/collections.ts";
+import { memoize } from "../../platform/memoize.ts";
+import { createLimitSet, type LimitSet } from "../limit-set.ts";
+
+/** How many results that no key needs any more may pile up for one list of limits. */
+const MAX_STALE_SETS = 10_000;
+
+export class RaisedLimits {
+  /** For each list of limits: its raised versions, by their extra units, such as "0,500". */
+  readonly #versionsOf = memoize((_limits: LimitSet) => new Map<string, LimitSet>());
+
+  /**
+   * @param extraUnits one number for each of the limits.
+   * @param keyCount the number of keys with grants. Each needs at most one version, so any further ones are stale.
+   */
+  getOrCreate(limits: LimitSet, extraUnits: readonly number[], keyCount: number): LimitSet {
+    const versions = this.#versionsOf(limits);
+    // We do not know which are stale. Those in use are soon created again.
+    if (versions.size > keyCount + MAX_STALE_SETS) versions.clear();
+    return getOrCreate(versions, extraUnits.join(), () => addUnits(limits, extraUnits));
+  }
+}
+
+function addUnits(limitSet: LimitSet, extraUnits: readonly number[]): LimitSet {
+  const limits = limitSet.limits.map((limit, index) => {
+    const extra = extraUnits[index];
+    return extra ? { ...limit, limit: Math.min(limit.limit + extra, MAX_UNITS) } : limit;
+  });
+  return {
+    ...createLimitSet(limitSet, { limits, names: limitSet.names }),
+    withoutGrants: limitSet,
+  };
+}

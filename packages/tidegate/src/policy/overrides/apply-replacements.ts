@@ -1,0 +1,94 @@
+// Applies the limits of an override to a set of limits: that of a policy, of a plan, or one that a request has brought.
+// Each replaces its counterpart, the limit with the same id. The other limits of the set stay in force.
+//
+// Example: a set has "burst" and "month". An override with "month" and "day" gives the set's "burst", and the
+// override's "month" and "day". replaced-limits.ts decides where each limit goes.
+
+import type { Limit } from "../../algorithms/algorithms.ts";
+import type { CompiledLimit } from "../../algorithms/dispatch.ts";
+import { MAX_LIMITS, validateLimit } from "../../algorithms/limits.ts";
+import { optionError } from "../../options/options.ts";
+import type { FieldName } from "../../options/problem.ts";
+import { createLimitSet, type LimitSet } from "../limit-set.ts";
+import { type NamedLimits, readLimits } from "../named-limits.ts";
+import { isListChoice } from "../request-limits.ts";
+import { placeReplacement, type Replacement } from "./replaced-limits.ts";
+
+/** The limits of an override that replaces single limits. */
+export interface Replacements {
+  /** As the user wrote them. A burst is one limit here, but two of `items`. */
+  readonly source: readonly Limit[];
+  readonly items: readonly Replacement[];
+  /** Their path, for errors. */
+  readonly field: FieldName;
+  /** The policy's own limits, as opposed to those of a plan. */
+  readonly policyLimits: LimitSet;
+}
+
+/** @throws TidegateError INVALID_OPTION */
+export function readReplacements(
+  field: FieldName,
+  limits: readonly Limit[],
+  policyLimits: LimitSet,
+): Replacements {
+  const compiled = readLimits(policyLimits.base.name, field, limits).limits;
+
+  // The caller may change its list later, so keep a copy.
+  const source = limits.map((limit) => ({ ...limit }));
+  const items = source
+    .flatMap(validateLimit)
+    .map((written, index) => ({ written, compiled: compiled[index]! }));
+  return { source, items, field, policyLimits };
+}
+
+/** Returns the limits in force; `set` itself if no replacement affects it. */
+export function applyTo(set: LimitSet, replacements: Replacements): LimitSet {
+  const inForce = replaceLimits(set, replacements);
+  const isUnchanged = inForce.limits.every((limit, index) => limit === set.limits[index]);
+  if (isUnchanged) return set;
+
+  rejectTooMany(replacements.field, inForce);
+  return createLimitSet(set, inForce);
+}
+
+/** Throws if applyTo() would, but builds no set. */
+export function requireRoom(set: LimitSet, replacements: Replacements): void {
+  const mayExceed = set.limits.length + replacements.items.length > MAX_LIMITS;
+  if (mayExceed) rejectTooMany(replacements.field, replaceLimits(set, replacements));
+}
+
+function rejectTooMany(field: FieldName, { limits }: NamedLimits): void {
+  if (limits.length <= MAX_LIMITS) return;
+
+  const expected = `at most ${MAX_LIMITS} limits together with those that stay in force`;
+  throw optionError(field, expected, limits.length, "set only: true, or replace some by name");
+}
+
+function replaceLimits(set: LimitSet, { items, policyLimits }: Replacements): NamedLimits {
+  const policy = { name: policyLimits.base.name, limits: policyLimits.limits };
+  const isBroughtByRequest = isListChoice(set.choice);
+  const target = { limits: set.limits, inPlaceOf: isBroughtByRequest ? policy : undefined };
+
+  const limits = [...set.limits];
+  const names = [...set.names];
+  for (const replacement of items) {
+    const { compiled } = replacement;
+    const place = placeReplacement(replacement, target);
+    if (place === "added") {
+      // An added limit has its name as its id. Decisions may already show that name for a limit that has none.
+      limits.push(compiled);
+      names.push(names.includes(compiled.id) ? `${compiled.id}-override` : compiled.id);
+    } else if (place !== "unused") {
+      limits[place] = withIdentityOf(limits[place]!, compiled);
+    }
+  }
+  return { limits, names };
+}
+
+/** Counts follow the id of their limit, so with the identity of its counterpart, a replacement keeps the count. */
+function withIdentityOf(
+  { id, name, isOwnRule }: CompiledLimit,
+  limit: CompiledLimit,
+): CompiledLimit {
+  return Object.freeze(isOwnRule ? { ...limit, id, name, isOwnRule } : { ...limit, id, name });
+}
