@@ -63,17 +63,18 @@ for position = 1, #values do
                 cursor_limitAt = limitAt + 4
                 local state_1, state_2 = 0, 0
                 if key_value then
-                  repeat
-                    if #key_value >= result_offset + 15 then
-                      state_1, state_2 = unpackNumbers('<dd', key_value, result_offset)
-                      result_offset = result_offset + 16
-                      if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and true and true then break end
-                    end
+                  if not (#key_value >= result_offset + 15) then
                     result_isDeferred = true
-                  until true
-                  if result_isDeferred then break end
+                    break
+                  end
+                  state_1, state_2 = unpackNumbers('<dd', key_value, result_offset)
+                  result_offset = result_offset + 16
+                  if not (state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53)) then
+                    result_isDeferred = true
+                    break
+                  end
                   local oldEnd = state_2 % units > 0 and state_1 + 1 or state_1
-                  result_oldEnd = oldEnd > result_oldEnd and oldEnd or result_oldEnd
+                  if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
                 end
                 repeat
                   local untilFullUs = state_1 - now
@@ -113,10 +114,10 @@ for position = 1, #values do
                   end
                 end
                 local newEnd = state_2 % units > 0 and state_1 + 1 or state_1
-                result_newEnd = newEnd > result_newEnd and newEnd or result_newEnd
+                if newEnd > result_newEnd then result_newEnd = newEnd end
                 repeat
                   do
-                    local item = 2 * (state_1 - now) or state_1
+                    local item = 2 * (state_1 - now)
                     length = length + 1
                     items[length] = item
                   end
@@ -138,15 +139,16 @@ for position = 1, #values do
                 cursor_limitAt = limitAt + 3
                 local state_1, state_2, state_3 = 0, 0, 0
                 if key_value then
-                  repeat
-                    if #key_value >= result_offset + 23 then
-                      state_1, state_2, state_3 = unpackNumbers('<ddd', key_value, result_offset)
-                      result_offset = result_offset + 24
-                      if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and (state_3 >= 0 and state_3 < 2 ^ 53) and true then break end
-                    end
+                  if not (#key_value >= result_offset + 23) then
                     result_isDeferred = true
-                  until true
-                  if result_isDeferred then break end
+                    break
+                  end
+                  state_1, state_2, state_3 = unpackNumbers('<ddd', key_value, result_offset)
+                  result_offset = result_offset + 24
+                  if not (state_3 >= 0 and state_3 < 2 ^ 53 and (state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53))) then
+                    result_isDeferred = true
+                    break
+                  end
                   local oldEnd
                   repeat
                     if state_2 > 0 then
@@ -155,7 +157,7 @@ for position = 1, #values do
                     end
                     oldEnd = state_3 > 0 and state_1 + windowUs or 0
                   until true
-                  result_oldEnd = oldEnd > result_oldEnd and oldEnd or result_oldEnd
+                  if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
                 end
                 do
                   local passedUs = now - state_1
@@ -206,10 +208,10 @@ for position = 1, #values do
                   end
                   newEnd = state_3 > 0 and state_1 + windowUs or 0
                 until true
-                result_newEnd = newEnd > result_newEnd and newEnd or result_newEnd
+                if newEnd > result_newEnd then result_newEnd = newEnd end
                 repeat
                   do
-                    local item = 2 * (state_1 - now) or state_1
+                    local item = 2 * (state_1 - now)
                     length = length + 1
                     items[length] = item
                   end
@@ -232,17 +234,18 @@ for position = 1, #values do
                 cursor_limitAt = limitAt + 4
                 local state_1, state_2 = 0, 0
                 if key_value then
-                  repeat
-                    if #key_value >= result_offset + 15 then
-                      state_1, state_2 = unpackNumbers('<dd', key_value, result_offset)
-                      result_offset = result_offset + 16
-                      if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and true and true then break end
-                    end
+                  if not (#key_value >= result_offset + 15) then
                     result_isDeferred = true
-                  until true
-                  if result_isDeferred then break end
+                    break
+                  end
+                  state_1, state_2 = unpackNumbers('<dd', key_value, result_offset)
+                  result_offset = result_offset + 16
+                  if not (state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53)) then
+                    result_isDeferred = true
+                    break
+                  end
                   local oldEnd = state_2 > 0 and state_1 + windowUs or 0
-                  result_oldEnd = oldEnd > result_oldEnd and oldEnd or result_oldEnd
+                  if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
                 end
                 if now - state_1 >= windowUs then state_2 = 0 end
                 if state_2 == 0 or state_1 - now > windowUs then state_1 = now - now % limit_gridUs end
@@ -262,10 +265,10 @@ for position = 1, #values do
                   result_isAllowed = false
                 elseif mode_isTaking then state_2 = state_2 + cost end
                 local newEnd = state_2 > 0 and state_1 + windowUs or 0
-                result_newEnd = newEnd > result_newEnd and newEnd or result_newEnd
+                if newEnd > result_newEnd then result_newEnd = newEnd end
                 repeat
                   do
-                    local item = 2 * (state_1 - now) or state_1
+                    local item = 2 * (state_1 - now)
                     length = length + 1
                     items[length] = item
                   end
@@ -290,15 +293,16 @@ for position = 1, #values do
                 cursor_limitAt = limitAt + 6
                 local state_1, state_2, state_3, state_4, state_5, state_6 = 0, 0, 0, 0, 0, 0
                 if key_value then
-                  repeat
-                    if #key_value >= result_offset + 47 then
-                      state_1, state_2, state_3, state_4, state_5, state_6 = unpackNumbers('<dddddd', key_value, result_offset)
-                      result_offset = result_offset + 48
-                      if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and (state_3 >= 0 and state_3 < 2 ^ 53) and (state_4 >= 0 and state_4 < 2 ^ 53 and (state_5 >= 0 and state_5 < 2 ^ 53) and (state_6 >= 0 and state_6 < 2 ^ 53)) then break end
-                    end
+                  if not (#key_value >= result_offset + 47) then
                     result_isDeferred = true
-                  until true
-                  if result_isDeferred then break end
+                    break
+                  end
+                  state_1, state_2, state_3, state_4, state_5, state_6 = unpackNumbers('<dddddd', key_value, result_offset)
+                  result_offset = result_offset + 48
+                  if not (state_4 >= 0 and state_4 < 2 ^ 53 and (state_5 >= 0 and state_5 < 2 ^ 53) and (state_6 >= 0 and state_6 < 2 ^ 53) and (state_3 >= 0 and state_3 < 2 ^ 53) and (state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53))) then
+                    result_isDeferred = true
+                    break
+                  end
                   local oldEnd
                   repeat
                     local allReturnAt = state_6
@@ -309,7 +313,7 @@ for position = 1, #values do
                     end
                     oldEnd = state_4 > 0 and (state_3 > allReturnAt and state_3 or allReturnAt) or allReturnAt
                   until true
-                  result_oldEnd = oldEnd > result_oldEnd and oldEnd or result_oldEnd
+                  if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
                 end
                 if state_3 <= now then
                   do
@@ -355,10 +359,10 @@ for position = 1, #values do
                   end
                   newEnd = state_4 > 0 and (state_3 > allReturnAt and state_3 or allReturnAt) or allReturnAt
                 until true
-                result_newEnd = newEnd > result_newEnd and newEnd or result_newEnd
+                if newEnd > result_newEnd then result_newEnd = newEnd end
                 repeat
                   do
-                    local item = 2 * (state_1 - now) or state_1
+                    local item = 2 * (state_1 - now)
                     length = length + 1
                     items[length] = item
                   end
@@ -497,17 +501,18 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           cursor_limitAt = limitAt + 4
           local state_1, state_2 = 0, 0
           if part_oldValue then
-            repeat
-              if #part_oldValue >= result_offset + 15 then
-                state_1, state_2 = unpackNumbers('<dd', part_oldValue, result_offset)
-                result_offset = result_offset + 16
-                if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and true and true then break end
-              end
+            if not (#part_oldValue >= result_offset + 15) then
               result_isDeferred = true
-            until true
-            if result_isDeferred then break end
+              break
+            end
+            state_1, state_2 = unpackNumbers('<dd', part_oldValue, result_offset)
+            result_offset = result_offset + 16
+            if not (state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53)) then
+              result_isDeferred = true
+              break
+            end
             local oldEnd = state_2 % units > 0 and state_1 + 1 or state_1
-            result_oldEnd = oldEnd > result_oldEnd and oldEnd or result_oldEnd
+            if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
           end
           repeat
             local untilFullUs = state_1 - now
@@ -547,7 +552,7 @@ while policyAtByKey2 and list[commandAt] == 'T' do
             end
           end
           local newEnd = state_2 % units > 0 and state_1 + 1 or state_1
-          result_newEnd = newEnd > result_newEnd and newEnd or result_newEnd
+          if newEnd > result_newEnd then result_newEnd = newEnd end
           repeat
             length = length + 1
             items[length] = state_1
@@ -568,15 +573,16 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           cursor_limitAt = limitAt + 3
           local state_1, state_2, state_3 = 0, 0, 0
           if part_oldValue then
-            repeat
-              if #part_oldValue >= result_offset + 23 then
-                state_1, state_2, state_3 = unpackNumbers('<ddd', part_oldValue, result_offset)
-                result_offset = result_offset + 24
-                if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and (state_3 >= 0 and state_3 < 2 ^ 53) and true then break end
-              end
+            if not (#part_oldValue >= result_offset + 23) then
               result_isDeferred = true
-            until true
-            if result_isDeferred then break end
+              break
+            end
+            state_1, state_2, state_3 = unpackNumbers('<ddd', part_oldValue, result_offset)
+            result_offset = result_offset + 24
+            if not (state_3 >= 0 and state_3 < 2 ^ 53 and (state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53))) then
+              result_isDeferred = true
+              break
+            end
             local oldEnd
             repeat
               if state_2 > 0 then
@@ -585,7 +591,7 @@ while policyAtByKey2 and list[commandAt] == 'T' do
               end
               oldEnd = state_3 > 0 and state_1 + windowUs or 0
             until true
-            result_oldEnd = oldEnd > result_oldEnd and oldEnd or result_oldEnd
+            if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
           end
           do
             local passedUs = now - state_1
@@ -638,7 +644,7 @@ while policyAtByKey2 and list[commandAt] == 'T' do
             end
             newEnd = state_3 > 0 and state_1 + windowUs or 0
           until true
-          result_newEnd = newEnd > result_newEnd and newEnd or result_newEnd
+          if newEnd > result_newEnd then result_newEnd = newEnd end
           repeat
             length = length + 1
             items[length] = state_1
@@ -661,17 +667,18 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           cursor_limitAt = limitAt + 4
           local state_1, state_2 = 0, 0
           if part_oldValue then
-            repeat
-              if #part_oldValue >= result_offset + 15 then
-                state_1, state_2 = unpackNumbers('<dd', part_oldValue, result_offset)
-                result_offset = result_offset + 16
-                if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and true and true then break end
-              end
+            if not (#part_oldValue >= result_offset + 15) then
               result_isDeferred = true
-            until true
-            if result_isDeferred then break end
+              break
+            end
+            state_1, state_2 = unpackNumbers('<dd', part_oldValue, result_offset)
+            result_offset = result_offset + 16
+            if not (state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53)) then
+              result_isDeferred = true
+              break
+            end
             local oldEnd = state_2 > 0 and state_1 + windowUs or 0
-            result_oldEnd = oldEnd > result_oldEnd and oldEnd or result_oldEnd
+            if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
           end
           if now - state_1 >= windowUs then state_2 = 0 end
           if state_2 == 0 or state_1 - now > windowUs then state_1 = now - now % limit_gridUs end
@@ -693,7 +700,7 @@ while policyAtByKey2 and list[commandAt] == 'T' do
             state_2 = state_2 + part_cost
           end
           local newEnd = state_2 > 0 and state_1 + windowUs or 0
-          result_newEnd = newEnd > result_newEnd and newEnd or result_newEnd
+          if newEnd > result_newEnd then result_newEnd = newEnd end
           if take_recordPosition then result_periodStart = state_1 > result_periodStart and state_1 or result_periodStart end
           repeat
             length = length + 1
@@ -719,15 +726,16 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           cursor_limitAt = limitAt + 6
           local state_1, state_2, state_3, state_4, state_5, state_6 = 0, 0, 0, 0, 0, 0
           if part_oldValue then
-            repeat
-              if #part_oldValue >= result_offset + 47 then
-                state_1, state_2, state_3, state_4, state_5, state_6 = unpackNumbers('<dddddd', part_oldValue, result_offset)
-                result_offset = result_offset + 48
-                if state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53) and (state_3 >= 0 and state_3 < 2 ^ 53) and (state_4 >= 0 and state_4 < 2 ^ 53 and (state_5 >= 0 and state_5 < 2 ^ 53) and (state_6 >= 0 and state_6 < 2 ^ 53)) then break end
-              end
+            if not (#part_oldValue >= result_offset + 47) then
               result_isDeferred = true
-            until true
-            if result_isDeferred then break end
+              break
+            end
+            state_1, state_2, state_3, state_4, state_5, state_6 = unpackNumbers('<dddddd', part_oldValue, result_offset)
+            result_offset = result_offset + 48
+            if not (state_4 >= 0 and state_4 < 2 ^ 53 and (state_5 >= 0 and state_5 < 2 ^ 53) and (state_6 >= 0 and state_6 < 2 ^ 53) and (state_3 >= 0 and state_3 < 2 ^ 53) and (state_1 >= 0 and state_1 < 2 ^ 53 and (state_2 >= 0 and state_2 < 2 ^ 53))) then
+              result_isDeferred = true
+              break
+            end
             local oldEnd
             repeat
               local allReturnAt = state_6
@@ -738,7 +746,7 @@ while policyAtByKey2 and list[commandAt] == 'T' do
               end
               oldEnd = state_4 > 0 and (state_3 > allReturnAt and state_3 or allReturnAt) or allReturnAt
             until true
-            result_oldEnd = oldEnd > result_oldEnd and oldEnd or result_oldEnd
+            if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
           end
           if state_3 <= now then
             do
@@ -786,7 +794,7 @@ while policyAtByKey2 and list[commandAt] == 'T' do
             end
             newEnd = state_4 > 0 and (state_3 > allReturnAt and state_3 or allReturnAt) or allReturnAt
           until true
-          result_newEnd = newEnd > result_newEnd and newEnd or result_newEnd
+          if newEnd > result_newEnd then result_newEnd = newEnd end
           if take_recordPosition then result_periodStart = state_1 > result_periodStart and state_1 or result_periodStart end
           repeat
             length = length + 1
@@ -1055,13 +1063,13 @@ if nextKey or list and list[commandAt] then
                         run = F[9] -- Take.run
                         break
                       elseif letter == 's' then
-                        run = F[71] -- Reservations.settle
+                        run = F[72] -- Settle.run
                         break
                       elseif letter == 'c' then
                         run = F[138] -- TakeOrCharge.run
                         break
                       elseif letter == 'e' then
-                        run = F[72] -- Reservations.extend
+                        run = F[52] -- Extend.run
                         break
                       elseif letter == 'g' then
                         run = F[98] -- Give.run
@@ -1156,11 +1164,11 @@ if nextKey or list and list[commandAt] then
                   end
                 end
                 F[2] = function(position) -- Keys.forChange
-                  local key = changed[position] or F[3](position, false) -- readKey
+                  local key = changed[position] or F[3](position, false) -- KeyReader.read
                   changed[position] = key
                   return key
                 end
-                F[3] = function(position, isPeek) -- readKey
+                F[3] = function(position, isPeek) -- KeyReader.read
                   local policy, name = byKey[position], KEYS[position]
                   local key = { name = name, policy = policy, limits = policy.limits, states = nil, metadata = NONE, ledger = nil, value = values[position], oldEnd = 0 }
                   if policy.hasEntries then
@@ -1186,7 +1194,8 @@ if nextKey or list and list[commandAt] then
                         break
                       end
                       local offset = statesAt
-                      local states, limits = { nil }, policy2.limits
+                      local limits = policy2.limits
+                      local states = { nil }
                       for index = 1, #limits do
                         local algorithm = limits[index].algorithm
                         local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
@@ -1212,20 +1221,20 @@ if nextKey or list and list[commandAt] then
                       key.oldEnd = ledgerEnd > latest and ledgerEnd or latest
                       isRead = true
                     until true
-                    if isRead or F[57](key) then return key end -- readUnusualValue
+                    if isRead or F[56](key) then return key end -- readUnusualValue
                     hasSkippedCount = true
                   end
                   key.states, key.metadata = { nil }, NONE
                   for index = 1, #key.limits do
                     local limit = key.limits[index]
-                    key.states[index] = F[59](limit.algorithm.width) -- Numbers.zeros
+                    key.states[index] = F[60](limit.algorithm.width) -- Numbers.zeros
                     if limit.entries and not isPeek then F[51](limit.entries) end -- Entries.delete
                   end
                   return key
                 end
                 F[4] = function(text, offset, count, format) -- Numbers.read
                   if count > 7000 then return nil end
-                  local numbers = { unpackNumbers(format or F[58](count), text, offset) } -- Numbers.formatOf
+                  local numbers = { unpackNumbers(format or F[59](count), text, offset) } -- Numbers.formatOf
                   numbers[count + 1] = nil
                   for index = 1, count do
                     local number = numbers[index]
@@ -1253,7 +1262,7 @@ if nextKey or list and list[commandAt] then
                 end
                 F[6] = function(key, flags, details) -- PartAnswer.push
                   local hasDetails = details and (details.waitUs > 0 or details.waits or details.units)
-                  local heldUnits = hasDetails and details.waitUs > 0 and key.ledger and F[53](key) or 0 -- Holds.heldUnits
+                  local heldUnits = hasDetails and details.waitUs > 0 and key.ledger and F[54](key) or 0 -- Holds.heldUnits
                   if hasDetails then flags = flags + 2 + (heldUnits > 0 and 8 or 0) end
                   length = length + 1
                   items[length] = flags
@@ -1355,7 +1364,7 @@ if nextKey or list and list[commandAt] then
                       options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = nil
                       break
                     end
-                    options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = permit ~= '' and permit, isNewPermit, receiptUs, position and F[66](position, ttlUs, request, hash), isReservation, waiter and F[109](waiter) -- Records.fromArguments, OldestWaiters.decodeWaiter
+                    options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = permit ~= '' and permit, isNewPermit, receiptUs, position and F[67](position, ttlUs, request, hash), isReservation, waiter and F[109](waiter) -- Records.fromArguments, OldestWaiters.decodeWaiter
                   until true
                   local isRetry
                   repeat
@@ -1372,7 +1381,7 @@ if nextKey or list and list[commandAt] then
                     for index = 1, #parts do
                       local part = parts[index]
                       local position = part.position
-                      local key = changed[position] or F[3](position, false) -- readKey
+                      local key = changed[position] or F[3](position, false) -- KeyReader.read
                       changed[position] = key
                       local delay = F[5](key, part.cost, options_waiter and not part.isShadow) -- KeyState.peek
                       if options_waiter and not (delay and delay.waitUs > 0) then delay = F[73](options_waiter, index, delay) end -- yieldToOlder
@@ -1390,7 +1399,7 @@ if nextKey or list and list[commandAt] then
                       local byName, byPart = {}, {}
                       for index, part in ipairs(parts) do
                         local position = part.position
-                        local key = changed[position] or F[3](position, false) -- readKey
+                        local key = changed[position] or F[3](position, false) -- KeyReader.read
                         changed[position] = key
                         local name = string.match(key.name, '({[^}]*})[^}]*$')
                         local caller = byName[name] or { waitUs = 0, blockedUs = 0, hasCertainExcess = false }
@@ -1413,7 +1422,7 @@ if nextKey or list and list[commandAt] then
                                   addition = nil
                                   break
                                 end
-                                local held = F[53](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
+                                local held = F[54](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
                                 if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
                                   addition = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
                                   break
@@ -1540,7 +1549,7 @@ if nextKey or list and list[commandAt] then
                       local recordedParts2 = table.concat(recordedParts)
                       local roundedWaitUs = 1000 * math.ceil(waitUs / 1000)
                       local ttlUs = math.min(options_record.ttlUs, roundedWaitUs, hasHeldUnits and 1000000 or 10000000)
-                      local shortened = F[66](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
+                      local shortened = F[67](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
                       F[12](shortened, 'D', recordedParts2) -- Records.write
                     end
                   end
@@ -1551,7 +1560,7 @@ if nextKey or list and list[commandAt] then
                   for index = 1, #limits do
                     local limit, state = limits[index], states[index]
                     local units, take = cost, limit.algorithm.take
-                    if limit.isSoft then units, take = F[54](limit, state, cost), limit.algorithm.charge end -- unitsToTake
+                    if limit.isSoft then units, take = F[57](limit, state, cost), limit.algorithm.charge end -- unitsToTake
                     if units > 0 then take(limit, state, units, permit) end
                     if unitsByLimit then unitsByLimit[index] = units end
                   end
@@ -1567,7 +1576,7 @@ if nextKey or list and list[commandAt] then
                 F[12] = function(record, status, encodedParts) -- Records.write
                   local ttlUs = record.ttlUs
                   local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, record.request, record.hash)
-                  F[68](record.position, head .. encodedParts, ttlUs) -- storeRecord
+                  F[69](record.position, head .. encodedParts, ttlUs) -- storeRecord
                 end
                 F[13] = function(key, receiptUs) -- Ledger.keepRefunds
                   if not key.policy.hasTokenBucket then return nil end
@@ -1711,7 +1720,7 @@ if nextKey or list and list[commandAt] then
               end
               F[21] = function(position) -- Keys.forPeek
                 if changed[position] then return changed[position] end
-                local key = peeked[position] or F[3](position, true) -- readKey
+                local key = peeked[position] or F[3](position, true) -- KeyReader.read
                 if not key.policy.hasEntries then peeked[position] = key end
                 return key
               end
@@ -2228,203 +2237,17 @@ if nextKey or list and list[commandAt] then
               end
             end
           elseif n <= 52 then
-            F[52] = function(key) -- Holds.list
-              local entries, holds = key.ledger and key.ledger.entries or '', {}
-              for offset = 1, #entries, 40 do
-                local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries, offset)
-                if name == '        ' and ends > now and units > 0 and units < 2 ^ 53 then holds[#holds + 1] = { periodStart = periodStart, units = units } end
-              end
-              return holds
-            end
-          else
-            F[53] = function(key, since) -- Holds.heldUnits
-              if not key.ledger then return 0 end
-              local total = 0
-              for _2, hold in ipairs(F[52](key)) do -- Holds.list
-                if not since or hold.periodStart >= since then total = total + hold.units end
-              end
-              return total
-            end
-          end
-        elseif n <= 57 then
-          if n <= 55 then
-            if n <= 54 then
-              F[54] = function(limit, state, units) -- unitsToTake
-                if not (limit.isSoft and limit.isTokenBucket) then return units end
-                local left = limit.capacity - limit.algorithm.consumed(limit, state)
-                return math.min(units, math.max(left, 0))
-              end
-            else
-              F[55] = function(key, units) -- KeyState.charge
-                for index, limit in ipairs(key.limits) do
-                  local state = key.states[index]
-                  limit.algorithm.advance(limit, state)
-                  limit.algorithm.charge(limit, state, F[54](limit, state, units)) -- unitsToTake
-                end
-              end
-            end
-          elseif n <= 56 then
-            F[56] = function(policy, value, offset) -- readStates
-              local states, limits = { nil }, policy.limits
-              for index = 1, #limits do
-                local algorithm = limits[index].algorithm
-                local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
-                if not state then
-                  states = nil
-                  break
-                end
-                states[index] = state
-                offset = offset + 8 * algorithm.width
-              end
-              return states, offset
-            end
-          else
-            F[57] = function(key) -- readUnusualValue
-              local policy, value = key.policy, key.value
-              local rulesAt
-              repeat
-                local offset = 1
-                if string.sub(key.value, 1, #'!') == '!' then
-                  offset = F[104](key) -- readBlockAndInactive
-                  if not offset then
-                    rulesAt = nil
-                    break
-                  end
-                end
-                local choice, rulesAt2 = string.match(key.value, '^([^@|]+)@()', offset)
-                if not choice then
-                  rulesAt = offset
-                  break
-                end
-                F[103](key).choice = choice -- unshare
-                rulesAt = rulesAt2
-              until true
-              if not rulesAt then return false end
-              local statesAt = rulesAt + #policy.rules + 1
-              local hasSameRules = string.sub(value, rulesAt, statesAt - 1) == policy.rules .. '|'
-              local states, ledgerAt
-              if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
-                states, ledgerAt = F[56](policy, value, statesAt) -- readStates
-              else
-                states, ledgerAt = F[86](key, rulesAt) -- ChangedLimits.carryOver
-              end
-              if not states then return false end
-              key.states = states
-              if ledgerAt <= #value then F[15](key, ledgerAt) end -- Ledger.load
-              return true
-            end
-          end
-        elseif n <= 59 then
-          if n <= 58 then
-            F[58] = function(count) -- Numbers.formatOf
-              return '<' .. string.rep('d', count)
-            end
-          else
-            F[59] = function(count) -- Numbers.zeros
-              local numbers = { nil, nil, nil, nil }
-              for index = 1, count do
-                numbers[index] = 0
-              end
-              return numbers
-            end
-          end
-        elseif n <= 60 then
-          F[60] = function(key, action, id) -- onActiveLimits
-            local firstUnits, firstEnd = nil, 2 ^ 1024
-            for index = 1, #key.limits do
-              local limit, state = key.limits[index], key.states[index]
-              limit.algorithm.advance(limit, state)
-              if limit.kind == 'concurrency' then
-                local units, ends = action(limit, state, id)
-                if units and ends < firstEnd then firstUnits, firstEnd = units, ends end
-              end
-            end
-            return firstUnits, firstEnd
-          end
-        else
-          F[61] = function(count, action, id) -- onInactiveCount
-            if action ~= F[32] then count.limit.algorithm.advance(count.limit, count.state) end -- Concurrency.find
-            return action(count.limit, count.state, id)
-          end
-        end
-      elseif n <= 69 then
-        if n <= 65 then
-          if n <= 63 then
-            if n <= 62 then
-              F[62] = function(key, action, id) -- onAllLimits
-                local isHeld = key.policy.hasPermits and F[60](key, action, id) ~= nil -- onActiveLimits
-                if key.metadata.inactiveUntil <= now then return isHeld end
-                local inactive = F[105](key) -- Metadata.loadInactive
-                for _2, count in ipairs(inactive) do
-                  if count.limit.kind == 'concurrency' then
-                    local hasSucceeded, units = pcall(F[61], count, action, id) -- onInactiveCount
-                    if hasSucceeded and units then isHeld = true end
-                  end
-                end
-                return isHeld
-              end
-            else
-              F[63] = function(key) -- needsNoCleanup
-                if not (key.metadata == key.policy.metadata) then return false end
-                local limits = key.policy.limits
-                for index = 1, #limits do
-                  local kind, state = limits[index].kind, key.states[index]
-                  if kind == 'sliding-log' or kind == 'concurrency' and not (now < state[2] and state[3] <= now + state[4]) then return false end
-                end
-                return true
-              end
-            end
-          elseif n <= 64 then
-            F[64] = function(key, id) -- Permits.find
-              local units, ends = F[60](key, F[32], id) -- onActiveLimits, Concurrency.find
-              return units and { units = units, ends = ends }
-            end
-          else
-            F[65] = function(position, id) -- Permits.extend
-              if not F[62](F[21](position), F[32], id) then return false end -- onAllLimits, Keys.forPeek, Concurrency.find
-              return F[60](F[2](position), F[34], id) ~= nil -- onActiveLimits, Keys.forChange, Concurrency.extend
-            end
-          end
-        elseif n <= 67 then
-          if n <= 66 then
-            F[66] = function(position, ttlUs, request, hash) -- Records.fromArguments
-              if not position then return nil end
-              return { position = position, ttlUs = ttlUs, request = request, hash = hash }
-            end
-          else
-            F[67] = function(record) -- Records.isRefund
-              return string.sub(record.request, 1, 1) == '-'
-            end
-          end
-        elseif n <= 68 then
-          F[68] = function(position, value, ttlUs) -- storeRecord
-            values[position] = value
-            call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
-          end
-        else
-          F[69] = function(position, status, ends) -- Records.setStatusAndEnd
-            local rest = string.sub(values[position], 10)
-            F[68](position, status .. pack('<d', ends) .. rest, ends - now) -- storeRecord
-          end
-        end
-      elseif n <= 73 then
-        if n <= 71 then
-          if n <= 70 then
-            F[70] = function(parts) -- indexByKeyName
-              local byName = {}
+            F[52] = function(parts, permitId, hasOnlyPermits) -- Extend.run
+              local holdsPermit = {}
               for _2, part in ipairs(parts) do
-                byName[KEYS[part.position]] = part
+                holdsPermit[part] = F[66](part.position, permitId) -- Permits.extend
               end
-              return byName
-            end
-          else
-            F[71] = function(parts, permitId) -- Reservations.settle
-              local isDone = false
-              for index = 1, #parts do
-                local position = parts[index].recordPosition
-                if position then
-                  local isFound
+              local outcome = 0
+              for _2, part in ipairs(parts) do
+                if part.recordPosition then
+                  local found
                   repeat
+                    local position = part.recordPosition
                     local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
                     repeat
                       local value = values[position]
@@ -2450,270 +2273,135 @@ if nextKey or list and list[commandAt] then
                       record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
                     until true
                     if not record or record_status == 'U' then
-                      isFound = false
+                      found = 0
                       break
                     end
-                    local isOpen, hasReserved = record_status == 'A', false
-                    local index2, offset = 1, record_partsAt
+                    local parts2, offset = { nil }, record_partsAt
                     while offset <= #record_value do
                       local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
                       local answerAt = afterFlags - 8
-                      local recorded_nextAt = answerAt + 8 * count
-                      if flags % 2 >= 1 then
+                      local part2 = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = record_value, answerAt = answerAt, nextAt = answerAt + 8 * count }
+                      parts2[#parts2 + 1], offset = part2, part2.nextAt
+                    end
+                    local hasReserved, isLost = false, false
+                    for index, recorded in ipairs(parts2) do
+                      if recorded.flags % 2 >= 1 then
                         hasReserved = true
-                        local part
+                        local part2
                         repeat
-                          local likely = parts[index2]
+                          local keyName = recorded.keyName
+                          local likely = parts[index]
                           if likely and KEYS[likely.position] == keyName then
-                            part = likely
+                            part2 = likely
                             break
                           end
-                          parts.byKeyName = parts.byKeyName or F[70](parts) -- indexByKeyName
-                          part = parts.byKeyName[keyName]
+                          parts.byKeyName = parts.byKeyName or F[71](parts) -- indexByKeyName
+                          part2 = parts.byKeyName[keyName]
                         until true
-                        if part and isOpen then
-                          repeat
-                            if not (flags % 16 >= 8) then break end
-                            local position2 = part.position
-                            local key = changed[position2] or F[3](position2, false) -- readKey
-                            changed[position2] = key
-                            if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then break end
-                            local periodStart = unpackNumbers('<d', record_value, recorded_nextAt - 8)
-                            do
-                              local addedUnits = -cost
-                              local ledger = key.ledger or F[16](key) -- Ledger.open
-                              local entries, isHeld
-                              repeat
-                                local entries2 = ledger.entries
-                                local ownEnd = record_ends + -record_ends % record_ttlUs
-                                local ownUnits, kept, otherHolds = addedUnits, '', 0
-                                for offset2 = 1, #entries2, 40 do
-                                  local periodStart2, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
-                                  local isHold = name == '        '
-                                  if isHold and ends == ownEnd and periodStart2 == periodStart then
-                                    ownUnits = ownUnits + units
-                                  elseif not isHold or ends > now then
-                                    kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
-                                    otherHolds = otherHolds + (isHold and 1 or 0)
-                                  end
-                                end
-                                if ownUnits <= 0 or otherHolds >= 128 then
-                                  entries, isHeld = kept, false
-                                  break
-                                end
-                                entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
-                              until true
-                              ledger.entries = entries
-                              if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
-                            end
-                          until true
-                          repeat
-                            local trueCost = part.cost
-                            if not trueCost or trueCost == cost then break end
-                            local position2 = part.position
-                            local key = changed[position2] or F[3](position2, false) -- readKey
-                            changed[position2] = key
-                            if trueCost > cost then
-                              F[55](key, trueCost - cost) -- KeyState.charge
-                              break
-                            end
-                            local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                        if part2 and record_status == 'A' then
+                          do
+                            local position2 = part2.position
+                            local periodStart
                             repeat
-                              local policy = key.policy
-                              local marks, lacking
-                              repeat
-                                if rules ~= policy.rules then
-                                  local marks2, lacking2
-                                  repeat
-                                    local zeros = string.rep('\000', 512)
-                                    local oldCounts = F[90](rules .. '|' .. zeros, 1, '') -- Counts.decode
-                                    if not oldCounts then
-                                      marks2, lacking2 = nil
-                                      break
-                                    end
-                                    local oldLimits, oldWidth = {}, 0
-                                    for index3, count2 in ipairs(oldCounts) do
-                                      oldLimits[index3], oldWidth = count2.limit, oldWidth + count2.limit.algorithm.width
-                                    end
-                                    local oldMarks, oldLacking
-                                    repeat
-                                      local marks3 = { nil }
-                                      if flags % 4 >= 2 then
-                                        local lacking3 = {}
-                                        for index3 = 1, #oldLimits do
-                                          local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (oldWidth + 3 * index3 + 1))
-                                          marks3[index3], lacking3[index3] = mark, cost - units
-                                        end
-                                        oldMarks, oldLacking = marks3, lacking3
-                                        break
-                                      end
-                                      local countBefore = 1
-                                      for index3 = 1, #oldLimits do
-                                        local algorithm = oldLimits[index3].algorithm
-                                        marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
-                                        countBefore = countBefore + algorithm.width
-                                      end
-                                      oldMarks, oldLacking = marks3, nil
-                                    until true
-                                    F[129](policy) -- Rules.nameLimits
-                                    local kept = F[137](oldCounts, policy.limits) -- SameLimit.keptCounts
-                                    local marks3, lacking3 = {}, {}
-                                    for index3, limit in ipairs(policy.limits) do
-                                      local count2 = kept[index3]
-                                      if count2 then
-                                        marks3[index3] = F[112](count2.limit, oldMarks[count2.index], limit) -- carryMark
-                                        lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
-                                      else
-                                        marks3[index3], lacking3[index3] = 0, cost
-                                      end
-                                    end
-                                    marks2, lacking2 = marks3, lacking3
-                                  until true
-                                  marks, lacking = marks2, lacking2
-                                  break
-                                end
-                                local marks2, lacking2
-                                repeat
-                                  local limits = policy.limits
-                                  local width = policy.width
-                                  local marks3 = { nil }
-                                  if flags % 4 >= 2 then
-                                    local lacking3 = {}
-                                    for index3 = 1, #limits do
-                                      local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (width + 3 * index3 + 1))
-                                      marks3[index3], lacking3[index3] = mark, cost - units
-                                    end
-                                    marks2, lacking2 = marks3, lacking3
-                                    break
-                                  end
-                                  local countBefore = 1
-                                  for index3 = 1, #limits do
-                                    local algorithm = limits[index3].algorithm
-                                    marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
-                                    countBefore = countBefore + algorithm.width
-                                  end
-                                  marks2, lacking2 = marks3, nil
-                                until true
-                                marks, lacking = marks2, lacking2
-                              until true
-                              if not marks then
-                                receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                              if not (recorded.flags % 16 >= 8) then
+                                periodStart = nil
                                 break
                               end
-                              receipt, receipt_takenAt, receipt_marks, receipt_lacking = true, record_answeredAt, marks, lacking
-                            until true
-                            if receipt then
-                              repeat
-                                local units = cost - trueCost
-                                local ledger = key.ledger and F[16](key) -- Ledger.open
-                                if ledger and receipt_takenAt <= ledger.resetAt then break end
-                                for index3 = 1, #key.limits do
-                                  local limit, state = key.limits[index3], key.states[index3]
-                                  local given = receipt_lacking and units - receipt_lacking[index3] or units
-                                  local mark = receipt_marks and receipt_marks[index3]
-                                  limit.algorithm.advance(limit, state)
-                                  if given > 0 and ledger and limit.isTokenBucket then
-                                    do
-                                      local limit2, state2 = key.limits[index3], key.states[index3]
-                                      local refunds = key.ledger.refunds and key.ledger.refunds[index3]
-                                      local fullAt = state2[1] > now and state2[1] or now
-                                      local newestMark = refunds and F[115](refunds, fullAt) or fullAt -- Refunds.positionOf
-                                      local returnsAt
-                                      repeat
-                                        if mark and refunds then
-                                          local instant = mark - refunds.passed
-                                          for index4, refundPosition in ipairs(refunds.positions) do
-                                            if refundPosition > mark then break end
-                                            instant = instant - refunds.sizes[index4]
-                                          end
-                                          returnsAt = instant
-                                          break
-                                        end
-                                        returnsAt = mark or receipt_takenAt
-                                      until true
-                                      local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
-                                      if givenUs > 0 and not (mark == newestMark and limit2.wholeUs > 0 and not (refunds and #refunds.positions > 0)) then
-                                        local hasMark = mark and mark ~= 2 ^ 1024
-                                        key.ledger.refunds = key.ledger.refunds or F[119](key, '') -- Refunds.decode
-                                        do
-                                          local refunds2 = key.ledger.refunds[index3]
-                                          local position3 = hasMark and mark or newestMark - givenUs
-                                          local positions, sizes = refunds2.positions, refunds2.sizes
-                                          local index4 = 1
-                                          while positions[index4] and positions[index4] <= position3 do
-                                            index4 = index4 + 1
-                                          end
-                                          table.insert(positions, index4, position3)
-                                          table.insert(sizes, index4, givenUs)
-                                          while positions[1] and refunds2.positions[1] - refunds2.passed - refunds2.sizes[1] <= now do
-                                            refunds2.passed = refunds2.passed + sizes[1]
-                                            table.remove(positions, 1)
-                                            table.remove(sizes, 1)
-                                          end
-                                          if #positions > 64 then
-                                            do
-                                              local nearest = 2
-                                              for index5 = 3, #positions do
-                                                if positions[index5] - positions[index5 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index5 end
-                                              end
-                                              sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
-                                              table.remove(positions, nearest)
-                                              table.remove(sizes, nearest)
-                                            end
-                                          end
-                                        end
-                                      end
+                              local position3 = part2.position
+                              local key = changed[position3] or F[3](position3, false) -- KeyReader.read
+                              changed[position3] = key
+                              if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
+                                periodStart = nil
+                                break
+                              end
+                              local periodStart2 = unpackNumbers('<d', recorded.value, recorded.nextAt - 8)
+                              do
+                                local addedUnits = -recorded.cost
+                                local ledger = key.ledger or F[16](key) -- Ledger.open
+                                local entries, isHeld
+                                repeat
+                                  local entries2 = ledger.entries
+                                  local ownEnd = record_ends + -record_ends % record_ttlUs
+                                  local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                  for offset2 = 1, #entries2, 40 do
+                                    local periodStart3, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                                    local isHold = name == '        '
+                                    if isHold and ends == ownEnd and periodStart3 == periodStart2 then
+                                      ownUnits = ownUnits + units
+                                    elseif not isHold or ends > now then
+                                      kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                      otherHolds = otherHolds + (isHold and 1 or 0)
                                     end
-                                  elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt_takenAt, nil) end
-                                end
-                              until true
+                                  end
+                                  if ownUnits <= 0 or otherHolds >= 128 then
+                                    entries, isHeld = kept, false
+                                    break
+                                  end
+                                  entries, isHeld = kept .. pack('<ddddc8', periodStart2, 0, ownUnits, ownEnd, '        '), true
+                                until true
+                                ledger.entries = entries
+                                if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
+                              end
+                              periodStart = periodStart2
+                            until true
+                            if periodStart then
+                              local hold_ends = now + record_ttlUs
+                              do
+                                local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                                changed[position2] = key
+                                local addedUnits = recorded.cost
+                                local ledger = key.ledger or F[16](key) -- Ledger.open
+                                local entries, isHeld
+                                repeat
+                                  local entries2 = ledger.entries
+                                  local ownEnd = hold_ends + -hold_ends % record_ttlUs
+                                  local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                  for offset2 = 1, #entries2, 40 do
+                                    local periodStart2, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                                    local isHold = name == '        '
+                                    if isHold and ends == ownEnd and periodStart2 == periodStart then
+                                      ownUnits = ownUnits + units
+                                    elseif not isHold or ends > now then
+                                      kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                      otherHolds = otherHolds + (isHold and 1 or 0)
+                                    end
+                                  end
+                                  if ownUnits <= 0 or otherHolds >= 128 then
+                                    entries, isHeld = kept, false
+                                    break
+                                  end
+                                  entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
+                                until true
+                                ledger.entries = entries
+                                if isHeld and hold_ends > ledger.ends then ledger.ends = hold_ends end
+                              end
                             end
-                          until true
+                            if byKey[position2].hasTokenBucket then F[13](F[2](position2), record_ttlUs) end -- Ledger.keepRefunds, Keys.forChange
+                          end
+                          isLost = isLost or recorded.flags % 8 >= 4 and byKey[part2.position].hasPermits and not holdsPermit[part2]
                         end
                       end
-                      index2, offset = index2 + 1, recorded_nextAt
                     end
-                    if hasReserved and isOpen then
-                      values[position] = 'S' .. string.sub(values[position], 2)
-                      call('SETRANGE', KEYS[position], '0', 'S')
+                    if not hasReserved then
+                      found = 0
+                      break
+                    elseif record_status == 'S' then
+                      found = 2
+                      break
                     end
-                    isFound = hasReserved
+                    F[70](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                    found = isLost and 2 or 1
                   until true
-                  isDone = isDone or isFound
+                  if outcome == 0 or found == 2 then outcome = found end
                 end
               end
-              for index = 1, #parts do
-                local isReleased
-                repeat
-                  local position = parts[index].position
-                  local key = F[21](position) -- Keys.forPeek
-                  local canHoldPermits = key.policy.hasPermits or not key.metadata.isShared
-                  if not canHoldPermits then
-                    isReleased = false
-                    break
-                  end
-                  if key.policy.hasPermits and F[63](key) then -- needsNoCleanup
-                    local isReleased2 = F[60](key, F[33], permitId) ~= nil -- onActiveLimits, Concurrency.release
-                    if isReleased2 then
-                      do
-                        local limits = key.limits
-                        for index2 = 1, #limits do
-                          if limits[index2].entries then limits[index2].isReadOnly, limits[index2].skip = false, 0 end
-                        end
-                      end
-                      changed[position] = key
-                    end
-                    isReleased = isReleased2
-                    break
-                  end
-                  if not F[62](key, F[32], permitId) then -- onAllLimits, Concurrency.find
-                    isReleased = false
-                    break
-                  end
-                  isReleased = F[62](F[2](position), F[33], permitId) -- onAllLimits, Keys.forChange, Concurrency.release
-                until true
-                isDone = isDone or isReleased
+              local hasAny, lacksAny = false, false
+              for _2, part in ipairs(parts) do
+                hasAny = hasAny or holdsPermit[part]
+                lacksAny = lacksAny or part.cost > 0 and not holdsPermit[part]
               end
+              local holdsAllPermits = hasAny and not lacksAny
+              local isDone = outcome == 1 or outcome == 0 and hasOnlyPermits and holdsAllPermits
               do
                 local item = isDone and 1 or 0
                 length = length + 1
@@ -2721,19 +2409,206 @@ if nextKey or list and list[commandAt] then
               end
               F[20](parts) -- Answers.pushStates
             end
+          else
+            F[53] = function(key) -- Holds.list
+              local entries, holds = key.ledger and key.ledger.entries or '', {}
+              for offset = 1, #entries, 40 do
+                local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries, offset)
+                if name == '        ' and ends > now and units > 0 and units < 2 ^ 53 then holds[#holds + 1] = { periodStart = periodStart, units = units } end
+              end
+              return holds
+            end
+          end
+        elseif n <= 57 then
+          if n <= 55 then
+            if n <= 54 then
+              F[54] = function(key, since) -- Holds.heldUnits
+                if not key.ledger then return 0 end
+                local total = 0
+                for _2, hold in ipairs(F[53](key)) do -- Holds.list
+                  if not since or hold.periodStart >= since then total = total + hold.units end
+                end
+                return total
+              end
+            else
+              F[55] = function(policy, value, offset) -- readStates
+                local limits = policy.limits
+                local states = { nil }
+                for index = 1, #limits do
+                  local algorithm = limits[index].algorithm
+                  local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
+                  if not state then
+                    states = nil
+                    break
+                  end
+                  states[index] = state
+                  offset = offset + 8 * algorithm.width
+                end
+                return states, offset
+              end
+            end
+          elseif n <= 56 then
+            F[56] = function(key) -- readUnusualValue
+              local policy, value = key.policy, key.value
+              local rulesAt
+              repeat
+                local offset = 1
+                if string.sub(key.value, 1, #'!') == '!' then
+                  offset = F[104](key) -- readBlockAndInactive
+                  if not offset then
+                    rulesAt = nil
+                    break
+                  end
+                end
+                local choice, rulesAt2 = string.match(key.value, '^([^@|]+)@()', offset)
+                if not choice then
+                  rulesAt = offset
+                  break
+                end
+                F[103](key).choice = choice -- unshare
+                rulesAt = rulesAt2
+              until true
+              if not rulesAt then return false end
+              local statesAt = rulesAt + #policy.rules + 1
+              local hasSameRules = string.sub(value, rulesAt, statesAt - 1) == policy.rules .. '|'
+              local states, ledgerAt
+              if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
+                states, ledgerAt = F[55](policy, value, statesAt) -- readStates
+              else
+                states, ledgerAt = F[86](key, rulesAt) -- ChangedLimits.carryOver
+              end
+              if not states then return false end
+              key.states = states
+              if ledgerAt <= #value then F[15](key, ledgerAt) end -- Ledger.load
+              return true
+            end
+          else
+            F[57] = function(limit, state, units) -- unitsToTake
+              if not (limit.isSoft and limit.isTokenBucket) then return units end
+              local left = limit.capacity - limit.algorithm.consumed(limit, state)
+              return math.min(units, math.max(left, 0))
+            end
+          end
+        elseif n <= 59 then
+          if n <= 58 then
+            F[58] = function(key, units) -- KeyState.charge
+              for index, limit in ipairs(key.limits) do
+                local state = key.states[index]
+                limit.algorithm.advance(limit, state)
+                limit.algorithm.charge(limit, state, F[57](limit, state, units)) -- unitsToTake
+              end
+            end
+          else
+            F[59] = function(count) -- Numbers.formatOf
+              return '<' .. string.rep('d', count)
+            end
+          end
+        elseif n <= 60 then
+          F[60] = function(count) -- Numbers.zeros
+            local numbers = { nil, nil, nil, nil }
+            for index = 1, count do
+              numbers[index] = 0
+            end
+            return numbers
+          end
+        else
+          F[61] = function(key, action, id) -- onActiveLimits
+            local firstUnits, firstEnd = nil, 2 ^ 1024
+            for index = 1, #key.limits do
+              local limit, state = key.limits[index], key.states[index]
+              limit.algorithm.advance(limit, state)
+              if limit.kind == 'concurrency' then
+                local units, ends = action(limit, state, id)
+                if units and ends < firstEnd then firstUnits, firstEnd = units, ends end
+              end
+            end
+            return firstUnits, firstEnd
+          end
+        end
+      elseif n <= 69 then
+        if n <= 65 then
+          if n <= 63 then
+            if n <= 62 then
+              F[62] = function(count, action, id) -- onInactiveCount
+                if action ~= F[32] then count.limit.algorithm.advance(count.limit, count.state) end -- Concurrency.find
+                return action(count.limit, count.state, id)
+              end
+            else
+              F[63] = function(key, action, id) -- onAllLimits
+                local isHeld = key.policy.hasPermits and F[61](key, action, id) ~= nil -- onActiveLimits
+                if key.metadata.inactiveUntil <= now then return isHeld end
+                local inactive = F[105](key) -- Metadata.loadInactive
+                for _2, count in ipairs(inactive) do
+                  if count.limit.kind == 'concurrency' then
+                    local hasSucceeded, units = pcall(F[62], count, action, id) -- onInactiveCount
+                    if hasSucceeded and units then isHeld = true end
+                  end
+                end
+                return isHeld
+              end
+            end
+          elseif n <= 64 then
+            F[64] = function(key) -- needsNoCleanup
+              if not (key.metadata == key.policy.metadata) then return false end
+              local limits = key.policy.limits
+              for index = 1, #limits do
+                local kind, state = limits[index].kind, key.states[index]
+                if kind == 'sliding-log' or kind == 'concurrency' and not (now < state[2] and state[3] <= now + state[4]) then return false end
+              end
+              return true
+            end
+          else
+            F[65] = function(key, id) -- Permits.find
+              local units, ends = F[61](key, F[32], id) -- onActiveLimits, Concurrency.find
+              return units and { units = units, ends = ends }
+            end
+          end
+        elseif n <= 67 then
+          if n <= 66 then
+            F[66] = function(position, id) -- Permits.extend
+              if not F[63](F[21](position), F[32], id) then return false end -- onAllLimits, Keys.forPeek, Concurrency.find
+              return F[61](F[2](position), F[34], id) ~= nil -- onActiveLimits, Keys.forChange, Concurrency.extend
+            end
+          else
+            F[67] = function(position, ttlUs, request, hash) -- Records.fromArguments
+              if not position then return nil end
+              return { position = position, ttlUs = ttlUs, request = request, hash = hash }
+            end
+          end
+        elseif n <= 68 then
+          F[68] = function(record) -- Records.isRefund
+            return string.sub(record.request, 1, 1) == '-'
+          end
+        else
+          F[69] = function(position, value, ttlUs) -- storeRecord
+            values[position] = value
+            call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
+          end
+        end
+      elseif n <= 73 then
+        if n <= 71 then
+          if n <= 70 then
+            F[70] = function(position, status, ends) -- Records.setStatusAndEnd
+              local rest = string.sub(values[position], 10)
+              F[69](position, status .. pack('<d', ends) .. rest, ends - now) -- storeRecord
+            end
+          else
+            F[71] = function(parts) -- indexByKeyName
+              local byName = {}
+              for _2, part in ipairs(parts) do
+                byName[KEYS[part.position]] = part
+              end
+              return byName
+            end
           end
         elseif n <= 72 then
-          F[72] = function(parts, permitId, hasOnlyPermits) -- Reservations.extend
-            local holdsPermit = {}
-            for _2, part in ipairs(parts) do
-              holdsPermit[part] = F[65](part.position, permitId) -- Permits.extend
-            end
-            local outcome = 0
-            for _2, part in ipairs(parts) do
-              if part.recordPosition then
-                local found
+          F[72] = function(parts, permitId) -- Settle.run
+            local isDone = false
+            for index = 1, #parts do
+              local position = parts[index].recordPosition
+              if position then
+                local isFound
                 repeat
-                  local position = part.recordPosition
                   local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
                   repeat
                     local value = values[position]
@@ -2759,135 +2634,270 @@ if nextKey or list and list[commandAt] then
                     record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
                   until true
                   if not record or record_status == 'U' then
-                    found = 0
+                    isFound = false
                     break
                   end
-                  local parts2, offset = { nil }, record_partsAt
+                  local isOpen, hasReserved = record_status == 'A', false
+                  local index2, offset = 1, record_partsAt
                   while offset <= #record_value do
                     local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
                     local answerAt = afterFlags - 8
-                    local part2 = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = record_value, answerAt = answerAt, nextAt = answerAt + 8 * count }
-                    parts2[#parts2 + 1], offset = part2, part2.nextAt
-                  end
-                  local hasReserved, isLost = false, false
-                  for index, recorded in ipairs(parts2) do
-                    if recorded.flags % 2 >= 1 then
+                    local recorded_nextAt = answerAt + 8 * count
+                    if flags % 2 >= 1 then
                       hasReserved = true
-                      local part2
+                      local part
                       repeat
-                        local keyName = recorded.keyName
-                        local likely = parts[index]
+                        local likely = parts[index2]
                         if likely and KEYS[likely.position] == keyName then
-                          part2 = likely
+                          part = likely
                           break
                         end
-                        parts.byKeyName = parts.byKeyName or F[70](parts) -- indexByKeyName
-                        part2 = parts.byKeyName[keyName]
+                        parts.byKeyName = parts.byKeyName or F[71](parts) -- indexByKeyName
+                        part = parts.byKeyName[keyName]
                       until true
-                      if part2 and record_status == 'A' then
-                        do
-                          local position2 = part2.position
-                          local periodStart
-                          repeat
-                            if not (recorded.flags % 16 >= 8) then
-                              periodStart = nil
-                              break
-                            end
-                            local position3 = part2.position
-                            local key = changed[position3] or F[3](position3, false) -- readKey
-                            changed[position3] = key
-                            if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
-                              periodStart = nil
-                              break
-                            end
-                            local periodStart2 = unpackNumbers('<d', recorded.value, recorded.nextAt - 8)
-                            do
-                              local addedUnits = -recorded.cost
-                              local ledger = key.ledger or F[16](key) -- Ledger.open
-                              local entries, isHeld
-                              repeat
-                                local entries2 = ledger.entries
-                                local ownEnd = record_ends + -record_ends % record_ttlUs
-                                local ownUnits, kept, otherHolds = addedUnits, '', 0
-                                for offset2 = 1, #entries2, 40 do
-                                  local periodStart3, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
-                                  local isHold = name == '        '
-                                  if isHold and ends == ownEnd and periodStart3 == periodStart2 then
-                                    ownUnits = ownUnits + units
-                                  elseif not isHold or ends > now then
-                                    kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
-                                    otherHolds = otherHolds + (isHold and 1 or 0)
-                                  end
+                      if part and isOpen then
+                        repeat
+                          if not (flags % 16 >= 8) then break end
+                          local position2 = part.position
+                          local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                          changed[position2] = key
+                          if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then break end
+                          local periodStart = unpackNumbers('<d', record_value, recorded_nextAt - 8)
+                          do
+                            local addedUnits = -cost
+                            local ledger = key.ledger or F[16](key) -- Ledger.open
+                            local entries, isHeld
+                            repeat
+                              local entries2 = ledger.entries
+                              local ownEnd = record_ends + -record_ends % record_ttlUs
+                              local ownUnits, kept, otherHolds = addedUnits, '', 0
+                              for offset2 = 1, #entries2, 40 do
+                                local periodStart2, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                                local isHold = name == '        '
+                                if isHold and ends == ownEnd and periodStart2 == periodStart then
+                                  ownUnits = ownUnits + units
+                                elseif not isHold or ends > now then
+                                  kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                  otherHolds = otherHolds + (isHold and 1 or 0)
                                 end
-                                if ownUnits <= 0 or otherHolds >= 128 then
-                                  entries, isHeld = kept, false
-                                  break
-                                end
-                                entries, isHeld = kept .. pack('<ddddc8', periodStart2, 0, ownUnits, ownEnd, '        '), true
-                              until true
-                              ledger.entries = entries
-                              if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
-                            end
-                            periodStart = periodStart2
-                          until true
-                          if periodStart then
-                            local hold_ends = now + record_ttlUs
-                            do
-                              local key = changed[position2] or F[3](position2, false) -- readKey
-                              changed[position2] = key
-                              local addedUnits = recorded.cost
-                              local ledger = key.ledger or F[16](key) -- Ledger.open
-                              local entries, isHeld
-                              repeat
-                                local entries2 = ledger.entries
-                                local ownEnd = hold_ends + -hold_ends % record_ttlUs
-                                local ownUnits, kept, otherHolds = addedUnits, '', 0
-                                for offset2 = 1, #entries2, 40 do
-                                  local periodStart2, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
-                                  local isHold = name == '        '
-                                  if isHold and ends == ownEnd and periodStart2 == periodStart then
-                                    ownUnits = ownUnits + units
-                                  elseif not isHold or ends > now then
-                                    kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
-                                    otherHolds = otherHolds + (isHold and 1 or 0)
-                                  end
-                                end
-                                if ownUnits <= 0 or otherHolds >= 128 then
-                                  entries, isHeld = kept, false
-                                  break
-                                end
-                                entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
-                              until true
-                              ledger.entries = entries
-                              if isHeld and hold_ends > ledger.ends then ledger.ends = hold_ends end
-                            end
+                              end
+                              if ownUnits <= 0 or otherHolds >= 128 then
+                                entries, isHeld = kept, false
+                                break
+                              end
+                              entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
+                            until true
+                            ledger.entries = entries
+                            if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
                           end
-                          if byKey[position2].hasTokenBucket then F[13](F[2](position2), record_ttlUs) end -- Ledger.keepRefunds, Keys.forChange
-                        end
-                        isLost = isLost or recorded.flags % 8 >= 4 and byKey[part2.position].hasPermits and not holdsPermit[part2]
+                        until true
+                        repeat
+                          local trueCost = part.cost
+                          if not trueCost or trueCost == cost then break end
+                          local position2 = part.position
+                          local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                          changed[position2] = key
+                          if trueCost > cost then
+                            F[58](key, trueCost - cost) -- KeyState.charge
+                            break
+                          end
+                          local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                          repeat
+                            local policy = key.policy
+                            local marks, lacking
+                            repeat
+                              if rules ~= policy.rules then
+                                local marks2, lacking2
+                                repeat
+                                  local zeros = string.rep('\000', 512)
+                                  local oldCounts = F[90](rules .. '|' .. zeros, 1, '') -- Counts.decode
+                                  if not oldCounts then
+                                    marks2, lacking2 = nil
+                                    break
+                                  end
+                                  local oldLimits, oldWidth = {}, 0
+                                  for index3, count2 in ipairs(oldCounts) do
+                                    oldLimits[index3], oldWidth = count2.limit, oldWidth + count2.limit.algorithm.width
+                                  end
+                                  local oldMarks, oldLacking
+                                  repeat
+                                    local marks3 = { nil }
+                                    if flags % 4 >= 2 then
+                                      local lacking3 = {}
+                                      for index3 = 1, #oldLimits do
+                                        local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + oldWidth + 2 + 3 * (index3 - 1) + 1))
+                                        marks3[index3], lacking3[index3] = mark, cost - units
+                                      end
+                                      oldMarks, oldLacking = marks3, lacking3
+                                      break
+                                    end
+                                    local countBefore = 1
+                                    for index3 = 1, #oldLimits do
+                                      local algorithm = oldLimits[index3].algorithm
+                                      marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
+                                      countBefore = countBefore + algorithm.width
+                                    end
+                                    oldMarks, oldLacking = marks3, nil
+                                  until true
+                                  F[129](policy) -- Rules.nameLimits
+                                  local kept = F[137](oldCounts, policy.limits) -- SameLimit.keptCounts
+                                  local marks3, lacking3 = {}, {}
+                                  for index3, limit in ipairs(policy.limits) do
+                                    local count2 = kept[index3]
+                                    if count2 then
+                                      marks3[index3] = F[112](count2.limit, oldMarks[count2.index], limit) -- carryMark
+                                      lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
+                                    else
+                                      marks3[index3], lacking3[index3] = 0, cost
+                                    end
+                                  end
+                                  marks2, lacking2 = marks3, lacking3
+                                until true
+                                marks, lacking = marks2, lacking2
+                                break
+                              end
+                              local marks2, lacking2
+                              repeat
+                                local limits = policy.limits
+                                local width = policy.width
+                                local marks3 = { nil }
+                                if flags % 4 >= 2 then
+                                  local lacking3 = {}
+                                  for index3 = 1, #limits do
+                                    local units, mark = unpackNumbers('<dd', record_value, answerAt + 8 * (1 + width + 2 + 3 * (index3 - 1) + 1))
+                                    marks3[index3], lacking3[index3] = mark, cost - units
+                                  end
+                                  marks2, lacking2 = marks3, lacking3
+                                  break
+                                end
+                                local countBefore = 1
+                                for index3 = 1, #limits do
+                                  local algorithm = limits[index3].algorithm
+                                  marks3[index3] = unpackNumbers('<d', record_value, answerAt + 8 * (countBefore + algorithm.mark - 1))
+                                  countBefore = countBefore + algorithm.width
+                                end
+                                marks2, lacking2 = marks3, nil
+                              until true
+                              marks, lacking = marks2, lacking2
+                            until true
+                            if not marks then
+                              receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
+                              break
+                            end
+                            receipt, receipt_takenAt, receipt_marks, receipt_lacking = true, record_answeredAt, marks, lacking
+                          until true
+                          if receipt then
+                            repeat
+                              local units = cost - trueCost
+                              local ledger = key.ledger and F[16](key) -- Ledger.open
+                              if ledger and receipt_takenAt <= ledger.resetAt then break end
+                              for index3 = 1, #key.limits do
+                                local limit, state = key.limits[index3], key.states[index3]
+                                local given = receipt_lacking and units - receipt_lacking[index3] or units
+                                local mark = receipt_marks and receipt_marks[index3]
+                                limit.algorithm.advance(limit, state)
+                                if given > 0 and ledger and limit.isTokenBucket then
+                                  do
+                                    local limit2, state2 = key.limits[index3], key.states[index3]
+                                    local refunds = key.ledger.refunds and key.ledger.refunds[index3]
+                                    local fullAt = state2[1] > now and state2[1] or now
+                                    local newestMark = refunds and F[115](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                    local returnsAt
+                                    repeat
+                                      if mark and refunds then
+                                        local instant = mark - refunds.passed
+                                        for index4, refundPosition in ipairs(refunds.positions) do
+                                          if refundPosition > mark then break end
+                                          instant = instant - refunds.sizes[index4]
+                                        end
+                                        returnsAt = instant
+                                        break
+                                      end
+                                      returnsAt = mark or receipt_takenAt
+                                    until true
+                                    local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
+                                    if givenUs > 0 and not (mark == newestMark and limit2.wholeUs > 0 and not (refunds and #refunds.positions > 0)) then
+                                      local hasMark = mark and mark ~= 2 ^ 1024
+                                      key.ledger.refunds = key.ledger.refunds or F[119](key, '') -- Refunds.decode
+                                      do
+                                        local refunds2 = key.ledger.refunds[index3]
+                                        local position3 = hasMark and mark or newestMark - givenUs
+                                        local positions, sizes = refunds2.positions, refunds2.sizes
+                                        local index4 = 1
+                                        while positions[index4] and positions[index4] <= position3 do
+                                          index4 = index4 + 1
+                                        end
+                                        table.insert(positions, index4, position3)
+                                        table.insert(sizes, index4, givenUs)
+                                        while positions[1] and refunds2.positions[1] - refunds2.passed - refunds2.sizes[1] <= now do
+                                          refunds2.passed = refunds2.passed + sizes[1]
+                                          table.remove(positions, 1)
+                                          table.remove(sizes, 1)
+                                        end
+                                        if #positions > 64 then
+                                          do
+                                            local nearest = 2
+                                            for index5 = 3, #positions do
+                                              if positions[index5] - positions[index5 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index5 end
+                                            end
+                                            sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
+                                            table.remove(positions, nearest)
+                                            table.remove(sizes, nearest)
+                                          end
+                                        end
+                                      end
+                                    end
+                                  end
+                                elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt_takenAt, nil) end
+                              end
+                            until true
+                          end
+                        until true
                       end
                     end
+                    index2, offset = index2 + 1, recorded_nextAt
                   end
-                  if not hasReserved then
-                    found = 0
-                    break
-                  elseif record_status == 'S' then
-                    found = 2
-                    break
+                  if hasReserved and isOpen then
+                    values[position] = 'S' .. string.sub(values[position], 2)
+                    call('SETRANGE', KEYS[position], '0', 'S')
                   end
-                  F[69](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
-                  found = isLost and 2 or 1
+                  isFound = hasReserved
                 until true
-                if outcome == 0 or found == 2 then outcome = found end
+                isDone = isDone or isFound
               end
             end
-            local hasAny, lacksAny = false, false
-            for _2, part in ipairs(parts) do
-              hasAny = hasAny or holdsPermit[part]
-              lacksAny = lacksAny or part.cost > 0 and not holdsPermit[part]
+            for index = 1, #parts do
+              local isReleased
+              repeat
+                local position = parts[index].position
+                local key = F[21](position) -- Keys.forPeek
+                local canHoldPermits = key.policy.hasPermits or not key.metadata.isShared
+                if not canHoldPermits then
+                  isReleased = false
+                  break
+                end
+                if key.policy.hasPermits and F[64](key) then -- needsNoCleanup
+                  local isReleased2 = F[61](key, F[33], permitId) ~= nil -- onActiveLimits, Concurrency.release
+                  if isReleased2 then
+                    do
+                      local limits = key.limits
+                      for index2 = 1, #limits do
+                        if limits[index2].entries then limits[index2].isReadOnly, limits[index2].skip = false, 0 end
+                      end
+                    end
+                    changed[position] = key
+                  end
+                  isReleased = isReleased2
+                  break
+                end
+                if not F[63](key, F[32], permitId) then -- onAllLimits, Concurrency.find
+                  isReleased = false
+                  break
+                end
+                isReleased = F[63](F[2](position), F[33], permitId) -- onAllLimits, Keys.forChange, Concurrency.release
+              until true
+              isDone = isDone or isReleased
             end
-            local holdsAllPermits = hasAny and not lacksAny
-            local isDone = outcome == 1 or outcome == 0 and hasOnlyPermits and holdsAllPermits
             do
               local item = isDone and 1 or 0
               length = length + 1
@@ -2968,7 +2978,7 @@ if nextKey or list and list[commandAt] then
                   local position = parts[index].position
                   local hadPermit = recordedParts[index].flags % 8 >= 4
                   if hadPermit and byKey[position].hasPermits then
-                    local permit = F[64](F[2](position), permitId) -- Permits.find, Keys.forChange
+                    local permit = F[65](F[2](position), permitId) -- Permits.find, Keys.forChange
                     first, isLost = permit and (not first or permit.ends < first.ends) and permit or first, isLost or not permit
                   end
                 end
@@ -3035,7 +3045,7 @@ if nextKey or list and list[commandAt] then
                   else
                     F[77](3, record.ends) -- pushRetryStatus
                   end
-                  if F[67](record) then -- Records.isRefund
+                  if F[68](record) then -- Records.isRefund
                     F[20](parts) -- Answers.pushStates
                   else
                     F[75](parts) -- Answers.pushPeeks
@@ -3048,7 +3058,7 @@ if nextKey or list and list[commandAt] then
                 local first = nil
                 for _2, part in ipairs(parts) do
                   if byKey[part.position].hasPermits then
-                    local permit = F[64](F[2](part.position), permitId) -- Permits.find, Keys.forChange
+                    local permit = F[65](F[2](part.position), permitId) -- Permits.find, Keys.forChange
                     first = permit and (not first or permit.ends < first.ends) and permit or first
                   end
                 end
@@ -3082,7 +3092,7 @@ if nextKey or list and list[commandAt] then
               if oldLimit.rule == limit.rule then
                 return { unpack(oldState) }
               elseif limit.kind == 'calendar-window' then return F[24](limit, oldState) end -- CalendarWindow.move
-              local state = F[59](limit.algorithm.width) -- Numbers.zeros
+              local state = F[60](limit.algorithm.width) -- Numbers.zeros
               if limit.kind == 'bucket' then
                 do
                   local level = ((oldState[1] - now) * oldLimit.units + oldState[2] % oldLimit.units) / oldLimit.periodUs
@@ -3127,7 +3137,7 @@ if nextKey or list and list[commandAt] then
           if n <= 86 then
             if n <= 85 then
               F[85] = function(limit, merged) -- startCount
-                local state, units = F[59](limit.algorithm.width), F[94](merged) -- Numbers.zeros, Counts.mergedUnits
+                local state, units = F[60](limit.algorithm.width), F[94](merged) -- Numbers.zeros, Counts.mergedUnits
                 if units > 0 and limit.kind ~= 'concurrency' then
                   limit.algorithm.advance(limit, state)
                   limit.algorithm.take(limit, state, math.min(units, limit.capacity))
@@ -3235,7 +3245,7 @@ if nextKey or list and list[commandAt] then
               local levelsBefore = watchedParts and F[100](watchedParts) -- Levels.ofParts
               local delay = F[5](key, cost) -- KeyState.peek
               local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
-              local heldUnits = not isTaken and key.ledger and F[53](key) or 0 -- Holds.heldUnits
+              local heldUnits = not isTaken and key.ledger and F[54](key) or 0 -- Holds.heldUnits
               F[76](key, heldUnits, '') -- Answers.pushPrefix
               if isTaken then F[10](key, cost) end -- KeyState.take
               for index, limit in ipairs(key.limits) do
@@ -3261,7 +3271,7 @@ if nextKey or list and list[commandAt] then
           else
             F[88] = function(parts, blockUs) -- blockKey
               local position = parts[1].position
-              local key = changed[position] or F[3](position, false) -- readKey
+              local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
               if blockUs then
                 F[107](key, blockUs) -- Metadata.block
@@ -3308,7 +3318,7 @@ if nextKey or list and list[commandAt] then
             local texts, states = {}, ''
             for index, count in ipairs(counts) do
               texts[index] = count.limit.text
-              states = states .. pack(F[58](#count.state), unpack(count.state)) -- Numbers.formatOf
+              states = states .. pack(F[59](#count.state), unpack(count.state)) -- Numbers.formatOf
             end
             return table.concat(texts, ';') .. '|' .. states
           end
@@ -3357,7 +3367,7 @@ if nextKey or list and list[commandAt] then
           if n <= 97 then
             F[97] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
               local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
-              local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[66](...) } -- Records.fromArguments
+              local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[67](...) } -- Records.fromArguments
               if hold then
                 local periodStart, ttlUs = unpack(hold)
                 options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
@@ -3397,12 +3407,12 @@ if nextKey or list and list[commandAt] then
                     if missingBytes ~= 0 then partsAt = #value + 1 end
                     record2, record_ends = true, ends
                   until true
-                  if record2 then F[69](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
+                  if record2 then F[70](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
                 end
               end
               if record and F[79](parts, record) then return end -- Answers.repeatRecorded
               local position = parts[1].position
-              local key = changed[position] or F[3](position, false) -- readKey
+              local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
               local isGiven
               repeat
@@ -3520,7 +3530,7 @@ if nextKey or list and list[commandAt] then
         elseif n <= 99 then
           F[99] = function(key, limit, state) -- levelOf
             local since = limit.algorithm.hasPeriods and state[1] or 0
-            return math.max(limit.algorithm.consumed(limit, state) - F[53](key, since), 0) -- Holds.heldUnits
+            return math.max(limit.algorithm.consumed(limit, state) - F[54](key, since), 0) -- Holds.heldUnits
           end
         else
           F[100] = function(parts) -- Levels.ofParts
@@ -3733,7 +3743,7 @@ if nextKey or list and list[commandAt] then
               for index, position in ipairs(refunds.positions) do
                 numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
               end
-              text = text .. pack(F[58](#numbers), unpack(numbers)) -- Numbers.formatOf
+              text = text .. pack(F[59](#numbers), unpack(numbers)) -- Numbers.formatOf
               hasAny = hasAny or refunds.passed > 0 or #refunds.positions > 0
             end
             return hasAny and F[117](policy) .. text or '' -- rulesIdOf
@@ -3758,7 +3768,7 @@ if nextKey or list and list[commandAt] then
             if onlyLimit then
               do
                 local position = parts[1].position
-                local key = changed[position] or F[3](position, false) -- readKey
+                local key = changed[position] or F[3](position, false) -- KeyReader.read
                 changed[position] = key
                 local limit = key.limits[onlyLimit]
                 F[121](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
@@ -3767,14 +3777,14 @@ if nextKey or list and list[commandAt] then
             else
               do
                 local position = parts[1].position
-                local key = changed[position] or F[3](position, false) -- readKey
+                local key = changed[position] or F[3](position, false) -- KeyReader.read
                 changed[position] = key
                 local ledger = F[16](key) -- Ledger.open
                 ledger.resetAt = now
                 ledger.entries = ''
                 ledger.ends = math.max(ledger.ends, now + 86400000000)
                 values[position], changed[position] = false, nil
-                local key2 = changed[position] or F[3](position, false) -- readKey
+                local key2 = changed[position] or F[3](position, false) -- KeyReader.read
                 changed[position] = key2
                 key2.ledger = ledger
                 if not clearsPrevious then
@@ -3950,10 +3960,10 @@ if nextKey or list and list[commandAt] then
             if not wasTaken and part.cost > 0 then
               do
                 local position = part.position
-                local key = changed[position] or F[3](position, false) -- readKey
+                local key = changed[position] or F[3](position, false) -- KeyReader.read
                 changed[position] = key
                 if key.policy.hasCounts then F[108](key) end -- Metadata.storeChoice
-                F[55](key, part.cost) -- KeyState.charge
+                F[58](key, part.cost) -- KeyState.charge
               end
             end
           end
@@ -3997,7 +4007,7 @@ if nextKey or list and list[commandAt] then
         F[20](parts) -- Answers.pushStates
         do
           local key2 = F[21](position) -- Keys.forPeek
-          local holds = F[52](key2) -- Holds.list
+          local holds = F[53](key2) -- Holds.list
           do
             local item = #holds
             length = length + 1
@@ -4042,4 +4052,4 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 0243575e0168732400154c5afac774cf051cd689 and "user_script:12", see line 12.
+-- If an error of Redis names the script 2d86595969c236da1f494d9d297e1f5188614d03 and "user_script:12", see line 12.

@@ -21,7 +21,8 @@ const words = (text) => text.trim().split(/\s+/);
 export const USAGE = {
   /** A call that needs one function of a group needs most of them. To define them together takes half the time. */
   groups: [
-    "Commands.run Keys.forChange readKey Numbers.read KeyState.peek PartAnswer.push Algorithms.find Expiry.write",
+    "Commands.run Keys.forChange KeyReader.read Numbers.read KeyState.peek PartAnswer.push Algorithms.find " +
+      "Expiry.write",
     "Take.run KeyState.take",
     "Records.encodePart Records.write Ledger.keepRefunds Holds.latestStart",
     "Ledger.load Ledger.open",
@@ -34,9 +35,9 @@ export const USAGE = {
     receipts refunds reset-key rules same-limit take-or-charge tallies usage`),
   /** The second stage inlines a function that has only one caller, and also these. */
   inlined:
-    words(`Reply.push Reply.pushWait Policies.splitHeader readStates allUnusedFrom readHead refillTime
-    Holds.changeKey endHold findPart Records.readPart Records.readParts PartAnswer.readMarks Records.read
-    Keys.forChange KeyState.giveBack setEntryUnits`),
+    words(`Reply.push Reply.pushWait Policies.splitHeader readStates KeyState.unusedFrom readHead refillTime
+    Holds.changeKey Reservations.endHold Reservations.findPart Records.readPart Records.readParts
+    PartAnswer.readMarks Records.read Keys.forChange ReturnUnits.toKey setEntryUnits`),
   /** The script keeps these library functions in variables. For others, a lookup in each use is cheaper. */
   cached: {
     pack: "struct.pack",

@@ -13,7 +13,7 @@ import { adaptSend } from "./stores/redis/clients/any-client.ts";
 import { adaptClient } from "./stores/redis/clients/choose-adapter.ts";
 import { adaptUpstash, isUpstash } from "./stores/redis/clients/upstash.ts";
 import { OwnConnection } from "./stores/redis/connection/own-connection.ts";
-import { createKeyNames, withLastResult } from "./stores/redis/protocol/key.ts";
+import { cacheLastName, createKeyNames } from "./stores/redis/protocol/key.ts";
 import { type RedisCommands, sendOutsideRequests } from "./stores/redis/redis-commands.ts";
 import { RedisStore } from "./stores/redis/redis-store.ts";
 import { ReplicatedCommands } from "./stores/redis/replicas.ts";
@@ -87,7 +87,7 @@ function openStore(options: ValidOptions): RedisStore {
   return new RedisStore(replicated ?? commands, SCRIPT, {
     prefix,
     // In a Cluster, a check needs the name of its key several times in a row, as to find its node.
-    nameOf: commands.cluster ? withLastResult(nameOf) : nameOf,
+    nameOf: commands.cluster ? cacheLastName(nameOf) : nameOf,
     maxBatch,
     scheduler: replicated?.schedulerAfter(scheduler) ?? scheduler,
     timer: systemTimer,

@@ -1,4 +1,4 @@
-// Takes units from all limits of a key, and gives them back later. Lua twins: lua/key-state.lua and lua/receipts.lua.
+// Takes units from all limits of a key, and gives them back later. Lua twins: lua/return-units.lua, lua/receipts.lua.
 //
 // takeFrom() returns a receipt. With it, giveBack() frees exactly these units, and none that a later request has taken.
 // For example, a refund at 12:01 of units taken at 12:00 must not lower the count of the new minute. So a receipt has a

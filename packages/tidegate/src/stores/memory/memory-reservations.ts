@@ -1,4 +1,4 @@
-// Settles and extends reservations in memory. Lua twin: redis/lua/reservations.lua; change both together.
+// Settles and extends reservations in memory. Lua twins: redis/lua/settle.lua and extend.lua; change them together.
 //
 // A reservation is a take of an estimated cost, whose answer is recorded under an id. Until it is settled, its units
 // count as held, and it may have permits of concurrency limits. For example, a call reserves 1,000 tokens and is

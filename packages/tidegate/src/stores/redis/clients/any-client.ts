@@ -16,7 +16,9 @@ export function adaptSend(send: RedisSend): RedisCommands {
     // A Cloudflare Worker cannot run the store's test for shards, so it assumes a Cluster. Each call then has keys of
     // one slot only, which is correct on any server.
     cluster: IS_WORKER,
+    // The function may use a pool of connections.
     ordered: false,
+    // A Worker keeps no connection from one request to the next.
     isServerless: IS_WORKER,
     sendsOnlyScripts: true,
     async send(_key, command) {
@@ -51,7 +53,10 @@ function normalizeReply(reply: unknown): unknown {
 /** Valkey GLIDE renames the errors of Redis: "NOSCRIPT" becomes "An error was … - NoScriptError:". */
 const GLIDE_ERROR = /^An error was signalled by the server:? - (\w+?)(?:Error)?:/;
 
-/** Words that a client puts before NOSCRIPT. They end before any brace, so that a key with this word cannot match. */
+/**
+ * The words that a client puts before NOSCRIPT, as in "ReplyError: NOSCRIPT …". They end before any brace, so that a
+ * key with this word cannot match.
+ */
 const BEFORE_NOSCRIPT = /^[^{]*?(?=\bNOSCRIPT\b)/;
 
 /** Makes a message begin with the error code of Redis, by which the store recognises it. */

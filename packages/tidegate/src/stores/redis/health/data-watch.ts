@@ -1,7 +1,6 @@
 // Warns if Redis has lost its data, would lose long counts in a restart, or has counts of another version of Tidegate.
 //
-// Each inspection updates a *mark* on every shard: a Redis key with the time of its first write, and the number of its
-// writes. If that time has changed, or the number has not risen, Redis has lost the mark, and likely counts too.
+// Each inspection updates a *mark* on every shard: a Redis key whose loss shows that counts are lost too (marks.ts).
 // Inspections run beside the checks: once a minute while there are calls, and sooner after a call has failed.
 
 import { DAY_US } from "../../../platform/time-units.ts";
@@ -11,44 +10,13 @@ import type { Warning } from "../../../ports/telemetry.ts";
 import { KEY_VERSION } from "../protocol/key.ts";
 import type { RedisCommands } from "../redis-commands.ts";
 import { type Shards, spreadTags } from "../shards.ts";
-import { CALL_TIMEOUT_MS } from "../timeouts.ts";
 import { type InspectServer, readInfo } from "./inspect-server.ts";
+import { Marks, markKey, writeMark } from "./marks.ts";
 
 const INTERVAL_US = 60_000_000;
 /** A failed call may mean a restart of Redis, so the next inspection comes sooner. */
 const INTERVAL_AFTER_FAILURE_US = 5_000_000;
-const MARK_TTL_US = DAY_US;
 const SINGLE_SERVER_TAG = "ping";
-
-/**
- * Updates a mark, which is the string "SINCE WRITES FORMAT", and returns it with the format of the previous writer.
- * If it finds "1700000000123456 7 x", it stores write 8 with our format, and returns "1700000000123456 8 x".
- * All versions of Tidegate share the mark, so its name and layout must stay.
- */
-const UPDATE_MARK = `
-local since, writes, format = string.match(redis.call('MGET', KEYS[1])[1] or '', '^(%d+) (%d+) ?(%w*)$')
-since, writes = since or table.concat(redis.call('TIME')), (writes or 0) + 1
-redis.call('SET', KEYS[1], since .. ' ' .. writes .. ' ${KEY_VERSION}', 'PX', ${MARK_TTL_US / 1_000})
-return since .. ' ' .. writes .. ' ' .. (format or '')`;
-
-interface Mark {
-  /** The time of its first write, by Redis' clock. It is only compared. */
-  readonly since: string;
-  readonly writes: number;
-  /** The key format of the previous writer, if it is not ours. */
-  readonly otherFormat: string | undefined;
-}
-
-interface MarkReading extends Mark {
-  readonly readAtUs: number;
-}
-
-interface Findings {
-  /** The key of the first mark that Redis has lost. */
-  readonly lostKey: string | undefined;
-  /** A key format that is not ours. If the shards report several, the one in the last reply. */
-  readonly otherFormat: string | undefined;
-}
 
 export interface DataWatchOptions {
   readonly commands: RedisCommands;
@@ -61,8 +29,7 @@ export interface DataWatchOptions {
 
 export class DataWatch {
   readonly #options: DataWatchOptions;
-  /** The marks as last read, by Redis key. */
-  readonly #marks = new Map<string, MarkReading>();
+  readonly #marks: Marks;
   #inspectedAtUs = Number.NEGATIVE_INFINITY;
   #intervalUs = INTERVAL_US;
   /** The name of a policy whose counts last a day or more, so that Redis should write them to disk. */
@@ -71,6 +38,7 @@ export class DataWatch {
 
   constructor(options: DataWatchOptions) {
     this.#options = options;
+    this.#marks = new Marks(options.commands);
   }
 
   /** Tells the watch of a policy whose counts are in this Redis. */
@@ -111,30 +79,12 @@ export class DataWatch {
   /** @param keys those of the marks. */
   async #warnOfRisks(keys: readonly string[], nowUs: number): Promise<void> {
     const persistence = this.#findPersistenceWarning(keys[0]!);
-    const { lostKey, otherFormat } = await this.#updateMarks(keys, nowUs);
+    const { lostKey, otherFormat } = await this.#marks.update(keys, nowUs);
     const persistenceWarning = await persistence;
 
     if (lostKey !== undefined) this.#warn(await this.#explainLoss(lostKey));
     if (otherFormat !== undefined) this.#warn(otherVersionWarning(otherFormat));
     if (persistenceWarning !== undefined) this.#warn(persistenceWarning);
-  }
-
-  /** Updates all marks at once, and compares each with its last reading. */
-  async #updateMarks(keys: readonly string[], nowUs: number): Promise<Findings> {
-    const lostKeys = new Set<string>();
-    let otherFormat: string | undefined;
-
-    const update = async (key: string) => {
-      const last = this.#marks.get(key);
-      const mark = { ...(await writeMark(this.#options.commands, key)), readAtUs: nowUs };
-      this.#marks.set(key, mark);
-
-      if (last !== undefined && wasLostBetween(last, mark)) lostKeys.add(key);
-      otherFormat = mark.otherFormat ?? otherFormat;
-    };
-    await Promise.allSettled(keys.map(update));
-
-    return { lostKey: keys.find((key) => lostKeys.has(key)), otherFormat };
   }
 
   /** A restart resets Redis' count of evicted keys. So if there are any, the mark may just have been evicted. */
@@ -173,24 +123,6 @@ export async function warnOfOtherVersion(
 ): Promise<void> {
   const mark = await writeMark(commands, markKey(prefix, SINGLE_SERVER_TAG)).catch(() => undefined);
   if (mark?.otherFormat !== undefined) warn(otherVersionWarning(mark.otherFormat));
-}
-
-function wasLostBetween(last: MarkReading, next: MarkReading): boolean {
-  // After a long time without calls, the mark may simply have expired.
-  const shouldExist = next.readAtUs - last.readAtUs < 0.9 * MARK_TTL_US;
-  // A new mark has another start. One from an older snapshot has too few writes.
-  return shouldExist && (next.since !== last.since || next.writes <= last.writes);
-}
-
-function markKey(prefix: string, tag: string): string {
-  return `${prefix}:{${tag}}:mark`;
-}
-
-async function writeMark(commands: RedisCommands, key: string): Promise<Mark> {
-  const reply = await commands.send(key, ["EVAL", UPDATE_MARK, "1", key], CALL_TIMEOUT_MS);
-  const [since = "", writes, format] = String(reply).split(" ");
-  const otherFormat = format && format !== KEY_VERSION ? format : undefined;
-  return { since, writes: Number(writes), otherFormat };
 }
 
 const LOST_DATA: Warning = {

@@ -109,6 +109,17 @@ local function startCount(limit, merged)
   return state
 end
 
+-- Returns the counts that must stay beside the new states, in case the change is undone.
+local function findInactive(counts, isReplaced)
+  local inactive = {}
+  for _, count in ipairs(counts) do
+    if not isReplaced[count] and isInUse(count) then
+      inactive[#inactive + 1] = count
+    end
+  end
+  return inactive
+end
+
 -- Converts the value of a key, whose rules begin at the byte `rulesAt`, and updates its inactive counts. Returns the
 -- states for the key's limits, and the offset after the old states; nil if the value is malformed.
 function ChangedLimits.carryOver(key, rulesAt)
@@ -138,12 +149,7 @@ function ChangedLimits.carryOver(key, rulesAt)
     states[index] = count and continueCount(count, limit) or startCount(limit, merged)
   end
 
-  local inactive = {}
-  for _, count in ipairs(counts) do
-    if not isReplaced[count] and isInUse(count) then
-      inactive[#inactive + 1] = count
-    end
-  end
+  local inactive = findInactive(counts, isReplaced)
   Counts.setInactive(key.metadata, inactive)
   return states, ledgerAt
 end

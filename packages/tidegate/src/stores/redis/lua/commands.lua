@@ -8,14 +8,15 @@ local Answers = require('answers')
 local Call = require('call')
 local Checks = require('checks')
 local CommandList = require('command-list')
+local Extend = require('extend')
 local Give = require('give')
 local Keys = require('keys')
 local Levels = require('levels')
 local Metadata = require('metadata')
 local Policies = require('policies')
 local Reply = require('reply')
-local Reservations = require('reservations')
 local ResetKey = require('reset-key')
+local Settle = require('settle')
 local Take = require('take')
 local TakeOrCharge = require('take-or-charge')
 local Usage = require('usage')
@@ -51,11 +52,11 @@ local function findCommand(letter)
   if letter == 't' or letter == 'T' then
     return Take.run
   elseif letter == 's' then
-    return Reservations.settle
+    return Settle.run
   elseif letter == 'c' then
     return TakeOrCharge.run
   elseif letter == 'e' then
-    return Reservations.extend
+    return Extend.run
   elseif letter == 'g' then
     return Give.run
   elseif letter == 'z' then

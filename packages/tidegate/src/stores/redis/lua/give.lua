@@ -4,11 +4,11 @@
 local Answers = require('answers')
 local Call = require('call')
 local Holds = require('holds')
-local KeyState = require('key-state')
 local Keys = require('keys')
 local Numbers = require('numbers')
 local Records = require('records')
 local Reply = require('reply')
+local ReturnUnits = require('return-units')
 
 local Give = {}
 
@@ -64,7 +64,7 @@ function Give.run(parts, ...)
   end
 
   local key = Keys.forChange(parts[1].position)
-  local isGiven = KeyState.giveBack(key, units, options.receipt, isRollback)
+  local isGiven = ReturnUnits.toKey(key, units, options.receipt, isRollback)
   if isGiven and options.hold then
     Holds.changeKey(key, options.hold, -units)
   end

@@ -1,5 +1,5 @@
 -- Numbers in stored values, which are little-endian doubles. Another program may have written a key, so each number is
--- checked when it is read.
+-- checked when it is read. Instants and waits are such numbers too, in microseconds.
 
 local Numbers = {}
 
@@ -50,14 +50,14 @@ function Numbers.read(text, offset, count, format)
 end
 
 function Numbers.zeros(count)
-  local numbers = { nil, nil, nil, nil } -- room for most states
+  local numbers = { nil, nil, nil, nil } -- the nils make room for most states, so the table need not grow
   for index = 1, count do
     numbers[index] = 0
   end
   return numbers
 end
 
--- Returns the later of two instants. Unlike math.max(), it costs no call, because the linker expands it.
+-- Returns the later of two instants. Unlike math.max(), it costs no call: `npm run generate` inlines it.
 function Numbers.later(instant, other)
   return instant > other and instant or other
 end

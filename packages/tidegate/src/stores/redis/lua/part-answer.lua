@@ -26,6 +26,11 @@ PartAnswer.HAS_PERMIT = 4
 PartAnswer.HAS_HOLD = 8
 PartAnswer.BEHIND = 16 -- another limiter has an older waiter for the key
 
+-- The sizes of an answer's pieces, in numbers.
+local FLAG_NUMBERS = 1
+local KEY_DETAILS = 2 -- wait, rest of the block
+local LIMIT_DETAILS = 3 -- wait, units taken, their mark
+
 -- Lua 5.1 has no operators for bits.
 function PartAnswer.hasFlag(flags, flag)
   return flags % (2 * flag) >= flag
@@ -83,10 +88,10 @@ local function offsetAfter(recordedPart, count)
   return recordedPart.answerAt + Numbers.BYTES * count
 end
 
--- Returns how many numbers precede the units taken from a limit: the flags, the states, the two numbers for the key,
--- three for each earlier limit, and the limit's own wait.
+-- Returns how many numbers precede the units taken from a limit: the flags, the states, the details of the key and of
+-- each earlier limit, and the limit's own wait.
 local function countBeforeUnits(width, limitIndex)
-  return width + 3 * limitIndex + 1
+  return FLAG_NUMBERS + width + KEY_DETAILS + LIMIT_DETAILS * (limitIndex - 1) + 1
 end
 
 -- Reads an answer that a record has kept as doubles. Returns, by limit, the marks, and how many units less than the
@@ -103,7 +108,7 @@ function PartAnswer.readMarks(recordedPart, limits, width)
     return marks, lacking
   end
 
-  local countBefore = 1 -- the flags
+  local countBefore = FLAG_NUMBERS
   for index = 1, #limits do
     local algorithm = limits[index].algorithm
     marks[index] = struct.unpack('<d', value, offsetAfter(recordedPart, countBefore + algorithm.mark - 1))

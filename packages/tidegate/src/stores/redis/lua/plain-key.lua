@@ -33,22 +33,16 @@ local SLIDING_WIDTH = 3
 local CALENDAR_WIDTH = 6
 
 local function isValid(state, width)
-  return (isInRange(state[1]) and isInRange(state[2]))
+  return (width < CALENDAR_WIDTH or isInRange(state[4]) and isInRange(state[5]) and isInRange(state[6]))
     and (width < SLIDING_WIDTH or isInRange(state[3]))
-    and (width < CALENDAR_WIDTH or isInRange(state[4]) and isInRange(state[5]) and isInRange(state[6]))
+    and (isInRange(state[1]) and isInRange(state[2]))
 end
 
--- Reads the next `width` numbers of the old value into `state`. Defers the key if they are malformed.
+-- Reads the next `width` numbers of the old value into `state`.
 local function readState(result, oldValue, state, width)
-  if Numbers.fitIn(oldValue, result.offset, width) then
-    state[1], state[2], state[3], state[4], state[5], state[6] =
-      struct.unpack('<' .. string.rep('d', width), oldValue, result.offset)
-    result.offset = result.offset + Numbers.BYTES * width
-    if isValid(state, width) then
-      return
-    end
-  end
-  result.isDeferred = true
+  state[1], state[2], state[3], state[4], state[5], state[6] =
+    struct.unpack('<' .. string.rep('d', width), oldValue, result.offset)
+  result.offset = result.offset + Numbers.BYTES * width
 end
 
 -- A limit has several items in its policy. A single item that is left can only be the flag "watch" (policies.lua).
@@ -73,9 +67,13 @@ end
 
 -- Appends a state to the reply. plain-checks.lua describes the short form, which checks use.
 local function replyWithState(limit, state, width, isShort)
-  Reply.push(isShort and 2 * (state[1] - now) or state[1])
-  if isShort and TokenBucket.hasNoFractions(limit) then
-    return
+  if isShort then
+    Reply.push(2 * (state[1] - now))
+    if TokenBucket.hasNoFractions(limit) then
+      return
+    end
+  else
+    Reply.push(state[1])
   end
 
   Reply.push(state[2])
@@ -108,12 +106,20 @@ local function decideLimit(result, cursor, oldValue, cost, mode)
   -- The state of a new key is all zeros.
   local state = { 0, 0, 0, 0, 0, 0 }
   if oldValue then
-    readState(result, oldValue, state, algorithm.width)
-    if result.isDeferred then
+    if not Numbers.fitIn(oldValue, result.offset, algorithm.width) then
+      result.isDeferred = true
       return
     end
+    readState(result, oldValue, state, algorithm.width)
+    if not isValid(state, algorithm.width) then
+      result.isDeferred = true
+      return
+    end
+
     local oldEnd = algorithm.unusedFrom(limit, state)
-    result.oldEnd = later(oldEnd, result.oldEnd)
+    if oldEnd > result.oldEnd then
+      result.oldEnd = oldEnd
+    end
   end
 
   algorithm.advance(limit, state)
@@ -125,7 +131,9 @@ local function decideLimit(result, cursor, oldValue, cost, mode)
   end
 
   local newEnd = algorithm.unusedFrom(limit, state)
-  result.newEnd = later(newEnd, result.newEnd)
+  if newEnd > result.newEnd then
+    result.newEnd = newEnd
+  end
   if algorithm.hasPeriods and mode.isHeld then
     result.periodStart = later(state[WindowCount.START], result.periodStart)
   end

@@ -1,6 +1,7 @@
-// Writes a command into the list of a script call. That list has everything besides the checks of *plain* limits (hard
+// Writes the list of commands of a script call. That list has everything besides the checks of *plain* limits (hard
 // buckets and windows), which travel in a shorter form. It is flat, and lua/command-list.lua reads it:
 //
+//   list      number of keys that the script reads at once | command | command ...
 //   command   letter | number of parts | number of arguments | part | part ... | argument | argument ...
 //   part      position of its key in KEYS | cost | shadow mode, or the position of a record
 //
@@ -13,6 +14,7 @@ import type { Policy } from "../../../policy/policy.ts";
 import { hasOnlyPermits, isPlainTake, partsOf } from "../../../ports/parts.ts";
 import type { Command, HeldCommand, Part, TakeCommand, TakeWaiter } from "../../../ports/store.ts";
 import { identifyParts, identifyRequest, needsRecords } from "../../request-identity.ts";
+import type { AuxiliaryKeys } from "./auxiliary-keys.ts";
 import type { Pending, PendingCheck } from "./command.ts";
 import { escapeText } from "./key.ts";
 
@@ -22,12 +24,6 @@ export interface ListedCommand {
   /** By part: its key, with the position in KEYS. */
   readonly keys: readonly { readonly position: number }[];
 }
-
-/**
- * Returns the position in KEYS of the record that a part has under an id, and adds that key if it is new. Without an
- * id, it does so for the key that stores the part's oldest waiter.
- */
-export type FindRecord = (part: Part, id?: string) => number;
 
 type GiveCommand = Extract<Command, { kind: "give" }>;
 type LetterAndArguments = [letter: string, ...args: unknown[]];
@@ -53,16 +49,28 @@ const TAKEN_LAST = -1;
 /** Fills the place of a record's arguments if others follow them. */
 const NO_RECORD = [false, false, false, false];
 
-/** Appends a command to the list of a call. */
-export function writeCommand(list: unknown[], listed: ListedCommand, findRecord: FindRecord): void {
+/** Returns the list as JSON. The records and waiters that it refers to get their positions from `auxiliaryKeys`. */
+export function encodeList(
+  commands: readonly ListedCommand[],
+  auxiliaryKeys: AuxiliaryKeys,
+): string {
+  const list: unknown[] = [];
+  for (const command of commands) {
+    writeCommand(list, command, auxiliaryKeys);
+  }
+  list.unshift(auxiliaryKeys.lastPosition);
+  return JSON.stringify(list);
+}
+
+function writeCommand(list: unknown[], listed: ListedCommand, auxiliaryKeys: AuxiliaryKeys): void {
   const { pending, parts, keys } = listed;
   const { command } = pending;
   const [letter, ...args] =
-    command === undefined ? encodeCheck(pending) : encodeArguments(command, findRecord);
+    command === undefined ? encodeCheck(pending) : encodeArguments(command, auxiliaryKeys);
 
   list.push(letter, parts.length, args.length);
   if (command?.kind === "settle" || command?.kind === "extend") {
-    writeReservationParts(list, listed, command, findRecord);
+    writeReservationParts(list, listed, command, auxiliaryKeys);
   } else {
     for (const [index, { policy, cost }] of parts.entries()) {
       list.push(keys[index]!.position, cost, policy.shadow);
@@ -84,13 +92,13 @@ function writeReservationParts(
   list: unknown[],
   { parts, keys }: ListedCommand,
   command: HeldCommand,
-  findRecord: FindRecord,
+  auxiliaryKeys: AuxiliaryKeys,
 ): void {
   const hasRecords = needsRecords(command);
   const named = new Set<number | false>();
 
   for (const [index, part] of parts.entries()) {
-    const record = hasRecords ? findRecord(part, command.id) : false;
+    const record = hasRecords ? auxiliaryKeys.placeRecord(part, command.id) : false;
     list.push(
       keys[index]!.position,
       costOfReservationPart(command, part),
@@ -111,12 +119,12 @@ function costOfReservationPart(
   return policy.shadow ? 0 : cost;
 }
 
-function encodeArguments(command: Command, findRecord: FindRecord): LetterAndArguments {
+function encodeArguments(command: Command, auxiliaryKeys: AuxiliaryKeys): LetterAndArguments {
   switch (command.kind) {
     case "take":
-      return encodeTake(command, findRecord);
+      return encodeTake(command, auxiliaryKeys);
     case "give":
-      return encodeGive(command, findRecord);
+      return encodeGive(command, auxiliaryKeys);
     case "settle":
       return [LETTERS.settle, escapeText(command.id)];
     case "extend": {
@@ -137,11 +145,11 @@ function encodeArguments(command: Command, findRecord: FindRecord): LetterAndArg
   }
 }
 
-function encodeTake(command: TakeCommand, findRecord: FindRecord): LetterAndArguments {
+function encodeTake(command: TakeCommand, auxiliaryKeys: AuxiliaryKeys): LetterAndArguments {
   if (command.chargeDenied) return [LETTERS.takeOrCharge];
 
   const letter = suitsFastPath(command) ? LETTERS.plainTake : LETTERS.take;
-  return isPlainTake(command) ? [letter] : [letter, ...encodeTakeOptions(command, findRecord)];
+  return isPlainTake(command) ? [letter] : [letter, ...encodeTakeOptions(command, auxiliaryKeys)];
 }
 
 /** Whether lua/plain-takes.lua can run a take: one of plain limits, without options or as a simple reservation. */
@@ -160,19 +168,19 @@ function suitsFastPath(command: TakeCommand): boolean {
  *
  *     permit | whether it is new | receiptUs | the four arguments of the record | is reservation | waiter
  */
-function encodeTakeOptions(command: TakeCommand, findRecord: FindRecord): unknown[] {
+function encodeTakeOptions(command: TakeCommand, auxiliaryKeys: AuxiliaryKeys): unknown[] {
   const { parts, record, waiter, permit = "", freshPermit = false, receiptUs = 0 } = command;
   const isReservation = record?.holds === true;
   const options = [
     escapeText(permit),
     freshPermit,
     receiptUs || false,
-    ...encodeRecord(command, findRecord),
+    ...encodeRecord(command, auxiliaryKeys),
   ];
 
   if (waiter !== undefined) {
     if (record === undefined) options.push(...NO_RECORD);
-    options.push(isReservation, encodeWaiter(waiter, parts, findRecord));
+    options.push(isReservation, encodeWaiter(waiter, parts, auxiliaryKeys));
   } else if (isReservation) {
     options.push(true);
   }
@@ -180,10 +188,10 @@ function encodeTakeOptions(command: TakeCommand, findRecord: FindRecord): unknow
 }
 
 /** A give returns units to a key. With `undoes`, it rolls a take back. lua/give.lua reads these arguments. */
-function encodeGive(command: GiveCommand, findRecord: FindRecord): LetterAndArguments {
+function encodeGive(command: GiveCommand, auxiliaryKeys: AuxiliaryKeys): LetterAndArguments {
   const { takenAt, receipt, undoes } = command;
   const lackingUnits = receipt?.units.map((units) => receipt.cost - units);
-  const undoneRecord = undoes && findRecord(undoes.first, undoes.id);
+  const undoneRecord = undoes && auxiliaryKeys.placeRecord(undoes.first, undoes.id);
   const hold = undoes && receipt?.holdAt !== undefined ? [receipt.holdAt, undoes.ttlUs] : undefined;
 
   return [
@@ -194,7 +202,7 @@ function encodeGive(command: GiveCommand, findRecord: FindRecord): LetterAndArgu
     undoneRecord ?? false,
     undoes?.deniedUs ?? 0,
     hold ?? false,
-    ...encodeRecord(command, findRecord),
+    ...encodeRecord(command, auxiliaryKeys),
   ];
 }
 
@@ -205,7 +213,7 @@ function encodeGive(command: GiveCommand, findRecord: FindRecord): LetterAndArgu
  *
  * A retry must have the same identity. If its limits have changed, it cannot use the recorded numbers.
  */
-function encodeRecord(command: TakeCommand | GiveCommand, findRecord: FindRecord): unknown[] {
+function encodeRecord(command: TakeCommand | GiveCommand, auxiliaryKeys: AuxiliaryKeys): unknown[] {
   const { kind, record } = command;
   if (record === undefined) return [];
 
@@ -220,17 +228,17 @@ function encodeRecord(command: TakeCommand | GiveCommand, findRecord: FindRecord
 
   const hashes = parts.map(({ policy }) => hashOfLimits(policy)).join("");
   const limitsHash = parts.length === 1 ? hashes : hashOf(hashes);
-  return [findRecord(parts[0]!, record.id), record.ttlUs, request, limitsHash];
+  return [auxiliaryKeys.placeRecord(parts[0]!, record.id), record.ttlUs, request, limitsHash];
 }
 
 /** Twin of decodeWaiter() in lua/oldest-waiters.lua. A part without `keepUs` takes no turns. */
 function encodeWaiter(
   waiter: TakeWaiter,
   parts: readonly Part[],
-  findRecord: FindRecord,
+  auxiliaryKeys: AuxiliaryKeys,
 ): unknown[] {
   const places = parts.flatMap((part) =>
-    part.keepUs === undefined ? [false, 0] : [findRecord(part), part.keepUs],
+    part.keepUs === undefined ? [false, 0] : [auxiliaryKeys.placeWaiter(part), part.keepUs],
   );
   return [escapeText(waiter.id), waiter.waitedUs, waiter.headStartUs, ...places];
 }

@@ -16,9 +16,9 @@ import { withoutUnit } from "../../../ports/parts.ts";
 export const KEY_VERSION = "v3";
 
 /** "}" would end the hash tag, "%" begins an escape, and UTF-8 would encode all lone surrogates alike. */
-const NEEDS_ESCAPE = /[%}]|[\ud800-\udfff]/;
-/** The same, but it matches a valid pair of surrogates as a whole, so that the pair can stay. */
-const TO_ESCAPE = /[%}]|[\ud800-\udbff][\udc00-\udfff]|[\ud800-\udfff]/g;
+const TO_ESCAPE = /[%}\p{Surrogate}]/gu;
+/** A faster test for each check. It also finds the surrogates of a valid pair, which need no escape. */
+const MAY_NEED_ESCAPE = /[%}]|[\ud800-\udfff]/;
 
 /**
  * Returns the name in Redis of a policy's key. The name of the policy may end with a unit, as "api/tokens". It has no
@@ -49,17 +49,6 @@ function readTag(hashTag: HashTag, policy: string, key: string): string {
   return tag;
 }
 
-/** Caches the last name, because in a Cluster a check needs the name of its key three times. */
-export function withLastResult(nameOf: KeyNames): KeyNames {
-  let last: { policy: string; key: string; name: string } | undefined;
-  return (policy, key) => {
-    if (last?.policy !== policy || last.key !== key) {
-      last = { policy, key, name: nameOf(policy, key) };
-    }
-    return last.name;
-  };
-}
-
 /** Returns the Redis key of the record for a request id. It is in the slot of its policy key. */
 export function recordKey(name: string, id: string): string {
   return `${name}:id:${toSafeName(id)}`;
@@ -73,7 +62,7 @@ export function waiterKey(name: string, choice: string): string {
 /** Returns a short string for use in a name. Different strings get different results. */
 function toSafeName(text: string): string {
   // This runs for each check, and most keys can stay as they are.
-  const isSafe = text.length <= MAX_COUNTED && !NEEDS_ESCAPE.test(text);
+  const isSafe = text.length <= MAX_COUNTED && !MAY_NEED_ESCAPE.test(text);
   return isSafe ? text : escapeText(countedKey(text));
 }
 
@@ -85,11 +74,20 @@ export function escapeText(text: string): string {
   return text.replace(TO_ESCAPE, escapeCharacter);
 }
 
+/** Returns "%7D" for "}", and "%uD800" for a lone surrogate. */
 function escapeCharacter(character: string): string {
-  const isSurrogatePair = character.length === 2;
-  if (isSurrogatePair) return character;
+  const code = character.charCodeAt(0);
+  const hex = code.toString(16).toUpperCase();
+  return code > 0xff ? `%u${hex}` : `%${hex}`;
+}
 
-  const code = character.charCodeAt(0).toString(16).toUpperCase();
-  const isLoneSurrogate = code.length > 2;
-  return isLoneSurrogate ? `%u${code}` : `%${code}`;
+/** For speed: in a Cluster, a check needs the name of its key three times in a row. */
+export function cacheLastName(nameOf: KeyNames): KeyNames {
+  let last: { policy: string; key: string; name: string } | undefined;
+  return (policy, key) => {
+    if (last?.policy !== policy || last.key !== key) {
+      last = { policy, key, name: nameOf(policy, key) };
+    }
+    return last.name;
+  };
 }

@@ -1,4 +1,4 @@
-// Reads and writes the value of a key in Redis outside of the script, for add-key.ts. Twin of lua/keys.lua and
+// Reads and writes the value of a key in Redis outside of the script, for add-key.ts. Twin of lua/key-reader.lua and
 // lua/metadata.lua. A string here has one character for each byte, and numbers are little-endian doubles.
 //
 //   value      optional metadata | optional "choice@" | counts | optional ledger
@@ -25,18 +25,38 @@ const METADATA_MARKER = "!";
 const METADATA_HEAD_BYTES = METADATA_MARKER.length + 4 * DOUBLE_BYTES;
 const MERGED_BYTES = 3 * DOUBLE_BYTES;
 
-/** How many numbers a count has, by the first letters of its rule. All other rules begin with that width, as "6cw". */
-const WIDTHS: Record<string, number> = { tb: 2, lb: 2, fw: 2, sw: 3, sl: 3, cc: 4 };
+/** How many numbers a count has, by the code of its algorithm. Any other rule begins with that width, as "6cw". */
+const WIDTH_BY_CODE: Record<string, number> = {
+  tb: 2, // token bucket
+  lb: 2, // leaky bucket
+  fw: 2, // fixed window
+  sw: 3, // sliding window
+  sl: 3, // sliding log
+  cc: 4, // concurrency
+};
+
+const LEADING_CHOICE = /^(?<choice>[^@|]+)@/;
+const UNKNOWN_FORMAT = "a count in Redis has an unknown format";
+
+type Metadata = Omit<StoredValue, "choice" | "present" | "ledger">;
+
+const NO_METADATA: Metadata = {
+  blockedUntil: 0,
+  blockUs: 0,
+  inactiveUntil: 0,
+  merged: { units: 0, from: 0, until: 0 },
+  inactive: new Map(),
+};
 
 /** For a missing key, pass "". The result then has no counts, and all its numbers are 0. */
 export function readValue(value: string): StoredValue {
-  const { metadata, rest } = readMetadata(value);
-  const [choiceAndSeparator = "", choice = ""] = /^([^@|]+)@/.exec(rest) ?? [];
-  const { counts: present, rest: ledger } = readCounts(rest.slice(choiceAndSeparator.length));
+  const { metadata, rest: afterMetadata } = readMetadata(value);
+  const { choice, rest: afterChoice } = readChoice(afterMetadata);
+  const { counts: present, rest: ledger } = readCounts(afterChoice);
   return { ...metadata, choice, present, ledger };
 }
 
-/** @param rules the ids of the present counts, as encodeRules() writes them. */
+/** @param rules from encodeRules(): the ids of the present counts, with the flags that `value` lacks. */
 export function writeValue(rules: string, value: StoredValue): string {
   const { choice, blockedUntil, blockUs, inactiveUntil, merged, present, inactive, ledger } = value;
 
@@ -51,23 +71,30 @@ export function writeValue(rules: string, value: StoredValue): string {
   return METADATA_MARKER + head + body + withoutMetadata;
 }
 
-/** Also returns the text after the metadata. If a value has none, all its numbers are 0. */
-function readMetadata(value: string) {
-  const headBytes = value.startsWith(METADATA_MARKER) ? METADATA_HEAD_BYTES : 0;
-  const head = unpackDoubles(value.slice(METADATA_MARKER.length, headBytes));
+// Each of the next three functions reads one piece at the beginning of a text, and also returns the `rest` after it.
+
+function readMetadata(text: string): { metadata: Metadata; rest: string } {
+  if (!text.startsWith(METADATA_MARKER)) return { metadata: NO_METADATA, rest: text };
+
+  const head = unpackDoubles(text.slice(METADATA_MARKER.length, METADATA_HEAD_BYTES));
   const [blockedUntil = 0, blockUs = 0, inactiveUntil = 0, bodyBytes = 0] = head;
 
-  const body = value.slice(headBytes, headBytes + bodyBytes);
+  const bodyEnd = METADATA_HEAD_BYTES + bodyBytes;
+  const body = text.slice(METADATA_HEAD_BYTES, bodyEnd);
   const [units = 0, from = 0, until = 0] = unpackDoubles(body.slice(0, MERGED_BYTES));
   const inactive = readCounts(body.slice(MERGED_BYTES)).counts;
 
   return {
     metadata: { blockedUntil, blockUs, inactiveUntil, merged: { units, from, until }, inactive },
-    rest: value.slice(headBytes + bodyBytes),
+    rest: text.slice(bodyEnd),
   };
 }
 
-/** Reads the counts at the beginning of a text, and also returns the text after them. */
+function readChoice(text: string): { choice: string; rest: string } {
+  const choice = LEADING_CHOICE.exec(text)?.groups?.choice ?? "";
+  return { choice, rest: text.replace(LEADING_CHOICE, "") };
+}
+
 function readCounts(text: string): { counts: Counts; rest: string } {
   let offset = text.indexOf("|") + 1;
   // A "~" before an id is a flag of its limit, and no part of the id.
@@ -77,19 +104,20 @@ function readCounts(text: string): { counts: Counts; rest: string } {
   const counts = new Map<string, number[]>();
   for (const id of ids) {
     const end = offset + DOUBLE_BYTES * widthOf(id);
-    if (Number.isNaN(end) || end > text.length) {
-      throw new Error("a count in Redis has an unknown format");
-    }
+    if (end > text.length) throw new Error(UNKNOWN_FORMAT);
+
     counts.set(id, unpackDoubles(text.slice(offset, end)));
     offset = end;
   }
   return { counts, rest: text.slice(offset) };
 }
 
-/** The id of a count is its rule, optionally after a name: "burst=tb,100000,1,50". Returns NaN for an unknown rule. */
+/** The id of a count is its rule, optionally after a name: "burst=tb,100000,1,50". */
 function widthOf(countId: string): number {
-  const rule = countId.replace(/^.*=/, "");
-  return WIDTHS[rule.slice(0, 2)] ?? Number.parseInt(rule, 10);
+  const rule = countId.slice(countId.lastIndexOf("=") + 1);
+  const width = WIDTH_BY_CODE[rule.slice(0, 2)] ?? Number.parseInt(rule, 10);
+  if (Number.isNaN(width)) throw new Error(UNKNOWN_FORMAT);
+  return width;
 }
 
 function packCounts(counts: Counts): string {
