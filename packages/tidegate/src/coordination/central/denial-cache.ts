@@ -8,9 +8,9 @@ import {
   type StoreDecision,
   withCrossed,
 } from "../../decisions/decision.ts";
-import { getOrCreate } from "../../platform/collections.ts";
 import { ownCopy } from "../../policy/counted-key.ts";
 import { isNever, isSamePolicy, type Policy } from "../../policy/policy.ts";
+import { GenerationalMap } from "./generational-map.ts";
 import { RecentChanges } from "./recent-changes.ts";
 
 const MAX_DENIALS = 20_000;
@@ -35,20 +35,17 @@ interface CachedDenial {
   recheckedAt?: number;
 }
 
-/** Denials by policy name and key. */
-type Generation = Map<string, Map<string, CachedDenial>>;
-
-/** Keeps two generations. When the young one is full, the old one is dropped as a whole. */
 export class DenialCache {
-  readonly #generationSize: number;
+  readonly #isEnabled: boolean;
+  readonly #denials: GenerationalMap<CachedDenial>;
+  /** The keys that were just refunded or reset. A denial that was on its way meanwhile is out of date. */
   readonly #recentChanges: RecentChanges;
-  #young: Generation = new Map();
-  #old: Generation = new Map();
-  #youngSize = 0;
 
   constructor(maxDenials = MAX_DENIALS) {
-    this.#generationSize = Math.ceil(maxDenials / 2);
-    this.#recentChanges = new RecentChanges(this.#generationSize);
+    const generationSize = Math.ceil(maxDenials / 2);
+    this.#isEnabled = generationSize > 0;
+    this.#denials = new GenerationalMap(generationSize);
+    this.#recentChanges = new RecentChanges(generationSize);
   }
 
   static createDisabled(): DenialCache {
@@ -57,11 +54,11 @@ export class DenialCache {
 
   /** Whether nothing was cached since the last clear(), so that find() can be skipped. */
   get isEmpty(): boolean {
-    return this.#young.size === 0 && this.#old.size === 0;
+    return this.#denials.isUnused;
   }
 
   get size(): number {
-    return sizeOf(this.#young) + sizeOf(this.#old);
+    return this.#denials.size;
   }
 
   /** Returns the cached denial of a cost, with its times reduced by its age. The arguments are positional for speed. */
@@ -72,7 +69,7 @@ export class DenialCache {
     now: number,
     maxAge: DenialAge,
   ): Decision | undefined {
-    const denial = this.#get(policy, key);
+    const denial = this.#denials.get(policy.name, key);
     if (denial === undefined || !isSamePolicy(denial.policy, policy)) return undefined;
     if (!coversCost(denial, cost, maxAge) || !isInForce(denial, now, maxAge)) return undefined;
 
@@ -83,7 +80,7 @@ export class DenialCache {
 
   /** Caches a decision if it is a denial, and if the key has not changed since the store was asked. */
   add(policy: Policy, key: string, cost: number, decision: StoreDecision, askedAt: number): void {
-    if (decision.allowed || !isCacheable(policy) || this.#generationSize === 0) return;
+    if (decision.allowed || !isCacheable(policy) || !this.#isEnabled) return;
     if (this.#recentChanges.hasChangedSince(policy, key, askedAt)) return;
 
     // A key that was cut out of a longer string would keep all of that string in memory.
@@ -91,12 +88,12 @@ export class DenialCache {
     // Crossed thresholds are reported once, and must not be repeated from the cache.
     const cached = { ...withCrossed(decision), key: keyCopy };
     const expiresAt = expiryOf(decision, askedAt);
-    this.#set(keyCopy, { policy, cost, decision: cached, askedAt, expiresAt });
+    this.#denials.set(policy.name, keyCopy, { policy, cost, decision: cached, askedAt, expiresAt });
   }
 
   /** If it is time to ask the store about a key's denial again, returns its cost. The caller must then do so. */
   claimRecheck(policy: Policy, key: string, now: number): number | undefined {
-    const denial = this.#get(policy, key);
+    const denial = this.#denials.get(policy.name, key);
     if (denial === undefined) return undefined;
 
     const lastAskedAt = denial.recheckedAt ?? denial.askedAt;
@@ -110,33 +107,12 @@ export class DenialCache {
   drop(policy: Policy, key: string, now: number): void {
     if (!isCacheable(policy)) return;
 
-    const wasYoung = this.#young.get(policy.name)?.delete(key);
-    if (wasYoung) this.#youngSize -= 1;
-    this.#old.get(policy.name)?.delete(key);
-
+    this.#denials.delete(policy.name, key);
     this.#recentChanges.record(policy, key, now);
   }
 
   clear(): void {
-    this.#young = new Map();
-    this.#old = new Map();
-    this.#youngSize = 0;
-  }
-
-  #get({ name }: Policy, key: string): CachedDenial | undefined {
-    return this.#young.get(name)?.get(key) ?? this.#old.get(name)?.get(key);
-  }
-
-  #set(key: string, denial: CachedDenial): void {
-    const keys = getOrCreate(this.#young, denial.policy.name, () => new Map());
-    if (!keys.has(key)) this.#youngSize += 1;
-    keys.set(key, denial);
-
-    if (this.#youngSize >= this.#generationSize) {
-      this.#old = this.#young;
-      this.#young = new Map();
-      this.#youngSize = 0;
-    }
+    this.#denials.clear();
   }
 }
 
@@ -184,10 +160,4 @@ function repeatDenial({ decision, askedAt }: CachedDenial, cost: number, now: nu
     resetAfterMs: Math.max(resetAfterMs - ageMs, 0),
     source: "cache",
   };
-}
-
-function sizeOf(generation: Generation): number {
-  let size = 0;
-  for (const keys of generation.values()) size += keys.size;
-  return size;
 }

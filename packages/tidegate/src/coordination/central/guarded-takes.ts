@@ -2,7 +2,7 @@
 // policy and key. The take of a *waiter*, which is a caller that waits for its units, also keeps its place in line.
 //
 // A cached denial of any part answers first. Otherwise the shared store does, unless it is down: the policies'
-// `onStoreFailure` then decides. If the store still runs the take after that, LateTakes cleans up.
+// `onStoreFailure` then decides. If the store still runs the take after that, TrackedTake cleans up.
 
 import { OVERLOADED } from "../../errors.ts";
 import { memoize } from "../../platform/memoize.ts";
@@ -11,35 +11,32 @@ import { mayBeRecorded, nameOfSmallest } from "../../ports/parts.ts";
 import type { Outcome, Part, TakeCommand } from "../../ports/store.ts";
 import type { Circuit } from "./breaker/circuit.ts";
 import type { DenialAge } from "./denial-cache.ts";
-import { LateTakes, type TrackedTake } from "./fallback/late-takes.ts";
+import { type TakeContext, TrackedTake } from "./fallback/late-takes.ts";
+import { SettlementRetries } from "./fallback/settlement-retries.ts";
 import { shedOutcome, uncountedOutcome } from "./fallback/uncounted-outcomes.ts";
 import type { GuardContext } from "./guard-context.ts";
 import type { GuardedChanges } from "./guarded-changes.ts";
 import { HEAVY, type QueuedKind } from "./queue/call-queue.ts";
 
-/** A take on its way to the store, with the circuit breaker of its server. */
-interface RoutedTake extends TrackedTake {
-  readonly circuit: Circuit;
-}
-
 export class GuardedTakes {
   readonly #context: GuardContext;
-  readonly #lateTakes: LateTakes;
+  readonly #takeContext: TakeContext;
 
   /** Tells the server's queue how to send a take, and how to handle each way in which it can end. */
-  readonly #queuedKind: QueuedKind<RoutedTake, Outcome> = {
+  readonly #queuedKind: QueuedKind<TrackedTake, Outcome> = {
     nameOf: ({ take }) => nameInQueue(take),
     purposeOf: ({ take }) => (take.chargeDenied ? "charge" : "check"),
     answerFromMemory: ({ take, circuit }) => this.#decideFromMemory(take, circuit),
-    send: (routed) => this.#lateTakes.send(routed),
+    send: (tracked) => tracked.send(),
     arrived: ({ take }, outcome, sentAt) => this.#recordAnswer(take, outcome, sentAt),
-    fallback: (routed, error) => this.#giveUp(routed, error),
-    late: (routed, outcome) => this.#lateTakes.receiveLateAnswer(routed, outcome),
+    fallback: (tracked, error) => this.#giveUp(tracked, error),
+    late: (tracked, outcome) => tracked.receiveLateAnswer(outcome),
   };
 
   constructor(context: GuardContext, changes: GuardedChanges) {
     this.#context = context;
-    this.#lateTakes = new LateTakes(context, (command) => changes.changeInStore(command));
+    const retries = new SettlementRetries(context, (command) => changes.changeInStore(command));
+    this.#takeContext = { store: context.store, telemetry: context.telemetry, retries };
   }
 
   take(take: TakeCommand): Outcome | Promise<Outcome> {
@@ -47,9 +44,9 @@ export class GuardedTakes {
     const outcome = this.#decideFromMemory(take, circuit);
     if (outcome !== undefined) return outcome;
 
-    const routed = { take, circuit, mayHaveRun: false, wasDenied: false };
+    const tracked = new TrackedTake(take, circuit, this.#takeContext);
     const weight = HEAVY * take.parts.length;
-    return circuit.channel.send(this.#queuedKind, routed, weight, take.parts[0]?.maxQueueMs);
+    return circuit.channel.send(this.#queuedKind, tracked, weight, take.parts[0]?.maxQueueMs);
   }
 
   /** Returns undefined if the store must be asked. */
@@ -70,7 +67,7 @@ export class GuardedTakes {
 
   /** Stops the attempts to end unanswered reservations. */
   stop(): void {
-    this.#lateTakes.stop();
+    this.#takeContext.retries.cancelAll();
   }
 
   // Without the store
@@ -131,12 +128,12 @@ export class GuardedTakes {
     }
   }
 
-  #giveUp(routed: RoutedTake, error: Error): Outcome {
-    const { take, circuit } = routed;
+  #giveUp(tracked: TrackedTake, error: Error): Outcome {
+    const { take, circuit } = tracked;
     const outcome =
       error === OVERLOADED ? this.#decideInOverload(take) : this.#decideInOutage(take, circuit);
 
-    this.#lateTakes.giveUp(routed, outcome);
+    tracked.giveUp(outcome);
     return outcome;
   }
 }

@@ -9,15 +9,10 @@
 
 import type { Policy } from "../../../policy/policy.ts";
 import { withoutUnit } from "../../../ports/parts.ts";
-import type { RemoteStore } from "../../../ports/shared-store.ts";
-import type { StoreContext } from "../../../ports/store.ts";
-import { type IsDown, LiveNodes, type Member } from "./live-nodes.ts";
+import type { IsDown } from "./heartbeat.ts";
+import type { LiveNodes } from "./live-nodes.ts";
 import type { NodeCount } from "./node-count.ts";
-import type { ProcessNode } from "./process-node.ts";
-
-interface DividedOptions extends StoreContext {
-  readonly store: RemoteStore;
-}
+import { type ConnectedContext, createLiveNodes, type ProcessNode } from "./process-node.ts";
 
 interface Registration {
   /** Announces the policy to the store. */
@@ -26,8 +21,9 @@ interface Registration {
 }
 
 export class DividedPolicies {
-  readonly #options: DividedOptions;
+  readonly #options: ConnectedContext;
   readonly #processNode: ProcessNode;
+  /** Passed to LiveNodes, which serves several limiters, and skips its calls to a store that we find unreachable. */
   readonly #isDown: IsDown;
   /** Announces the process as a node. */
   readonly #asProcess: LiveNodes;
@@ -35,16 +31,14 @@ export class DividedPolicies {
   #asFurtherNode: LiveNodes | undefined;
   /** By policy name. A policy's units, such as "api/tokens", share the entry "api". */
   readonly #registrations = new Map<string, Registration>();
-  /** The counts of only the "hybrid" policies, by name, the oldest first. */
+  /** An index of the "hybrid" ones among them, the oldest first. It spares `awaitsCredit` a search under load. */
   readonly #hybridCounts = new Map<string, NodeCount>();
 
-  constructor(options: DividedOptions, node: ProcessNode, isDown: IsDown) {
+  constructor(options: ConnectedContext, node: ProcessNode, isDown: IsDown) {
     this.#options = options;
     this.#processNode = node;
     this.#isDown = isDown;
-
-    this.#asProcess = node.liveNodes.get(options.store) ?? this.#createLiveNodes(node.member);
-    node.liveNodes.set(options.store, this.#asProcess);
+    this.#asProcess = node.liveNodesOf(options);
   }
 
   /** Returns the number of nodes that have a policy, at the last count. */
@@ -71,13 +65,10 @@ export class DividedPolicies {
 
   /** Adds or replaces a policy. */
   set(policy: Policy): void {
-    const { store, onlyWatches, expectedNodes } = this.#options;
     const name = withoutUnit(policy.name);
     const isHybrid = policy.maxOvershoot > 0;
-
     const isDivided = isHybrid || policy.onStoreFailure === "share";
-    const isCountable = !store.isServerless && !onlyWatches;
-    if (!isDivided || !isCountable) {
+    if (!isDivided || !this.#canBeCounted) {
       this.delete(name);
       return;
     }
@@ -85,7 +76,7 @@ export class DividedPolicies {
     // Join before leaving, so that a replaced policy keeps its count.
     const replaced = this.#registrations.get(name);
     const liveNodes = isHybrid ? this.#chooseNodeForCredit(name) : this.#asProcess;
-    const count = liveNodes.join(name, expectedNodes, this.#isDown);
+    const count = liveNodes.join(name, this.#options.expectedNodes, this.#isDown);
     this.#registrations.set(name, { liveNodes, count });
     replaced?.liveNodes.leave(name, this.#isDown);
 
@@ -97,13 +88,16 @@ export class DividedPolicies {
     this.#registrations.get(name)?.liveNodes.leave(name, this.#isDown);
     this.#registrations.delete(name);
     this.#hybridCounts.delete(name);
-
-    const { creditHolders } = this.#processNode;
-    if (creditHolders.get(name) === this) creditHolders.delete(name);
+    this.#processNode.releaseCredit(name, this);
   }
 
   clear(): void {
     for (const name of this.#registrations.keys()) this.delete(name);
+  }
+
+  get #canBeCounted(): boolean {
+    const { store, onlyWatches } = this.#options;
+    return !store.isServerless && !onlyWatches;
   }
 
   #findCount({ name }: Policy): NodeCount | undefined {
@@ -115,17 +109,10 @@ export class DividedPolicies {
 
   /** The first limiter with a "hybrid" policy gets the credit of the process. Any other is a further node. */
   #chooseNodeForCredit(name: string): LiveNodes {
-    const { creditHolders } = this.#processNode;
-    if (!creditHolders.has(name)) creditHolders.set(name, this);
-    if (creditHolders.get(name) === this) return this.#asProcess;
+    const hasCreditOfProcess = this.#processNode.claimCredit(name, this);
+    if (hasCreditOfProcess) return this.#asProcess;
 
-    this.#asFurtherNode ??= this.#createLiveNodes({ policies: new Map() });
+    this.#asFurtherNode ??= createLiveNodes(this.#options);
     return this.#asFurtherNode;
-  }
-
-  #createLiveNodes(member: Member): LiveNodes {
-    const { store, timer, scheduler, random, clock } = this.#options;
-    const steadyClock = { now: clock.steady.bind(clock) };
-    return new LiveNodes({ store, timer, scheduler, random, member, clock: steadyClock });
   }
 }

@@ -7,51 +7,76 @@ import { sharedByCopies } from "../../../platform/shared-by-copies.ts";
 import type { RemoteStore } from "../../../ports/shared-store.ts";
 import type { StoreContext } from "../../../ports/store.ts";
 import { InMemory } from "../../../stores/memory/memory-store.ts";
-import type { LiveNodes, Member } from "./live-nodes.ts";
+import { LiveNodes } from "./live-nodes.ts";
+import { Member } from "./member.ts";
 
-/** The state that the limiters with the same `nodeName` have in common. */
-export interface ProcessNode {
-  /** Keeps this node's counts while the store is down. */
-  readonly memory: InMemory;
-  /** The id and the policies that the node announces. */
-  readonly member: Member;
-  /** Sends the announcements, once for each connection to the store. */
-  readonly liveNodes: WeakMap<RemoteStore, LiveNodes>;
-  /** By the name of a "hybrid" policy: the one limiter that may give this node's credit. */
-  readonly creditHolders: Map<string, object>;
-  /** Removes a limiter from the node. The counts are discarded when the last one leaves. */
-  leave(): void;
+/** A limiter's context, with its connection to the shared store. */
+export interface ConnectedContext extends StoreContext {
+  readonly store: RemoteStore;
 }
 
-interface CountedNode extends ProcessNode {
-  limiters: number;
+/** The state that the limiters with the same `nodeName` have in common. */
+export class ProcessNode {
+  /** Keeps this node's counts while the store is down. */
+  readonly memory: InMemory;
+
+  readonly #member = new Member();
+  readonly #liveNodesByConnection = new WeakMap<RemoteStore, LiveNodes>();
+  /** By the name of a "hybrid" policy: the one limiter that may allow requests on this node's credit. */
+  readonly #creditHolders = new Map<string, object>();
+  readonly #onLastLeave: (() => void) | undefined;
+  #limiters = 0;
+
+  constructor(context: StoreContext, onLastLeave?: () => void) {
+    this.memory = new InMemory(context);
+    this.#onLastLeave = onLastLeave;
+  }
+
+  addLimiter(): void {
+    this.#limiters += 1;
+  }
+
+  /** The counts are discarded when the last limiter leaves. */
+  removeLimiter(): void {
+    this.#limiters -= 1;
+    if (this.#limiters === 0) this.#onLastLeave?.();
+  }
+
+  /** Returns the object that announces this node over a limiter's connection. Each connection has one. */
+  liveNodesOf(context: ConnectedContext): LiveNodes {
+    const known = this.#liveNodesByConnection.get(context.store);
+    const liveNodes = known ?? createLiveNodes(context, this.#member);
+    this.#liveNodesByConnection.set(context.store, liveNodes);
+    return liveNodes;
+  }
+
+  /** Gives the node's credit under a policy to the first limiter that asks. Returns whether this limiter has it. */
+  claimCredit(policy: string, limiter: object): boolean {
+    return getOrCreate(this.#creditHolders, policy, () => limiter) === limiter;
+  }
+
+  releaseCredit(policy: string, limiter: object): void {
+    if (this.#creditHolders.get(policy) === limiter) this.#creditHolders.delete(policy);
+  }
 }
 
 /** Adds a limiter to its node. Without a `nodeName`, the limiter is a node of its own. */
 export function joinNode(context: StoreContext): ProcessNode {
   const { nodeName } = context;
-  const node = nodeName ? findOrCreateNode(nodeName, context) : createNode(context);
-  node.limiters += 1;
+  const node = nodeName ? findOrCreateNode(nodeName, context) : new ProcessNode(context);
+  node.addLimiter();
   return node;
 }
 
-function findOrCreateNode(name: string, context: StoreContext): CountedNode {
+function findOrCreateNode(name: string, context: StoreContext): ProcessNode {
   // A process may have loaded several copies of the library, and is still one node.
-  const nodes = sharedByCopies("nodes", () => new Map<string, CountedNode>());
-  return getOrCreate(nodes, name, () => createNode(context, () => nodes.delete(name)));
+  const nodes = sharedByCopies("nodes", () => new Map<string, ProcessNode>());
+  return getOrCreate(nodes, name, () => new ProcessNode(context, () => nodes.delete(name)));
 }
 
-function createNode(context: StoreContext, onLastLeave?: () => void): CountedNode {
-  const node: CountedNode = {
-    memory: new InMemory(context),
-    member: { policies: new Map() },
-    liveNodes: new WeakMap(),
-    creditHolders: new Map(),
-    limiters: 0,
-    leave() {
-      node.limiters -= 1;
-      if (node.limiters === 0) onLastLeave?.();
-    },
-  };
-  return node;
+/** Creates the object that announces a node, and counts the others. By default, that node has a new identity. */
+export function createLiveNodes(context: ConnectedContext, member = new Member()): LiveNodes {
+  const { store, timer, scheduler, random, clock } = context;
+  const steadyClock = { now: clock.steady.bind(clock) };
+  return new LiveNodes({ store, timer, scheduler, random, member, clock: steadyClock });
 }

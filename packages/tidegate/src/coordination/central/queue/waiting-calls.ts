@@ -5,17 +5,13 @@
 //   sparse   the first few calls of each flow   newest first, so that a user does not wait for an earlier batch
 //   bulk     all flows with several calls       round robin by flow, so that a flood gets no more turns than a customer
 //
-// A call can be both sparse and bulk, and then takes the turn that comes first. Sources: deficit round robin (Shreedhar
-// and Varghese, 1995) and sparse flows (RFC 8290).
+// A call can be both sparse and bulk, and then takes the turn that comes first. Its *weight* is its work for the
+// store, as a number of plain checks. The sparse class follows RFC 8290.
 
 import { type Linked, LinkedList } from "../../../algorithms/state/linked-list.ts";
 import { Arrivals, type Entry, type WaitingCall } from "./arrivals.ts";
+import { type CallClass, ClassTurns } from "./class-turns.ts";
 
-type CallClass = "urgent" | "sparse" | "bulk";
-
-/** The weight that each class may send in its turn. A plain check has a weight of 1. */
-const WEIGHT_PER_TURN = { urgent: 16, sparse: 12, bulk: 4 };
-const NEXT_CLASS = { urgent: "sparse", sparse: "bulk", bulk: "urgent" } as const;
 /** The calls of a flow are sparse up to this weight, which is about the requests of one web page. */
 const SPARSE_WEIGHT = 32;
 /** A flow is taken for a flood if this many like it would outweigh the number of waiting calls. */
@@ -48,14 +44,10 @@ export class WaitingCalls<Call extends Positioned<Call>> {
     sparse: new Arrivals<Call>(),
     bulk: new LinkedList<Flow<Call>>(),
   };
+  readonly #turns = new ClassTurns(this.#classes);
   #size = 0;
   /** The heaviest flow that is not urgent. It is an estimate, because only add() updates it. */
   #heaviest: Flow<Call> | undefined;
-
-  /** The class whose turn it is. */
-  #turn: CallClass = "urgent";
-  /** The weight that each class may still send. A heavy call can make it negative, which shortens the next turn. */
-  readonly #weightLeft = { ...WEIGHT_PER_TURN };
 
   /** Calls that arrive with no microtask between them have arrived together, and share this id. */
   #groupId = 0;
@@ -104,15 +96,15 @@ export class WaitingCalls<Call extends Positioned<Call>> {
 
   /** Removes and returns the call whose turn it is. A call must be waiting. */
   takeNext(): Call {
-    this.#advanceTurn();
-    const call = this.#pickFrom(this.#turn);
+    const callClass = this.#turns.advance();
+    const call = this.#pickFrom(callClass);
     this.delete(call);
     return call;
   }
 
   /** Charges the call from takeNext() to its class, if it is sent. One that ends without the store costs nothing. */
   chargeTurn({ weight }: Call): void {
-    this.#weightLeft[this.#turn] -= weight;
+    this.#turns.charge(weight);
   }
 
   /** Removes and returns the call to shed if too many wait. A call must be waiting. */
@@ -120,16 +112,6 @@ export class WaitingCalls<Call extends Positioned<Call>> {
     const call = this.#findVictim();
     this.delete(call);
     return call;
-  }
-
-  /** Passes the turn on until a class has both calls and some weight left to send. */
-  #advanceTurn(): void {
-    const weightLeft = this.#weightLeft;
-    while (weightLeft[this.#turn] <= 0 || this.#classes[this.#turn].first === undefined) {
-      // A class cannot save up the rest of a turn that it did not need.
-      weightLeft[this.#turn] = Math.min(weightLeft[this.#turn], 0) + WEIGHT_PER_TURN[this.#turn];
-      this.#turn = NEXT_CLASS[this.#turn];
-    }
   }
 
   #pickFrom(callClass: CallClass): Call {

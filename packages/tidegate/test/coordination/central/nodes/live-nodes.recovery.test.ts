@@ -4,6 +4,7 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { LiveNodes } from "../../../../src/coordination/central/nodes/live-nodes.ts";
+import { Member } from "../../../../src/coordination/central/nodes/member.ts";
 import type { RemoteStore } from "../../../../src/ports/shared-store.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";
 import { createManualTimer } from "../../../support/manual-timer.ts";
@@ -20,7 +21,7 @@ function start(expected: number) {
   };
   const nodes = new LiveNodes({
     store: { announce } as Partial<RemoteStore> as RemoteStore,
-    member: { policies: new Map() },
+    member: new Member(),
     clock,
     timer,
     scheduler: { afterTick: setImmediate },

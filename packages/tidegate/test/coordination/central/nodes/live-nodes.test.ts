@@ -3,6 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { LiveNodes } from "../../../../src/coordination/central/nodes/live-nodes.ts";
+import { Member } from "../../../../src/coordination/central/nodes/member.ts";
 import type { NodeCount } from "../../../../src/coordination/central/nodes/node-count.ts";
 import { createFaultyStore } from "../../../support/faulty-store.ts";
 import { createManualClock } from "../../../support/manual-clock.ts";
@@ -22,7 +23,7 @@ function createTestNodes({ random = 0, expected = 4 } = {}) {
     clock,
     timer,
     scheduler: { afterTick: setImmediate },
-    member: { id: "me", policies: new Map() },
+    member: new Member("me"),
     random: { next: () => random },
   });
 
