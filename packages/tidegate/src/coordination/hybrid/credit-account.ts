@@ -1,13 +1,6 @@
-// The credit of one key on one node: the units that the node may allow before the shared store has counted them.
-// Those units are a *debt* until the node sends them to the store as a *payment*. A unit uses credit until it is paid,
-// or until time forgives it. For example, with a credit of 5:
-//
-//                                  in use   owed   paying   paid
-//   spend(4)                           4      4       0       0
-//   beginPayment(), and spend(1)       5      1       4       0
-//   then, if the store allows          1      1       0       4
-//         if it refuses                5      5       0       0    the node now denies the key (standing.ts)
-//         if it gives no answer        5      1       0       0    only time frees those four units
+// Decides how much *credit* one key has on one node: the units that the node may allow before the shared store has
+// counted them. Those units are a *debt* until the node sends them to the store as a *payment*, or time forgives them.
+// If the store refuses a payment, the node denies the key by itself. CreditLedger does the arithmetic of the debt.
 //
 // Under a *long* limit, such as 1,000 a day, time would need hours to forgive a debt. So the store charges each payment
 // even beyond the limit, and only the store denies. docs/design/credit.md has the reasons and the bounds.
@@ -22,6 +15,7 @@ import { createDecision } from "../../decisions/create-decision.ts";
 import type { Decision } from "../../decisions/decision.ts";
 import type { Policy } from "../../policy/policy.ts";
 import type { Part } from "../../ports/store.ts";
+import { CreditLedger } from "./credit-ledger.ts";
 import {
   computeBaseCredit,
   computeEarnedCredit,
@@ -46,8 +40,8 @@ import {
 /** A payment is due when the debt exceeds this share of the credit. The rest lasts until the store has answered. */
 const DUE_SHARE = 0.6;
 
-/** Each active key has an account, so it is one flat object, to save memory. Times are steady microseconds. */
-export class CreditAccount {
+/** Times are microseconds of the steady clock. */
+export class CreditAccount extends CreditLedger {
   readonly key: string;
   readonly #nodeStartedAt: number;
   #policy: Policy;
@@ -56,18 +50,13 @@ export class CreditAccount {
 
   /** The size of the credit, including the part in use. */
   #creditLimit = 0;
-  /** The credit in use at `#updatedAt`. It includes payments that got no answer, which only time forgives. */
-  #creditInUse = 0;
+  /** Time has forgiven debts up to this instant. */
   #updatedAt = 0;
-
-  /** The units for the next payment. Time leaves fractions here. */
-  #owed = 0;
-  /** The units of the payments in flight. */
-  #paying = 0;
   /** All units that the store has allowed under the present limits. They earn a larger credit. */
   #paid = 0;
 
   constructor(policy: Policy, key: string, terms: CreditTerms, nodeStartedAt: number) {
+    super();
     this.key = key;
     this.#nodeStartedAt = nodeStartedAt;
     this.#policy = policy;
@@ -110,7 +99,7 @@ export class CreditAccount {
 
   get #mayChangeLimits(): boolean {
     // Under long limits, even a refused payment was charged, and time would need hours to free its credit.
-    const isAllCharged = this.#terms.isLong && this.#owed + this.#paying === 0;
+    const isAllCharged = this.#terms.isLong && this.owed + this.paying === 0;
     return isAllCharged || this.isSettled;
   }
 
@@ -118,16 +107,16 @@ export class CreditAccount {
   forgive(now: number): void {
     const warmAt = this.#nodeStartedAt + this.#terms.warmUpUs;
     const elapsedUs = Math.max(now - Math.max(this.#updatedAt, warmAt), 0);
-    this.#creditInUse = Math.max(this.#creditInUse - elapsedUs * this.#terms.forgivenPerUs, 0);
+    this.forgiveCredit(elapsedUs * this.#terms.forgivenPerUs);
     this.#updatedAt = now;
 
     // A key that is being denied pays in full, so that a flood stays near the limit itself.
-    if (!isLockedOut(this.#standing, now)) this.#owed = Math.min(this.#owed, this.#creditInUse);
+    if (!isLockedOut(this.#standing, now)) this.dropForgivenDebt();
   }
 
   /** Whether the account had no credit in use, no payment in flight and no lockout at its last update. */
   get isSettled(): boolean {
-    return this.#creditInUse + this.#paying === 0 && !isLockedOut(this.#standing, this.#updatedAt);
+    return this.creditInUse + this.paying === 0 && !isLockedOut(this.#standing, this.#updatedAt);
   }
 
   /** The credit that any key gets without an answer of the store. It grows with the node's uptime. */
@@ -145,10 +134,8 @@ export class CreditAccount {
   // Allowing
 
   hasRoom(cost: number, now: number): boolean {
-    return (
-      cost === 0 ||
-      (!isLockedOut(this.#standing, now) && this.#creditInUse + cost <= this.#creditLimit)
-    );
+    if (cost === 0) return true;
+    return !isLockedOut(this.#standing, now) && this.creditInUse + cost <= this.#creditLimit;
   }
 
   /** Whether a part would fit into the credit, once the debt is paid. */
@@ -158,11 +145,10 @@ export class CreditAccount {
 
   /** Adds a cost to the debt, and returns whether a payment is now due. */
   spend(cost: number): "payment due" | "not due" {
-    this.#creditInUse += cost;
-    this.#owed += cost;
+    this.borrow(cost);
 
     // The debt of a single request is never due, because paying it would save no call.
-    const isDue = cost > 0 && this.#owed > Math.max(DUE_SHARE * this.#creditLimit, cost);
+    const isDue = cost > 0 && this.owed > Math.max(DUE_SHARE * this.#creditLimit, cost);
     return isDue ? "payment due" : "not due";
   }
 
@@ -177,7 +163,7 @@ export class CreditAccount {
         this.#standing,
         this.#updatedAt,
       );
-      const usedInAll = Math.ceil(usedInStore + this.#owed + this.#paying);
+      const usedInAll = Math.ceil(usedInStore + this.owed + this.paying);
       raise(limit, limitState, Math.min(usedInAll, limit.limit));
     });
     return createDecision(this.#policy, this.key, state, { cost, waitUs: 0, source: "credit" });
@@ -214,13 +200,13 @@ export class CreditAccount {
    * distant node would send all requests of a round trip to the store, and take the units that other nodes owe.
    */
   #awaitsPayment({ contestedUntil, answer }: WithRefusal, cost: number, now: number): boolean {
-    if (this.#paying === 0) return false;
+    if (this.paying === 0) return false;
     return now < Math.min(contestedUntil, resetAt(answer), this.#creditFreeAt(cost));
   }
 
   /** Returns when time will have freed the credit for a cost. */
   #creditFreeAt(cost: number): number {
-    const missingUnits = this.#creditInUse + cost - this.#creditLimit;
+    const missingUnits = this.creditInUse + cost - this.#creditLimit;
     return this.#updatedAt + missingUnits / this.#terms.forgivenPerUs;
   }
 
@@ -228,7 +214,7 @@ export class CreditAccount {
 
   /** Whether the debt is more than a node may keep from the store for hours. It must then be paid, even if not due. */
   get needsFlush(): boolean {
-    return this.#terms.isLong && this.#owed > this.#baseCredit;
+    return this.#terms.isLong && this.owed > this.#baseCredit;
   }
 
   /** Whether the store has refused the last payment. */
@@ -245,32 +231,27 @@ export class CreditAccount {
   /** Returns the units to pay now; 0 if there is no debt. */
   beginPayment(now: number): number {
     this.forgive(now);
-
-    const units = Math.min(Math.ceil(this.#owed), this.#policy.maxCost);
-    this.#owed = 0;
-    this.#paying += units;
-    return units;
+    return this.sendDebt(this.#policy.maxCost);
   }
 
   /** Ends a payment that got no answer. The store may have taken the units, so they are not sent again. */
   abandonPayment(units: number): void {
-    this.#paying -= units;
+    this.writeOffPayment(units);
   }
 
   /** Ends a payment with the decision of the store. */
   endPayment(units: number, decision: Decision, now: number): void {
-    this.#paying -= units;
-
     const answer = { decision, at: now };
     if (!exceedsLimit(decision)) {
-      this.#freeCredit(units);
+      this.acceptPayment(units);
       this.#paid += units;
       this.#standing = afterAllowedPayment(this.#standing, answer);
     } else if (this.#terms.isLong) {
       // The store has charged the units beyond the limit, and now denies the key by itself. They free no credit.
+      this.writeOffPayment(units);
       this.#standing = { kind: "known", answer };
     } else {
-      this.#owed += units;
+      this.oweAgain(units);
       this.#standing = afterRefusedPayment(
         this.#standing,
         answer,
@@ -278,12 +259,6 @@ export class CreditAccount {
         this.#creditFreeAt(1),
       );
     }
-  }
-
-  /** Time may have forgiven some of the paid units meanwhile. The payment must not free later units in their place. */
-  #freeCredit(paidUnits: number): void {
-    const laterUnits = Math.min(this.#owed + this.#paying, this.#creditInUse);
-    this.#creditInUse = Math.max(this.#creditInUse - paidUnits, laterUnits);
   }
 
   // The store's other answers

@@ -119,7 +119,7 @@ export class CreditAccounts {
 
   /** Pays all debts, as far as time allows. */
   close(): Promise<void> {
-    return this.#payments.close([...this.#accounts.values()]);
+    return this.#payments.close(this.#accounts.values());
   }
 
   // Memory

@@ -4,36 +4,25 @@
 //
 //   limits    its limits give a node no credit          reported at once
 //   calls     the store must see each of its calls      reported at once
-//   traffic   its keys keep running out of credit       measured for half an hour
+//   traffic   its keys keep running out of credit       measured in a *sample* of half an hour
 //
 // Each warning begins with 'Policy api is "hybrid", but saves', and its reason continues that sentence.
 
-import { startsOnRequest } from "../../algorithms/fixed-window/arithmetic.ts";
-import { MINUTE_US } from "../../platform/time-units.ts";
-import { needsEveryUnit, type Policy } from "../../policy/policy.ts";
+import type { Policy } from "../../policy/policy.ts";
 import { withoutUnit } from "../../ports/parts.ts";
 import type { StoreContext } from "../../ports/store.ts";
-import { type CreditTerms, USEFUL_CREDIT } from "./credit-terms.ts";
+import type { CreditTerms } from "./credit-terms.ts";
+import {
+  explainLowSaving,
+  explainNoCredit,
+  MIN_SAMPLE_US,
+  MIN_SAVING,
+  type Sample,
+  savingOf,
+} from "./saving-reasons.ts";
 
-/** A sample lasts this long, so that a burst or the first minutes of a new node cause no warning. */
-const MIN_SAMPLE_US = 30 * MINUTE_US;
 /** With little traffic, a sample goes on until it has this many requests. */
 const MIN_SAMPLE_REQUESTS = 100;
-/** A saving below this share is reported. */
-const MIN_SAVING = 0.25;
-
-/**
- * The allowed requests of a policy that could have got credit. Denials are left out, because "central" caches them
- * too, and a flood must not cause a warning.
- */
-interface Sample {
-  readonly startedAt: number;
-  requests: number;
-  /** The requests that the store decided, plus the payments for the others. */
-  storeUpdates: number;
-  /** The requests that the store decided because debts had filled `maxBytes`. */
-  withoutAccount: number;
-}
 
 type Cause = "limits" | "calls" | "traffic";
 
@@ -101,17 +90,9 @@ export class LostSavings {
     if (!isComplete) return;
 
     this.#samples.delete(policy.name);
-    this.#reportIfSavingIsLow(policy, terms, sample, ageUs);
-  }
-
-  #reportIfSavingIsLow(policy: Policy, terms: CreditTerms, sample: Sample, ageUs: number): void {
-    const saving = Math.max(1 - sample.storeUpdates / sample.requests, 0);
-    if (saving >= MIN_SAVING) return;
-
-    const percent = Math.floor(100 * saving);
-    const minutes = toMinutes(ageUs);
-    const measured = `only ${percent} % of the store's work for the requests that it allowed in ${minutes} minutes.`;
-    this.#report(policy, "traffic", () => `${measured} ${explainLowSaving(sample, terms)}`);
+    if (savingOf(sample) < MIN_SAVING) {
+      this.#report(policy, "traffic", () => explainLowSaving(sample, ageUs, terms));
+    }
   }
 
   /** Drops the samples of a deleted policy. */
@@ -143,59 +124,4 @@ export class LostSavings {
       'If that stays true for most of its requests, use coordination "central".';
     this.#context.telemetry?.onWarning?.({ code: "TIDEGATE_NO_SAVING", message });
   }
-}
-
-/** The limits may be those of one plan or override, so the reason names them. */
-function explainNoCredit(policy: Policy, { isLong, nodes }: CreditTerms): string {
-  const { limits, thresholds, maxOvershoot, maxCost } = policy;
-  if (thresholds !== undefined) {
-    return "nothing under a limit with thresholds, which need every unit.";
-  }
-
-  const exactLimit = limits.find(needsEveryUnit);
-  if (exactLimit !== undefined) {
-    const kind = describeKind(exactLimit);
-    const mayBeSmallSlidingWindow = kind === "sliding-log" && !isLong;
-    const hint = mayBeSmallSlidingWindow
-      ? " A sliding window of up to 20 is a log, unless you set minCredit."
-      : "";
-    return `nothing under a ${kind} limit of ${exactLimit.limit}, which needs every unit.${hint}`;
-  }
-
-  // Under a long limit, such as a daily one, even `minCredit` must be earned by uptime. Here a node would earn less
-  // than one unit in a window, so that setting is no remedy.
-  const remedy = isLong ? "" : ` Set minCredit to ${USEFUL_CREDIT} if each node may add that many.`;
-  return (
-    `nothing under a limit of ${maxCost}: a node's credit is maxOvershoot × limit ÷ nodes, and ${maxOvershoot} × ` +
-    `${maxCost} ÷ ${nodes} is less than one unit.${remedy}`
-  );
-}
-
-function describeKind(limit: Policy["limits"][number]): string {
-  if (limit.soft) return "soft";
-  return startsOnRequest(limit) ? "first-request" : limit.algorithm;
-}
-
-function explainLowSaving(sample: Sample, { isLong, maxCredit, warmUpUs }: CreditTerms): string {
-  if (sample.withoutAccount > sample.storeUpdates / 2) {
-    return "Debts have filled the memory, so new keys get no credit. Raise maxBytes, or maxMemory in the service.";
-  }
-
-  if (isLong) {
-    const baseCredit = Math.min(maxCredit, USEFUL_CREDIT);
-    const rule = `Under this long limit, a node allows a key a cost of at most ${baseCredit} without asking`;
-    // A warm-up that is short beside the sample cannot explain the low saving.
-    const isWarmUpShort = warmUpUs < MIN_SAVING * MIN_SAMPLE_US;
-    if (isWarmUpShort) return `${rule}.`;
-    return `${rule}, and a new node needs ${toMinutes(warmUpUs)} minutes of uptime to earn that.`;
-  }
-
-  return (
-    `A key has a credit of ${maxCredit} on each node. Raise minCredit to the cost of ${USEFUL_CREDIT} requests, or ` +
-    "of all that a key sends in one round trip, if each node may add that much."
-  );
-}
-
-function toMinutes(durationUs: number): number {
-  return Math.round(durationUs / MINUTE_US);
 }

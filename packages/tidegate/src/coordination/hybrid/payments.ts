@@ -93,9 +93,10 @@ export class Payments {
     this.#toFlush.delete(account);
   }
 
-  /** Stops all timers, and pays these accounts. It empties the array as it goes. */
-  async close(unpaid: CreditAccount[]): Promise<void> {
+  /** Stops all timers, and pays these accounts, the last ones first. */
+  async close(allAccounts: Iterable<CreditAccount>): Promise<void> {
     const { clock } = this.#options;
+    const unpaid = [...allAccounts];
     this.#isClosed = true;
     this.#cancelFlushTimer?.();
     for (const { cancelTimer } of this.#batches.values()) cancelTimer();

@@ -7,6 +7,7 @@
 import type { Decision } from "../../decisions/decision.ts";
 import { isPlainTake } from "../../ports/parts.ts";
 import type { Outcome, Part, TakeCommand } from "../../ports/store.ts";
+import type { Circuit } from "../central/breaker/circuit.ts";
 import type { CreditContext, LocalDecisions } from "./local-decisions.ts";
 
 export class SlowStoreFallback {
@@ -44,15 +45,20 @@ export class SlowStoreFallback {
       if (outcome.decisions[index]?.source === "cache") {
         store.background.recheckIfDue(part, circuit);
       } else if (outcome.decision.allowed && part.cost > 0) {
-        const isDebt = this.#tryAddDebt(part);
-        if (!isDebt) store.background.report(part, circuit);
+        this.#chargeInBackground(part, circuit);
       }
     }
     return outcome;
   }
 
+  #chargeInBackground(part: Part, circuit: Circuit): void {
+    const isDebt = this.#tryAddDebt(part);
+    if (!isDebt) this.#context.store.background.report(part, circuit);
+  }
+
   /**
-   * Adds an allowed cost to the debt of its key, which is paid later with a single call. Returns false if it cannot.
+   * Adds an allowed cost to the *debt* of its key: the units that the node has allowed on credit, and later charges
+   * with a single call. Returns false if it cannot.
    *
    * A store that works off a backlog is also late in counting the nodes. Without that number, the nodes give no credit,
    * and the fallback decides every request. A charge for each of these would keep the backlog from ending. So they

@@ -71,33 +71,35 @@ export class StoreDecisions {
     const [outcome] = await Promise.all([this.#storeOrFallback.take(take), ...payments]);
     accounts.sweep(take.parts.length, clock.steady());
 
-    return { ...outcome, decisions: this.#updateAccounts(take, outcome) };
-  }
-
-  /** Records the store's answer in the account of each part, and returns the parts' decisions for the caller. */
-  #updateAccounts(take: TakeCommand, outcome: Outcome): Outcome["decisions"] {
-    const { accounts, clock } = this.#context;
-    const wantsCredit = !isReservation(take);
-
     const decisions: (Decision | undefined)[] = [];
     for (const [index, part] of take.parts.entries()) {
-      const decision = outcome.decisions[index];
-      const account = this.#local.hasCreditOrWarn(part.policy) ? accounts.open(part) : undefined;
-      if (decision === undefined || account === undefined) {
-        decisions.push(decision);
-        continue;
-      }
-
       // Charged units earn credit. But those of a denied take do not, and reserved units may come back.
       const earningUnits = wantsCredit && outcome.decision.allowed ? part.cost : 0;
-      account.recordDecision(part.policy, decision, earningUnits, clock.steady());
+      const decision = outcome.decisions[index];
+      const account = this.#recordInAccount(part, decision, earningUnits);
 
       // After a refused payment, this node denies the key for longer than the store does. Report the longer wait.
-      const localDenial =
-        wantsCredit && !decision.allowed ? this.#denyLocally(part, account) : undefined;
+      const mayWaitLonger = wantsCredit && account !== undefined && decision?.allowed === false;
+      const localDenial = mayWaitLonger ? this.#denyLocally(part, account) : undefined;
       decisions.push(localDenial ?? decision);
     }
-    return decisions;
+    return { ...outcome, decisions };
+  }
+
+  /** Records the store's decision on a part, if there is one. Returns the key's account, if it has or gets one. */
+  #recordInAccount(
+    part: Part,
+    decision: Decision | undefined,
+    earningUnits: number,
+  ): CreditAccount | undefined {
+    const { accounts, clock } = this.#context;
+    if (!this.#local.hasCreditOrWarn(part.policy)) return undefined;
+
+    const account = accounts.open(part);
+    if (decision !== undefined) {
+      account?.recordDecision(part.policy, decision, earningUnits, clock.steady());
+    }
+    return account;
   }
 
   /** Returns the account's own denial, if it has one, and records that the caller gets it. */
