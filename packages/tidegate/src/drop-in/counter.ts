@@ -2,17 +2,16 @@
 // interface that its library expects. The library passes its numbers with each call, so our limiter has only a
 // placeholder policy, and each request brings its own `limits`.
 
-import type { Limit } from "../algorithms/algorithms.ts";
 import { createLimiter } from "../create-limiter.ts";
 import type { Decision } from "../decisions/decision.ts";
 import { isUnavailable, OVERLOADED, TidegateError } from "../errors.ts";
 import type { CheckRequest, HintedLimiter, Limiter } from "../limiter.ts";
-import { getOrCreate } from "../platform/collections.ts";
 import { SHORT_QUEUE } from "../policy/hints.ts";
 import type { PolicyOptions } from "../policy/policy-options.ts";
 import { CountClaims } from "./count-claims.ts";
-import { buildLimit, clampDuration, type HitRule } from "./hit-rule.ts";
+import { buildLimit, type HitRule } from "./hit-rule.ts";
 import { type DropInOptions, type DropInSettings, readOptions } from "./options.ts";
+import { RuleCache } from "./rule-cache.ts";
 
 /** Add a hit, read the count, or remove a hit. */
 export type CounterMethod = "check" | "peek" | "refund";
@@ -25,23 +24,16 @@ interface LibraryTraits {
 
 const PLACEHOLDER_RULE = { windowMs: 60_000 };
 
-/** The library may compute a different window and limit for each request, so their cache is bounded. */
-const MAX_CACHED_RULES = 1_000;
-
 export class Counter {
   /** Warns about limiters that share their counts by accident. */
   readonly claims: CountClaims;
 
   readonly #library: string;
   readonly #settings: DropInSettings;
-  readonly #outages: OutageHandling;
   readonly #policy: PolicyOptions;
+  readonly #rules: RuleCache;
   #limiter: Limiter;
   #isClosed = false;
-
-  readonly #limitsByRule = new Map<string, readonly Limit[]>();
-  /** A request cannot bring its own `blockFor`, so each duration gets a policy. These are their names. */
-  readonly #blockingPolicies = new Set<string>();
 
   /** @param library the name of the other library. It becomes the name of the policy. */
   constructor(library: string, options: DropInOptions, traits: LibraryTraits = {}) {
@@ -50,12 +42,13 @@ export class Counter {
     this.claims = new CountClaims(library, this.#settings);
 
     const { prefix, timeout, onStoreFailure } = this.#settings;
-    this.#outages = new OutageHandling(onStoreFailure);
     this.#policy = {
       limits: [buildLimit(PLACEHOLDER_RULE)],
       timeout,
-      onStoreFailure: this.#outages.policyMode,
+      // A policy has no mode that throws. So under "error" it allows the hit, and call() throws.
+      onStoreFailure: onStoreFailure === "local" ? "local" : "allow",
     };
+    this.#rules = new RuleCache(library, this.#policy);
 
     const needsWholeStore = traits.isUnnamed && prefix === "";
     if (needsWholeStore) this.claims.requireUnusedStore(options.prefix);
@@ -73,14 +66,20 @@ export class Counter {
     key: readonly unknown[],
     rule: HitRule,
   ): Promise<Decision & { readonly hits: number }> {
-    const request = this.#buildRequest(key, rule);
-    const decisionOrOutage = await this.#send(method, request).catch(
-      this.#outages.swallowOrRethrow,
-    );
-    this.#outages.throwIfStoreFailed(decisionOrOutage);
+    const request = this.#rules.prepareRequest(this.#limiter, this.#buildKey(key), rule);
 
-    // During an outage, a refund rejects, but a peek still returns a decision.
-    const decision = decisionOrOutage ?? (await this.#limiter.peek(request));
+    let decision: Decision;
+    try {
+      decision = await this.#send(method, request);
+    } catch (error) {
+      if (!this.#isToleratedOutage(error)) throw error;
+      // During an outage, a refund rejects, but a peek still returns a decision.
+      decision = await this.#limiter.peek(request);
+    }
+
+    if (decision.source === "fail-open" && this.#settings.onStoreFailure === "error") {
+      throw new TidegateError("STORE_UNAVAILABLE", "the store of the rate limiter does not answer");
+    }
 
     // If the store has failed, the decision shows no hits. The library must still see the one that it has just added.
     const minHits = method === "check" ? 1 : 0;
@@ -89,7 +88,11 @@ export class Counter {
 
   async reset(key: readonly unknown[]): Promise<void> {
     const request = { policy: this.#library, key: this.#buildKey(key) };
-    await this.#limiter.reset(request).catch(this.#outages.swallowOrRethrow);
+    try {
+      await this.#limiter.reset(request);
+    } catch (error) {
+      if (!this.#isToleratedOutage(error)) throw error;
+    }
   }
 
   async close(): Promise<void> {
@@ -103,7 +106,7 @@ export class Counter {
     if (!this.#isClosed) return;
 
     this.#limiter = this.#createLimiter();
-    this.#blockingPolicies.clear();
+    this.#rules.forgetPolicies();
     this.#isClosed = false;
   }
 
@@ -119,63 +122,13 @@ export class Counter {
     return (this.#limiter as HintedLimiter).check(request, undefined, SHORT_QUEUE);
   }
 
-  #buildRequest(key: readonly unknown[], rule: HitRule): CheckRequest {
-    const { windowMs, limit, slides, cost = 1, blockMs = 0 } = rule;
-    this.#clearCacheIfFull();
-
-    const ruleId = `${limit}/${windowMs}/${slides}`;
-    const limits = getOrCreate(this.#limitsByRule, ruleId, () => [buildLimit(rule)]);
-    const policy = blockMs > 0 ? this.#ensureBlockingPolicy(clampDuration(blockMs)) : this.#library;
-    return { policy, key: this.#buildKey(key), cost, limits };
-  }
-
   #buildKey(parts: readonly unknown[]): string {
     return JSON.stringify([this.#settings.prefix, ...parts.map(String)]);
   }
 
-  /** Returns the name of a policy whose denials block a key for this long. */
-  #ensureBlockingPolicy(blockMs: number): string {
-    const name = `${this.#library}-${blockMs}`;
-    if (!this.#blockingPolicies.has(name)) {
-      this.#limiter.setPolicy(name, { ...this.#policy, blockFor: `${blockMs}ms` });
-      this.#blockingPolicies.add(name);
-    }
-    return name;
-  }
-
-  /** Only cached limits and policies are dropped. The counts stay in the store. */
-  #clearCacheIfFull(): void {
-    if (this.#limitsByRule.size + this.#blockingPolicies.size < MAX_CACHED_RULES) return;
-
-    for (const name of this.#blockingPolicies) this.#limiter.deletePolicy(name);
-    this.#blockingPolicies.clear();
-    this.#limitsByRule.clear();
-  }
-}
-
-/**
- * Applies the option `onStoreFailure`. A policy has no mode that throws. So for "error", the policy allows the hit, and
- * we throw when its decision shows that the store has failed.
- */
-class OutageHandling {
-  readonly policyMode: "local" | "allow";
-  readonly #throws: boolean;
-
-  constructor(option: DropInSettings["onStoreFailure"]) {
-    this.policyMode = option === "local" ? "local" : "allow";
-    this.#throws = option === "error";
-  }
-
-  /** Swallows the error of an unreachable store, unless the application wants it. Overload is no outage. */
-  readonly swallowOrRethrow = (error: unknown): undefined => {
+  /** Overload is no outage, and always reaches the library. */
+  #isToleratedOutage(error: unknown): boolean {
     const isOutage = isUnavailable(error) && error !== OVERLOADED;
-    if (!isOutage || this.#throws) throw error;
-  };
-
-  throwIfStoreFailed(decision: Decision | undefined): void {
-    const hasStoreFailed = decision === undefined || decision.source === "fail-open";
-    if (hasStoreFailed && this.#throws) {
-      throw new TidegateError("STORE_UNAVAILABLE", "the store of the rate limiter does not answer");
-    }
+    return isOutage && this.#settings.onStoreFailure !== "error";
   }
 }
