@@ -7,6 +7,8 @@ import { systemTimer } from "../runtime/system.ts";
 /** The size of the buffer. Once it is full, the server has to wait for the caller. */
 const READ_AHEAD_BYTES = 2 ** 20;
 
+type Output<Chunk> = ReadableStreamDefaultController<Chunk>;
+
 export interface StreamWatcher<Chunk> {
   readonly signal: AbortSignal | undefined;
   /** How long the buffer may stay full before the stream is cancelled. */
@@ -26,72 +28,95 @@ export function watchStream<Chunk>(
   source: ReadableStream<Chunk>,
   watcher: StreamWatcher<Chunk>,
 ): ReadableStream<Chunk> {
-  const { signal, timeoutMs } = watcher;
-  const reader = source.getReader();
-  let output: ReadableStreamDefaultController<Chunk>;
-  /** Set by `end`, whichever way the stream ends: completely, by an error, an abort, a timeout or a cancellation. */
-  let isOver = false;
-  let cancelReadTimeout = () => {};
+  const watched = new WatchedSource(source, watcher);
+  return new ReadableStream<Chunk>(
+    {
+      start: (output) => watched.failOnAbort(output),
+      pull: (output) => watched.passNextChunk(output),
+      cancel: (reason) => watched.end({ isComplete: false, reason }),
+    },
+    { highWaterMark: READ_AHEAD_BYTES, size: watcher.sizeOf },
+  );
+}
 
-  function start(controller: typeof output): void {
-    output = controller;
-    if (signal?.aborted) {
+/**
+ * Whichever way the stream ends, end() runs first, and the caller learns of it afterwards:
+ *
+ *   the source is complete      the output closes
+ *   the source fails            the output fails, once the caller has read the buffer
+ *   an abort, or the timeout    the output fails at once
+ *   the caller cancels          the cancellation resolves
+ */
+class WatchedSource<Chunk> {
+  readonly #reader: ReadableStreamDefaultReader<Chunk>;
+  readonly #watcher: StreamWatcher<Chunk>;
+  #isOver = false;
+  #cancelReadTimeout: (() => void) | undefined;
+  #ignoreAbort: (() => void) | undefined;
+
+  constructor(source: ReadableStream<Chunk>, watcher: StreamWatcher<Chunk>) {
+    this.#reader = source.getReader();
+    this.#watcher = watcher;
+  }
+
+  failOnAbort(output: Output<Chunk>): void {
+    const { signal } = this.#watcher;
+    if (!signal) return;
+
+    const onAbort = () => this.#fail(output, signal.reason);
+    if (signal.aborted) {
       onAbort();
     } else {
-      signal?.addEventListener("abort", onAbort);
+      signal.addEventListener("abort", onAbort);
+      this.#ignoreAbort = () => signal.removeEventListener("abort", onAbort);
     }
   }
 
-  /** The stream calls this whenever its buffer has room. */
-  async function pull(): Promise<void> {
-    cancelReadTimeout();
-    const next = await reader.read().catch((error: unknown) => ({ error }));
+  /** The output calls this whenever its buffer has room. */
+  async passNextChunk(output: Output<Chunk>): Promise<void> {
+    this.#cancelReadTimeout?.();
+    const next = await this.#reader.read().catch((error: unknown) => ({ error }));
 
     if ("error" in next) {
-      await end({ isComplete: false });
-      // Passing the error on would discard the buffer, so wait until the caller has emptied it. Each further pull
-      // reads the same error again.
+      await this.end({ isComplete: false });
+      // Failing now would discard the chunks in the buffer. Each one that the caller reads brings us here again, since
+      // a failed source repeats its error. So we can wait for the last.
       const isBufferEmpty = output.desiredSize === READ_AHEAD_BYTES;
       if (isBufferEmpty) output.error(next.error);
       return;
     }
 
     // The stream was cancelled or aborted during the read.
-    if (isOver) return;
+    if (this.#isOver) return;
 
     if (next.done) {
-      watcher.afterLastChunk?.();
-      return end({ isComplete: true }).then(() => output.close());
+      this.#watcher.afterLastChunk?.();
+      return this.end({ isComplete: true }).then(() => output.close());
     }
 
-    watcher.onChunk?.(next.value);
+    this.#watcher.onChunk?.(next.value);
     output.enqueue(next.value);
     const isBufferFull = output.desiredSize! <= 0;
-    if (isBufferFull) cancelReadTimeout = systemTimer.after(timeoutMs, onTimeout);
+    if (isBufferFull) this.#failUnlessReadSoon(output);
   }
 
-  function onAbort(): void {
-    endWithError(signal?.reason);
+  /** Frees the source, and tells the watcher. Each step is safe to repeat. */
+  end({ isComplete, reason }: { isComplete: boolean; reason?: unknown }): Promise<void> {
+    this.#isOver = true;
+    this.#cancelReadTimeout?.();
+    this.#ignoreAbort?.();
+    this.#reader.cancel(reason).catch(() => undefined);
+    return this.#watcher.onEnd(isComplete);
   }
 
-  function onTimeout(): void {
-    endWithError(new Error(`The response was not read for ${timeoutMs} ms (readTimeout).`));
+  #failUnlessReadSoon(output: Output<Chunk>): void {
+    const { timeoutMs } = this.#watcher;
+    this.#cancelReadTimeout = systemTimer.after(timeoutMs, () => {
+      this.#fail(output, new Error(`The response was not read for ${timeoutMs} ms (readTimeout).`));
+    });
   }
 
-  function endWithError(reason: unknown): void {
-    void end({ isComplete: false, reason }).then(() => output.error(reason));
+  #fail(output: Output<Chunk>, reason: unknown): void {
+    this.end({ isComplete: false, reason }).then(() => output.error(reason));
   }
-
-  function end({ isComplete, reason }: { isComplete: boolean; reason?: unknown }): Promise<void> {
-    isOver = true;
-    cancelReadTimeout();
-    signal?.removeEventListener("abort", onAbort);
-    reader.cancel(reason).catch(() => undefined);
-    return watcher.onEnd(isComplete);
-  }
-
-  return new ReadableStream(
-    { start, pull, cancel: (reason) => end({ isComplete: false, reason }) },
-    { highWaterMark: READ_AHEAD_BYTES, size: watcher.sizeOf },
-  );
 }

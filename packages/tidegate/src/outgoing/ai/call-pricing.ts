@@ -58,20 +58,22 @@ export class CallPricing {
     return isEnforced ? new DeniedCall(400, message, null) : undefined;
   }
 
-  /** Returns the final charge for each budget, given the cost that was reserved under it. */
+  /**
+   * Returns the final charge for each budget, given the cost that was reserved under it. That is usually the cost of
+   * the likely tokens, which are the estimate if the call was cut off.
+   *
+   * But an estimate of 100,000 tokens is lowered to reserve only 50,000 if that is the whole limit, and must not come
+   * back as a debt. So the charge then stops at 50,000, unless the response shows more: its floor is always charged.
+   */
   finalCosts(tokens: MeasuredTokens, reservedCosts: readonly CallCost[]): CallCost[] {
     const likely = this.#costOf(tokens.likely);
     const floor = tokens.floor === tokens.likely ? likely : this.#costOf(tokens.floor);
 
     return reservedCosts.map((reserved) =>
-      mapUnits(likely, (amount, unit) =>
-        finalAmount({
-          estimated: this.estimatedCost[unit]!,
-          reserved: reserved[unit]!,
-          likely: amount,
-          floor: floor[unit]!,
-        }),
-      ),
+      mapUnits(likely, (amount, unit) => {
+        const wasLowered = reserved[unit]! < this.estimatedCost[unit]!;
+        return wasLowered ? Math.max(Math.min(amount, reserved[unit]!), floor[unit]!) : amount;
+      }),
     );
   }
 
@@ -103,19 +105,6 @@ export class CallPricing {
     if (price !== undefined) validatePrice(model, price);
     return price;
   }
-}
-
-/**
- * Returns the charge in one unit: usually the likely amount. But an estimate above a limit was lowered for the
- * reservation, and the likely amount may still rest on that estimate. It then exceeds the reservation only as far as
- * the response gives evidence, which is the floor.
- */
-function finalAmount(
-  amounts: Record<"estimated" | "reserved" | "likely" | "floor", number>,
-): number {
-  const { estimated, reserved, likely, floor } = amounts;
-  const wasLowered = reserved < estimated;
-  return wasLowered ? Math.max(Math.min(likely, reserved), floor) : likely;
 }
 
 function lacksAudioPrice(price: Price, usage: TokenUsage): boolean {

@@ -130,19 +130,22 @@ export class Pauses {
     });
 
     const waits = quotas.map((quota) => {
-      const { remaining, resetAfterMs } = quota;
-      const missingUnits = inFlight + 1 - Math.floor(remaining);
+      const missingUnits = inFlight + 1 - Math.floor(quota.remaining);
       if (missingUnits <= 0) return 0;
-      if (isDenied) return resetAfterMs;
-
-      // Nothing is left, yet the reset is now. It was probably rounded down, so pause briefly.
-      if (resetAfterMs === 0 && remaining === 0) return SHORTEST_PAUSE_MS;
-
-      // The estimate may end a little after the reset. That margin alone must not exceed maxPause, and cause a warning.
-      const maxMs = Math.max(resetAfterMs, this.#maxPauseMs);
-      return Math.min(traffic.estimateRefillMs(quota, missingUnits), maxMs);
+      return isDenied ? quota.resetAfterMs : this.#msUntilRefilled(traffic, quota, missingUnits);
     });
     return Math.max(0, ...waits);
+  }
+
+  /** While the API still serves calls, a quota that refills gradually may have the units well before its reset. */
+  #msUntilRefilled(traffic: KeyTraffic, quota: StatedQuota, missingUnits: number): number {
+    const { remaining, resetAfterMs } = quota;
+    // Nothing is left, yet the reset is now. It was probably rounded down, so pause briefly.
+    if (resetAfterMs === 0 && remaining === 0) return SHORTEST_PAUSE_MS;
+
+    // The estimate may end a little after the reset. That margin alone must not exceed maxPause, and cause a warning.
+    const maxMs = Math.max(resetAfterMs, this.#maxPauseMs);
+    return Math.min(traffic.estimateRefillMs(quota, missingUnits), maxMs);
   }
 
   /** Blocks the key, for at most `maxPause`. A block only ever grows, so no response can undo the pause of another. */

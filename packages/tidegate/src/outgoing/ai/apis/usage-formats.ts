@@ -16,41 +16,40 @@ const CACHE_WRITE_FIELDS = [
   "cache_creation_tokens",
 ];
 
+/** The three main counts in OpenAI's format, as the server states them. */
+interface StatedCounts {
+  readonly prompt: number | undefined;
+  readonly completion: number | undefined;
+  /** 0 if the server states none. */
+  readonly total: number;
+}
+
 /** Reads OpenAI's format, with the variations of compatible servers. */
 export function openAiTokens(usage: Json): Tokens {
   if (!usage) return {};
 
-  const prompt = largestCount(usage, ["prompt_tokens", "input_tokens"]);
-  const completion = largestCount(usage, ["completion_tokens", "output_tokens"]);
-  const total = countOf(usage.total_tokens) ?? 0;
+  const stated: StatedCounts = {
+    prompt: largestCount(usage, ["prompt_tokens", "input_tokens"]),
+    completion: largestCount(usage, ["completion_tokens", "output_tokens"]),
+    total: countOf(usage.total_tokens) ?? 0,
+  };
+  if (stated.prompt === undefined) return { input: onlyInTotal(stated), output: stated.completion };
 
-  // The part of the total that is in neither count.
-  const unexplained = Math.max(total - (prompt ?? 0) - (completion ?? 0), 0);
-  if (prompt === undefined) return { input: unexplained, output: completion };
-
-  // Servers put a detail either beside the totals, or into an object of its own.
+  // Servers put a detail either beside the main counts, or into an object of its own.
   const inputDetails = { ...usage, ...usage.input_tokens_details, ...usage.prompt_tokens_details };
   const outputDetails = {
     ...usage,
     ...usage.output_tokens_details,
     ...usage.completion_tokens_details,
   };
-
   const cacheRead = largestCount(inputDetails, CACHE_READ_FIELDS) ?? 0;
   const cacheWrite = largestCount(inputDetails, CACHE_WRITE_FIELDS) ?? 0;
-  const input = includeCache({ prompt, cached: cacheRead + cacheWrite, unexplained });
-
   const reasoning = countOf(outputDetails.reasoning_tokens) ?? 0;
-  const output = includeReasoning({
-    completion: completion ?? 0,
-    reasoning,
-    restOfTotal: total - input,
-  });
-  const isOutputKnown = completion !== undefined || unexplained > 0;
 
+  const input = stated.prompt + cacheLeftOut(stated, cacheRead + cacheWrite);
   return {
     input,
-    output: isOutputKnown ? output : undefined,
+    output: wholeOutput(stated, { input, reasoning }),
     cacheRead,
     cacheWrite,
     cacheWriteLong: countOf(inputDetails.cache_write_tokens_details?.ttl_12h_tokens),
@@ -59,28 +58,32 @@ export function openAiTokens(usage: Json): Tokens {
   };
 }
 
-/**
- * Some gateways in front of Anthropic leave the cache out of the prompt's count. With a prompt of 100 and a completion
- * of 10, that shows in more than 100 cached tokens, or in 80 cached tokens and a total of 190.
- */
-function includeCache(counts: { prompt: number; cached: number; unexplained: number }): number {
-  const { prompt, cached, unexplained } = counts;
-  const isLeftOut = cached > prompt || cached === unexplained;
-  return isLeftOut ? prompt + cached : prompt;
+/** Returns the tokens that the total has beyond the prompt and the completion. With OpenAI itself, there are none. */
+function onlyInTotal({ prompt = 0, completion = 0, total }: StatedCounts): number {
+  return Math.max(total - prompt - completion, 0);
 }
 
-/**
- * xAI and Gemini leave the reasoning out of the completion's count. 30 reasoning tokens cannot be part of a completion
- * of 10, so the output is 40. And with an input of 100, a total of 115 shows that the output is at least 15.
- */
-function includeReasoning(counts: {
-  completion: number;
-  reasoning: number;
-  restOfTotal: number;
-}): number {
-  const { completion, reasoning, restOfTotal } = counts;
-  const isLeftOut = reasoning > completion;
-  return Math.max(isLeftOut ? completion + reasoning : completion, restOfTotal);
+/** Returns the cached tokens that the prompt's count lacks. Some gateways in front of Anthropic leave them out. */
+function cacheLeftOut(stated: StatedCounts, cached: number): number {
+  const { prompt = 0 } = stated;
+  const cannotBeInPrompt = cached > prompt;
+  const isAddedToTotal = cached === onlyInTotal(stated);
+  return cannotBeInPrompt || isAddedToTotal ? cached : 0;
+}
+
+/** Returns the output with the reasoning, which xAI and Gemini leave out of the completion; undefined if unknown. */
+function wholeOutput(
+  stated: StatedCounts,
+  { input, reasoning }: { input: number; reasoning: number },
+): number | undefined {
+  if (stated.completion === undefined && onlyInTotal(stated) === 0) return undefined;
+
+  const { completion = 0, total } = stated;
+  const cannotBeInCompletion = reasoning > completion;
+  const sumOfCounts = cannotBeInCompletion ? completion + reasoning : completion;
+
+  // Shorter reasoning shows only in the total: whatever is not input must be output.
+  return Math.max(sumOfCounts, total - input);
 }
 
 /** The steps of a call that Anthropic bills, but leaves out of its totals. */
