@@ -3,9 +3,11 @@
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { createSeededRandom } from "../../../../../simulator/src/world/seeded-random.ts";
+import { thinOut } from "../../../../src/coordination/gossip/allowance/thinning.ts";
 import { tokenBucket } from "../../../../src/index.ts";
 import { Cluster } from "../cluster.ts";
 import { ask } from "../load.ts";
+import { createRig } from "../rig.ts";
 
 const request = { policy: "api", key: "k" };
 
@@ -50,6 +52,36 @@ test("a thinned request is not thinned again after its wait, although the flood 
   }
 
   assert.ok(retries >= 3, `${retries} retries`);
+});
+
+/**
+ * Returns the wait of the first request on a node whose bucket is empty. This node and a peer are each asked for 200
+ * units a second, and 100 refill. So a quarter of the requests pass: 50 units a second on each.
+ */
+function firstWaitMs(cost: number): number {
+  const rig = createRig([tokenBucket({ capacity: 100, refill: "100/s" })]);
+  const { key, policy } = rig;
+  key.demand.unitsPerSecond = 200;
+  rig.other(200);
+
+  const context = { ...rig.context, random: { next: () => 0 } };
+  const available = { remaining: 0, refill: 10, windowsEndAt: Number.POSITIVE_INFINITY };
+  return thinOut(context, { key, policy, cost, now: rig.steady() }, available) / 1_000;
+}
+
+for (const { cost, expectedMs } of [
+  { cost: 1, expectedMs: 15 },
+  { cost: 10, expectedMs: 150 },
+]) {
+  test(`a thinned request with a cost of ${cost} waits for the other three quarters of its turn`, () => {
+    const waitMs = firstWaitMs(cost);
+    // The demand of a peer is rounded for the wire.
+    assert.ok(Math.abs(waitMs / expectedMs - 1) < 0.05, `${waitMs} ms`);
+  });
+}
+
+test("a thinned request waits no longer than its key counts as over its limit", () => {
+  assert.equal(firstWaitMs(100), 1_000);
 });
 
 for (const { name, roundedToMs } of [
