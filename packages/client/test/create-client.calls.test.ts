@@ -23,7 +23,17 @@ import { PERMISSIONS } from "../../server/src/access/caller.ts";
 import { hashToken } from "../../server/src/access/token.ts";
 import type { Configuration } from "../../server/src/configuration.ts";
 import { TEST_CONFIGURATION } from "../../server/test/service-support.ts";
-import { AI, API, connect, JOB, POLICIES, serve, socketPath, upTo } from "./support.ts";
+import {
+  AI,
+  API,
+  connect,
+  createNetwork,
+  JOB,
+  POLICIES,
+  serve,
+  socketPath,
+  upTo,
+} from "./support.ts";
 
 const access: Configuration["access"] = {
   callers: {
@@ -178,6 +188,22 @@ test("the calls of a tick share a request, and a wrong one fails alone", async (
   const many = await Promise.all(Array.from({ length: 250 }, () => client.check(API)));
   assert.equal(many.filter(({ allowed }) => allowed).length, 3);
   assert.equal(spy.mock.calls.length, 1 + 3, "250 calls need three more batches of at most 100");
+});
+
+test("the lists of a tick are split into requests that the service accepts", async (t) => {
+  const { url } = await serve(t);
+  const network = createNetwork();
+  const client = connect(t, { url, fetch: network.fetch });
+  // A request to the service has room for 100 keys.
+  const listOf = (name: string) =>
+    Array.from({ length: 60 }, (_, index) => ({ ...API, key: `${name}-${index}` }));
+
+  const decisions = await Promise.all([client.check(listOf("a")), client.check(listOf("b"))]);
+
+  assert.equal(network.batches, 2);
+  for (const decision of decisions) {
+    assert.partialDeepStrictEqual(decision, { allowed: true, remaining: 3 });
+  }
 });
 
 test("a call that is too large is rejected, and not allowed by the fallback", async (t) => {

@@ -50,12 +50,12 @@ inEveryStore("the position of a refund", ({ peek, run, pass }) => {
     const { reserve, cancel, refund, used } = callsOf(bucket);
     await reserve("first", 3);
     await reserve("second", 2);
-    await refund(3 + 2);
+    await refund(4);
     await reserve("later", 4);
 
     await cancel("first");
 
-    assert.equal(await used(), 4);
+    assert.equal(await used(), 1 + 4);
   });
 
   test("in a log, it shrinks the entry of its request", async () => {

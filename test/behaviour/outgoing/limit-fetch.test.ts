@@ -208,7 +208,7 @@ for (const kind of Object.keys(LIMITERS)) {
     });
 
     test("if block fails, this process still pauses, also with calls that already wait", async (t) => {
-      const { fetch, url, blocks, reports, answerAll, calls } = await setUp(t, kind, {
+      const { fetch, url, blocks, reports, answerAll, calls, limiter } = await setUp(t, kind, {
         maxWait: "1m",
       });
       blocks.mockImplementation(() => Promise.reject(new Error("down")));
@@ -219,6 +219,12 @@ for (const kind of Object.keys(LIMITERS)) {
       assert.equal(responses[3]!.status, 429);
       assert.ok(calls.length <= PERMITS);
       assert.match(reports[0]!, /Only this process pauses/);
+      const bucket = (await limiter.usage(KEY)).limits.find(({ name }) => name === "calls")!;
+      assert.equal(
+        bucket.remaining,
+        bucket.limit - calls.length,
+        "a call that was not sent costs nothing",
+      );
     });
 
     test("close() ends the calls that wait in a pause of this process", async (t) => {

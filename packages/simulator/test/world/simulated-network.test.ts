@@ -185,3 +185,15 @@ test("the same seed gives the same network, and a partition changes no message o
   assert.deepEqual(await run(1, true), first);
   assert.notDeepEqual(await run(2, false), first);
 });
+
+test("a cut in one direction between a node and the store leaves the other open", () => {
+  const { network } = createNodes(1);
+
+  network.cuts.set(0, "response");
+  assert.equal(network.travelUs(0, "request"), 1_000);
+  assert.equal(network.travelUs(0, "response"), undefined);
+
+  network.cuts.set(0, "request");
+  assert.equal(network.travelUs(0, "request"), undefined);
+  assert.equal(network.travelUs(0, "response"), 1_000);
+});

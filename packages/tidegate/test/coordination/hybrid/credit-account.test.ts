@@ -1,4 +1,4 @@
-// How a payment frees the credit of one key on one node.
+// How the answer to a payment changes the credit of one key on one node.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -13,7 +13,7 @@ const CREDIT = 10;
 /** A node has its whole credit after one window. Time would then forgive all of it in another one. */
 const WINDOW_US = 60_000_000;
 
-/** Returns the account of one of two nodes. It has sent a payment of 7 units, whose answer comes with `accept()`. */
+/** Returns the account of one of two nodes. It has sent a payment of 7 units, which `answer()` ends. */
 function createPayingAccount() {
   const limits = [fixedWindow({ limit: 100, window: "1m" })];
   const policy = createPolicy("api", { limits, maxOvershoot: 0.2 });
@@ -24,8 +24,14 @@ function createPayingAccount() {
 
   account.spend(7);
   const cost = account.beginPayment(sentAt);
-  const decision = new InMemory({ clock: createManualClock() }).check({ policy, key: "k", cost });
-  return { account, sentAt, accept: (now: number) => account.endPayment(cost, decision, now) };
+  const store = new InMemory({ clock: createManualClock() });
+  const take = (units: number) => store.check({ policy, key: "k", cost: units });
+  return {
+    account,
+    sentAt,
+    takeElsewhere: take,
+    answer: (now: number) => account.endPayment(cost, take(cost), now),
+  };
 }
 
 function freeCredit(account: CreditAccount, now: number): number {
@@ -35,25 +41,35 @@ function freeCredit(account: CreditAccount, now: number): number {
 }
 
 test("a payment frees the credit of its units", () => {
-  const { account, sentAt, accept } = createPayingAccount();
+  const { account, sentAt, answer } = createPayingAccount();
   account.spend(2);
   assert.equal(freeCredit(account, sentAt), CREDIT - 7 - 2);
 
-  accept(sentAt);
+  answer(sentAt);
 
   assert.equal(freeCredit(account, sentAt), CREDIT - 2);
 });
 
 for (const laterUnits of ["owed", "being paid"]) {
   test(`a payment whose units time has forgiven frees no later ones that are ${laterUnits}`, () => {
-    const { account, sentAt, accept } = createPayingAccount();
+    const { account, sentAt, answer } = createPayingAccount();
     const now = sentAt + WINDOW_US;
     account.forgive(now);
     account.spend(6);
     if (laterUnits === "being paid") account.beginPayment(now);
 
-    accept(now);
+    answer(now);
 
     assert.equal(freeCredit(account, now), CREDIT - 6);
   });
 }
+
+test("after a refused payment, the rest of the credit cannot be spent", () => {
+  const { account, sentAt, takeElsewhere, answer } = createPayingAccount();
+  takeElsewhere(100);
+  assert.equal(freeCredit(account, sentAt), CREDIT - 7);
+
+  answer(sentAt);
+
+  assert.equal(freeCredit(account, sentAt), 0);
+});

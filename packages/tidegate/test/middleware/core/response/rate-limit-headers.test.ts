@@ -7,6 +7,7 @@ import { describe, it } from "vitest";
 import {
   HEADER_VERSIONS,
   rateLimitHeaders,
+  retryHeaders,
 } from "../../../../src/middleware/core/response/rate-limit-headers.ts";
 
 const API: PolicyDescription = {
@@ -349,5 +350,14 @@ describe("rateLimitHeaders", () => {
     const max = 999_999_999_999_999;
     assert.deepEqual(parseItem(headers["RateLimit-Policy"]), { name: "api", q: max, w: max });
     assert.deepEqual(parseItem(headers.RateLimit), { name: "api", r: 0, t: max });
+  });
+});
+
+describe("retryHeaders", () => {
+  it("states the wait of a denial, except for a policy in shadow mode", () => {
+    const denial = decisionOf({ allowed: false, remaining: 0, retryAfterMs: 2_000 });
+
+    assert.deepEqual(retryHeaders(denial, API), { "Retry-After": "2" });
+    assert.deepEqual(retryHeaders(denial, { ...API, shadow: true }), {});
   });
 });

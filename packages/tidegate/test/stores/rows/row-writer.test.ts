@@ -1,0 +1,35 @@
+// A saved key has more than its numbers. saved-store.slow.test.ts compares random histories across restarts.
+
+import assert from "node:assert/strict";
+import { createLimiter, fixedWindow, manualClock } from "tidegate";
+import { wrapStore } from "tidegate/internal";
+import { SavedStore } from "tidegate/internal/service";
+import { test } from "vitest";
+
+const KEY = { policy: "api", key: "k" };
+const policies = { api: { limits: [fixedWindow({ limit: 10, window: "1d" })] } };
+
+test("a snapshot keeps the block of a key", async (t) => {
+  const clock = manualClock();
+  function open(pages: Iterable<string>) {
+    const store = new SavedStore({ clock });
+    const reader = store.reader();
+    for (const page of pages) reader.read(page);
+
+    const limiter = createLimiter({ policies, store: wrapStore(store), clock });
+    t.onTestFinished(() => limiter.close());
+    return { store, limiter };
+  }
+  const first = open([]);
+  await first.limiter.check({ ...KEY, cost: 3 });
+  await first.limiter.block(KEY, "1h");
+  // A snapshot leaves out the keys that the next changes will have.
+  Array.from(first.store.changes());
+
+  const restarted = open(first.store.snapshot());
+
+  assert.partialDeepStrictEqual(await restarted.limiter.usage(KEY), {
+    blocked: true,
+    limits: [{ used: 3 }],
+  });
+});
