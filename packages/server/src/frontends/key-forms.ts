@@ -19,7 +19,10 @@ const EXAMPLES: Readonly<Record<string, string>> = {
   path: "/login",
 };
 
-/** Forward auth replaces a missing header by "|" and the IP address (or "unknown"). This matches that extra "|". */
+/**
+ * Forward auth replaces a missing header by "|" and the IP address (or "unknown"), as in "POST||192.0.2.1". This matches
+ * that extra "|": one at the start of a part, before the first character of an address, of "unknown" or of a pattern.
+ */
 const MISSING_HEADER_MARK = /(?<=^|\|)\|(?=[\da-fu:*])/g;
 
 /** Percent-encodes "|" and "%", so that different parts give different keys. */
@@ -61,6 +64,7 @@ export function joinedForm(source: string, policy: string, parts: readonly KeyPa
   };
 }
 
+/** @param segments the key to test, split at each "|". Each must be a possible value of its part. */
 function fitsExactly(parts: readonly KeyPart[], segments: readonly string[]): boolean {
   return (
     parts.length === segments.length && parts.every((part, index) => canBe(part, segments[index]!))
@@ -78,7 +82,7 @@ function fitsOverride(parts: readonly KeyPart[], segments: readonly string[]): b
   }
 
   // The "*" may span several parts. So the segments before it belong to the first parts, and those after it to the
-  // last.
+  // last. For example, "*|/login" fits the parts ip, method and path.
   const before = segments.slice(0, starIndex);
   const after = segments.slice(starIndex + 1);
   const [prefix = ""] = segments[starIndex]!.split("*");

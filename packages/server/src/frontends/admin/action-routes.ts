@@ -1,5 +1,5 @@
 // The routes that reset and unblock a key. These actions change the store, not the configuration. Each is written to
-// the log of changes first, so that none happens without a record.
+// the log of changes first, so that none happens without a record. The path parameter is the name of the policy.
 
 import type { ResetOptions } from "tidegate";
 import { countedKey, show } from "tidegate/internal/options";
@@ -10,35 +10,45 @@ import type { Edit } from "../../node/changes/edits.ts";
 import { explain } from "../../node/reports/explain.ts";
 import type { ChangeEntry, Explanation } from "../../node/resources.ts";
 import { findPolicy, requirePermission } from "./admin-call.ts";
-import { type EditCall, recordEdit, recordRemoval } from "./record-change.ts";
+import { type EditCall, recordEdit } from "./record-change.ts";
+import { recordRemoval } from "./repeatable-edits.ts";
 
 export async function reset(
   call: EditCall,
   { key, limit, previous }: { key: string } & ResetOptions,
 ): Promise<ChangeEntry> {
   const { control, limiter } = call.node;
-  const { policy, limits: before, blocked } = await authorizeAndExplain(call, key);
+  authorize(call);
+
+  const state = await readKeyState(call, key);
+  const { policy } = state;
   const { coordination } = control.policies.byName.get(policy)!;
   await validateReset(limiter, { policy, key }, { limit, previous }, coordination);
 
+  const kind = limit === undefined ? "reset" : "reset-limit";
+  const summary = summarizeReset({ limit, previous }, state);
+  return recordAndRun(call, key, { kind, limit, previous, before: state.limits, summary });
+}
+
+function summarizeReset({ limit, previous }: ResetOptions, { blocked }: Explanation): string {
   const isOneLimit = limit !== undefined;
   let summary = isOneLimit ? `count of ${show(limit)} cleared` : "counts cleared";
   if (previous) summary += ", with the previous total";
   if (blocked && isOneLimit) summary += "; the key stays blocked until you unblock it";
-
-  const kind = isOneLimit ? "reset-limit" : "reset";
-  return recordAndRun(call, key, { kind, limit, previous, before, summary });
+  return summary;
 }
 
 /** A key can be blocked by an override, by a block in the store, or by both. This ends both. */
 export async function unblock(call: EditCall, { key }: { key: string }): Promise<ChangeEntry> {
-  const before = await authorizeAndExplain(call, key);
+  authorize(call);
+  const before = await readKeyState(call, key);
   if (!before.override?.blocked) return endStoredBlock(call, key, before);
 
   const removal = await removeBlockingOverride(call, key, before.override.key, before);
 
-  // The override may have hidden a block in the store.
-  const after = await authorizeAndExplain(call, key);
+  // The override may have hidden a block in the store. Meanwhile, the policy may also have been removed.
+  authorize(call);
+  const after = await readKeyState(call, key);
   const mayHaveStoredBlock =
     mayBeBlocked(after) && !after.override?.blocked && !looksLikePattern(key);
   return mayHaveStoredBlock ? endStoredBlock(call, key, after) : removal;
@@ -74,13 +84,18 @@ function mayBeBlocked({ blocked, allowed }: Explanation): boolean {
   return blocked || allowed === undefined;
 }
 
-/** Returns the state of a key. The caller needs `read`, and either `admin` or `reset`. */
-function authorizeAndExplain(call: EditCall, key: string): Promise<Explanation> {
+/** The policy must exist, and the caller needs `read`, and either `admin` or `reset`. */
+function authorize(call: EditCall): void {
   const policy = call.pathParameter;
-  if (!call.caller.may("admin", policy))
+  if (!call.caller.may("admin", policy)) {
     requirePermission({ ...call, permission: "reset" }, policy);
+  }
   findPolicy({ ...call, permission: "read" }, policy);
-  return explain(call.node, { policy, key, cost: 0 });
+}
+
+/** Returns the key's limits, its override and whether it is blocked. With a cost of 0, only a block denies it. */
+function readKeyState(call: EditCall, key: string): Promise<Explanation> {
+  return explain(call.node, { policy: call.pathParameter, key, cost: 0 });
 }
 
 async function recordAndRun(

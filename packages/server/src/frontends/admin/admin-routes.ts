@@ -21,15 +21,8 @@ import { listChanges, undo } from "./change-routes.ts";
 import { getExplanation } from "./explain-route.ts";
 import { addGrant } from "./grant-route.ts";
 import { getHistory } from "./history-route.ts";
-import {
-  changeOverrides,
-  listOverrides,
-  listPolicies,
-  removeOverride,
-  revertPolicy,
-  setOverride,
-  setPolicy,
-} from "./policy-routes.ts";
+import { changeOverrides, listOverrides, removeOverride, setOverride } from "./override-routes.ts";
+import { listPolicies, revertPolicy, setPolicy } from "./policy-routes.ts";
 import {
   changesQuery,
   explainQuery,
@@ -37,6 +30,7 @@ import {
   overridesQuery,
   policiesQuery,
 } from "./queries.ts";
+import { readBody } from "./read-body.ts";
 import type { EditCall } from "./record-change.ts";
 import {
   batchRequest,
@@ -45,7 +39,6 @@ import {
   keyRequest,
   overrideRequest,
   policyRequest,
-  readBody,
   removalRequest,
   resetRequest,
 } from "./request-bodies.ts";

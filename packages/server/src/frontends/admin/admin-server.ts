@@ -1,14 +1,9 @@
 // The admin port: the probes, /metrics, the dashboard and the admin API.
 
-import type { IncomingMessage } from "node:http";
-import { promisify } from "node:util";
-import { gzip } from "node:zlib";
 import { withoutOverlap } from "tidegate-control/base";
 import { readVersion } from "../../base/version.ts";
-import { NO_STORE, sendBody } from "../../net/http/answer.ts";
 import {
   createRouter,
-  get,
   type HttpHandler,
   type HttpRoutes,
   pathOf,
@@ -19,21 +14,8 @@ import { listen } from "../../net/tcp-server.ts";
 import { METRICS_TYPE, type Metric } from "../../telemetry/exposition.ts";
 import type { FrontendContext, OpenFrontend } from "../frontend.ts";
 import { createProbes } from "../probes.ts";
+import { serveContent } from "./serve-content.ts";
 
-interface Content {
-  readonly status: number;
-  readonly type: string;
-  readonly body: string;
-  readonly headers?: Readonly<Record<string, string>>;
-}
-
-const compress = promisify(gzip);
-/** Each content is compressed once, however many requests share it: a gzip stream takes 250 KiB. */
-const compressedBodies = new WeakMap<Content, Promise<Buffer>>();
-/** Smaller bodies fit into one packet anyway. */
-const MIN_COMPRESSED_LENGTH = 1_024;
-/** Matches gzip in an Accept-Encoding header, unless it is refused by "q=0". */
-const ACCEPTS_GZIP = /\bgzip\b(?!\s*;\s*q=0(\.0*)?(?![.\d]))/i;
 const PRELOAD_API_MS = 1_000;
 
 /** @throws ListenError if the port is not available. */
@@ -95,38 +77,6 @@ function createLazyApi(context: FrontendContext): { handle: HttpHandler; cancelP
       return handler(request, response);
     },
   };
-}
-
-/** Returns a GET handler that sends the content from `read`, compressed if the client accepts that. */
-function serveContent(
-  { readiness }: FrontendContext,
-  read: (request: IncomingMessage) => Promise<Content>,
-): HttpHandler {
-  return get(async (request, response) => {
-    request.resume();
-    const content = await read(request);
-    const { status, type, body } = content;
-    const headers = {
-      ...content.headers,
-      ...NO_STORE,
-      "Content-Type": type,
-      Vary: "Accept-Encoding",
-    };
-
-    const acceptsGzip = ACCEPTS_GZIP.test(String(request.headers["accept-encoding"]));
-    if (acceptsGzip && body.length >= MIN_COMPRESSED_LENGTH) {
-      const compressed = await compressOnce(content);
-      sendBody(response, readiness, status, compressed, { ...headers, "Content-Encoding": "gzip" });
-    } else {
-      sendBody(response, readiness, status, body, headers);
-    }
-  });
-}
-
-function compressOnce(content: Content): Promise<Buffer> {
-  const compressed = compressedBodies.get(content) ?? compress(content.body);
-  compressedBodies.set(content, compressed);
-  return compressed;
 }
 
 /** Adds the metrics of the process to the registry, and returns a function that renders all metrics. */

@@ -26,21 +26,16 @@ import type { Steps } from "tidegate-control/base";
 import { override } from "tidegate-schema";
 import { subjectOf } from "../../node/changes/change-errors.ts";
 import type { Authorship, Edit } from "../../node/changes/edits.ts";
-import type { RecentBatch } from "../../node/changes/recent-batches.ts";
 import type { BatchResult } from "../../node/resources.ts";
-import { readBody } from "./request-bodies.ts";
-
-/** The memory of a remembered request, besides its text. */
-const OBJECT_BYTES = 1_000;
+import { readBody } from "./read-body.ts";
 
 export interface Batch extends Authorship {
   readonly policy: string;
   readonly set?: readonly unknown[] | undefined;
   readonly remove?: readonly string[] | undefined;
+  /** The revision of the log that the author has reviewed. With it, the batch may replace overrides of others. */
   readonly revision: number | undefined;
 }
-
-type AuthoredEdit = Edit & Authorship;
 
 /** The state with which a batch is compared. */
 interface Snapshot {
@@ -49,8 +44,8 @@ interface Snapshot {
   readonly nowMs: number;
 }
 
-interface BatchDiff {
-  readonly edits: AuthoredEdit[];
+export interface BatchDiff {
+  readonly edits: (Edit & Authorship)[];
   /** The keys that keep an override against the request, with the reason. */
   readonly conflicts: BatchResult["conflicts"][number][];
 }
@@ -63,21 +58,31 @@ interface Item {
   readonly wanted: OverrideOptions | undefined;
 }
 
+/** What an item asks for. Each kind has its own rules. */
+type Goal =
+  | { readonly kind: "limits or block"; readonly value: OverrideDefinition | null }
+  | { readonly kind: "plan"; readonly value: OverrideDefinition }
+  | { readonly kind: "removal" };
+
 /** The present layers of one key. */
 interface KeyState {
   readonly fileEntry: OverrideDefinition | null;
   readonly planChange: Change | undefined;
   readonly overrideChange: Change | undefined;
+  /** Where `fileEntry` is written. */
   readonly source: "code" | "file";
 }
 
-/** What to do with one key: the new value of each layer that changes, where null removes the layer. */
+/** The new value of one layer. */
+interface Write {
+  readonly kind: "plan" | "override";
+  readonly value: OverrideDefinition | null;
+}
+
+/** What to do with one key. */
 interface KeyDiff {
-  readonly writes: {
-    readonly kind: "plan" | "override";
-    readonly value: OverrideDefinition | null;
-  }[];
-  /** Why the key keeps its override. It completes a sentence that begins with that override. */
+  readonly writes: readonly Write[];
+  /** Why the key keeps its override, such as "is from the code". */
   readonly conflict?: string;
 }
 
@@ -119,30 +124,41 @@ function* readItems(set: readonly unknown[], remove: readonly string[]): Generat
   }
 }
 
-function diffKey(
-  { key, path, wanted }: Item,
-  batch: Batch,
-  { log, policies, nowMs }: Snapshot,
-): KeyDiff {
-  const { policy } = batch;
+function diffKey(item: Item, batch: Batch, snapshot: Snapshot): KeyDiff {
+  const goal = findGoal(item, batch, snapshot);
+  const state = readKeyState(item, batch, snapshot);
 
-  // An override that has already ended counts as a removal.
-  const isInForce = wanted !== undefined && untilOf(wanted) > nowMs;
-  const value = isInForce
-    ? defineOverride(policies.byName.get(policy)?.overrides.pin(wanted, path) ?? wanted)
-    : null;
+  switch (goal.kind) {
+    case "limits or block":
+      return diffLimitsOrBlock(goal.value, state, batch, snapshot.nowMs);
+    case "plan":
+      return diffPlan(goal.value, state, batch);
+    case "removal":
+      return diffRemoval(state, batch);
+  }
+}
 
-  const state: KeyState = {
+function findGoal({ wanted, path }: Item, { policy }: Batch, { policies, nowMs }: Snapshot): Goal {
+  if (wanted === undefined) return { kind: "removal" };
+
+  if (untilOf(wanted) > nowMs) {
+    // Pinning ties each unnamed limit to the limit of the policy that it replaces.
+    const pinned = policies.byName.get(policy)?.overrides.pin(wanted, path) ?? wanted;
+    const value = defineOverride(pinned);
+    return isPlanOnly(wanted) ? { kind: "plan", value } : { kind: "limits or block", value };
+  }
+
+  // An entry that has already ended counts as a removal. But ended limits must not take the key's plan away.
+  return isPlanOnly(wanted) ? { kind: "removal" } : { kind: "limits or block", value: null };
+}
+
+function readKeyState({ key }: Item, { policy }: Batch, { log, policies, nowMs }: Snapshot): KeyState {
+  return {
     fileEntry: policies.inFile(policy, key) as OverrideDefinition | null,
     planChange: log.inForce({ kind: "plan", policy, key }, nowMs),
     overrideChange: log.inForce({ kind: "override", policy, key }, nowMs),
     source: policies.codeOf(policy) === undefined ? "file" : "code",
   };
-
-  // Limits that have ended come here too, because they must not take the key's plan away.
-  if (wanted !== undefined && !isPlanOnly(wanted))
-    return diffLimitsOrBlock(value, state, batch, nowMs);
-  return value === null ? diffRemoval(state, batch) : diffPlan(value, state, batch);
 }
 
 /** Replaces an override from another author, or from the file, only if the request has a revision. */
@@ -175,15 +191,15 @@ function describeObstacle(
   batch: Batch,
   nowMs: number,
 ): string | undefined {
-  if (overrideChange !== undefined) {
-    // A block that was written to the file after the change wins over that change.
-    const isBlockedByFile =
-      fileEntry !== null && isBlockedSince(overrideChange, fileEntry) && untilOf(fileEntry) > nowMs;
-    if (!isBlockedByFile) {
-      return isReplaceableBy(overrideChange, batch) ? undefined : describeChange(overrideChange);
-    }
+  if (overrideChange !== undefined && !isOverruled(overrideChange, fileEntry, nowMs)) {
+    return isReplaceableBy(overrideChange, batch) ? undefined : describeChange(overrideChange);
   }
   return fileEntry === null || isPlanOnly(fileEntry) ? undefined : describeSource(source);
+}
+
+/** A block that was written to the file after a change wins over that change. */
+function isOverruled(change: Change, fileEntry: OverrideDefinition | null, nowMs: number): boolean {
+  return fileEntry !== null && isBlockedSince(change, fileEntry) && untilOf(fileEntry) > nowMs;
 }
 
 function diffPlan(value: OverrideDefinition, state: KeyState, batch: Batch): KeyDiff {
@@ -203,7 +219,7 @@ function diffRemoval(state: KeyState, batch: Batch): KeyDiff {
 }
 
 /** A key that gets a plan, or is removed, loses the limits that the batch's author gave it before. */
-function removeOwnOverride({ overrideChange }: KeyState, batch: Batch): KeyDiff["writes"] {
+function removeOwnOverride({ overrideChange }: KeyState, batch: Batch): Write[] {
   const isOwn = overrideChange !== undefined && isReplaceableBy(overrideChange, batch);
   return isOwn ? [{ kind: "override", value: null }] : [];
 }
@@ -219,31 +235,4 @@ function describeChange({ author, summary, reason }: Change): string {
 
 function describeSource(source: KeyState["source"]): string {
   return `is from the ${source === "code" ? "code" : "configuration file"}`;
-}
-
-/**
- * Returns a batch in a compact form, for the node to repeat if an earlier change of its keys arrives late. The revision
- * is dropped, so that the repeat replaces no override of another author.
- */
-export function repeatableBatch(batch: Batch, policies: LivePolicies): Omit<RecentBatch, "at"> {
-  const json = new TextEncoder().encode(JSON.stringify({ ...batch, revision: undefined }));
-  return {
-    bytes: json.length + OBJECT_BYTES,
-    *buildEdits(log, nowMs) {
-      const restored: Batch = JSON.parse(new TextDecoder().decode(json));
-      const { edits } = yield* diffBatch(restored, { log, policies, nowMs });
-      return edits;
-    },
-  };
-}
-
-/** A single removal is repeated like a batch of one. */
-export function repeatableRemoval(edit: AuthoredEdit): Omit<RecentBatch, "at"> {
-  return {
-    bytes: JSON.stringify(edit).length + OBJECT_BYTES,
-    *buildEdits(log, nowMs) {
-      yield;
-      return log.inForce(edit, nowMs) ? [edit] : [];
-    },
-  };
 }

@@ -2,29 +2,16 @@
 // A policy may have 100,000 overrides, so the writers are generators that yield after each, to let checks run.
 
 import type { OverrideOptions } from "tidegate";
-import { readLimitId, readPolicyIds } from "tidegate/internal/options";
-import {
-  defineOverride,
-  endOf,
-  type LivePolicy,
-  layered,
-  type OverrideDefinition,
-  optionsOf,
-  type PolicyDefinition,
-  untilOf,
-} from "tidegate-control";
+import { defineOverride, type LivePolicy } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
 import { CSV_HEADER, fitsCsv, writeCsvRows } from "../../config/overrides-csv.ts";
 import { writeBlock, writeFlow } from "../../config/write-yaml.ts";
 import type { Control } from "../../node/changes/control.ts";
-import { overridesAt } from "../../node/reports/pages.ts";
+import { dropStaleLimits, type ExportedOverride, listLastingOverrides } from "./exported-overrides.ts";
 
 /** If more keys of a policy have only a plan, they go into a file of their own. */
 const MAX_PLANS_IN_YAML = 100;
 const CHUNK_LENGTH = 65_536;
-
-/** `isCovered` is set if a temporary block or limit replaces this override at the moment. */
-type ExportedOverride = OverrideOptions & { readonly isCovered?: true };
 
 export function* exportYaml(
   control: Control,
@@ -76,32 +63,46 @@ function* writePolicy(
   nowMs: number,
 ): Steps<void> {
   const { name } = policy;
-  const { isImported, overridesFile } = control.policies.sources?.[name] ?? {};
+  const source = control.policies.sources?.[name];
 
   // The overrides are listed twice, because the lines above them depend on their numbers.
   const { csvRows, covered } = yield* countOverrides(listLastingOverrides(control, name, nowMs));
-  const usesCsv = csvRows > MAX_PLANS_IN_YAML || overridesFile !== undefined;
+  const usesCsv = csvRows > MAX_PLANS_IN_YAML || source?.overridesFile !== undefined;
 
   output.add(writeBlock({ [name]: policy.definition }, "  "));
   if (usesCsv) output.add(`    overridesFile: ${name}.overrides.csv\n`);
 
-  const comment = (text: string) => output.add(writeComment(text));
-  if (overridesFile !== undefined) {
-    comment(`If another program writes ${writeFlow(overridesFile)}, keep that name instead.`);
-  }
-  if (control.policies.codeOf(name)) {
-    comment("From the code of an application, which reads no file. Keep its changes.");
-  }
-  if (isImported) {
-    comment("Changed at run time. It replaces the policy of envoy.files or envoy.xds.");
-  }
-  if (covered > 0) {
-    comment(`Left out: ${covered} blocks or limits that temporarily replace a key's override.`);
-  }
+  const notes = {
+    overridesFile: source?.overridesFile,
+    isImported: source?.isImported,
+    isFromCode: Boolean(control.policies.codeOf(name)),
+    covered,
+  };
+  for (const text of listNotes(notes)) output.add(writeComment(text));
 
   const belongsInYaml = (override: OverrideOptions) => !usesCsv || !fitsCsv(override);
   yield* writeOverrides(output, policy, listLastingOverrides(control, name, nowMs), belongsInYaml);
   yield;
+}
+
+/** What the reader of the export must know about a policy. */
+interface PolicyNotes {
+  readonly overridesFile: string | undefined;
+  readonly isImported: boolean | undefined;
+  readonly isFromCode: boolean;
+  /** The number of overrides that a temporary block or limit replaces at the moment. */
+  readonly covered: number;
+}
+
+function* listNotes({ overridesFile, isImported, isFromCode, covered }: PolicyNotes): Generator<string> {
+  if (overridesFile !== undefined) {
+    yield `If another program writes ${writeFlow(overridesFile)}, keep that name instead.`;
+  }
+  if (isFromCode) yield "From the code of an application, which reads no file. Keep its changes.";
+  if (isImported) yield "Changed at run time. It replaces the policy of envoy.files or envoy.xds.";
+  if (covered > 0) {
+    yield `Left out: ${covered} blocks or limits that temporarily replace a key's override.`;
+  }
 }
 
 function* countOverrides(
@@ -147,66 +148,6 @@ function writeComment(text: string): string {
 
 function writeOverride(override: OverrideOptions): string {
   return writeFlow({ key: override.key, ...defineOverride(override) });
-}
-
-/**
- * Leaves out unnamed limits that no longer match a limit of the policy. A file would reject them, or apply them to its
- * single limit. `exported` is undefined if nothing is left of the override.
- */
-function dropStaleLimits(
-  policy: LivePolicy,
-  override: OverrideOptions,
-): { exported: OverrideOptions | undefined; hadStaleLimits: boolean } {
-  const unchanged = { exported: override, hadStaleLimits: false };
-  if (override.limits === undefined || override.only) return unchanged;
-
-  const kept = override.limits.filter((limit) => {
-    const matchesPolicy = policy.describeUnknown({ ...override, limits: [limit] }).length === 0;
-    // An unnamed limit has been given the id of the limit that it replaces, and such an id has a "/".
-    const hasChosenName = limit.name !== undefined && !limit.name.includes("/");
-    return (
-      matchesPolicy || hasChosenName || limit.name === readLimitId({ ...limit, name: undefined })
-    );
-  });
-  if (kept.length === override.limits.length) return unchanged;
-
-  const limits = kept.length > 0 ? kept : undefined;
-  const isEmpty = limits === undefined && override.plan === undefined;
-  const exported = isEmpty ? undefined : ({ ...override, limits } as OverrideOptions);
-  return { exported, hadStaleLimits: true };
-}
-
-/**
- * Lists the overrides in force. If a temporary change covers one that lasts longer, it lists that one instead, since
- * the file must be right after the change has ended. The change itself stays in the log.
- */
-function* listLastingOverrides(
-  { policies, changes }: Control,
-  name: string,
-  nowMs: number,
-): Generator<ExportedOverride> {
-  const policy = policies.byName.get(name);
-  if (policy === undefined) return;
-  const filePolicy = policies.inFile(name, undefined) as PolicyDefinition | null;
-  const ids = filePolicy ? readPolicyIds(filePolicy) : undefined;
-
-  for (const override of overridesAt(policy, nowMs)) {
-    const { key } = override;
-    const temporary = override.until === undefined ? undefined : policies.findChange(name, key);
-    if (temporary?.kind !== "override") {
-      yield override;
-      continue;
-    }
-
-    // Rebuild the key's override from the file and its plan, without the temporary change.
-    const fileEntry = policies.inFile(name, key) as OverrideDefinition | null;
-    const planChange = changes.log.inForce({ kind: "plan", policy: name, key }, nowMs);
-    const fromFile = fileEntry ? policy.adaptOverride({ key, ...fileEntry }, { ids }) : undefined;
-    const below = layered(fromFile, planChange ? optionsOf(planChange) : undefined, undefined);
-
-    const lastsLonger = below !== undefined && untilOf(below) > endOf(temporary);
-    yield lastsLonger ? { ...below, isCovered: true } : override;
-  }
 }
 
 /** Collects a long text. It is encoded in chunks, so that no single step takes long. */

@@ -1,51 +1,68 @@
-// The remedy for a change that cannot be stored: the same change in the configuration file, which needs no Redis.
+// Changes at run time are stored in a shared log, usually in Redis. If that is down, an operator may still need to block
+// a key at once. So the error then says how to make the same edit in the configuration file, which needs no Redis.
 
+import type { LivePolicies } from "tidegate-control";
 import { NotStoredError } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
 import type { Edit } from "../../node/changes/edits.ts";
+import type { ChangeEntry } from "../../node/resources.ts";
 import type { ServiceNode } from "../../node/service-node.ts";
+import { type EditCall, recordEdit } from "./record-change.ts";
 
 const FILE = "the configuration file of each node, which reloads it within seconds";
 
-/** Adds the remedy to the rejection of a new policy or override, and returns any other error as it is. */
-export function withFileRemedy(error: unknown, node: ServiceNode, editOf: () => Edit): unknown {
-  if (!(error instanceof NotStoredError) || error.kind !== "not-stored") return error;
-  const remedy = describeRemedy(editOf(), node);
-  return remedy ? new ProblemError(error.kind, `${error.message}\n${remedy}`) : error;
+/** Stores an edit that sets a policy or an override. If the log cannot be written, it adds the remedy to the error. */
+export async function recordOrSuggestFile(call: EditCall, buildEdit: () => Edit): Promise<ChangeEntry> {
+  try {
+    return await recordEdit(call, buildEdit);
+  } catch (error) {
+    if (!(error instanceof NotStoredError) || error.kind !== "not-stored") throw error;
+
+    const remedy = describeRemedy(buildEdit(), call.node);
+    if (remedy === undefined) throw error;
+    throw new ProblemError(error.kind, `${error.message}\n${remedy}`);
+  }
 }
 
-function describeRemedy(
-  { kind, policy, key, value }: Edit,
-  { control: { policies }, servesExamples }: ServiceNode,
-): string | undefined {
-  // An entry in the file would not reach an application.
+/** Returns undefined if no edit of a file would help. */
+function describeRemedy(edit: Edit, { control, servesExamples }: ServiceNode): string | undefined {
+  const { policies } = control;
+  const { kind, policy, key } = edit;
+
+  // A policy from the code of an application reads no file.
   if (policies.codeOf(policy)) return undefined;
-  if (policies.sources?.[policy]?.isImported)
+  if (policies.sources?.[policy]?.isImported) {
     return "To change it now, edit its rule in envoy.files or on the server of envoy.xds.";
+  }
 
-  // Any other edit of the file would stay hidden behind an earlier change.
-  const isBlock = key !== undefined && "blocked" in value!;
-  if (!isBlock && policies.hasChange({ kind, policy, key })) return undefined;
+  // An earlier change at run time wins over the file, unless the file has a block.
+  if (!isBlock(edit) && policies.hasChange({ kind, policy, key })) return undefined;
 
-  if (servesExamples)
+  if (servesExamples) {
     return "To change it now, write your policies to tidegate.yaml. They replace the examples.";
+  }
   if (key === undefined) return `To change it now, edit policies.${policy} in ${FILE}.`;
+  return describeOverrideRemedy(edit, policies);
+}
 
+function describeOverrideRemedy(edit: Edit, policies: LivePolicies): string {
+  const lines = [`To ${isBlock(edit) ? "block the key" : "change it"} now, add this to ${FILE}.`];
+  if (!policies.inFile(edit.policy, undefined)) {
+    lines.push("This policy is not in the file, so add its limits too.");
+  }
+  if (policies.inFile(edit.policy, edit.key)) {
+    lines.push("Remove the key's other entry, in overrides or in the overridesFile.");
+  }
+  return [...lines, ...toYamlLines(edit)].join("\n");
+}
+
+function toYamlLines({ policy, key, value }: Edit): string[] {
   const fields = Object.entries({ key, ...value }).map(
     ([name, field]) => `${name}: ${JSON.stringify(field)}`,
   );
+  return ["policies:", `  ${policy}:`, "    overrides:", `      - { ${fields.join(", ")} }`];
+}
 
-  const lines = [`To ${isBlock ? "block the key" : "change it"} now, add this to ${FILE}.`];
-  if (!policies.inFile(policy, undefined))
-    lines.push("This policy is not in the file, so add its limits too.");
-  if (policies.inFile(policy, key))
-    lines.push("Remove the key's other entry, in overrides or in the overridesFile.");
-
-  return [
-    ...lines,
-    "policies:",
-    `  ${policy}:`,
-    "    overrides:",
-    `      - { ${fields.join(", ")} }`,
-  ].join("\n");
+function isBlock({ key, value }: Edit): boolean {
+  return key !== undefined && value !== null && "blocked" in value;
 }

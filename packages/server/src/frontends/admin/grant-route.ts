@@ -30,8 +30,13 @@ interface GrantFields {
   readonly periodEnd?: string;
 }
 
-/** It may also have the plan or the limits that a check has chosen. */
-interface KeyRequest {
+type GrantOptions = Omit<GrantFields, "key"> & { readonly id: string };
+
+/**
+ * The key, with any plan or limits with which it was last charged. Those may have another billing day than the limits
+ * of the policy, and so decide when the grant ends.
+ */
+interface LastRequest {
   readonly policy: string;
   readonly key: string;
 }
@@ -40,24 +45,10 @@ interface KeyRequest {
 export async function addGrant(call: EditCall, fields: GrantFields): Promise<ChangeEntry> {
   const { key, id = drawBytes(RANDOM_ID_BYTES).toString("hex"), ...options } = fields;
   const { name: policy } = findPolicy(call, call.pathParameter);
-  const { changes, policies } = call.node.control;
-  const target = { kind: "grant", policy, key: countedKey(key), grantId: id } as const;
+  const lastPlanOrLimits = await rememberedChoice(call.node.limiter, { policy, key });
+  const lastRequest = { policy, key, ...lastPlanOrLimits };
 
-  // The plan or limits with which the key was last charged may have another billing day than those of the policy.
-  const lastRequest = {
-    policy,
-    key,
-    ...(await rememberedChoice(call.node.limiter, { policy, key })),
-  };
-
-  await changes.update((log) => {
-    const existing = log.latest(target);
-    // A repeat is built too, although it is not stored, because this is what validates the request.
-    const grant = buildGrant(call, lastRequest, { ...options, id }, existing);
-    const edits = existing === undefined ? [{ ...target, value: grant, ...call.by }] : [];
-    return toChanges(log, edits, policies, sharedNowMs(call));
-  });
-  const change = showChange(changes.log, changes.log.latest(target)!);
+  const change = await recordGrant(call, lastRequest, { ...options, id });
 
   // The grant is saved, so the call must succeed even if the store fails now.
   const remaining = await readRemaining(call, lastRequest, id).catch(() => undefined);
@@ -65,26 +56,36 @@ export async function addGrant(call: EditCall, fields: GrantFields): Promise<Cha
   return { ...change, remaining, summary: `${change.summary}; ${formatNumber(remaining)} left` };
 }
 
+/** Writes the grant to the log, unless its id is there already. */
+async function recordGrant(call: EditCall, lastRequest: LastRequest, options: GrantOptions): Promise<ChangeEntry> {
+  const { changes, policies } = call.node.control;
+  const { policy, key } = lastRequest;
+  const target = { kind: "grant", policy, key: countedKey(key), grantId: options.id } as const;
+
+  await changes.update((log) => {
+    const existing = log.latest(target);
+    // A repeat is built too, although it is not stored, because this is what validates the request.
+    const grant = buildGrant(call, lastRequest, options, existing);
+    const edits = existing === undefined ? [{ ...target, value: grant, ...call.by }] : [];
+    return toChanges(log, edits, policies, sharedNowMs(call));
+  });
+  return showChange(changes.log, changes.log.latest(target)!);
+}
+
 /**
- * Validates a grant against the key's limits, and completes it.
+ * Validates a grant against the key's limits, and fills in its limit and its end.
  * @param existing the last change with the same id, if the request is a repeat.
  */
-function buildGrant(
-  call: EditCall,
-  lastRequest: KeyRequest,
-  options: Omit<GrantFields, "key"> & { readonly id: string },
-  existing: Change | undefined,
-) {
+function buildGrant(call: EditCall, lastRequest: LastRequest, options: GrantOptions, existing: Change | undefined) {
   const internals = contextOf(call.node.limiter);
   const earlier = existing === undefined ? undefined : toEarlierGrant(existing);
+
+  // resolve() finds the limits of a request: first with the last plan or limits, then as the key is configured.
   const lastLimits = resolve(internals, lastRequest).target.limits;
-  const current = resolve(internals, { policy: lastRequest.policy, key: lastRequest.key });
-  return buildServiceGrant(
-    internals,
-    current,
-    { ...options, at: sharedNowMs(call) },
-    { earlier, lastLimits },
-  );
+  const configured = resolve(internals, { policy: lastRequest.policy, key: lastRequest.key });
+
+  const at = sharedNowMs(call);
+  return buildServiceGrant(internals, configured, { ...options, at }, { earlier, lastLimits });
 }
 
 /** The change that undoes a grant has that grant in `before`. */
@@ -95,7 +96,7 @@ function toEarlierGrant({ after, before, isSet }: Change) {
 /** Returns the units left of the limit that a grant raises. After a downgrade, they can be fewer than the grant. */
 async function readRemaining(
   { node }: EditCall,
-  request: KeyRequest,
+  request: LastRequest,
   grantId: string,
 ): Promise<number | undefined> {
   const raisedName = findRaisedLimit(node.limiter, request, grantId);
@@ -109,7 +110,7 @@ async function readRemaining(
 /** Returns the name of the limit that a grant raises now. */
 function findRaisedLimit(
   limiter: Limiter,
-  request: KeyRequest,
+  request: LastRequest,
   grantId: string,
 ): string | undefined {
   const { entries } = contextOf(limiter);

@@ -1,28 +1,17 @@
 // The bodies of admin requests. Definitions have the schemas of the configuration file. So the API accepts the same
 // policies as the file, and an export is a valid file.
 
-import type { OverrideOptions, PolicyOptions } from "tidegate";
-import {
-  describeProblem,
-  type FieldPath,
-  formatPath,
-  MAX_UNITS,
-  requestError,
-} from "tidegate/internal/options";
-import { toIso, toMs } from "tidegate-control/base";
+import { MAX_UNITS } from "tidegate/internal/options";
 import {
   described,
   duration,
   type Entries,
   flag,
   list,
-  type OutputOf,
   optional,
   override,
   overrideEntries,
-  parse,
   parsePart,
-  policy,
   type Schema,
   section,
   text,
@@ -30,13 +19,10 @@ import {
   withRun,
 } from "tidegate-schema";
 import { about } from "../../base/json-schemas.ts";
-import { ProblemError } from "../../base/problem.ts";
 import { policyDefinition } from "../../node/resources.ts";
 
 /** The most overrides in a request, and on a page. */
 export const MAX_OVERRIDES = 1_000;
-const MAX_PROBLEMS_SHOWN = 10;
-const MAX_FIELD_LENGTH = 200;
 
 /** A string that is not blank and has no control characters. */
 function line(maxLength: number): Schema<string> {
@@ -144,46 +130,3 @@ export const batchRequest = changeBody("BatchRequest", {
   remove: batchOf(key, "keys", "Keys whose overrides are removed"),
 });
 
-/**
- * Validates a body, or a part of one.
- * @param pathOf maps the path of each problem to the one that the caller is shown.
- * @throws ProblemError with a line for each problem.
- */
-export function readBody<S extends Schema>(
-  schema: S,
-  body: unknown,
-  pathOf = (path: FieldPath) => path,
-): OutputOf<S> {
-  const { value, problems } = parse(schema, body);
-  if (problems.length === 0) return value;
-
-  const shown = problems
-    .slice(0, MAX_PROBLEMS_SHOWN)
-    .map((problem) => ({ ...problem, path: pathOf(problem.path) }));
-  const field = formatPath(shown[0]!.path).slice(0, MAX_FIELD_LENGTH) || undefined;
-  const lines = shown.map((problem) =>
-    describeProblem(problem.path.length > 0 ? problem : { ...problem, path: ["The body"] }),
-  );
-  throw new ProblemError("invalid-request", lines.join("\n"), field);
-}
-
-/** Turns `for` into `until`, and validates the override against the limits and plans of its policy. */
-export function readOverride(
-  { limits, plans }: PolicyOptions,
-  { for: durationMs, ...fields }: OverrideOptions & { readonly for?: number },
-  nowMs: number,
-): OverrideOptions {
-  if (durationMs !== undefined && fields.until !== undefined) {
-    throw requestError("until", 'left out when "for" is set', fields.until);
-  }
-  const override =
-    durationMs === undefined ? fields : { ...fields, until: toIso(nowMs + durationMs) };
-
-  // The paths of the problems begin with ["overrides", 0], which the request does not have.
-  readBody(policy, { limits, plans, overrides: [override] }, (path) => path.slice(2));
-
-  if (override.until !== undefined && toMs(override.until) <= nowMs) {
-    throw requestError("until", "in the future", override.until);
-  }
-  return override;
-}

@@ -1,5 +1,12 @@
-// Runs the limiter calls for the descriptors of one request from Envoy: first the refunds, then the peeks and charges,
-// and last the checks, all or nothing. Each outcome is written into its call, which saves allocations on the hot path.
+// Runs the limiter calls for one request from Envoy. A request has several descriptors, such as [user=42] and
+// [path=/login], and each has become a call of one of four kinds. They run in this order:
+//
+//   refund   gives units back, and never denies the request
+//   peek     takes nothing, and denies the request if no unit is left
+//   charge   takes its cost even if it is denied
+//   check    takes its cost only if all calls of the request are allowed
+//
+// Each outcome is written into its call, which saves allocations on the hot path.
 
 import type { CheckRequest, Decision, Limiter } from "tidegate";
 import { chargeAfterwards, countCheckSteps, peekBeforeCharge } from "tidegate/internal/service";
@@ -8,8 +15,8 @@ import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 /** The limiter call for one descriptor. Only this file writes its mutable fields. */
 export interface DescriptorCall {
   /**
-   * A "charge" is taken even if it is denied. Envoy may report a cost after the response, and that call looks like any
-   * other. If it took nothing, the last units of a limit would never be used up.
+   * Envoy may report a cost after the response, and that looks like any other request. Such a cost is a "charge": if a
+   * denial took nothing, the last units of a limit would never be used up.
    */
   readonly kind: "check" | "peek" | "charge" | "refund";
   readonly request: CheckRequest & { readonly policy: string };
@@ -78,15 +85,13 @@ async function askInSteps(
   const alternatives = calls.filter(isAlternative);
   if (alternatives.length > 1) await markExhausted(limiter, alternatives);
 
-  // An exhausted alternative is skipped, unless it reports a cost that has already been spent.
-  const active = calls.filter((call) => call.kind === "charge" || call.alternative !== "exhausted");
+  const active = calls.filter(isActive);
   const peeksAndCharges = active.filter(isPeekOrCharge);
-  const checks = active.filter(isCheck);
-
   await decideEach(peeksAndCharges, ({ kind, request }) =>
     kind === "charge" ? chargeAfterwards(limiter, request) : peekBeforeCharge(limiter, request),
   );
 
+  const checks = active.filter(isCheck);
   if (calls.some(({ isDenied }) => isDenied)) {
     // The request is denied, so the checks must take nothing. Peek anyway, because one may have a longer wait.
     await decideEach(checks, ({ request }) => peekBeforeCharge(limiter, request));
@@ -96,6 +101,11 @@ async function askInSteps(
 
   if (checks.length > 0) await checkTogether(limiter, checks);
   report(peeksAndCharges, checks);
+}
+
+/** An exhausted alternative is skipped, unless it reports a cost that has already been spent. */
+function isActive({ kind, alternative }: DescriptorCall): boolean {
+  return kind === "charge" || alternative !== "exhausted";
 }
 
 /** Decides the calls in parallel, and independently of each other. */
@@ -109,17 +119,21 @@ function decideEach(
 /** Takes the costs of all checks, or of none. */
 function checkTogether(limiter: Limiter, checks: readonly DescriptorCall[]): NowOrLater<void> {
   // A single request is faster than a list of one.
-  const only = checks.length === 1 ? checks[0] : undefined;
-  const requests = only?.request ?? checks.map(({ request }) => request);
+  if (checks.length === 1) return checkAlone(limiter, checks[0]!);
 
-  return andThen(limiter.checkNow(requests) ?? limiter.check(requests), (decision) => {
-    if (only !== undefined) return recordDecision(only, decision);
-
+  const requests = checks.map(({ request }) => request);
+  return andThen(limiter.checkNow(requests) ?? limiter.check(requests), ({ parts }) => {
     for (let index = 0; index < checks.length; index += 1) {
-      const partDecision = decision.parts?.[index];
-      if (partDecision !== undefined) recordDecision(checks[index]!, partDecision);
+      const decision = parts?.[index];
+      if (decision !== undefined) recordDecision(checks[index]!, decision);
     }
   });
+}
+
+/** checkNow() decides from memory, without a promise. It returns undefined if the store must be asked. */
+function checkAlone(limiter: Limiter, call: DescriptorCall): NowOrLater<void> {
+  const decided = limiter.checkNow(call.request) ?? limiter.check(call.request);
+  return andThen(decided, (decision) => recordDecision(call, decision));
 }
 
 /** Marks the alternatives that have no room. If none has room, all stay open, so that they deny the request. */

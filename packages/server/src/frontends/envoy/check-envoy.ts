@@ -9,24 +9,15 @@ import {
   type LimiterSettings,
   requirePolicy,
 } from "../../node/policy-settings.ts";
-import type { ProxyUse } from "../proxy-policy.ts";
-import type { DescriptorRule, Domain, EnvoySettings } from "./envoy-settings.ts";
+import type { Domain, EnvoySettings } from "./envoy-settings.ts";
+import { findPolicyUses, type PolicyUse } from "./policy-uses.ts";
 import { isTokenBucket } from "./quota/quota-rules.ts";
 import { checkXds } from "./xds-settings.ts";
-
-/** The settings of a domain that name a policy for limit overrides, the limits that Envoy itself sends. */
-const OVERRIDE_SETTINGS = ["overridePolicy", "shadowOverridePolicy"] as const;
 
 const MIXED_UNITS_WARNING =
   "limits both requests and a unit, in a domain with chargeDenied. If the cost comes after the response, the " +
   "request is only counted then, so parallel and failed requests are not limited. " +
   "Use two policies with two descriptors (docs/envoy.md#costs-after-the-response)";
-
-/** A setting of a domain, or of one of its rules, that names a policy. */
-export interface PolicyUse extends ProxyUse {
-  readonly setting: "policy" | (typeof OVERRIDE_SETTINGS)[number] | "replaces";
-  readonly policy: string;
-}
 
 export function checkEnvoy(settings: EnvoySettings & LimiterSettings, loading: Loading): void {
   const { domains = {}, quotas = [], xds } = settings.envoy ?? {};
@@ -61,18 +52,24 @@ function checkDomain(
     requirePolicy(settings, [...path, setting], policy, loading);
   }
 
-  if (domain.chargeDenied) {
-    for (const policy of policiesOf(uses.filter((use) => use.setting === "policy"))) {
-      if (!mixesUnits(settings, policy)) continue;
-      loading.warnings.push(`the policy ${show(policy)} ${MIXED_UNITS_WARNING}`);
-    }
-  }
+  if (domain.chargeDenied) warnOfMixedUnits(uses, settings, loading);
+  warnOfUselessReplaces(name, uses, loading);
+}
 
+function warnOfMixedUnits(uses: readonly PolicyUse[], settings: LimiterSettings, loading: Loading): void {
+  for (const policy of policiesOf(uses.filter((use) => use.setting === "policy"))) {
+    if (!mixesUnits(settings, policy)) continue;
+    loading.warnings.push(`the policy ${show(policy)} ${MIXED_UNITS_WARNING}`);
+  }
+}
+
+/** A rule that `replaces` a policy turns it off for the request. That needs a rule of the domain which uses it. */
+function warnOfUselessReplaces(domainName: string, uses: readonly PolicyUse[], loading: Loading): void {
   const deciding = policiesOf(uses.filter((use) => use.setting !== "replaces"));
   for (const policy of policiesOf(uses)) {
     if (deciding.has(policy)) continue;
     loading.unused.push(
-      `replaces has no effect: the domain ${show(name)} has no rule with the policy ${show(policy)}`,
+      `replaces has no effect: the domain ${show(domainName)} has no rule with the policy ${show(policy)}`,
     );
   }
 }
@@ -103,31 +100,6 @@ function mixesUnits({ policies }: LimiterSettings, name: string): boolean {
   return (
     limits.some(({ unit }) => unit === undefined) && limits.some(({ unit }) => unit !== undefined)
   );
-}
-
-export function overridePoliciesOf(domain: Domain): string[] {
-  return OVERRIDE_SETTINGS.flatMap((setting) => domain[setting] ?? []);
-}
-
-export function findPolicyUses(name: string, domain: Domain): PolicyUse[] {
-  const path = ["envoy", "domains", name];
-  const overrideUses = OVERRIDE_SETTINGS.flatMap((setting): PolicyUse[] => {
-    const policy = domain[setting];
-    return policy === undefined ? [] : [{ path, setting, policy }];
-  });
-  return [...overrideUses, ...findUsesInRules(domain.descriptors, path)];
-}
-
-function* findUsesInRules(
-  rules: readonly DescriptorRule[],
-  parentPath: Path,
-): Generator<PolicyUse> {
-  for (const [index, { policy, plan, unit, replaces = [], descriptors = [] }] of rules.entries()) {
-    const path = [...parentPath, "descriptors", index];
-    if (policy !== undefined) yield { path, setting: "policy", policy, plan, unit };
-    for (const replaced of replaces) yield { path, setting: "replaces", policy: replaced };
-    yield* findUsesInRules(descriptors, path);
-  }
 }
 
 function policiesOf(uses: readonly PolicyUse[]): Set<string> {

@@ -9,7 +9,10 @@ import type { Misses } from "./misses.ts";
 import type { Descriptor, RateLimitRequest } from "./read-request.ts";
 import { findRule, type IndexedDomain } from "./rule-tree.ts";
 
-/** Returns a call for each descriptor, in order; undefined for a descriptor without a limit. */
+/**
+ * Returns a call for each descriptor, in order; undefined for a descriptor without a limit.
+ * @param misses is told of each descriptor that is not limited as Envoy has asked.
+ */
 export function buildCalls(
   request: RateLimitRequest,
   domain: IndexedDomain,
@@ -39,9 +42,13 @@ export function buildCalls(
       replacedPolicies ??= [];
       replacedPolicies.push(...replaces);
     }
-    const target =
-      policy === undefined ? undefined : { policy, key: match.key, plan, unit, alternative };
-    calls.push(target === undefined ? undefined : buildCall(descriptor, request, domain, target));
+    if (policy === undefined) {
+      // A rule without a policy leaves its descriptors unlimited on purpose.
+      calls.push(undefined);
+      continue;
+    }
+    const target = { policy, key: match.key, plan, unit, alternative };
+    calls.push(buildCall(descriptor, request, domain, target));
   }
 
   const remaining = replacedPolicies ? dropReplaced(calls, replacedPolicies) : calls;

@@ -1,14 +1,13 @@
 // The Envoy frontend: its rate limit service and its quota service, on the gRPC port. This file is loaded with
 // every configuration, so the services are imported only if the section `envoy` is set.
 
-import type { KeyForm } from "tidegate-control";
 import { listFirstNames } from "../../base/words.ts";
 import type { CommonSettings, Frontend, FrontendContext, OpenFrontend } from "../frontend.ts";
-import { joinedForm, type KeyPart, singleForm } from "../key-forms.ts";
 import { proxyProblems } from "../proxy-policy.ts";
-import { checkEnvoy, findPolicyUses, overridePoliciesOf, type PolicyUse } from "./check-envoy.ts";
+import { checkEnvoy } from "./check-envoy.ts";
+import { groupUsesByPolicy } from "./policy-uses.ts";
+import { listKeyForms } from "./envoy-key-forms.ts";
 import {
-  type DescriptorRule,
   type EnvoySection,
   type EnvoySettings,
   envoySchema,
@@ -42,18 +41,7 @@ export const envoyFrontend: Frontend<typeof envoySchema> = {
     };
   },
 
-  keyForms({ envoy }) {
-    const domainForms = Object.entries(envoy?.domains ?? {}).flatMap(([name, domain]) => [
-      ...formsOfRules(`the Envoy domain ${name}`, domain.descriptors, []),
-      ...overridePoliciesOf(domain).map((policy) => formOfOverrides(name, policy)),
-    ]);
-    const quotaForms = (envoy?.quotas ?? []).map(({ policy, key }, index): KeyForm => {
-      if (key === undefined) return singleForm(`envoy.quotas[${index}]`, policy, "all");
-      // The key is a value that Envoy sends, so it can be any string.
-      return { policy, description: "", fits: () => true };
-    });
-    return [...domainForms, ...quotaForms];
-  },
+  keyForms: listKeyForms,
 
   async open(context, { envoy }) {
     return envoy === undefined ? undefined : openEnvoy(context, envoy);
@@ -73,7 +61,7 @@ export async function openEnvoy(
   const { RateLimitService } = await import("./rate-limit-service.ts");
   const { QuotaService } = await import("./quota/quota-service.ts");
 
-  // xDS changes the settings of the running service, so it cannot begin before start().
+  // xDS, by which a control plane sends limits, changes the settings of the running service. So it begins in start().
   let xds: XdsLimits | undefined;
   const isWaitingForXds = () => (xds === undefined ? envoy.xds !== undefined : xds.isWaiting);
 
@@ -105,47 +93,3 @@ export async function openEnvoy(
   };
 }
 
-type UsesByPolicy = ReadonlyMap<string, readonly PolicyUse[]>;
-
-/** Each policy is validated separately, and there may be thousands of policies and of rules. */
-const usesCache = new WeakMap<EnvoySection, UsesByPolicy>();
-
-/** Returns the settings that let a policy decide descriptors. */
-function groupUsesByPolicy(envoy: EnvoySection): UsesByPolicy {
-  const cached = usesCache.get(envoy);
-  if (cached !== undefined) return cached;
-
-  const uses = Object.entries(envoy.domains)
-    .flatMap(([name, domain]) => findPolicyUses(name, domain))
-    .filter(({ setting }) => setting !== "replaces");
-  const grouped = Map.groupBy(uses, ({ policy }) => policy);
-  usesCache.set(envoy, grouped);
-  return grouped;
-}
-
-/** Returns the form of the keys that each rule builds: a part for each entry whose values are counted separately. */
-function formsOfRules(
-  source: string,
-  rules: readonly DescriptorRule[],
-  parentParts: readonly KeyPart[],
-): KeyForm[] {
-  return rules.flatMap(({ key, value = "*", shared, policy, descriptors = [] }) => {
-    const isCountedByValue = value.includes("*") && !shared;
-    const parts = isCountedByValue ? [...parentParts, `header:${key}` as const] : parentParts;
-    const childForms = formsOfRules(source, descriptors, parts);
-    if (policy === undefined) return childForms;
-
-    const form =
-      parts.length > 0 ? joinedForm(source, policy, parts) : singleForm(source, policy, "*");
-    return [form, ...childForms];
-  });
-}
-
-function formOfOverrides(domain: string, policy: string): KeyForm {
-  return {
-    policy,
-    description: `the limit overrides of the Envoy domain ${domain}, whose keys are NAME|VALUE|WINDOW`,
-    // A pattern, the hash of a long key, or a key with at least three parts.
-    fits: (key) => key.includes("*") || key.startsWith("sha256:") || key.split("|").length >= 3,
-  };
-}

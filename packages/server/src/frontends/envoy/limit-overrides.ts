@@ -1,10 +1,12 @@
-// Limit overrides: a descriptor may carry its own limit, such as 10 per minute, which then replaces the limit of its
-// rule. Each becomes a fixed window that is passed to the limiter with the request.
+// Limit overrides. Envoy describes a request by descriptors, such as [user=42, path=/login], and configured rules give
+// each a policy. A descriptor may also carry its own limit, such as 10 per minute, which then replaces that of its rule.
+// Such an override becomes a fixed window that is passed to the limiter with the request.
 
-import type { Limit, Limiter } from "tidegate";
+import type { Limit, LimitDescription, Limiter, PolicyDescription } from "tidegate";
 import { requestError } from "tidegate/internal/options";
 import type { DescriptorCall } from "./ask-limiter.ts";
 import { buildDescriptorKey } from "./descriptor-key.ts";
+import type { DescriptorRule } from "./envoy-settings.ts";
 import type { DescriptorEntry, LimitOverride } from "./read-request.ts";
 import { findRule, type IndexedDomain } from "./rule-tree.ts";
 import { UNITS, windowOf } from "./units.ts";
@@ -26,11 +28,7 @@ export function resolveOverride(
   limiter: Limiter,
 ): ResolvedOverride {
   if (overridePolicy === undefined) {
-    throw requestError(
-      "overridePolicy",
-      "set in the domain, to a policy without gossip",
-      undefined,
-    );
+    throw requestError("overridePolicy", "set in the domain, to a policy without gossip", undefined);
   }
   const unit = UNITS.find(({ code }) => code === override.unit);
   if (unit === undefined) throw requestError("unit", "a unit from SECOND to YEAR", override.unit);
@@ -39,23 +37,38 @@ export function resolveOverride(
   const windowMs = 1_000 * unit.seconds * override.multiplier;
   const limit = { algorithm: "fixed-window", limit: override.requests, window } as const;
 
+  // Two settings of the domain let the descriptor's rule decide where the override counts.
+  let policy = overridePolicy;
   const match = shareCounts || shadowOverridePolicy ? findRule(tree, entries) : undefined;
-  const rulePolicy = match?.rule.policy;
-  const description = rulePolicy === undefined ? undefined : limiter.describe(rulePolicy);
+  if (match?.rule.policy !== undefined) {
+    const rulePolicy = limiter.describe(match.rule.policy);
 
-  // With `shareCounts`, the override continues the rule's counter, if that is a single fixed window of this length.
-  if (shareCounts && match !== undefined && rulePolicy !== undefined) {
-    const ruleLimit = description?.limits.length === 1 ? description.limits[0] : undefined;
-    const isSameWindow = ruleLimit?.algorithm === "fixed-window" && ruleLimit.windowMs === windowMs;
-    if (isSameWindow && match.rule.plan === undefined && match.rule.unit === undefined) {
-      return { policy: rulePolicy, key: match.key, limits: [{ ...limit, name: ruleLimit.name }] };
+    const shared = shareCounts ? findSharedLimit(match.rule, rulePolicy, windowMs) : undefined;
+    if (shared !== undefined) {
+      return { policy: match.rule.policy, key: match.key, limits: [{ ...limit, name: shared.name }] };
     }
+    // A rule in shadow mode denies nothing, and so neither should its override.
+    if (rulePolicy.shadow && shadowOverridePolicy !== undefined) policy = shadowOverridePolicy;
   }
 
-  const shadowPolicy = description?.shadow ? shadowOverridePolicy : undefined;
   // The key includes the window, so that equal entries can have one limit per second and another per day.
   const key = buildDescriptorKey([...entries.flatMap(({ key, value }) => [key, value]), window]);
-  return { policy: shadowPolicy ?? overridePolicy, key, limits: [limit] };
+  return { policy, key, limits: [limit] };
+}
+
+/**
+ * Returns the limit of a rule, if an override can continue its counter. For example, an override of 20 per minute can
+ * continue a rule of 10 per minute, but not one of 10 per hour.
+ */
+function findSharedLimit(
+  rule: DescriptorRule,
+  { limits }: PolicyDescription,
+  windowMs: number,
+): LimitDescription | undefined {
+  if (rule.plan !== undefined || rule.unit !== undefined || limits.length !== 1) return undefined;
+
+  const limit = limits[0];
+  return limit?.algorithm === "fixed-window" && limit.windowMs === windowMs ? limit : undefined;
 }
 
 /** Calls with the same policy and key share a counter, so they need the same limit. Gives them the lowest override. */

@@ -1,19 +1,18 @@
-// envoy.service.ratelimit.v3.RateLimitService: Envoy sends the descriptors of a request, and gets a verdict on each.
-// Here, an "rpc" is that exchange with Envoy, and a "call" is what one descriptor asks of the limiter.
+// envoy.service.ratelimit.v3.RateLimitService. Envoy sends a domain, which selects a set of rules, and descriptors of a
+// request, such as [user=42]. It gets a verdict on each. Here, an "rpc" is that exchange with Envoy, and a "call" is what
+// one descriptor asks of the limiter.
 //
 // After a gRPC error, Envoy allows the request by default. So any fault that Envoy's client could cause is answered
-// with a denial. Only a ProblemError becomes a gRPC error: a wrong token or permission, or an rpc before xDS has sent
-// limits.
+// with a denial. Only a ProblemError becomes a gRPC error: a wrong token or permission, or an rpc that comes before a
+// control plane has sent its limits (xDS).
 
+import type { Decision } from "tidegate";
 import {
-  DEFAULT_TIMEOUT_MS,
   MAX_LIST_REQUESTS,
-  MAX_TIMEOUT_MS,
   requestError,
   show,
 } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
-import { withDefaultTimeout } from "tidegate/internal/service";
 import type { Caller } from "../../access/caller.ts";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 import { ProblemError } from "../../base/problem.ts";
@@ -22,7 +21,7 @@ import { statusOf } from "../../net/http2/error-status.ts";
 import type { ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
 import type { FrontendContext, GrpcService } from "../frontend.ts";
-import { type AskOptions, askLimiter, countSteps, type DescriptorCall } from "./ask-limiter.ts";
+import { askLimiter, type DescriptorCall } from "./ask-limiter.ts";
 import { buildCalls } from "./descriptor-calls.ts";
 import { toBytes } from "./descriptor-key.ts";
 import type { EnvoySection } from "./envoy-settings.ts";
@@ -30,6 +29,7 @@ import { createMisses, type Misses } from "./misses.ts";
 import { type RateLimitRequest, readRequest } from "./read-request.ts";
 import { RequestReports } from "./request-reports.ts";
 import { createRuleTree, type IndexedDomain } from "./rule-tree.ts";
+import { StoreTimeouts } from "./store-timeouts.ts";
 import {
   type DescriptorStatus,
   type NumberHeaders,
@@ -39,11 +39,6 @@ import {
 
 const SERVICE = "envoy.service.ratelimit.v3.RateLimitService";
 const METHOD = "ShouldRateLimit";
-
-/** The share of Envoy's timeout for which the service waits for the store. */
-const STORE_SHARE = 0.8;
-/** Timeouts are rounded down to a multiple of this, because the limiter keeps a circuit breaker for each. */
-const TIMEOUT_STEP_MS = 10;
 
 const ALLOWED: DescriptorStatus = { isDenied: false };
 const DENIED: DescriptorStatus = { isDenied: true };
@@ -89,9 +84,9 @@ export class RateLimitService implements GrpcService {
   readonly #context: FrontendContext;
   readonly #isWaitingForXds: () => boolean;
   readonly #extension: ResponseExtension | undefined;
+  /** Reports whatever is not limited as Envoy has asked. */
   readonly #misses: Misses;
-  readonly #defaultOptions: AskOptions;
-  readonly #optionsByTimeout = new Map<number, AskOptions>();
+  readonly #timeouts: StoreTimeouts;
   readonly #observeDuration: (durationMs: number) => void;
   #domains: ReadonlyMap<string, IndexedDomain>;
 
@@ -104,11 +99,11 @@ export class RateLimitService implements GrpcService {
     this.#observeDuration = context.metrics.timer("grpc", METHOD);
 
     const reports = new RequestReports(context.node.telemetry);
-    this.#defaultOptions = {
+    this.#timeouts = new StoreTimeouts(context.node, {
       limiter: context.limiter,
       refundFailed: (error) => this.#misses.failedRefund(messageOf(error)),
       report: (unreported, checks) => reports.report(unreported, checks),
-    };
+    });
   }
 
   reload(envoy: EnvoySection | undefined): void {
@@ -134,20 +129,15 @@ export class RateLimitService implements GrpcService {
 
     const finish = this.#extension?.prepare(message);
     const write = () => {
-      const statuses = calls.map(this.#toStatus);
-      const response = writeResponse(
-        statuses,
-        domain.headers !== false,
-        this.#extension?.numberHeaders,
-      );
+      const response = this.#encodeResponse(calls, domain);
       return finish ? finish(response, { request, domain, calls }) : response;
     };
     if (permitted.length === 0) return write();
 
     const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, rpc.metadata);
-    const options = this.#chooseOptions(permitted, rpc.head.timeoutMs ?? 0);
+    const options = this.#timeouts.optionsFor(permitted, rpc.head.timeoutMs ?? 0);
     return andThen(askLimiter(permitted, options), () => {
-      endSpan?.(STATUS.ok, (permitted.find(({ isDenied }) => isDenied) ?? permitted[0])?.decision);
+      endSpan?.(STATUS.ok, decisionForSpan(permitted));
       return write();
     });
   }
@@ -217,22 +207,9 @@ export class RateLimitService implements GrpcService {
     return permitted;
   }
 
-  /**
-   * The store gets most of Envoy's timeout. It never gets less than the default, or a caller could force a fail-open.
-   */
-  #chooseOptions(calls: readonly DescriptorCall[], envoyTimeoutMs: number): AskOptions {
-    const { limiter, node } = this.#context;
-    if (!node.isShared) return this.#defaultOptions;
-
-    const timeoutMs = toStoreTimeout(envoyTimeoutMs, countSteps(calls, limiter));
-    if (timeoutMs <= DEFAULT_TIMEOUT_MS) return this.#defaultOptions;
-
-    let options = this.#optionsByTimeout.get(timeoutMs);
-    if (options === undefined) {
-      options = { ...this.#defaultOptions, limiter: withDefaultTimeout(limiter, timeoutMs) };
-      this.#optionsByTimeout.set(timeoutMs, options);
-    }
-    return options;
+  #encodeResponse(calls: AnsweredRequest["calls"], domain: IndexedDomain): Buffer {
+    const sendsLimitHeaders = domain.headers !== false;
+    return writeResponse(calls.map(this.#toStatus), sendsLimitHeaders, this.#extension?.numberHeaders);
   }
 
   readonly #toStatus = (call: DescriptorCall | undefined): DescriptorStatus => {
@@ -241,17 +218,17 @@ export class RateLimitService implements GrpcService {
     const { limiter, node } = this.#context;
     const { isDenied, decision, request } = call;
     // A reload may have removed the policy during the call.
-    if (decision === undefined || !node.control.policies.byName.has(request.policy))
+    if (decision === undefined || !node.control.policies.byName.has(request.policy)) {
       return { isDenied };
+    }
     return { isDenied, decision, description: describeDecision(limiter, decision, request) };
   };
 }
 
-/** Returns the timeout of each round trip to the store. For example, 100 ms and 3 round trips give 20 ms. */
-function toStoreTimeout(envoyTimeoutMs: number, roundTrips: number): number {
-  const roundTripMs = STORE_SHARE * (envoyTimeoutMs / roundTrips);
-  const roundedMs = TIMEOUT_STEP_MS * Math.floor(roundTripMs / TIMEOUT_STEP_MS);
-  return Math.min(roundedMs, MAX_TIMEOUT_MS);
+/** A trace shows one decision for an rpc: its first denial, or else its first decision. */
+function decisionForSpan(calls: readonly DescriptorCall[]): Decision | undefined {
+  const call = calls.find(({ isDenied }) => isDenied) ?? calls[0];
+  return call?.decision;
 }
 
 /** Returns the domains by their names as requests spell them: one character for each byte. */

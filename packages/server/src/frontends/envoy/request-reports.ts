@@ -3,6 +3,9 @@
 // Under a budget, such as tokens of a language model, Envoy makes two calls for a request: a peek with a cost of 0, and
 // after the response a charge of the true cost. Nothing marks the second call, so this file guesses. A wrong guess
 // never changes a decision. See docs/design/envoy.md.
+//
+//   peek, then charge of 300   the peek counts the request, and the charge only adds 300 units
+//   charge of 300 alone        the charge counts the request, with its 300 units
 
 import type { Decision } from "tidegate";
 import type { ServiceTelemetry } from "tidegate-control";
@@ -50,8 +53,9 @@ export class RequestReports {
   #takeNewCalls(calls: readonly DecidedCall[]): DecidedCall[] {
     const newCalls: DecidedCall[] = [];
     for (const call of calls) {
-      const followsPeek = this.#expectedCharges.includes(call);
+      const followsPeek = this.#expectedCharges.expects(call);
       this.#expectedCharges.update(call);
+      // An exhausted alternative is a limit that the request did not need, because another one had room.
       if (!followsPeek && call.alternative !== "exhausted") newCalls.push(call);
     }
     return newCalls;
@@ -81,7 +85,8 @@ class ExpectedCharges {
     this.#telemetry = telemetry;
   }
 
-  includes({ kind, request }: DescriptorCall): boolean {
+  /** Whether this call is probably the charge that follows a peek. */
+  expects({ kind, request }: DescriptorCall): boolean {
     if (kind !== "charge") return false;
     const policy = this.#telemetry.policies.get(request.policy);
     return policy !== undefined && (this.#byPolicy.get(policy) ?? 0) > 0;

@@ -81,15 +81,15 @@ export function findRule(
   return rule === undefined ? undefined : { rule, key: buildDescriptorKey(keyValues) };
 }
 
-interface Mismatch {
-  /** The rules of the entries before the first one without a rule. */
+interface Trace {
+  /** The rule of each entry, up to the first entry that has none. */
   readonly matched: readonly DescriptorRule[];
   /** Whether there are rules for that entry's key, though not for its value. */
   readonly isKeyKnown: boolean;
 }
 
-/** Explains why findRule() has found nothing. */
-export function findMismatch(tree: RuleTree, entries: readonly DescriptorEntry[]): Mismatch {
+/** Follows the entries as far as they have rules. It is for reports; findRule() walks the tree without this list. */
+export function traceRules(tree: RuleTree, entries: readonly DescriptorEntry[]): Trace {
   const matched: DescriptorRule[] = [];
   let level = tree;
 

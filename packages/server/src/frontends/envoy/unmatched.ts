@@ -5,7 +5,7 @@ import { nearest, show } from "tidegate/internal/options";
 import type { FrontendContext } from "../frontend.ts";
 import type { DescriptorRule } from "./envoy-settings.ts";
 import type { DescriptorEntry } from "./read-request.ts";
-import { findMismatch, type IndexedDomain } from "./rule-tree.ts";
+import { traceRules, type IndexedDomain } from "./rule-tree.ts";
 
 /** Clients may choose the keys, so the number of messages of each kind in a period is bounded, as is their size. */
 const MAX_MESSAGES = 5;
@@ -28,24 +28,23 @@ export class UnmatchedReport {
     const { logger, node } = this.#context;
     this.#startPeriodIfDue();
 
-    const { matched, isKeyKnown } = findMismatch(domain.tree, entries);
+    const { matched, isKeyKnown } = traceRules(domain.tree, entries);
     const keys = entries.slice(0, MAX_KEYS).map(({ key }) => key.slice(0, MAX_KEY_LENGTH));
     const id = `${domainName} ${keys}`;
+
     const messages = isKeyKnown ? this.#unknownValueMessages : this.#unknownKeyMessages;
+    const earlier = messages.get(id);
+    if (earlier === undefined && messages.size >= MAX_MESSAGES) return;
+    const message = earlier ?? describeUnmatched(domainName, domain, keys, matched);
+    messages.set(id, message);
 
-    let message = messages.get(id);
-    if (message === undefined) {
-      if (messages.size >= MAX_MESSAGES) return;
-      message =
-        `a descriptor with the keys ${formatKeys(keys)} matches no rule of the domain ${show(domainName)}, ` +
-        `so it has no limit; ${describeNearestRule(domain, matched, keys[matched.length] ?? "")}`;
-      messages.set(id, message);
+    if (!isKeyKnown) {
+      // An unknown key is probably a mistake. The dashboard shows it for as long as it recurs.
+      node.control.problems.recur("envoy", id, message);
+    } else if (earlier === undefined) {
       // Rules for only some values are common, so an unknown value gets just one line in the log.
-      if (isKeyKnown) logger.info({}, message);
+      logger.info({}, message);
     }
-
-    // An unknown key is probably a mistake. The dashboard shows it for as long as it recurs.
-    if (!isKeyKnown) node.control.problems.recur("envoy", id, message);
   }
 
   #startPeriodIfDue(): void {
@@ -56,6 +55,19 @@ export class UnmatchedReport {
     this.#unknownValueMessages.clear();
     this.#periodEndMs = timers.now() + PERIOD_MS;
   }
+}
+
+function describeUnmatched(
+  domainName: string,
+  domain: IndexedDomain,
+  keys: readonly string[],
+  matched: readonly DescriptorRule[],
+): string {
+  const unmatchedKey = keys[matched.length] ?? "";
+  return (
+    `a descriptor with the keys ${formatKeys(keys)} matches no rule of the domain ${show(domainName)}, ` +
+    `so it has no limit; ${describeNearestRule(domain, matched, unmatchedKey)}`
+  );
 }
 
 /** @param matched the rules of the entries before the one with `unmatchedKey`. */

@@ -96,31 +96,33 @@ function authorize(
 }
 
 /** If the header names no plan of the policy, the endpoint's own plan or the policy's limits still apply. */
-function choosePlan(
+function choosePlan(context: FrontendContext, endpoint: ForwardAuthEndpoint, request: IncomingMessage): string | undefined {
+  const { policy, plan: defaultPlan, planHeader } = endpoint;
+  if (planHeader === undefined) return defaultPlan;
+
+  const sent = request.headers[planHeader.toLowerCase()]?.toString();
+  const plans = context.node.control.policies.byName.get(policy)?.definition.plans ?? {};
+  if (sent && Object.hasOwn(plans, sent)) return sent;
+
+  // A missing header is normal if the endpoint has a default plan.
+  if (sent || defaultPlan === undefined) reportPlanHeader(context, endpoint, pathOf(request), sent);
+  return defaultPlan;
+}
+
+/** Shows on the dashboard that the header with the plan is missing, or names an unknown plan. */
+function reportPlanHeader(
   { node }: FrontendContext,
   { policy, plan, planHeader }: ForwardAuthEndpoint,
-  request: IncomingMessage,
-): string | undefined {
-  if (planHeader === undefined) return plan;
-
-  const { policies, problems } = node.control;
-  const sent = request.headers[planHeader.toLowerCase()]?.toString();
-  const plans = policies.byName.get(policy)?.definition.plans ?? {};
-  if (sent && Object.hasOwn(plans, sent)) return sent;
-  // A missing header is normal if the endpoint has a default plan.
-  if (!sent && plan !== undefined) return plan;
-
-  const path = pathOf(request);
+  path: string,
+  sent: string | undefined,
+): void {
   const received = sent
     ? `${show(sent)} in ${planHeader}, which is not a plan of ${policy}`
     : `no ${planHeader}`;
   const effect = plan === undefined ? "the limits of the policy apply" : `the plan ${plan} applies`;
-  problems.recur(
-    "forward-auth",
-    `${path} ${Boolean(sent)}`,
-    `${path} received ${received}; ${effect}`,
-  );
-  return plan;
+
+  const problemId = `${path} ${Boolean(sent)}`;
+  node.control.problems.recur("forward-auth", problemId, `${path} received ${received}; ${effect}`);
 }
 
 /** If the denied key has a proxy's address, all clients behind that proxy share one limit. */

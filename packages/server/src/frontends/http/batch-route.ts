@@ -1,7 +1,7 @@
 // POST /v1/batch, the route of the clients: several calls of the limiter in one request, each with its own result
 // or problem. The response also has the catalog of policies, which a client needs for headers and for its fallback.
 
-import { type CheckRequest, denialProblem, type Limiter } from "tidegate";
+import { type CheckRequest, type Decision, denialProblem, type Limiter } from "tidegate";
 import { hasTrait, joinWords, requestError } from "tidegate/internal/options";
 import type { Caller } from "../../access/caller.ts";
 import { toProblemError } from "../../base/problem.ts";
@@ -48,6 +48,7 @@ export const BATCH_ROUTE: LimiterRoute = {
   },
 };
 
+/** A call with a list counts once for each request in it. */
 function countRequests(calls: readonly BatchItem[]): number {
   let total = 0;
   for (const { body } of calls) {
@@ -72,17 +73,23 @@ async function runItem(
     const input = readJson(call.input, body);
     const result = await runCall(context, caller, call, input);
 
-    if (wantsHeaders && isDecision(result)) {
-      const denial = result.allowed ? undefined : denialProblem(result);
-      return { result, headers: { ...rateLimitHeadersOf(limiter, result, input) }, denial };
-    }
-
-    // The client builds the headers itself, so it needs any limits that its catalog lacks.
-    const overrides = requestsOf(input).map((request) => describeIfNotInCatalog(limiter, request));
-    return overrides.some((override) => override !== null) ? { result, overrides } : { result };
+    if (wantsHeaders && isDecision(result)) return withHeaders(limiter, result, input);
+    return withUnknownLimits(limiter, result, input);
   } catch (error) {
     return { problem: toProblemError(error, unexpected).details };
   }
+}
+
+/** For a thin client, which passes on the headers and the denial as they are. */
+function withHeaders(limiter: Limiter, decision: Decision, input: CallInput): CallOutcome {
+  const denial = decision.allowed ? undefined : denialProblem(decision);
+  return { result: decision, headers: { ...rateLimitHeadersOf(limiter, decision, input) }, denial };
+}
+
+/** For a client that builds the headers itself. It needs any limits that its catalog lacks. */
+function withUnknownLimits(limiter: Limiter, result: unknown, input: CallInput): CallOutcome {
+  const overrides = requestsOf(input).map((request) => describeIfNotInCatalog(limiter, request));
+  return overrides.some((override) => override !== null) ? { result, overrides } : { result };
 }
 
 /** Describes the limits of a request if they are its own, or those of its key's override. Otherwise returns null. */

@@ -1,5 +1,5 @@
 // The commands that Redis clients send when they connect, and to test a connection. QUIT and the commands of
-// transactions are in resp-connection.ts.
+// transactions are in command-runner.ts.
 
 import { readVersion } from "../../base/version.ts";
 import type { RespClient, RespCommand } from "./command.ts";

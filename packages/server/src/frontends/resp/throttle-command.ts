@@ -1,4 +1,5 @@
 // CL.THROTTLE, with the arguments, replies and error messages of redis-cell 0.5.0 (github.com/brandur/redis-cell).
+// For example, `CL.THROTTLE ann 15 30 60` takes one unit from a bucket of 16 that refills by 30 in 60 seconds.
 
 import type { Decision, Limit } from "tidegate";
 import { MAX_UNITS, validateLimit } from "tidegate/internal/options";
@@ -9,6 +10,9 @@ import type { RespCommand } from "./command.ts";
 import { failure } from "./replies.ts";
 
 const USAGE = "Usage: cl.throttle <key> <max_burst> <count per period> <period> [<quantity>]";
+/** The words of the usage without the quantity. */
+const REQUIRED_WORDS = 5;
+const KEY_INDEX = 1;
 /** Redis allows an empty key, and the limiter does not. This stands for it, since no other key decodes to it. */
 const EMPTY_KEY = "\udc00";
 
@@ -31,9 +35,8 @@ export function createThrottleCommand(
 
   const limitsOf = cacheLastLimits(policy);
   return (argv, client) => {
-    if (argv.length < 5 || argv.length > 6) return cellError(USAGE);
-    const notInteger = argv.find((text, index) => index >= 2 && !isInteger(text));
-    if (notInteger !== undefined) return cellError(`Couldn't parse as integer: ${notInteger}`);
+    const mistake = findMistake(argv);
+    if (mistake !== undefined) return cellError(mistake);
 
     const [, key, maxBurst, countText, periodText, quantityText = "1"] = argv;
     const count = Number(countText);
@@ -41,6 +44,7 @@ export function createThrottleCommand(
     const quantity = Number(quantityText);
     if (count === 0 || seconds === 0) return cellError("Zero rates are not supported");
 
+    // A negative quantity gives units back.
     const isRefund = quantity < 0;
     const call = isRefund ? CALLS.refund : CALLS.check;
     const caller = client.identify();
@@ -59,6 +63,14 @@ export function createThrottleCommand(
     const decision = isRefund ? undefined : CHECK_NOW.run(limiter, request, caller);
     return decision ? reply(decision) : call.run(limiter, request, caller).then(reply);
   };
+}
+
+/** Returns the error of redis-cell if arguments are missing, or if one after the key is no integer. */
+function findMistake(argv: readonly string[]): string | undefined {
+  if (argv.length < REQUIRED_WORDS || argv.length > REQUIRED_WORDS + 1) return USAGE;
+
+  const notInteger = argv.find((text, index) => index > KEY_INDEX && !isInteger(text));
+  return notInteger === undefined ? undefined : `Couldn't parse as integer: ${notInteger}`;
 }
 
 /** Most calls repeat the rate of the call before. The limiter need not compile the same `limits` object again. */

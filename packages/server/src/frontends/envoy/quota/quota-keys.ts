@@ -1,4 +1,4 @@
-// Tells the quota service the current limit of a key.
+// Tells the quota service, which divides limits among Envoys, the current limit of a key.
 //
 // Limits come from the policies in force, but a key's block is in the store, and a quota cannot wait for the store. So
 // each key peeks in the background, and uses the result of its last peek.
@@ -23,8 +23,7 @@ export class QuotaKeys {
   readonly #nodeName: string;
   readonly #region: string;
   readonly #limitsByPolicy = new WeakMap<CompiledPolicy, ReturnType<typeof quotaLimits>>();
-  #peeksThisSecond = 0;
-  #secondEndsMs = 0;
+  readonly #schedule = new PeekSchedule();
 
   constructor(context: FrontendContext, nodeName: string) {
     this.#context = context;
@@ -32,6 +31,7 @@ export class QuotaKeys {
     this.#region = context.node.configuration.region ?? "";
   }
 
+  /** Returns an id that all nodes derive alike, and a function that returns the key's limit without waiting. */
   create(policy: string, key: string): QuotaKey {
     const identity = JSON.stringify([this.#scopeOf(policy), policy, key]);
     const id = hash("sha256", identity, "base64url").slice(0, ID_LENGTH);
@@ -72,16 +72,25 @@ export class QuotaKeys {
   async #peekInBackground(watch: BlockWatch): Promise<void> {
     const { limiter, timers } = this.#context;
     const { policy, key } = watch;
-    watch.nextPeekMs = this.#scheduleNextPeek(timers.now());
+    watch.nextPeekMs = this.#schedule.add(timers.now());
 
     // Only a blocked key is denied a cost of 0.
     const status = await limiter.peek({ policy, key, cost: 0 }).catch(() => undefined);
     const isBlocked = status !== undefined && !status.allowed;
     watch.blockedUntilMs = isBlocked ? timers.now() + (status.retryAfterMs ?? 0) : 0;
   }
+}
 
-  /** Each earlier peek in this second postpones the next by a millisecond, so that many keys do not flood the store. */
-  #scheduleNextPeek(nowMs: number): number {
+/**
+ * Spaces out peeks, so that many keys do not flood the store. A key waits a millisecond for each earlier peek in this
+ * second. So a few keys peek all the time, while the 5,000th key of a second waits five seconds.
+ */
+class PeekSchedule {
+  #peeksThisSecond = 0;
+  #secondEndsMs = 0;
+
+  /** Counts a peek, and returns the time of its key's next one. */
+  add(nowMs: number): number {
     if (nowMs >= this.#secondEndsMs) {
       this.#peeksThisSecond = 0;
       this.#secondEndsMs = nowMs + 1_000;

@@ -1,7 +1,7 @@
-// Converts files of envoyproxy/ratelimit. Each `rate_limit` becomes a policy with one fixed window, and each descriptor
-// a rule. docs/coming-from/envoy-ratelimit.md lists the differences.
+// Collects the files of envoyproxy/ratelimit, Envoy's reference service, and returns them as policies and domains. Each
+// file has one domain with a tree of rules. docs/coming-from/envoy-ratelimit.md lists the differences.
 
-import { fixedWindow, type PolicyOptions } from "tidegate";
+import type { PolicyOptions } from "tidegate";
 import { show } from "tidegate/internal/options";
 import {
   below,
@@ -12,12 +12,10 @@ import {
   type SchemaProblem,
 } from "tidegate-schema";
 import { YamlFile } from "tidegate-schema/yaml";
-import type { DescriptorRule, Domain } from "../envoy-settings.ts";
+import type { Domain } from "../envoy-settings.ts";
 import { reportRepeats, ruleIdOf } from "../rule-schema.ts";
-import { windowOf } from "../units.ts";
-import { toValidName } from "./policy-names.ts";
+import { DomainImport, ImportedPolicies } from "./domain-import.ts";
 import {
-  CENTURY_SECONDS,
   type RatelimitFile,
   type RatelimitRule,
   ratelimitFile,
@@ -39,31 +37,10 @@ export interface ImportedLimits {
   readonly warnings: readonly string[];
 }
 
-/** A domain while its files are read. */
-interface DomainDraft {
-  /** Their `replaces` has names of limits, which may be in a later file. finish() turns them into policies. */
-  readonly rules: DescriptorRule[];
-  readonly topLevelIds: Set<string>;
-  readonly policiesByLimitName: Map<string, string[]>;
-  hasShadowRule: boolean;
-}
-
-/** The place of a rule in its domain. */
-interface Position {
-  /** The domain, and the keys and values down to the rule, such as "edge.path_/login.user". It names the policy. */
-  readonly label: string;
-  /** For warnings. Rules from xDS have no file. */
-  readonly file: YamlFile | undefined;
-  readonly path: Path;
-}
-
-/** A rule under construction. */
-type RuleDraft = { -readonly [Field in keyof DescriptorRule]: DescriptorRule[Field] };
-
 /** Collects files or domains, and merges those with the same domain. Call finish() once, after the last of them. */
 export class RatelimitImport {
-  readonly #drafts = new Map<string, DomainDraft>();
-  readonly #policies = new Map<string, PolicyOptions>();
+  readonly #domains = new Map<string, DomainImport>();
+  readonly #policies = new ImportedPolicies();
   /** By the name of the setting. Only its first use gets a warning. */
   readonly #extrasWarnings = new Map<string, string>();
   readonly #keepsExtras: boolean;
@@ -87,170 +64,60 @@ export class RatelimitImport {
       const { domain, descriptors } = parsed.value;
       const report = (problem: SchemaProblem) =>
         problems.push(file.locate(below(["descriptors"], problem)));
-      reportRepeats(descriptors, report, this.#drafts.get(domain)?.topLevelIds);
+      reportRepeats(descriptors, report, this.#domains.get(domain)?.topLevelIds);
     }
 
     this.addDomain(parsed.value, file);
     return problems;
   }
 
-  /** Adds rules that have been validated. */
-  addDomain({ domain, descriptors }: RatelimitFile, file?: YamlFile): void {
-    let draft = this.#drafts.get(domain);
-    if (draft === undefined) {
-      draft = {
-        rules: [],
-        topLevelIds: new Set(),
-        policiesByLimitName: new Map(),
-        hasShadowRule: false,
-      };
-      this.#drafts.set(domain, draft);
+  /** Adds rules that have been validated. Those from xDS have no file. */
+  addDomain({ domain: name, descriptors }: RatelimitFile, file?: YamlFile): void {
+    let domain = this.#domains.get(name);
+    if (domain === undefined) {
+      domain = new DomainImport(name, this.#policies, this.#keepsExtras);
+      this.#domains.set(name, domain);
     }
 
-    for (const rule of descriptors) draft.topLevelIds.add(ruleIdOf(rule));
-    const root = { label: domain, file, path: [] };
-    for (const rule of this.#convertRules(descriptors, root, draft)) draft.rules.push(rule);
+    domain.addRules(descriptors);
+    if (!this.#keepsExtras) this.#warnOfExtras(descriptors, [], file);
   }
 
   /** Whether the domain already has a top-level rule with this key and value. */
   hasRule(domain: string, rule: RatelimitRule): boolean {
-    return this.#drafts.get(domain)?.topLevelIds.has(ruleIdOf(rule)) ?? false;
+    return this.#domains.get(domain)?.topLevelIds.has(ruleIdOf(rule)) ?? false;
   }
 
   /** @param callerWarnings are appended to the warnings of the import. */
   finish(callerWarnings: readonly string[]): ImportedLimits {
     const domains = new Map<string, Domain>();
-    const warnings = new Set(this.#extrasWarnings.values());
+    const warnings = [...this.#extrasWarnings.values()];
 
-    for (const [name, draft] of this.#drafts) {
-      const findPolicies = (limitName: string) => {
-        const policies = draft.policiesByLimitName.get(limitName);
-        if (policies !== undefined) return policies;
-        warnings.add(
+    for (const [name, domainImport] of this.#domains) {
+      const { domain, unknownLimitNames } = domainImport.finish();
+      domains.set(name, domain);
+      for (const limitName of unknownLimitNames) {
+        warnings.push(
           `replaces has no effect: the domain ${show(name)} has no limit with the name ${show(limitName)}`,
         );
-        return [];
-      };
-
-      // These settings give the domain the behaviour of envoyproxy/ratelimit.
-      domains.set(name, {
-        ...this.#addOverridePolicies(name, draft),
-        shareCounts: true,
-        headers: false,
-        chargeDenied: true,
-        descriptors: resolveReplaces(draft.rules, findPolicies),
-      });
+      }
     }
-    return { domains, policies: this.#policies, warnings: [...warnings, ...callerWarnings] };
+
+    const policies = this.#policies.byName;
+    return { domains, policies, warnings: [...new Set(warnings), ...callerWarnings] };
   }
 
-  #convertRules(
-    rules: readonly RatelimitRule[],
-    parent: Position,
-    draft: DomainDraft,
-  ): DescriptorRule[] {
-    const converted: DescriptorRule[] = [];
+  #warnOfExtras(rules: readonly RatelimitRule[], parentPath: Path, file: YamlFile | undefined): void {
     for (const [index, rule] of rules.entries()) {
-      converted.push(this.#convertRule(rule, positionBelow(parent, rule, index), draft));
-    }
-    return converted;
-  }
+      const path = [...parentPath, "descriptors", index];
+      for (const setting of EXTRAS) {
+        if (!rule[setting] || this.#extrasWarnings.has(setting)) continue;
 
-  #convertRule(source: RatelimitRule, position: Position, draft: DomainDraft): DescriptorRule {
-    const { key, value, rate_limit: limit } = source;
-    const rule: RuleDraft = value ? { key, value } : { key };
-
-    const policy = this.#addLimitPolicy(source, position.label, draft);
-    if (policy !== undefined) rule.policy = policy;
-    if (policy !== undefined && source.quota_mode) rule.alternative = true;
-    if (limit !== undefined) rule.replaces = limit.replaces.map(({ name }) => name);
-
-    const { detailed_metric: isDetailed, value_to_metric: showsValue, metadata } = source;
-    if (!this.#keepsExtras) this.#warnOfExtras(source, position);
-    else if (isDetailed || showsValue || metadata)
-      rule.original = { isDetailed, showsValue, metadata };
-
-    // Envoy Gateway repeats the name of a route as its value. A "*" in it is the host, and is sent as it is.
-    const isRouteName = key === value && key.includes("*");
-    if (source.share_threshold || isRouteName) rule.shared = true;
-
-    rule.descriptors = this.#convertRules(source.descriptors, position, draft);
-    return rule;
-  }
-
-  #warnOfExtras(rule: RatelimitRule, { file, path }: Position): void {
-    for (const setting of EXTRAS) {
-      if (!rule[setting] || this.#extrasWarnings.has(setting)) continue;
-
-      const position = file?.findPosition([...path, setting], true);
-      const message = `${setting} has no effect: only \`tidegate ratelimit\` uses it`;
-      this.#extrasWarnings.set(setting, formatProblem({ message, position }));
+        const position = file?.findPosition([...path, setting], true);
+        const message = `${setting} has no effect: only \`tidegate ratelimit\` uses it`;
+        this.#extrasWarnings.set(setting, formatProblem({ message, position }));
+      }
+      this.#warnOfExtras(rule.descriptors, path, file);
     }
   }
-
-  /** Adds a policy for the limit of a rule, and returns its name; undefined if the rule is unlimited. */
-  #addLimitPolicy(rule: RatelimitRule, label: string, draft: DomainDraft): string | undefined {
-    if (rule.rate_limit === undefined) return undefined;
-    const { unit, requests_per_unit: limit, unit_multiplier: multiplier, name } = rule.rate_limit;
-    // The schema has reported a window that is too long.
-    if (!unit || multiplier * unit.seconds > CENTURY_SECONDS) return undefined;
-
-    const window = windowOf(unit, multiplier);
-    const limits = [
-      fixedWindow(name ? { limit, window, name: toValidName(name) } : { limit, window }),
-    ];
-    const policy = this.#addPolicy(label, rule.shadow_mode ? { limits, shadow: true } : { limits });
-
-    if (rule.shadow_mode) draft.hasShadowRule = true;
-    if (name !== "") {
-      const namesakes = draft.policiesByLimitName.get(name) ?? [];
-      draft.policiesByLimitName.set(name, [...namesakes, policy]);
-    }
-    return policy;
-  }
-
-  /** Adds the policies that count the limits which Envoy itself sends. */
-  #addOverridePolicies(domain: string, { hasShadowRule }: DomainDraft) {
-    // Each such request brings its own limit, so this one is only a placeholder.
-    const limits = [fixedWindow({ limit: 1, window: "1s" })];
-    const overridePolicy = this.#addPolicy(`${domain}-overrides`, { limits });
-    if (!hasShadowRule) return { overridePolicy };
-
-    const shadowOverridePolicy = this.#addPolicy(`${domain}-shadow-overrides`, {
-      limits,
-      shadow: true,
-    });
-    return { overridePolicy, shadowOverridePolicy };
-  }
-
-  /**
-   * Returns the name of the new policy. Counters are stored under it, so it must not depend on the line in the file.
-   */
-  #addPolicy(label: string, options: PolicyOptions): string {
-    let name = toValidName(label);
-    for (let number = 2; this.#policies.has(name); number += 1)
-      name = toValidName(`${label} ${number}`);
-    this.#policies.set(name, options);
-    return name;
-  }
-}
-
-function positionBelow(parent: Position, { key, value }: RatelimitRule, index: number): Position {
-  const name = value ? `${key}_${value}` : key;
-  const path = [...parent.path, "descriptors", index];
-  return { label: `${parent.label}.${name}`, file: parent.file, path };
-}
-
-/** Turns the names of limits in `replaces` into those of their policies, and drops empty lists. */
-function resolveReplaces(
-  rules: readonly DescriptorRule[],
-  findPolicies: (limitName: string) => string[],
-): DescriptorRule[] {
-  return rules.map(({ replaces: limitNames = [], descriptors = [], ...rest }) => {
-    const rule: RuleDraft = rest;
-    const policies = limitNames.flatMap(findPolicies);
-    if (policies.length > 0) rule.replaces = policies;
-    if (descriptors.length > 0) rule.descriptors = resolveReplaces(descriptors, findPolicies);
-    return rule;
-  });
 }

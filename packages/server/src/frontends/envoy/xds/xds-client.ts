@@ -1,15 +1,13 @@
-// Follows the limits of a control plane, by the state-of-the-world variant of xDS. Each response replaces all limits.
-// The limits stay in force while the client reconnects.
+// Follows the limits of a control plane, such as Envoy Gateway, by Envoy's discovery protocol xDS. Each response has all
+// limits, and the client acknowledges or rejects it. The limits stay in force while the client reconnects.
 
-import { hash } from "node:crypto";
 import { addAbortListener } from "node:events";
 import { show } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
-import { inSlices, within } from "tidegate-control/base";
+import { within } from "tidegate-control/base";
 import type { FrontendContext } from "../../frontend.ts";
-import type { ImportedLimits } from "../ratelimit/ratelimit-import.ts";
 import type { XdsSettings } from "../xds-settings.ts";
-import { importResources } from "./xds-import.ts";
+import { AppliedResponse, type ApplyLimits } from "./applied-response.ts";
 import type { DiscoveryResponse } from "./xds-messages.ts";
 import { openXdsStream, type XdsStream } from "./xds-stream.ts";
 
@@ -19,7 +17,6 @@ const MAX_RETRY_MS = 5_000;
 const SILENCE_MS = 5_000;
 /** go-control-plane resends a rejected configuration at once, so an immediate rejection would cause a busy loop. */
 const REJECTION_DELAY_MS = 2_000;
-const MAX_WARNINGS = 20;
 
 export interface XdsContext extends Pick<FrontendContext, "logger" | "node" | "timers"> {
   /** Whether rules keep their settings for metrics and metadata, which only `tidegate ratelimit` uses. */
@@ -30,8 +27,7 @@ export interface XdsContext extends Pick<FrontendContext, "logger" | "node" | "t
   releaseReadiness(): void;
 }
 
-/** Puts limits in force, and returns warnings about them. If it rejects, nothing has changed. */
-type ApplyLimits = (limits: ImportedLimits) => Promise<readonly string[]>;
+type Verdict = { readonly isAccepted: true } | { readonly isAccepted: false; readonly reason: string };
 
 interface StreamOutcome {
   readonly hasAcceptedLimits: boolean;
@@ -42,14 +38,12 @@ export class XdsClient {
   readonly #context: XdsContext;
   readonly #xds: XdsSettings;
   readonly #signal: AbortSignal;
-  readonly #apply: ApplyLimits;
-  /** The last response that this client has put in force. */
-  #applied: { readonly digest: string; readonly warnings: readonly string[] } | undefined;
+  readonly #applied: AppliedResponse;
 
   constructor(context: XdsContext, xds: XdsSettings, apply: ApplyLimits, signal: AbortSignal) {
     this.#context = context;
     this.#xds = xds;
-    this.#apply = apply;
+    this.#applied = new AppliedResponse(context, apply);
     this.#signal = signal;
   }
 
@@ -68,7 +62,7 @@ export class XdsClient {
         logger.info({ reason: endReason }, "the xDS stream has ended; keeping the current limits");
         retryMs = FIRST_RETRY_MS;
       } else {
-        this.#reportStatus(`cannot get limits from ${url} (${endReason.trim()})`);
+        this.#reportFailure(`cannot get limits from ${url} (${endReason.trim()})`);
       }
 
       await this.#wait(retryMs);
@@ -91,11 +85,14 @@ export class XdsClient {
     let acceptedVersion: string | undefined;
     let endReason = "";
     try {
+      // The first request subscribes.
       stream.send({});
       for await (const response of stream.responses) {
         cancelSilenceTimer();
-        const error = await this.#acceptOrReject(response);
-        if (error === undefined) acceptedVersion = response.version;
+        const verdict = await this.#judge(response);
+        if (verdict.isAccepted) acceptedVersion = response.version;
+
+        const error = verdict.isAccepted ? undefined : verdict.reason;
         stream.send({ version: acceptedVersion, nonce: response.nonce, error });
       }
     } catch (error) {
@@ -115,57 +112,34 @@ export class XdsClient {
 
     const { url, nodeId } = this.#xds;
     const causes = "it has none yet, or the node id is wrong";
-    this.#reportStatus(`${url} has sent no limits for the node id ${show(nodeId)}: ${causes}`);
+    this.#reportFailure(`${url} has sent no limits for the node id ${show(nodeId)}: ${causes}`);
   }
 
-  /** Returns the reason if the response is rejected. */
-  async #acceptOrReject(response: DiscoveryResponse): Promise<string | undefined> {
+  /** Puts a response in force or rejects it, and reports the outcome as the status of the node. */
+  async #judge(response: DiscoveryResponse): Promise<Verdict> {
     try {
-      // Envoy Gateway sends all limits again whenever the endpoints of any backend change.
-      const digest = digestOf(response);
-      if (digest !== this.#applied?.digest) {
-        this.#applied = { digest, warnings: await this.#putInForce(response) };
-      }
-      this.#reportStatus();
-      return undefined;
+      await this.#applied.update(response);
+      this.#reportProblems(this.#applied.warnings);
+      return { isAccepted: true };
     } catch (error) {
       const reason = messageOf(error);
-      this.#reportStatus(`version ${show(response.version)} of the limits is rejected (${reason})`);
+      this.#reportFailure(`version ${show(response.version)} of the limits is rejected (${reason})`);
       await this.#wait(REJECTION_DELAY_MS);
-      return reason;
+      return { isAccepted: false, reason };
     }
   }
 
-  /** Returns the warnings about the new limits. */
-  async #putInForce(response: DiscoveryResponse): Promise<string[]> {
-    const { keepsExtras, logger, timers } = this.#context;
-    const limits = await inSlices(importResources(response, keepsExtras), timers);
-    const warnings = [...limits.warnings, ...(await this.#apply(limits))];
-
-    const sizes = { domains: limits.domains.size, policies: limits.policies.size };
-    logger.info({ version: response.version, ...sizes }, "received limits over xDS");
-
-    if (warnings.length <= MAX_WARNINGS) return warnings;
-    return [
-      ...warnings.slice(0, MAX_WARNINGS),
-      `${warnings.length - MAX_WARNINGS} more rules have problems`,
-    ];
+  #reportFailure(failure: string): void {
+    const effect = this.#context.hasLimits()
+      ? "The last limits from xDS still apply, and may be stale"
+      : "No xDS limits are enforced";
+    this.#reportProblems([`${effect}: ${failure}`, ...this.#applied.warnings]);
   }
 
-  /**
-   * Replaces the node's problems with xDS: the failure, if there is one, and the warnings about the limits in force.
-   */
-  #reportStatus(failure?: string): void {
+  /** Replaces the node's problems with xDS. An attempt has now been made, so the node may become ready. */
+  #reportProblems(problems: readonly string[]): void {
     if (this.#signal.aborted) return;
-
-    const problems = [...(this.#applied?.warnings ?? [])];
-    if (failure !== undefined) {
-      const effect = this.#context.hasLimits()
-        ? "The last limits from xDS still apply, and may be stale"
-        : "No xDS limits are enforced";
-      problems.unshift(`${effect}: ${failure}`);
-    }
-    this.#context.node.control.problems.set("xds", problems);
+    this.#context.node.control.problems.set("xds", [...problems]);
     this.#context.releaseReadiness();
   }
 
@@ -181,12 +155,4 @@ export class XdsClient {
 /** If all addresses of a host fail, Node's error has a code but no message. */
 function describeError(error: unknown): string {
   return messageOf(error) || String((error as NodeJS.ErrnoException).code);
-}
-
-/** Identifies the content of a response. It is sorted, because go-control-plane sends the resources in any order. */
-function digestOf({ resources }: DiscoveryResponse): string {
-  const digests = resources.map(
-    ({ type, value }) => `${type} ${hash("sha256", Buffer.from(value))}`,
-  );
-  return hash("sha256", digests.sort().join());
 }

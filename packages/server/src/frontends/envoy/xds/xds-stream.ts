@@ -8,9 +8,10 @@ import {
 } from "node:http2";
 import type { Timers } from "tidegate-control/base";
 import { readPemFiles } from "../../../config/pem-files.ts";
-import { PREFIX_BYTES, prefixed } from "../../../net/http2/message-prefix.ts";
+import { prefixed } from "../../../net/http2/message-prefix.ts";
 import { describeFailure } from "../../../net/http2/status.ts";
 import type { XdsSettings } from "../xds-settings.ts";
+import { splitMessages } from "./split-messages.ts";
 import {
   type DiscoveryRequest,
   type DiscoveryResponse,
@@ -24,8 +25,6 @@ const HEADERS = {
   "content-type": "application/grpc",
   te: "trailers",
 };
-/** Eight times the default of gRPC clients. */
-const MAX_MESSAGE_BYTES = 32 * 2 ** 20;
 /** The interval of heartbeats, and the timeout of each. */
 const HEARTBEAT_MS = 15_000;
 
@@ -107,41 +106,4 @@ function sendHeartbeat(session: ClientHttp2Session): void {
   } else if (!session.destroyed) {
     session.settings({});
   }
-}
-
-/** Splits a stream into gRPC messages. Each follows a prefix with its length. */
-async function* splitMessages(source: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-  let expecting: "prefix" | "message" = "prefix";
-  let target = Buffer.allocUnsafe(PREFIX_BYTES);
-  let filled = 0;
-
-  for await (let chunk of source) {
-    for (;;) {
-      const copied = chunk.copy(target, filled);
-      filled += copied;
-      chunk = chunk.subarray(copied);
-      if (filled < target.length) break;
-
-      if (expecting === "prefix") {
-        target = Buffer.allocUnsafe(readMessageLength(target));
-        expecting = "message";
-      } else {
-        yield target;
-        target = Buffer.allocUnsafe(PREFIX_BYTES);
-        expecting = "prefix";
-      }
-      filled = 0;
-    }
-  }
-}
-
-/** A prefix has one byte that flags compression, and four for the length. */
-function readMessageLength(prefix: Buffer): number {
-  if (prefix[0] !== 0) throw new Error("the response is not plain gRPC: check the url");
-
-  const length = prefix.readUInt32BE(1);
-  if (length > MAX_MESSAGE_BYTES) {
-    throw new Error(`a response must have at most ${MAX_MESSAGE_BYTES} bytes, got ${length}`);
-  }
-  return length;
 }

@@ -1,0 +1,94 @@
+// The routes that list and edit the overrides of a policy. An override gives one key other limits, a plan or a block.
+// The path parameter is the name of the policy.
+
+import type { OverrideOptions } from "tidegate";
+import { requestError } from "tidegate/internal/options";
+import { defineOverride, isPlanOnly, type LivePolicy } from "tidegate-control";
+import { inSlices, mapSteps } from "tidegate-control/base";
+import type { InferOutput } from "valibot";
+import { readQuery } from "../../net/http/read-json.ts";
+import { overridesAt, pageOfOverrides } from "../../node/reports/pages.ts";
+import { showOverride } from "../../node/reports/policy-list.ts";
+import type { BatchResult, ChangeEntry, OverridePage } from "../../node/resources.ts";
+import { type AdminCall, findPolicy, requirePermission, sharedNowMs } from "./admin-call.ts";
+import type { Batch } from "./batch-edits.ts";
+import { exportCsv } from "./export.ts";
+import { recordOrSuggestFile } from "./file-remedy.ts";
+import { DEFAULT_PAGE_SIZE, overridesQuery } from "./queries.ts";
+import { readOverride } from "./read-body.ts";
+import type { EditCall } from "./record-change.ts";
+import { recordBatch, recordRemoval } from "./repeatable-edits.ts";
+
+type Selection = Omit<InferOutput<typeof overridesQuery>, "format">;
+
+export async function listOverrides(call: AdminCall): Promise<OverridePage | Buffer> {
+  const { format, ...selection } = readQuery(overridesQuery, call.query);
+  const policy = findPolicy(call, call.pathParameter);
+  return format === "csv" ? exportOverrides(call) : findOverrides(call, policy, selection);
+}
+
+function exportOverrides(call: AdminCall): Promise<Buffer> {
+  if (new URLSearchParams(call.query).size > 1) {
+    throw requestError("format", "the only parameter if it is csv", call.query);
+  }
+  const { control, timers } = call.node;
+  return inSlices(exportCsv(control, call.pathParameter, sharedNowMs(call)), timers);
+}
+
+async function findOverrides(
+  call: AdminCall,
+  policy: LivePolicy,
+  { search = "", key, after, limit = DEFAULT_PAGE_SIZE }: Selection,
+): Promise<OverridePage> {
+  const { control, timers } = call.node;
+  const { revision } = control.policies;
+
+  // A policy may have 100,000 overrides, so the work is done in slices that let checks run in between.
+  const candidates =
+    key === undefined
+      ? overridesAt(policy, sharedNowMs(call))
+      : [policy.overrides.get(key)].filter((override) => override !== undefined);
+  const { items, total, hasMore } = await inSlices(
+    pageOfOverrides(candidates, { search, after, limit }),
+    timers,
+  );
+  const overrides = await inSlices(
+    mapSteps(items, (override) => showOverride(control.policies, policy.name, override)),
+    timers,
+  );
+  return { revision, total, next: hasMore ? items.at(-1)?.key : undefined, overrides };
+}
+
+export function setOverride(
+  call: EditCall,
+  fields: OverrideOptions & { for?: number },
+): Promise<ChangeEntry> {
+  const policy = call.pathParameter;
+  requirePermission(call, policy);
+
+  // The callback runs when this node has caught up with the others, one of which may have just added the policy.
+  return recordOrSuggestFile(call, () => {
+    const { definition, overrides } = findPolicy(call, policy);
+    const override = readOverride(definition, fields, sharedNowMs(call));
+    const value = defineOverride(overrides.pin(override));
+    return { kind: isPlanOnly(value) ? "plan" : "override", policy, key: fields.key, value };
+  });
+}
+
+export function removeOverride(
+  call: EditCall,
+  { key, plan }: { key: string; plan?: boolean },
+): Promise<ChangeEntry> {
+  const policy = call.pathParameter;
+  requirePermission(call, policy);
+  return recordRemoval(call, { kind: plan ? "plan" : "override", policy, key });
+}
+
+export async function changeOverrides(
+  call: EditCall,
+  lists: Pick<Batch, "set" | "remove">,
+): Promise<BatchResult> {
+  const policy = call.pathParameter;
+  requirePermission(call, policy);
+  return recordBatch(call, { policy, ...lists, ...call.by });
+}
