@@ -10,8 +10,8 @@ import type { Edit } from "../../node/changes/edits.ts";
 import { explain } from "../../node/reports/explain.ts";
 import type { ChangeEntry, Explanation } from "../../node/resources.ts";
 import { findPolicy, requirePermission } from "./admin-call.ts";
-import { type EditCall, recordEdit } from "./record-change.ts";
-import { recordRemoval } from "./repeatable-edits.ts";
+import { type EditCall, recordEdit } from "./edits/record-change.ts";
+import { recordRemoval } from "./edits/repeatable-edits.ts";
 
 export async function reset(
   call: EditCall,

@@ -30,8 +30,8 @@ import {
   overridesQuery,
   policiesQuery,
 } from "./queries.ts";
-import { readBody } from "./read-body.ts";
-import type { EditCall } from "./record-change.ts";
+import { readBody } from "./edits/read-body.ts";
+import type { EditCall } from "./edits/record-change.ts";
 import {
   batchRequest,
   changeRequest,
@@ -41,7 +41,7 @@ import {
   policyRequest,
   removalRequest,
   resetRequest,
-} from "./request-bodies.ts";
+} from "./edits/request-bodies.ts";
 import { copyChanges, getStatus } from "./status-route.ts";
 
 export interface AdminRoute {

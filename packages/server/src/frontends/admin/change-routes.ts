@@ -10,7 +10,7 @@ import { pageOfChanges } from "../../node/reports/pages.ts";
 import type { ChangeEntry, ChangeList } from "../../node/resources.ts";
 import { type AdminCall, requirePermission } from "./admin-call.ts";
 import { changesQuery, DEFAULT_PAGE_SIZE, readTime } from "./queries.ts";
-import { type EditCall, recordEdit } from "./record-change.ts";
+import { type EditCall, recordEdit } from "./edits/record-change.ts";
 
 export async function listChanges(call: AdminCall): Promise<ChangeList> {
   const { control, timers } = call.node;

@@ -18,7 +18,7 @@ import { showChange } from "../../node/changes/past-changes.ts";
 import { explain } from "../../node/reports/explain.ts";
 import type { ChangeEntry } from "../../node/resources.ts";
 import { findPolicy, sharedNowMs } from "./admin-call.ts";
-import type { EditCall } from "./record-change.ts";
+import type { EditCall } from "./edits/record-change.ts";
 
 const RANDOM_ID_BYTES = 6;
 

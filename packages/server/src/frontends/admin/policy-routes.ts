@@ -9,10 +9,10 @@ import { showPolicy } from "../../node/reports/policy-list.ts";
 import type { ChangeEntry, PolicyList } from "../../node/resources.ts";
 import { type AdminCall, listReadablePolicies, requirePermission, sharedNowMs } from "./admin-call.ts";
 import { exportYaml } from "./export.ts";
-import { recordOrSuggestFile } from "./file-remedy.ts";
+import { recordOrSuggestFile } from "./edits/file-remedy.ts";
 import { policiesQuery } from "./queries.ts";
-import type { EditCall } from "./record-change.ts";
-import { recordRemoval } from "./repeatable-edits.ts";
+import type { EditCall } from "./edits/record-change.ts";
+import { recordRemoval } from "./edits/repeatable-edits.ts";
 
 export async function listPolicies(call: AdminCall): Promise<PolicyList | Buffer> {
   const { control, timers } = call.node;

@@ -5,7 +5,7 @@ import { toMs } from "tidegate-control/base";
 import * as v from "valibot";
 import { optionalOf, parameter } from "../../base/json-schemas.ts";
 import { requestQuery } from "../../calls/requests.ts";
-import { MAX_OVERRIDES } from "./request-bodies.ts";
+import { MAX_OVERRIDES } from "./edits/request-bodies.ts";
 
 export const DEFAULT_PAGE_SIZE = 100;
 

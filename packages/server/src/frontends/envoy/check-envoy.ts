@@ -12,7 +12,7 @@ import {
 import type { Domain, EnvoySettings } from "./envoy-settings.ts";
 import { findPolicyUses, type PolicyUse } from "./policy-uses.ts";
 import { isTokenBucket } from "./quota/quota-rules.ts";
-import { checkXds } from "./xds-settings.ts";
+import { checkXds } from "./xds/xds-settings.ts";
 
 const MIXED_UNITS_WARNING =
   "limits both requests and a unit, in a domain with chargeDenied. If the cost comes after the response, the " +

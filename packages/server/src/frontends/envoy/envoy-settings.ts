@@ -22,7 +22,7 @@ import {
 import { fileName } from "../../config/file-name.ts";
 import { policyReference } from "../../node/policy-settings.ts";
 import { looseFlag, matchEntries, RULE_EXAMPLE, ruleList } from "./rule-schema.ts";
-import { xdsSection } from "./xds-settings.ts";
+import { xdsSection } from "./xds/xds-settings.ts";
 
 const DOMAIN_EXAMPLE = "{ descriptors: [{ key: user, policy: api }] }";
 const QUOTA_EXAMPLE = "{ domain: edge, bucket: { name: api }, policy: api, key: user }";

@@ -25,9 +25,9 @@ import { askLimiter, type DescriptorCall } from "./ask-limiter.ts";
 import { buildCalls } from "./descriptor-calls.ts";
 import { toBytes } from "./descriptor-key.ts";
 import type { EnvoySection } from "./envoy-settings.ts";
-import { createMisses, type Misses } from "./misses.ts";
+import { createMisses, type Misses } from "./reports/misses.ts";
 import { type RateLimitRequest, readRequest } from "./read-request.ts";
-import { RequestReports } from "./request-reports.ts";
+import { RequestReports } from "./reports/request-reports.ts";
 import { createRuleTree, type IndexedDomain } from "./rule-tree.ts";
 import { StoreTimeouts } from "./store-timeouts.ts";
 import {

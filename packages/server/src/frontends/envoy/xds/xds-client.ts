@@ -6,7 +6,7 @@ import { show } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
 import { within } from "tidegate-control/base";
 import type { FrontendContext } from "../../frontend.ts";
-import type { XdsSettings } from "../xds-settings.ts";
+import type { XdsSettings } from "xds-settings.ts";
 import { AppliedResponse, type ApplyLimits } from "./applied-response.ts";
 import type { DiscoveryResponse } from "./xds-messages.ts";
 import { openXdsStream, type XdsStream } from "./xds-stream.ts";

@@ -8,7 +8,7 @@ import { proxyProblems } from "../../proxy-policy.ts";
 import type { EnvoySettings } from "../envoy-settings.ts";
 import { withImported } from "../imported-limits.ts";
 import type { ImportedLimits } from "../ratelimit/ratelimit-import.ts";
-import type { XdsSettings } from "../xds-settings.ts";
+import type { XdsSettings } from "xds-settings.ts";
 import type { XdsContext } from "./xds-client.ts";
 
 type Settings = EnvoySettings & CommonSettings;

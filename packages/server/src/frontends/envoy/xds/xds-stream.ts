@@ -10,7 +10,7 @@ import type { Timers } from "tidegate-control/base";
 import { readPemFiles } from "../../../config/pem-files.ts";
 import { prefixed } from "../../../net/http2/message-prefix.ts";
 import { describeFailure } from "../../../net/http2/status.ts";
-import type { XdsSettings } from "../xds-settings.ts";
+import type { XdsSettings } from "xds-settings.ts";
 import { splitMessages } from "./split-messages.ts";
 import {
   type DiscoveryRequest,

@@ -3,10 +3,10 @@
 
 import type { LivePolicies } from "tidegate-control";
 import { NotStoredError } from "tidegate-control/base";
-import { ProblemError } from "../../base/problem.ts";
-import type { Edit } from "../../node/changes/edits.ts";
-import type { ChangeEntry } from "../../node/resources.ts";
-import type { ServiceNode } from "../../node/service-node.ts";
+import { ProblemError } from "../../../base/problem.ts";
+import type { Edit } from "../../../node/changes/edits.ts";
+import type { ChangeEntry } from "../../../node/resources.ts";
+import type { ServiceNode } from "../../../node/service-node.ts";
 import { type EditCall, recordEdit } from "./record-change.ts";
 
 const FILE = "the configuration file of each node, which reloads it within seconds";

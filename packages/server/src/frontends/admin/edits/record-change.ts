@@ -2,12 +2,12 @@
 // a change is its validated entry in the log.
 
 import type { ChangeLog } from "tidegate-control";
-import { ProblemError } from "../../base/problem.ts";
-import { type Authorship, type Edit, toChanges } from "../../node/changes/edits.ts";
-import { warnOfChange } from "../../node/changes/fresh-counts.ts";
-import { showChange } from "../../node/changes/past-changes.ts";
-import type { ChangeEntry } from "../../node/resources.ts";
-import { type AdminCall, sharedNowMs } from "./admin-call.ts";
+import { ProblemError } from "../../../base/problem.ts";
+import { type Authorship, type Edit, toChanges } from "../../../node/changes/edits.ts";
+import { warnOfChange } from "../../../node/changes/fresh-counts.ts";
+import { showChange } from "../../../node/changes/past-changes.ts";
+import type { ChangeEntry } from "../../../node/resources.ts";
+import { type AdminCall, sharedNowMs } from "../admin-call.ts";
 
 /** A call that changes something. */
 export interface EditCall extends AdminCall {

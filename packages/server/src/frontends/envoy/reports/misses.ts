@@ -1,11 +1,11 @@
 // Counts and reports misses: calls or descriptors that were not limited as Envoy asked. Envoy itself shows no error
 // for most of them, so this is the only place where an operator can see them.
 
-import { by } from "../../telemetry/exposition.ts";
-import { seldom } from "../../telemetry/fault-log.ts";
-import type { FrontendContext } from "../frontend.ts";
-import type { DescriptorEntry } from "./read-request.ts";
-import type { IndexedDomain } from "./rule-tree.ts";
+import { by } from "../../../telemetry/exposition.ts";
+import { seldom } from "../../../telemetry/fault-log.ts";
+import type { FrontendContext } from "../../frontend.ts";
+import type { DescriptorEntry } from "../read-request.ts";
+import type { IndexedDomain } from "../rule-tree.ts";
 import { UnmatchedReport } from "./unmatched.ts";
 
 export interface Misses {

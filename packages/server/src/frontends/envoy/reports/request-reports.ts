@@ -9,8 +9,8 @@
 
 import type { Decision } from "tidegate";
 import type { ServiceTelemetry } from "tidegate-control";
-import type { DescriptorCall } from "./ask-limiter.ts";
-import { isStricter } from "./write-response.ts";
+import type { DescriptorCall } from "../ask-limiter.ts";
+import { isStricter } from "../write-response.ts";
 
 /** More than 1, because a load balancer also sends a node the charges for other nodes' peeks. */
 const CHARGES_PER_PEEK = 2;

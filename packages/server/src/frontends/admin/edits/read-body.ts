@@ -4,7 +4,7 @@ import type { OverrideOptions, PolicyOptions } from "tidegate";
 import { describeProblem, type FieldPath, formatPath, requestError } from "tidegate/internal/options";
 import { toIso, toMs } from "tidegate-control/base";
 import { type OutputOf, parse, policy, type Schema } from "tidegate-schema";
-import { ProblemError } from "../../base/problem.ts";
+import { ProblemError } from "../../../base/problem.ts";
 
 const MAX_PROBLEMS_SHOWN = 10;
 const MAX_FIELD_LENGTH = 200;

@@ -24,9 +24,9 @@ import {
 } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
 import { override } from "tidegate-schema";
-import { subjectOf } from "../../node/changes/change-errors.ts";
-import type { Authorship, Edit } from "../../node/changes/edits.ts";
-import type { BatchResult } from "../../node/resources.ts";
+import { subjectOf } from "../../../node/changes/change-errors.ts";
+import type { Authorship, Edit } from "../../../node/changes/edits.ts";
+import type { BatchResult } from "../../../node/resources.ts";
 import { readBody } from "./read-body.ts";
 
 export interface Batch extends Authorship {

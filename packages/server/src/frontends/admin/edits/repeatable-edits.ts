@@ -5,12 +5,12 @@
 
 import type { Change, ChangeLog, ChangeTarget, LivePolicies } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
-import { nothingToRemove } from "../../node/changes/change-errors.ts";
-import { type Authorship, type Edit, toChanges } from "../../node/changes/edits.ts";
-import { showChange } from "../../node/changes/past-changes.ts";
-import type { RecentBatch } from "../../node/changes/recent-batches.ts";
-import type { BatchResult, ChangeEntry } from "../../node/resources.ts";
-import { findPolicy, sharedNowMs } from "./admin-call.ts";
+import { nothingToRemove } from "../../../node/changes/change-errors.ts";
+import { type Authorship, type Edit, toChanges } from "../../../node/changes/edits.ts";
+import { showChange } from "../../../node/changes/past-changes.ts";
+import type { RecentBatch } from "../../../node/changes/recent-batches.ts";
+import type { BatchResult, ChangeEntry } from "../../../node/resources.ts";
+import { findPolicy, sharedNowMs } from "../admin-call.ts";
 import { type Batch, type BatchDiff, diffBatch } from "./batch-edits.ts";
 import type { EditCall } from "./record-change.ts";
 

@@ -18,8 +18,8 @@ import {
   whole,
   withRun,
 } from "tidegate-schema";
-import { about } from "../../base/json-schemas.ts";
-import { policyDefinition } from "../../node/resources.ts";
+import { about } from "../../../base/json-schemas.ts";
+import { policyDefinition } from "../../../node/resources.ts";
 
 /** The most overrides in a request, and on a page. */
 export const MAX_OVERRIDES = 1_000;

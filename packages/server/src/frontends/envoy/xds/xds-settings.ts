@@ -2,8 +2,8 @@
 
 import { optionError } from "tidegate/internal/options";
 import { checked, named, type OutputOf, optional, secret, section, text } from "tidegate-schema";
-import type { Loading } from "../../config/loading.ts";
-import { pemFile } from "../../config/pem-files.ts";
+import type { Loading } from "../../../config/loading.ts";
+import { pemFile } from "../../../config/pem-files.ts";
 
 const URL_EXAMPLE = "https://envoy-gateway:18001";
 const TLS_SETTINGS = ["ca", "cert", "key", "serverName"] as const;
