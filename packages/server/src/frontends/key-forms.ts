@@ -20,7 +20,7 @@ const EXAMPLES: Readonly<Record<string, string>> = {
 };
 
 /**
- * Forward auth replaces a missing header by "|" and the IP address (or "unknown"), as in "POST||192.0.2.1". This matches
+ * Forward auth replaces a missing header by "|" and the address (or "unknown"), as in "POST||192.0.2.1". This matches
  * that extra "|": one at the start of a part, before the first character of an address, of "unknown" or of a pattern.
  */
 const MISSING_HEADER_MARK = /(?<=^|\|)\|(?=[\da-fu:*])/g;

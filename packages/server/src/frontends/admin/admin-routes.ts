@@ -18,18 +18,6 @@ import {
 import { reset, unblock } from "./action-routes.ts";
 import type { AdminCall } from "./admin-call.ts";
 import { listChanges, undo } from "./change-routes.ts";
-import { getExplanation } from "./explain-route.ts";
-import { addGrant } from "./grant-route.ts";
-import { getHistory } from "./history-route.ts";
-import { changeOverrides, listOverrides, removeOverride, setOverride } from "./override-routes.ts";
-import { listPolicies, revertPolicy, setPolicy } from "./policy-routes.ts";
-import {
-  changesQuery,
-  explainQuery,
-  historyQuery,
-  overridesQuery,
-  policiesQuery,
-} from "./queries.ts";
 import { readBody } from "./edits/read-body.ts";
 import type { EditCall } from "./edits/record-change.ts";
 import {
@@ -42,6 +30,18 @@ import {
   removalRequest,
   resetRequest,
 } from "./edits/request-bodies.ts";
+import { getExplanation } from "./explain-route.ts";
+import { addGrant } from "./grant-route.ts";
+import { getHistory } from "./history-route.ts";
+import { changeOverrides, listOverrides, removeOverride, setOverride } from "./override-routes.ts";
+import { listPolicies, revertPolicy, setPolicy } from "./policy-routes.ts";
+import {
+  changesQuery,
+  explainQuery,
+  historyQuery,
+  overridesQuery,
+  policiesQuery,
+} from "./queries.ts";
 import { copyChanges, getStatus } from "./status-route.ts";
 
 export interface AdminRoute {

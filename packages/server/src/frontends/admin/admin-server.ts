@@ -2,12 +2,7 @@
 
 import { withoutOverlap } from "tidegate-control/base";
 import { readVersion } from "../../base/version.ts";
-import {
-  createRouter,
-  type HttpHandler,
-  type HttpRoutes,
-  pathOf,
-} from "../../net/http/router.ts";
+import { createRouter, type HttpHandler, type HttpRoutes, pathOf } from "../../net/http/router.ts";
 import { createWebServer } from "../../net/http/web-server.ts";
 import type { PortSettings } from "../../net/listen-error.ts";
 import { listen } from "../../net/tcp-server.ts";

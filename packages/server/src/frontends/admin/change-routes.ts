@@ -9,8 +9,8 @@ import { buildUndoEdit } from "../../node/changes/undo.ts";
 import { pageOfChanges } from "../../node/reports/pages.ts";
 import type { ChangeEntry, ChangeList } from "../../node/resources.ts";
 import { type AdminCall, requirePermission } from "./admin-call.ts";
-import { changesQuery, DEFAULT_PAGE_SIZE, readTime } from "./queries.ts";
 import { type EditCall, recordEdit } from "./edits/record-change.ts";
+import { changesQuery, DEFAULT_PAGE_SIZE, readTime } from "./queries.ts";
 
 export async function listChanges(call: AdminCall): Promise<ChangeList> {
   const { control, timers } = call.node;

@@ -7,7 +7,11 @@ import type { Steps } from "tidegate-control/base";
 import { CSV_HEADER, fitsCsv, writeCsvRows } from "../../config/overrides-csv.ts";
 import { writeBlock, writeFlow } from "../../config/write-yaml.ts";
 import type { Control } from "../../node/changes/control.ts";
-import { dropStaleLimits, type ExportedOverride, listLastingOverrides } from "./exported-overrides.ts";
+import {
+  dropStaleLimits,
+  type ExportedOverride,
+  listLastingOverrides,
+} from "./exported-overrides.ts";
 
 /** If more keys of a policy have only a plan, they go into a file of their own. */
 const MAX_PLANS_IN_YAML = 100;
@@ -94,7 +98,12 @@ interface PolicyNotes {
   readonly covered: number;
 }
 
-function* listNotes({ overridesFile, isImported, isFromCode, covered }: PolicyNotes): Generator<string> {
+function* listNotes({
+  overridesFile,
+  isImported,
+  isFromCode,
+  covered,
+}: PolicyNotes): Generator<string> {
   if (overridesFile !== undefined) {
     yield `If another program writes ${writeFlow(overridesFile)}, keep that name instead.`;
   }

@@ -57,7 +57,11 @@ export async function addGrant(call: EditCall, fields: GrantFields): Promise<Cha
 }
 
 /** Writes the grant to the log, unless its id is there already. */
-async function recordGrant(call: EditCall, lastRequest: LastRequest, options: GrantOptions): Promise<ChangeEntry> {
+async function recordGrant(
+  call: EditCall,
+  lastRequest: LastRequest,
+  options: GrantOptions,
+): Promise<ChangeEntry> {
   const { changes, policies } = call.node.control;
   const { policy, key } = lastRequest;
   const target = { kind: "grant", policy, key: countedKey(key), grantId: options.id } as const;
@@ -76,7 +80,12 @@ async function recordGrant(call: EditCall, lastRequest: LastRequest, options: Gr
  * Validates a grant against the key's limits, and fills in its limit and its end.
  * @param existing the last change with the same id, if the request is a repeat.
  */
-function buildGrant(call: EditCall, lastRequest: LastRequest, options: GrantOptions, existing: Change | undefined) {
+function buildGrant(
+  call: EditCall,
+  lastRequest: LastRequest,
+  options: GrantOptions,
+  existing: Change | undefined,
+) {
   const internals = contextOf(call.node.limiter);
   const earlier = existing === undefined ? undefined : toEarlierGrant(existing);
 

@@ -12,12 +12,12 @@ import { showOverride } from "../../node/reports/policy-list.ts";
 import type { BatchResult, ChangeEntry, OverridePage } from "../../node/resources.ts";
 import { type AdminCall, findPolicy, requirePermission, sharedNowMs } from "./admin-call.ts";
 import type { Batch } from "./edits/batch-edits.ts";
-import { exportCsv } from "./export.ts";
 import { recordOrSuggestFile } from "./edits/file-remedy.ts";
-import { DEFAULT_PAGE_SIZE, overridesQuery } from "./queries.ts";
 import { readOverride } from "./edits/read-body.ts";
 import type { EditCall } from "./edits/record-change.ts";
 import { recordBatch, recordRemoval } from "./edits/repeatable-edits.ts";
+import { exportCsv } from "./export.ts";
+import { DEFAULT_PAGE_SIZE, overridesQuery } from "./queries.ts";
 
 type Selection = Omit<InferOutput<typeof overridesQuery>, "format">;
 

@@ -7,12 +7,17 @@ import { ProblemError } from "../../base/problem.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import { showPolicy } from "../../node/reports/policy-list.ts";
 import type { ChangeEntry, PolicyList } from "../../node/resources.ts";
-import { type AdminCall, listReadablePolicies, requirePermission, sharedNowMs } from "./admin-call.ts";
-import { exportYaml } from "./export.ts";
+import {
+  type AdminCall,
+  listReadablePolicies,
+  requirePermission,
+  sharedNowMs,
+} from "./admin-call.ts";
 import { recordOrSuggestFile } from "./edits/file-remedy.ts";
-import { policiesQuery } from "./queries.ts";
 import type { EditCall } from "./edits/record-change.ts";
 import { recordRemoval } from "./edits/repeatable-edits.ts";
+import { exportYaml } from "./export.ts";
+import { policiesQuery } from "./queries.ts";
 
 export async function listPolicies(call: AdminCall): Promise<PolicyList | Buffer> {
   const { control, timers } = call.node;
@@ -63,4 +68,3 @@ export function revertPolicy(call: EditCall): Promise<ChangeEntry> {
   requirePermission(call, policy);
   return recordRemoval(call, { kind: "policy", policy });
 }
-

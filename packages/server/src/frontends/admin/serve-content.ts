@@ -53,4 +53,3 @@ function compressOnce(content: Content): Promise<Buffer> {
   compressedBodies.set(content, compressed);
   return compressed;
 }
-

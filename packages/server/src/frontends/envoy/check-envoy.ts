@@ -56,7 +56,11 @@ function checkDomain(
   warnOfUselessReplaces(name, uses, loading);
 }
 
-function warnOfMixedUnits(uses: readonly PolicyUse[], settings: LimiterSettings, loading: Loading): void {
+function warnOfMixedUnits(
+  uses: readonly PolicyUse[],
+  settings: LimiterSettings,
+  loading: Loading,
+): void {
   for (const policy of policiesOf(uses.filter((use) => use.setting === "policy"))) {
     if (!mixesUnits(settings, policy)) continue;
     loading.warnings.push(`the policy ${show(policy)} ${MIXED_UNITS_WARNING}`);
@@ -64,7 +68,11 @@ function warnOfMixedUnits(uses: readonly PolicyUse[], settings: LimiterSettings,
 }
 
 /** A rule that `replaces` a policy turns it off for the request. That needs a rule of the domain which uses it. */
-function warnOfUselessReplaces(domainName: string, uses: readonly PolicyUse[], loading: Loading): void {
+function warnOfUselessReplaces(
+  domainName: string,
+  uses: readonly PolicyUse[],
+  loading: Loading,
+): void {
   const deciding = policiesOf(uses.filter((use) => use.setting !== "replaces"));
   for (const policy of policiesOf(uses)) {
     if (deciding.has(policy)) continue;

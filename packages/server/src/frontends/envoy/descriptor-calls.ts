@@ -5,8 +5,8 @@ import type { Cost, Limiter } from "tidegate";
 import { messageOf } from "tidegate/internal/platform";
 import type { DescriptorCall } from "./ask-limiter.ts";
 import { resolveOverride, useLowestOverrides } from "./limit-overrides.ts";
-import type { Misses } from "./reports/misses.ts";
 import type { Descriptor, RateLimitRequest } from "./read-request.ts";
+import type { Misses } from "./reports/misses.ts";
 import { findRule, type IndexedDomain } from "./rule-tree.ts";
 
 /**

@@ -5,14 +5,10 @@ import { listFirstNames } from "../../base/words.ts";
 import type { CommonSettings, Frontend, FrontendContext, OpenFrontend } from "../frontend.ts";
 import { proxyProblems } from "../proxy-policy.ts";
 import { checkEnvoy } from "./check-envoy.ts";
-import { groupUsesByPolicy } from "./policy-uses.ts";
 import { listKeyForms } from "./envoy-key-forms.ts";
-import {
-  type EnvoySection,
-  type EnvoySettings,
-  envoySchema,
-} from "./envoy-settings.ts";
+import { type EnvoySection, type EnvoySettings, envoySchema } from "./envoy-settings.ts";
 import { completeEnvoy } from "./imported-limits.ts";
+import { groupUsesByPolicy } from "./policy-uses.ts";
 import { describeQuotas, findQuotaWarnings } from "./quota/quota-rules.ts";
 import type { RateLimitService, ResponseExtension } from "./rate-limit-service.ts";
 import { XdsLimits } from "./xds/xds-limits.ts";
@@ -92,4 +88,3 @@ export async function openEnvoy(
     },
   };
 }
-

@@ -6,8 +6,8 @@ import { summarizeLimits } from "tidegate-control";
 import type { Loading } from "../../config/loading.ts";
 import { checkPemFiles } from "../../config/pem-files.ts";
 import type { LimiterSettings } from "../../node/policy-settings.ts";
-import { overridePoliciesOf } from "./policy-uses.ts";
 import type { Domain, EnvoySettings } from "./envoy-settings.ts";
+import { overridePoliciesOf } from "./policy-uses.ts";
 import type { ImportedLimits } from "./ratelimit/ratelimit-import.ts";
 
 type Settings = EnvoySettings & LimiterSettings;

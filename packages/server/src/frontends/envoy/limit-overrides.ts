@@ -1,5 +1,5 @@
 // Limit overrides. Envoy describes a request by descriptors, such as [user=42, path=/login], and configured rules give
-// each a policy. A descriptor may also carry its own limit, such as 10 per minute, which then replaces that of its rule.
+// each a policy. A descriptor may also carry its own limit, such as 10 per minute, which replaces that of its rule.
 // Such an override becomes a fixed window that is passed to the limiter with the request.
 
 import type { Limit, LimitDescription, Limiter, PolicyDescription } from "tidegate";
@@ -28,7 +28,11 @@ export function resolveOverride(
   limiter: Limiter,
 ): ResolvedOverride {
   if (overridePolicy === undefined) {
-    throw requestError("overridePolicy", "set in the domain, to a policy without gossip", undefined);
+    throw requestError(
+      "overridePolicy",
+      "set in the domain, to a policy without gossip",
+      undefined,
+    );
   }
   const unit = UNITS.find(({ code }) => code === override.unit);
   if (unit === undefined) throw requestError("unit", "a unit from SECOND to YEAR", override.unit);
@@ -45,7 +49,11 @@ export function resolveOverride(
 
     const shared = shareCounts ? findSharedLimit(match.rule, rulePolicy, windowMs) : undefined;
     if (shared !== undefined) {
-      return { policy: match.rule.policy, key: match.key, limits: [{ ...limit, name: shared.name }] };
+      return {
+        policy: match.rule.policy,
+        key: match.key,
+        limits: [{ ...limit, name: shared.name }],
+      };
     }
     // A rule in shadow mode denies nothing, and so neither should its override.
     if (rulePolicy.shadow && shadowOverridePolicy !== undefined) policy = shadowOverridePolicy;

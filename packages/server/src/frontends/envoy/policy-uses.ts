@@ -56,4 +56,3 @@ export function groupUsesByPolicy(envoy: EnvoySection): UsesByPolicy {
   usesCache.set(envoy, grouped);
   return grouped;
 }
-

@@ -1,5 +1,5 @@
 // envoy.service.ratelimit.v3.RateLimitService. Envoy sends a domain, which selects a set of rules, and descriptors of a
-// request, such as [user=42]. It gets a verdict on each. Here, an "rpc" is that exchange with Envoy, and a "call" is what
+// request, such as [user=42]. It gets a verdict on each. Here, an "rpc" is that exchange, and a "call" is what
 // one descriptor asks of the limiter.
 //
 // After a gRPC error, Envoy allows the request by default. So any fault that Envoy's client could cause is answered
@@ -7,11 +7,7 @@
 // control plane has sent its limits (xDS).
 
 import type { Decision } from "tidegate";
-import {
-  MAX_LIST_REQUESTS,
-  requestError,
-  show,
-} from "tidegate/internal/options";
+import { MAX_LIST_REQUESTS, requestError, show } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
 import type { Caller } from "../../access/caller.ts";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
@@ -25,8 +21,8 @@ import { askLimiter, type DescriptorCall } from "./ask-limiter.ts";
 import { buildCalls } from "./descriptor-calls.ts";
 import { toBytes } from "./descriptor-key.ts";
 import type { EnvoySection } from "./envoy-settings.ts";
-import { createMisses, type Misses } from "./reports/misses.ts";
 import { type RateLimitRequest, readRequest } from "./read-request.ts";
+import { createMisses, type Misses } from "./reports/misses.ts";
 import { RequestReports } from "./reports/request-reports.ts";
 import { createRuleTree, type IndexedDomain } from "./rule-tree.ts";
 import { StoreTimeouts } from "./store-timeouts.ts";
@@ -209,7 +205,11 @@ export class RateLimitService implements GrpcService {
 
   #encodeResponse(calls: AnsweredRequest["calls"], domain: IndexedDomain): Buffer {
     const sendsLimitHeaders = domain.headers !== false;
-    return writeResponse(calls.map(this.#toStatus), sendsLimitHeaders, this.#extension?.numberHeaders);
+    return writeResponse(
+      calls.map(this.#toStatus),
+      sendsLimitHeaders,
+      this.#extension?.numberHeaders,
+    );
   }
 
   readonly #toStatus = (call: DescriptorCall | undefined): DescriptorStatus => {

@@ -45,4 +45,3 @@ function toStoreTimeout(envoyTimeoutMs: number, roundTrips: number): number {
   const roundedMs = TIMEOUT_STEP_MS * Math.floor(roundTripMs / TIMEOUT_STEP_MS);
   return Math.min(roundedMs, MAX_TIMEOUT_MS);
 }
-

@@ -96,7 +96,11 @@ function authorize(
 }
 
 /** If the header names no plan of the policy, the endpoint's own plan or the policy's limits still apply. */
-function choosePlan(context: FrontendContext, endpoint: ForwardAuthEndpoint, request: IncomingMessage): string | undefined {
+function choosePlan(
+  context: FrontendContext,
+  endpoint: ForwardAuthEndpoint,
+  request: IncomingMessage,
+): string | undefined {
   const { policy, plan: defaultPlan, planHeader } = endpoint;
   if (planHeader === undefined) return defaultPlan;
 

@@ -1,4 +1,4 @@
-// Runs the commands of one Redis client in batches. A client may send many commands without waiting for replies. A batch
+// Runs the commands of one Redis client in batches. A client may send commands without waiting for replies. A batch
 // starts as many of them as may run at the same time, and the next batch begins when all of them have their replies.
 
 import { show } from "tidegate/internal/options";

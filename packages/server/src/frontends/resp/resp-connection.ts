@@ -41,11 +41,11 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
 
   constructor(connection: Connection, context: RespContext) {
     const { socket } = connection;
-    connection.protocol = this;
     this.#connection = connection;
     this.#socket = socket;
     this.#context = context;
     this.#runner = new CommandRunner(connection, this, context);
+    connection.protocol = this;
 
     // Pools keep idle connections for ever, so only TCP can detect a dead client.
     socket.setKeepAlive(true, KEEP_ALIVE_MS);

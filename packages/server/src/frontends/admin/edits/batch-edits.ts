@@ -152,7 +152,11 @@ function findGoal({ wanted, path }: Item, { policy }: Batch, { policies, nowMs }
   return isPlanOnly(wanted) ? { kind: "removal" } : { kind: "limits or block", value: null };
 }
 
-function readKeyState({ key }: Item, { policy }: Batch, { log, policies, nowMs }: Snapshot): KeyState {
+function readKeyState(
+  { key }: Item,
+  { policy }: Batch,
+  { log, policies, nowMs }: Snapshot,
+): KeyState {
   return {
     fileEntry: policies.inFile(policy, key) as OverrideDefinition | null,
     planChange: log.inForce({ kind: "plan", policy, key }, nowMs),

@@ -1,5 +1,5 @@
-// Changes at run time are stored in a shared log, usually in Redis. If that is down, an operator may still need to block
-// a key at once. So the error then says how to make the same edit in the configuration file, which needs no Redis.
+// Changes at run time are stored in a shared log, usually in Redis. If that is down, an operator may still need to
+// block a key at once. So the error says how to make the same edit in the configuration file, which needs no Redis.
 
 import type { LivePolicies } from "tidegate-control";
 import { NotStoredError } from "tidegate-control/base";
@@ -12,7 +12,10 @@ import { type EditCall, recordEdit } from "./record-change.ts";
 const FILE = "the configuration file of each node, which reloads it within seconds";
 
 /** Stores an edit that sets a policy or an override. If the log cannot be written, it adds the remedy to the error. */
-export async function recordOrSuggestFile(call: EditCall, buildEdit: () => Edit): Promise<ChangeEntry> {
+export async function recordOrSuggestFile(
+  call: EditCall,
+  buildEdit: () => Edit,
+): Promise<ChangeEntry> {
   try {
     return await recordEdit(call, buildEdit);
   } catch (error) {

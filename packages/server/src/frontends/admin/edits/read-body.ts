@@ -1,7 +1,12 @@
 // Validates the bodies of admin requests, and words their problems for the caller.
 
 import type { OverrideOptions, PolicyOptions } from "tidegate";
-import { describeProblem, type FieldPath, formatPath, requestError } from "tidegate/internal/options";
+import {
+  describeProblem,
+  type FieldPath,
+  formatPath,
+  requestError,
+} from "tidegate/internal/options";
 import { toIso, toMs } from "tidegate-control/base";
 import { type OutputOf, parse, policy, type Schema } from "tidegate-schema";
 import { ProblemError } from "../../../base/problem.ts";

@@ -129,4 +129,3 @@ export const batchRequest = changeBody("BatchRequest", {
   ),
   remove: batchOf(key, "keys", "Keys whose overrides are removed"),
 });
-

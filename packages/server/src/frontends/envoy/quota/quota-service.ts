@@ -12,8 +12,8 @@ import type { FrontendContext, GrpcService } from "../../frontend.ts";
 import type { EnvoySection } from "../envoy-settings.ts";
 import { QuotaKeys } from "./quota-keys.ts";
 import { writeActions } from "./quota-messages.ts";
-import { QuotaUsages } from "./quota-usages.ts";
 import { QuotaTelemetry } from "./quota-telemetry.ts";
+import { QuotaUsages } from "./quota-usages.ts";
 
 const LOG_TIMEOUT_MS = 1_000;
 const NODE_NAME_BYTES = 9;
@@ -37,7 +37,11 @@ export class QuotaService implements GrpcService {
   constructor(context: FrontendContext, envoy: EnvoySection) {
     this.#context = context;
     this.#telemetry = new QuotaTelemetry(context, () => this.#quotaNode);
-    this.#usages = new QuotaUsages(context, new QuotaKeys(context, this.#nodeName), this.#telemetry);
+    this.#usages = new QuotaUsages(
+      context,
+      new QuotaKeys(context, this.#nodeName),
+      this.#telemetry,
+    );
     this.reload(envoy);
   }
 

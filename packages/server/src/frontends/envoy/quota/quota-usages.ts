@@ -1,4 +1,4 @@
-// Turns the messages of an Envoy's quota stream into usages of keys. Envoy sorts its requests into buckets, each with an
+// Turns the messages of a quota stream into usages of keys. Envoy sorts its requests into buckets, each with an
 // id such as {name: api, user: 42}, and reports how many it has allowed and denied. A rule gives each bucket its key.
 
 import { countedKey, show } from "tidegate/internal/options";
@@ -9,7 +9,13 @@ import type { ServerCall } from "../../../net/http2/method.ts";
 import type { FrontendContext } from "../../frontend.ts";
 import type { QuotaRule } from "../envoy-settings.ts";
 import type { QuotaKeys } from "./quota-keys.ts";
-import { type BucketId, type BucketReport, nameOf, readDomain, readReports } from "./quota-messages.ts";
+import {
+  type BucketId,
+  type BucketReport,
+  nameOf,
+  readDomain,
+  readReports,
+} from "./quota-messages.ts";
 import { matchQuota } from "./quota-rules.ts";
 import type { QuotaTelemetry } from "./quota-telemetry.ts";
 

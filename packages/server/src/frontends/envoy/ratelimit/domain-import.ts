@@ -97,8 +97,13 @@ export class DomainImport {
     if (!unit || multiplier * unit.seconds > CENTURY_SECONDS) return undefined;
 
     const window = windowOf(unit, multiplier);
-    const limits = [fixedWindow(name ? { limit, window, name: toValidName(name) } : { limit, window })];
-    const policy = this.#policies.add(label, rule.shadow_mode ? { limits, shadow: true } : { limits });
+    const limits = [
+      fixedWindow(name ? { limit, window, name: toValidName(name) } : { limit, window }),
+    ];
+    const policy = this.#policies.add(
+      label,
+      rule.shadow_mode ? { limits, shadow: true } : { limits },
+    );
 
     if (rule.shadow_mode) this.#hasShadowRule = true;
     if (name !== "") {

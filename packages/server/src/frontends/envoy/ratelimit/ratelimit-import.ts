@@ -15,11 +15,7 @@ import { YamlFile } from "tidegate-schema/yaml";
 import type { Domain } from "../envoy-settings.ts";
 import { reportRepeats, ruleIdOf } from "../rule-schema.ts";
 import { DomainImport, ImportedPolicies } from "./domain-import.ts";
-import {
-  type RatelimitFile,
-  type RatelimitRule,
-  ratelimitFile,
-} from "./ratelimit-schema.ts";
+import { type RatelimitFile, type RatelimitRule, ratelimitFile } from "./ratelimit-schema.ts";
 
 /** Settings for metrics and metadata. They change no decision, and only `tidegate ratelimit` uses them. */
 const EXTRAS = ["detailed_metric", "value_to_metric", "metadata"] as const;
@@ -107,7 +103,11 @@ export class RatelimitImport {
     return { domains, policies, warnings: [...new Set(warnings), ...callerWarnings] };
   }
 
-  #warnOfExtras(rules: readonly RatelimitRule[], parentPath: Path, file: YamlFile | undefined): void {
+  #warnOfExtras(
+    rules: readonly RatelimitRule[],
+    parentPath: Path,
+    file: YamlFile | undefined,
+  ): void {
     for (const [index, rule] of rules.entries()) {
       const path = [...parentPath, "descriptors", index];
       for (const setting of EXTRAS) {

@@ -5,7 +5,7 @@ import { nearest, show } from "tidegate/internal/options";
 import type { FrontendContext } from "../../frontend.ts";
 import type { DescriptorRule } from "../envoy-settings.ts";
 import type { DescriptorEntry } from "../read-request.ts";
-import { traceRules, type IndexedDomain } from "../rule-tree.ts";
+import { type IndexedDomain, traceRules } from "../rule-tree.ts";
 
 /** Clients may choose the keys, so the number of messages of each kind in a period is bounded, as is their size. */
 const MAX_MESSAGES = 5;

@@ -1,4 +1,4 @@
-// Follows the limits of a control plane, such as Envoy Gateway, by Envoy's discovery protocol xDS. Each response has all
+// Follows the limits of a control plane, such as Envoy Gateway, by the discovery protocol xDS. Each response has all
 // limits, and the client acknowledges or rejects it. The limits stay in force while the client reconnects.
 
 import { addAbortListener } from "node:events";
@@ -6,9 +6,9 @@ import { show } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
 import { within } from "tidegate-control/base";
 import type { FrontendContext } from "../../frontend.ts";
-import type { XdsSettings } from "xds-settings.ts";
 import { AppliedResponse, type ApplyLimits } from "./applied-response.ts";
 import type { DiscoveryResponse } from "./xds-messages.ts";
+import type { XdsSettings } from "./xds-settings.ts";
 import { openXdsStream, type XdsStream } from "./xds-stream.ts";
 
 const FIRST_RETRY_MS = 250;
@@ -27,7 +27,8 @@ export interface XdsContext extends Pick<FrontendContext, "logger" | "node" | "t
   releaseReadiness(): void;
 }
 
-type Verdict = { readonly isAccepted: true } | { readonly isAccepted: false; readonly reason: string };
+type Verdict =
+  { readonly isAccepted: true } | { readonly isAccepted: false; readonly reason: string };
 
 interface StreamOutcome {
   readonly hasAcceptedLimits: boolean;
@@ -123,7 +124,9 @@ export class XdsClient {
       return { isAccepted: true };
     } catch (error) {
       const reason = messageOf(error);
-      this.#reportFailure(`version ${show(response.version)} of the limits is rejected (${reason})`);
+      this.#reportFailure(
+        `version ${show(response.version)} of the limits is rejected (${reason})`,
+      );
       await this.#wait(REJECTION_DELAY_MS);
       return { isAccepted: false, reason };
     }

@@ -8,8 +8,8 @@ import { proxyProblems } from "../../proxy-policy.ts";
 import type { EnvoySettings } from "../envoy-settings.ts";
 import { withImported } from "../imported-limits.ts";
 import type { ImportedLimits } from "../ratelimit/ratelimit-import.ts";
-import type { XdsSettings } from "xds-settings.ts";
 import type { XdsContext } from "./xds-client.ts";
+import type { XdsSettings } from "./xds-settings.ts";
 
 type Settings = EnvoySettings & CommonSettings;
 type Context = Omit<XdsContext, "hasLimits">;

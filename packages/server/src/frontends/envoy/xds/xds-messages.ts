@@ -5,7 +5,7 @@ import protobuf from "protobufjs";
 import { STATUS } from "../../../net/http2/status.ts";
 import { fromStruct, toStruct } from "../struct.ts";
 import { UNITS } from "../units.ts";
-import type { XdsSettings } from "xds-settings.ts";
+import type { XdsSettings } from "./xds-settings.ts";
 
 export const RESOURCE_TYPE = "type.googleapis.com/ratelimit.config.ratelimit.v3.RateLimitConfig";
 

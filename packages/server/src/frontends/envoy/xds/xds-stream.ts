@@ -10,7 +10,6 @@ import type { Timers } from "tidegate-control/base";
 import { readPemFiles } from "../../../config/pem-files.ts";
 import { prefixed } from "../../../net/http2/message-prefix.ts";
 import { describeFailure } from "../../../net/http2/status.ts";
-import type { XdsSettings } from "xds-settings.ts";
 import { splitMessages } from "./split-messages.ts";
 import {
   type DiscoveryRequest,
@@ -18,6 +17,7 @@ import {
   decodeResponse,
   encodeRequest,
 } from "./xds-messages.ts";
+import type { XdsSettings } from "./xds-settings.ts";
 
 const HEADERS = {
   ":method": "POST",
