@@ -6,20 +6,21 @@ import {
   duration,
   type FileProblem,
   LIMIT_EXAMPLE,
-  notesOf,
   type OutputOf,
   optional,
   section,
   sortProblems,
 } from "tidegate-schema";
 import { YamlFile } from "tidegate-schema/yaml";
-import { ADMIN_TOKEN_VARIABLE, accessFeature } from "./access/access-settings.ts";
+import { accessFeature } from "./access/access-settings.ts";
+import { ADMIN_TOKEN_VARIABLE } from "./access/environment-tokens.ts";
 import { tlsFeature } from "./access/tls-settings.ts";
 import { merge } from "./base/merge.ts";
-import { CONFIG_VARIABLE, findSlips } from "./config/environment.ts";
-import { findFile, type LoadOptions, MAX_FILE_BYTES } from "./config/find-file.ts";
-import { type Feature, Loading } from "./config/loading.ts";
-import { listSettings, valueAt } from "./config/settings.ts";
+import { requireDistinctPorts } from "./config/distinct-ports.ts";
+import { CONFIG_VARIABLE, findUnknownVariables } from "./config/environment.ts";
+import { type FoundFile, findFile, type LoadOptions, MAX_FILE_BYTES } from "./config/find-file.ts";
+import { type Feature, Loading, type Sources } from "./config/loading.ts";
+import { listSettings } from "./config/settings.ts";
 import { FRONTEND_FEATURES, frontendSchema } from "./frontends/frontends.ts";
 import { listenSchema } from "./net/listen-settings.ts";
 import { dataSchema } from "./node/data-settings.ts";
@@ -77,29 +78,6 @@ export const VARIABLES = [
   ...SETTINGS.map((setting) => setting.variable),
 ];
 
-const portsDiffer: Feature<Configuration> = {
-  check(configuration, loading) {
-    const settingByPort = new Map<unknown, string>();
-    for (const { name, schema } of SETTINGS) {
-      // Port 0 is any free one, so it never clashes.
-      const port = valueAt(configuration, name);
-      if (!notesOf(schema).isPort || !port || loading.isWrong(name)) continue;
-
-      const other = settingByPort.get(port);
-      if (other === undefined) {
-        settingByPort.set(port, name);
-      } else {
-        const blamed = loading.isSet(name) ? name : other;
-        loading.report(
-          name,
-          { wrong: `must differ from ${other}`, got: `${port} for both` },
-          blamed,
-        );
-      }
-    }
-  },
-};
-
 /** The frontends are first, because Envoy's files add policies. */
 const FEATURES: readonly Feature<Configuration>[] = [
   ...FRONTEND_FEATURES,
@@ -110,7 +88,7 @@ const FEATURES: readonly Feature<Configuration>[] = [
   tlsFeature,
   historyFeature,
   tracingFeature,
-  portsDiffer,
+  requireDistinctPorts(SETTINGS),
 ];
 
 /** The policies of a service without a file. tidegate.example.yaml explains them; a test compares the two. */
@@ -148,14 +126,18 @@ export type LoadedConfiguration = {
  */
 export function readSettings(options: LoadOptions, replacements?: object) {
   const found = findFile(options);
-  const file = found.bytes === undefined ? undefined : parseFile(found.name, found.bytes);
-
-  // A file that cannot be read or parsed has its problems already, and yields no data.
-  const hasNoFile = file === undefined && !found.problem;
-  const written = hasNoFile ? dataWithoutFile(options) : dataOfFile(file, options);
+  const { data: written, file } = readData(found, options);
   const data = replacements ? { ...(written as object), ...replacements } : written;
-
   return { found, load: new Loading(configurationSchema, { ...options, data, file }) };
+}
+
+/** A file that cannot be read or parsed has its problems already, and yields no data. */
+function readData(found: FoundFile, options: LoadOptions): Pick<Sources, "data" | "file"> {
+  if (found.state === "absent") return { data: dataWithoutFile(options) };
+  if (found.state === "unreadable") return { data: undefined };
+
+  const file = parseFile(found.name, found.bytes);
+  return { file, data: file.data ? merge(file.data, options.translated) : file.data };
 }
 
 function parseFile(name: string, bytes: Buffer): YamlFile {
@@ -173,11 +155,6 @@ function isInEnvoyDomain(path: readonly unknown[]): boolean {
   return path.length > 2 && path[0] === "envoy" && path[1] === "domains";
 }
 
-/** Returns the settings of the file, merged with those of `tidegate ratelimit`. */
-function dataOfFile(file: YamlFile | undefined, { translated }: LoadOptions): unknown {
-  return file?.data ? merge(file.data, translated) : file?.data;
-}
-
 /** Returns the settings of `tidegate ratelimit`, or else the examples. Applications bring their own policies. */
 function dataWithoutFile({ translated, environment }: LoadOptions): object {
   const showsApplications = environment.TIDEGATE_APPLICATIONS?.trim() === "true";
@@ -189,8 +166,11 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
   const { found, load } = readSettings(options);
   await load.run(FEATURES);
 
-  const warnings = [...findSlips(options.environment, VARIABLES), ...(found.warnings ?? [])];
-  const problems = sortProblems([found.problem ?? [], load.problems].flat());
+  const warnings = findUnknownVariables(options.environment, VARIABLES);
+  if (found.state === "absent") warnings.push(...found.warnings);
+
+  const readProblems = found.state === "unreadable" ? [found.problem] : [];
+  const problems = sortProblems([...readProblems, ...load.problems]);
   const versions = [found.version, ...load.watched];
   if (problems.length > 0) return { problems, warnings, versions };
 
@@ -200,7 +180,7 @@ export async function loadConfiguration(options: LoadOptions): Promise<LoadedCon
 
   return {
     configuration: load.settings,
-    file: found.bytes === undefined ? undefined : found.name,
+    file: found.state === "read" ? found.name : undefined,
     variables: [...load.variables.values()],
     warnings: [...warnings, ...load.warnings, ...unused],
     versions,

@@ -1,14 +1,7 @@
-// The section `access`, and the tokens in environment variables. The settings keep only hashes of tokens, and no
-// problem shows a value that could be a token.
+// The section `access`: the callers, their credentials and their permissions. The settings keep only hashes of tokens,
+// and no problem shows a value that could be a token.
 
-import {
-  describeProblem,
-  didYouMean,
-  formatPath,
-  HAS_PLACEHOLDER,
-  hasPlaceholder,
-  show,
-} from "tidegate/internal/options";
+import { describeProblem, didYouMean, show } from "tidegate/internal/options";
 import {
   convert,
   described,
@@ -31,10 +24,7 @@ import {
   PERMISSIONS,
   type Permission,
 } from "./caller.ts";
-import { hashToken } from "./token.ts";
-
-/** The variable with a token that has all permissions. */
-export const ADMIN_TOKEN_VARIABLE = "TIDEGATE_ADMIN_TOKEN";
+import { addVariableTokens, readAdminToken } from "./environment-tokens.ts";
 
 /**
  * The permissions of anonymous callers if the file has no `access`. The others could lift a limit or lock a key out.
@@ -46,7 +36,6 @@ const CHECK_GRANT: Grant = { permissions: ["check"] };
 const ANONYMOUS_PERMISSIONS = PERMISSIONS.filter(
   (permission) => permission !== "read" && permission !== "admin",
 );
-const MIN_TOKEN_LENGTH = 16;
 const CALLER_EXAMPLE = "{ tokenVariable: SHOP_TOKEN, permissions: [check] }";
 
 /** The keys of a grant that may have these permissions. */
@@ -181,72 +170,4 @@ function warnOfUnmatchedPatterns(
 function matchesPattern(pattern: string, policy: string): boolean {
   const caller = createCaller(ANONYMOUS, [{ permissions: ["check"], policies: [pattern] }]);
   return caller.may("check", policy);
-}
-
-/** Adds the hashes of the tokens in variables to `tokenHash`. Reports each credential that two callers share. */
-function addVariableTokens(callers: Callers, loading: Loading): Callers {
-  const ownerByCredential = new Map<string, string>();
-  const completed: [string, Callers[string]][] = [];
-
-  for (const [name, settings] of Object.entries(callers)) {
-    const path = ["access", "callers", name];
-    const { tokenHash = [], tokenVariable = [], certificate = [] } = settings;
-    const variableHashes = hashVariables(tokenVariable, [...path, "tokenVariable"], loading);
-    completed.push([name, { ...settings, tokenHash: [...tokenHash, ...variableHashes] }]);
-
-    const credentialsByKey = { tokenHash, tokenVariable: variableHashes, certificate };
-    for (const [key, values] of Object.entries(credentialsByKey)) {
-      for (const credential of values) {
-        const owner = ownerByCredential.get(credential);
-        if (owner === undefined) {
-          ownerByCredential.set(credential, formatPath(path));
-        } else if (owner !== formatPath(path)) {
-          loading.report([...path, key], { wrong: `must be unique, but ${owner} uses it too` });
-        }
-      }
-    }
-  }
-  return Object.fromEntries(completed);
-}
-
-/** Returns the hashes of the valid tokens in these variables, and reports the others at `path`. */
-function hashVariables(variables: readonly string[], path: string[], loading: Loading): string[] {
-  const hashes: string[] = [];
-  for (const name of variables) {
-    const token = loading.sources.environment[name]?.trim() ?? "";
-    const problem = findTokenProblem(token);
-    if (problem === undefined) hashes.push(hashToken(token));
-    else loading.report(path, { wrong: `names ${name}, which ${problem}` });
-  }
-  return hashes;
-}
-
-/** Returns the caller "admin" if TIDEGATE_ADMIN_TOKEN is set. */
-function readAdminToken(callers: Callers, loading: Loading): Callers | undefined {
-  const token = loading.sources.environment[ADMIN_TOKEN_VARIABLE]?.trim();
-  if (!token) return undefined;
-
-  const problem = findTokenProblem(token);
-  if (problem !== undefined) loading.report(ADMIN_TOKEN_VARIABLE, { wrong: problem });
-  const adminHash = problem === undefined ? hashToken(token) : "";
-
-  for (const [name, { tokenHash }] of Object.entries(callers)) {
-    if (name !== "admin" && !tokenHash?.includes(adminHash)) continue;
-    const wrong = `adds the caller "admin", but access.callers.${name} has the same name or token: remove one of them`;
-    loading.report(ADMIN_TOKEN_VARIABLE, { wrong }, ["access", "callers", name]);
-  }
-  return { admin: { tokenHash: [adminHash], permissions: PERMISSIONS } };
-}
-
-/** Returns the rest of a sentence about the token's variable; undefined if the token is valid. */
-function findTokenProblem(token: string): string | undefined {
-  if (hasPlaceholder(token)) return `${HAS_PLACEHOLDER}; set it to the token itself`;
-
-  const expected = `a token of at least ${MIN_TOKEN_LENGTH} ASCII characters without spaces`;
-  const describe = (got: string) =>
-    `must hold ${expected}, got ${got}; \`tidegate token new\` makes one`;
-  if (token === "") return describe("nothing");
-  if (!/^[!-~]*$/.test(token)) return describe("other characters");
-  if (token.length < MIN_TOKEN_LENGTH) return describe(`${token.length} of them`);
-  return undefined;
 }

@@ -63,6 +63,7 @@ export class Access {
   readonly rejected = { unauthenticated: 0, forbidden: 0 };
   readonly #limiter: Pick<Limiter, "describe">;
   readonly #logger: Logger;
+  /** When connections run short, the budget prefers those whose callers we have accepted. */
   readonly #budget: Pick<ConnectionBudget, "trust">;
   readonly #host: string;
   readonly #needsCertificate: boolean;
@@ -172,15 +173,7 @@ export class Access {
 
     if (readers.has(caller)) return caller;
     if (isOpen) return this.#requireLocalAdmin(request);
-
-    if (readers.size === 0 && caller.name === ANONYMOUS) {
-      throw this.#rejectForToken(
-        "The access section of the configuration defines no admin. Start the service with TIDEGATE_ADMIN_TOKEN.",
-      );
-    }
-    const isOpenToReaders =
-      request.method === "GET" || /\/(reset|unblock)$/.test(request.url ?? "");
-    throw this.#rejectForPermission(caller, isOpenToReaders ? '"read" or "admin"' : '"admin"');
+    throw this.#rejectNonAdmin(caller, request);
   }
 
   #requireLocalAdmin(request: IncomingMessage): Caller {
@@ -232,6 +225,18 @@ export class Access {
   }
 
   // These methods count a rejection, and return the error to throw.
+
+  #rejectNonAdmin(caller: Caller, request: IncomingMessage): ProblemError {
+    if (this.#callers.readers.size === 0 && caller.name === ANONYMOUS) {
+      return this.#rejectForToken(
+        "The access section of the configuration defines no admin. Start the service with TIDEGATE_ADMIN_TOKEN.",
+      );
+    }
+
+    const isOpenToReaders =
+      request.method === "GET" || /\/(reset|unblock)$/.test(request.url ?? "");
+    return this.#rejectForPermission(caller, isOpenToReaders ? '"read" or "admin"' : '"admin"');
+  }
 
   #rejectForPermission(caller: Caller, permission: string): ProblemError {
     const need = `This call needs the permission ${permission}.`;

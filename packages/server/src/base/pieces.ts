@@ -1,5 +1,10 @@
 // Passes a large value from one thread to another in pieces. Receiving 100,000 overrides takes about 80 ms, and
 // one message allows no pause.
+//
+// For example, { name: "api", rows: [a, b, c] } may travel as:
+//   at []        name: "api", rows: []
+//   at ["rows"]  0: a, 1: b
+//   at ["rows"]  2: c
 
 import { type MessagePort, receiveMessageOnPort } from "node:worker_threads";
 import type { Steps } from "tidegate-control/base";

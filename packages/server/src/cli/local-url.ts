@@ -19,7 +19,8 @@ export function findLocalUrl(
   // "::" includes IPv4. A container may have neither the address ::1 nor the name localhost.
   const address = { host: host === "::" ? "127.0.0.1" : host, port: ports[name] };
   const url = `${tls.cert ? "https" : "http"}://${authority(address)}`;
-  const isUnreadable = found.problem || (load.sources.file && !load.sources.file.data);
+  const isUnreadable =
+    found.state === "unreadable" || (load.sources.file && !load.sources.file.data);
   const wrong = ["host", `ports.${name}`].find((setting) => load.isWrong(setting));
   if (use !== "probe" && (wrong || isUnreadable)) {
     const problem = wrong

@@ -50,7 +50,10 @@ const KUBERNETES_VARIABLE = /^\w+(_SERVICE_(HOST|PORT)|_PORT_\d|_PORT=(tcp|udp|s
 const CLIENT_VARIABLE = /TOKEN|^TIDEGATE_(URL|ADMIN_URL|CA|CERT|KEY)$/;
 
 /** Returns warnings about variables with the prefix TIDEGATE_ that are not among `variables`. */
-export function findSlips(environment: Environment, variables: readonly string[]): string[] {
+export function findUnknownVariables(
+  environment: Environment,
+  variables: readonly string[],
+): string[] {
   const warnings: string[] = [];
   for (const [name, text] of Object.entries(environment)) {
     if (!text || !name.toUpperCase().startsWith(PREFIX) || variables.includes(name)) continue;

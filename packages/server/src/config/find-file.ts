@@ -24,29 +24,37 @@ export interface LoadOptions {
   readonly translated?: object | undefined;
 }
 
-/** Has neither `bytes` nor `problem` if no file is named, and there is none. */
-export interface FoundFile {
+export type FoundFile = {
+  /** As the user gave it. */
   readonly name: string;
   /** Its full path, and its version before it was read. */
-  readonly version: [string, string];
-  readonly bytes?: Buffer;
-  readonly problem?: FileProblem;
-  readonly warnings?: readonly string[];
-}
+  readonly version: readonly [path: string, version: string];
+} & (
+  | { readonly state: "read"; readonly bytes: Buffer }
+  | { readonly state: "unreadable"; readonly problem: FileProblem }
+  // No file is named, and the default one does not exist. That is no error.
+  | { readonly state: "absent"; readonly warnings: readonly string[] }
+);
 
 export function findFile({ file, environment, directory }: LoadOptions): FoundFile {
-  const named = file ?? (environment[CONFIG_VARIABLE]?.trim() || undefined);
+  const inVariable = environment[CONFIG_VARIABLE]?.trim() || undefined;
+  const named = file ?? inVariable;
   const name = named ?? DEFAULT_FILE;
   const path = resolve(directory, name);
-  const version: FoundFile["version"] = [path, readFileVersion(path)];
+  const version = [path, readFileVersion(path)] as const;
+
   try {
-    return { name, version, bytes: readFileSync(path) };
+    return { state: "read", name, version, bytes: readFileSync(path) };
   } catch (error) {
-    if (named === undefined && (error as NodeJS.ErrnoException).code === "ENOENT")
-      return { name, version, warnings: findOtherNames(directory) };
-    const by = named === file ? "" : ` (from ${CONFIG_VARIABLE})`;
-    const message = `the file ${show(name)}${by} cannot be read: ${whyUnreadable(error)}`;
-    return { name, version, problem: { message } };
+    const isMissing = (error as NodeJS.ErrnoException).code === "ENOENT";
+    if (isMissing && named === undefined) {
+      return { state: "absent", name, version, warnings: findOtherNames(directory) };
+    }
+
+    const isFromVariable = file === undefined && inVariable !== undefined;
+    const origin = isFromVariable ? ` (from ${CONFIG_VARIABLE})` : "";
+    const message = `the file ${show(name)}${origin} cannot be read: ${whyUnreadable(error)}`;
+    return { state: "unreadable", name, version, problem: { message } };
   }
 }
 

@@ -4,41 +4,19 @@
 // It starts in two steps. openNode() gives the frontends a limiter. join() follows once a port is open, because the
 // port is a part of the node's name. The node becomes ready only after both.
 
-import { hostname } from "node:os";
 import type { CheckRequest, Decision } from "tidegate";
-import {
-  type Cluster,
-  type OwnNode,
-  type PolicyRules,
-  type PolicyTally,
-  type Recorder,
-  writeReport,
-} from "tidegate-control";
-import { type Logger, type Timers, withoutOverlap } from "tidegate-control/base";
+import type { Cluster, PolicyRules, Recorder } from "tidegate-control";
+import type { Logger, Timers } from "tidegate-control/base";
 import type { ClaimLog } from "tidegate-envoy-quota";
-import { readVersion } from "../base/version.ts";
 import { type Control, openControl } from "./changes/control.ts";
-import { type ClusterLink, openCluster } from "./cluster/open-cluster.ts";
+import { Member, type NodeParts, type NodeReport } from "./cluster/member.ts";
 import type { SavedCounts } from "./counts/saved-counts.ts";
 import type { DataSettings } from "./data-settings.ts";
 import { openDenials } from "./denials.ts";
 import type { HistorySettings } from "./history/history-settings.ts";
-import { openHistory } from "./history/open-history.ts";
 import type { NodeSettings } from "./node-settings.ts";
-import { type NodeData, openData } from "./open-data.ts";
+import { openData } from "./open-data.ts";
 import { type NodeDependencies, openLimiter, type WatchedLimiter } from "./open-limiter.ts";
-import type { NodeStatus } from "./resources.ts";
-
-/** The state of a node, as it sends it to the others for the dashboard. */
-export interface NodeReport {
-  /** The REPORT_FORMAT of the node that wrote it. */
-  readonly format: number;
-  readonly status: NodeStatus;
-  /** Whether the node has shed calls in the last minute. */
-  readonly isOverloaded: boolean;
-  /** The last minute of each policy with requests. */
-  readonly tallies: readonly PolicyTally[];
-}
 
 /** From WatchedLimiter, it has the limiter and its observers: the telemetry, the readiness and the store's health. */
 export interface ServiceNode extends WatchedLimiter {
@@ -67,15 +45,6 @@ export interface ServiceNode extends WatchedLimiter {
   denialId(decision: Decision, request: CheckRequest): string;
   /** Waits for the first ping of the store, and for the changes and counts of the other nodes. */
   ready(): Promise<boolean>;
-}
-
-/** The result of the first step of the start. */
-interface NodeParts extends Omit<WatchedLimiter, "close">, Pick<NodeData, "database" | "counts"> {
-  readonly configuration: ServiceNode["configuration"];
-  readonly control: Control;
-  readonly timers: Timers;
-  readonly logger: Logger;
-  readonly onlyWatches: boolean;
 }
 
 /** @throws TidegateError INVALID_OPTION if the configuration is wrong, or the database cannot be read. */
@@ -135,49 +104,25 @@ function startSavingCounts(counts: SavedCounts, parts: NodeParts): void {
 }
 
 function createNode(parts: NodeParts, closeLimiterAndData: () => Promise<void>): ServiceNode {
-  const { control, timers, gossip, readiness, storeWatch, database, counts } = parts;
-  const startedAt = timers.timestamp();
-
-  // Only join() assigns these three.
-  let name = hostname();
-  let link: ClusterLink | undefined;
-  let recorder: Recorder | undefined;
-
-  const linked = Promise.withResolvers<ClusterLink>();
-  const caughtUp = Promise.all([linked.promise, parts.joined]).then(() => catchUp(parts));
-  const denials = openDenials(parts, () => name);
-  const report = withoutOverlap(() => buildReport(parts, { name, startedAt }));
-
-  async function join(ownPort: number): Promise<void> {
-    name = gossip?.transport.address ?? `${name}:${ownPort}`;
-    const ownNode: OwnNode = {
-      name,
-      replica: control.changes,
-      report: async () => JSON.stringify(await report()),
-      steps: (page) => recorder?.readPacked(page),
-    };
-    link = await openCluster(ownNode, parts);
-
-    // The start does not wait for the disk.
-    database?.setOwner({ startedAt, savesCounts: counts !== undefined });
-    recorder = openHistory({ ...parts, node: name, shared: link.cluster.steps });
-    control.changes.follow(link.cluster);
-    linked.resolve(link);
-  }
+  const { control, readiness, storeWatch } = parts;
+  const member = new Member(parts);
+  const caughtUp = Promise.all([member.linked, parts.joined]).then(() => catchUp(parts));
+  const denials = openDenials(parts, () => member.name);
 
   return {
     ...parts,
     get name() {
-      return name;
+      return member.name;
     },
     get recorder() {
-      return recorder;
+      return member.recorder;
     },
-    join,
-    report,
-    claims: async (text, after) => (await linked.promise).claims(text, after),
-    otherReports: async () => link?.cluster.reports() ?? new Map(),
-    peerSteps: async (page, skipped) => link?.cluster.peerSteps?.(page, skipped) ?? new Map(),
+    join: (ownPort) => member.join(ownPort),
+    report: member.report,
+    claims: async (text, after) => (await member.linked).claims(text, after),
+    otherReports: async () => member.link?.cluster.reports() ?? new Map(),
+    peerSteps: async (page, skipped) =>
+      member.link?.cluster.peerSteps?.(page, skipped) ?? new Map(),
     denialId: denials.idOf,
     async ready() {
       if (storeWatch.state === "unknown") await storeWatch.check();
@@ -185,9 +130,9 @@ function createNode(parts: NodeParts, closeLimiterAndData: () => Promise<void>):
       return readiness.check().ready;
     },
     async close() {
-      link?.stopFollowing?.();
-      await recorder?.close();
-      await Promise.all([denials.close(), control.stop(), link?.cluster.close()]);
+      member.link?.stopFollowing?.();
+      await member.recorder?.close();
+      await Promise.all([denials.close(), control.stop(), member.link?.cluster.close()]);
       await closeLimiterAndData();
     },
   };
@@ -199,19 +144,4 @@ async function catchUp({ control, readiness }: NodeParts): Promise<void> {
   // Until now, the node had only its own clock. If that is wrong, it may have ended saved blocks too early.
   await control.policies.expire();
   readiness.opened();
-}
-
-function buildReport(
-  parts: NodeParts,
-  { name, startedAt }: Pick<NodeStatus, "name" | "startedAt">,
-): Promise<NodeReport> {
-  const status = {
-    name,
-    isDashboard: parts.onlyWatches ? true : undefined,
-    startedAt,
-    version: readVersion(),
-    store: parts.storeName,
-    readiness: parts.readiness.check(),
-  };
-  return writeReport(parts, status, parts.overload.isRecent);
 }

@@ -13,7 +13,8 @@ const MAX_SMALL_BYTES = 256 * 1_024;
 
 /** For the start. A small file does not pay for a thread. */
 export function loadFirst(options: LoadOptions): Promise<LoadedConfiguration> {
-  const { bytes } = findFile(options);
+  const found = findFile(options);
+  const bytes = found.state === "read" ? found.bytes : undefined;
   const isLarge = bytes && (bytes.length > MAX_SMALL_BYTES || bytes.includes("overridesFile"));
   return isLarge ? loadAside(options) : loadConfiguration(options);
 }

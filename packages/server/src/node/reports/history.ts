@@ -25,6 +25,8 @@ const MAX_STEPS = 180;
 /** As `knownMs`: there is no time up to which the spans are known to be complete. */
 const NEVER_KNOWN = 0;
 
+type Range = Pick<History, "from" | "to">;
+
 export interface HistoryQuery {
   readonly fromMs: number;
   readonly toMs: number;
@@ -68,17 +70,24 @@ export async function readHistory(node: ServiceNode, query: HistoryQuery): Promi
   // A step that is cut may have lost spans. Then we cannot tell that a node went silent.
   const knownMs = steps.some((step) => step.isCut) ? NEVER_KNOWN : Math.min(endMs, nowMs);
   const { events: nodeEvents, silent } = findEvents(spans, { fromMs: firstMs, knownMs, nowMs });
-  const events = [...nodeEvents, ...changes]
-    .filter((event) => overlaps(event, range))
-    .sort((a, b) => parseTime(a.at) - parseTime(b.at));
+  const events = sortedWithin(range, [...nodeEvents, ...changes]);
 
   const traffic = await inSlices(showSteps(steps, starts.map(toIso), query, recorder), timers);
   const gaps = new Set([...read.gaps, ...describeGaps(steps, changes, silent)]);
   return { ...head, ...traffic, firstStartAt: findFirstStart(spans), events, gaps: [...gaps] };
 }
 
+/** The range of a query, widened to whole steps. */
+interface StepGrid {
+  readonly stepMs: number;
+  readonly firstMs: number;
+  readonly endMs: number;
+  /** The start of each step. Empty if nothing of the range is kept. */
+  readonly starts: readonly number[];
+}
+
 /** Chooses the shortest steps that are still kept, and not too many. */
-function chooseSteps(query: HistoryQuery, nowMs: number, keepMs: number) {
+function chooseSteps(query: HistoryQuery, nowMs: number, keepMs: number): StepGrid {
   const fromMs = Math.max(query.fromMs, nowMs - keepMs);
   // The end is exclusive, so it takes one more millisecond to include the present.
   const untilMs = Math.min(query.toMs, nowMs + 1);
@@ -108,7 +117,13 @@ function findFirstStart(spans: readonly Span[]): string | undefined {
   return starts.sort()[0];
 }
 
-function overlaps({ at, until, kind }: HistoryEvent, { from, to }: Pick<History, "from" | "to">) {
+function sortedWithin(range: Range, events: readonly HistoryEvent[]): HistoryEvent[] {
+  return events
+    .filter((event) => overlaps(event, range))
+    .sort((a, b) => parseTime(a.at) - parseTime(b.at));
+}
+
+function overlaps({ at, until, kind }: HistoryEvent, { from, to }: Range): boolean {
   const end = kind === "outage" ? (until ?? to) : at;
   return at < to && end >= from;
 }

@@ -1,5 +1,4 @@
-// Describes the limits of one key for `explain`: how they are written, what state they are in, and which grants raise
-// them.
+// Describes the limits of one key for `explain`: how they are written, and what state they are in.
 
 import {
   type CheckRequest,
@@ -8,39 +7,50 @@ import {
   type Limit,
   type OverrideOptions,
 } from "tidegate";
-import { countedKey, describeLimit, hasTrait, writtenLimits } from "tidegate/internal/options";
-import { contextOf, findRaised } from "tidegate/internal/service";
-import { showChange } from "../changes/past-changes.ts";
-import type { Explanation, Outlook } from "../resources.ts";
+import { describeLimit, hasTrait, writtenLimits } from "tidegate/internal/options";
+import type { Outlook } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 
 export type PolicyRequest = CheckRequest & { readonly policy: string };
 
-/** A limit as the limiter applies it to the key, with the way in which it is written. */
-interface AppliedLimit {
-  readonly definition: Limit;
+/** A limit as the limiter applies it to the key. */
+export interface AppliedLimit {
+  readonly name: string;
+  readonly unit?: string | undefined;
   readonly windowMs?: number;
+  /** The same limit as it is written in the configuration. */
+  readonly definition: Limit;
 }
 
-/** Returns the limits of a key as they are written, without and with its override, and as the limiter applies them. */
+interface KeyLimits {
+  /** The limits of the policy, the plan or the request, as they are written. */
+  readonly withoutOverride: Limit[];
+  /** The same, after the key's override has replaced or added some. */
+  readonly withOverride: Limit[];
+  /** One for each of `withOverride`, in the same order. */
+  readonly applied: AppliedLimit[];
+}
+
+/** @param request has the plan of the key's decision, which may come from the override. */
 export function readLimits(
   { limiter, control }: ServiceNode,
   { policy, key, plan, limits: requestLimits }: PolicyRequest,
   override: OverrideOptions | undefined,
-) {
+): KeyLimits {
   const { definition } = control.policies.byName.get(policy)!;
   const choice = plan === undefined ? { limits: requestLimits } : { plan };
-  const definitions = writtenLimits(policy, definition, choice, override);
+  const withOverride = writtenLimits(policy, definition, choice, override);
 
-  // The plan of an override replaces the choice of the request.
-  const effectiveChoice = override?.plan === undefined ? { plan, limits: requestLimits } : {};
-  const described = limiter.describe(policy, key, effectiveChoice);
+  // The limiter finds the override by itself. If that has a plan, it replaces the choice of the request.
+  const requestChoice = override?.plan === undefined ? { plan, limits: requestLimits } : {};
+  const described = limiter.describe(policy, key, requestChoice).limits;
 
   // Both lists have the same order. An entry without a written limit is left out.
-  const appliedLimits = described.limits
-    .slice(0, definitions.length)
-    .map((limit, index) => ({ ...limit, definition: definitions[index]! }));
-  return { baseLimits: writtenLimits(policy, definition, choice), definitions, appliedLimits };
+  const applied = described.flatMap((limit, index) => {
+    const written = withOverride[index];
+    return written === undefined ? [] : { ...limit, definition: written };
+  });
+  return { withoutOverride: writtenLimits(policy, definition, choice), withOverride, applied };
 }
 
 /** Returns the decision with the state of each limit, if the decision has the numbers of all, in the same order. */
@@ -52,7 +62,7 @@ export function buildOutlook(decision: KeyStatus, appliedLimits: readonly Applie
   const firstUnit = decision.limits.find(({ unit }) => unit)?.unit;
   const states = decision.limits.map((state, index) => {
     const { definition, windowMs } = appliedLimits[index]!;
-    // Limits with permits allow no fixed number of units in a window.
+    // The window is shown only for limits of the first unit. Those with permits allow no fixed number in a window.
     const showsWindow = state.unit === firstUnit && !hasTrait([definition], "holdsPermits");
     return {
       ...state,
@@ -61,31 +71,4 @@ export function buildOutlook(decision: KeyStatus, appliedLimits: readonly Applie
     };
   });
   return { allowed, limitName, retryAfterMs, limits: states };
-}
-
-/** A grant gives a key extra units in a calendar window. Returns the changes that made the grants in force. */
-export function listGrants(
-  { limiter, control }: ServiceNode,
-  request: PolicyRequest,
-): Explanation["grants"] {
-  const { policy, key } = request;
-  const { entries } = contextOf(limiter);
-  const { log } = control.changes;
-  const nowUs = entries.clock.now();
-  const { limits, fixed } = entries.target(entries.find(policy), request);
-
-  const grants = [...entries.grants.of(policy, key)].flatMap(([grantId, grant]) => {
-    const change = log.inForce(
-      { kind: "grant", policy, key: countedKey(key), grantId },
-      nowUs / 1_000,
-    );
-    if (change === undefined) return [];
-
-    const raisesNothing = !fixed && findRaised(limits, grant, nowUs) < 0;
-    const caveat = raisesNothing
-      ? ", but it raises none of the key's limits in their present period"
-      : "";
-    return { ...showChange(log, change), summary: change.summary + caveat };
-  });
-  return grants.length > 0 ? grants : undefined;
 }

@@ -1,8 +1,15 @@
 // Reads the steps of the history for a range, and adds up those of all nodes. A step is the traffic and the events of
 // one interval. With Redis, all nodes write to the same steps. Gossip peers each keep their own.
 
-import { addSteps, type Recorder, type Step, type StepPage, unpack } from "tidegate-control";
-import { inSlices } from "tidegate-control/base";
+import {
+  addSteps,
+  type PeerAnswers,
+  type Recorder,
+  type Step,
+  type StepPage,
+  unpack,
+} from "tidegate-control";
+import { inSlices, type Timers } from "tidegate-control/base";
 import type { ServiceNode } from "../service-node.ts";
 
 /** Steps in one call to Redis or to a peer. */
@@ -39,12 +46,7 @@ export async function readSteps(
       if (packedSteps === undefined) silentPeers.add(name);
     }
 
-    for (const [index, localStep] of local.steps.entries()) {
-      const packed = Array.from(peers.values(), (packedSteps) => packedSteps?.[index] ?? null);
-      const distinct = await withPeerSteps(localStep, packed);
-      const shown = distinct.map((step) => keepPolicies(step, isShown));
-      steps.push(await inSlices(addSteps(shown), timers));
-    }
+    steps.push(...(await sumPage(local.steps, peers, isShown, timers)));
   }
 
   for (const name of silentPeers) {
@@ -52,6 +54,23 @@ export async function readSteps(
   }
   if (usesStore) gaps.push(...(await describeFailedWrites(recorder)));
   return { steps, gaps };
+}
+
+/** Adds up the steps with the same start. The answer of each peer has its steps in the same order, compressed. */
+async function sumPage(
+  localSteps: readonly Step[],
+  peers: PeerAnswers<readonly string[]>,
+  isShown: (policy: string) => boolean,
+  timers: Timers,
+): Promise<Step[]> {
+  const sums: Step[] = [];
+  for (const [index, localStep] of localSteps.entries()) {
+    const packed = Array.from(peers.values(), (packedSteps) => packedSteps?.[index] ?? null);
+    const distinct = await withPeerSteps(localStep, packed);
+    const shown = distinct.map((step) => keepPolicies(step, isShown));
+    sums.push(await inSlices(addSteps(shown), timers));
+  }
+  return sums;
 }
 
 /** Peers that share a directory have the same steps. So a step is left out if we have one of its writers already. */

@@ -5,13 +5,14 @@ import { messageOf } from "tidegate/internal/platform";
 import { addTallies, digestOf, emptyTally, NO_POLICIES, REPORT_FORMAT } from "tidegate-control";
 import { createSlicer, inSlices, mapSteps } from "tidegate-control/base";
 import { listFirstNames } from "../../base/words.ts";
+import type { NodeReport } from "../cluster/member.ts";
 import {
   type ClusterStatus,
   type NodeStatus,
   nodeStatus,
   type PolicyTraffic,
 } from "../resources.ts";
-import type { NodeReport, ServiceNode } from "../service-node.ts";
+import type { ServiceNode } from "../service-node.ts";
 import { describeOutage, type IsShown } from "./outage-words.ts";
 import { showTraffic } from "./show-traffic.ts";
 

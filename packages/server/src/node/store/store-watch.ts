@@ -2,12 +2,9 @@
 
 import { reasonOf } from "tidegate/internal/options";
 import type { Timers } from "tidegate-control/base";
+import { type Ping, Pinger, type PingOutcome } from "./pinger.ts";
 
 export const PING_EVERY_MS = 1_000;
-/** A ping without an answer marks the store as unavailable after this time. */
-export const PING_TIMEOUT_MS = 1_000;
-/** After this time, we stop waiting for that answer and send the next ping. */
-const PING_ABANDONED_MS = 5_000;
 /** The interval while Redis answers a poller. Polls only read, so they would miss a Redis that is full. */
 const POLLED_PING_EVERY_MS = 10_000;
 
@@ -18,8 +15,7 @@ const REPLY_CODE = /\b(?!E[A-Z]{3})[A-Z]{3,}\b/;
 export type StoreState = "unknown" | "reachable" | "unavailable";
 
 interface PingOptions {
-  /** Resolves if the store can decide requests; rejects otherwise. */
-  readonly ping: () => Promise<void>;
+  readonly ping: Ping;
   /** Called for each change of state, and once for each further reply code of an outage, with the ping's error. */
   readonly changed: (state: StoreState, cause: unknown) => void;
 }
@@ -36,7 +32,7 @@ export class StoreWatch {
     | { readonly changed: PingOptions["changed"]; readonly stopTimer: () => void }
     | undefined;
   /** Undefined before start(). It stays after stop(), so that a caller can still check the store. */
-  #ping: PingOptions["ping"] | undefined;
+  #pinger: Pinger | undefined;
   #poller: Poller | undefined;
 
   #state: StoreState = "unknown";
@@ -44,10 +40,6 @@ export class StoreWatch {
   #reason: string | undefined;
   /** The reply codes that were reported since the last change of state. Undefined stands for all without a code. */
   readonly #reportedCodes = new Set<string | undefined>();
-
-  #lastPing = { id: 0, sentMs: 0 };
-  /** The result of the last ping, while the store has not answered it. */
-  #inFlight: Promise<boolean> | undefined;
 
   constructor(timers: Timers) {
     this.#timers = timers;
@@ -69,9 +61,10 @@ export class StoreWatch {
 
   /** Sends the first ping at once. This is apart from the constructor, because the pinged limiter reports to us. */
   start({ ping, changed }: PingOptions): void {
-    this.#ping = ping;
+    const pinger = new Pinger(ping, this.#timers, (outcome) => this.#record(outcome));
+    this.#pinger = pinger;
     this.#since = this.#timers.timestamp();
-    const stopTimer = this.#timers.every(PING_EVERY_MS, () => this.#checkIfDue());
+    const stopTimer = this.#timers.every(PING_EVERY_MS, () => this.#checkIfDue(pinger));
     this.#running = { changed, stopTimer };
     this.check();
   }
@@ -88,64 +81,19 @@ export class StoreWatch {
 
   /** Sends a ping, or joins the one in flight. Resolves to whether the store answers in time; false before start(). */
   check(): Promise<boolean> {
-    if (this.#ping === undefined) return Promise.resolve(false);
-
-    const nowMs = this.#timers.now();
-    const isAbandoned = nowMs - this.#lastPing.sentMs >= PING_ABANDONED_MS;
-    if (this.#inFlight !== undefined && !isAbandoned) return this.#inFlight;
-
-    this.#lastPing = { id: this.#lastPing.id + 1, sentMs: nowMs };
-    this.#inFlight = this.#withTimeout(this.#send(this.#ping, this.#lastPing.id));
-    return this.#inFlight;
+    return this.#pinger?.check() ?? Promise.resolve(false);
   }
 
-  #checkIfDue(): void {
+  #checkIfDue(pinger: Pinger): void {
     const nowMs = this.#timers.now();
     const answersPolls =
       this.#poller !== undefined && nowMs - this.#poller.answeredAtMs < PING_EVERY_MS;
-    const isPingRecent = nowMs - this.#lastPing.sentMs < POLLED_PING_EVERY_MS;
+    const isPingRecent = nowMs - pinger.lastSentMs < POLLED_PING_EVERY_MS;
     const maySkip = answersPolls && isPingRecent && this.#state === "reachable";
-    if (!maySkip) this.check();
+    if (!maySkip) pinger.check();
   }
 
-  async #send(ping: PingOptions["ping"], id: number): Promise<boolean> {
-    let state: StoreState = "reachable";
-    let cause: unknown;
-    try {
-      await ping();
-    } catch (error) {
-      state = "unavailable";
-      cause = error;
-    }
-
-    // The result of an abandoned ping is out of date.
-    if (id === this.#lastPing.id) {
-      this.#inFlight = undefined;
-      this.#record(state, cause);
-    }
-    return state === "reachable";
-  }
-
-  #withTimeout(answer: Promise<boolean>): Promise<boolean> {
-    return new Promise((resolve) => {
-      const giveUp = () => {
-        this.#record("unavailable", new Error(`no answer within ${PING_TIMEOUT_MS} ms`));
-        resolve(false);
-      };
-
-      // After a pause of the process, the timeout fires before the answer in the socket is read. So wait once more.
-      let cancelTimer = this.#timers.after(PING_TIMEOUT_MS, () => {
-        cancelTimer = this.#timers.after(1, giveUp);
-      });
-
-      answer.then((isReachable) => {
-        cancelTimer();
-        resolve(isReachable);
-      });
-    });
-  }
-
-  #record(state: StoreState, cause: unknown): void {
+  #record({ state, cause }: PingOutcome): void {
     if (this.#running === undefined) return;
 
     this.#reason = state === "reachable" ? undefined : reasonOf(cause);
