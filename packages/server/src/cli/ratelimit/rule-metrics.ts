@@ -9,7 +9,7 @@ import { toBytes } from "../../frontends/envoy/descriptor-key.ts";
 import type { DescriptorRule } from "../../frontends/envoy/envoy-settings.ts";
 import type { AnsweredRequest } from "../../frontends/envoy/rate-limit-service.ts";
 import type { DescriptorEntry } from "../../frontends/envoy/read-request.ts";
-import { findRule } from "../../frontends/envoy/rule-tree.ts";
+import { traceRules } from "../../frontends/envoy/rule-tree.ts";
 import type { Metric } from "../../telemetry/exposition.ts";
 
 const COUNTERS = {
@@ -47,10 +47,9 @@ export class RuleMetrics {
     for (const [index, call] of calls.entries()) {
       if (call === undefined || call.kind === "refund") continue;
 
-      // findRule fills `rules`. A limit that Envoy has sent has none.
+      // A limit that Envoy has sent has no rules.
       const { entries } = request.descriptors[index]!;
-      const rules: DescriptorRule[] = [];
-      if (!call.request.limits) findRule(domain.tree, entries, rules);
+      const rules = call.request.limits ? [] : traceRules(domain.tree, entries).matched;
       const series = this.#seriesFor(request.domain, entries, rules);
 
       // The denials of a budget have a cost of 0. They count as one hit, or they would not show.

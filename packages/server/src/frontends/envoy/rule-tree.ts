@@ -54,14 +54,10 @@ function createBranches(rules: readonly DescriptorRule[]): Branches {
   return { byExactValue, patterns: [...patterns, ...catchAlls] };
 }
 
-/**
- * Returns the rule of the last entry, and the key for the limiter; undefined if an entry has no rule.
- * @param trail receives the rule of each entry.
- */
+/** Returns the rule of the last entry, and the key for the limiter; undefined if an entry has no rule. */
 export function findRule(
   tree: RuleTree,
   entries: readonly DescriptorEntry[],
-  trail?: DescriptorRule[],
 ): { readonly rule: DescriptorRule; readonly key: string } | undefined {
   const keyValues: string[] = [];
   let level = tree;
@@ -72,7 +68,6 @@ export function findRule(
     if (branch === undefined) return undefined;
     rule = branch.rule;
     level = branch.next;
-    trail?.push(rule);
 
     // A value is part of the key only if the rule counts several values separately.
     const isExact = branch.literals.length === 1;
@@ -83,7 +78,7 @@ export function findRule(
 
 interface Trace {
   /** The rule of each entry, up to the first entry that has none. */
-  readonly matched: readonly DescriptorRule[];
+  readonly matched: DescriptorRule[];
   /** Whether there are rules for that entry's key, though not for its value. */
   readonly isKeyKnown: boolean;
 }
