@@ -1,6 +1,7 @@
 // The entry point "tidegate-control": the log of changes, the traffic and the history of a node.
 
 export { type Action, isAction, runAction } from "./changes/actions.ts";
+export { applyEdits } from "./changes/apply-edits.ts";
 export {
   CHANGE_KINDS,
   type Change,
@@ -25,6 +26,7 @@ export {
   summarizeReplaced,
   untilOf,
 } from "./changes/definitions.ts";
+export { editsBetween } from "./changes/diff-policies.ts";
 export {
   digestOf,
   NO_POLICIES,
@@ -36,13 +38,7 @@ export { isBlockedSince, layered, optionsOf, policyUnder } from "./changes/layer
 export { LivePolicies } from "./changes/policies/live-policies.ts";
 export { LivePolicy } from "./changes/policies/live-policy.ts";
 export type { PolicySet } from "./changes/policies/policy-table.ts";
-export {
-  applyEdits,
-  editsBetween,
-  type PolicyEdits,
-  removedIds,
-  summarizeEdits,
-} from "./changes/policy-edits.ts";
+export { type PolicyEdits, removedIds, summarizeEdits } from "./changes/policy-edits.ts";
 export {
   findMisfit,
   type KeyForm,
@@ -92,6 +88,7 @@ export { REPORT_FORMAT, writeReport } from "./node-report.ts";
 export { OTHER_POLICIES } from "./traffic/busiest-policies.ts";
 export { ROTATE_EVERY_MS } from "./traffic/distinct-keys.ts";
 export { GossipCounts } from "./traffic/gossip-counts.ts";
+export { highestKeys, type KeyCountName } from "./traffic/key-rankings.ts";
 export {
   allLimitsOf,
   collectPolicyFacts,
@@ -110,8 +107,6 @@ export {
   addKeys,
   addTallies,
   emptyTally,
-  highestKeys,
-  type KeyCountName,
   type KeyTally,
   type PolicyTally,
   sumOf,

@@ -13,10 +13,7 @@ import {
   POLL_MS,
   Recorder,
   ROTATE_EVERY_MS,
-  ServiceTelemetry,
   SharedClock,
-  type StoreHealth,
-  writeReport,
 } from "tidegate-control";
 import { type Logger, sleep, systemTimers as timers } from "tidegate-control/base";
 import { ThroughRedis } from "tidegate-control/redis";
@@ -24,6 +21,7 @@ import manifest from "../package.json" with { type: "json" };
 import { runActionIfOurs } from "./action-runner.ts";
 import { attachToLimiter, createWarningLogger } from "./limiter-hooks.ts";
 import { reserveNodeName } from "./node-name.ts";
+import { NodeStatus } from "./node-status.ts";
 import { Publisher } from "./publisher.ts";
 import { beforeExit } from "./runtime/host.ts";
 import { WatchedRedis } from "./watched-redis.ts";
@@ -47,13 +45,12 @@ export class ApplicationNode {
   readonly #handle: LinkedHandle;
   readonly #redis: WatchedRedis;
   readonly #logger: Logger;
-  readonly #telemetry: ServiceTelemetry;
+  readonly #status: NodeStatus;
+  /** Follows the operator's changes, and applies them to the limiter. */
   readonly #control: Follower;
   readonly #cluster: ThroughRedis;
   readonly #recorder: Recorder;
   readonly #cleanups: readonly (() => unknown)[];
-  /** When the limiter last denied a request because of overload. */
-  #shedAtMs = Number.NEGATIVE_INFINITY;
   /** Set by the first call of close(). */
   #closing: Promise<void> | undefined;
 
@@ -62,12 +59,12 @@ export class ApplicationNode {
     const { prefix, hasHashTag } = link;
     this.#limiter = limiter;
     this.#handle = handle;
-    this.#telemetry = new ServiceTelemetry({}, { overload: { shed: () => this.#recordShed() } });
     this.#redis = new WatchedRedis(link.connect() as RedisCommands);
+    this.#status = new NodeStatus(this.#redis);
     this.#logger = createWarningLogger(context.telemetry!.onWarning!);
     this.#control = this.#createFollower();
 
-    const code = attachToLimiter(handle, this.#control.policies, this.#telemetry);
+    const code = attachToLimiter(handle, this.#control.policies, this.#status.telemetry);
     const { name, release } = reserveNodeName(
       application,
       Object.keys(code.published.policies),
@@ -113,7 +110,7 @@ export class ApplicationNode {
       defaultCoordination: context.entries.coordinationOf("", { limits: [] }),
       entries: context.entries,
       compilePolicy,
-      telemetry: this.#telemetry,
+      telemetry: this.#status.telemetry,
       timers,
       sharedClock: this.clock,
       logger: this.#logger,
@@ -134,7 +131,7 @@ export class ApplicationNode {
       version: manifest.version,
       store: "Redis",
     };
-    const node = { name, report: () => this.#report(identity) };
+    const node = { name, report: () => this.#status.report(identity, this.#control) };
     return new ThroughRedis(this.#redis, this.#handle.link.prefix, node, timers);
   }
 
@@ -143,8 +140,8 @@ export class ApplicationNode {
       node: name,
       settings: publisher.history,
       store: this.#cluster.steps,
-      readiness: { check: () => this.#health() },
-      telemetry: this.#telemetry,
+      readiness: { check: () => this.#status.health() },
+      telemetry: this.#status.telemetry,
       timers,
       logger: this.#logger,
     });
@@ -152,7 +149,7 @@ export class ApplicationNode {
 
   /** Returns the functions that stop it. */
   #startBackgroundWork(publisher: Publisher): (() => unknown)[] {
-    const telemetry = this.#telemetry;
+    const { telemetry } = this.#status;
     return [
       this.#handle.link.listen({ onWarning: (warning) => telemetry.onWarning(warning) }),
       timers.every(ROTATE_EVERY_MS, () => telemetry.rotate(), { isAligned: true }),
@@ -161,10 +158,7 @@ export class ApplicationNode {
     ];
   }
 
-  #recordShed(): void {
-    this.#shedAtMs = timers.now();
-  }
-
+  /** Loads the operator's changes, and then publishes the policies. After the timeout, the polls take over. */
   async #catchUp(publisher: Publisher): Promise<void> {
     const { changes, problems } = this.#control;
     const deadlineMs = timers.now() + START_TIMEOUT_MS;
@@ -181,7 +175,7 @@ export class ApplicationNode {
     }
   }
 
-  /** Never rejects. */
+  /** Carries out a change that acts on counts, such as a reset. Never rejects. */
   async #runAction(change: Change): Promise<void> {
     const policy = this.#control.policies.byName.get(change.policy);
     if (policy === undefined) return;
@@ -198,25 +192,6 @@ export class ApplicationNode {
       if (this.#closing !== undefined) return;
       this.#logger.warn({ reason }, `the ${change.kind} #${change.revision} failed; run it again`);
     }
-  }
-
-  /** Returns the report for the dashboard, as JSON. */
-  async #report(identity: object): Promise<string> {
-    const status = { ...identity, readiness: { ...this.#health(), ready: true, draining: false } };
-    const isOverloaded = timers.now() - this.#shedAtMs < MINUTE_MS;
-    const node = { control: this.#control, telemetry: this.#telemetry, timers };
-    return JSON.stringify(await writeReport(node, status, isOverloaded));
-  }
-
-  #health(): StoreHealth {
-    const { circuits } = this.#telemetry;
-    const { failure } = this.#redis;
-    const isDown = failure !== undefined || circuits.stateOf("") !== "closed";
-    return {
-      store: isDown ? "unavailable" : "reachable",
-      reason: circuits.reason ?? failure,
-      circuits: circuits.list(),
-    };
   }
 }
 

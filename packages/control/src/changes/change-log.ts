@@ -2,14 +2,14 @@
 // policy, or the plan, the override or a grant of one key. Logs are merged by their union, in any order, so every copy,
 // in Redis, in a file or on a peer, can restore every other. Times are in ISO 8601, and are compared as strings.
 
-import { canonicalKey } from "tidegate/internal/options";
 import { LargeMap } from "tidegate/internal/platform";
 import { toIso, toMs } from "../base/dates.ts";
 import { drawBytes } from "../base/random.ts";
 import type { Steps } from "../base/slices.ts";
 import type { Timers } from "../base/timers.ts";
 import { DIGEST_RANGE, type LogHead, type LogPage, PAGE_BYTES } from "../cluster/cluster.ts";
-import { type Change, type ChangeTarget, endOf, inOrder, sizeOf, weightOf } from "./change.ts";
+import { type Change, type ChangeTarget, endOf, sizeOf, weightOf } from "./change.ts";
+import { LatestChanges } from "./latest-changes.ts";
 
 export class ChangeLog {
   // The head of the log. add() advances it, and a sync with another copy may overwrite it.
@@ -31,8 +31,7 @@ export class ChangeLog {
   #digest = 0;
   #bytes = 0;
   readonly #byId = new LargeMap<Change>();
-  /** The latest change of each target, by policy and target name. */
-  readonly #latest = new Map<string, LargeMap<Change>>();
+  readonly #latest = new LatestChanges();
   /** By id: when a change was replaced by an author who had seen it. */
   readonly #replacedAt = new Map<string, string>();
 
@@ -45,7 +44,7 @@ export class ChangeLog {
     return this.#changes;
   }
 
-  /** The sum of the weights of all changes. Logs with the same changes have the same digest. */
+  /** A checksum that ignores the order: the sum of a hash of each change, which is called its weight. */
   get digest(): number {
     return this.#digest;
   }
@@ -66,7 +65,7 @@ export class ChangeLog {
 
   /** Returns the last change of a target. */
   latest(target: ChangeTarget): Change | undefined {
-    return this.#latest.get(target.policy)?.get(nameOfTarget(target));
+    return this.#latest.get(target);
   }
 
   /** Returns the last change of a target, if it is in force at a time. */
@@ -77,11 +76,11 @@ export class ChangeLog {
 
   /** Returns the last change of each target in a policy. */
   latestIn(policy: string): Iterable<Change> {
-    return this.#latest.get(policy)?.values() ?? [];
+    return this.#latest.inPolicy(policy);
   }
 
   policies(): Iterable<string> {
-    return this.#latest.keys();
+    return this.#latest.policies();
   }
 
   /** Whether the author of a later change has seen this one. */
@@ -106,7 +105,7 @@ export class ChangeLog {
     this.#changes.push(change);
     this.#byId.set(change.id, change);
     if (replaces !== undefined) this.#replacedAt.set(replaces, at);
-    this.#setIfLatest(change);
+    this.#latest.offer(change);
 
     this.#digest = (this.#digest + weightOf(change)) % DIGEST_RANGE;
     this.#bytes += sizeOf(change);
@@ -132,7 +131,7 @@ export class ChangeLog {
 
     // An earlier change may be the last of its target again.
     for (const change of kept) {
-      this.#setIfLatest(change);
+      this.#latest.offer(change);
       yield;
     }
     return droppedLatest;
@@ -161,40 +160,17 @@ export class ChangeLog {
     return { ...this.head(), entries, position, isLast: position === length };
   }
 
-  #setIfLatest(change: Change): void {
-    const byTarget = this.#latest.get(change.policy) ?? new LargeMap<Change>();
-    const name = nameOfTarget(change);
-    const last = byTarget.get(name);
-    if (last === undefined || inOrder(change, last) > 0) byTarget.set(name, change);
-    this.#latest.set(change.policy, byTarget);
-  }
-
   /** Removes a change from the totals and the indexes. */
   #forget(change: Change): void {
     this.#digest = (this.#digest - weightOf(change) + DIGEST_RANGE) % DIGEST_RANGE;
     this.#bytes -= sizeOf(change);
     this.#byId.delete(change.id);
     if (change.replaces !== undefined) this.#replacedAt.delete(change.replaces);
-
-    const byTarget = this.#latest.get(change.policy);
-    const name = nameOfTarget(change);
-    if (byTarget?.get(name) !== change) return;
-    byTarget.delete(name);
-    if (byTarget.size === 0) this.#latest.delete(change.policy);
+    this.#latest.delete(change);
   }
 }
 
 /** Returns a secret for a new log. */
 export function drawSecret(timers: Pick<Timers, "timestamp">): string {
   return `${timers.timestamp()} ${drawBytes(32).toString("base64url")}`;
-}
-
-/** Returns a name that is unique within a policy: "ada" for her plan, "**override ada" for her other override. */
-function nameOfTarget({ kind, key = "", grantId }: ChangeTarget): string {
-  if (kind === "grant") return `**grant ${JSON.stringify([key, grantId])}`;
-  // Most targets are plans, so a plan uses the key itself as its name, which saves a string. Other names start with
-  // "**" to avoid collisions: only a removal can have such a key.
-  return kind === "plan" && !key.startsWith("**")
-    ? canonicalKey(key)
-    : `**${kind} ${canonicalKey(key)}`;
 }

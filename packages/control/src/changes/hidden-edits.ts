@@ -3,10 +3,11 @@
 // in the code of an application.
 
 import { isDeepStrictEqual } from "node:util";
+import { applyEdits } from "./apply-edits.ts";
 import type { Change } from "./change.ts";
 import { isPlanOnly, type OverrideDefinition } from "./definitions.ts";
 import { definitionIn, digestOf, type FilePolicy, isFromApplication } from "./file-policies.ts";
-import { applyEdits, type PolicyEdits, summarizeEdits } from "./policy-edits.ts";
+import { type PolicyEdits, summarizeEdits } from "./policy-edits.ts";
 
 /** How a warning calls the place where the policy is written. */
 type Source = "code" | "file";

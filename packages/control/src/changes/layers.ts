@@ -2,6 +2,7 @@
 // or in the code of an application.
 
 import type { OverrideOptions } from "tidegate";
+import { applyEdits } from "./apply-edits.ts";
 import type { Change, ChangeTarget } from "./change.ts";
 import {
   isPlanOnly,
@@ -10,7 +11,6 @@ import {
   untilOf,
 } from "./definitions.ts";
 import { digestOf } from "./file-policies.ts";
-import { applyEdits } from "./policy-edits.ts";
 
 /**
  * Returns the override in force for a key. It has two independent parts: the key's plan, and an exception such as a

@@ -27,14 +27,13 @@ const VOTE_MS = 60_000;
 type ClockTimers = Pick<Timers, "now" | "timestamp">;
 
 export class SharedClock {
-  /** The shared clock minus this node's clock, as of the last call of nowMs() or record(). */
-  offsetMs = 0;
   readonly #timers: ClockTimers;
   #local: KnownClock;
   /** By the name of a peer, or "Redis". */
   readonly #remote = new Map<string, KnownClock>();
   /** The clock that won the vote; undefined if the local clock agrees with it. */
   #elected: KnownClock | undefined;
+  #offsetMs = 0;
 
   constructor(timers: ClockTimers) {
     this.#timers = timers;
@@ -44,6 +43,11 @@ export class SharedClock {
       sinceMs: sample.readAtMs,
       readAtMs: sample.readAtMs,
     };
+  }
+
+  /** The shared clock minus this node's clock, as of the last call of nowMs() or record(). It reads no clock. */
+  get offsetMs(): number {
+    return this.#offsetMs;
   }
 
   /** Returns the shared time, in milliseconds since the epoch. */
@@ -93,26 +97,29 @@ export class SharedClock {
   #refreshOffset(): number {
     const { wallMs } = this.#refreshLocal();
     const nowMs = this.#elected ? Math.round(this.#elected.zeroMs + this.#timers.now()) : wallMs;
-    this.offsetMs = nowMs - wallMs;
+    this.#offsetMs = nowMs - wallMs;
     return nowMs;
   }
 
-  /** Each clock votes for all that agree with it. Redis has an infinite age, so it wins the tie with its one reader. */
   #elect(): void {
-    const oldestFirst = [this.#local, ...this.#remote.values()].sort(
-      (a, b) => a.sinceMs - b.sinceMs,
-    );
-    let winner = this.#local;
-    let maxVotes = 0;
-    for (const clock of oldestFirst) {
-      const votes = oldestFirst.filter((other) => agree(clock, other)).length;
-      if (votes > maxVotes) {
-        winner = clock;
-        maxVotes = votes;
-      }
-    }
+    const winner = findMajority(this.#local, this.#remote.values());
     this.#elected = agree(winner, this.#local) ? undefined : winner;
   }
+}
+
+/** Each clock votes for all that agree with it. Redis has an infinite age, so it wins the tie with its one reader. */
+function findMajority(local: KnownClock, remote: Iterable<KnownClock>): KnownClock {
+  const oldestFirst = [local, ...remote].sort((a, b) => a.sinceMs - b.sinceMs);
+  let winner = local;
+  let maxVotes = 0;
+  for (const clock of oldestFirst) {
+    const votes = oldestFirst.filter((other) => agree(clock, other)).length;
+    if (votes > maxVotes) {
+      winner = clock;
+      maxVotes = votes;
+    }
+  }
+  return winner;
 }
 
 /** A wall clock showed `wallMs` at some moment between the two other times. */
@@ -128,9 +135,14 @@ function sampleLocalClock(timers: ClockTimers): Sample {
   return { wallMs, askedAtMs, readAtMs: timers.now() };
 }
 
-/** Corrects a clock's `zeroMs` if a sample clearly contradicts it. A slow reply is vague, and so changes nothing. */
+/**
+ * Corrects a clock's `zeroMs` if a sample clearly contradicts it. A clock that showed 9,000 between the times 1,000 and
+ * 1,400 has its zero between 7,600 and 8,000. A previous estimate of 7,900 then stays, and one of 5,000 becomes 7,600.
+ */
 function estimateZero(previousMs: number, { wallMs, askedAtMs, readAtMs }: Sample): number {
-  const nearestMs = Math.min(Math.max(previousMs, wallMs - readAtMs), wallMs - askedAtMs);
+  const earliestMs = wallMs - readAtMs;
+  const latestMs = wallMs - askedAtMs;
+  const nearestMs = Math.min(Math.max(previousMs, earliestMs), latestMs);
   return Math.abs(nearestMs - previousMs) > JITTER_MS ? nearestMs : previousMs;
 }
 

@@ -4,7 +4,8 @@ import { createHmac } from "node:crypto";
 import { countedKey } from "tidegate/internal/options";
 import { inSlices, mapSteps } from "../base/slices.ts";
 import type { Timers } from "../base/timers.ts";
-import { type PolicyTally, TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
+import { TALLY_KEYS, trimKeys } from "../traffic/key-rankings.ts";
+import type { PolicyTally } from "../traffic/tally.ts";
 import { EMPTY, type Span, type Step } from "./step.ts";
 import { unpack } from "./step-codec.ts";
 

@@ -7,7 +7,8 @@ import { brotliCompress, brotliDecompress, constants } from "node:zlib";
 import { inSlices } from "../base/slices.ts";
 import { systemTimers, type Timers } from "../base/timers.ts";
 import { VERSION_LENGTH } from "../cluster/cluster.ts";
-import { MAX_KEYS, sumOf } from "../traffic/tally.ts";
+import { MAX_KEYS } from "../traffic/key-rankings.ts";
+import { sumOf } from "../traffic/tally.ts";
 import { addSteps, contains, EMPTY, type Step } from "./step.ts";
 import { trimStep } from "./step-trimming.ts";
 

@@ -2,7 +2,7 @@
 // for each policy, then fewer policies and spans (the lifetimes of nodes, outages and other events).
 
 import { mapSteps, type Steps } from "../base/slices.ts";
-import { TALLY_KEYS, trimKeys } from "../traffic/tally.ts";
+import { TALLY_KEYS, trimKeys } from "../traffic/key-rankings.ts";
 import type { Span, Step } from "./step.ts";
 
 const MAX_SPANS = 200;

@@ -78,6 +78,17 @@ export function estimateDistinctKeys(registers: Uint8Array): number {
   return Math.round(isSmallRange ? length * Math.log(length / zeros) : estimate);
 }
 
+const CODE_OF_ZERO = 48;
+
+/** Each register becomes a character, from "0" upwards. */
+export function sketchToText(registers: Uint8Array): string {
+  return String.fromCharCode(...registers.map((rank) => rank + CODE_OF_ZERO));
+}
+
+export function sketchFromText(text: string): Uint8Array {
+  return Buffer.from(text, "latin1").map((code) => code - CODE_OF_ZERO);
+}
+
 /** FNV-1a over pairs of UTF-16 code units. The finalizer of MurmurHash3 makes all bits depend on all units. */
 export function hashOf(key: string): number {
   const { length } = key;

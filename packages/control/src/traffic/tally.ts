@@ -2,12 +2,13 @@
 // nodes can be added. The status and the history show them, and the history stores them as JSON.
 
 import { groupBy } from "tidegate/internal/platform";
-import { estimateDistinctKeys, mergeSketches } from "./distinct-keys.ts";
+import {
+  estimateDistinctKeys,
+  mergeSketches,
+  sketchFromText,
+  sketchToText,
+} from "./distinct-keys.ts";
 
-/** How many keys a tally keeps in the history: the most denied ones, and those that used the most units. */
-export const TALLY_KEYS = { denied: 600, used: 10 };
-/** The maximum number of keys across all policies. More would rarely fit into a step of the history. */
-export const MAX_KEYS = 3_000;
 /** Callers may name their own limits, so the names are bounded. */
 const MAX_LIMIT_NAMES = 16;
 const OTHER_LIMITS = "(other)";
@@ -68,7 +69,10 @@ export function countDenials(
   deniedBy.set(name, (deniedBy.get(name) ?? 0) + count);
 }
 
-/** Finds the limit of most denials, by the majority vote of Boyer and Moore. */
+/**
+ * Finds the limit of most denials, by the majority vote of Boyer and Moore: denials by different limits cancel each
+ * other. For example, 5 by "minute" and 2 by "day" leave "minute" with a lead of 3.
+ */
 export function vote(earlier: KeyDenials, later: KeyDenials): KeyDenials {
   if (earlier.limitName === later.limitName) return { ...later, lead: earlier.lead + later.lead };
   const lead = earlier.lead - later.lead;
@@ -128,63 +132,10 @@ function combine<Value>(
   return a === undefined || b === undefined ? (a ?? b) : merge(a, b);
 }
 
-/**
- * Keeps the keys with the highest scores, and subtracts the next score from them. Otherwise ten seconds of a new key
- * could never displace an hour of an old one. Source: Agarwal et al., "Mergeable summaries", 2012.
- */
-export function trimKeys(tally: PolicyTally, max: typeof TALLY_KEYS): PolicyTally {
-  const denied = tally.keys
-    .filter((key) => key.denied > 0 || key.shadowDenied)
-    .sort((a, b) => b.denialScore - a.denialScore || b.denied - a.denied);
-  const used = tally.keys
-    .filter((key) => key.units > 0)
-    .sort((a, b) => b.useScore - a.useScore || b.units - a.units);
-  const kept = new Set([...denied.slice(0, max.denied), ...used.slice(0, max.used)]);
-
-  const bestDroppedUse = used[max.used]?.useScore ?? 0;
-  const bestDroppedDenials = denied[max.denied]?.denialScore ?? 0;
-  const keys = Array.from(kept, (keyTally) => ({
-    ...keyTally,
-    useScore: Math.max(0, keyTally.useScore - bestDroppedUse),
-    denialScore: Math.max(0, keyTally.denialScore - bestDroppedDenials),
-  }));
-  return { ...tally, keys };
-}
-
-/** The counts by which keys are ranked. */
-export const KEY_COUNTS = ["denied", "units", "shadowDenied"] as const;
-export type KeyCountName = (typeof KEY_COUNTS)[number];
-
-const SHOWN_KEYS = 20;
-
-/** Returns the keys with the highest count of a kind, and none whose count is 0. */
-export function highestKeys(
-  { keys }: PolicyTally,
-  kind: KeyCountName,
-  max = SHOWN_KEYS,
-): KeyTally[] {
-  const countOf = (keyTally: KeyTally) => keyTally[kind] ?? 0;
-  return keys
-    .filter((keyTally) => countOf(keyTally) !== 0)
-    .sort((a, b) => countOf(b) - countOf(a) || (a.key < b.key ? -1 : 1))
-    .slice(0, max);
-}
-
 /** Returns the figures that the status and the history both show. */
 export function totalsOf(tally: PolicyTally) {
   const { allowed, denied, degraded, shadowDenied = 0 } = tally;
   const distinctKeys = tally.sketch === "" ? 0 : estimateDistinctKeys(sketchFromText(tally.sketch));
   const deniedBy = Object.fromEntries(tally.deniedBy);
   return { allowed, denied, degraded, shadowDenied, deniedBy, distinctKeys };
-}
-
-const CODE_OF_ZERO = 48;
-
-/** Each register becomes a character, from "0" upwards. */
-export function sketchToText(registers: Uint8Array): string {
-  return String.fromCharCode(...registers.map((rank) => rank + CODE_OF_ZERO));
-}
-
-function sketchFromText(text: string): Uint8Array {
-  return Buffer.from(text, "latin1").map((code) => code - CODE_OF_ZERO);
 }

@@ -1,19 +1,9 @@
 // Counts the traffic of one policy on this node. Each interval of ten seconds becomes a tally, and the last minute is
 // the sum of those. allow() and deny() run for each decision, so they take positional arguments and a ready hash.
 
-import { addToSketch, GENERATIONS, hashOf } from "./distinct-keys.ts";
-import {
-  addTallies,
-  countDenials,
-  highestKeys,
-  KEY_COUNTS,
-  type KeyCountName,
-  type KeyTally,
-  noOutcomes,
-  type PolicyTally,
-  sketchToText,
-  TALLY_KEYS,
-} from "./tally.ts";
+import { addToSketch, GENERATIONS, hashOf, sketchToText } from "./distinct-keys.ts";
+import { highestKeys, KEY_COUNTS, type KeyCountName, TALLY_KEYS } from "./key-rankings.ts";
+import { addTallies, countDenials, type KeyTally, noOutcomes, type PolicyTally } from "./tally.ts";
 import { TopKeys } from "./top-keys.ts";
 
 /** More keys are kept than shown, because a key may rank high overall without doing so in any one interval or node. */

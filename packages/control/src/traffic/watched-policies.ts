@@ -9,8 +9,9 @@ import {
 } from "tidegate/internal/options";
 import { PlainHistogram } from "../base/plain-histogram.ts";
 import { BusiestPolicies, OTHER_POLICIES } from "./busiest-policies.ts";
+import { MAX_KEYS } from "./key-rankings.ts";
 import { collectPolicyFacts, isStored, type PolicyFacts } from "./policy-facts.ts";
-import { MAX_KEYS, type PolicyTally } from "./tally.ts";
+import type { PolicyTally } from "./tally.ts";
 import { Traffic } from "./traffic.ts";
 
 /** The counters under one value of the label `policy`. */

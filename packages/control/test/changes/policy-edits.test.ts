@@ -5,7 +5,8 @@ import { calendarWindow, type Limit, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { nameTwins } from "tidegate-test-support/name-twins";
 import { test } from "vitest";
-import { applyEdits, editsBetween } from "../../src/changes/policy-edits.ts";
+import { applyEdits } from "../../src/changes/apply-edits.ts";
+import { editsBetween } from "../../src/changes/diff-policies.ts";
 
 const burst = (capacity: number, more = {}) => tokenBucket({ capacity, refill: "1/s", ...more });
 const month = (limit: number) => calendarWindow({ limit, per: "month" });

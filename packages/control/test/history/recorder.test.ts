@@ -27,9 +27,10 @@ import type { StepStore } from "../../src/cluster/cluster.ts";
 import { Recorder } from "../../src/history/recorder.ts";
 import { EMPTY, nameOf, TIERS } from "../../src/history/step.ts";
 import { MAX_STEP_BYTES, pack, unpack } from "../../src/history/step-codec.ts";
+import { TALLY_KEYS } from "../../src/traffic/key-rankings.ts";
 import { collectPolicyFacts } from "../../src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
-import { TALLY_KEYS, totalsOf } from "../../src/traffic/tally.ts";
+import { totalsOf } from "../../src/traffic/tally.ts";
 import { at, createClock, startRecording } from "./support.ts";
 
 const facts = collectPolicyFacts({ limits: [] }, "local");

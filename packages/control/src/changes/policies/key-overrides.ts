@@ -9,9 +9,9 @@ import type { ChangeLog } from "../change-log.ts";
 import type { ChangeProblems } from "../change-problems.ts";
 import { defineOverride, untilOf } from "../definitions.ts";
 import type { FilePolicy } from "../file-policies.ts";
-import { findHidden } from "../hidden-edits.ts";
 import { isBlockedSince, layered, optionsOf } from "../layers.ts";
-import { findMisfit, type PolicyRules } from "../policy-rules.ts";
+import type { PolicyRules } from "../policy-rules.ts";
+import { findOverrideWarning } from "./change-warnings.ts";
 import type { LivePolicy } from "./live-policy.ts";
 
 /** A policy, and the sources of its overrides. */
@@ -19,6 +19,7 @@ export interface OverrideScope {
   readonly policy: LivePolicy;
   readonly file: FilePolicy | undefined;
   readonly log: ChangeLog;
+  /** What the frontends, such as Envoy and forward auth, demand of a policy. */
   readonly rules: PolicyRules;
   readonly problems: ChangeProblems;
 }
@@ -31,6 +32,8 @@ interface KeyChanges {
 /**
  * Returns a key's override at a time, and those that follow as each one expires, so that no gap loses its plan. Adds
  * the problems of the key's changes to `scope.problems`.
+ *
+ * For example, a key on the plan "pro" that is blocked until noon gets [blocked until noon, plan "pro"].
  */
 export function resolveOverrides(
   scope: OverrideScope,
@@ -71,22 +74,21 @@ export function fitsPolicy(
 
 function resolveAt(scope: OverrideScope, key: string, atMs: number): OverrideOptions | undefined {
   const written = findWritten(scope, key, atMs);
-  const changes = findKeyChanges(scope, key, atMs);
-  const plan = acceptChange(scope, changes.plan);
-  const exception = losesToBlock(scope, changes.exception, written)
-    ? undefined
-    : acceptChange(scope, changes.exception);
+  const { plan: planChange, exception: exceptionChange } = findKeyChanges(scope, key, atMs);
+  const plan = acceptChange(scope, planChange);
+  const isOverruled = losesToBlock(scope, exceptionChange, written);
+  const exception = isOverruled ? undefined : acceptChange(scope, exceptionChange);
 
   const combined = layered(written, plan, exception);
-  if (changes.plan === undefined || plan === undefined || combined?.limits === undefined)
-    return combined;
+  const hasNewPlan = planChange !== undefined && plan !== undefined;
+  if (!hasNewPlan || combined?.limits === undefined) return combined;
 
-  // The plan and the limits each fit the policy, but they were not checked together yet.
+  // The plan and the limits each fit the policy. If they do not fit together, the plan gives way.
   try {
     scope.policy.checkOverride(scope.rules, combined);
     return combined;
   } catch (error) {
-    scope.problems.reject(changes.plan, error);
+    scope.problems.reject(planChange, error);
     return layered(written, undefined, exception);
   }
 }
@@ -137,21 +139,7 @@ function acceptChange(
     return undefined;
   }
 
-  const warning = findHidden(change, scope.file) ?? findIneffective(scope, change, override);
+  const warning = findOverrideWarning(change, override, scope);
   if (warning !== undefined) problems.warn(change, warning);
   return override;
-}
-
-/** Describes a valid change whose key no frontend builds, or whose limit the policy no longer has. */
-function findIneffective(
-  { policy, rules }: OverrideScope,
-  { revision, adds }: Change,
-  override: OverrideOptions,
-): string | undefined {
-  const misfit = findMisfit(rules.keyForms.get(policy.name), override.key, true);
-  if (misfit !== undefined) return `change #${revision} has no effect on ${misfit}`;
-
-  const gone = policy.describeUnknown(override).find((name) => !adds?.includes(name));
-  if (gone === undefined) return undefined;
-  return `change #${revision} overrides the ${gone}, which policy ${policy.name} no longer has; edit or undo it`;
 }

@@ -8,6 +8,7 @@ import type { CoordinationName, PolicyOptions } from "tidegate";
 import { canonicalKey } from "tidegate/internal/options";
 import { atOnce, type Steps } from "../../base/slices.ts";
 import type { Timers } from "../../base/timers.ts";
+import type { SharedClock } from "../../cluster/shared-clock.ts";
 import type { Change, ChangeTarget } from "../change.ts";
 import {
   definitionIn,
@@ -24,6 +25,7 @@ import type { LivePolicy } from "./live-policy.ts";
 import { type PolicySet, PolicyTable, type PolicyTableOptions } from "./policy-table.ts";
 import { PolicyUpdater, type PolicyUpdaterOptions } from "./policy-updater.ts";
 import { UpdateQueue } from "./update-queue.ts";
+import { WatchedClock } from "./watched-clock.ts";
 
 /** The policies of a node's configuration file. */
 export interface PolicyFile {
@@ -35,6 +37,7 @@ export interface LivePoliciesOptions extends PolicyTableOptions, PolicyUpdaterOp
   /** The configuration that the service has started with. */
   readonly configuration: PolicyFile & PolicySet & PolicyUpdaterOptions["configuration"];
   readonly timers: Timers;
+  readonly sharedClock: SharedClock;
   readonly problems: Problems;
 }
 
@@ -53,15 +56,18 @@ export class LivePolicies {
   published: PublishedPolicies = new Map();
 
   readonly #options: LivePoliciesOptions;
+  readonly #clock: WatchedClock;
   readonly #table: PolicyTable;
   readonly #updater: PolicyUpdater;
   readonly #queue: UpdateQueue;
+  /** Whether a name is that of a policy that only other nodes have. */
   #isForeign = (_name: string) => false;
 
   constructor(options: LivePoliciesOptions, rules: PolicyRules) {
     this.#options = options;
+    this.#clock = new WatchedClock(options.sharedClock);
     this.#table = new PolicyTable(options);
-    this.#updater = new PolicyUpdater(this.#table, options, rules);
+    this.#updater = new PolicyUpdater(this.#table, options, rules, () => this.#clock.nowMs());
     this.#queue = new UpdateQueue({
       timers: options.timers,
       log: options.log,
@@ -104,12 +110,13 @@ export class LivePolicies {
     const code = this.published.get(name);
     const file = this.#table.fileOf(name);
     if (code === undefined || isConfigured(file)) return undefined;
-    return file?.published?.options === code.options ? code : { ...code, differs: true };
+    const isInUse = file?.published?.options === code.options;
+    return isInUse ? code : { ...code, differs: true };
   }
 
   /** Whether a change is in force for a target. */
   hasChange(target: ChangeTarget): boolean {
-    return this.#options.log.inForce(target, this.#updater.readClock()) !== undefined;
+    return this.#options.log.inForce(target, this.#clock.nowMs()) !== undefined;
   }
 
   /** Returns the change that has set the override in force for a key; undefined if it is from the file. */
@@ -119,7 +126,7 @@ export class LivePolicies {
     const written = build.file?.overrides.get(canonicalKey(key));
     if (build.policy.overrides.get(key) === written) return undefined;
 
-    const { plan, exception } = findKeyChanges(build, key, this.#updater.readClock());
+    const { plan, exception } = findKeyChanges(build, key, this.#clock.nowMs());
     return exception ?? plan;
   }
 
@@ -165,7 +172,7 @@ export class LivePolicies {
    * the policies fit the present time.
    */
   expire(): Promise<void> {
-    if (this.#updater.noticeClockSetBack()) {
+    if (this.#clock.noticeSetBack()) {
       // Overrides that had ended may be in force again.
       this.apply(Array.from(this.#table.builds.keys(), (policy) => ({ kind: "policy", policy })));
     }
@@ -199,7 +206,8 @@ export class LivePolicies {
 
     // If a run-time change conflicts with this override, rebuild the policy, which rejects that change.
     const override = build.file?.code?.get(key);
-    if (override !== undefined && !fitsPolicy(build, override)) this.#rebuildCode(name, build.file);
+    const hasConflict = override !== undefined && !fitsPolicy(build, override);
+    if (hasConflict) this.#rebuildCode(name, build.file);
     else atOnce(build.update([key]));
 
     // A build in progress may have passed this key already.

@@ -8,11 +8,10 @@ import type { ChangeLog } from "../change-log.ts";
 import { ChangeProblems } from "../change-problems.ts";
 import type { PolicyDefinition } from "../definitions.ts";
 import type { FilePolicy } from "../file-policies.ts";
-import { findHidden } from "../hidden-edits.ts";
 import { isAboutOverride, optionsOf, policyUnder } from "../layers.ts";
-import { removedIds } from "../policy-edits.ts";
 import type { PolicyRules } from "../policy-rules.ts";
 import { ActivePolicy } from "./active-policy.ts";
+import { findPolicyWarning } from "./change-warnings.ts";
 import type { LivePolicy } from "./live-policy.ts";
 import type { CompilePolicy } from "./policy-compiler.ts";
 
@@ -26,6 +25,7 @@ export interface BuildInput {
   readonly name: string;
   /** Undefined if the file has no policy of this name. */
   readonly file: FilePolicy | undefined;
+  /** What the frontends, such as Envoy and forward auth, demand of a policy. */
   readonly rules: PolicyRules;
 }
 
@@ -49,18 +49,35 @@ export function* buildPolicy(
 ): Steps<PolicyBuild> {
   const { name, file, rules } = input;
   const problems = new ChangeProblems();
-
-  // A new file must work alone, even if a change replaces its policy for now.
-  const fromNewFile =
-    isNewFile && file ? yield* compileAndCheck(context, input, file.definition) : undefined;
-  const fromChange = yield* tryPolicyChange(context, input, problems);
-  const policy = fromChange ?? fromNewFile ?? (yield* compileKnownFile(context, input));
+  const policy = yield* choosePolicy(context, input, problems, { isNewFile });
   if (policy === undefined) return yield* describeMissing(context, name, problems);
 
-  return yield* ActivePolicy.create(
-    { policy, file, log: context.log, rules, problems },
-    context.nowMs,
-  );
+  const scope = { policy, file, log: context.log, rules, problems };
+  return yield* ActivePolicy.create(scope, context.nowMs);
+}
+
+/** Returns the policy that a valid change has set, or else that of the file, if there is one. */
+function* choosePolicy(
+  context: BuildContext,
+  input: BuildInput,
+  problems: ChangeProblems,
+  { isNewFile }: { isNewFile: boolean },
+): Steps<LivePolicy | undefined> {
+  const { file } = input;
+  if (file !== undefined && isNewFile) {
+    // A new file must work alone, even if a change replaces its policy for now.
+    const written = yield* compileAndCheck(context, input, file.definition);
+    const changed = yield* tryPolicyChange(context, input, problems);
+    return changed ?? written;
+  }
+
+  const changed = yield* tryPolicyChange(context, input, problems);
+  if (changed !== undefined || file === undefined) return changed;
+
+  // This file was checked when it was new.
+  const written = context.compile(input, file.definition);
+  yield* written.addOverridesOf(file);
+  return written;
 }
 
 /**
@@ -80,8 +97,10 @@ export function* checkDefinition(
   for (const change of context.log.latestIn(input.name)) {
     const isInForce =
       isAboutOverride(change) && endOf(change) > nowMs && !current.problems.isRejected(change);
-    if (isInForce)
-      policy.checkOverride(input.rules, policy.adaptOverride(optionsOf(change), change));
+    if (isInForce) {
+      const override = policy.adaptOverride(optionsOf(change), change);
+      policy.checkOverride(input.rules, override);
+    }
     yield;
   }
 }
@@ -96,17 +115,6 @@ function* compileAndCheck(
   const policy = compile(input, definition, change);
   yield* policy.addOverridesOf(input.file);
   yield* policy.checkFrontends(input.rules, input.file);
-  return policy;
-}
-
-/** Returns the policy of a file that the frontends have checked before; undefined if the file has none. */
-function* compileKnownFile(
-  { compile }: BuildContext,
-  input: BuildInput,
-): Steps<LivePolicy | undefined> {
-  if (input.file === undefined) return undefined;
-  const policy = compile(input, input.file.definition);
-  yield* policy.addOverridesOf(input.file);
   return policy;
 }
 
@@ -125,39 +133,13 @@ function* tryPolicyChange(
     if (definition === undefined) throw new Error(`policy ${name} no longer exists`);
     const policy = yield* compileAndCheck(context, input, definition, change);
 
-    const warning =
-      findHidden(change, file) ?? (yield* findUnmatchedOverride(change, policy, file));
+    const warning = yield* findPolicyWarning(change, policy, file);
     if (warning !== undefined) problems.warn(change, warning);
     return policy;
   } catch (error) {
     problems.reject(change, error);
     return undefined;
   }
-}
-
-/** Describes an override of the file or the code whose limit a change of the policy has removed. */
-function* findUnmatchedOverride(
-  { revision }: Change,
-  changed: LivePolicy,
-  file: FilePolicy | undefined,
-): Steps<string | undefined> {
-  if (file === undefined) return undefined;
-  const removed = removedIds(file.definition, changed.definition);
-  if (removed.length === 0) return undefined;
-
-  for (const entry of file.code?.entries() ?? file.overrides.values()) {
-    const override = changed.adaptOverride("options" in entry ? entry.options : entry, file);
-    const unknownLimits = changed.findUnknown(override).filter(({ kind }) => kind === "limit");
-    const id = removed.find((removedId) => unknownLimits.some(({ name }) => name === removedId));
-    if (id !== undefined) {
-      return (
-        `change #${revision} removes the limit "${id}" of policy ${changed.name}, so the override ` +
-        `for ${JSON.stringify(override.key)} replaces nothing; edit that override, or undo the change`
-      );
-    }
-    yield;
-  }
-  return undefined;
 }
 
 /** Reports the overrides that remain of a policy that no longer exists. */

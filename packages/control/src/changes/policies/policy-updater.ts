@@ -1,12 +1,12 @@
 // The updates of a table of policies: after changes in the log, a reload of the file, an edit by the code, or expiry.
 // An override changes in place. A changed policy is built beside the old one, and then replaces it at once.
+// A build is such a compiled policy, together with the problems of its changes.
 //
 // The generators may pause between their steps. Updates must not overlap, so run them through an UpdateQueue.
 
 import { validateName } from "tidegate/internal/options";
 import { groupBy, messageOf } from "tidegate/internal/platform";
 import { atOnce, type Steps } from "../../base/slices.ts";
-import type { SharedClock } from "../../cluster/shared-clock.ts";
 import type { Change, ChangeTarget } from "../change.ts";
 import type { ChangeLog } from "../change-log.ts";
 import type { OverrideDefinition } from "../definitions.ts";
@@ -33,12 +33,8 @@ export interface PolicyUpdaterOptions extends CompilerOptions {
   readonly configuration: PolicySet & CompilerOptions["configuration"];
   /** An application ignores the changes of policies that its code does not have. */
   readonly isApplication?: boolean;
-  readonly sharedClock: SharedClock;
   readonly log: ChangeLog;
 }
-
-/** A smaller step of the clock is not worth building all policies again. */
-const STEP_BACK_MS = 1_000;
 
 export class PolicyUpdater {
   readonly #table: PolicyTable;
@@ -46,18 +42,17 @@ export class PolicyUpdater {
   readonly #context: BuildContext;
   #rules: PolicyRules;
   #fileHash = "";
-  /** The highest clock reading so far, to detect a clock that is set back. */
-  #latestMs = 0;
 
-  constructor(table: PolicyTable, options: PolicyUpdaterOptions, rules: PolicyRules) {
+  constructor(
+    table: PolicyTable,
+    options: PolicyUpdaterOptions,
+    rules: PolicyRules,
+    nowMs: () => number,
+  ) {
     this.#table = table;
     this.#options = options;
     this.#rules = rules;
-    this.#context = {
-      log: options.log,
-      nowMs: () => this.readClock(),
-      compile: compilerFor(options),
-    };
+    this.#context = { log: options.log, nowMs, compile: compilerFor(options) };
   }
 
   /** The demands of the frontends, as of the last reload. */
@@ -72,18 +67,20 @@ export class PolicyUpdater {
 
   /** @throws TidegateError INVALID_OPTION if the policy does not work with `value`. Null restores the file's value. */
   *validate({ kind, policy: name, key = "" }: ChangeTarget, value: Change["after"]): Steps {
-    const rules = this.#rules;
     if (kind === "policy") {
-      const current = this.#table.builds.get(name);
-      const file = current?.file;
-      const definition = policyUnder(value, file?.definition);
-      if (definition === undefined) return;
-      yield* checkDefinition(this.#context, { name, file, rules }, definition, current);
+      yield* this.#validatePolicy(name, value);
     } else if (kind !== "grant" && value !== null) {
-      this.#table.policies
-        .get(name)
-        ?.checkOverride(rules, { key, ...(value as OverrideDefinition) });
+      const override = { key, ...(value as OverrideDefinition) };
+      this.#table.policies.get(name)?.checkOverride(this.#rules, override);
     }
+  }
+
+  *#validatePolicy(name: string, value: Change["after"]): Steps {
+    const current = this.#table.builds.get(name);
+    const file = current?.file;
+    const definition = policyUnder(value, file?.definition);
+    if (definition === undefined) return;
+    yield* checkDefinition(this.#context, { name, file, rules: this.#rules }, definition, current);
   }
 
   /** Follows the changes that the log has for these targets. */
@@ -92,7 +89,8 @@ export class PolicyUpdater {
       const build = this.#table.builds.get(name);
       if (build === undefined && this.#options.isApplication) continue;
 
-      if (build?.policy === undefined || policyTargets.some(({ kind }) => kind === "policy")) {
+      const changesDefinition = policyTargets.some(({ kind }) => kind === "policy");
+      if (build?.policy === undefined || changesDefinition) {
         yield* this.#rebuild(name, build?.file);
       } else {
         yield* build.update(overriddenKeys(policyTargets));
@@ -116,7 +114,8 @@ export class PolicyUpdater {
     this.#rules = rules;
     for (const build of builds) {
       if (build.policy === undefined) continue;
-      if (build === current.get(build.name)) yield* build.setRules(rules);
+      const isKept = build === current.get(build.name);
+      if (isKept) yield* build.setRules(rules);
       else this.#table.install(build);
       yield;
     }
@@ -134,7 +133,9 @@ export class PolicyUpdater {
     for (const name of new Set([...published.keys(), ...this.#table.builds.keys()])) {
       const code = published.get(name);
       const old = this.#table.fileOf(name);
-      if (isConfigured(old) || old?.published?.options === code?.options) continue;
+      const isUnchanged = old?.published?.options === code?.options;
+      // A policy in this node's own file takes precedence.
+      if (isConfigured(old) || isUnchanged) continue;
 
       try {
         validateName("its name", name);
@@ -157,7 +158,7 @@ export class PolicyUpdater {
 
   /** Returns the builds in which an override or a problem may have ended. */
   findDueBuilds(): PolicyBuild[] {
-    const nowMs = this.readClock();
+    const nowMs = this.#context.nowMs();
     return [...this.#table.builds.values()].filter(({ nextEndMs }) => nextEndMs <= nowMs);
   }
 
@@ -170,21 +171,6 @@ export class PolicyUpdater {
   deleteCode(name: string): void {
     this.#table.delete(name);
     this.#fileHash = hashConfigured([...this.#table.builds.values()]);
-  }
-
-  /** Returns the shared time, and remembers the highest reading for noticeClockSetBack(). */
-  readClock(): number {
-    const nowMs = this.#options.sharedClock.nowMs();
-    this.#latestMs = Math.max(this.#latestMs, nowMs);
-    return nowMs;
-  }
-
-  /** Returns true once for each time that the clock was set back. */
-  noticeClockSetBack(): boolean {
-    const nowMs = this.readClock();
-    const isSetBack = nowMs < this.#latestMs - STEP_BACK_MS;
-    if (isSetBack) this.#latestMs = nowMs;
-    return isSetBack;
   }
 
   *#rebuild(name: string, file: FilePolicy | undefined, options?: { isNewFile: boolean }): Steps {

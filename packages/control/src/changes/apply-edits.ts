@@ -1,0 +1,124 @@
+// Applies an operator's edits to a policy as it is written now, in the configuration file or in an application's code.
+// That may differ from the policy that was edited. Take an edit from 10 to 20 per minute:
+//
+//   written now        result             outcome
+//   10 per minute      20 per minute      "applied"
+//   15 per minute      20 per minute      "hides": the edit replaces a value that its author has not seen
+//   no such limit      as written         "missing"
+
+import type { Limit } from "tidegate";
+import { followId, type PolicyIds, readLimitId, readPolicyIds } from "tidegate/internal/options";
+import type { PolicyDefinition } from "./definitions.ts";
+import type { Edit, LimitEdit, OptionEdit, OrderEdit, PolicyEdits } from "./policy-edits.ts";
+import { areEqual, asStored, indexOfLimit, type SplitPolicy, split } from "./split-policy.ts";
+
+type Outcome = "applied" | "hides" | "missing";
+
+interface EditedPolicy {
+  readonly definition: PolicyDefinition;
+  /** The edits whose limit no longer exists. */
+  readonly missing: Edit[];
+  /** Whether an edit replaces a value that has changed since the edit was made. */
+  readonly hides: boolean;
+}
+
+export function applyEdits(
+  written: PolicyDefinition,
+  { edits, ids = {} }: PolicyEdits,
+): EditedPolicy {
+  const draft = new Draft(written, ids);
+  const missing: Edit[] = [];
+  let hides = false;
+  for (const edit of edits) {
+    const outcome = draft.apply(edit);
+    if (outcome === "missing") missing.push(edit);
+    if (outcome === "hides") hides = true;
+  }
+  return { definition: draft.toDefinition(), missing, hides };
+}
+
+/** A definition while it is being edited. */
+class Draft {
+  readonly #limitsByPlan: SplitPolicy["limitsByPlan"];
+  readonly #options: SplitPolicy["options"];
+  /** Edits refer to these, so that one edit never matches the result of another. */
+  readonly #writtenLimits: SplitPolicy["limitsByPlan"];
+  readonly #writtenIds: PolicyIds;
+  readonly #idsAtEdit: PolicyIds;
+
+  constructor(written: PolicyDefinition, idsAtEdit: PolicyIds) {
+    const { limitsByPlan, options } = split(written);
+    this.#limitsByPlan = limitsByPlan;
+    this.#options = options;
+    this.#writtenLimits = new Map(limitsByPlan);
+    this.#writtenIds = readPolicyIds(written);
+    this.#idsAtEdit = idsAtEdit;
+  }
+
+  apply(edit: Edit): Outcome {
+    if ("option" in edit) return this.#setOption(edit);
+    if ("order" in edit) return this.#sortLimits(edit);
+    return this.#editLimit(edit);
+  }
+
+  toDefinition(): PolicyDefinition {
+    const limits = this.#limitsByPlan.get(undefined) ?? [];
+    const plans = [...this.#limitsByPlan].filter(
+      ([plan, list]) => plan !== undefined && list.length > 0,
+    );
+    if (plans.length === 0) return { limits, ...this.#options };
+    return { limits, plans: Object.fromEntries(plans), ...this.#options };
+  }
+
+  #setOption({ option, from, to }: OptionEdit): Outcome {
+    const current = this.#options[option];
+    if (to === undefined) delete this.#options[option];
+    else this.#options[option] = to;
+    return areEqual(current, from) || areEqual(current, to) ? "applied" : "hides";
+  }
+
+  #sortLimits({ plan, order }: OrderEdit): Outcome {
+    const limits = this.#limitsByPlan.get(plan) ?? [];
+    const sorted = limits.toSorted((a, b) => indexOfLimit(order, a) - indexOfLimit(order, b));
+    this.#limitsByPlan.set(plan, sorted);
+    return "applied";
+  }
+
+  #editLimit(edit: LimitEdit): Outcome {
+    const { plan, from, to, addsPlan } = edit;
+    const written = this.#writtenLimits.get(plan);
+    const isInFileAlready = written?.some((limit) => areEqual(limit, to));
+    if (isInFileAlready) return "applied";
+    if (written === undefined && !addsPlan) return "missing";
+
+    // An earlier edit may have replaced the target already.
+    const limits = this.#limitsByPlan.get(plan) ?? [];
+    const target = this.#findTarget(edit, written ?? []);
+    const current = target !== undefined && limits.includes(target) ? target : undefined;
+    if (from !== undefined && current === undefined) return "missing";
+
+    // A limit that replaces none goes to the end.
+    const index = current === undefined ? limits.length : limits.indexOf(current);
+    this.#limitsByPlan.set(plan, limits.toSpliced(index, 1, ...replacementOf(edit, current)));
+    return areEqual(current, from) ? "applied" : "hides";
+  }
+
+  /** Returns the written limit that an edit replaces. An added limit replaces one with the same id. */
+  #findTarget({ plan = "", from, to }: LimitEdit, written: readonly Limit[]): Limit | undefined {
+    if (from === undefined) {
+      return to === undefined ? undefined : written[indexOfLimit(written, to)];
+    }
+
+    // The id of a limit follows from its name or its period, so it may have changed since the edit was made.
+    const [id] = followId(readLimitId(from), this.#idsAtEdit, this.#writtenIds, plan);
+    return written[indexOfLimit(written, from, id)];
+  }
+}
+
+/** Returns the limit that takes the place of `current`, or none if the edit removes it. */
+function replacementOf({ from, to }: LimitEdit, current: Limit | undefined): Limit[] {
+  if (to === undefined) return [];
+  // If the edit does not rename the limit, a name from a later file stays, because thresholds refer to it.
+  const keepsName = from !== undefined && from.name === to.name;
+  return [asStored({ ...to, name: keepsName ? current?.name : to.name })];
+}

@@ -1,0 +1,161 @@
+// Counts the requests of a node by policy, in two forms. The counts only rise, and become metrics in a scrape; keys are
+// never their labels. The traffic is for the dashboard: it ranks keys, and starts anew with each ten-second interval.
+// Both are plain numbers, which costs some tens of nanoseconds per decision.
+
+import type { Cost, Decision } from "tidegate";
+import { isCounted } from "tidegate";
+import { type CounterName, DEGRADED_MODES, SOURCE_INDEX, SOURCES } from "tidegate/internal/options";
+import { mapSteps, type Steps } from "../base/slices.ts";
+import { DistinctKeys, hashOf } from "./distinct-keys.ts";
+import type { PolicyFacts } from "./policy-facts.ts";
+import type { PolicyTally } from "./tally.ts";
+import type { Traffic } from "./traffic.ts";
+import { type PolicyCounts, WatchedPolicies } from "./watched-policies.ts";
+
+/** By the index of a source. These two tables save work in each decision. */
+const IS_DEGRADED = SOURCES.map((source) => source in DEGRADED_MODES);
+
+/** The name that stands for the limit in a denial that no limit has decided. */
+const DENIAL_REASONS = SOURCES.map((source) =>
+  source === "fail-closed" || source === "overload" ? `(${source})` : undefined,
+);
+
+/** The busiest policies are chosen anew each minute. */
+const ROTATIONS_PER_ROUND = 6;
+
+interface DenialLog {
+  add(decision: Decision, cost: Cost): void;
+  addQuota(policy: string, key: string, count: number): void;
+}
+
+type RotationListener = (tallies: readonly PolicyTally[]) => void;
+
+export class RequestCounters {
+  readonly #watched = new WatchedPolicies();
+  #rotations = 0;
+  #rotationListener: RotationListener | undefined;
+
+  readonly policies = this.#watched.byName;
+  /** The keys of all policies. */
+  readonly keys = new DistinctKeys();
+  /** The node sets this if `log.denials` is on. */
+  denialLog: DenialLog | undefined;
+
+  /** Adds or changes a policy; without facts, removes it. */
+  setPolicy(name: string, facts: PolicyFacts | undefined): void {
+    if (facts === undefined) this.#watched.delete(name);
+    else this.#watched.set(name, facts);
+  }
+
+  /** Ends the current interval. Call it every ten seconds, aligned to the wall clock like the steps of the history. */
+  rotate(): void {
+    this.keys.rotate();
+    const tallies = this.#watched.rotate();
+    this.#rotationListener?.(tallies);
+
+    this.#rotations += 1;
+    if (this.#rotations % ROTATIONS_PER_ROUND === 0) this.#watched.chooseBusiest();
+  }
+
+  /** Sets the one listener that receives the traffic of each interval. Returns a function that removes it. */
+  onRotation(listener: RotationListener): () => void {
+    this.#rotationListener = listener;
+    return () => {
+      this.#rotationListener = undefined;
+    };
+  }
+
+  /** Returns the traffic since the last rotation, or that of the last minute. */
+  *tallies(period: "interval" | "lastMinute" = "interval"): Steps<PolicyTally[]> {
+    const tallies = yield* mapSteps([...this.policies.values()], ({ traffic }) =>
+      period === "lastMinute" ? traffic?.lastMinute() : traffic?.currentInterval(),
+    );
+    return tallies.filter((tally) => tally !== undefined);
+  }
+
+  /** Returns the counters by their label. */
+  series(): Map<string, PolicyCounts> {
+    return this.#watched.series();
+  }
+
+  /**
+   * Runs for each request, so it looks up the policy and hashes the key only once.
+   * @param byUnit the cost in all units, if the request has several.
+   */
+  onDecision(decision: Decision, cost = 1, byUnit?: Cost): void {
+    const policy = this.#watched.find(decision.policy);
+    const { counts } = policy;
+    const source = SOURCE_INDEX[decision.source];
+    const bySource = decision.allowed ? counts.allowed : counts.denied;
+    policy.requests += 1;
+    bySource[source]! += 1;
+    if (decision.soft) counts.totals.soft_limited += 1;
+    if (decision.nearLimit) counts.totals.near_limit += 1;
+    if (decision.shadow) this.#countShadowDenials(decision);
+    counts.remaining.observe(decision.remaining);
+
+    const { key } = decision;
+    const hash = hashOf(key);
+    const traffic = policy.ensureTraffic();
+    this.keys.add(hash);
+    if (IS_DEGRADED[source]) traffic.countDegraded();
+    if (decision.allowed) {
+      traffic.allow(key, hash, cost);
+    } else {
+      counts.totals.hits += 1;
+      traffic.deny(key, hash, DENIAL_REASONS[source] ?? decision.limitName, cost);
+      this.denialLog?.add(decision, byUnit ?? cost);
+    }
+  }
+
+  /** If a request checks several policies, its decision may name another policy than the one in shadow mode. */
+  #countShadowDenials(decision: Decision): void {
+    for (const part of decision.parts ?? [decision]) {
+      if (!part?.shadow) continue;
+      this.count("shadow_denied", part.policy);
+      this.#trafficOf(part.policy).wouldDeny(part.key);
+    }
+  }
+
+  /** Adds the units that a request has taken from a policy other than that of its decision. */
+  alsoCharged(policy: string, key: string, cost: number): void {
+    this.#trafficOf(policy).allow(key, hashOf(key), cost);
+  }
+
+  /**
+   * Adds a decision that is not counted as a request of its own.
+   * @param isAllowed whether it belongs to an allowed request, which counts under another policy.
+   */
+  alsoUsed(decision: Decision, units: number, isAllowed: boolean): void {
+    const { policy, key } = decision;
+    if (isAllowed && decision.shadow) this.#countShadowDenials(decision);
+
+    const spent = isCounted(decision) ? units : 0;
+    const requests = isAllowed ? 1 : 0;
+    if (requests > 0 || spent > 0) this.#trafficOf(policy).allow(key, hashOf(key), spent, requests);
+  }
+
+  /** Adds the requests that an Envoy has decided by its quota. Each costs one unit. */
+  quotaReported(name: string, key: string, { allowed, denied }: PolicyCounts["quota"]): void {
+    const policy = this.#watched.find(name);
+    policy.requests += allowed + denied;
+    policy.counts.quota.allowed += allowed;
+    policy.counts.quota.denied += denied;
+    if (allowed > 0) policy.ensureTraffic().allow(key, hashOf(key), allowed, allowed);
+    if (denied > 0) policy.ensureTraffic().deny(key, hashOf(key), "(quota)", 1, denied);
+  }
+
+  count(name: CounterName, policy: string): void {
+    const watched = this.#watched.find(policy);
+    watched.counts.totals[name] += 1;
+    if (name === "memory_overflow") watched.overflows += 1;
+  }
+
+  answeredLate(decision: Decision): void {
+    this.count("late_answers", decision.policy);
+  }
+
+  #trafficOf(policy: string): Traffic {
+    return this.#watched.find(policy).ensureTraffic();
+  }
+}
