@@ -3,7 +3,8 @@
 import type { Decision, Limiter } from "tidegate";
 import { type QueueHints, runCall } from "tidegate/internal";
 import { requestError } from "tidegate/internal/options";
-import type { Remote, RequestDenials } from "./remote.ts";
+import type { Remote } from "./remote.ts";
+import type { RequestDenials } from "./remote-call.ts";
 import {
   bodiesWithIds,
   checkBody,

@@ -1,4 +1,5 @@
-// One endpoint of the service, behind a circuit breaker.
+// One URL of the service, behind a circuit breaker: after failures, the circuit opens, and the endpoint gets no batches
+// of calls until a probe succeeds.
 
 import {
   afterSteps,
@@ -25,10 +26,6 @@ const HTTP_UNAUTHORIZED = 401;
 export class NotExecutedError extends Error {}
 
 export class Endpoint {
-  /** Whether no batch has succeeded or failed yet. */
-  isNew = true;
-  /** The message of the last response with status 401. */
-  rejection: string | undefined;
   readonly circuit: Circuit;
   readonly url: string;
   readonly #timeoutMs: number;
@@ -36,6 +33,8 @@ export class Endpoint {
   readonly #timing: Timing;
   readonly #transport: BatchTransport;
   readonly #inFlight = new Set<AbortController>();
+  #isNew = true;
+  #rejection: string | undefined;
 
   constructor(url: string, settings: ClientSettings, timing: Timing, telemetry: InternalTelemetry) {
     this.url = url;
@@ -59,6 +58,16 @@ export class Endpoint {
     this.circuit = new Circuit(url, settings.timeoutMs, options);
   }
 
+  /** Whether no batch has succeeded or failed yet. */
+  get isNew(): boolean {
+    return this.#isNew;
+  }
+
+  /** The message of the last response with status 401. */
+  get rejection(): string | undefined {
+    return this.#rejection;
+  }
+
   /** Returns whether a batch may be sent now. If the circuit is open, this also starts a probe that is due. */
   requestSend(): boolean {
     this.circuit.wake();
@@ -66,18 +75,21 @@ export class Endpoint {
     return this.circuit.state === "closed";
   }
 
-  /** Counts a batch that was answered in time. `generation` is that of the circuit when the batch was sent. */
+  /**
+   * Counts a batch that was answered in time.
+   * @param generation that of the circuit when the batch was sent. It lets the circuit ignore outdated results.
+   */
   succeeded(generation: number): void {
-    this.isNew = false;
+    this.#isNew = false;
     this.circuit.countSuccess(generation);
   }
 
   /** Counts a batch that failed. If it is the first, the endpoint is probably wrong: the circuit opens at once. */
   failed(generation: number, reason: string): void {
     this.circuit.diagnosis.recordError(new Error(reason));
-    if (this.isNew) this.circuit.trip(reason);
+    if (this.#isNew) this.circuit.trip(reason);
     else this.circuit.countFailure(generation, reason);
-    this.isNew = false;
+    this.#isNew = false;
   }
 
   /**
@@ -92,7 +104,7 @@ export class Endpoint {
 
     const message = `HTTP ${status}: ${reply?.detail ?? "the response is not from Tidegate"}`;
     if (status === HTTP_UNAUTHORIZED) {
-      this.rejection = message;
+      this.#rejection = message;
       throw new NotExecutedError(message);
     }
     throw isRejection(reply) ? new NotExecutedError(message) : new Error(message);

@@ -1,6 +1,9 @@
-// The client's copy of the service's policies. It describes limits without a call, and decides while the service is
-// unavailable.
+// The client's copy of the service's policies, which arrive as a catalog with a reply. It describes limits without a
+// call, and decides while the service is unavailable.
 
+import { UncountedPolicies } from "./uncounted-policies.ts";
+import { findCatalogWarnings } from "./catalog-warnings.ts";
+import { KnownOverrides } from "./known-overrides.ts";
 import type {
   CheckRequest,
   Decision,
@@ -15,36 +18,36 @@ import {
   type InternalTelemetry,
   withDegraded,
 } from "tidegate/internal";
-import { countedKey, hasFallback } from "tidegate/internal/options";
-import { messageOf, setNewest } from "tidegate/internal/platform";
+import { messageOf } from "tidegate/internal/platform";
 import type { ClientSettings } from "./client-options.ts";
 import type { LocalFallback } from "./local-fallback.ts";
-import { createCounting, type LocalCall, type Offline, Uncounted } from "./offline.ts";
+import { createCounting, type LocalCall, type Offline } from "./offline.ts";
 import type { BatchAnswer, PolicyCatalog } from "./protocol.ts";
 import { listIn, type RequestsBody } from "./request-bodies.ts";
 import { decideUncounted, failClosed, failOpen } from "./uncounted.ts";
 
-/** Keys whose override is remembered. A forgotten one returns with the next answer for its key. */
-const MAX_OVERRIDES = 10_000;
-
 export class Mirror {
-  /** Version of the catalog; undefined until the service has sent one. */
-  version: string | undefined;
+  #version: string | undefined;
   /** Decides during an outage. It is `#uncounted` until `localFallback` has a policy to count. */
   #offline: Offline;
-  readonly #uncounted: Uncounted;
+  readonly #uncounted: UncountedPolicies;
   readonly #createFallback: ReturnType<LocalFallback> | undefined;
   readonly #settings: ClientSettings;
   readonly #telemetry: InternalTelemetry;
-  readonly #overrides = new Map<string, PolicyDescription>();
+  readonly #overrides = new KnownOverrides();
 
   constructor(settings: ClientSettings, telemetry: InternalTelemetry) {
     this.#settings = settings;
     this.#telemetry = telemetry;
-    this.#uncounted = new Uncounted(settings);
+    this.#uncounted = new UncountedPolicies(settings);
     this.#offline = this.#uncounted;
     this.#createFallback = settings.localFallback?.(settings.expectedClients ?? 1);
     this.#openLimiter({ policies: settings.initialPolicies ?? {} });
+  }
+
+  /** The version of the catalog; undefined until the service has sent one. */
+  get version(): string | undefined {
+    return this.#version;
   }
 
   /** The limiter of `localFallback`. It throws UNKNOWN_POLICY if the client does not count. */
@@ -61,7 +64,7 @@ export class Mirror {
     denials: readonly (Decision | undefined)[],
     call: LocalCall<Result>,
   ): Promise<Result | Decision> {
-    // By request: its decision, or undefined if that needs the policy.
+    // First decide the requests that need no count. The others keep a gap in `parts`, which `#offline` then fills.
     const parts = [...denials];
     for (const [index, request] of listIn(body).entries()) {
       if (this.lacks(request.policy)) parts[index] ??= this.#decideWithoutPolicy(request);
@@ -107,7 +110,7 @@ export class Mirror {
   /** Whether the client has no information about this policy, not even that it does not exist. */
   lacks(policy = ""): boolean {
     return (
-      this.version === undefined && !Object.hasOwn(this.#settings.initialPolicies ?? {}, policy)
+      this.#version === undefined && !Object.hasOwn(this.#settings.initialPolicies ?? {}, policy)
     );
   }
 
@@ -123,10 +126,11 @@ export class Mirror {
 
   /** Adopts the catalog of a reply. */
   update(catalog: PolicyCatalog): void {
-    if (catalog.version === this.version) return;
-    this.version = catalog.version;
-    this.#warnWithoutFallback(catalog);
-    this.#warnWithoutShare(catalog);
+    if (catalog.version === this.#version) return;
+    this.#version = catalog.version;
+    for (const warning of findCatalogWarnings(catalog, this.#settings)) {
+      this.#telemetry.onWarning?.(warning);
+    }
 
     try {
       this.#uncounted.update(catalog);
@@ -141,60 +145,24 @@ export class Mirror {
   describe(policy: string, key?: string, choice?: LimitChoice): PolicyDescription {
     if (this.lacks(policy)) return { name: policy, limits: [], shadow: false };
     const common = this.#offline.describe(policy, key, choice);
-    if (key === undefined || this.#overrides.size === 0) return common;
-    return this.#overrides.get(overrideKeyOf({ ...choice, policy, key })) ?? common;
+    if (key === undefined) return common;
+    return this.#overrides.find(policy, key, choice) ?? common;
   }
 
-  /** Stores the overrides of an answer, and deletes those that have ended. */
-  rememberOverrides(requests: readonly CheckRequest[], { overrides }: BatchAnswer): void {
-    const known = this.#overrides;
-    if (overrides === undefined && known.size === 0) return;
-
-    for (const [index, request] of requests.entries()) {
-      const name = overrideKeyOf(request);
-      const override = overrides?.[index];
-      if (override) setNewest(known, name, override, MAX_OVERRIDES);
-      else known.delete(name);
-    }
-  }
-
-  #warnWithoutFallback({ policies }: PolicyCatalog): void {
-    const { localFallback, onServiceFailure } = this.#settings;
-    const names = Object.entries(policies)
-      .filter(([, policy]) => hasFallback(policy.onStoreFailure))
-      .map(([name]) => name);
-    if (names.length === 0 || localFallback !== undefined || onServiceFailure !== undefined) return;
-
-    const message =
-      `These policies have onStoreFailure: local or share, but the client has no fallback: ${names.join(", ")}. ` +
-      "While the service is unavailable, it allows their requests without counting them. Import localFallback " +
-      'from "tidegate-client", and pass it to createClient().';
-    this.#telemetry.onWarning?.({ code: "TIDEGATE_NO_LOCAL_FALLBACK", message });
-  }
-
-  #warnWithoutShare({ policies }: PolicyCatalog): void {
-    const { expectedClients = 1, onServiceFailure } = this.#settings;
-    const modes = Object.values(policies).map(
-      (policy) => onServiceFailure ?? policy.onStoreFailure,
-    );
-    if (expectedClients === 1 || modes.includes("share")) return;
-
-    const message =
-      `expectedClients: ${expectedClients} has no effect, because only the fallback "share" divides a limit. Set ` +
-      'onStoreFailure or onServiceFailure to "share", or leave expectedClients out.';
-    this.#telemetry.onWarning?.({ code: "TIDEGATE_NOTHING_TO_DIVIDE", message });
+  rememberOverrides(requests: readonly CheckRequest[], answer: BatchAnswer): void {
+    this.#overrides.update(requests, answer);
   }
 
   /** Replaces the limiter of `localFallback` by one with these policies. Its counts stay. */
   #openLimiter(catalog: Omit<PolicyCatalog, "version" | "limits">): void {
     const { policies, defaultPolicy, region } = catalog;
     const { onServiceFailure } = this.#settings;
+    if (this.#createFallback === undefined || Object.keys(policies).length === 0) return;
+
     const entries = Object.entries(policies).map(([name, policy]) => [
       name,
       { ...policy, onStoreFailure: onServiceFailure ?? policy.onStoreFailure },
     ]);
-    if (this.#createFallback === undefined || entries.length === 0) return;
-
     const options = { policies: Object.fromEntries(entries), defaultPolicy, region };
     const onWarning = (warning: Warning) => {
       // The client reports this one itself.
@@ -202,10 +170,6 @@ export class Mirror {
     };
     this.#offline = createCounting(this.#createFallback({ ...options, telemetry: { onWarning } }));
   }
-}
-
-function overrideKeyOf({ policy, key, plan, limits }: CheckRequest): string {
-  return countedKey(JSON.stringify([policy, key, plan, limits]));
 }
 
 /** Replaces each undefined entry of `parts` by the next one of `rest`. */

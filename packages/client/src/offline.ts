@@ -1,24 +1,9 @@
-// The two ways in which a client decides while the service is unavailable: with a limiter, or without a count.
+// How a client decides while the service is unavailable. With `localFallback`, a limiter in its memory counts the
+// requests. Without it, uncounted-policies.ts implements the same interface.
 
-import {
-  type CheckRequest,
-  type Decision,
-  isCounted,
-  type LimitChoice,
-  type Limiter,
-  type PolicyDescription,
-  type Requests,
-  TidegateError,
-} from "tidegate";
-import { combineDecisions } from "tidegate/internal";
-import { invalid, show, unknownName } from "tidegate/internal/options";
-import type { ClientSettings } from "./client-options.ts";
+import { type Decision, isCounted, type LimitChoice, type Limiter, type PolicyDescription, type Requests } from "tidegate";
 import type { LocalFallback } from "./local-fallback.ts";
-import type { BatchAnswer, PolicyCatalog } from "./protocol.ts";
-import { decideUncounted } from "./uncounted.ts";
-
-/** In a catalog, the name of the limits for requests without a plan. */
-const NO_PLAN = "";
+import type { BatchAnswer } from "./protocol.ts";
 
 /** The caller's call, such as a check or a reservation, for a limiter in the client. */
 export type LocalCall<Result> = (limiter: Limiter, requests: Requests) => Promise<Result>;
@@ -35,7 +20,6 @@ export interface Offline {
   observe(answer: BatchAnswer, askedAt: number): void;
 }
 
-/** With `localFallback`, a limiter in the client decides. */
 export function createCounting(fallback: ReturnType<ReturnType<LocalFallback>>): Offline {
   const { limiter, isLocal } = fallback;
   return {
@@ -52,77 +36,4 @@ export function createCounting(fallback: ReturnType<ReturnType<LocalFallback>>):
       }
     },
   };
-}
-
-/** Without `localFallback`, each policy allows or denies all requests. */
-export class Uncounted implements Offline {
-  readonly #settings: ClientSettings;
-  #catalog: PolicyCatalog | undefined;
-  /** By policy, and then by plan. */
-  readonly #descriptions = new Map<string, Map<string, PolicyDescription>>();
-
-  constructor(settings: ClientSettings) {
-    this.#settings = settings;
-  }
-
-  update(catalog: PolicyCatalog): void {
-    this.#catalog = catalog;
-    this.#descriptions.clear();
-    for (const [name, { shadow = false }] of Object.entries(catalog.policies)) {
-      const plans = new Map<string, PolicyDescription>();
-      for (const [plan, limits] of Object.entries(catalog.limits[name]!)) {
-        plans.set(plan, { name, limits: limits.map(({ id: _, ...limit }) => limit), shadow });
-      }
-      this.#descriptions.set(name, plans);
-    }
-  }
-
-  describe(policy: string, key?: string, choice: LimitChoice = {}): PolicyDescription {
-    const all = this.#descriptions;
-    if (all.size === 0) throw noPolicies();
-
-    // The default policy applies only to a request, which has a key.
-    const defaultPolicy = key === undefined ? undefined : this.#catalog?.defaultPolicy;
-    const plans = all.get(policy) ?? all.get(defaultPolicy ?? "");
-    if (plans === undefined) {
-      const message = unknownName("policy", policy, "this limiter", [...all.keys()]);
-      throw new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
-    }
-
-    const description = plans.get(choice.plan ?? NO_PLAN);
-    if (description !== undefined) return description;
-
-    const expected = `a plan of the policy ${plans.get(NO_PLAN)!.name}`;
-    const problem = { path: ["plan"], expected, got: show(choice.plan), isUnknownPlan: true };
-    throw invalid(problem, "INVALID_REQUEST");
-  }
-
-  async decide(requests: Requests): Promise<Decision> {
-    if ("key" in requests) return this.#decideOne(requests);
-    const parts = requests.map((request) => this.#decideOne(request));
-    const denial = parts.find(({ allowed }) => !allowed);
-    return { ...(denial ?? combineDecisions(parts)), parts };
-  }
-
-  #decideOne(request: CheckRequest): Decision {
-    const policy = this.describe(request.policy ?? "", request.key, request);
-    const mode =
-      this.#settings.onServiceFailure ?? this.#catalog!.policies[policy.name]!.onStoreFailure;
-    return decideUncounted(policy, request, mode === "deny" ? "fail-closed" : "fail-open");
-  }
-
-  get limiter(): never {
-    throw noPolicies();
-  }
-
-  isLocal(): boolean {
-    return false;
-  }
-
-  observe(): void {}
-}
-
-function noPolicies(): TidegateError {
-  const message = "the service sent no policies; check the permissions of the client's token";
-  return new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
 }

@@ -1,7 +1,7 @@
 // reserve, settle and extend over the network. A reservation is held by the service or, if that was unavailable, by
-// the fallback in the client.
+// the fallback in the client. It charges an estimate, which its settlement replaces by the units that were used.
 
-import type { Held, Reservation, Settlement, Used } from "tidegate";
+import type { Held, Requests, Reservation, Settlement, Used } from "tidegate";
 import {
   createSystemId,
   holdsNothing,
@@ -14,71 +14,81 @@ import {
 } from "tidegate/internal";
 import { MAX_RECORD_MS, rejectBareNumber } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
-import type { Remote, RequestDenials } from "./remote.ts";
+import type { Remote } from "./remote.ts";
+import type { RequestDenials } from "./remote-call.ts";
 import { heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
 import { failOpen } from "./uncounted.ts";
 
 /** Receives each settlement as it starts, so that waiting jobs can be woken when it ends. */
 type FollowSettlement = (held: Held, result: Promise<Settlement>) => Promise<Settlement>;
 
+/** Ends a reservation that its caller will never settle. Without `used`, its estimate stays charged. */
+type Abandon = (held: Held, used: number | undefined) => void;
+
+type ReserveArguments = Parameters<Reservations["reserve"]>;
+type ReserveOptions = NonNullable<ReserveArguments[1]>;
+type ReserveHints = NonNullable<ReserveArguments[2]>;
+
 export function createReservations(remote: Remote, follow: FollowSettlement): Reservations {
-  const calls: Reservations = {
-    reserve: (requests, options = {}, hints = {}) =>
-      runCall("reserve", options, () => reserve(requests, options, hints)),
-    settle: (held, used, options) => {
-      const result = runCall("settle", options, () => settle(remote, held, used));
-      return follow(held, result);
-    },
-    extend: (held, options) => runCall("extend", options, () => extend(remote, held)),
+  const settleAndFollow: Reservations["settle"] = (held, used, options) => {
+    const result = runCall("settle", options, () => settle(remote, held, used));
+    return follow(held, result);
+  };
+  const abandon: Abandon = (held, used) => {
+    if (!holdsNothing(held)) settleAndFollow(held, used).catch(() => undefined);
   };
 
-  async function reserve(
-    ...[requests, options = {}, allHints = {}]: Parameters<Reservations["reserve"]>
-  ): Promise<Reservation> {
-    const { id, ttl, signal } = options;
-    const { maxQueueMs, ...hints } = allHints;
-    rejectBareNumber("ttl", ttl);
-    const requested = requestsBody(requests);
-    // Unless the caller has chosen an id, the client does. So it can settle even if the answer is lost.
-    const newId = id === undefined ? createSystemId() : undefined;
+  return {
+    reserve: (requests, options = {}, hints = {}) =>
+      runCall("reserve", options, () => reserve(remote, abandon, requests, options, hints)),
+    settle: settleAndFollow,
+    extend: (held, options) => runCall("extend", options, () => extend(remote, held)),
+  };
+}
 
-    const fallback = async (denials: RequestDenials): Promise<Reservation> => {
-      const unheld = { id: id ?? createSystemId(), ...NOTHING_HELD };
-      const decision = await remote.mirror.decide(requested, denials, (limiter, known) =>
-        (limiter as Reservations).reserve(known, { id, ttl }, hints),
-      );
-      return { ...unheld, ...decision, requests: listIn(requested) };
-    };
+async function reserve(
+  remote: Remote,
+  abandon: Abandon,
+  requests: Requests,
+  { id, ttl, signal }: ReserveOptions,
+  { maxQueueMs, ...hints }: ReserveHints,
+): Promise<Reservation> {
+  rejectBareNumber("ttl", ttl);
+  const requested = requestsBody(requests);
+  // Unless the caller has chosen an id, the client does. Then it can settle even if the answer is lost, and it must,
+  // because the caller never learns that id.
+  const newId = id === undefined ? createSystemId() : undefined;
 
-    // The caller never receives `newId` for a late or lost reservation, so only this call can end it.
-    const late = async (granted: Reservation | undefined) => {
-      const returned = await pending.catch(() => undefined);
-      if (newId === undefined) return;
+  const fallback = async (denials: RequestDenials): Promise<Reservation> => {
+    const unheld = { id: id ?? createSystemId(), ...NOTHING_HELD };
+    const decision = await remote.mirror.decide(requested, denials, (limiter, known) =>
+      (limiter as Reservations).reserve(known, { id, ttl }, hints),
+    );
+    return { ...unheld, ...decision, requests: listIn(requested) };
+  };
 
-      const orphan = granted ?? { ...requested, id: newId, ttlMs: MAX_RECORD_MS };
-      // If the fallback has let the work run, its estimate stays charged.
-      settleInBackground(orphan, returned?.allowed ? undefined : 0);
-    };
+  // This runs only after the timeout of the call below. `granted` is undefined if the answer is lost.
+  const late = async (granted: Reservation | undefined) => {
+    const returned = await pending.catch(() => undefined);
+    if (newId === undefined) return;
 
-    const body = { ...withId(requested, id), ttl, ...hints, newId };
-    const handlers = { fallback, late, maxQueueMs };
-    const pending: Promise<Reservation> = remote.call({ method: "reserve", body }, handlers);
-    const reservation = await pending;
+    const orphan = granted ?? { ...requested, id: newId, ttlMs: MAX_RECORD_MS };
+    // If the fallback has let the work run, its estimate stays charged.
+    abandon(orphan, returned?.allowed ? undefined : 0);
+  };
 
-    // Nor does a caller who has aborted receive it.
-    if (signal?.aborted && newId !== undefined) settleInBackground(reservation, 0);
+  const body = { ...withId(requested, id), ttl, ...hints, newId };
+  const handlers = { fallback, late, maxQueueMs };
+  const pending: Promise<Reservation> = remote.call({ method: "reserve", body }, handlers);
+  const reservation = await pending;
 
-    if (isReported(reservation, hints.waiter) && !("provisional" in reservation)) {
-      remote.report(reservation, requested);
-    }
-    return reservation;
+  // A caller who has aborted does not receive the reservation.
+  if (signal?.aborted && newId !== undefined) abandon(reservation, 0);
+
+  if (isReported(reservation, hints.waiter) && !("provisional" in reservation)) {
+    remote.report(reservation, requested);
   }
-
-  function settleInBackground(held: Held, used: number | undefined): void {
-    if (!holdsNothing(held)) calls.settle(held, used).catch(() => undefined);
-  }
-
-  return calls;
+  return reservation;
 }
 
 /** Settles a reservation at the side that granted it. */
@@ -97,6 +107,7 @@ async function settle(remote: Remote, reservation: Held, used: Used): Promise<Se
     return remote.send<Settlement>({ method: "settle", body }, { held: reservation });
   };
 
+  // If the service is unavailable, the resender repeats the attempt in the background.
   let attempts = 0;
   const attempt = async () => {
     attempts += 1;

@@ -1,0 +1,73 @@
+// A call of the service as the client's methods describe it, and the conversions on its way out and back.
+
+import { type Decision, type Held, type Limiter, TidegateError } from "tidegate";
+import { holdsPermits, type QueueHints } from "tidegate/internal";
+import { type BatchAnswer, type ServiceProblem } from "./protocol.ts";
+import { type QueuedCall } from "./queued-calls.ts";
+import { listIn, type RequestsBody } from "./request-bodies.ts";
+
+const GRANTED_BY = Symbol("origin");
+
+/** A reservation with the URL that granted it, unless that is the first. A copy keeps the symbol; JSON does not. */
+type GrantedHeld = Held & { [GRANTED_BY]?: string };
+
+/** A call of the method with this name. */
+export interface RemoteCall {
+  readonly method: keyof Limiter;
+  readonly body: RequestsBody;
+}
+
+/** By request: a denial because of overload, or the one that a peek at another endpoint has found. */
+export type RequestDenials = readonly (Decision | undefined)[];
+
+export interface CallHandlers<Result> extends QueueHints {
+  /** Decides without the service. Without it, the call rejects with STORE_UNAVAILABLE. */
+  readonly fallback?: (denials: RequestDenials) => Promise<Result>;
+  /** Makes a change in the client's memory, if the service is unavailable and the policy's fallback is "local". */
+  readonly local?: () => Promise<Result>;
+  /** Receives a result that arrives after the timeout; undefined if the call was sent, and none will arrive. */
+  readonly late?: ((result: Result | undefined) => void) | undefined;
+  /** The reservation that the call changes. The node that granted it may be the only one that has its permits. */
+  readonly held?: GrantedHeld;
+}
+
+export function toQueuedCall<Result>(call: RemoteCall, handlers: CallHandlers<Result>): QueuedCall {
+  const { fallback, late, held, maxQueueMs } = handlers;
+  return {
+    call,
+    requests: listIn(call.body),
+    isChange: fallback === undefined,
+    isUrgent: call.method === "extend" || (held !== undefined && holdsPermits(held)),
+    url: held?.[GRANTED_BY],
+    late: late === undefined ? undefined : withoutProblems(late),
+    maxQueueMs,
+  };
+}
+
+function withoutProblems<Result>(late: (result: Result | undefined) => void) {
+  return ({ result, problem }: BatchAnswer): void => {
+    if (problem === undefined) late(result as Result | undefined);
+  };
+}
+
+/** Returns the result of an answer, completed in place with what JSON cannot carry. */
+export function readResult({ method }: RemoteCall, { result, url }: BatchAnswer): unknown {
+  if (method === "reserve" && url !== undefined) (result as GrantedHeld)[GRANTED_BY] = url;
+
+  // After the denial of a list, the parts that were not decided are null in JSON.
+  if (hasParts(result)) {
+    for (const [index, part] of result.parts.entries()) result.parts[index] = part ?? undefined;
+  }
+  return result;
+}
+
+function hasParts(result: unknown): result is { parts: unknown[] } {
+  if (typeof result !== "object" || result === null) return false;
+  return "parts" in result && Array.isArray(result.parts);
+}
+
+export function toTidegateError({ status, detail, field }: ServiceProblem): TidegateError {
+  if (status >= 500) return new TidegateError("STORE_UNAVAILABLE", detail, { field });
+  if (status === 404) return new TidegateError("UNKNOWN_POLICY", detail, { field });
+  return new TidegateError("INVALID_REQUEST", detail, { field });
+}
