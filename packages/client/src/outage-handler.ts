@@ -3,9 +3,9 @@
 
 import { type CheckRequest, type Decision, type KeyStatus, TidegateError } from "tidegate";
 import { isUnavailable, OVERLOADED } from "tidegate/internal";
-import { UnavailableError } from "./unavailable-error.ts";
-import type { Endpoint } from "./endpoint.ts";
-import type { Mirror } from "./mirror.ts";
+import type { Mirror } from "./fallback/mirror.ts";
+import type { Endpoint } from "./network/endpoint.ts";
+import { UnavailableError } from "./network/unavailable-error.ts";
 import type { CallHandlers } from "./remote-call.ts";
 
 export class OutageHandler {
@@ -32,7 +32,8 @@ export class OutageHandler {
     if (!isUnavailable(error)) throw error;
 
     const isOutage = error !== OVERLOADED;
-    if (local !== undefined && isOutage && this.#mirror.isLocal(requests[0]?.policy)) return local();
+    if (local !== undefined && isOutage && this.#mirror.isLocal(requests[0]?.policy))
+      return local();
     if (fallback === undefined) throw error;
 
     this.#throwIfUnauthorized();

@@ -2,8 +2,8 @@
 
 import { type Decision, type Held, type Limiter, TidegateError } from "tidegate";
 import { holdsPermits, type QueueHints } from "tidegate/internal";
-import { type BatchAnswer, type ServiceProblem } from "./protocol.ts";
-import { type QueuedCall } from "./queued-calls.ts";
+import type { QueuedCall } from "./network/queued-calls.ts";
+import type { BatchAnswer, ServiceProblem } from "./protocol.ts";
 import { listIn, type RequestsBody } from "./request-bodies.ts";
 
 const GRANTED_BY = Symbol("origin");

@@ -1,18 +1,39 @@
 // Makes a call at the service, and turns to the fallback if the service does not answer.
 
-import { OutageHandler } from "./outage-handler.ts";
-import { type CallHandlers, type RemoteCall, readResult, toQueuedCall, toTidegateError } from "./remote-call.ts";
-import { type Decision, type LimitChoice, type Limiter, type PolicyDescription, TidegateError } from "tidegate";
-import { createSystemClock, guardTelemetry, type InternalTelemetry, Resender, reportCrossed, SERVICE_MESSAGES, type Timer, withWarnings } from "tidegate/internal";
-import { Batches } from "./batches.ts";
+import {
+  type Decision,
+  type LimitChoice,
+  type Limiter,
+  type PolicyDescription,
+  TidegateError,
+} from "tidegate";
+import {
+  createSystemClock,
+  guardTelemetry,
+  type InternalTelemetry,
+  Resender,
+  reportCrossed,
+  SERVICE_MESSAGES,
+  type Timer,
+  withWarnings,
+} from "tidegate/internal";
 import type { ClientSettings } from "./client-options.ts";
-import { Endpoint } from "./endpoint.ts";
-import { Mirror } from "./mirror.ts";
+import { Mirror } from "./fallback/mirror.ts";
+import { RETRY_MS } from "./fallback/uncounted.ts";
+import { Batches } from "./network/batches.ts";
+import { Endpoint } from "./network/endpoint.ts";
+import { createCallQueue, QueuedCalls } from "./network/queued-calls.ts";
+import { OutageHandler } from "./outage-handler.ts";
 import { type BatchAnswer, isRejection, resultsIn } from "./protocol.ts";
-import { createCallQueue, QueuedCalls } from "./queued-calls.ts";
+import {
+  type CallHandlers,
+  type RemoteCall,
+  readResult,
+  toQueuedCall,
+  toTidegateError,
+} from "./remote-call.ts";
 import { listIn, type RequestsBody } from "./request-bodies.ts";
 import { createTiming, IS_PROCESS } from "./runtime/platform.ts";
-import { RETRY_MS } from "./uncounted.ts";
 
 /** The service, as the methods of a client see it. A call passes through QueuedCalls and Batches to an Endpoint. */
 export class Remote {

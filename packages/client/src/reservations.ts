@@ -14,10 +14,10 @@ import {
 } from "tidegate/internal";
 import { MAX_RECORD_MS, rejectBareNumber } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
+import { failOpen } from "./fallback/uncounted.ts";
 import type { Remote } from "./remote.ts";
 import type { RequestDenials } from "./remote-call.ts";
 import { heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
-import { failOpen } from "./uncounted.ts";
 
 /** Receives each settlement as it starts, so that waiting jobs can be woken when it ends. */
 type FollowSettlement = (held: Held, result: Promise<Settlement>) => Promise<Settlement>;

@@ -1,11 +1,19 @@
 // The cluster of nodes that share a Redis. Redis has the primary copy of the log of changes, the history, and the list
 // of nodes. Each poll of the log also renews this node's entry in that list, and its report if a dashboard is watching.
 
-import { NodeList } from "./node-list.ts";
 import type { RedisCommands } from "tidegate/internal/redis";
 import { type Timers, within } from "../base/timers.ts";
 import { AdminKeyspace, type Argument } from "./admin-keyspace.ts";
-import { type Cluster, type LogPage, type LogReplica, type LogWrite, type OwnNode, type PeerAnswers, type StepStore } from "./cluster.ts";
+import type {
+  Cluster,
+  LogPage,
+  LogReplica,
+  LogWrite,
+  OwnNode,
+  PeerAnswers,
+  StepStore,
+} from "./cluster.ts";
+import { NodeList } from "./node-list.ts";
 import { RedisLog, type RedisUsage } from "./redis-log.ts";
 import { redisSteps } from "./redis-steps.ts";
 

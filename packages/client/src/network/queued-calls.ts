@@ -13,11 +13,11 @@ import {
   type Timing,
 } from "tidegate/internal";
 import { countedKey } from "tidegate/internal/options";
-import type { AfterTimeout, Batches } from "./batches.ts";
+import type { Mirror } from "../fallback/mirror.ts";
+import type { BatchAnswer } from "../protocol.ts";
+import { IS_PROCESS } from "../runtime/platform.ts";
 import type { BatchContext } from "./batch.ts";
-import type { Mirror } from "./mirror.ts";
-import type { BatchAnswer } from "./protocol.ts";
-import { IS_PROCESS } from "./runtime/platform.ts";
+import type { AfterTimeout, Batches } from "./batches.ts";
 
 /**
  * The queue allows more calls in flight the longer their timeout is. A client's default timeout is five times that of

@@ -1,9 +1,6 @@
 // The client's copy of the service's policies, which arrive as a catalog with a reply. It describes limits without a
 // call, and decides while the service is unavailable.
 
-import { UncountedPolicies } from "./uncounted-policies.ts";
-import { findCatalogWarnings } from "./catalog-warnings.ts";
-import { KnownOverrides } from "./known-overrides.ts";
 import type {
   CheckRequest,
   Decision,
@@ -19,12 +16,15 @@ import {
   withDegraded,
 } from "tidegate/internal";
 import { messageOf } from "tidegate/internal/platform";
-import type { ClientSettings } from "./client-options.ts";
-import type { LocalFallback } from "./local-fallback.ts";
+import type { ClientSettings } from "../client-options.ts";
+import type { LocalFallback } from "../local-fallback.ts";
+import type { BatchAnswer, PolicyCatalog } from "../protocol.ts";
+import { listIn, type RequestsBody } from "../request-bodies.ts";
+import { findCatalogWarnings } from "./catalog-warnings.ts";
+import { KnownOverrides } from "./known-overrides.ts";
 import { createCounting, type LocalCall, type Offline } from "./offline.ts";
-import type { BatchAnswer, PolicyCatalog } from "./protocol.ts";
-import { listIn, type RequestsBody } from "./request-bodies.ts";
 import { decideUncounted, failClosed, failOpen } from "./uncounted.ts";
+import { UncountedPolicies } from "./uncounted-policies.ts";
 
 export class Mirror {
   #version: string | undefined;

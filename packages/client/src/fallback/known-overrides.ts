@@ -3,7 +3,7 @@
 import type { CheckRequest, LimitChoice, PolicyDescription } from "tidegate";
 import { countedKey } from "tidegate/internal/options";
 import { setNewest } from "tidegate/internal/platform";
-import type { BatchAnswer } from "./protocol.ts";
+import type { BatchAnswer } from "../protocol.ts";
 
 /** Keys whose override is remembered. A forgotten one returns with the next answer for its key. */
 const MAX_OVERRIDES = 10_000;

@@ -3,9 +3,9 @@
 
 import { type CallQueue, PendingCall, Timeout, type Timing } from "tidegate/internal";
 import { messageOf } from "tidegate/internal/platform";
+import type { Mirror } from "../fallback/mirror.ts";
+import { type BatchReply, MAX_BYTES, MAX_CALLS } from "../protocol.ts";
 import { CONNECT_MS, type Endpoint, NotExecutedError } from "./endpoint.ts";
-import type { Mirror } from "./mirror.ts";
-import { type BatchReply, MAX_BYTES, MAX_CALLS } from "./protocol.ts";
 import { type CallSender, UnavailableError } from "./unavailable-error.ts";
 
 /** The parts of a client that all its batches share. */

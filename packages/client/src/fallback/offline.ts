@@ -1,9 +1,16 @@
 // How a client decides while the service is unavailable. With `localFallback`, a limiter in its memory counts the
 // requests. Without it, uncounted-policies.ts implements the same interface.
 
-import { type Decision, isCounted, type LimitChoice, type Limiter, type PolicyDescription, type Requests } from "tidegate";
-import type { LocalFallback } from "./local-fallback.ts";
-import type { BatchAnswer } from "./protocol.ts";
+import {
+  type Decision,
+  isCounted,
+  type LimitChoice,
+  type Limiter,
+  type PolicyDescription,
+  type Requests,
+} from "tidegate";
+import type { LocalFallback } from "../local-fallback.ts";
+import type { BatchAnswer } from "../protocol.ts";
 
 /** The caller's call, such as a check or a reservation, for a limiter in the client. */
 export type LocalCall<Result> = (limiter: Limiter, requests: Requests) => Promise<Result>;

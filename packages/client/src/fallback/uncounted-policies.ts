@@ -1,13 +1,20 @@
 // The service's policies, for a client without `localFallback`. While the service is unavailable, each policy allows or
 // denies all requests, as its `onStoreFailure` says. The policies arrive with a reply of the service, as a catalog.
 
-import { type CheckRequest, type Decision, type LimitChoice, type PolicyDescription, type Requests, TidegateError } from "tidegate";
+import {
+  type CheckRequest,
+  type Decision,
+  type LimitChoice,
+  type PolicyDescription,
+  type Requests,
+  TidegateError,
+} from "tidegate";
 import { combineDecisions } from "tidegate/internal";
 import { invalid, show, unknownName } from "tidegate/internal/options";
-import type { ClientSettings } from "./client-options.ts";
-import type { PolicyCatalog } from "./protocol.ts";
-import { decideUncounted } from "./uncounted.ts";
+import type { ClientSettings } from "../client-options.ts";
+import type { PolicyCatalog } from "../protocol.ts";
 import type { Offline } from "./offline.ts";
+import { decideUncounted } from "./uncounted.ts";
 
 /** In a catalog, the name of the limits for requests without a plan. */
 const NO_PLAN = "";

@@ -1,7 +1,7 @@
 // Posts a batch to one endpoint: with node:http in Node and for Unix sockets, otherwise with fetch.
 
 import { IS_NODE } from "tidegate/internal/platform";
-import type { ClientSettings } from "./client-options.ts";
+import type { ClientSettings } from "../client-options.ts";
 
 export interface BatchTransport {
   /** Sends JSON once. Rejects if no complete response arrives. */

@@ -2,7 +2,7 @@
 
 import { type CheckRequest, TidegateError } from "tidegate";
 import { fieldsOf } from "tidegate/internal";
-import type { BatchAnswer } from "./protocol.ts";
+import type { BatchAnswer } from "../protocol.ts";
 
 export interface CallSender {
   send(call: object, requestCount: number): Promise<BatchAnswer>;

@@ -1,11 +1,11 @@
 // Groups the calls of one tick of the event loop into batches, each of which becomes one HTTP request. batch.ts takes
 // a batch from there through the endpoints.
 
-import { Batch, type BatchContext, type Route } from "./batch.ts";
 import { requestError } from "tidegate/internal/options";
+import { type BatchAnswer, type BatchReply, MAX_BYTES } from "../protocol.ts";
+import { IS_PROCESS } from "../runtime/platform.ts";
+import { Batch, type BatchContext, type Route } from "./batch.ts";
 import { type Endpoint, NotExecutedError } from "./endpoint.ts";
-import { type BatchAnswer, type BatchReply, MAX_BYTES } from "./protocol.ts";
-import { IS_PROCESS } from "./runtime/platform.ts";
 
 /** For `late`: the call was sent, and no answer will arrive. */
 const LOST_ANSWER: BatchAnswer = {};

@@ -11,9 +11,9 @@ import {
   type Timing,
 } from "tidegate/internal";
 import { messageOf } from "tidegate/internal/platform";
-import type { ClientSettings } from "./client-options.ts";
-import { type BatchReply, isRejection, type ServiceProblem } from "./protocol.ts";
-import { IS_PROCESS } from "./runtime/platform.ts";
+import type { ClientSettings } from "../client-options.ts";
+import { type BatchReply, isRejection, type ServiceProblem } from "../protocol.ts";
+import { IS_PROCESS } from "../runtime/platform.ts";
 import { type BatchTransport, causeOf, createTransport, isUnsent } from "./transport.ts";
 
 /** Time to open a connection. A request goes on this long after its timeout, to keep its connection for the next. */
