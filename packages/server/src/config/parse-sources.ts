@@ -9,11 +9,19 @@ import { entriesOf, keysOf, listSettings, type SettingPath } from "./settings.ts
 type Data = Record<string | number, unknown>;
 
 interface Findings {
+  /** The messages for the user. */
   readonly problems: FileProblem[];
-  /** The paths of the invalid values. */
+  /** The paths of the invalid values. Later checks skip them, so that one mistake causes one message. */
   readonly invalid: SchemaProblem[];
   /** The variables in use, by the name of their setting. */
   readonly variables: Map<string, string>;
+}
+
+interface RawSources {
+  /** The content of `file`, or an object from code. Undefined if the file could not be read. */
+  readonly data: unknown;
+  readonly file?: YamlFile | undefined;
+  readonly environment: Environment;
 }
 
 interface Parsed<Settings> extends Findings {
@@ -23,14 +31,9 @@ interface Parsed<Settings> extends Findings {
   readonly isReadable: boolean;
 }
 
-/** `data` is the content of `file`, or an object from code. It is undefined if the file could not be read. */
 export function parseSources<Settings>(
   schema: Schema<Settings>,
-  {
-    data,
-    file,
-    environment,
-  }: { data: unknown; file?: YamlFile | undefined; environment: Environment },
+  { data, file, environment }: RawSources,
 ): Parsed<Settings> {
   const parsed = data === undefined ? undefined : parse(schema, data);
   const settings = parsed?.value ?? defaultsOf(schema);
@@ -41,8 +44,9 @@ export function parseSources<Settings>(
   );
   const located = dataProblems.map((problem) => locateProblem(file, problem));
 
-  // An invalid value in the file no longer affects other checks once a variable has replaced it.
   const { variables, ...ofVariables } = applyVariables(settings as Data, schema, environment);
+
+  // An unknown key spoils no setting. Nor does an invalid value, once a variable has replaced it.
   const invalidData = dataProblems
     .filter(({ path, unknown }) => !unknown && !variables.has(path.join(".")))
     .map(({ path }) => ({ path }));

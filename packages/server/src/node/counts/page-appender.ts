@@ -1,12 +1,10 @@
 // Appends pages to the table of counts. Making a page blocks requests, so pages are made in short slices of time, and
 // the event loop runs while each slice is written.
-//
-// There is at most one slice in each tick of the event loop. Under overload the ticks get long, and slices of a fixed
-// length would fall behind. So each write measures a tick, and the next slice may take a share of that time.
 
-import { createPause, nextTick, type Timers } from "tidegate-control/base";
+import type { Timers } from "tidegate-control/base";
 import { type Database, type Statement, setMeta } from "../database/database.ts";
 import type { CountsClock } from "./counts-clock.ts";
+import { SliceBudget } from "./slice-budget.ts";
 
 /** Each page is the text of one row, with the counts of many keys. */
 export type Pages = Generator<string, void>;
@@ -18,13 +16,12 @@ export interface Slice {
   readonly bytes: number;
 }
 
-/** The shortest slice. */
-const MIN_SLICE_MS = 3;
 /** Counts are synced and moved from the log into the main file this often. */
 const SYNC_EVERY_MS = 5_000;
 /** An idle service records the time this often, so that its next start can notice a wrong clock. */
 const IDLE_MS = 60_000;
 
+/** The subquery names the page, so that it is sent only once for both columns. */
 const INSERT = "REPLACE INTO counts SELECT id, crc32(page), page FROM (SELECT ? AS id, ? AS page)";
 
 export interface AppenderOptions {
@@ -38,18 +35,15 @@ export class PageAppender {
   /** These statements stay if a write fails, so the next one repeats them. */
   #unwritten: Statement[] = [];
   readonly #options: AppenderOptions;
-  /** Waits for one tick, and returns our share of its duration in milliseconds. */
-  readonly #measureShare: () => Promise<number>;
+  readonly #budget: SliceBudget;
   /** The time that was saved with the last write. */
   #stampedMs = 0;
   /** When the next write must be durable. Infinite while all writes are. */
   #syncAtMs = Infinity;
-  /** The time that background work may take in a tick of the event loop, measured by the last flush(). */
-  #shareMs = 0;
 
   constructor(options: AppenderOptions) {
     this.#options = options;
-    this.#measureShare = createPause(options.timers);
+    this.#budget = new SliceBudget(options.timers);
   }
 
   /** The id of the last row, including those that are still unwritten. */
@@ -72,11 +66,11 @@ export class PageAppender {
 
   /**
    * Adds pages to the next flush() for one slice of time, and at least one.
-   * @param shares how many shares of a tick the slice may take; more than one for urgent pages.
+   * @param shares a slice normally takes one share of a tick of the event loop. Urgent pages get more.
    */
   addSlice(pages: Pages, shares = 1): Slice {
     const { timers } = this.#options;
-    const endMs = timers.now() + Math.max(MIN_SLICE_MS, shares * this.#shareMs);
+    const endMs = timers.now() + this.#budget.sliceMs(shares);
 
     let bytes = 0;
     do {
@@ -99,27 +93,17 @@ export class PageAppender {
 
     if (!this.hasUnwritten && !isSyncDue && isStampRecent) {
       // An empty write still makes the database check whether its file was deleted or replaced.
-      await this.#measureTickDuring(database.write());
+      await this.#budget.measureDuring(database.write());
       return;
     }
 
     const statements = [...this.#unwritten, setMeta("times", times)];
-    await this.#measureTickDuring(
+    await this.#budget.measureDuring(
       isSyncDue ? database.writeDurably(...statements) : database.write(...statements),
     );
 
     this.#unwritten = [];
     this.#stampedMs = times.savedMs;
     this.#syncAtMs = isSyncDue ? Infinity : Math.min(this.#syncAtMs, timers.now() + SYNC_EVERY_MS);
-  }
-
-  /**
-   * Waits for a write. Meanwhile, we measure one tick of the event loop, without the wait for the disk. We
-   * resume only at the end of a tick, or the next measurement would cover just a part of one.
-   */
-  async #measureTickDuring(write: Promise<void>): Promise<void> {
-    const { timers } = this.#options;
-    const [shareMs] = await Promise.all([this.#measureShare(), write.then(() => nextTick(timers))]);
-    this.#shareMs = shareMs;
   }
 }
