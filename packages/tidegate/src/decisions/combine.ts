@@ -1,7 +1,11 @@
 // Combines several decisions into the one that the caller gets. A call has several *parts* if it checks a list of
 // requests, or a cost in several units, and each part has a decision of its own.
+//
+// The caller gets the numbers of the most restrictive part. If a user has 8 requests left and her team 3, the result
+// says 3. If the user must wait 2 s and the team 5 s, it is the team's denial.
 
-import { type Decision, isCounted, type Source } from "./decision.ts";
+import type { Decision } from "./decision.ts";
+import { withDegraded } from "./degraded-source.ts";
 
 /** Undefined for a part that was not decided, because another one was denied. */
 type PartDecisions = readonly (Decision | undefined)[];
@@ -14,12 +18,6 @@ type WinsTie = (later: Decision, picked: Decision) => boolean;
 
 const keepsFirst: WinsTie = () => false;
 const hasSmallerLimit: WinsTie = (later, picked) => later.limit < picked.limit;
-
-/** Ranks last: any other allowed part is picked before one for which isUnusedZeroLimit() holds. */
-const RANK_OF_UNUSED_ZERO_LIMIT = Number.MAX_SAFE_INTEGER;
-
-/** The sources of decisions that were made while the store was down, from the most to the least permissive. */
-const DEGRADED_SOURCES: readonly Source[] = ["fail-open", "fallback", "fail-closed"];
 
 /**
  * Returns a decision with the numbers of the most restrictive part. There must be at least one part.
@@ -75,14 +73,18 @@ function findLowestRank(decisions: PartDecisions, rank: Rank, winsTie: WinsTie):
     const decision = decisions[index];
     if (decision === undefined) continue;
 
-    const leastRank = isUnusedZeroLimit(decision) ? RANK_OF_UNUSED_ZERO_LIMIT : 0;
-    const partRank = Math.max(rank(decision, index), leastRank);
+    const partRank = Math.max(rank(decision, index), minRankOf(decision));
     if (partRank < lowest || (partRank === lowest && winsTie(decision, picked))) {
       picked = decision;
       lowest = partRank;
     }
   }
   return picked;
+}
+
+/** An unused limit of 0 ranks last, so that any other part is picked before it. */
+function minRankOf(decision: Decision): number {
+  return isUnusedZeroLimit(decision) ? Number.MAX_SAFE_INTEGER : 0;
 }
 
 /** Returns an allowed decision with the longest delay of all parts, and with each flag that any of them has. */
@@ -110,32 +112,6 @@ function isUnusedZeroLimit({ limit, soft, shadow }: Decision): boolean {
 /** Infinity if no wait helps. */
 function waitMsOf({ retryAfterMs }: Decision): number {
   return retryAfterMs ?? Number.POSITIVE_INFINITY;
-}
-
-/**
- * If any part was decided while its store was down, the caller must see that, even if the numbers come from a healthy
- * part. So `decision` gets the most permissive degraded source of the parts. It keeps its own source if that already
- * shows an outage or overload.
- */
-export function withDegraded(decision: Decision, parts: readonly Decision[]): Decision {
-  if (decision.source === "fallback" || !isCounted(decision)) return decision;
-
-  const source = findDegradedSource(parts, decision.source);
-  return source === undefined ? decision : { ...decision, source };
-}
-
-/** Returns the most permissive degraded source of the parts; undefined if they have none. */
-function findDegradedSource(parts: readonly Decision[], healthySource: Source): Source | undefined {
-  let lowest = DEGRADED_SOURCES.length;
-  for (const { source, allowed } of parts) {
-    if (source === healthySource) continue;
-
-    // A shadow policy allows even when it fails closed. It must not make a denial by a limit look like an outage.
-    const effectiveSource = source === "fail-closed" && allowed ? "fail-open" : source;
-    const position = DEGRADED_SOURCES.indexOf(effectiveSource);
-    if (position >= 0) lowest = Math.min(lowest, position);
-  }
-  return lowest < DEGRADED_SOURCES.length ? DEGRADED_SOURCES[lowest] : undefined;
 }
 
 /** Returns the index of the request that the denial of a list describes; 0 for a single request. */

@@ -5,15 +5,8 @@
 //
 // Every check passes through createDecision(), so that function uses plain loops and positional arguments.
 
-import {
-  consumed,
-  nextUnitAfterUs,
-  remainingOf,
-  resetAfterUs,
-  waitFor,
-} from "../algorithms/dispatch.ts";
+import { nextUnitAfterUs, remainingOf, resetAfterUs, waitFor } from "../algorithms/dispatch.ts";
 import { delayLeakyBucket } from "../algorithms/leaky-bucket/arithmetic.ts";
-import { HELD_RETRY_US, takesBack } from "../algorithms/state/holds.ts";
 import { mapLimits, type State, stateOfLimit } from "../algorithms/state/state.ts";
 import type { Policy } from "../policy/policy.ts";
 import { createBlocked, type Decision, type LimitStatus, type Source } from "./decision.ts";
@@ -41,8 +34,8 @@ export function createDecision(
 ): Decision {
   const { limits, nearRemaining } = policy;
   const { cost, waitUs, taken, limitWaitsUs, blockedUs = 0, source } = verdict;
-  // A request that does not fit is still allowed in shadow mode.
   const fits = waitUs === 0;
+  // A policy in shadow mode only reports its denials, and allows every request.
   const allowed = fits || policy.shadow;
 
   // Find the limit with the fewest units left. For speed, the same loop tests whether any limit is nearly used up.
@@ -90,49 +83,6 @@ export function createDecision(
 
   // The request fits, but leaves nothing for the next one.
   return withNextUnit(decision, nextUnitAfterUs(limit, limitState));
-}
-
-/**
- * Like createDecision(), for a key with `held` units in open reservations. Those may come back at any moment. If the
- * request would fit then, the exact wait (say, until midnight) would mislead, so the denial gets a short one as a hint.
- */
-export function createHinted(
-  policy: Policy,
-  key: string,
-  state: State,
-  verdict: Verdict,
-  held: number,
-): Decision {
-  if (held === 0 || verdict.waitUs <= HELD_RETRY_US) {
-    return createDecision(policy, key, state, verdict);
-  }
-
-  const hinted = shortenWaits(policy, state, verdict, held);
-  const decision = createDecision(policy, key, state, hinted);
-  const lacksOnlyHeld = hinted.waitUs <= HELD_RETRY_US && !decision.allowed;
-  return lacksOnlyHeld ? { ...decision, onlyHeld: true } : decision;
-}
-
-/** Gives the short wait HELD_RETRY_US to each hard limit that would have room once the held units are back. */
-function shortenWaits(policy: Policy, state: State, verdict: Verdict, held: number): Verdict {
-  const { cost, blockedUs = 0 } = verdict;
-  let longestUs = Math.max(HELD_RETRY_US, blockedUs);
-  let isShortened = false;
-
-  const limitWaitsUs = mapLimits(policy.limits, state, (limit, limitState) => {
-    const exactUs = verdict.limitWaitsUs?.[limitState.index] ?? waitFor(limit, limitState, cost);
-    if (limit.soft || exactUs <= HELD_RETRY_US) return exactUs;
-
-    const spent = Math.max(consumed(limit, limitState) - held, 0);
-    const wouldFit = takesBack(limit) && Number.isFinite(exactUs) && spent + cost <= limit.limit;
-    if (wouldFit) {
-      isShortened = true;
-      return HELD_RETRY_US;
-    }
-    longestUs = Math.max(longestUs, exactUs);
-    return exactUs;
-  });
-  return isShortened ? { ...verdict, waitUs: longestUs, limitWaitsUs } : verdict;
 }
 
 /** Adds the numbers of every limit to the decision of a peek. */

@@ -14,6 +14,7 @@ export { requestError } from "../policy/request.ts";
 // Single values: numbers, names, durations, URLs and credentials.
 
 export { type DurationBounds, parseBoundedDuration, parseDuration } from "../options/duration.ts";
+export { DEFAULT_KEY_PREFIX, validateKeyPrefix } from "../options/key-prefix.ts";
 export {
   MAX_UNITS,
   NAME_PATTERN,
@@ -23,7 +24,7 @@ export {
 } from "../options/options.ts";
 export { formatPeerAddress, isHostName, parsePeerAddress } from "../options/peer-address.ts";
 export { HAS_PLACEHOLDER, hasPlaceholder, rejectPlaceholder } from "../options/placeholder.ts";
-export { DEFAULT_KEY_PREFIX, parseRedisUrl, validateKeyPrefix } from "../options/redis-url.ts";
+export { parseRedisUrl } from "../options/redis-url.ts";
 export { asTrustAnchors } from "../options/trust-anchors.ts";
 
 // The IP address of a caller, as the service finds it behind proxies and turns it into a key.

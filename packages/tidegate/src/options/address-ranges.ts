@@ -1,6 +1,6 @@
 // Finds the entry of the smallest IP range that contains a key, such as "10.0.0.0/8" for "10.1.2.3".
 
-import type { IpAddress } from "./ip-address.ts";
+import { type IpAddress, isIpv4 } from "./ip-address.ts";
 import { GROUP_BITS, parseRange, type Range } from "./range-notation.ts";
 
 /**
@@ -14,25 +14,28 @@ interface Node<Entry> extends Range {
 }
 
 export class AddressRanges<Entry> {
-  /** One tree for IPv4 and one for IPv6, by the number of groups in their addresses. */
-  readonly #roots: (Node<Entry> | undefined)[] = [];
+  #ipv4Root: Node<Entry> | undefined;
+  #ipv6Root: Node<Entry> | undefined;
 
   /** Sets the entry of a range, which must be valid. Undefined deletes the entry. */
   set(text: string, entry: Entry | undefined): void {
     const range = parseRange(text)!;
-    const groups = range.address.length;
-    this.#roots[groups] = setEntry(this.#roots[groups], range, entry);
+    if (isIpv4(range.address)) {
+      this.#ipv4Root = setEntry(this.#ipv4Root, range, entry);
+    } else {
+      this.#ipv6Root = setEntry(this.#ipv6Root, range, entry);
+    }
   }
 
   /** Returns the entry of the smallest range, among those that `accepts` returns true for. */
   find(key: string, accepts?: (entry: Entry) => boolean): Entry | undefined {
-    if (this.#roots.length === 0) return undefined;
+    if (this.#ipv4Root === undefined && this.#ipv6Root === undefined) return undefined;
     const range = parseRange(key);
     if (range === undefined) return undefined;
 
     // Descend as long as the node contains the key. Each step leads to a smaller range, so the last match wins.
     let found: Entry | undefined;
-    let node = this.#roots[range.address.length];
+    let node = isIpv4(range.address) ? this.#ipv4Root : this.#ipv6Root;
     while (node !== undefined && sharedBits(node, range) === node.length) {
       const { entry } = node;
       if (entry !== undefined && (accepts === undefined || accepts(entry))) found = entry;
@@ -80,9 +83,9 @@ function widenToContain<Entry>(node: Node<Entry> | undefined, range: Range): Nod
 
 /** Returns a bit of an address, counted from the left: bit 17 is the second of the second group. */
 function bitOf(address: IpAddress, index: number): 0 | 1 {
-  const group = address[index >> 4]!;
-  const mask = 0x8000 >> (index & 15);
-  return group & mask ? 1 : 0;
+  const group = address[Math.floor(index / GROUP_BITS)]!;
+  const bitsToTheRight = GROUP_BITS - 1 - (index % GROUP_BITS);
+  return (group >> bitsToTheRight) & 1 ? 1 : 0;
 }
 
 /** Returns the number of leading bits that two ranges share. They must be both IPv4 or both IPv6. */

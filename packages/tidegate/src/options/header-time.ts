@@ -5,7 +5,7 @@
 const FIRST_UNIX_SECONDS = 1e9;
 export const FIRST_UNIX_MS = 1e12;
 
-/** A comma between the values of a repeated header. The comma after the weekday of a date is not one. */
+/** A comma between the values of a repeated header, but not the one after a weekday, as in "Sun," or "Sunday,". */
 const SEPARATOR = /(?<!Mon|Tue|Wed|Thu|Fri|Sat|Sun|day),/;
 
 // A date must match one of these first, because Date.parse() accepts almost any string, and reads a date without a
@@ -19,6 +19,7 @@ const RFC_3339_DATE = /^\d{4}-\d\d-\d\d[T ]\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:
 const GO_DURATION =
   /^(?=\d)(?:(?<hours>\d+)h)?(?:(?<minutes>\d+)m)?(?:(?<seconds>[\d.]+)s)?(?:(?<ms>[\d.]+)ms)?$/;
 
+/** Further values of a header are ignored, which bounds the work that one response can cause. */
 const MAX_VALUES = 32;
 
 /** Returns the values of a header that may be repeated. */

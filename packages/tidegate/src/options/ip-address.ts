@@ -3,6 +3,7 @@
 /** Groups of 16 bits: two for IPv4, eight for IPv6. */
 export type IpAddress = readonly number[];
 
+// Character codes
 const DOT = 46;
 const ZERO = 48;
 const NINE = 57;
@@ -11,6 +12,7 @@ const LOWER_A = 97;
 const LOWER_F = 102;
 /** Setting this bit turns an ASCII letter into lower case. */
 const LOWER_CASE_BIT = 32;
+
 /** The position of "::" in an address that has none. */
 const NO_GAP = -1;
 const NO_DIGIT = -1;
@@ -24,6 +26,10 @@ export function isIpv4(address: IpAddress): boolean {
  * Parses an address in any notation of RFC 4291; undefined if it is invalid. A port or a zone id makes it invalid. It
  * runs in each check of a policy with IP ranges, so it reads characters: regular expressions took several times as
  * long.
+ *
+ *   "192.0.2.1"          [0xc000, 0x0201]
+ *   "2001:db8::1"        [0x2001, 0xdb8, 0, 0, 0, 0, 0, 1]
+ *   "::ffff:192.0.2.1"   [0, 0, 0, 0, 0, 0xffff, 0xc000, 0x0201]
  */
 export function parseAddress(text: string): IpAddress | undefined {
   const groups = [0, 0, 0, 0, 0, 0, 0, 0];
@@ -34,13 +40,13 @@ export function parseAddress(text: string): IpAddress | undefined {
 
   // Each turn reads a separator and the group after it: "2001", ":db8", "::1".
   do {
-    // The first group needs no separator.
     const isDoubleColon = text.charCodeAt(at) === COLON && text.charCodeAt(at + 1) === COLON;
     if (isDoubleColon && gapStart === NO_GAP) {
       gapStart = groupCount;
       at += 2;
       if (at === text.length) break;
     } else if (groupCount > 0) {
+      // Only the first group needs no colon.
       if (text.charCodeAt(at) !== COLON) return undefined;
       at += 1;
     }
@@ -52,10 +58,12 @@ export function parseAddress(text: string): IpAddress | undefined {
       at += 1;
     }
 
-    // A dot shows that they were the start of an IPv4 address: the whole text, or the last two groups of IPv6.
+    // A dot shows that these digits were the start of an IPv4 address: the whole text, or the last two groups of IPv6.
     if (text.charCodeAt(at) === DOT) {
       const ipv4 = parseIpv4(text, start);
-      if (start === 0 || ipv4 === undefined) return ipv4;
+      if (ipv4 === undefined) return undefined;
+      if (start === 0) return ipv4;
+
       groups[groupCount] = ipv4[0];
       groups[groupCount + 1] = ipv4[1];
       groupCount += 2;

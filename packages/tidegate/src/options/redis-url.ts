@@ -1,9 +1,8 @@
-// Parses Redis URLs: one server, a Unix socket, a Cluster, or Sentinels. Also checks the prefix of keys.
+// Parses Redis URLs: one server, a Unix socket, a Cluster, or Sentinels.
 
 import type { TidegateError } from "../errors.ts";
-import { optionError } from "./options.ts";
 import { rejectPlaceholder } from "./placeholder.ts";
-import { type FieldName, invalid } from "./problem.ts";
+import { invalid } from "./problem.ts";
 import { redactUrl } from "./redact.ts";
 
 /** A parsed Redis URL. */
@@ -48,13 +47,29 @@ const EXPECTED =
  * @throws TidegateError INVALID_OPTION, field "url"; the message never shows the password.
  */
 export function parseRedisUrl(url: string): RedisUrl {
-  const pieces = splitUrl(url);
+  try {
+    return parsePieces(splitUrl(url));
+  } catch (error) {
+    throw error instanceof MalformedUrl ? toOptionError(error, url) : error;
+  }
+}
+
+/** The steps of the parser throw this. It lacks the URL, so that only toOptionError() has to hide the password. */
+class MalformedUrl {
+  readonly expected: string;
+
+  constructor(expected: string) {
+    this.expected = expected;
+  }
+}
+
+function parsePieces(pieces: UrlPieces): RedisUrl {
   const { kind, tls, user, query } = pieces;
-  const parameters = parseParameters(query, url);
+  const parameters = parseParameters(query);
 
   const connection = {
-    ...parseUser(user, url),
-    family: parseFamily(parameters.get("family"), url),
+    ...parseUser(user),
+    family: parseFamily(parameters.get("family")),
     sentinelUsername: parameters.get("sentinelUsername"),
     sentinelPassword: parameters.get("sentinelPassword"),
   };
@@ -68,11 +83,13 @@ export function parseRedisUrl(url: string): RedisUrl {
   }
   const hasSentinelLogin = /(^|&)sentinel/.test(query);
   if (hasSentinelLogin && kind !== "sentinel") {
-    throw urlError("redis+sentinel://hosts/master-name if it has a Sentinel user or password", url);
+    throw new MalformedUrl(
+      "redis+sentinel://hosts/master-name if it has a Sentinel user or password",
+    );
   }
 
   const parseLocation = kind === "socket" ? parseSocket : parseServers;
-  return { kind, tls, ...connection, ...parseLocation(pieces, parameters.get("db"), url) };
+  return { kind, tls, ...connection, ...parseLocation(pieces, parameters.get("db")) };
 }
 
 /** The pieces of a URL, still percent-encoded. */
@@ -88,7 +105,7 @@ type Location = Pick<RedisUrl, "nodes" | "path" | "database" | "masterName">;
 function splitUrl(url: string): UrlPieces {
   const shape = new RegExp(`^(?:${SCHEME.source})://${AFTER_SCHEME.source}$`);
   const groups = typeof url === "string" ? shape.exec(url.trim())?.groups : undefined;
-  if (groups === undefined) throw urlError(EXPECTED, url);
+  if (groups === undefined) throw new MalformedUrl(EXPECTED);
 
   const { secure, variant, unix, user, hosts = "", path = "", query = "" } = groups;
   return { kind: kindOf(variant ?? unix), tls: secure === "s", user, hosts, path, query };
@@ -99,114 +116,92 @@ function kindOf(variant: string | undefined): RedisUrl["kind"] {
   return variant === "cluster" || variant === "sentinel" ? variant : "single";
 }
 
-function parseSocket(
-  { hosts, path, tls }: UrlPieces,
-  db: string | undefined,
-  url: string,
-): Location {
+function parseSocket({ hosts, path, tls }: UrlPieces, db: string | undefined): Location {
   if (hosts !== "" || path === "" || tls) {
-    throw urlError("unix:// and the path of a socket, such as unix:///run/redis.sock?db=0", url);
+    throw new MalformedUrl("unix:// and the path of a socket, such as unix:///run/redis.sock?db=0");
   }
-  const database = parseDatabase([], db, url);
-  return { nodes: [], path: decode(path, url), database, masterName: undefined };
+  const database = parseDatabase([], db);
+  return { nodes: [], path: decode(path), database, masterName: undefined };
 }
 
-function parseServers(
-  { kind, hosts, path }: UrlPieces,
-  db: string | undefined,
-  url: string,
-): Location {
+function parseServers({ kind, hosts, path }: UrlPieces, db: string | undefined): Location {
   const defaultPort = kind === "sentinel" ? SENTINEL_PORT : REDIS_PORT;
-  const nodes = hosts.split(",").map((node) => parseNode(node, defaultPort, url));
+  const nodes = hosts.split(",").map((node) => parseNode(node, defaultPort));
   if (kind === "single" && nodes.length > 1) {
-    throw urlError("one host, or redis+cluster:// for several", url);
+    throw new MalformedUrl("one host, or redis+cluster:// for several");
   }
 
   // The path is "/database", and for Sentinels "/master-name/database".
   const segments = path.length > 1 ? path.slice(1).split("/") : [];
   const masterName = kind === "sentinel" ? segments.shift() : undefined;
   if (kind === "sentinel" && !masterName) {
-    throw urlError("redis+sentinel://hosts/master-name, with the name", url);
+    throw new MalformedUrl("redis+sentinel://hosts/master-name, with the name");
   }
 
-  const database = parseDatabase(segments, db, url);
+  const database = parseDatabase(segments, db);
   if (kind === "cluster" && database !== 0) {
     const expected = "a Cluster URL without a database number, because a Cluster has one database";
-    throw urlError(expected, url);
+    throw new MalformedUrl(expected);
   }
   return { nodes, path: undefined, database, masterName };
 }
 
-function parseParameters(query: string, url: string): Map<string, string> {
+function parseParameters(query: string): Map<string, string> {
   const parameters = new Map<string, string>();
   for (const part of query === "" ? [] : query.split("&")) {
     const { name, value = "" } = PARAMETER.exec(part)?.groups ?? {};
     if (name === undefined || parameters.has(name)) {
       const known = "db, family, sentinelUsername and sentinelPassword";
-      throw urlError(`a URL with no parameters but ${known}, each once`, url);
+      throw new MalformedUrl(`a URL with no parameters but ${known}, each once`);
     }
-    parameters.set(name, decode(value, url));
+    parameters.set(name, decode(value));
   }
   return parameters;
 }
 
 /** Reads the number of the database from the end of the path, or from `?db=`. */
-function parseDatabase(
-  segments: readonly string[],
-  parameter: string | undefined,
-  url: string,
-): number {
+function parseDatabase(segments: readonly string[], parameter: string | undefined): number {
   const candidates = parameter === undefined ? segments : [...segments, parameter];
   const [database = "0"] = candidates;
   if (candidates.length <= 1 && /^\d{1,5}$/.test(database)) return Number(database);
-  throw urlError("a URL with a single database number, such as /0 or ?db=0", url);
+  throw new MalformedUrl("a URL with a single database number, such as /0 or ?db=0");
 }
 
-function parseFamily(text = "0", url: string): RedisUrl["family"] {
+function parseFamily(text = "0"): RedisUrl["family"] {
   if (/^[046]$/.test(text)) return Number(text) as RedisUrl["family"];
-  throw urlError("a URL with family=4 for IPv4, family=6 for IPv6, or family=0 for both", url);
+  throw new MalformedUrl("a URL with family=4 for IPv4, family=6 for IPv6, or family=0 for both");
 }
 
-function parseUser(text: string | undefined, url: string) {
+function parseUser(text: string | undefined) {
   if (text === undefined || text === "") return { username: undefined, password: undefined };
 
   const colon = text.indexOf(":");
-  const username = decode(colon < 0 ? text : text.slice(0, colon), url);
-  const password = colon < 0 ? undefined : decode(text.slice(colon + 1), url);
+  const username = decode(colon < 0 ? text : text.slice(0, colon));
+  const password = colon < 0 ? undefined : decode(text.slice(colon + 1));
   return { username: username === "" ? undefined : username, password };
 }
 
-function decode(text: string, url: string): string {
+function decode(text: string): string {
   try {
     return decodeURIComponent(text);
   } catch {
-    throw urlError("a percent-encoded URL (% is %25)", url);
+    throw new MalformedUrl("a percent-encoded URL (% is %25)");
   }
 }
 
-function parseNode(text: string, defaultPort: number, url: string) {
+function parseNode(text: string, defaultPort: number) {
   const { host, portText } = HOST_AND_PORT.exec(text)?.groups ?? {};
   const port = portText === undefined ? defaultPort : Number(portText);
-  if (host === undefined || port < 1 || port > 65_535) throw urlError(EXPECTED, url);
+  if (host === undefined || port < 1 || port > 65_535) throw new MalformedUrl(EXPECTED);
 
   const withoutBrackets = host.replace(/^\[|\]$/g, "");
   return { host: withoutBrackets, port };
 }
 
-/** Every step of the parser gets the whole URL only for this error, which shows it without its password. */
-function urlError(expected: string, url: unknown): TidegateError {
+function toOptionError({ expected }: MalformedUrl, url: unknown): TidegateError {
   const got = typeof url === "string" ? `"${redactUrl(url).slice(0, 200)}"` : String(url);
   const remedy = /^"postgres/i.test(got)
     ? 'for PostgreSQL, use postgresStore from "tidegate/postgres"'
     : undefined;
   return invalid({ path: ["url"], expected, got, remedy });
-}
-
-/** The prefix of Redis keys, if none is set. */
-export const DEFAULT_KEY_PREFIX = "tidegate";
-
-/** Returns `value` if it is a valid prefix of Redis keys; otherwise throws INVALID_OPTION naming `field`. */
-export function validateKeyPrefix(field: FieldName, value: unknown): string {
-  if (typeof value === "string" && /^[\w.:-]{1,64}$/.test(value)) return value;
-  throw optionError(field, '1 to 64 letters, digits, ".", ":", "_" or "-"', value);
 }

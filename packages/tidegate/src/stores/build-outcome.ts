@@ -3,8 +3,8 @@
 
 import type { Receipt } from "../algorithms/state/receipts.ts";
 import type { State } from "../algorithms/state/state.ts";
-import { createHinted } from "../decisions/create-decision.ts";
 import { type Source, type StoreDecision, withCrossed } from "../decisions/decision.ts";
+import { createHinted } from "../decisions/hinted-decision.ts";
 import { findCrossings, type KeyLevels } from "../policy/crossings.ts";
 import type { Outcome, Part } from "../ports/store.ts";
 import type { PartAnswer } from "./part-answer.ts";

@@ -121,13 +121,15 @@ export function readPart(
     }
   }
 
-  const isTaken = (flags & TAKEN) !== 0;
+  // The last number has two meanings: the part's own hold if it was taken, and otherwise the holds of others.
   const hasHold = (flags & HAS_HOLD) !== 0;
   let receipt: Receipt | undefined;
-  if (isTaken) {
+  let held = 0;
+  if (flags & TAKEN) {
     receipt = hasHold ? { cost, units, marks, holdAt: next(reader) } : { cost, units, marks };
+  } else if (hasHold) {
+    held = next(reader);
   }
-  const held = hasHold && !isTaken ? next(reader) : 0;
 
   const holdsPermit = (flags & HAS_PERMIT) !== 0;
   const isBehind = (flags & BEHIND) !== 0;

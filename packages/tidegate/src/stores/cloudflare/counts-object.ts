@@ -3,8 +3,8 @@
 
 import { SECOND_US } from "../../platform/time-units.ts";
 import { createWallClock } from "../../runtime/system-clock.ts";
-import { NO_ROW, RowBatch, type RowChange, type StoredRows } from "../rows/row-batch.ts";
-import type { RowCall } from "../rows/row-calls.ts";
+import { RowBatch } from "../rows/row-batch.ts";
+import { NO_ROW, type RowCall, type RowChange, type StoredRows } from "../rows/row-calls.ts";
 import {
   READ_ROW,
   REMOVE_ROW,

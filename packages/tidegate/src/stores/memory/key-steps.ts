@@ -14,7 +14,8 @@ import { createState, mapLimits, type State } from "../../algorithms/state/state
 import type { KeyLevels } from "../../policy/crossings.ts";
 import { MAX_WIDTH, type Policy } from "../../policy/policy.ts";
 import { hasOnlyPermits } from "../../ports/parts.ts";
-import type { Part } from "../../ports/store.ts";
+import type { Outcome, Part } from "../../ports/store.ts";
+import { buildUntakenOutcome } from "../build-outcome.ts";
 import type { PartAnswer } from "../part-answer.ts";
 import { KeyLedgers } from "./key-ledgers.ts";
 import { OldestWaiters } from "./oldest-waiters.ts";
@@ -62,6 +63,12 @@ export class KeySteps {
     const wait = Math.max(peek(policy.limits, state, cost, waits), blockedUs);
     const held = this.ledgers.heldFor(part, wait, now);
     return { state, wait, waits, blockedUs, receipt: undefined, holdsPermit: false, held };
+  }
+
+  /** Returns the outcome of a command that takes nothing: the state of its keys, as in a peek at a cost of 0. */
+  describeKeys(parts: readonly Part[], { done }: { done: boolean }, now: number): Outcome {
+    const answers = parts.map((part) => this.peek(part, 0, now));
+    return buildUntakenOutcome(parts, answers, { done, at: now, source: "local" });
   }
 
   /** Returns the spent units of each limit, without the held ones, if the policy has thresholds. Twin: levels.lua. */

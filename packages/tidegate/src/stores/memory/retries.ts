@@ -63,32 +63,34 @@ export class Retries {
       ({ policy }, index) => policy.hasPermits && recorded[index]!.answer.holdsPermit,
     );
 
-    // A search converts its key to the present limits. Redis searches all keys, so we go on after a missing permit.
-    const permits =
-      permitId === undefined
-        ? []
-        : partsWithPermit.map((part) => this.#permits.find(part, permitId, now));
-    const hasLostPermit = permits.includes(undefined);
+    const hasLostPermit =
+      permitId !== undefined && this.#lacksPermit(partsWithPermit, permitId, now);
     const isRevoked = earlier.status === "undone" || hasLostPermit;
     if (isRevoked) {
-      return {
-        ...this.#answerWithPresentNumbers(earlier, parts, { isAllowed: false }, now),
-        held: undefined,
-      };
+      const denial = this.#answerWithPresentNumbers(earlier, parts, { isAllowed: false }, now);
+      return { ...denial, held: undefined };
     }
 
     const permit = this.#permits.findFirstToEnd(partsWithPermit, permitId, now);
     const haveLimitsChanged = identifyLimits(recorded) !== identifyLimits(parts);
     if (haveLimitsChanged) {
       const isAllowed = earlier.status !== "denied";
-      return {
-        ...this.#answerWithPresentNumbers(earlier, parts, { isAllowed }, now),
-        held: permit,
-      };
+      const outcome = this.#answerWithPresentNumbers(earlier, parts, { isAllowed }, now);
+      return { ...outcome, held: permit };
     }
 
     const answers = recorded.map(({ answer }) => answer);
     return { ...buildOutcome(parts, answers, earlier.at, "local"), held: permit };
+  }
+
+  /** A search converts its key to the present limits. Redis searches all keys, so we go on after a missing permit. */
+  #lacksPermit(parts: readonly Part[], permitId: string, now: number): boolean {
+    let isMissing = false;
+    for (const part of parts) {
+      const permit = this.#permits.find(part, permitId, now);
+      isMissing ||= permit === undefined;
+    }
+    return isMissing;
   }
 
   /** A denial lasts until its record ends, even if there is room now. */

@@ -1,8 +1,8 @@
 // The options of redisStore(), and their validation.
 
+import { DEFAULT_KEY_PREFIX, validateKeyPrefix } from "../../options/key-prefix.ts";
 import { optionError, positiveInteger, validateOptions } from "../../options/options.ts";
 import { invalid } from "../../options/problem.ts";
-import { DEFAULT_KEY_PREFIX, validateKeyPrefix } from "../../options/redis-url.ts";
 import { asRecord } from "../../platform/untyped.ts";
 import type { Random } from "../../ports/random.ts";
 import type { Scheduler } from "../../ports/scheduler.ts";

@@ -32,6 +32,21 @@ export type UsedRow =
   | { readonly kind: "record"; readonly name: string; readonly location: RecordLocation }
   | { readonly kind: "plain"; readonly name: string };
 
+/** The text of each row that exists, by its name. */
+export type StoredRows = ReadonlyMap<string, string>;
+
+/** The text of a change that deletes its row. */
+export const NO_ROW = "";
+
+/** A row to write. Its name and text are printable ASCII. */
+export interface RowChange {
+  readonly name: string;
+  /** NO_ROW deletes the row. */
+  readonly text: string;
+  /** From this second since 1970 on, the row may be deleted. */
+  readonly expires: number;
+}
+
 export const PING_ROW = "ping";
 export const MARK_PREFIX = "m:";
 

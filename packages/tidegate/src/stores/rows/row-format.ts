@@ -1,5 +1,5 @@
 // Turns the rows of saved-row.ts into text, and back. Rows are stored in pages. A page is one line of JSON, with arrays
-// in place of objects, because a database stores one for each key. No other file knows the positions in these arrays.
+// in place of objects, because a database stores one for each key. list-format.ts encodes the lists within a row.
 //
 // A key's ledger is its data besides the counts. A record is the answer under a request id. A piece is a section of a
 // long log or list of permits, which gets a page of its own.
@@ -14,14 +14,21 @@ import type { LedgerData } from "../memory/key-ledgers.ts";
 import type { RecordStatus } from "../memory/recorded-answers.ts";
 import type { CountName } from "../memory/tables/key-table.ts";
 import { readLimits, writeLimits } from "./limit-format.ts";
+import {
+  decodeEntries,
+  decodePiece,
+  type EncodedEntries,
+  type EncodedPiece,
+  encodeEntries,
+  encodePiece,
+  packNumbers,
+  unpackNumbers,
+} from "./list-format.ts";
 import type {
-  EntryList,
   KeyRow,
   Limits,
-  SavedEntries,
   SavedMetadata,
   SavedPart,
-  SavedPermit,
   SavedRecord,
   SavedRow,
 } from "./saved-row.ts";
@@ -54,7 +61,7 @@ type EncodedRow =
       packedNumbers: string,
       slotSteps: readonly number[],
     ]
-  | [tag: typeof TAG.piece, packedLogOrPermits: string | EncodedPermit[]]
+  | [tag: typeof TAG.piece, piece: EncodedPiece]
   | [tag: typeof TAG.ledger, name: string, ledger?: EncodedLedger]
   | [tag: typeof TAG.record, name: string, record?: EncodedRecord]
   | [
@@ -73,12 +80,6 @@ type EncodedState = [
   entries?: EncodedEntries,
   metadata?: EncodedMetadata,
 ];
-
-/** By limit: its list, or null if it has only numbers. The lists have no tags, as their shapes tell them apart. */
-type EncodedEntries = (EncodedLog | EncodedPermit[] | EncodedPieceRange | null)[] | null;
-type EncodedLog = number[];
-type EncodedPieceRange = { from: number; to: number };
-type EncodedPermit = [id: string, units: number, expiresAt: number];
 
 type EncodedMetadata = [
   choice: string,
@@ -264,62 +265,6 @@ function decodeMetadata(metadata: EncodedMetadata, limitsAt: LimitsAt): SavedMet
     return { id, limit: limitsAt(index)[0]!, numbers, entries: decodeEntries(entries) };
   });
   return { choice, blockedUntil, blockUs, inactive, merged: { units, from, until }, inactiveUntil };
-}
-
-// Logs and permits
-
-function encodeEntries(entries: SavedEntries | undefined): EncodedEntries {
-  if (entries === undefined) return null;
-
-  return entries.map((list) => {
-    if (list === undefined) return null;
-    if (list.kind === "pieces") return { from: list.from, to: list.to };
-    return list.kind === "log" ? [...list.numbers] : list.permits.map(encodePermit);
-  });
-}
-
-function decodeEntries(entries: EncodedEntries): SavedEntries | undefined {
-  return entries?.map((list) => {
-    if (list === null) return undefined;
-    if ("to" in list) return { kind: "pieces", from: list.from, to: list.to };
-    if (isLog(list)) return { kind: "log", numbers: list };
-    return { kind: "permits", permits: list.map(decodePermit) };
-  });
-}
-
-/** An empty array must be permits, because even an empty log begins with a number. */
-function isLog(list: EncodedLog | EncodedPermit[]): list is EncodedLog {
-  return typeof list[0] === "number";
-}
-
-/** A log in a key's row is plain JSON. A piece is long, so its numbers are packed. */
-function encodePiece(list: EntryList): string | EncodedPermit[] {
-  if (list.kind === "log") return packNumbers(new Float64Array(list.numbers));
-  return list.permits.map(encodePermit);
-}
-
-function decodePiece(piece: string | EncodedPermit[]): EntryList {
-  if (typeof piece === "string") return { kind: "log", numbers: [...unpackNumbers(piece)] };
-  return { kind: "permits", permits: piece.map(decodePermit) };
-}
-
-function encodePermit({ id, units, expiresAt }: SavedPermit): EncodedPermit {
-  return [id, units, expiresAt];
-}
-
-function decodePermit([id, units, expiresAt]: EncodedPermit): SavedPermit {
-  return { id, units, expiresAt };
-}
-
-/** Long lists of numbers are written as their bytes in Base64. */
-function packNumbers(numbers: Float64Array): string {
-  return Buffer.from(numbers.buffer, numbers.byteOffset, numbers.byteLength).toString("base64");
-}
-
-function unpackNumbers(packed: string): Float64Array {
-  // A Buffer may be a part of a larger pool, so the bytes are copied to an array of their own.
-  const bytes = new Uint8Array(Buffer.from(packed, "base64"));
-  return new Float64Array(bytes.buffer);
 }
 
 // Ledgers and records

@@ -1,6 +1,9 @@
 // The rows in which a memory store's data is saved, in a file or a database. Each row replaces one key, ledger or
 // record as a whole. So the last row wins, and a row that is read twice counts nothing twice. A row names its own
-// limits, so it can be read without any policy. row-format.ts turns rows into text. See docs/design/saved-counts.md.
+// limits, so it can be read without any policy. See docs/design/saved-counts.md.
+//
+// Rows are written in pages: lines of text that are short enough to encode between two requests. row-format.ts has
+// their format.
 
 import type { CompiledLimit } from "../../algorithms/dispatch.ts";
 import type { KeyMetadata } from "../../algorithms/state/metadata.ts";
@@ -26,6 +29,7 @@ export interface KeyRow {
 
 export interface SavedState {
   readonly limits: Limits;
+  /** The state of the first limit, then that of the second, and so on. Each algorithm defines its own numbers. */
   readonly numbers: readonly number[];
   readonly entries: SavedEntries | undefined;
   readonly metadata: SavedMetadata | undefined;
@@ -72,7 +76,10 @@ export interface PlainKeysRow {
   readonly keys: readonly CountName[];
   /** The numbers of the first key, then those of the second, and so on. */
   readonly numbers: Float64Array;
-  /** From each key's slot to the next, beginning at 0. Only a hint: it spares the reader the search for a known key. */
+  /**
+   * The position (slot) of each key in the table of the saving store, as its distance from the one before: the slots
+   * 500, 501 and 504 are 500, 1, 3. Only a hint: it spares the reader the search for a key that it has seen before.
+   */
   readonly slotSteps: readonly number[];
 }
 
@@ -132,6 +139,6 @@ export interface StoreRow {
   readonly kind: "store";
   /** Of the hash by which keys without room choose a shared count. Undefined unless the store was full. */
   readonly hashSeed: number | undefined;
-  /** The sum of refunds with which a new ledger starts. 0 unless the wall clock was changed. */
+  /** Corrects refunds to token buckets for changes of the wall clock, and is 0 without any. See key-ledgers.ts. */
   readonly initialRefundsUs: number;
 }

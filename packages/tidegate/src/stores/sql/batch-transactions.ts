@@ -4,7 +4,8 @@
 
 import { afterSteps } from "../../ports/timer.ts";
 import { systemTimer } from "../../runtime/system.ts";
-import type { RowBatch, RowChange } from "../rows/row-batch.ts";
+import type { RowBatch } from "../rows/row-batch.ts";
+import type { RowChange } from "../rows/row-calls.ts";
 import { DataMark } from "./data-mark.ts";
 import { type DurabilityWarnings, mustOutlastCrash } from "./durability.ts";
 import type { LockContention } from "./lock-contention.ts";

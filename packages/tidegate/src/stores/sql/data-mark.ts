@@ -4,8 +4,7 @@
 
 import { SECOND_US } from "../../platform/time-units.ts";
 import { createSystemId } from "../../runtime/system.ts";
-import type { RowChange, StoredRows } from "../rows/row-batch.ts";
-import { MARK_PREFIX } from "../rows/row-calls.ts";
+import { MARK_PREFIX, type RowChange, type StoredRows } from "../rows/row-calls.ts";
 
 /** Shortest time between two marks. A loss of no more than this span can go unnoticed. */
 const INTERVAL_US = 10_000;

@@ -8,8 +8,7 @@
 // - a batch has waited in vain, and has delayed the calls of other keys by it.
 
 import type { SteadyClock } from "../../ports/clock.ts";
-import type { RowChange } from "../rows/row-batch.ts";
-import { type RowCall, rowsToLock } from "../rows/row-calls.ts";
+import { type RowCall, type RowChange, rowsToLock } from "../rows/row-calls.ts";
 import { LockHolders } from "./lock-holders.ts";
 import { TRANSACTION_MS } from "./row-database.ts";
 import type { BatchResults } from "./skipped-rows.ts";

@@ -7,7 +7,7 @@
 // optimistic: it locks and reads them with four, and starts over carefully if a row is missing or taken.
 
 import type { SteadyClock } from "../../ports/clock.ts";
-import { NO_ROW } from "../rows/row-batch.ts";
+import { NO_ROW } from "../rows/row-calls.ts";
 import { SQL_STATE } from "./postgres-errors.ts";
 import type { PostgresSession, Statement, TextRows } from "./postgres-session.ts";
 import {

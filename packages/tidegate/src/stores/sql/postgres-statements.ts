@@ -4,7 +4,7 @@
 // All settings end with their transaction, so a connection pooler may pass each transaction to another session.
 
 import { SECOND_US } from "../../platform/time-units.ts";
-import type { RowChange } from "../rows/row-batch.ts";
+import type { RowChange } from "../rows/row-calls.ts";
 import type { Statement } from "./postgres-session.ts";
 import { TRANSACTION_MS } from "./row-database.ts";
 

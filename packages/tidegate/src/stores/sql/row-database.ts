@@ -2,7 +2,7 @@
 // needs to understand none of them. In a transaction it locks and reads some rows, passes them to `work`, and writes
 // the changes that `work` returns.
 
-import type { RowChange, StoredRows } from "../rows/row-batch.ts";
+import type { RowChange, StoredRows } from "../rows/row-calls.ts";
 
 /** The time limit of a transaction. It is the longest timeout that a policy can have. */
 export const TRANSACTION_MS = 1_000;

@@ -1,13 +1,21 @@
-// Runs a batch of calls although another transaction has locked some of its rows, so that a busy key does not hold up
-// the others.
+// Runs a batch of calls although some of its rows were *skipped*: another transaction has locked them, so we can read
+// their last commit but not write them. A busy key then does not hold up the others.
 
 import type { Decision } from "../../decisions/decision.ts";
 import type { Outcome } from "../../ports/store.ts";
-import { RowBatch, type RowChange, type StoredRows } from "../rows/row-batch.ts";
-import { type RowCall, type RowResult, rowsToLock } from "../rows/row-calls.ts";
+import { RowBatch } from "../rows/row-batch.ts";
+import {
+  type RowCall,
+  type RowChange,
+  type RowResult,
+  rowsToLock,
+  type StoredRows,
+} from "../rows/row-calls.ts";
 
 /** The result of each call of a batch; undefined if the call needs a skipped row, and must be tried again. */
 export type BatchResults = readonly (RowResult | undefined)[];
+
+type ResultByCall = Map<RowCall, RowResult>;
 
 /** Like RowBatch.run(), but changes none of the skipped rows. */
 export function runWithout(
@@ -16,45 +24,59 @@ export function runWithout(
   stored: StoredRows,
   now: number,
 ): { results: BatchResults; changes: RowChange[] } {
-  const results = new Map<RowCall, RowResult>();
-  const unhindered = new RowBatch();
-  const blockedChecks = new RowBatch();
+  const needsSkippedRow = (call: RowCall) => rowsToLock(call).some((name) => skipped.has(name));
+  const lockFreeResults = answerWithoutLocks(calls.filter(needsSkippedRow), stored, now);
 
+  const otherCalls = calls.filter((call) => !needsSkippedRow(call));
+  const { resultByCall, changes } = runCalls(otherCalls, stored, now);
+  return {
+    results: calls.map((call) => resultByCall.get(call) ?? lockFreeResults.get(call)),
+    changes,
+  };
+}
+
+/** Answers those calls that can do without a write to their rows. The others get no result. */
+function answerWithoutLocks(
+  calls: readonly RowCall[],
+  stored: StoredRows,
+  now: number,
+): ResultByCall {
+  const results: ResultByCall = new Map();
+
+  // Another node is writing the row of pings, which shows that the database works.
   for (const call of calls) {
-    const isBlocked = rowsToLock(call).some((name) => skipped.has(name));
-    if (!isBlocked) {
-      unhindered.add(call);
-    } else if (call.kind === "decide" || call.kind === "take") {
-      blockedChecks.add(call);
-    } else if (call.kind === "ping") {
-      // Another node is writing the row of pings, which shows that the database works.
-      results.set(call, { value: undefined });
-    }
-    // Any other blocked call gets no result, and is tried again.
+    if (call.kind === "ping") results.set(call, { value: undefined });
   }
 
   // A denial that writes nothing needs no lock, so a flood on a limited key does not have to queue for one. A dry run
-  // on the last committed rows finds these denials.
-  const dryRun = blockedChecks.run(stored, now);
-  const wouldChange = new Set(dryRun.changes.map(({ name }) => name));
-  for (const [index, call] of blockedChecks.calls.entries()) {
-    const result = dryRun.results[index]!;
-    if (isDenial(result) && !rowsToLock(call).some((name) => wouldChange.has(name))) {
-      results.set(call, result);
-    }
+  // finds these denials.
+  const checks = calls.filter(({ kind }) => kind === "decide" || kind === "take");
+  const dryRun = runCalls(checks, stored, now);
+  const changedRows = new Set(dryRun.changes.map(({ name }) => name));
+  for (const [call, result] of dryRun.resultByCall) {
+    const isFinal =
+      isDenial(call, result) && !rowsToLock(call).some((name) => changedRows.has(name));
+    if (isFinal) results.set(call, result);
   }
-
-  const run = unhindered.run(stored, now);
-  for (const [index, call] of unhindered.calls.entries()) {
-    results.set(call, run.results[index]!);
-  }
-  return { results: calls.map((call) => results.get(call)), changes: run.changes };
+  return results;
 }
 
-function isDenial(result: RowResult): boolean {
+function runCalls(calls: readonly RowCall[], stored: StoredRows, now: number) {
+  const batch = new RowBatch();
+  for (const call of calls) {
+    batch.add(call);
+  }
+
+  const { results, changes } = batch.run(stored, now);
+  const resultByCall: ResultByCall = new Map(calls.map((call, index) => [call, results[index]!]));
+  return { resultByCall, changes };
+}
+
+/** The value of a check is a Decision, and that of a take is an Outcome. */
+function isDenial({ kind }: RowCall, result: RowResult): boolean {
   if ("error" in result) return false;
 
-  const answer = result.value as Decision | Outcome;
-  const decision = "decision" in answer ? answer.decision : answer;
+  const decision =
+    kind === "take" ? (result.value as Outcome).decision : (result.value as Decision);
   return !decision.allowed;
 }

@@ -7,7 +7,7 @@ import { messageOf } from "../../platform/message-of.ts";
 import { SECOND_US } from "../../platform/time-units.ts";
 import type { Clock } from "../../ports/clock.ts";
 import { systemTimer } from "../../runtime/system.ts";
-import { NO_ROW } from "../rows/row-batch.ts";
+import { NO_ROW, type RowChange, type StoredRows } from "../rows/row-calls.ts";
 import {
   READ_ROW,
   REMOVE_ROW,
@@ -23,8 +23,14 @@ type Statements = ReturnType<typeof prepareStatements>;
 
 /** A try that has found the file locked. */
 interface Busy {
+  readonly kind: "busy";
   /** The file's data_version, if it could be read. It changes with each commit of another process. */
   readonly version: number | undefined;
+}
+
+/** A transaction that has begun, with or without the lock on the file. */
+interface Begun {
+  readonly kind: "writing" | "reading";
 }
 
 /** The write-ahead log is restarted at this size. */
@@ -72,8 +78,8 @@ export class SqliteDatabase implements RowDatabase {
 
   /** Returns a promise only if the file is busy. */
   transact(transaction: RowTransaction): Promise<void> | undefined {
-    const result = this.#tryOnce(transaction, undefined);
-    return result === "finished" ? undefined : this.#retryWhileBusy(transaction, result);
+    const busy = this.#tryOnce(transaction, undefined);
+    return busy === undefined ? undefined : this.#retryWhileBusy(transaction, busy);
   }
 
   close(): void {
@@ -82,33 +88,33 @@ export class SqliteDatabase implements RowDatabase {
     this.#statements = undefined;
   }
 
-  async #retryWhileBusy(transaction: RowTransaction, firstResult: Busy): Promise<void> {
-    let result: Busy | "finished" = firstResult;
-    while (result !== "finished") {
+  async #retryWhileBusy(transaction: RowTransaction, firstTry: Busy): Promise<void> {
+    let busy: Busy | undefined = firstTry;
+    while (busy !== undefined) {
       await new Promise<void>((resolve) => systemTimer.after(RETRY_MS, resolve));
-      result = this.#tryOnce(transaction, result.version);
+      busy = this.#tryOnce(transaction, busy.version);
     }
   }
 
-  /** Runs the transaction once, and cleans up after an error. A transaction past its time limit counts as finished. */
-  #tryOnce(transaction: RowTransaction, lastVersion: Busy["version"]): Busy | "finished" {
-    if (transaction.isOver) return "finished";
+  /** Runs the transaction once. Returns undefined if it needs no further try: it is committed, or its time is up. */
+  #tryOnce(transaction: RowTransaction, lastVersion: Busy["version"]): Busy | undefined {
+    if (transaction.isOver) return undefined;
 
     try {
       const database = this.#connect();
       this.#statements ??= prepareStatements(database);
 
       const access = begin(this.#statements, transaction, lastVersion);
-      if (access !== "write" && access !== "read") return access;
+      if (access.kind === "busy") return access;
 
       // Without the lock, we report all rows as skipped. The calls that need to write are then postponed.
-      const skipped = new Set(access === "write" ? [] : transaction.toLock);
+      const skipped = new Set(access.kind === "writing" ? [] : transaction.toLock);
       const hasWritten = this.#runAndCommit(this.#statements, transaction, skipped);
       if (hasWritten) this.#checkLogAfterWrite(database);
-      return "finished";
+      return undefined;
     } catch (error) {
       if (this.#database?.isTransaction) this.#database.exec("ROLLBACK");
-      if (isBusy(error)) return { version: lastVersion };
+      if (isBusy(error)) return { kind: "busy", version: lastVersion };
 
       // A new connection creates a dropped table, and can write to a file that was read-only.
       if (this.#files !== undefined) this.close();
@@ -122,24 +128,11 @@ export class SqliteDatabase implements RowDatabase {
     { names, work }: RowTransaction,
     skipped: ReadonlySet<string>,
   ): boolean {
-    const stored = new Map<string, string>();
-    for (const name of names) {
-      const row = sql.read.get(name);
-      if (row !== undefined) stored.set(name, row.state as string);
-    }
-
+    const stored = readRows(sql, names);
     const now = this.#clock.now();
     const { changes, sweep } = work({ stored, now, skipped, holders: new Map() });
 
-    for (const { name, text, expires } of changes) {
-      if (text === NO_ROW) {
-        sql.remove.run(name);
-        continue;
-      }
-      // An update is cheaper, but works only if the row exists and keeps its expiry.
-      const updatedRows = stored.has(name) ? sql.update.run(text, name, expires).changes : 0;
-      if (updatedRows === 0) sql.replace.run(name, text, expires);
-    }
+    writeRows(sql, changes, stored);
     if (sweep > 0) sql.sweep.run(now / SECOND_US, sweep);
 
     sql.commit.run();
@@ -193,6 +186,27 @@ function prepareStatements(database: DatabaseSync) {
   };
 }
 
+function readRows(sql: Statements, names: readonly string[]): StoredRows {
+  const stored = new Map<string, string>();
+  for (const name of names) {
+    const row = sql.read.get(name);
+    if (row !== undefined) stored.set(name, row.state as string);
+  }
+  return stored;
+}
+
+function writeRows(sql: Statements, changes: readonly RowChange[], stored: StoredRows): void {
+  for (const { name, text, expires } of changes) {
+    if (text === NO_ROW) {
+      sql.remove.run(name);
+      continue;
+    }
+    // An update is cheaper, but works only if the row exists and keeps its expiry.
+    const updatedRows = stored.has(name) ? sql.update.run(text, name, expires).changes : 0;
+    if (updatedRows === 0) sql.replace.run(name, text, expires);
+  }
+}
+
 /**
  * Begins a transaction, and returns which access it has got. If the file is locked, there are two cases:
  * - Nobody has committed since the last try. The holder may be stuck, so we try again, up to the time limit.
@@ -202,17 +216,17 @@ function begin(
   sql: Statements,
   { toLock }: RowTransaction,
   lastVersion: Busy["version"],
-): "write" | "read" | Busy {
+): Begun | Busy {
   if (toLock.length > 0) {
     const hasLock = tryToLock(sql);
-    if (hasLock) return "write";
+    if (hasLock) return { kind: "writing" };
 
     const version = sql.version.get()!.data_version as number;
     const haveOthersCommitted = lastVersion !== undefined && version !== lastVersion;
-    if (!haveOthersCommitted) return { version };
+    if (!haveOthersCommitted) return { kind: "busy", version };
   }
   sql.beginReading.run();
-  return "read";
+  return { kind: "reading" };
 }
 
 /** Begins a transaction that writes. Returns false if the file is busy. */

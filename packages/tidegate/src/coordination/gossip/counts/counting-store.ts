@@ -3,8 +3,8 @@
 
 import { peek } from "../../../algorithms/decide.ts";
 import { createState, type State } from "../../../algorithms/state/state.ts";
-import { createHinted } from "../../../decisions/create-decision.ts";
 import type { Decision } from "../../../decisions/decision.ts";
+import { createHinted } from "../../../decisions/hinted-decision.ts";
 import { MAX_WIDTH, type Policy } from "../../../policy/policy.ts";
 import { InMemory, type InMemoryOptions } from "../../../stores/memory/memory-store.ts";
 import { type Availability, measureAvailability } from "./availability.ts";

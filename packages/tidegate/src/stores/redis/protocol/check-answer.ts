@@ -11,8 +11,9 @@
 import { longestWait } from "../../../algorithms/decide.ts";
 import { isBucket } from "../../../algorithms/dispatch.ts";
 import { createState } from "../../../algorithms/state/state.ts";
-import { createHinted, withLimits } from "../../../decisions/create-decision.ts";
+import { withLimits } from "../../../decisions/create-decision.ts";
 import { type Decision, withCrossed } from "../../../decisions/decision.ts";
+import { createHinted } from "../../../decisions/hinted-decision.ts";
 import { MAX_WIDTH, type Policy } from "../../../policy/policy.ts";
 import { type NumberReader, next } from "../../part-answer.ts";
 import { nowOf, readCrossed, readReplyPrefix } from "./answer.ts";
