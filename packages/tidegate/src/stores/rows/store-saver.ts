@@ -13,7 +13,7 @@ import type { InMemory } from "../memory/memory-store.ts";
 import type { Records, StoredRecord } from "../memory/records.ts";
 import type { KeyTable } from "../memory/tables/key-table.ts";
 import { CHUNK_SLOTS } from "../memory/tables/slot-flags.ts";
-import { ChangedNames } from "./changed-names.ts";
+import { ChangedNames } from "./unsaved-changes.ts";
 import { ChangedSlots } from "./changed-slots.ts";
 import { listRecords } from "./command-records.ts";
 import { PiecePages } from "./piece-pages.ts";
