@@ -28,11 +28,6 @@ const UNSUPPORTED_UNITS = mapOfWords([
   [TOO_SHORT, "us µs μs usec microsecond microseconds ns nsec nanosecond nanoseconds"],
 ]);
 
-/** Turns rows of a value and its words, with spaces between them, into a map from each word to its value. */
-function mapOfWords<T>(rows: readonly (readonly [T, string])[]): ReadonlyMap<string, T> {
-  return new Map(rows.flatMap(([value, words]) => words.split(" ").map((word) => [word, value])));
-}
-
 /** The result of parsing: a duration, a length outside the range, or the point at which the text became invalid. */
 export type DurationReading =
   | { readonly kind: "duration"; readonly milliseconds: number }
@@ -171,4 +166,9 @@ export function readNumber(text: string): DecimalNumber | undefined {
 /** Whether a word is a unit in lower case, such as "ms" or "hours". */
 export function isDurationUnit(word: string): boolean {
   return UNIT_MS.has(word);
+}
+
+/** Turns rows of a value and its words, with spaces between them, into a map from each word to its value. */
+function mapOfWords<T>(rows: readonly (readonly [T, string])[]): ReadonlyMap<string, T> {
+  return new Map(rows.flatMap(([value, words]) => words.split(" ").map((word) => [word, value])));
 }

@@ -4,7 +4,8 @@
 //
 // A take returns a receipt, with which its units can be given back. For a token bucket, the receipt says when those
 // units flow back by themselves. Each refund brings that instant forward for later receipts, so the ledger keeps the
-// sum of refunds, as microseconds of refill.
+// sum of refunds, as microseconds of refill. For example, a bucket refills at 1/s, and A and then B take 5 units each.
+// B's units will have flowed back after 10 s. If A gives its 5 back, the sum is 5 s, and B's are back after 5 s.
 
 import {
   changeHolds,

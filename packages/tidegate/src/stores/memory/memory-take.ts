@@ -1,6 +1,9 @@
 // Takes the costs of several parts in memory, all or nothing. A part is a cost for one key of one policy. The take
 // first finds the wait of each part, and charges them only if none has to wait. Lua twin: redis/lua/take.lua.
 //
+// For example, a take costs 1 for a user and 1 for her team. The user has room, but the team must wait 2 s. So the
+// answers have the waits 0 and 2 s, and neither key is charged.
+//
 // A policy in shadow mode never denies the take. If it is over its limit, only its own part is not charged.
 //
 // A take may come from a waiter, a job that waits in schedule(). Waiters of different limiters take turns by age.
@@ -181,16 +184,26 @@ function takePart(steps: KeySteps, command: TakeCommand, answer: TakeAnswer, now
   if (changesCounts(command, part)) location.table.setChoice(location.slot, policy.choice);
   answer.receipt = takeFrom(policy.limits, state, { cost, permit: storedPermit }, refunds);
 
-  // The units of a reservation count as held until it is settled.
-  if (record?.holds && cost > 0 && !hasOnlyPermits(policy)) {
-    const { ttlUs } = record;
-    const hold = { at: latestStart(policy.limits, state), ends: now + ttlUs, ttlUs, held: cost };
-    // A new hold must count even if the key was reset in the same microsecond.
-    const afterAnyReset = Number.POSITIVE_INFINITY;
-    steps.ledgers.changeHold(part, hold, afterAnyReset, now);
-    answer.receipt = { ...answer.receipt, holdAt: hold.at };
+  const isReservation = record?.holds && cost > 0 && !hasOnlyPermits(policy);
+  if (isReservation) {
+    const holdAt = addHold(steps, answer, record.ttlUs, now);
+    answer.receipt = { ...answer.receipt, holdAt };
   }
   location.table.recountBytes(location.slot);
+}
+
+/** Counts the units of a reservation as held, until it is settled. Returns the instant under which they are filed. */
+function addHold(steps: KeySteps, { part, state }: TakeAnswer, ttlUs: number, now: number): number {
+  const at = latestStart(part.policy.limits, state);
+  // A new hold must count even if the key was reset in the same microsecond.
+  const afterAnyReset = Number.POSITIVE_INFINITY;
+  steps.ledgers.changeHold(
+    part,
+    { at, ends: now + ttlUs, ttlUs, held: part.cost },
+    afterAnyReset,
+    now,
+  );
+  return at;
 }
 
 /** Whether taking the part writes anything. A concurrency limit counts only a take that asks for a permit. */

@@ -5,19 +5,15 @@
 // - New limits move the key to another table. It is then marked by its name, and names are saved after slots.
 // - A table shrinks, which moves all its keys to its first chunk of slots. We then save that whole chunk too.
 
-import type { Policy } from "../../policy/policy.ts";
 import type { SteadyClock } from "../../ports/clock.ts";
-import { partsOf } from "../../ports/parts.ts";
-import type { Command } from "../../ports/store.ts";
 import type { InMemory } from "../memory/memory-store.ts";
 import type { Records, StoredRecord } from "../memory/records.ts";
 import type { KeyTable } from "../memory/tables/key-table.ts";
 import { CHUNK_SLOTS } from "../memory/tables/slot-flags.ts";
-import { ChangedNames } from "./unsaved-changes.ts";
-import { ChangedSlots } from "./changed-slots.ts";
-import { listRecords } from "./command-records.ts";
+import type { ChangedSlots } from "./changed-slots.ts";
 import { PiecePages } from "./piece-pages.ts";
 import { RowWriter } from "./row-writer.ts";
+import { UnsavedChanges } from "./unsaved-changes.ts";
 
 /** The records of request ids and the ledgers, which have a key's data besides its counts, are always saved. */
 interface SaverOptions {
@@ -29,31 +25,28 @@ interface SaverOptions {
 
 type Pages = Generator<string, void>;
 
-/** If more changes wait to be saved, as with a full disk, they are forgotten, and only a snapshot can save them. */
-const MAX_CHANGES = 500_000;
 /** Includes the expired records that are skipped. They fill no page, but to skip them takes time too. */
 const MAX_RECORDS_PER_PAGE = CHUNK_SLOTS;
 
 /**
- * The owner marks each key that a call changes. `changes` returns the present rows of the marked keys, and `snapshot`
+ * The owner marks each changed key in `unsaved`. `changes` returns the present rows of those keys, and `snapshot`
  * those of all keys. A row has the whole state of its key, so on loading, the last one wins.
  *
  * For example, 1,000 checks of one key between two saves add one row to the file. A crash before the second save loses
  * these checks, and no earlier one.
  */
 export class StoreSaver {
+  readonly unsaved: UnsavedChanges;
   readonly #memory: InMemory;
   readonly #clock: SteadyClock;
   readonly #options: SaverOptions;
   readonly #pieces = new PiecePages();
   readonly #writer: RowWriter;
-  #changedSlots = new Map<KeyTable, ChangedSlots>();
-  #changedNames = new ChangedNames();
-  #hasForgottenChanges = false;
   /** The clock's `steppedUs` at the last snapshot. A change of the wall clock moves all states, and marks none. */
   #snapshotSteppedUs: number;
 
   constructor(memory: InMemory, clock: SteadyClock, options: SaverOptions) {
+    this.unsaved = new UnsavedChanges(memory.keys);
     this.#memory = memory;
     this.#clock = clock;
     this.#options = options;
@@ -61,63 +54,16 @@ export class StoreSaver {
     this.#snapshotSteppedUs = clock.steppedUs;
   }
 
-  // Marking changes
-
-  /** Marks a key after its check. If the check has left it without a slot, its name is marked. */
-  markCheck(policy: Policy, key: string): void {
-    const table = this.#memory.keys.tableOf(policy);
-    const slot = table.find(key);
-    if (slot === undefined) {
-      this.#markName(policy, key, "check");
-    } else {
-      this.#markSlot(policy, table, slot);
-    }
-  }
-
-  /** Marks a key that its check has moved to another table. */
-  markMove(policy: Policy, key: string): void {
-    this.#markName(policy, key, "check");
-  }
-
-  /** Marks everything that a command may change. */
-  markCommand(command: Command): void {
-    for (const { policy, key } of partsOf(command)) {
-      this.#markName(policy, key, "command");
-    }
-    for (const record of listRecords(command)) {
-      this.#changedNames.addRecord(record);
-    }
-  }
-
-  #markSlot(policy: Policy, table: KeyTable, slot: number): void {
-    let changed = this.#changedSlots.get(table);
-    if (changed === undefined) {
-      changed = new ChangedSlots(policy.name, table);
-      this.#changedSlots.set(table, changed);
-    }
-    changed.add(slot);
-  }
-
-  #markName(policy: Policy, key: string, changedBy: "check" | "command"): void {
-    if (this.#changedNames.size >= MAX_CHANGES) {
-      this.#changedNames = new ChangedNames();
-      this.#hasForgottenChanges = true;
-    }
-    this.#changedNames.addKey(policy, key, changedBy);
-  }
-
-  // Saving
-
   /** Whether the store has changed in a way that changes() cannot report. */
   get needsSnapshot(): boolean {
     // A change of the wall clock is noticed only when the time is read.
     this.#memory.now();
-    return this.#hasForgottenChanges || this.#snapshotSteppedUs !== this.#clock.steppedUs;
+    return this.unsaved.isIncomplete || this.#snapshotSteppedUs !== this.#clock.steppedUs;
   }
 
   /** Returns pages with the rows that have changed since the last call. */
   *changes(): Pages {
-    if (this.#changedNames.size === 0 && this.#changedSlots.size === 0) return;
+    if (this.unsaved.isEmpty) return;
 
     yield* this.#writeChangedSlots();
     yield* this.#writeChangedNames();
@@ -126,17 +72,14 @@ export class StoreSaver {
   }
 
   *#writeChangedSlots(): Pages {
-    const changedSlots = this.#changedSlots;
-    this.#changedSlots = new Map();
-    for (const changed of changedSlots.values()) {
+    for (const changed of this.unsaved.takeSlots()) {
       yield* this.#writeSlots(changed, changed.lists());
     }
   }
 
   *#writeChangedNames(): Pages {
     const writer = this.#writer;
-    const { policies, records } = this.#changedNames;
-    this.#changedNames = new ChangedNames();
+    const { policies, records } = this.unsaved.takeNames();
     // Reading the time lets the states follow a change of the wall clock first.
     this.#memory.now();
     for (const { policy, keys, hasCommands } of policies) {
@@ -157,7 +100,7 @@ export class StoreSaver {
     const { keys: space, commands } = this.#memory;
     const writer = this.#writer;
     const now = this.#memory.now();
-    this.#hasForgottenChanges = false;
+    this.unsaved.noteSnapshot();
     this.#snapshotSteppedUs = this.#clock.steppedUs;
 
     writer.addStoreRow();

@@ -113,7 +113,7 @@ export class SavedGossip implements SavedLines {
     // A take without a record changes only counts, and the registers cover those.
     const changesOnlyCounts = command.kind === "take" && !command.record;
     if (!changesOnlyCounts) {
-      this.#rowSaver.markCommand(command);
+      this.#rowSaver.unsaved.markCommand(command);
     }
   }
 
