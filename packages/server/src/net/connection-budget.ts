@@ -1,11 +1,13 @@
 // One memory budget for the connections of all ports. If it is full, a new connection is still accepted, and
-// another is cut: its socket is destroyed at once. See docs/design/protocols.md.
+// another is cut: its socket is destroyed at once. The victim is chosen by its rank, which tells how far its client is
+// trusted: unauthenticated, anonymous or named. See docs/design/protocols.md.
 
 import type { Server, Socket } from "node:net";
 import { Server as TlsServer } from "node:tls";
 import { getHeapStatistics } from "node:v8";
 import type { Timers } from "tidegate-control/base";
-import { type Budget, Connection, type PortRules, RANK } from "./connection.ts";
+import { type Budget, Connection, type PortRules, RANK, type Rank } from "./connection.ts";
+import { watchHandshakes } from "./tls-handshakes.ts";
 
 /** Memory of an idle connection. During a TLS handshake, OpenSSL may hold a message of 128 KiB. */
 const BASE_BYTES = { plain: 12_288, tls: 65_536, handshake: 131_072 };
@@ -24,16 +26,22 @@ const MIN_DEFAULT_BYTES = 67_108_864;
 /** No client is exempt from finishing its handshake in time. */
 const HANDSHAKE_RULES: PortRules = { needsNoToken: () => false };
 
+/** A connection, and the memory that is counted for it. */
+interface Account {
+  readonly connection: Connection;
+  bytes: number;
+}
+
 export class ConnectionBudget implements Budget {
   /** The time of the last tick. */
   nowMs: number;
-  /** Counts the connections that were cut for their memory or their cost. */
+  /** Counts the connections that were cut for their memory or their cost. The node puts its own counter here. */
   shedCounts = { connections: 0 };
   readonly stop: () => void;
   readonly #maxBytes: number;
-  readonly #connections = new Map<Socket, Connection>();
+  readonly #accounts = new Map<Socket, Account>();
   /** Oldest first. */
-  readonly #unauthenticated = new Set<Connection>();
+  readonly #unauthenticated = new Set<Account>();
   #bytes = 0;
   #unauthenticatedBytes = 0;
   /** Memory of connections that are cut, but whose sockets have not closed yet. */
@@ -50,7 +58,7 @@ export class ConnectionBudget implements Budget {
     this.nowMs = timers.now();
     this.stop = timers.every(TICK_MS, () => {
       this.nowMs = timers.now();
-      for (const connection of this.#connections.values()) connection.tick();
+      for (const { connection } of this.#accounts.values()) connection.tick();
     });
   }
 
@@ -66,132 +74,115 @@ export class ConnectionBudget implements Budget {
       connection.measureMemory();
     };
 
-    if (server instanceof TlsServer) {
-      this.#watchHandshakes(server, (socket) => connect(socket, BASE_BYTES.tls));
-    } else {
+    if (!(server instanceof TlsServer)) {
       server.on("connection", (socket) => connect(socket, BASE_BYTES.plain));
+      return;
     }
-  }
 
-  /** Counts each TCP socket as a connection until its handshake ends. Then `onSecure` receives the TLS socket. */
-  #watchHandshakes(server: TlsServer, onSecure: (socket: Socket) => void): void {
-    // A TLS socket has no public link to its TCP socket, but it has the same addresses.
-    const handshakes = new Map<string, Connection>();
-
-    server.on("connection", (socket: Socket) => {
-      const addresses = addressesOf(socket);
-      const connection = this.#add(socket, HANDSHAKE_RULES, BASE_BYTES.handshake);
-      handshakes.set(addresses, connection);
-      socket.on("close", () => {
-        if (handshakes.get(addresses) === connection) handshakes.delete(addresses);
-      });
-      connection.measureMemory();
+    // The TCP socket counts as a connection until the TLS socket takes its place.
+    watchHandshakes(server, {
+      started: (tcpSocket) => {
+        this.#add(tcpSocket, HANDSHAKE_RULES, BASE_BYTES.handshake).measureMemory();
+      },
+      succeeded: (tlsSocket, tcpSocket) => {
+        if (tcpSocket !== undefined) this.#remove(tcpSocket);
+        connect(tlsSocket, BASE_BYTES.tls);
+      },
     });
-    server.on("secureConnection", (socket) => {
-      const addresses = addressesOf(socket);
-      const handshake = handshakes.get(addresses);
-      if (handshake !== undefined) this.#remove(handshake);
-      handshakes.delete(addresses);
-      onSecure(socket);
-    });
-
-    // If a handshake times out, node:tls only reports it. This listener runs first, or "clientError" would respond.
-    server.prependListener("tlsClientError", (_, socket) => socket.destroy());
-
-    // A client that is silent in its handshake must not delay the stop of the server.
-    const close = server.close.bind(server);
-    server.close = (closed) => {
-      for (const { socket } of handshakes.values()) socket.destroy();
-      return close(closed);
-    };
   }
 
   /** Raises the rank of a connection whose client has authenticated, or needs no credentials. */
-  trust(socket: Socket, rank: number): void {
-    const connection = this.#connections.get(socket);
-    if (connection === undefined || connection.rank >= rank) return;
+  trust(socket: Socket, rank: Rank): void {
+    const account = this.#accounts.get(socket);
+    if (account === undefined || account.connection.rank >= rank) return;
 
-    if (connection.rank === RANK.unauthenticated) {
-      this.#unauthenticated.delete(connection);
-      this.#unauthenticatedBytes -= connection.budgetedBytes;
+    if (isUnauthenticated(account)) {
+      this.#unauthenticated.delete(account);
+      this.#unauthenticatedBytes -= account.bytes;
     }
-    connection.rank = rank;
+    account.connection.rank = rank;
   }
 
-  report(connection: Connection, bytes: number): void {
-    if (!this.#connections.has(connection.socket)) return;
+  report({ socket }: Connection, bytes: number): void {
+    const account = this.#accounts.get(socket);
+    if (account === undefined) return;
 
     const minBytes = Math.floor(this.#maxBytes / MAX_CONNECTIONS);
-    this.#setBytes(connection, Math.max(bytes, minBytes));
-    while (this.#bytes > this.#maxBytes) this.cut(this.#chooseVictim());
+    this.#setBytes(account, Math.max(bytes, minBytes));
+    while (this.#bytes > this.#maxBytes) this.cut(this.#chooseVictim().connection);
   }
 
   cut(connection: Connection): void {
-    if (!this.#connections.has(connection.socket)) return;
+    const { socket } = connection;
+    const account = this.#accounts.get(socket);
+    if (account === undefined) return;
 
-    const closingBytes = connection.budgetedBytes + UNMEASURED_BYTES;
-    this.#remove(connection);
+    const closingBytes = account.bytes + UNMEASURED_BYTES;
+    this.#remove(socket);
     this.#closingBytes += closingBytes;
-    connection.socket.on("close", () => {
+    socket.on("close", () => {
       this.#closingBytes -= closingBytes;
     });
 
     this.shedCounts.connections += 1;
-    connection.socket.destroy();
+    socket.destroy();
     // The protocol itself may have caused the cut, so it is released only after its code has returned.
     Promise.resolve().then(() => connection.protocol?.release?.());
   }
 
   #add(socket: Socket, rules: PortRules, baseBytes: number): Connection {
-    const connection = new Connection(socket, this, rules, baseBytes);
-    this.#connections.set(socket, connection);
-    this.#unauthenticated.add(connection);
-    socket.on("close", () => this.#remove(connection));
-    return connection;
+    const account = { connection: new Connection(socket, this, rules, baseBytes), bytes: 0 };
+    this.#accounts.set(socket, account);
+    this.#unauthenticated.add(account);
+    socket.on("close", () => this.#remove(socket));
+    return account.connection;
   }
 
-  #remove(connection: Connection): void {
-    this.#setBytes(connection, 0);
-    this.#unauthenticated.delete(connection);
-    this.#connections.delete(connection.socket);
+  #remove(socket: Socket): void {
+    const account = this.#accounts.get(socket);
+    if (account === undefined) return;
+
+    this.#setBytes(account, 0);
+    this.#unauthenticated.delete(account);
+    this.#accounts.delete(socket);
   }
 
-  #setBytes(connection: Connection, bytes: number): void {
-    const growth = bytes - connection.budgetedBytes;
-    connection.budgetedBytes = bytes;
+  #setBytes(account: Account, bytes: number): void {
+    const growth = bytes - account.bytes;
+    account.bytes = bytes;
     this.#bytes += growth;
-    if (connection.rank === RANK.unauthenticated) this.#unauthenticatedBytes += growth;
+    if (isUnauthenticated(account)) this.#unauthenticatedBytes += growth;
   }
 
   /**
    * Returns the oldest unauthenticated connection if those exceed their share. Otherwise the others exceed theirs, and
    * it returns the heaviest of their lowest rank. So there is always a victim while the budget is exceeded.
    */
-  #chooseVictim(): Connection {
+  #chooseVictim(): Account {
     if (this.#unauthenticatedBytes > this.#maxBytes * UNAUTHENTICATED_SHARE) {
       const [oldest] = this.#unauthenticated;
       return oldest!;
     }
 
-    let victim: Connection | undefined;
-    for (const connection of this.#connections.values()) {
-      if (connection.rank === RANK.unauthenticated) continue;
-      if (victim === undefined || isCutBefore(connection, victim)) victim = connection;
+    let victim: Account | undefined;
+    for (const account of this.#accounts.values()) {
+      if (isUnauthenticated(account)) continue;
+      if (victim === undefined || isCutBefore(account, victim)) victim = account;
     }
     return victim!;
   }
 }
 
-function isCutBefore(connection: Connection, other: Connection): boolean {
-  if (connection.rank !== other.rank) return connection.rank < other.rank;
-  return weightOf(connection) > weightOf(other);
+function isUnauthenticated({ connection }: Account): boolean {
+  return connection.rank === RANK.unauthenticated;
+}
+
+function isCutBefore(account: Account, other: Account): boolean {
+  const rankDifference = account.connection.rank - other.connection.rank;
+  return rankDifference === 0 ? weightOf(account) > weightOf(other) : rankDifference < 0;
 }
 
 /** Memory times idle time. A tick is added, so that active connections still compare by their memory. */
-function weightOf({ budgetedBytes, idleMs }: Connection): number {
-  return budgetedBytes * (TICK_MS + Math.min(idleMs, MAX_IDLE_MS));
-}
-
-function addressesOf({ localAddress, remoteAddress, remotePort }: Socket): string {
-  return `${localAddress} ${remoteAddress} ${remotePort}`;
+function weightOf({ bytes, connection }: Account): number {
+  return bytes * (TICK_MS + Math.min(connection.idleMs, MAX_IDLE_MS));
 }

@@ -6,10 +6,11 @@
 //   time while unauthenticated   after 10 s           after 20 s
 //   cost while unauthenticated   above 1 MiB          above 2 MiB
 //
-// The last two bounds are the allowance of a client that has not authenticated.
+// The last two bounds are the client's allowance, which ends when it authenticates.
 // The cost stands for processor time, and is counted in bytes: the input, plus a fixed amount for each chunk and call.
 
 import type { Socket } from "node:net";
+import { Allowance, type AllowanceStatus } from "./allowance.ts";
 
 /** Time for a request to arrive, and for its response to be read. */
 export const ARRIVAL_MS = 10_000;
@@ -23,10 +24,11 @@ export const CALL_COST = 1_024;
 
 /** A client's next connection may reach another node. So new nodes get their share of the load. */
 const MAX_AGE_MS = 60_000;
+/** Each connection gets up to this share more, in one of so many steps. */
+const MAX_AGE_JITTER = 0.2;
+const JITTER_STEPS = 100;
 const MAX_UNAUTHENTICATED_MS = ARRIVAL_MS;
 const MAX_UNAUTHENTICATED_COST = 1_048_576;
-/** A connection is cut when it has used its allowance this many times. */
-const CUT_FACTOR = 2;
 /** The largest chunk that is read while the budget is congested, except from a named caller. */
 const SMALL_CHUNK_BYTES = 2_048;
 
@@ -35,6 +37,7 @@ const SMALL_CHUNK_BYTES = 2_048;
  * makes it named if the call has credentials, and anonymous if it needs none.
  */
 export const RANK = { unauthenticated: 0, anonymous: 1, named: 2 } as const;
+export type Rank = (typeof RANK)[keyof typeof RANK];
 
 export interface PortRules {
   /** True if the port is open to all, or if the client's certificate is enough. */
@@ -68,10 +71,8 @@ export class Connection {
   readonly maxAgeMs: number;
   /** The protocol registers itself here. There is none during a TLS handshake. */
   protocol: Protocol | undefined;
-  /** One of RANK. Only the budget changes it. */
-  rank: number = RANK.unauthenticated;
-  /** The memory that the budget counts for this connection. Only the budget changes it. */
-  budgetedBytes = 0;
+  /** Only the budget changes it, in `trust`. */
+  rank: Rank = RANK.unauthenticated;
 
   readonly #budget: Budget;
   readonly #rules: PortRules;
@@ -89,12 +90,16 @@ export class Connection {
     this.#openedMs = budget.nowMs;
     this.#lastInputMs = budget.nowMs;
 
-    // The client's port adds up to a fifth as jitter, so that connections that opened together do not close together.
-    this.maxAgeMs = MAX_AGE_MS * (1 + ((socket.remotePort ?? 0) % 100) / 500);
-    this.#allowance = new Allowance(
-      budget.nowMs,
-      MAX_UNAUTHENTICATED_COST + (rules.extraBytes ?? 0),
-    );
+    // Connections that opened together must not close together. The client's port serves as a random number.
+    const jitter = ((socket.remotePort ?? 0) % JITTER_STEPS) / (JITTER_STEPS / MAX_AGE_JITTER);
+    this.maxAgeMs = MAX_AGE_MS * (1 + jitter);
+
+    const terms = {
+      softLimitMs: MAX_UNAUTHENTICATED_MS,
+      softLimitCost: MAX_UNAUTHENTICATED_COST + (rules.extraBytes ?? 0),
+      mayRenew: () => rules.needsNoToken(socket),
+    };
+    this.#allowance = new Allowance(socket, terms, budget.nowMs);
   }
 
   /** Whether the protocol should ask the client to connect again, if that loses no call. */
@@ -107,15 +112,14 @@ export class Connection {
   }
 
   /** If the allowance is "exceeded", the protocol should close gracefully. It may be renewed instead. */
-  checkAllowance(): "ok" | "exceeded" {
+  checkAllowance(): AllowanceStatus {
     if (this.rank !== RANK.unauthenticated) return "ok";
-    if (!this.#allowance.isUsedUp(this.#budget.nowMs, this.socket.bytesWritten)) return "ok";
-    return this.#tryToRenew() ? "ok" : "exceeded";
+    return this.#allowance.checkSoftLimits(this.#budget.nowMs);
   }
 
   /** Lets the last request before a graceful close finish. Further calls add no more time. */
   postponeCut(): void {
-    this.#allowance.postponeCut();
+    this.#allowance.setExtension(ARRIVAL_MS);
   }
 
   cut(): void {
@@ -137,11 +141,8 @@ export class Connection {
   addCost(added: number): void {
     if (this.rank !== RANK.unauthenticated) return;
 
-    this.#allowance.addCost(added);
-    if (!this.#allowance.isCostFarExceeded) return;
-
-    const isRenewed = this.#tryToRenew();
-    if (!isRenewed) this.cut();
+    const status = this.#allowance.charge(added, this.#budget.nowMs);
+    if (status === "exceeded") this.cut();
   }
 
   /** Call it whenever the memory may have grown. It may cut this connection, or others. */
@@ -156,66 +157,13 @@ export class Connection {
 
   /** Call it every second. */
   tick(): void {
-    if (
-      this.rank === RANK.unauthenticated &&
-      this.#allowance.isTimeFarExceeded(this.#budget.nowMs)
-    ) {
-      const isRenewed = this.#tryToRenew();
-      if (!isRenewed) {
+    if (this.rank === RANK.unauthenticated) {
+      const status = this.#allowance.checkHardTimeLimit(this.#budget.nowMs);
+      if (status === "exceeded") {
         this.socket.destroy();
         return;
       }
     }
     this.measureMemory();
-  }
-
-  /** A client that needs no token may stay unauthenticated, because pools connect long before they call. */
-  #tryToRenew(): boolean {
-    if (!this.#rules.needsNoToken(this.socket)) return false;
-
-    this.#allowance.renew(this.#budget.nowMs, this.socket.bytesWritten);
-    return true;
-  }
-}
-
-/** The time and the cost of an unauthenticated client. "Used up" means a graceful close, and "far exceeded" a cut. */
-class Allowance {
-  readonly #maxCost: number;
-  #cutAfterMs = CUT_FACTOR * MAX_UNAUTHENTICATED_MS;
-  #sinceMs: number;
-  #cost = 0;
-
-  constructor(nowMs: number, maxCost: number) {
-    this.#sinceMs = nowMs;
-    this.#maxCost = maxCost;
-  }
-
-  /** For a graceful close, the socket's output counts as cost too. */
-  isUsedUp(nowMs: number, bytesWritten: number): boolean {
-    return (
-      nowMs - this.#sinceMs > MAX_UNAUTHENTICATED_MS || this.#cost + bytesWritten > this.#maxCost
-    );
-  }
-
-  get isCostFarExceeded(): boolean {
-    return this.#cost > CUT_FACTOR * this.#maxCost;
-  }
-
-  isTimeFarExceeded(nowMs: number): boolean {
-    return nowMs - this.#sinceMs > this.#cutAfterMs;
-  }
-
-  addCost(added: number): void {
-    this.#cost += added;
-  }
-
-  postponeCut(): void {
-    this.#cutAfterMs = CUT_FACTOR * MAX_UNAUTHENTICATED_MS + ARRIVAL_MS;
-  }
-
-  renew(nowMs: number, bytesWritten: number): void {
-    this.#sinceMs = nowMs;
-    // A socket's count of output never restarts, so the cost starts below zero to offset it in isUsedUp.
-    this.#cost = -bytesWritten;
   }
 }

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
 import { Server, type Socket } from "node:net";
 import { test } from "vitest";
-import { type Connection, RANK } from "../../src/net/connection.ts";
+import { type Connection, RANK, type Rank } from "../../src/net/connection.ts";
 import { ConnectionBudget } from "../../src/net/connection-budget.ts";
 import { createManualTimers } from "../service-support.ts";
 
@@ -22,7 +22,7 @@ function createBudget(maxBytes = 16 * MIB) {
 
   const cut: string[] = [];
   /** Opens a connection that holds these bytes. The ports take turns. */
-  const open = (name: string, rank: number, heldBytes = 0) => {
+  const open = (name: string, rank: Rank, heldBytes = 0) => {
     const parts = {
       readableLength: 0,
       writableLength: 0,

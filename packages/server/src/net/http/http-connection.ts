@@ -1,5 +1,6 @@
 // Puts the connections of node:http under the memory budget. Node does not tell how much memory its parser uses, so
 // each connection feeds the parser itself, estimates the memory from that input, and stops feeding it after a cut.
+// A cut means that the budget has destroyed the socket.
 
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -109,25 +110,26 @@ class HttpConnection implements Protocol {
     this.#exchanges.push(exchange);
     if (this.#exchanges.length > MAX_PIPELINED + 1) this.#connection.cut();
     this.#connection.addCost(CALL_COST);
+
+    // A response has no socket while an earlier one is still being sent.
+    if (response.socket === null) this.#hasPipelined = true;
     this.#closeAfterIfDue(response);
 
     response.on("prefinish", this.#measure).on("close", this.#measure);
     if (request.headers["transfer-encoding"] !== undefined) this.#watchChunkedBody(exchange);
   }
 
+  /** Makes this response the last one if the connection has reached a bound. */
   #closeAfterIfDue(response: ServerResponse): void {
     const connection = this.#connection;
+    const isOverAllowance = connection.checkAllowance() === "exceeded";
+    const isParserTooLarge = this.#parserMemory.bufferBytes > MAX_PARSER_BYTES;
 
-    // A response has no socket while an earlier one is still being sent.
-    if (response.socket === null) this.#hasPipelined = true;
-    if (connection.isOld && !this.#hasPipelined) response.shouldKeepAlive = false;
-
-    if (
-      connection.checkAllowance() === "exceeded" ||
-      this.#parserMemory.bufferBytes > MAX_PARSER_BYTES
-    ) {
+    if (isOverAllowance || isParserTooLarge) {
       response.shouldKeepAlive = false;
       connection.postponeCut();
+    } else if (connection.isOld && !this.#hasPipelined) {
+      response.shouldKeepAlive = false;
     }
   }
 

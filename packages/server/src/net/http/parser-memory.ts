@@ -1,5 +1,14 @@
-// Estimates the memory of the HTTP parser of one connection, which Node does not tell. The estimate follows the slices
-// of input that the parser gets. It errs on the high side: input counts as a header until it is known to be a body.
+// Estimates the memory of the HTTP parser of one connection, which Node does not tell.
+//
+// The input reaches the parser in slices. Each is announced with `addSlice`, and while the parser reads it, the `end…`
+// methods report what it has found. They cannot tell where in the slice that was, so the estimate errs on the high
+// side: the whole slice may also be the start of the next header.
+//
+// For example, a request with a short header and a body of 10,000 bytes:
+//
+//   addSlice(1,024 bytes)   counts as header
+//   endHeader               at most 1,024 bytes of the body have passed, so the next 8,976 are certainly body
+//   addSlice(8,976 bytes)   counts as nothing
 
 import type { IncomingMessage } from "node:http";
 
@@ -8,25 +17,25 @@ const FIELD_BYTES = 128;
 const LINE_FEED = 0x0a;
 /** The parser cannot be stopped within its input, and 64 KiB may be thousands of requests. So it gets slices. */
 const SLICE_BYTES = 1_024;
+/** The parser keeps a copy of the text that it reads. */
+const COPIES = 2;
 
 export class ParserMemory {
   /** Memory of the input that may belong to an unfinished header. */
   #headerBytes = 0;
-  /** Memory of the parser's buffers. It keeps one for each position in a header, and never shrinks it. */
-  #bufferBytes = 0;
-  readonly #bufferLengths: number[] = [];
   /** The latest slice's share of #headerBytes. */
   #sliceHeaderBytes = 0;
   /** So many of the next bytes certainly belong to a body. Zero or less if none do. */
   #certainBodyBytes = 0;
+  readonly #buffers = new FieldBuffers();
 
   get totalBytes(): number {
-    return this.#headerBytes + this.#bufferBytes;
+    return this.#headerBytes + this.#buffers.bytes;
   }
 
   /** The memory that stays as long as the connection does. */
   get bufferBytes(): number {
-    return this.#bufferBytes;
+    return this.#buffers.bytes;
   }
 
   /** A body cannot contain requests, so it needs no small slices. */
@@ -47,8 +56,8 @@ export class ParserMemory {
   /** Returns the memory of the finished header, which now belongs to the request. */
   endHeader(request: IncomingMessage): number {
     const headerBytes = this.#headerBytes;
-    this.#growBuffers(request.rawHeaders);
-    this.#growBuffers([request.url ?? ""]);
+    this.#buffers.growToFit(request.rawHeaders);
+    this.#buffers.growToFit([request.url ?? ""]);
     this.#restartHeader();
     // The slice that ended the header may have had the start of the body.
     this.#certainBodyBytes = Number(request.headers["content-length"] ?? 0) - SLICE_BYTES;
@@ -62,29 +71,41 @@ export class ParserMemory {
 
   endTrailers(request: IncomingMessage): void {
     this.#restartHeader();
-    this.#growBuffers(request.rawTrailers);
+    this.#buffers.growToFit(request.rawTrailers);
   }
 
   /** The parser is outside any header. The next header, or trailers, may start in the latest slice. */
   #restartHeader(): void {
     this.#headerBytes = this.#sliceHeaderBytes;
   }
+}
 
-  #growBuffers(fields: readonly string[]): void {
-    for (let index = 0; index < fields.length; index += 1) {
-      const { length } = fields[index]!;
-      // Starting from -1 counts a new buffer even if its field is empty.
-      const growth = length - (this.#bufferLengths[index] ?? -1);
+/** The parser has a buffer for each position in a header. It grows to the longest text there, and never shrinks. */
+class FieldBuffers {
+  readonly #lengths: number[] = [];
+  #bytes = 0;
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  growToFit(texts: readonly string[]): void {
+    for (let position = 0; position < texts.length; position += 1) {
+      const { length } = texts[position]!;
+      const oldLength = this.#lengths[position];
+      // A new buffer counts even if its text is empty.
+      const growth = oldLength === undefined ? length + 1 : length - oldLength;
       if (growth <= 0) continue;
-      this.#bufferLengths[index] = length;
-      this.#bufferBytes += 2 * growth;
+
+      this.#lengths[position] = length;
+      this.#bytes += COPIES * growth;
     }
   }
 }
 
-/** The bytes count twice, because the parser keeps a copy. Each line may be a field. */
+/** Each line may be a field. */
 function estimateHeaderMemory(slice: Buffer): number {
-  let bytes = 2 * slice.length;
+  let bytes = COPIES * slice.length;
   for (let at = slice.indexOf(LINE_FEED); at !== -1; at = slice.indexOf(LINE_FEED, at + 1)) {
     bytes += FIELD_BYTES;
   }

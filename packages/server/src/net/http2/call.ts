@@ -6,11 +6,15 @@
 //   response   idle -> started -> flushing -> closed      (steps may be skipped)
 //
 // Once the response is closed, so is the stream: an unfinished request is reset.
+//
+// A unary method gets one message and replies once; a streaming method exchanges any number. The connection calls the
+// methods for the request, and the handler those of ServerCall. All state is in one object, because each check over
+// gRPC creates one.
 
 import type { Socket } from "node:net";
 import { CALL_COST, type Connection, PIECE_BYTES } from "../connection.ts";
 import { ERROR, NO_BYTES } from "./frames.ts";
-import { type HeaderField, literal } from "./hpack.ts";
+import type { HeaderField } from "./hpack.ts";
 import { isSinglePlainMessage, PREFIX_BYTES, prefixed, UNCOMPRESSED } from "./message-prefix.ts";
 import type { ServerCall, StreamHandler } from "./method.ts";
 import type { RequestHead } from "./request-head.ts";
@@ -20,6 +24,7 @@ import { STREAM_WINDOW } from "./settings.ts";
 import {
   type CallStatus,
   encodeTrailers,
+  NOT_GRPC_RESPONSE,
   OK_TRAILERS,
   RESPONSE_HEADERS,
   STATUS,
@@ -40,7 +45,7 @@ export interface CallOwner {
   /** Sends RST_STREAM, and cancels the call. */
   reset(id: number, code: number): void;
   ping(onAck: () => void): void;
-  remove(call: Http2Stream): void;
+  remove(call: Http2Call): void;
 }
 
 type ResponseState =
@@ -53,14 +58,7 @@ type ResponseState =
   /** The trailers have been sent, or the stream was reset. */
   | "closed";
 
-/** The response to a request that is not gRPC, such as that of a browser. */
-const NOT_GRPC = {
-  headers: Buffer.concat([literal(":status", "415"), literal("content-type", "text/plain")]),
-  body: Buffer.from("This port serves gRPC: send POST with content-type application/grpc.\n"),
-  trailers: encodeTrailers({ code: STATUS.unimplemented, details: "not gRPC" }),
-};
-
-export class Http2Stream implements ServerCall, SendingStream {
+export class Http2Call implements ServerCall, SendingStream {
   readonly id: number;
   readonly head: RequestHead;
   sendWindow: number;
@@ -78,9 +76,12 @@ export class Http2Stream implements ServerCall, SendingStream {
 
   /** Created on demand, because most requests arrive in one frame. */
   #messages: MessageBuffer | undefined;
+  /** The length of the body so far, to compare with content-length. */
   #bodyBytes = 0;
   #bytesSinceWindowUpdate = 0;
+  /** Set by `confirm`. It runs when no sent message waits for flow control any more. */
   #onFlushed: (() => void) | undefined;
+  /** The age counts from the first check of the timeouts, so that starting a call does not read the clock. */
   #firstTickMs: number | undefined;
 
   constructor(owner: CallOwner, id: number, head: RequestHead) {
@@ -130,7 +131,7 @@ export class Http2Stream implements ServerCall, SendingStream {
       this.#streamHandler = method.open(this);
     }
 
-    if (endsRequest) this.receiveTrailers();
+    if (endsRequest) this.endRequest();
   }
 
   /** Handles a DATA frame. `frameBytes` includes the padding, which flow control counts too (section 6.9.1). */
@@ -148,8 +149,8 @@ export class Http2Stream implements ServerCall, SendingStream {
     if (from < end || endsRequest) this.#readBody(buffer, from, end);
   }
 
-  /** Handles a HEADERS frame that ends the request. */
-  receiveTrailers(): void {
+  /** Handles the end of a request that comes without data: in its trailers, or in its first frame. */
+  endRequest(): void {
     this.#request = "ended";
     this.#readBody(NO_BYTES, 0, 0);
   }
@@ -165,19 +166,23 @@ export class Http2Stream implements ServerCall, SendingStream {
 
   #readBody(buffer: Buffer, from: number, end: number): void {
     if (!this.#wantsInput) return;
-    const { method, isGrpc, contentLength } = this.head;
-    const isLast = this.hasRequestEnded;
+    const { isGrpc, contentLength } = this.head;
 
     this.#bodyBytes += end - from;
-    if (isLast && contentLength !== undefined && contentLength !== this.#bodyBytes) {
+    const differsInLength = contentLength !== undefined && contentLength !== this.#bodyBytes;
+    if (this.hasRequestEnded && differsInLength) {
       // The request is malformed (section 8.1.1).
       this.#owner.reset(this.id, ERROR.protocol);
-      return;
+    } else if (isGrpc) {
+      this.#readGrpcBody(buffer, from, end);
+    } else if (this.hasRequestEnded) {
+      this.#respondNotGrpc();
     }
-    if (!isGrpc) {
-      if (isLast) this.#respondNotGrpc();
-      return;
-    }
+  }
+
+  #readGrpcBody(buffer: Buffer, from: number, end: number): void {
+    const { method } = this.head;
+    const isLast = this.hasRequestEnded;
 
     // The fast path, for nearly every call: a unary request in a single frame needs no copy.
     const isWholeBody = isLast && this.#messages === undefined;
@@ -201,11 +206,7 @@ export class Http2Stream implements ServerCall, SendingStream {
         return;
       }
 
-      // The message of a unary call must be its whole body, so it waits for the end of the request.
-      const isReady = this.isStreaming
-        ? messages.hasMessage
-        : this.hasRequestEnded && messages.hasExactlyOneMessage;
-      if (!isReady) break;
+      if (!this.#isMessageReady(messages)) break;
 
       this.#owner.connection.addCost(CALL_COST);
       const decoded = decompress(flag, messages.take(), this.head);
@@ -213,6 +214,12 @@ export class Http2Stream implements ServerCall, SendingStream {
       else this.end(decoded);
     }
     messages.compact();
+  }
+
+  /** The message of a unary call must be its whole body, so it waits for the end of the request. */
+  #isMessageReady(messages: MessageBuffer): boolean {
+    if (this.isStreaming) return messages.hasMessage;
+    return this.hasRequestEnded && messages.hasExactlyOneMessage;
   }
 
   /** Only a known caller may make the server collect a large message, or decompress one. */
@@ -226,6 +233,7 @@ export class Http2Stream implements ServerCall, SendingStream {
     return rejection;
   }
 
+  /** A proxy may allow a request after an error, so a method can have a reply for a message that is too large. */
   #rejectMessage(status: CallStatus): void {
     const fallback = this.head.method?.fallback;
     if (fallback !== undefined && status.code === STATUS.resourceExhausted) {
@@ -298,8 +306,9 @@ export class Http2Stream implements ServerCall, SendingStream {
 
   end(status?: CallStatus): void {
     this.#markHandlerDone();
-    if (this.#canSend)
-      this.#sendTrailers(status === undefined ? OK_TRAILERS : encodeTrailers(status));
+    if (!this.#canSend) return;
+
+    this.#sendTrailers(status === undefined ? OK_TRAILERS : encodeTrailers(status));
   }
 
   /** Ends the call with an error, although its handler may still run. */
@@ -308,8 +317,9 @@ export class Http2Stream implements ServerCall, SendingStream {
   }
 
   #markHandlerDone(): void {
-    if (this.#isUnaryHandlerRunning && this.#response === "closed")
-      this.#owner.addAbandonedHandlers(-1);
+    // If the stream closed first, #close has counted the handler as abandoned.
+    const wasAbandoned = this.#isUnaryHandlerRunning && this.#response === "closed";
+    if (wasAbandoned) this.#owner.addAbandonedHandlers(-1);
     this.#isUnaryHandlerRunning = false;
   }
 
@@ -323,9 +333,9 @@ export class Http2Stream implements ServerCall, SendingStream {
 
   #respondNotGrpc(): void {
     const { sender } = this.#owner;
-    sender.sendHeaders(this, NOT_GRPC.headers);
-    sender.sendData(this, NOT_GRPC.body);
-    sender.sendTrailers(this, NOT_GRPC.trailers);
+    sender.sendHeaders(this, NOT_GRPC_RESPONSE.headers);
+    sender.sendData(this, NOT_GRPC_RESPONSE.body);
+    sender.sendTrailers(this, NOT_GRPC_RESPONSE.trailers);
     this.#closeWhenFlushed();
   }
 
@@ -333,7 +343,6 @@ export class Http2Stream implements ServerCall, SendingStream {
 
   /** Enforces the call's deadline, and gives the client `graceMs` to send its request and to read the response. */
   checkTimeouts(nowMs: number, graceMs: number): void {
-    // The age counts from the first check, so that starting a call does not read the clock.
     this.#firstTickMs ??= nowMs;
     const ageMs = nowMs - this.#firstTickMs;
     const hasHandler = this.isStreaming || this.#isUnaryHandlerRunning;
@@ -355,6 +364,7 @@ export class Http2Stream implements ServerCall, SendingStream {
     this.#close();
   }
 
+  /** The sender calls this when the bytes that waited for flow control have left. */
   flushed(): void {
     if (this.#response === "flushing") this.#close();
     this.#onFlushed?.();

@@ -2,6 +2,9 @@
 //
 // A graceful close sends GOAWAY twice, so that no call is lost (RFC 9113, section 6.8). The first asks the client to
 // use another connection. After a round trip, the second names the last stream that gets a response.
+//
+// It begins if the connection is old, if the server stops, or if the client has used up its allowance: the time and
+// the input that it gets before it authenticates. The last two are a shutdown, which also ends streaming calls.
 
 import type { Socket } from "node:net";
 import type { TickTimers } from "tidegate-control/base";
@@ -91,7 +94,7 @@ export class Http2Connection implements Protocol {
 
   release(): void {
     this.#state = "ended";
-    for (const call of this.#streams.calls.values()) call.cancel();
+    for (const call of this.#streams.openCalls) call.cancel();
   }
 
   /** Closes gracefully: unary calls in flight finish, and streaming calls end with UNAVAILABLE. */
@@ -100,7 +103,7 @@ export class Http2Connection implements Protocol {
     this.#isShuttingDown = true;
     this.#announceClose();
 
-    for (const call of this.#streams.calls.values()) {
+    for (const call of this.#streams.openCalls) {
       if (!call.isStreaming) continue;
       call.abort({ code: STATUS.unavailable, details: "the connection is closing; connect again" });
     }
@@ -114,12 +117,18 @@ export class Http2Connection implements Protocol {
     this.#checkCloseTimeout(nowMs);
     this.#destroyIfStalled(nowMs);
 
-    for (const call of this.#streams.calls.values()) call.checkTimeouts(nowMs, this.#graceMs);
-    if (this.#streams.calls.size === 0) this.#output.release();
+    for (const call of this.#streams.openCalls) call.checkTimeouts(nowMs, this.#graceMs);
+    if (this.#streams.isIdle) this.#output.release();
 
+    this.#closeIfDue(nowMs);
+  }
+
+  #closeIfDue(nowMs: number): void {
     const { isOld, maxAgeMs } = this.#connection;
     const isTooOldForStreams = nowMs - this.#openedMs > STREAM_AGE_FACTOR * maxAgeMs;
-    if (this.#connection.checkAllowance() === "exceeded" || isTooOldForStreams) this.shutDown();
+    const isOverAllowance = this.#connection.checkAllowance() === "exceeded";
+
+    if (isOverAllowance || isTooOldForStreams) this.shutDown();
     else if (isOld) this.#announceClose();
   }
 
@@ -202,7 +211,7 @@ export class Http2Connection implements Protocol {
     const previousWindow = sender.initialWindow;
     const window = readInitialWindow(payload) ?? previousWindow;
 
-    this.#streams.setInitialWindow(window);
+    sender.setInitialWindow(window, this.#streams.openCalls);
     this.#output.writeFrame(FRAME.settings, FLAG.ack, CONNECTION_ID, NO_BYTES);
     if (window > previousWindow) sender.resumeAll();
   }

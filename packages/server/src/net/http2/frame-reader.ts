@@ -14,6 +14,7 @@ import {
   PREFACE,
   PRIORITY_BYTES,
   protocolError,
+  readPaddingLength,
   readUint31,
 } from "./frames.ts";
 
@@ -117,7 +118,7 @@ export class FrameReader {
     let blockEnd = end;
     if (hasFlag(flags, FLAG.padded)) {
       blockFrom += 1;
-      blockEnd -= from < end ? buffer.readUInt8(from) : 0;
+      blockEnd -= readPaddingLength(buffer, from, end);
     }
     const hasPriority = hasFlag(flags, FLAG.priority);
     if (hasPriority) blockFrom += PRIORITY_BYTES;

@@ -77,6 +77,11 @@ export function readUint31(buffer: Buffer, at: number): number {
   return buffer.readUInt32BE(at) & 0x7fff_ffff;
 }
 
+/** With FLAG.padded, a payload starts with one byte that tells the length of the padding at its end (section 6.1). */
+export function readPaddingLength(buffer: Buffer, from: number, end: number): number {
+  return from < end ? buffer.readUInt8(from) : 0;
+}
+
 /** Priorities are ignored, but a stream must not be its own parent (RFC 7540, section 5.3.1). */
 export function checkPriority(buffer: Buffer, at: number, streamId: number): void {
   if (readUint31(buffer, at) === streamId) throw protocolError("a stream depends on itself");

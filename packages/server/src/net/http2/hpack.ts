@@ -28,10 +28,23 @@ const MAX_TABLE_BYTES = 4_096;
 /** A field counts as its name, its value and this overhead (section 4.1). */
 const FIELD_OVERHEAD_BYTES = 32;
 
-/** The first byte of a field tells its representation by its highest set bit (section 6). */
-const INDEXED = 0x80;
-const LITERAL_TO_STORE = 0x40;
-const TABLE_SIZE_UPDATE = 0x20;
+/**
+ * Each entry of a block starts with a bit pattern. An integer follows in the same byte (section 6):
+ *
+ *   1xxxxxxx   a field of the tables, by its index; 0x82 is ":method GET"
+ *   01xxxxxx   a literal field, which is added to the dynamic table
+ *   001xxxxx   a new size of the dynamic table
+ *   000?xxxx   a literal field that is not stored
+ */
+type Representation = "indexed" | "stored literal" | "size update" | "literal";
+
+function representationOf(firstByte: number): Representation {
+  if (firstByte >= 0b1000_0000) return "indexed";
+  if (firstByte >= 0b0100_0000) return "stored literal";
+  if (firstByte >= 0b0010_0000) return "size update";
+  return "literal";
+}
+
 /** The first byte of a string has this bit if the string is in Huffman's code (section 5.2). */
 const HUFFMAN = 0x80;
 
@@ -40,7 +53,10 @@ const LOW_4 = 0x0f;
 const LOW_5 = 0x1f;
 const LOW_6 = 0x3f;
 const LOW_7 = 0x7f;
-/** If it does not fit, each further byte adds seven bits, and has this bit unless it is the last. */
+/**
+ * If it does not fit, those bits are all set. Each further byte adds seven bits, and has this bit unless it is the
+ * last. With five bits, 1,337 is 0x1f 0x9a 0x0a: 31 + 26 + 10 * 128.
+ */
 const CONTINUES = 0x80;
 /** Four further bytes are enough for any valid block. */
 const MAX_SHIFT = 21;
@@ -140,12 +156,12 @@ export class HeaderDecoder {
     const fields: HeaderField[] = [];
     let bytes = 0;
     while (this.#at < end) {
-      const firstByte = this.#peekByte();
-      if (firstByte >= TABLE_SIZE_UPDATE && firstByte < LITERAL_TO_STORE) {
+      const representation = representationOf(this.#peekByte());
+      if (representation === "size update") {
         if (bytes > 0) throw invalid("a size update must come first");
         this.#table.resize(this.#readInteger(LOW_5));
       } else {
-        const field = this.#readField(firstByte);
+        const field = this.#readField(representation);
         bytes += sizeOf(field);
         if (bytes <= maxBytes) fields.push(field);
       }
@@ -156,9 +172,9 @@ export class HeaderDecoder {
     return bytes <= maxBytes ? fields : undefined;
   }
 
-  #readField(firstByte: number): HeaderField {
-    if (firstByte >= INDEXED) return this.#table.lookUp(this.#readInteger(LOW_7));
-    if (firstByte < LITERAL_TO_STORE) return this.#readLiteral(LOW_4);
+  #readField(representation: Representation): HeaderField {
+    if (representation === "indexed") return this.#table.lookUp(this.#readInteger(LOW_7));
+    if (representation === "literal") return this.#readLiteral(LOW_4);
 
     const field = this.#readLiteral(LOW_6);
     this.#table.add(field);

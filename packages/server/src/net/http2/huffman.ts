@@ -1,4 +1,8 @@
 // The Huffman code of HPACK (RFC 7541, appendix B). It is canonical, so the lengths of the codes define it.
+//
+// The codes of one length are consecutive numbers, in the order of their bytes. The ten codes of five bits are 00000
+// for "0", 00001 for "1", and so on to 01001 for "t". The next number, with a zero appended, is the first code of six
+// bits: 010100 for the space.
 
 /** For each byte from 0 to 255, the length of its code as a letter: "a" is 5 bits, and "z" is 30. */
 const LENGTHS =
@@ -8,7 +12,7 @@ const LENGTHS =
 const SHORTEST = 5;
 const LONGEST = 30;
 
-/** The codes of one length are consecutive numbers, in the order of their bytes. */
+/** `bytes[n]` has the code `firstCode + n`. */
 interface CodesOfLength {
   readonly firstCode: number;
   readonly bytes: readonly number[];

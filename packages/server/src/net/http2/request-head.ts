@@ -78,7 +78,7 @@ export function readHead(
     authorization: values.get("authorization"),
     isGrpc,
     rejection: isGrpc ? findRejection(path, method, encoding, timeoutMs) : undefined,
-    timeoutMs,
+    timeoutMs: timeoutMs === "invalid" ? Number.POSITIVE_INFINITY : timeoutMs,
     usesGzip: encoding === "gzip",
     contentLength: contentLength === undefined ? undefined : Number(contentLength),
   };
@@ -115,7 +115,7 @@ function findRejection(
   path: string,
   method: Method | undefined,
   encoding: string,
-  timeoutMs: number,
+  timeoutMs: number | "invalid",
 ): CallStatus | undefined {
   if (method === undefined) {
     const details = `the server has no method ${path.slice(0, MAX_SHOWN_PATH)}`;
@@ -124,20 +124,20 @@ function findRejection(
   if (encoding !== "identity" && encoding !== "gzip") {
     return { code: STATUS.unimplemented, details: 'grpc-encoding must be "identity" or "gzip"' };
   }
-  if (Number.isNaN(timeoutMs)) {
+  if (timeoutMs === "invalid") {
     const details = 'grpc-timeout must be digits and a unit, such as "100m"';
     return { code: STATUS.invalidArgument, details };
   }
   return undefined;
 }
 
-/** Returns NaN if the text is not a timeout. */
-function readTimeoutMs(text: string | undefined): number {
+/** Reads grpc-timeout: "100m" is 100 ms. */
+function readTimeoutMs(text: string | undefined): number | "invalid" {
   if (text === undefined) return Number.POSITIVE_INFINITY;
 
   const unitMs = UNIT_MS[text.slice(-1)];
   const digits = text.slice(0, -1);
-  return unitMs !== undefined && /^\d{1,8}$/.test(digits) ? Number(digits) * unitMs : Number.NaN;
+  return unitMs !== undefined && /^\d{1,8}$/.test(digits) ? Number(digits) * unitMs : "invalid";
 }
 
 function estimateMemory(fields: readonly HeaderField[]): number {

@@ -4,14 +4,14 @@
 // wait in the stream's backlog. Headers need no window, but trailers must wait behind the backlog.
 
 import { PIECE_BYTES } from "../connection.ts";
-import { DEFAULT_WINDOW, FLAG, FRAME, MAX_FRAME } from "./frames.ts";
+import { DEFAULT_WINDOW, ERROR, FLAG, FRAME, Http2Error, MAX_FRAME, MAX_WINDOW } from "./frames.ts";
 import { PREFIX_BYTES, prefixed, UNCOMPRESSED } from "./message-prefix.ts";
 import type { FrameOutput } from "./output.ts";
 import { OK_TRAILERS, RESPONSE_HEADERS } from "./status.ts";
 
 export interface SendingStream {
   readonly id: number;
-  /** Bytes that the client accepts on this stream now. */
+  /** Bytes that the client accepts on this stream now. It starts as `initialWindow`, and only Sender changes it. */
   sendWindow: number;
   /** Called when a backlog that had to wait has been sent, including any trailers. */
   flushed(): void;
@@ -26,9 +26,8 @@ interface Backlog {
 
 export class Sender {
   /** Bytes that the client accepts on the whole connection now. */
-  sendWindow = DEFAULT_WINDOW;
-  /** The window of new streams. */
-  initialWindow = DEFAULT_WINDOW;
+  #connectionWindow = DEFAULT_WINDOW;
+  #initialWindow = DEFAULT_WINDOW;
   readonly #output: FrameOutput;
   readonly #addMemory: (bytes: number) => void;
   readonly #backlogs = new Map<SendingStream, Backlog>();
@@ -37,6 +36,16 @@ export class Sender {
   constructor(output: FrameOutput, addMemory: (bytes: number) => void) {
     this.#output = output;
     this.#addMemory = addMemory;
+  }
+
+  /** The window of new streams. */
+  get initialWindow(): number {
+    return this.#initialWindow;
+  }
+
+  /** Whether the window of the connection blocks all streams. */
+  get isWindowExhausted(): boolean {
+    return this.#connectionWindow <= 0;
   }
 
   /** Sends headers, one message and the status OK. */
@@ -50,7 +59,7 @@ export class Sender {
       this.#output.writeByte(UNCOMPRESSED);
       this.#output.writeUint32(message.length);
       this.#output.writeBytes(message);
-      this.sendWindow -= length;
+      this.#connectionWindow -= length;
     } else {
       this.sendData(stream, prefixed(message));
     }
@@ -95,10 +104,39 @@ export class Sender {
     for (const chunk of backlog.chunks) this.#addMemory(-chunk.length - PIECE_BYTES);
   }
 
+  /** @throws Http2Error if the increment is invalid. */
+  growConnectionWindow(increment: number): void {
+    const code = findIncrementError(this.#connectionWindow, increment);
+    if (code !== undefined) throw new Http2Error(code, `a window cannot grow by ${increment}`);
+    this.#connectionWindow += increment;
+  }
+
+  /** If the increment is invalid, it returns the code with which the stream must be reset. */
+  growStreamWindow(stream: SendingStream, increment: number): number | undefined {
+    const code = findIncrementError(stream.sendWindow, increment);
+    if (code === undefined) stream.sendWindow += increment;
+    return code;
+  }
+
+  /**
+   * Applies SETTINGS_INITIAL_WINDOW_SIZE, which also changes the windows of open streams (section 6.9.2).
+   * @throws Http2Error if one of them becomes too large.
+   */
+  setInitialWindow(window: number, openStreams: Iterable<SendingStream>): void {
+    const growth = window - this.#initialWindow;
+    this.#initialWindow = window;
+    for (const stream of openStreams) {
+      stream.sendWindow += growth;
+      if (stream.sendWindow > MAX_WINDOW) {
+        throw new Http2Error(ERROR.flowControl, "a window is too large");
+      }
+    }
+  }
+
   /** Continues with all backlogs, after the connection's window has grown or the socket has drained. */
   resumeAll(): void {
     for (const stream of this.#backlogs.keys()) {
-      if (this.sendWindow <= 0 || this.#output.isFull) return;
+      if (this.isWindowExhausted || this.#output.isFull) return;
       this.resume(stream);
     }
   }
@@ -123,7 +161,7 @@ export class Sender {
 
       this.#output.startFrame(FRAME.data, 0, stream.id, length);
       this.#output.writeBytes(chunk, backlog.offset, backlog.offset + length);
-      this.sendWindow -= length;
+      this.#connectionWindow -= length;
       stream.sendWindow -= length;
       backlog.offset += length;
 
@@ -138,6 +176,12 @@ export class Sender {
 
   /** Returns the largest payload of the next DATA frame. SETTINGS can make it negative (section 6.9.2). */
   #roomFor(stream: SendingStream): number {
-    return this.#output.isFull ? 0 : Math.min(MAX_FRAME, this.sendWindow, stream.sendWindow);
+    return this.#output.isFull ? 0 : Math.min(MAX_FRAME, this.#connectionWindow, stream.sendWindow);
   }
+}
+
+/** Returns the error code if WINDOW_UPDATE must not grow the window by this increment (section 6.9). */
+function findIncrementError(window: number, increment: number): number | undefined {
+  if (increment === 0) return ERROR.protocol;
+  return window + increment > MAX_WINDOW ? ERROR.flowControl : undefined;
 }

@@ -34,6 +34,13 @@ export const RESPONSE_HEADERS = Buffer.concat([
   literal("content-type", "application/grpc"),
 ]);
 
+/** The response to a request that is not gRPC, such as that of a browser. */
+export const NOT_GRPC_RESPONSE = {
+  headers: Buffer.concat([literal(":status", "415"), literal("content-type", "text/plain")]),
+  body: Buffer.from("This port serves gRPC: send POST with content-type application/grpc.\n"),
+  trailers: encodeTrailers({ code: STATUS.unimplemented, details: "not gRPC" }),
+};
+
 /** Encodes the trailers of a failed call. */
 export function encodeTrailers({ code, details }: CallStatus): Buffer {
   // Printable ASCII is sent as it is, except for "%".

@@ -3,8 +3,8 @@
 // A payload is passed as `buffer, from, end`, so that a frame needs no allocation. A method throws Http2Error for a
 // connection error, and resets the stream for a stream error. Section numbers refer to RFC 9113; see 5.4 for errors.
 
-import { CALL_COST, type Connection, PIECE_BYTES } from "../connection.ts";
-import { type CallOwner, Http2Stream } from "./call.ts";
+import { CALL_COST, type Connection } from "../connection.ts";
+import { type CallOwner, Http2Call } from "./call.ts";
 import type { ControlFrames } from "./control-frames.ts";
 import {
   CONNECTION_ID,
@@ -12,8 +12,8 @@ import {
   FLAG,
   Http2Error,
   hasFlag,
-  MAX_WINDOW,
   protocolError,
+  readPaddingLength,
   readUint31,
 } from "./frames.ts";
 import { HeadCache } from "./head-cache.ts";
@@ -23,16 +23,7 @@ import { areTrailers } from "./request-head.ts";
 import { Sender } from "./sender.ts";
 import { CONNECTION_WINDOW, MAX_STREAMS } from "./settings.ts";
 import { STATUS } from "./status.ts";
-
-const MAX_RESET_IDS = 1_000;
-/** So many remembered ids take about the memory of one Buffer object. */
-const RESET_IDS_PER_PIECE = 8;
-
-/**
- * The map of calls is replaced by a copy after so many calls. Once a map is in V8's old generation, so are its later
- * tables, which keep ended calls alive. With a million keys, that caused a full garbage collection each second.
- */
-const CALLS_PER_MAP = 256;
+import { OpenStreams, ResetStreams } from "./stream-tables.ts";
 
 /** The handlers of all calls of a server. */
 export interface StreamHandlers {
@@ -50,12 +41,13 @@ export class Streams implements CallOwner {
   readonly #control: ControlFrames;
   readonly #heads: HeadCache;
 
-  #calls = new Map<number, Http2Stream>();
-  #removalsFromMap = 0;
+  readonly #calls = new OpenStreams<Http2Call>();
+  readonly #resetIds = new ResetStreams();
   #lastId = 0;
-  /** Streams that this server has reset, oldest first. Frames that were in flight may still arrive on them (5.1). */
-  readonly #resetIds = new Set<number>();
-  /** These count towards MAX_STREAMS, or a client could start unlimited work by resetting each stream at once. */
+  /**
+   * Handlers that still run although their stream has closed. They count towards MAX_STREAMS, or a client could start
+   * unlimited work by resetting each stream at once.
+   */
   #abandonedHandlers = 0;
   /** Memory of the calls, with their unfinished requests and unsent responses. */
   #callBytes = 0;
@@ -77,9 +69,12 @@ export class Streams implements CallOwner {
     this.#heads = new HeadCache(handlers.methods);
   }
 
-  /** The open calls, by stream id. */
-  get calls(): ReadonlyMap<number, Http2Stream> {
-    return this.#calls;
+  get openCalls(): Iterable<Http2Call> {
+    return this.#calls.values();
+  }
+
+  get isIdle(): boolean {
+    return this.#calls.size === 0;
   }
 
   /** The highest stream id that was accepted. */
@@ -88,13 +83,12 @@ export class Streams implements CallOwner {
   }
 
   get heldBytes(): number {
-    const resetIdBytes = Math.floor(this.#resetIds.size / RESET_IDS_PER_PIECE) * PIECE_BYTES;
-    return this.#heads.heldBytes + this.#callBytes + resetIdBytes;
+    return this.#heads.heldBytes + this.#callBytes + this.#resetIds.heldBytes;
   }
 
   stopAccepting(onLastCallClosed: () => void): void {
     this.#onLastCallClosed = onLastCallClosed;
-    if (this.#calls.size === 0) onLastCallClosed();
+    if (this.isIdle) onLastCallClosed();
   }
 
   // Frames from the client
@@ -125,7 +119,7 @@ export class Streams implements CallOwner {
       return;
     }
 
-    const call = new Http2Stream(this, id, head);
+    const call = new Http2Call(this, id, head);
     this.#calls.set(id, call);
     this.#callBytes += head.heldBytes;
     try {
@@ -157,7 +151,7 @@ export class Streams implements CallOwner {
     }
 
     try {
-      call.receiveTrailers();
+      call.endRequest();
     } catch (error) {
       this.#failCall(call, error);
     }
@@ -172,7 +166,7 @@ export class Streams implements CallOwner {
     let dataEnd = end;
     if (hasFlag(flags, FLAG.padded)) {
       dataFrom += 1;
-      dataEnd -= frameBytes > 0 ? buffer.readUInt8(from) : 0;
+      dataEnd -= readPaddingLength(buffer, from, end);
       if (dataFrom > dataEnd) throw protocolError("the padding is longer than the frame");
     }
     const endsRequest = hasFlag(flags, FLAG.endStream);
@@ -214,12 +208,9 @@ export class Streams implements CallOwner {
   }
 
   #growConnectionWindow(increment: number): void {
-    const code = findIncrementError(this.sender.sendWindow, increment);
-    if (code !== undefined) throw new Http2Error(code, `a window cannot grow by ${increment}`);
-
     // A client may send many small updates. The backlogs are visited only if this window was blocking them.
-    const wasExhausted = this.sender.sendWindow <= 0;
-    this.sender.sendWindow += increment;
+    const wasExhausted = this.sender.isWindowExhausted;
+    this.sender.growConnectionWindow(increment);
     if (wasExhausted) {
       this.#control.countOverheadFrame();
       this.sender.resumeAll();
@@ -231,28 +222,13 @@ export class Streams implements CallOwner {
     const call = this.#calls.get(id);
     if (call === undefined) return;
 
-    const code = findIncrementError(call.sendWindow, increment);
-    if (code !== undefined) {
-      this.reset(id, code);
-      return;
-    }
-    call.sendWindow += increment;
-    this.sender.resume(call);
-  }
-
-  /** Applies SETTINGS_INITIAL_WINDOW_SIZE, which also changes the windows of open streams (6.9.2). */
-  setInitialWindow(window: number): void {
-    const growth = window - this.sender.initialWindow;
-    this.sender.initialWindow = window;
-    for (const call of this.#calls.values()) {
-      call.sendWindow += growth;
-      if (call.sendWindow > MAX_WINDOW)
-        throw new Http2Error(ERROR.flowControl, "a window is too large");
-    }
+    const errorCode = this.sender.growStreamWindow(call, increment);
+    if (errorCode === undefined) this.sender.resume(call);
+    else this.reset(id, errorCode);
   }
 
   /** An error in a handler ends only its call. */
-  #failCall(call: Http2Stream, error: unknown): void {
+  #failCall(call: Http2Call, error: unknown): void {
     this.#unexpected(error);
     call.end({ code: STATUS.internal, details: "internal error" });
   }
@@ -269,7 +245,7 @@ export class Streams implements CallOwner {
     if (id === CONNECTION_ID || id > this.#lastId) throw protocolError(`stream ${id} is not open`);
   }
 
-  // CallOwner
+  // Requests from the calls. CallOwner documents them.
 
   readonly addMemory = (bytes: number): void => {
     this.#callBytes += bytes;
@@ -290,32 +266,13 @@ export class Streams implements CallOwner {
 
   reset(id: number, code: number): void {
     this.#control.reset(id, code);
-
     this.#resetIds.add(id);
-    if (this.#resetIds.size > MAX_RESET_IDS) {
-      const [oldest] = this.#resetIds;
-      this.#resetIds.delete(oldest!);
-    }
-
     this.#calls.get(id)?.cancel();
   }
 
-  remove(call: Http2Stream): void {
+  remove(call: Http2Call): void {
     this.#calls.delete(call.id);
     this.#callBytes -= call.head.heldBytes;
-
-    this.#removalsFromMap += 1;
-    if (this.#removalsFromMap === CALLS_PER_MAP) {
-      this.#calls = new Map(this.#calls);
-      this.#removalsFromMap = 0;
-    }
-
-    if (this.#calls.size === 0) this.#onLastCallClosed?.();
+    if (this.isIdle) this.#onLastCallClosed?.();
   }
-}
-
-/** Returns the error code if WINDOW_UPDATE must not grow the window by this increment (6.9 and 6.9.1). */
-function findIncrementError(window: number, increment: number): number | undefined {
-  if (increment === 0) return ERROR.protocol;
-  return window + increment > MAX_WINDOW ? ERROR.flowControl : undefined;
 }
