@@ -1,3 +1,5 @@
+// Opens an access log for `simulate` and `recommend`. It may be in several files, or come from the standard input.
+
 import { createReadStream, statSync } from "node:fs";
 import { resolve } from "node:path";
 import { show } from "tidegate/internal/options";
@@ -8,7 +10,7 @@ import { type ReportProgress, withProgress } from "./progress.ts";
 
 const STDIN = "-";
 
-/** Returns one name for the files of a log. */
+/** Returns one name for the files of a log, such as "access.log and 2 more". */
 export function nameLog([first, ...others]: readonly string[]): string {
   const name = first === STDIN ? "standard input" : first!;
   return others.length === 0 ? name : `${name} and ${others.length} more`;
@@ -27,6 +29,7 @@ export async function openLog(files: readonly string[], fields: LogFields, conte
     const name = nameLog(log.file ? [log.file] : files);
     throw new CommandError(`the log ${show(name)} ${printable(log.wrong)}`);
   }
+
   const warnings = Array.from(
     remarksOn(log, show(nameLog(files))),
     (remark) => `warning: ${printable(remark)}`,
@@ -35,18 +38,20 @@ export async function openLog(files: readonly string[], fields: LogFields, conte
   return { log, warnings };
 }
 
-async function* readChunks(
-  file: string,
-  { directory, openStdin }: Context,
-  report: ReportProgress,
-) {
-  const path = resolve(directory, file);
-  const size = file === STDIN ? 0 : statSync(path).size;
+async function* readChunks(file: string, context: Context, report: ReportProgress) {
+  const { chunks, size } = openFile(file, context);
   let bytes = 0;
-  for await (const chunk of file === STDIN ? (openStdin?.() ?? []) : createReadStream(path)) {
+  for await (const chunk of chunks) {
     bytes += chunk.length;
-    // A pipe has no size.
     report(nameLog([file]), size > 0 ? bytes / size : `${Math.floor(bytes / 1e6)} MB`);
     yield chunk;
   }
+}
+
+/** The size is 0 for a pipe. */
+function openFile(file: string, { directory, openStdin }: Context) {
+  if (file === STDIN) return { size: 0, chunks: openStdin?.() ?? [] };
+
+  const path = resolve(directory, file);
+  return { size: statSync(path).size, chunks: createReadStream(path) };
 }

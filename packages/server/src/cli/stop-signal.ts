@@ -31,6 +31,8 @@ export function stopSignal(
   { on, exit, hasTerminal, timers }: SignalPorts = PROCESS,
 ): Promise<void> {
   const hadTerminal = hasTerminal();
+  const wasTerminalClosed = () => hadTerminal && !hasTerminal();
+
   return new Promise((resolve) => {
     let first: { readonly signal: string; readonly atMs: number } | undefined;
     const handle = (signal: string) => {
@@ -42,10 +44,12 @@ export function stopSignal(
         exit(EXIT.failed);
       }
     };
+
     on("SIGINT", () => handle("SIGINT"));
     on("SIGTERM", () => handle("SIGTERM"));
-    on("SIGHUP", () =>
-      reload === undefined || (hadTerminal && !hasTerminal()) ? handle("SIGHUP") : reload(),
-    );
+    on("SIGHUP", () => {
+      if (reload === undefined || wasTerminalClosed()) handle("SIGHUP");
+      else reload();
+    });
   });
 }

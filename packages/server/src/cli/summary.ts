@@ -48,11 +48,8 @@ export function describeAccess(
   { access, tls }: Configuration,
   { onlyAdminPort = false } = {},
 ): TableRow[] {
-  const grants: [name: string, grant: Grant][] = Object.entries(
-    access?.anonymous
-      ? { anonymous: access.anonymous, ...access.callers }
-      : (access?.callers ?? {}),
-  );
+  const anonymous = access?.anonymous ? { anonymous: access.anonymous } : undefined;
+  const grants = Object.entries<Grant>({ ...anonymous, ...access?.callers });
   const lines = grants
     .filter(([, { permissions }]) => !onlyAdminPort || includesPermission(permissions, "read"))
     .map(([name, grant]) => `${name}: ${describeGrant(grant)}`);

@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { load } from "js-yaml";
-import type { PolicyOptions } from "tidegate";
+import type { Limit, PolicyOptions } from "tidegate";
 import {
   editsBetween,
   type OverrideDefinition,
@@ -16,7 +16,7 @@ import type { ChangeEntry, PolicyEntry, PolicyList, ServiceStatus } from "../../
 import { type AdminClient, policyPath } from "./admin-client.ts";
 import { writeChange } from "./admin-report.ts";
 import { completeOverride, parseLimit, withLimits } from "./limit-option.ts";
-import { writeNodes } from "./top-report.ts";
+import { writeNodes } from "./nodes-report.ts";
 
 /** A policy that only the service will validate, so anything may be missing. */
 type Draft = Partial<PolicyOptions>;
@@ -83,18 +83,31 @@ export async function setOverride(
     throw new Error("pass --limit, --plan or --unlimited");
   }
 
-  let limits = limit?.map(parseLimit);
-  const definition =
-    limits === undefined ? undefined : (await findPolicy(client, policy))?.definition;
-  if (definition !== undefined && !only) {
-    limits = limits?.map((given) => completeOverride(policy, definition, plan, given));
-  }
-
+  const { limits, definition } = await resolveLimits(client, policy);
   const fields = { key, limits, plan, only, unlimited, keepCounts: true, for: duration, until };
   const change = await client.change("PUT", `${policyPath(policy)}/overrides`, fields);
   return client.format(change, () =>
     writeChange(change, describeReplaced(change, policy, definition)),
   );
+}
+
+/**
+ * Returns the limits of --limit, and the definition of the policy if it exists. Unless --only is set, the policy fills
+ * in the options that were left out. Without --limit, the service is not asked.
+ */
+async function resolveLimits(
+  client: AdminClient,
+  policy: string,
+): Promise<{ limits?: Limit[]; definition?: PolicyEntry["definition"] | undefined }> {
+  const { limit, plan, only } = client.options;
+  if (limit === undefined) return {};
+
+  const given = limit.map(parseLimit);
+  const definition = (await findPolicy(client, policy))?.definition;
+  if (definition === undefined || only) return { limits: given, definition };
+
+  const limits = given.map((partial) => completeOverride(policy, definition, plan, partial));
+  return { limits, definition };
 }
 
 /** Returns lines about the limits of the policy, and those of an earlier override, that an override replaces. */

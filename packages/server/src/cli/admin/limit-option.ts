@@ -1,4 +1,8 @@
 // Parses the option --limit, and merges it into the limit of a policy that it refers to.
+//
+// A policy has a list of limits. A given limit finds its match there by its name, or else by the id that follows from
+// its unit and period. If the match is "token-bucket capacity=100 refill=10/s", then
+// --limit "token-bucket capacity=200" changes the capacity, and keeps the refill.
 
 import { isDeepStrictEqual } from "node:util";
 import type { Limit, PolicyOptions } from "tidegate";
@@ -12,9 +16,12 @@ import {
 } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
 
+/** Spaces or commas separate options only before "name=", so a value may contain them. */
+const OPTION_SEPARATOR = /[\s,]+(?=\w+=)/;
+
 /** Reads "token-bucket capacity=100 refill=10/s". An empty value removes an option. */
 export function parseLimit(text: string): Limit {
-  const [algorithm = "", ...pairs] = text.trim().split(/[\s,]+(?=\w+=)/);
+  const [algorithm = "", ...pairs] = text.trim().split(OPTION_SEPARATOR);
   if (pairs.length === 0) {
     throw optionError(
       "a limit",
@@ -52,7 +59,7 @@ export function withLimits(
 
   const replacements = new Map<Limit, Limit>();
   for (const change of changes) {
-    const old = findMatch(policy, current, change);
+    const old = requireMatch(policy, current, change);
     if (replacements.has(old)) throw matchError(current, `changes "${readLimitId(old)}" twice`);
     replacements.set(old, { ...inheritOptions([old], change), name: old.name });
   }
@@ -69,44 +76,43 @@ export function completeOverride(
   // A burst stands for two limits.
   if (limit.algorithm === "burst") return limit;
 
+  // Without a plan, the override applies whichever plan a request has.
   const lists = plan === undefined ? [limits, ...Object.values(plans)] : [plans[plan] ?? []];
-  const replaced = lists.flatMap((list) => {
-    try {
-      return findMatch(policy, list.flatMap(validateLimit), limit);
-    } catch {
-      // The service decides whether a limit without a match is added or rejected.
-      return [];
-    }
-  });
+  const replaced = lists.flatMap((list) => findMatch(policy, list, limit) ?? []);
   return { ...inheritOptions(replaced, limit), name: limit.name };
+}
+
+/** A missing match is no error here. The service decides whether such a limit is added or rejected. */
+function findMatch(policy: string, limits: readonly Limit[], given: Limit): Limit | undefined {
+  try {
+    return requireMatch(policy, limits.flatMap(validateLimit), given);
+  } catch {
+    return undefined;
+  }
 }
 
 /** Adds the options on which all earlier limits agree, if the algorithm has them. */
 function inheritOptions(earlier: readonly Limit[], limit: Limit): Limit {
-  const options = ALGORITHMS[limit.algorithm]?.options ?? {};
-  const kept = Object.entries(earlier[0] ?? {}).filter(
-    ([option, value]) =>
-      option in options &&
-      earlier.every((old) => isDeepStrictEqual(Reflect.get(old, option), value)),
+  const knownOptions = ALGORITHMS[limit.algorithm]?.options ?? {};
+  const allAgree = (option: string, value: unknown) =>
+    earlier.every((old) => isDeepStrictEqual(Reflect.get(old, option), value));
+
+  const inherited = Object.entries(earlier[0] ?? {}).filter(
+    ([option, value]) => option in knownOptions && allAgree(option, value),
   );
-  return Object.assign({ algorithm: limit.algorithm }, Object.fromEntries(kept), limit);
+  // The algorithm stays the first field, as in a file.
+  return Object.assign({ algorithm: limit.algorithm }, Object.fromEntries(inherited), limit);
 }
 
 /** Returns the limit of the policy that a given limit refers to. Throws if there is none. */
-function findMatch(policy: string, current: readonly Limit[], given: Limit): Limit {
+function requireMatch(policy: string, current: readonly Limit[], given: Limit): Limit {
   const hasFittingUnit = ({ unit }: Limit) => given.unit === undefined || given.unit === unit;
 
   // If the policy has a single limit, the given one need not identify it.
   const sole = current.length === 1 ? current[0] : undefined;
   if (sole !== undefined && given.name === undefined && hasFittingUnit(sole)) return sole;
 
-  let id: string;
-  try {
-    id = String(given.name ?? readLimitId(given));
-  } catch (error) {
-    throw matchError(current, `needs a name, or all required options (${messageOf(error)})`);
-  }
-
+  const id = identify(given, current);
   const namesOf = (limit: Limit) => [
     readLimitId(limit),
     limit.name ?? derivedName(policy, readLimitId(limit), current.length),
@@ -116,6 +122,15 @@ function findMatch(policy: string, current: readonly Limit[], given: Limit): Lim
 
   const unit = given.name && given.unit ? ` with the unit ${given.unit}` : "";
   throw matchError(current, `"${id}"${unit} matches none of the policy's limits`);
+}
+
+/** Returns the name of a given limit, or else its id. `current` is only for the error message. */
+function identify(given: Limit, current: readonly Limit[]): string {
+  try {
+    return String(given.name ?? readLimitId(given));
+  } catch (error) {
+    throw matchError(current, `needs a name, or all required options (${messageOf(error)})`);
+  }
 }
 
 function matchError(current: readonly Limit[], problem: string): Error {

@@ -14,14 +14,10 @@ import type {
   ServiceStatus,
 } from "../../node/resources.ts";
 import { type AdminClient, policyPath, toQuery } from "./admin-client.ts";
-import {
-  writeChanges,
-  writeExplanation,
-  writeExplanations,
-  writeOverrides,
-  writePolicies,
-} from "./admin-report.ts";
-import { lastMinute, type TopTraffic, writeNodes, writeTop } from "./top-report.ts";
+import { writeChanges, writeOverrides, writePolicies } from "./admin-report.ts";
+import { writeExplanation, writeExplanations } from "./explain-report.ts";
+import { writeNodes } from "./nodes-report.ts";
+import { lastMinute, type TopTraffic, writeTop } from "./top-report.ts";
 
 const DENIAL_ID = /^(urn:tidegate:denial:)?tgd_/;
 /** The line of an exported policy that names its CSV file. */

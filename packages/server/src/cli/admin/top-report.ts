@@ -1,14 +1,8 @@
-// Formats the traffic and the nodes of a service for a terminal.
+// Formats the output of `tidegate top`: the totals of each policy, and rankings of its keys.
 
-import {
-  DENIAL_WORDS,
-  formatDuration,
-  formatNumber,
-  formatPercent,
-  printable,
-} from "../../base/words.ts";
+import { DENIAL_WORDS, formatNumber, formatPercent, printable } from "../../base/words.ts";
 import type { History, PolicyHistory, RankedKey } from "../../node/history-resources.ts";
-import type { NodeStatus, ServiceStatus } from "../../node/resources.ts";
+import type { ServiceStatus } from "../../node/resources.ts";
 import { type TableRow, writeTable } from "../summary.ts";
 import { quote } from "./admin-report.ts";
 
@@ -123,35 +117,4 @@ function describeDenied({ key, limitName, cost = 1, since }: RankedKey, policy: 
 function align(tallies: readonly Tally[]): string[] {
   const width = Math.max(...tallies.map(({ count }) => formatNumber(count).length));
   return tallies.map(({ count, text }) => `${formatNumber(count).padStart(width)}  ${text}`);
-}
-
-export function writeNodes({
-  deployment,
-  nodes,
-  degraded,
-}: Omit<ServiceStatus, "traffic">): string {
-  const warnings = degraded.length > 0 ? `${degraded.join("\n")}\n\n` : "";
-  const table = writeTable(nodes.map((node) => [node.name, describeNode(node)]));
-  return `${warnings}${table}\nDeployment: ${deployment}\n`;
-}
-
-function describeNode(node: NodeStatus): string[] {
-  const { version, startedAt, store, readiness, revision, fileHash, problems } = node;
-  const source = node.isDashboard ? "dashboard" : `policy hash ${fileHash}`;
-  const lines = [
-    `${describeState(node)}, version ${version}, started at ${startedAt}, revision ${revision}, ${source}`,
-  ];
-
-  if (node.application) lines.push(`application ${node.application}`);
-  lines.push(`store ${store}: ${readiness.store}`);
-  if (readiness.gossip) {
-    const { reachable, nodes, lagMs } = readiness.gossip;
-    lines.push(`gossip: ${reachable} of ${nodes} nodes, ${formatDuration(lagMs)} behind at most`);
-  }
-  return [...lines, ...problems.map((problem) => `problem: ${problem}`)];
-}
-
-function describeState({ readiness }: NodeStatus): string {
-  if (readiness.draining) return "stopping";
-  return readiness.ready ? "ready" : "not ready";
 }

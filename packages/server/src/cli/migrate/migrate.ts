@@ -1,11 +1,11 @@
-// `tidegate migrate`: adds the changes and the counts of a data directory to Redis.
+// `tidegate migrate`: adds the changes and the counts of a data directory to Redis. The changes are those made at
+// run time, such as overrides and blocks. Each node has its databases there.
 
 import { writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
 import { redactUrl } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
 import { connectRedis } from "tidegate/internal/redis";
-import { type ChangeLog, splitIntoPages } from "tidegate-control";
 import { systemTimers } from "tidegate-control/base";
 import { ThroughRedis } from "tidegate-control/redis";
 import { type Configuration, loadConfiguration } from "../../configuration.ts";
@@ -21,6 +21,7 @@ import { pathsIn } from "../../node/database/database-paths.ts";
 import { needsStore, toRedisOptions } from "../../node/store/store-settings.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { failWithProblems, reportWarnings } from "../report-problems.ts";
+import { moveChanges } from "./move-changes.ts";
 import { moveCounts, type Target } from "./move-counts.ts";
 
 const CONNECT_TIMEOUT_MS = 5_000;
@@ -120,49 +121,25 @@ async function migrateDatabase(
   target: Target,
   { stdout }: Context,
 ): Promise<void> {
+  const reportChanges = (count: number) =>
+    stdout.write(`${database.path}\n  changes in Redis: ${count}\n`);
+
   const saved = new SavedChanges(database);
   const log = await saved.read();
-  const moved = log ? await moveChanges(log, redisLog, target.warn) : undefined;
-  stdout.write(`${database.path}\n  changes in Redis: ${moved?.changes ?? 0}\n`);
-
-  // With the same secret, both logs belong to one deployment.
-  if (log && moved && !database.isInUse) {
-    log.secret = moved.secret;
-    await saved.save(log);
+  if (log) {
+    const { changes, secret } = await moveChanges(log, redisLog, target.warn);
+    reportChanges(changes);
+    if (!database.isInUse) {
+      // With the same secret, both logs belong to one deployment.
+      log.secret = secret;
+      await saved.save(log);
+    }
+  } else {
+    reportChanges(0);
   }
 
   const { added, known } = await moveCounts(database, target);
   stdout.write(`  counts added: ${added}, added earlier: ${known}\n`);
-}
-
-/**
- * Adds the changes to Redis, which ignores those that it already has. Returns their number, and the secret of the log
- * in Redis. If that has none yet, it gets the secret of `log`.
- */
-async function moveChanges(
-  log: ChangeLog,
-  redisLog: ThroughRedis,
-  warn: Target["warn"],
-): Promise<{ changes: number; secret: string }> {
-  const head = await redisLog.read(log.digest, 0);
-  const secret = head.secret || log.secret;
-  if (head.secret === "")
-    await redisLog.write({ head: { ...head, secret }, added: [], removed: [] });
-
-  // The nodes would take changes from before the compaction for deleted ones.
-  const changes = log.changes.filter(({ at }) => at > head.compactedAt);
-  if (changes.length < log.changes.length) {
-    warn(
-      `changes before ${head.compactedAt} are skipped, because the log in Redis is compacted; reapply any that ` +
-        "are missing",
-    );
-  }
-
-  for (const added of splitIntoPages(changes)) {
-    const isWritten = await redisLog.write({ added, removed: [] });
-    if (!isWritten) throw new Error("the change log in Redis was replaced");
-  }
-  return { changes: changes.length, secret };
 }
 
 /** Warns about policies that will not use the migrated counts as the user may expect. */

@@ -17,16 +17,37 @@ export interface Target {
   readonly warn: (warning: string) => void;
 }
 
+/** The number of keys for each outcome. */
+interface Totals {
+  added: number;
+  /** Added by an earlier run. */
+  known: number;
+  /** All their counts had expired. */
+  unused: number;
+  /** Counters that several keys shared. They belong to no key in Redis. */
+  shared: number;
+}
+
+interface LoadedCounts {
+  readonly store: SavedStore;
+  /** A hash of the counts, and of the service that saved them. */
+  readonly digest: string;
+  /** Grows with each save. */
+  readonly version: number;
+}
+
 /** The largest `maxMemory`. */
 const MAX_BYTES = 2 ** 29;
 const KEYS_IN_FLIGHT = 32;
 
-/** Returns the number of keys for each outcome. `known` keys were added by an earlier run. */
-export async function moveCounts(database: Database, { redis, prefix, warn }: Target) {
+export async function moveCounts(
+  database: Database,
+  { redis, prefix, warn }: Target,
+): Promise<Totals> {
   const { store, digest, version } = await loadCounts(database, warn);
   const source = { id: await ensureSourceId(database, digest), version };
   const nameOf = createKeyNames(prefix, undefined);
-  const totals = { added: 0, known: 0, unused: 0, shared: 0 };
+  const totals: Totals = { added: 0, known: 0, unused: 0, shared: 0 };
 
   // All workers take their keys from one iterator.
   const keys = store.keys();
@@ -64,7 +85,7 @@ async function ensureSourceId(database: Database, digest: string): Promise<strin
   return id;
 }
 
-async function loadCounts(database: Database, warn: Target["warn"]) {
+async function loadCounts(database: Database, warn: Target["warn"]): Promise<LoadedCounts> {
   const store = new SavedStore({ maxBytes: MAX_BYTES });
   const reader = store.reader();
   const hash = createHash("sha256");

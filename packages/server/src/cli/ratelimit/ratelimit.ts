@@ -3,7 +3,6 @@
 
 import type { TLSSocket } from "node:tls";
 import type { Configuration } from "../../configuration.ts";
-import type { FrontendContext } from "../../frontends/frontend.ts";
 import { NAMED_FRONTENDS } from "../../frontends/frontends.ts";
 import type { Secure } from "../../net/tcp-server.ts";
 import type { FrontendList } from "../../service.ts";
@@ -32,7 +31,12 @@ export function ratelimit(
   });
 }
 
+/** A frontend serves one protocol. The service opens those of its list in order. */
 type NamedFrontend = FrontendList[number];
+
+function nameFrontend(name: NamedFrontend[0], open: NamedFrontend[1]["open"]): NamedFrontend {
+  return [name, { open }];
+}
 
 function buildFrontends(options: RatelimitOptions): FrontendList {
   return NAMED_FRONTENDS.flatMap(([name, frontend]) =>
@@ -43,45 +47,33 @@ function buildFrontends(options: RatelimitOptions): FrontendList {
 /** Returns this command's version of Envoy's frontend, and the port for Prometheus if that is on. */
 function replaceEnvoy(options: RatelimitOptions): FrontendList {
   const { prometheus } = options;
-  if (prometheus === undefined) {
-    return [
-      [
-        "envoy",
-        { open: (context, settings) => openRatelimit(context, settings, options, undefined) },
-      ],
-    ];
-  }
 
-  // One frontend counts and the other reads. The settings for the metrics are known only when they open.
+  // Envoy's frontend counts, and the other reads. The settings for the metrics are known only when the first opens.
   let metrics: RuleMetrics | undefined;
   function sharedMetrics({ envoy }: Configuration): RuleMetrics {
     metrics ??= new RuleMetrics(envoy?.fileDefaults?.nearLimit);
     return metrics;
   }
 
-  return [
-    [
-      "envoy",
-      {
-        open: (context, settings) =>
-          openRatelimit(context, settings, options, sharedMetrics(settings)),
-      },
-    ],
-    [
-      "prometheus",
-      { open: (context, settings) => openPrometheus(context, sharedMetrics(settings), prometheus) },
-    ],
-  ];
+  const envoy = nameFrontend("envoy", (context, settings) => {
+    const counters = prometheus === undefined ? undefined : sharedMetrics(settings);
+    return openRatelimit(context, settings, options, counters);
+  });
+  if (prometheus === undefined) return [envoy];
+
+  const scrapePort = nameFrontend("prometheus", (context, settings) =>
+    openPrometheus(context, sharedMetrics(settings), prometheus),
+  );
+  return [envoy, scrapePort];
 }
 
 /** envoyproxy/ratelimit has a host and TLS for each port, whereas Tidegate has them once for all. */
 function withHostAndTls([name, frontend]: NamedFrontend, options: RatelimitOptions): NamedFrontend {
-  function open(context: FrontendContext, settings: Configuration) {
+  return nameFrontend(name, (context, settings) => {
     const secure = chooseTls(name, context.secure, settings, options);
     const host = options.hosts?.[name] ?? settings.host;
     return frontend.open({ ...context, secure }, { ...settings, host });
-  }
-  return [name, { open }];
+  });
 }
 
 /** GRPC_SERVER_USE_TLS secures only the gRPC port. Without it, TLS is as the configuration file sets it. */

@@ -1,16 +1,15 @@
 // The counters ratelimit_service_rate_limit_* of envoyproxy/ratelimit, with the same labels.
 //
-// That service names a series by joining the domain and the entries with dots, such as "edge.path_/login.user". The
-// labels are the first three segments of that name, even if a dot was inside an entry. A detailed name contains values
-// that callers sent, and not only those that the rules fix.
+// Each descriptor of a request counts its hits in one series. A series has a plain name, with the values that the rules
+// fix, or a detailed one, with values that callers sent. Callers can send any number of values, so names are bounded.
 
 import type { DescriptorCall } from "../../frontends/envoy/ask-limiter.ts";
-import { toBytes } from "../../frontends/envoy/descriptor-key.ts";
 import type { DescriptorRule } from "../../frontends/envoy/envoy-settings.ts";
 import type { AnsweredRequest } from "../../frontends/envoy/rate-limit-service.ts";
 import type { DescriptorEntry } from "../../frontends/envoy/read-request.ts";
 import { traceRules } from "../../frontends/envoy/rule-tree.ts";
 import type { Metric } from "../../telemetry/exposition.ts";
+import { buildName, labelsOf } from "./series-name.ts";
 
 const COUNTERS = {
   total_hits: "Hits of a rule.",
@@ -27,9 +26,6 @@ type Series = Record<CounterName, number> & { labels: Record<string, string> };
 export const MAX_DETAILED = 2_000;
 /** The maximum of all names. Further ones are counted as "other". */
 const MAX_NAMES = 10_000;
-const MAX_NAME_LENGTH = 1_024;
-/** In these, envoyproxy/ratelimit replaces the punctuation by underscores. */
-const IPV4_OR_SEPARATOR = /\d{1,3}(\.\d{1,3}){3}|[:|]/g;
 
 export class RuleMetrics {
   readonly #series = new Map<string, Series>();
@@ -67,6 +63,8 @@ export class RuleMetrics {
     }
 
     series.within_limit += hits;
+
+    // With a limit of 100 and a ratio of 0.8, five hits that use the units 78 to 82 have two near the limit.
     const { limit = 0, remaining = 0 } = call.decision ?? {};
     const aboveNearLimit = limit - remaining - Math.floor(limit * this.#nearRatio);
     if (aboveNearLimit > 0) series.near_limit += Math.min(hits, aboveNearLimit);
@@ -87,8 +85,8 @@ export class RuleMetrics {
     if (existing !== undefined) return existing;
 
     const plainName = buildName(domain, entries, rules, "plain");
-    if (detailedName === plainName || this.#detailedNames === MAX_DETAILED)
-      return this.#ensureSeries(plainName);
+    const staysPlain = detailedName === plainName || this.#detailedNames === MAX_DETAILED;
+    if (staysPlain) return this.#ensureSeries(plainName);
 
     this.#detailedNames += 1;
     return this.#ensureSeries(detailedName);
@@ -108,39 +106,7 @@ function isOverLimit({ isDenied, decision, alternative }: DescriptorCall): boole
   return isDenied || Boolean(decision?.shadow) || alternative === "exhausted";
 }
 
-/** A "plain" name has only the values of the rules. A "detailed" one has the sent values, where rules ask for them. */
-function buildName(
-  domain: string,
-  entries: DescriptorEntry[],
-  rules: DescriptorRule[],
-  kind: "detailed" | "plain",
-): string {
-  const wantsAllValues = rules.length === 0 || rules.at(-1)?.original?.isDetailed;
-  const segments = entries.slice(0, 2).map(({ key, value: sentValue }, index) => {
-    const { value: ruleValue = "", shared, original } = rules[index] ?? {};
-    const showsSentValue =
-      kind === "detailed" && !shared && (wantsAllValues || original?.showsValue);
-    const value = showsSentValue ? sentValue : toBytes(ruleValue);
-    return value === "" ? key : `${key}_${value}`;
-  });
-
-  return normalizeName([domain, ...segments].join("."));
-}
-
-/**
- * Decodes and escapes a name, and keeps the segments that become labels: "edge.ip_10.0.0.1.path_a.b" gives
- * "edge.ip_10_0_0_1.path_a".
- * @param bytes UTF-8, with a character for each byte.
- */
-function normalizeName(bytes: string): string {
-  const name = Buffer.from(bytes.slice(0, MAX_NAME_LENGTH), "latin1").toString();
-  const escaped = name.replace(IPV4_OR_SEPARATOR, (text) => text.replace(/\D/g, "_"));
-  return escaped.split(".", 3).join(".").replace(/\.+$/, "");
-}
-
 function createSeries(name: string): Series {
-  const [domain = "", key1 = "", key2] = name.split(".");
-  const labels: Record<string, string> = { domain, key1 };
-  if (key2) labels.key2 = key2;
+  const labels = labelsOf(name);
   return { labels, total_hits: 0, within_limit: 0, near_limit: 0, over_limit: 0, shadow_mode: 0 };
 }

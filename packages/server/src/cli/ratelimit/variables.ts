@@ -1,5 +1,7 @@
 // Translates the variables of envoyproxy/ratelimit into Tidegate's settings, by a table with a row for each.
 // docs/coming-from/envoy-ratelimit.md lists them.
+//
+// For example, the row `PORT: { to: "ports.http", as: toNumber }` turns PORT=80 into { ports: { http: 80 } }.
 
 import { posix } from "node:path";
 import { show } from "tidegate/internal/options";

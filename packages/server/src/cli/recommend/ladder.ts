@@ -42,8 +42,11 @@ interface LadderOptions {
   readonly report: ReportProgress;
 }
 
-/** The number of denied requests of each caller that has any. */
-type Denials = Map<LoggedCaller, number>;
+/** The replay of one rung. */
+interface Trial extends Pick<Rung, "units" | "limit"> {
+  /** The number of denied requests of each caller that has any. */
+  readonly denials: Map<LoggedCaller, number>;
+}
 
 /** Returns the callers by their keys, each with its peak in a sliding window. */
 export function findCallers({ requests }: Log, windowMs: number, report: ReportProgress): Callers {
@@ -52,10 +55,9 @@ export function findCallers({ requests }: Log, windowMs: number, report: ReportP
   const expiring = requests[Symbol.iterator]();
   let oldest = expiring.next().value;
 
-  let done = 0;
+  const countRequest = trackProgress(report, "peak rates", requests.length);
   for (const { atMs, key, cost } of requests) {
-    if (done % REQUESTS_PER_REPORT === 0) report("peak rates", (done + 1) / requests.length);
-    done += 1;
+    countRequest();
 
     while (oldest.atMs <= atMs - windowMs) {
       callers.get(oldest.key)!.inWindow -= oldest.cost;
@@ -86,6 +88,7 @@ export function chooseSteps(callers: Callers): number[] {
   return steps.map(roundUp);
 }
 
+/** 130 gives 150, and 7,001 gives 10,000. */
 function roundUp(units: number): number {
   const scale = 10 ** Math.floor(Math.log10(units));
   return scale * ROUND_NUMBERS.find((round) => round * scale >= units)!;
@@ -102,14 +105,13 @@ export async function replayLadder(
   const trials = descending.map((units) => {
     const limit = limitOf(units);
     const limiter = createLimiter({ policies: { log: { limits: [limit] } }, clock });
-    const denials: Denials = new Map();
+    const denials: Trial["denials"] = new Map();
     return { units, limit, limiter, denials };
   });
 
-  let done = 0;
+  const countRequest = trackProgress(report, "limits", log.requests.length);
   for (const { atMs, key, cost } of log.requests) {
-    if (done % REQUESTS_PER_REPORT === 0) report("limits", (done + 1) / log.requests.length);
-    done += 1;
+    countRequest();
 
     const caller = callers.get(key)!;
     clock.setUs(Math.round((log.startMs + atMs) * 1_000));
@@ -131,7 +133,7 @@ function isNeverDenied(caller: LoggedCaller, units: number): boolean {
 }
 
 /** @param trials highest limit first. */
-function toRungs(trials: readonly { units: number; limit: Limit; denials: Denials }[]): Rung[] {
+function toRungs(trials: readonly Trial[]): Rung[] {
   const rungs: Rung[] = [];
   const deniedHigherUp = new Set<LoggedCaller>();
   for (const { units, limit, denials } of trials) {
@@ -146,4 +148,13 @@ function toRungs(trials: readonly { units: number; limit: Limit; denials: Denial
     for (const caller of denials.keys()) deniedHigherUp.add(caller);
   }
   return rungs;
+}
+
+/** Returns a function to call for each request. */
+function trackProgress(report: ReportProgress, phase: string, total: number): () => void {
+  let done = 0;
+  return () => {
+    if (done % REQUESTS_PER_REPORT === 0) report(phase, (done + 1) / total);
+    done += 1;
+  };
 }

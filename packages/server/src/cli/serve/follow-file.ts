@@ -6,7 +6,7 @@
 import { messageOf } from "tidegate/internal/platform";
 import { createQueue, type Timers } from "tidegate-control/base";
 import type { LoadOptions } from "../../config/find-file.ts";
-import { watchFiles } from "../../config/watch-files.ts";
+import { type Versions, watchFiles } from "../../config/watch-files.ts";
 import type { LoadedConfiguration } from "../../configuration.ts";
 import type { Reloaded } from "../../configuration-reload.ts";
 import { withDataPaths } from "../../node/data-settings.ts";
@@ -15,6 +15,8 @@ import { loadAside } from "./load-aside.ts";
 /** Why a load starts. A request, such as SIGHUP, implies that the files are complete. */
 type Trigger = "file changed" | "request";
 
+type Apply = (loaded: Reloaded) => unknown;
+
 /**
  * Starts to watch. `reload` also loads a file that has not changed, and takes it as complete.
  * @param options `file` is undefined if there is none yet. `versions` are those of the first load.
@@ -22,61 +24,77 @@ type Trigger = "file changed" | "request";
 export function followFile(
   { versions, ...options }: LoadOptions & Pick<LoadedConfiguration, "versions">,
   timers: Timers,
-  apply: (loaded: Reloaded) => unknown,
+  apply: Apply,
 ): { readonly reload: () => void; readonly stop: () => void } {
-  let { file } = options;
   const watched = new Map(versions);
-  const queue = createQueue();
-  /** The latest load, while its files may be half written. */
-  let unsettled: Reloaded | undefined;
-  /** Set while a load waits in the queue. At most one does, and it runs for the latest trigger. */
-  let queued: { trigger: Trigger } | undefined;
-
-  function scheduleLoad(trigger: Trigger): void {
-    if (queued !== undefined) {
-      queued.trigger = trigger;
-      return;
-    }
-    const next = { trigger };
-    queued = next;
-    queue(() => loadAndApply(next.trigger));
-  }
-
-  async function loadAndApply(trigger: Trigger): Promise<void> {
-    queued = undefined;
-    unsettled = undefined;
-
-    const loaded = await load(trigger).catch(toProblems);
-    if (loaded.mayBeCut) unsettled = loaded;
-    await apply(loaded);
-  }
-
-  async function load(trigger: Trigger): Promise<Reloaded> {
-    const loaded = await loadAside({ ...options, file });
-    watched.clear();
-    for (const [path, version] of loaded.versions) watched.set(path, version);
-    if ("problems" in loaded) return loaded;
-
-    // The first file replaces the example policies at once.
-    const servedExamples = file === undefined && options.translated === undefined;
-    const mayBeCut = trigger === "file changed" && !servedExamples;
-    // From now on, a missing file is a problem, and does not bring back the example policies.
-    file = loaded.file;
-    return { ...loaded, configuration: withDataPaths(loaded.configuration, options), mayBeCut };
-  }
-
-  async function applySettled(): Promise<void> {
-    if (unsettled !== undefined && queued === undefined)
-      await apply({ ...unsettled, mayBeCut: false });
-  }
-
+  const loader = new Loader(options, watched, apply);
   const stop = watchFiles(
     watched,
     timers,
-    () => scheduleLoad("file changed"),
-    () => queue(applySettled),
+    () => loader.scheduleLoad("file changed"),
+    () => loader.scheduleSettling(),
   );
-  return { reload: () => scheduleLoad("request"), stop };
+  return { reload: () => loader.scheduleLoad("request"), stop };
+}
+
+/** Loads and applies the configuration, one job at a time. */
+class Loader {
+  readonly #options: LoadOptions;
+  readonly #watched: Versions;
+  readonly #apply: Apply;
+  readonly #queue = createQueue();
+
+  /** Undefined until a file is found. From then on, a missing file is a problem, and brings back no examples. */
+  #file: LoadOptions["file"];
+  /** Set while a load waits in the queue. At most one does, and it runs for the latest trigger. */
+  #waitingTrigger: Trigger | undefined;
+  /** The latest load, while its files may be half written. */
+  #unsettled: Reloaded | undefined;
+
+  /** @param watched is refilled by each load, because a configuration may name other files than before. */
+  constructor(options: LoadOptions, watched: Versions, apply: Apply) {
+    this.#options = options;
+    this.#watched = watched;
+    this.#apply = apply;
+    this.#file = options.file;
+  }
+
+  scheduleLoad(trigger: Trigger): void {
+    const isWaiting = this.#waitingTrigger !== undefined;
+    this.#waitingTrigger = trigger;
+    if (!isWaiting) this.#queue(() => this.#loadAndApply());
+  }
+
+  /** Applies the latest load again as complete, unless a newer one is about to replace it. */
+  scheduleSettling(): void {
+    this.#queue(async () => {
+      if (this.#unsettled === undefined || this.#waitingTrigger !== undefined) return;
+      await this.#apply({ ...this.#unsettled, mayBeCut: false });
+    });
+  }
+
+  async #loadAndApply(): Promise<void> {
+    const hasJustChanged = this.#waitingTrigger === "file changed";
+    this.#waitingTrigger = undefined;
+
+    const loaded = await this.#load(hasJustChanged).catch(toProblems);
+    this.#unsettled = loaded.mayBeCut ? loaded : undefined;
+    await this.#apply(loaded);
+  }
+
+  async #load(hasJustChanged: boolean): Promise<Reloaded> {
+    const loaded = await loadAside({ ...this.#options, file: this.#file });
+    this.#watched.clear();
+    for (const [path, version] of loaded.versions) this.#watched.set(path, version);
+    if ("problems" in loaded) return loaded;
+
+    // Without a file, the service has example policies. The first file replaces them at once.
+    const servedExamples = this.#file === undefined && this.#options.translated === undefined;
+    this.#file = loaded.file;
+
+    const configuration = withDataPaths(loaded.configuration, this.#options);
+    return { ...loaded, configuration, mayBeCut: hasJustChanged && !servedExamples };
+  }
 }
 
 function toProblems(error: unknown): Reloaded {

@@ -1,5 +1,5 @@
 // `tidegate simulate SCENARIO`: runs configurations side by side in virtual time, with the faults of the scenario, and
-// prints how much each allowed, denied and cost.
+// prints how much each allowed, denied and cost. With --limit or --policy, it replays an access log instead.
 
 import { readFileSync, writeFileSync } from "node:fs";
 import { dirname, resolve } from "node:path";
@@ -108,22 +108,10 @@ function formatList(): string {
 /** Loads a scenario. Ends the command if it is missing or invalid. */
 function loadScenario(nameOrPath: string, context: Context): ReadScenario {
   const { directory, stderr } = context;
-  const names = listScenarios();
-  const isShipped = names.includes(nameOrPath);
-
-  let bytes: Uint8Array;
-  try {
-    bytes = isShipped
-      ? loadShippedScenario(nameOrPath)
-      : readFileSync(resolve(directory, nameOrPath));
-  } catch (error) {
-    const reason = whyUnreadable(error);
-    const shipped =
-      didYouMean(nameOrPath, names) ?? `the built-in scenarios are ${names.join(", ")}`;
-    throw new CommandError(
-      `the scenario ${show(nameOrPath)} cannot be read: ${reason}; ${shipped}`,
-    );
-  }
+  const isShipped = listScenarios().includes(nameOrPath);
+  const bytes = readScenarioBytes(nameOrPath, () =>
+    isShipped ? loadShippedScenario(nameOrPath) : readFileSync(resolve(directory, nameOrPath)),
+  );
 
   // Paths in a scenario are relative to its file.
   const folder = isShipped ? directory : dirname(resolve(directory, nameOrPath));
@@ -138,4 +126,16 @@ function loadScenario(nameOrPath: string, context: Context): ReadScenario {
   if (isLog)
     throw new CommandError(`${JSON.stringify(nameOrPath)} is a log, and no scenario`, LOG_REMEDY);
   failWithProblems(read, context, "docs/scenarios.md explains every key.");
+}
+
+/** If `read` fails, the error suggests the built-in scenarios. */
+function readScenarioBytes(nameOrPath: string, read: () => Uint8Array): Uint8Array {
+  try {
+    return read();
+  } catch (error) {
+    const names = listScenarios();
+    const reason = whyUnreadable(error);
+    const hint = didYouMean(nameOrPath, names) ?? `the built-in scenarios are ${names.join(", ")}`;
+    throw new CommandError(`the scenario ${show(nameOrPath)} cannot be read: ${reason}; ${hint}`);
+  }
 }

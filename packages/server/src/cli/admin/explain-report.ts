@@ -1,0 +1,104 @@
+// Formats the output of `tidegate explain`: why a key is allowed or denied, in one policy or in all.
+
+import { isBlocked } from "tidegate/internal/options";
+import { formatDuration, formatNumber, listFirstNames } from "../../base/words.ts";
+import type { Denial, Explanation } from "../../node/resources.ts";
+import { type TableRow, writeTable } from "../summary.ts";
+import { describeOrigin, quote } from "./admin-report.ts";
+
+const POLICY_HINT = "For the limits of one policy: tidegate explain POLICY KEY\n";
+
+export function writeExplanation(explanation: Explanation): string {
+  const { policy, key, plan, override, denial, node, revision, fileHash } = explanation;
+  const { gaps = [], grants = [], historyNote } = explanation;
+  const hash = explanation.code ? "" : `, policy hash ${fileHash}`;
+
+  const table = writeTable([
+    ["Key", [`${quote(key)} in ${policy}`]],
+    ["History", historyNote === undefined ? gaps : [...gaps, historyNote]],
+    ["Plan", plan === undefined ? [] : [plan]],
+    ["Limits", describeLimits(explanation)],
+    [
+      "Override",
+      override ? [`${quote(override.key)}: ${override.summary}`, describeOrigin(override)] : [],
+    ],
+    ["Grants", grants.flatMap((origin) => [origin.summary, describeOrigin({ origin })])],
+    ["Denial", denial ? describeDenial(denial) : []],
+    ["Node", [`${node}, revision ${revision}${hash}`, explanation.freshness]],
+  ]);
+  return `${describeVerdict(explanation)}\n\n${table}`;
+}
+
+/**
+ * Gives details for the policies in which a key is or was denied, or has an override, and only names the others.
+ * @param explanations first those of longer keys that contain the requested key, then those of the key itself.
+ */
+export function writeExplanations(explanations: readonly Explanation[]): string {
+  const last = explanations.at(-1);
+  if (last === undefined) return POLICY_HINT;
+  if (explanations.length === 1) return writeExplanation(last);
+
+  const requestedKey = last.key;
+  const notable = explanations.filter(isNotable);
+  const others = explanations.filter((explanation) => !isNotable(explanation));
+  const allowed = others.filter(({ isUnused }) => !isUnused);
+  const unused = others.filter(({ isUnused }) => isUnused);
+
+  const lines = [`The key ${quote(requestedKey)} in all policies:\n`];
+  if (notable.length > 0) {
+    lines.push(writeTable(notable.map((row) => toExplanationRow(row, requestedKey))));
+  }
+  if (allowed.length > 0) {
+    lines.push(`Allowed, with no recorded denials: ${listPolicies(allowed)}.`);
+  }
+  if (unused.length > 0) lines.push(`No counts for this exact key: ${listPolicies(unused)}.`);
+  lines.push(...new Set(explanations.flatMap(({ gaps = [] }) => gaps)));
+  lines.push(POLICY_HINT);
+  return lines.join("\n");
+}
+
+function isNotable({ allowed, recent, override }: Explanation): boolean {
+  return !allowed || Boolean(recent) || Boolean(override);
+}
+
+function listPolicies(explanations: readonly Explanation[]): string {
+  return listFirstNames(explanations.map(({ policy }) => policy));
+}
+
+function toExplanationRow(explanation: Explanation, requestedKey: string): TableRow {
+  const { policy, key, recent, summary } = explanation;
+  const lines = recent ? describeVerdict(explanation).split(/\n+/) : [summary];
+  return [policy, key === requestedKey ? lines : [`As a part of ${quote(key)}:`, ...lines]];
+}
+
+/** Describes the recent denials, if there are any, and the decision for the next request. */
+function describeVerdict({ summary, recent }: Explanation): string {
+  if (!recent) return summary;
+
+  const past = `Since ${recent.since}, ${recent.summary.replace("At least", "at least")}`;
+  const remedy = recent.remedy ? `\n${recent.remedy}` : "";
+  const next = summary.replace(
+    /^(Allowed|Denied)/,
+    (verdict) => `The next request would be ${verdict.toLowerCase()}`,
+  );
+  return `${past}${remedy}\n\n${next}`;
+}
+
+function describeLimits({ limits }: Explanation): string[] {
+  return limits.map(({ name, remaining, limit, resetAfterMs, summary }) => {
+    const full = resetAfterMs === 0 ? "" : `, full again in ${formatDuration(resetAfterMs)}`;
+    return `${name}: ${formatNumber(remaining)} of ${formatNumber(limit)} left${full} (${summary})`;
+  });
+}
+
+function describeDenial(denial: Denial): string[] {
+  const { at, node, revision } = denial;
+  return [`at ${at}, by ${node} at revision ${revision}`, describeCause(denial)];
+}
+
+function describeCause({ source, limitName, remaining, limit }: Denial): string {
+  if (source === "fail-closed") return "the store did not answer";
+  if (source === "overload") return "the node was overloaded";
+  if (isBlocked({ limit, limitName })) return "the key was blocked";
+  return `${limitName} had ${formatNumber(remaining)} of ${formatNumber(limit)} left`;
+}
