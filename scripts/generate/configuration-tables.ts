@@ -65,22 +65,19 @@ interface LimitOption {
 
 /** Lists the options of all algorithms. Algorithms share an entry if its key means the same to them. */
 function listLimitOptions(): LimitOption[] {
-  const listed: LimitOption[] = [];
+  const byKeyAndMeaning = new Map<string, LimitOption>();
+
   for (const [algorithm, { options }] of Object.entries(ALGORITHMS)) {
     for (const [key, option] of Object.entries<AlgorithmOption>(options)) {
       const meaning = meaningOf(option);
-      const shared = listed.find((other) => other.key === key && other.meaning === meaning);
-      if (shared) shared.algorithms.push(algorithm);
-      else
-        listed.push({
-          key,
-          meaning,
-          isRequired: Boolean(option.required),
-          algorithms: [algorithm],
-        });
+      const id = `${key} ${meaning}`;
+      const isRequired = Boolean(option.required);
+      const entry = byKeyAndMeaning.get(id) ?? { key, meaning, isRequired, algorithms: [] };
+      entry.algorithms.push(algorithm);
+      byKeyAndMeaning.set(id, entry);
     }
   }
-  return listed;
+  return [...byKeyAndMeaning.values()];
 }
 
 function limitRows(): Row[] {

@@ -8,7 +8,8 @@ import { configurationSchema, SETTINGS } from "../../packages/server/src/configu
 import { scenarioFile } from "../../packages/simulator/src/files/read-scenario.ts";
 import { configurationTables } from "./configuration-tables.ts";
 import { type JsonSchema, jsonSchemaOf } from "./json-schema.ts";
-import { adminDocument, httpDocument } from "./openapi.ts";
+import { httpDocument } from "./openapi.ts";
+import { adminDocument } from "./openapi-admin.ts";
 
 export const ROOT = new URL("../../", import.meta.url);
 

@@ -1,4 +1,5 @@
-// Calculates the expressions and conditions that are known before the script runs.
+// Calculates the expressions and conditions that are known before the script runs (constant folding).
+// tree.mjs describes the nodes.
 
 import { isGlobal, literal } from "./tree.mjs";
 
@@ -21,6 +22,7 @@ const COMPARISONS = {
  * calculate `-'0'` when it compiles, so that gives a true -0.
  */
 const NEGATIVE_ZERO = { type: "unary", operator: "-", right: literal("0") };
+/** A longer result of `string.rep` would bloat the script. */
 const MAX_REPEATS = 100;
 
 const isTruthy = ({ value }) => value !== null && value !== false;
@@ -84,21 +86,30 @@ function foldBinary(node) {
   if (left.type !== "literal") return node;
   if (operator === "and") return isTruthy(left) ? right : left;
   if (operator === "or") return isTruthy(left) ? left : right;
-
   if (right.type !== "literal") return node;
-  const [a, b] = [left.value, right.value];
-  if (operator === "==") return literal(a === b);
-  if (operator === "~=") return literal(a !== b);
-  if (operator === "..")
-    return typeof a === "string" && typeof b === "string" ? literal(a + b) : node;
 
-  if (typeof a !== "number" || typeof b !== "number") return node;
-  if (COMPARISONS[operator]) return literal(COMPARISONS[operator](a, b));
+  const result = calculate(left.value, operator, right.value);
+  return result === undefined ? node : literal(result);
+}
 
-  // JavaScript may round a power differently, and a literal has no sign.
-  if (operator === "^") return node;
+/** Returns undefined if the calculation must be left to Lua. */
+function calculate(a, operator, b) {
+  if (operator === "==") return a === b;
+  if (operator === "~=") return a !== b;
+
+  const areBoth = (type) => typeof a === type && typeof b === type;
+  if (operator === "..") return areBoth("string") ? a + b : undefined;
+  return areBoth("number") ? calculateNumbers(a, operator, b) : undefined;
+}
+
+function calculateNumbers(a, operator, b) {
+  if (COMPARISONS[operator]) return COMPARISONS[operator](a, b);
+  // JavaScript may round a power differently.
+  if (operator === "^") return undefined;
+
+  // A literal has no sign.
   const result = ARITHMETIC[operator](a, b);
-  return result >= 0 ? literal(result) : node;
+  return result >= 0 ? result : undefined;
 }
 
 /** `string.rep('d', 2)` is `'dd'`. */

@@ -1,5 +1,9 @@
-// Puts the bodies of functions in the place of their calls. The first stage of the script defines no function, because
-// in Redis' Lua each costs as much as a tenth of a check.
+// Puts the bodies of functions in the place of their calls. The first stage of the script, the code that runs on every
+// call, defines no function, because in Redis' Lua each costs as much as a tenth of a check.
+//
+//     local function add(a, b) return a + b end      becomes      local a = x
+//     local sum = add(x, 1)                                       local b = 1
+//                                                                 local sum = a + b
 
 import { expandPlainLimit } from "./plain-limit.mjs";
 import {
@@ -42,12 +46,10 @@ export function inlineCalls(tree, functions, callers = []) {
   if (!definition) return mapChildren(tree, (child) => inlineCalls(child, functions, callers));
 
   const call = callOf(tree);
-  if (callers.includes(definition)) {
-    reject(call, "the first stage cannot inline a recursive call", "Use a loop");
-  }
-  const obstacle = findObstacle(definition);
-  if (obstacle)
+  const obstacle = findRecursion(call, definition, callers) ?? findObstacle(definition);
+  if (obstacle) {
     reject(obstacle.node, `the first stage cannot inline ${obstacle.what}`, obstacle.remedy);
+  }
 
   const { variables, body } = duplicate(definition);
   const parameters = bind(variables, inlineCalls(call.values, functions, callers));
@@ -78,6 +80,11 @@ function calleeOf(statement, functions) {
   const call = callOf(statement);
   if (!call || call.method) return undefined;
   return call.base.type === "function" ? call.base : functions.get(call.base.variable);
+}
+
+function findRecursion(call, definition, callers) {
+  if (!callers.includes(definition)) return undefined;
+  return { node: call, what: "a recursive call", remedy: "Use a loop" };
 }
 
 /** Returns what keeps a function from being inlined, if anything does. */

@@ -19,23 +19,31 @@ const NO_USAGE = { groups: [], rareFiles: [], inlined: [], cached: {} };
  * @throws LuaError
  */
 export function link(files, mainPath, usage = NO_USAGE) {
-  const sources = readModules(files, mainPath);
-  const assigned = assignedIn(statementsOf(sources));
-  const resolved = replaceConstants(replaceAliases(sources, assigned), assigned);
-
-  const isFunction = ({ type }) => type === "function";
-  const { modules, values: definitions } = extractDeclarations(resolved, assigned, isFunction);
-  const functions = new Map();
-  for (const [variable, definition] of definitions) {
-    functions.set(variable, expandFormulas(definition, definitions));
-  }
+  const { modules, definitions } = resolveTopLevel(readModules(files, mainPath));
+  const withFormulas = (tree) => expandFormulas(tree, definitions);
+  const functions = new Map(
+    Array.from(definitions, ([variable, definition]) => [variable, withFormulas(definition)]),
+  );
 
   const stages = splitStages(modules, mainPath);
-  const firstStage = inlineCalls(expandFormulas(stages.first, definitions), functions);
+  const firstStage = inlineCalls(withFormulas(stages.first), functions);
   const script = insertSecondStage(firstStage, stages.second, functions, usage);
   rejectLeftoverDirectives(script);
 
   return print(simplify(cacheGlobals(script, usage.cached)));
+}
+
+/**
+ * Takes the aliases, constants and functions out of the top level of the modules. Aliases and constants replace their
+ * uses. Functions are returned as `definitions`, by variable.
+ */
+function resolveTopLevel(sources) {
+  const assigned = assignedIn(statementsOf(sources));
+  const resolved = replaceConstants(replaceAliases(sources, assigned), assigned);
+
+  const isFunction = ({ type }) => type === "function";
+  const { modules, values } = extractDeclarations(resolved, assigned, isFunction);
+  return { modules, definitions: values };
 }
 
 const statementsOf = (modules) => modules.flatMap(({ body }) => body);

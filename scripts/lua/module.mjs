@@ -1,5 +1,10 @@
 // Reads the Lua files, which are ordinary modules: `local M = {}`, `function M.f() … end`, `return M`. The script has
 // no such tables. Each field becomes one variable, which all files that require the module share.
+//
+//     local M = {}                      becomes      local limit = 5
+//     M.limit = 5                                    local function f() return limit end
+//     function M.f() return M.limit end
+//     return M
 
 import { parse } from "./parse.mjs";
 import { callOf, findAll, isGlobal, local, nameOf, reject, rewrite, walk } from "./tree.mjs";
@@ -86,6 +91,7 @@ function fieldOf({ type, base, key }, table) {
   return isField ? key.value : undefined;
 }
 
+/** Removes the `require` statements of a file. After `local Keys = require('keys')`, `Keys.read` becomes a variable. */
 function resolveImports(file, libraries) {
   const librariesByTable = new Map();
   if (file.table) librariesByTable.set(file.table, file);
@@ -112,14 +118,19 @@ function resolveLateImport(statements, libraries) {
 
   const library = findRequired(lateImport, libraries);
   const [table] = lateImport.variables;
-  const accesses = findAll(statements, (node) => fieldOf(node, table) !== undefined);
-  const usedNames = new Set(accesses.map((node) => fieldOf(node, table)));
-  const entryPoints = [...library.fields.values()].filter(({ name }) => usedNames.has(name));
+  const entryPoints = findUsedFields(statements, table, library);
   const fields = new Map(entryPoints.map(({ name }) => [name, { name, at: lateImport.at }]));
 
   const declaration = { ...lateImport, variables: [...fields.values()], entryPoints };
   const declared = rewrite(statements, (node) => (node === lateImport ? declaration : undefined));
   return replaceFields(declared, new Map([[table, { ...library, fields }]]));
+}
+
+/** Returns the variables of the library's fields that the statements use as `table.name`. */
+function findUsedFields(statements, table, library) {
+  const accesses = findAll(statements, (node) => fieldOf(node, table) !== undefined);
+  const usedNames = new Set(accesses.map((node) => fieldOf(node, table)));
+  return [...library.fields.values()].filter(({ name }) => usedNames.has(name));
 }
 
 /** The name in `require('name')` is the end of a file's path. */

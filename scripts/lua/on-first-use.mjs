@@ -1,5 +1,5 @@
-// Links the second stage so that each function is defined on first use. A call of the Redis script needs a quarter of
-// them, and to define all would take most of its time.
+// Links the second stage, the code that only some calls of the Redis script need, so that each function is defined on
+// first use. A call needs a quarter of them, and to define all would take most of its time.
 //
 // The functions become the elements of a table `F`, whose metatable defines a missing one:
 //
@@ -12,22 +12,20 @@
 // That also spares Lua 5.1 a search: a function that captures a variable of the running function looks through all
 // variables captured before.
 
-import { canInline, inlineCall } from "./inline.mjs";
+import { fullNameOf, functionsNamed, reduceFunctions } from "./reduce-functions.mjs";
 import {
   assign,
   binary,
   branch,
   callGlobal,
-  callOf,
+  field,
   index,
   literal,
   local,
   NIL,
   nameOf,
   reject,
-  rewrite,
   substitute,
-  usedIn,
   walk,
 } from "./tree.mjs";
 
@@ -41,17 +39,14 @@ import {
 export function defineOnFirstUse(statements, entry, definitions, usage) {
   checkDeclarations(statements, definitions);
 
-  // Each step leaves functions that nothing refers to any more.
-  let functions = reachableFrom(entry, definitions);
-  functions = reachableFrom(entry, inlineSome(functions, entry, usage.inlined));
-  functions = reachableFrom(entry, defineInTables(functions, entry));
-
+  const functions = reduceFunctions(definitions, entry, usage.inlined);
   const { frequent, rare } = groupFunctions([...functions.keys()], usage);
   const groups = [...frequent, ...rare];
+
   const table = { name: "F", at: entry.variables[0]?.at };
   const elements = numberFunctions(groups.flat(), table);
 
-  // Reserving room spares Lua the growing of the table.
+  // Reserving room spares Lua the growing of the table. A rare function, which is a group alone, gets none.
   const reservedSlots = Array(functions.size - rare.length).fill(NIL);
   const setUp = [
     local([table], [{ type: "table", values: reservedSlots }]),
@@ -105,77 +100,7 @@ function createMetatable(table, groups, functions, elements) {
     variables: [ignored, number],
     body: [...search(groups), exit],
   };
-  return { type: "table", values: [{ type: "field", key: literal("__index"), right: handler }] };
-}
-
-const fullNameOf = ({ fullName, name }) => fullName ?? name;
-
-const mapDefinitions = (functions, change) =>
-  new Map([...functions].map(([variable, definition]) => [variable, change(definition)]));
-
-/** Returns the functions that the entry points can reach. */
-function reachableFrom(entry, functions) {
-  const reached = usedIn(entry);
-  // The loop also visits the variables that it adds.
-  for (const variable of reached) {
-    if (!functions.has(variable)) continue;
-    for (const used of usedIn(functions.get(variable))) reached.add(used);
-  }
-  return new Map([...functions].filter(([variable]) => reached.has(variable)));
-}
-
-/**
- * Inlines functions as in the first stage, wherever their call is a statement of its own: those that have only one
- * use, and those with the given names.
- */
-function inlineSome(functions, entry, names) {
-  const uses = countUses(functions, entry);
-  const named = functionsNamed(names, [...functions.keys()]);
-  const isWanted = (variable) => uses.get(variable) === 1 || named.includes(variable);
-  const inlined = new Map(
-    [...functions].filter(([variable, definition]) => isWanted(variable) && canInline(definition)),
-  );
-
-  function inline(node) {
-    const call = callOf(node);
-    const definition = inlined.get(call?.base.variable);
-    if (!definition || call.method) return;
-
-    // The body may have further calls.
-    return rewrite(inlineCall(node, definition), inline);
-  }
-  return mapDefinitions(functions, (definition) => rewrite(definition, inline));
-}
-
-function countUses(functions, entry) {
-  const uses = new Map();
-  walk([entry, ...functions.values()], ({ variable }) => {
-    if (functions.has(variable)) uses.set(variable, (uses.get(variable) ?? 0) + 1);
-  });
-  return uses;
-}
-
-/** If `{ wait = wait }` is the only use of a function, it is defined right there. That spares a search in `F`. */
-function defineInTables(functions, entry) {
-  const uses = countUses(functions, entry);
-  const define = (node) => {
-    if (node.type !== "field" || uses.get(node.right.variable) !== 1) return;
-    return { ...node, right: functions.get(node.right.variable) };
-  };
-  return mapDefinitions(functions, (definition) => rewrite(definition, define));
-}
-
-/** Returns the variables of functions that USAGE names. */
-function functionsNamed(names, variables) {
-  return names.flatMap((name) => {
-    const found = variables.filter((variable) => fullNameOf(variable) === name);
-    if (found.length > 0) return found;
-    return reject(
-      { at: "scripts/lua/sources.mjs" },
-      `the second stage has no ${name}`,
-      "Update USAGE",
-    );
-  });
+  return { type: "table", values: [field(literal("__index"), handler)] };
 }
 
 /** The files have no order, so they must not act when they are loaded. */

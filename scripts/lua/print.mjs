@@ -1,4 +1,4 @@
-// Writes a tree as Lua. It chooses the parentheses, and a name for each variable that hides no other.
+// Writes a tree of tree.mjs as Lua. It chooses the parentheses, and a name for each variable that hides no other.
 
 import { GLOBALS } from "./parse.mjs";
 import { capturedBy, reject, usedIn } from "./tree.mjs";
@@ -25,17 +25,11 @@ const MARKED_LABEL = /\0(?<label>[^\0]*)\0/g;
 /** The counter, the bound and the step of a `for` loop, or its iterator's state. */
 const HIDDEN_LOOP_LOCALS = 3;
 
-const precedenceOf = ({ type, operator }) =>
-  PRECEDENCE.get(type === "binary" ? operator : type) ?? LEVELS.length;
-const isWord = ({ value }) =>
-  typeof value === "string" && /^[a-z_]\w*$/i.test(value) && !KEYWORDS.includes(value);
-const escapeByte = (byte) => `\\${String(byte.charCodeAt(0)).padStart(3, "0")}`;
-
 /** Returns the `text` for Redis, and the same lines with indentation and comments. */
 export function print(statements) {
-  const printer = new Printer(new Map(), 0);
+  const scope = new Scope(new Map(), 0);
   const lines = statements
-    .flatMap((statement) => printer.statement(statement).split("\n"))
+    .flatMap((statement) => printStatement(statement, scope).split("\n"))
     .map((line) => ({
       code: line.replaceAll(MARKED_LABEL, ""),
       labels: Array.from(line.matchAll(MARKED_LABEL), ({ groups }) => groups.label).join(", "),
@@ -46,174 +40,214 @@ export function print(statements) {
   };
 }
 
-/** Prints the code of one scope, and has a method for each type of node. An inner scope gets a printer of its own. */
-class Printer {
-  /**
-   * @param names those of the visible variables, by variable.
-   * @param localCount the number of variables that the current function has in scope.
-   */
-  constructor(names, localCount) {
-    this.names = names;
+/** The variables that are visible at a place in the script, with the names under which they are printed. */
+class Scope {
+  /** @param localCount the number of variables that the current function has in scope. */
+  constructor(namesByVariable, localCount) {
+    this.namesByVariable = namesByVariable;
     this.localCount = localCount;
   }
 
-  innerScope(localCount = this.localCount) {
-    return new Printer(new Map(this.names), localCount);
+  createInner(localCount = this.localCount) {
+    return new Scope(new Map(this.namesByVariable), localCount);
   }
 
-  /** Brings variables into scope, and returns their names. A name that is taken gets a number. */
-  declare(variables) {
-    for (const variable of variables) {
-      this.localCount += 1;
-      if (this.localCount > MAX_LOCALS) {
-        reject(
-          variable,
-          `the script has over ${MAX_LOCALS} variables here`,
-          "Put some into `do … end`",
-        );
-      }
-
-      const taken = [...GLOBALS, "arg", ...this.names.values()];
-      let { name } = variable;
-      for (let suffix = 2; taken.includes(name); suffix += 1) name = `${variable.name}${suffix}`;
-      this.names.set(variable, name);
-    }
-    return variables.map((variable) => this.names.get(variable));
-  }
-
-  print(node) {
-    const code = this[node.type](node);
-    return node.label ? code + markLabel(node.label) : code;
-  }
-
-  wrapIf(needsParentheses, node) {
-    return needsParentheses ? `(${this.print(node)})` : this.print(node);
-  }
-
-  /** Prints the expression before an index or a call. */
-  prefix(node) {
-    return this.wrapIf(!["name", "global", "index", "call"].includes(node.type), node);
-  }
-
-  /** If the list's place `takesMore` values, parentheses cut a final call that is not open down to one result. */
-  list(values, { takesMore = true } = {}) {
-    const last = values.at(-1);
-    const mustCut = takesMore && ["call", "vararg"].includes(last?.type) && !last.isOpen;
-    return values
-      .map((node, position) => this.wrapIf(mustCut && position === values.length - 1, node))
-      .join(", ");
-  }
-
-  /** Lua would read a leading "(" as a call of the line before. */
-  statement(node) {
-    const text = this.print(node);
-    return text.startsWith("(") ? `do ${text} end` : text;
-  }
-
-  indented(body) {
-    const lines = body.map((node) => `\n${this.statement(node)}`).join("");
-    return `${lines.replaceAll("\n", "\n  ")}\n`;
-  }
-
-  block(body) {
-    return this.innerScope().indented(body);
-  }
-
-  literal({ value }) {
-    if (typeof value === "string") return `'${value.replaceAll(/[^ -~]|['\\]/g, escapeByte)}'`;
-    return value === Infinity ? "1e999" : String(value ?? "nil");
-  }
-
-  name(node) {
-    if (this.names.has(node.variable)) return this.names.get(node.variable);
-    const remedy = "Declare it in a file that main.lua requires earlier";
-    reject(node, `${node.variable.name} does not exist yet when this runs`, remedy);
-  }
-
-  global = ({ name }) => name;
-  vararg = () => "...";
-  index = ({ base, key }) =>
-    this.prefix(base) + (isWord(key) ? `.${key.value}` : `[${this.print(key)}]`);
-  call = ({ base, method, values }) =>
-    `${this.prefix(base)}${method ? `:${method}` : ""}(${this.list(values)})`;
-  table = ({ values }) => (values.length > 0 ? `{ ${this.list(values)} }` : "{}");
-  field = ({ key, right }) =>
-    `${isWord(key) ? key.value : `[${this.print(key)}]`} = ${this.print(right)}`;
-
-  unary({ operator, right }) {
-    const operand = this.wrapIf(precedenceOf(right) <= PRECEDENCE.get("unary"), right);
-    return operator === "not" ? `not ${operand}` : operator + operand;
-  }
-
-  binary({ left, operator, right }) {
-    const level = PRECEDENCE.get(operator);
-    const groupsRight = operator === ".." || operator === "^";
-    const first = this.wrapIf(precedenceOf(left) < (groupsRight ? level + 1 : level), left);
-    const second = this.wrapIf(precedenceOf(right) < (groupsRight ? level : level + 1), right);
-    return `${first} ${operator} ${second}`;
-  }
-
-  function(node, name = "") {
-    const excess = capturedBy(node)[MAX_CAPTURED];
-    if (excess) {
-      reject(excess, `functions share over ${MAX_CAPTURED} variables`, "Put some into a table");
+  /** Brings a variable into scope, and returns its name. A name that is taken gets a number: `key2`. */
+  declare(variable) {
+    this.localCount += 1;
+    if (this.localCount > MAX_LOCALS) {
+      const problem = `the script has over ${MAX_LOCALS} variables here`;
+      reject(variable, problem, "Put some into `do … end`");
     }
 
-    // With `...`, Lua 5.1 declares the hidden variable `arg`.
-    const scope = this.innerScope(node.hasVarargs ? 1 : 0);
-    const parameters = scope.declare(node.variables);
-    if (node.hasVarargs) parameters.push("...");
-    return `function${name}(${parameters.join(", ")})${scope.indented(node.body)}end`;
+    const taken = [...GLOBALS, "arg", ...this.namesByVariable.values()];
+    let { name } = variable;
+    for (let suffix = 2; taken.includes(name); suffix += 1) name = `${variable.name}${suffix}`;
+    this.namesByVariable.set(variable, name);
+    return name;
+  }
+}
+
+function printNode(node, scope) {
+  const code = PRINTERS[node.type](node, scope);
+  return node.label ? code + markLabel(node.label) : code;
+}
+
+/** A function of a node and its scope, for each type of node. */
+const PRINTERS = {
+  literal: printLiteral,
+  name: printName,
+  global: ({ name }) => name,
+  vararg: () => "...",
+  index: printIndex,
+  call: printCall,
+  table: ({ values }, scope) => (values.length > 0 ? `{ ${printList(values, scope)} }` : "{}"),
+  field: printField,
+  unary: printUnary,
+  binary: printBinary,
+  function: (node, scope) => `function${printDefinition(node, scope)}`,
+
+  local: printLocal,
+  assign: printAssignment,
+  run: ({ values }, scope) => printNode(values[0], scope),
+  return: ({ values }, scope) => `return ${printList(values, scope)}`.trimEnd(),
+  break: () => "break",
+  do: ({ body }, scope) => `do${printBlock(body, scope)}end`,
+  if: printIf,
+  while: printWhile,
+  repeat: printRepeat,
+  for: printFor,
+};
+
+function printLiteral({ value }) {
+  if (typeof value === "string") return `'${value.replaceAll(/[^ -~]|['\\]/g, escapeByte)}'`;
+  return value === Infinity ? "1e999" : String(value ?? "nil");
+}
+
+const escapeByte = (byte) => `\\${String(byte.charCodeAt(0)).padStart(3, "0")}`;
+
+function printName(node, { namesByVariable }) {
+  if (namesByVariable.has(node.variable)) return namesByVariable.get(node.variable);
+
+  const remedy = "Declare it in a file that main.lua requires earlier";
+  reject(node, `${node.variable.name} does not exist yet when this runs`, remedy);
+}
+
+function printIndex({ base, key }, scope) {
+  const table = printBase(base, scope);
+  return isIdentifier(key) ? `${table}.${key.value}` : `${table}[${printNode(key, scope)}]`;
+}
+
+function printCall({ base, method, values }, scope) {
+  const callee = printBase(base, scope) + (method ? `:${method}` : "");
+  return `${callee}(${printList(values, scope)})`;
+}
+
+/** Prints the expression before an index or a call. Most kinds need parentheses there: `('a'):rep(2)`. */
+function printBase(node, scope) {
+  return wrapIf(!["name", "global", "index", "call"].includes(node.type), printNode(node, scope));
+}
+
+function printField({ key, right }, scope) {
+  const left = isIdentifier(key) ? key.value : `[${printNode(key, scope)}]`;
+  return `${left} = ${printNode(right, scope)}`;
+}
+
+function isIdentifier({ value }) {
+  return typeof value === "string" && /^[a-z_]\w*$/i.test(value) && !KEYWORDS.includes(value);
+}
+
+function printUnary({ operator, right }, scope) {
+  const operand = wrapIf(precedenceOf(right) <= PRECEDENCE.get("unary"), printNode(right, scope));
+  return operator === "not" ? `not ${operand}` : operator + operand;
+}
+
+function printBinary({ left, operator, right }, scope) {
+  // An operand of the same level needs parentheses on one side only: `a - (b - c)`, but `(a ^ b) ^ c`.
+  const level = PRECEDENCE.get(operator);
+  const isRightAssociative = operator === ".." || operator === "^";
+  const minLeft = isRightAssociative ? level + 1 : level;
+  const minRight = isRightAssociative ? level : level + 1;
+
+  const first = wrapIf(precedenceOf(left) < minLeft, printNode(left, scope));
+  const second = wrapIf(precedenceOf(right) < minRight, printNode(right, scope));
+  return `${first} ${operator} ${second}`;
+}
+
+function precedenceOf({ type, operator }) {
+  return PRECEDENCE.get(type === "binary" ? operator : type) ?? LEVELS.length;
+}
+
+const wrapIf = (needsParentheses, code) => (needsParentheses ? `(${code})` : code);
+
+/**
+ * A call or `...` at the end of a list gives all its values. If it must give only one, because it is not `isOpen`, it
+ * gets parentheses. They are needless unless the place of the list `takesMore` values than are listed.
+ */
+function printList(values, scope, { takesMore = true } = {}) {
+  const last = values.at(-1);
+  const mustCut = takesMore && ["call", "vararg"].includes(last?.type) && !last.isOpen;
+
+  return values
+    .map((node, position) => wrapIf(mustCut && position === values.length - 1, printNode(node, scope)))
+    .join(", ");
+}
+
+/** Prints a function from its parameters to its `end`. */
+function printDefinition(node, scope) {
+  const excess = capturedBy(node)[MAX_CAPTURED];
+  if (excess) {
+    reject(excess, `functions share over ${MAX_CAPTURED} variables`, "Put some into a table");
   }
 
-  local({ variables, values }) {
-    const isRecursive = values[0]?.type === "function" && usedIn(values).has(variables[0]);
-    if (isRecursive) {
-      const [name] = this.declare([variables[0]]);
-      return `local ${this.function(values[0], ` ${name}`)}`;
-    }
+  // With `...`, Lua 5.1 declares the hidden variable `arg`.
+  const inner = scope.createInner(node.hasVarargs ? 1 : 0);
+  const parameters = node.variables.map((variable) => inner.declare(variable));
+  if (node.hasVarargs) parameters.push("...");
+  return `(${parameters.join(", ")})${printIndented(node.body, inner)}end`;
+}
 
-    // The values come first, because they cannot see the new variables.
-    const list = this.list(values, { takesMore: variables.length > values.length });
-    const names = this.declare(variables).join(", ");
-    return values.length > 0 ? `local ${names} = ${list}` : `local ${names}`;
+function printStatement(node, scope) {
+  // Lua would read a leading "(" as a call of the line before.
+  const code = printNode(node, scope);
+  return code.startsWith("(") ? `do ${code} end` : code;
+}
+
+function printIndented(statements, scope) {
+  const lines = statements.map((node) => `\n${printStatement(node, scope)}`).join("");
+  return `${lines.replaceAll("\n", "\n  ")}\n`;
+}
+
+const printBlock = (statements, scope) => printIndented(statements, scope.createInner());
+
+function printLocal({ variables, values }, scope) {
+  const isRecursive = values[0]?.type === "function" && usedIn(values).has(variables[0]);
+  if (isRecursive) {
+    const name = scope.declare(variables[0]);
+    return `local function ${name}${printDefinition(values[0], scope)}`;
   }
 
-  assign({ targets, values }) {
-    const takesMore = targets.length > values.length;
-    return `${this.list(targets)} = ${this.list(values, { takesMore })}`;
-  }
+  // The values come first, because they cannot see the new variables.
+  const list = printList(values, scope, { takesMore: variables.length > values.length });
+  const names = variables.map((variable) => scope.declare(variable)).join(", ");
+  return values.length > 0 ? `local ${names} = ${list}` : `local ${names}`;
+}
 
-  run = ({ values }) => this.print(values[0]);
-  return = ({ values }) => `return ${this.list(values)}`.trimEnd();
-  break = () => "break";
-  do = ({ body }) => `do${this.block(body)}end`;
-  while = ({ test, body }) => `while ${this.print(test)} do${this.block(body)}end`;
+function printAssignment({ targets, values }, scope) {
+  const takesMore = targets.length > values.length;
+  return `${printList(targets, scope)} = ${printList(values, scope, { takesMore })}`;
+}
 
-  if({ test, body, otherwise }, keyword = "if") {
-    const head = `${keyword} ${this.print(test)} then`;
-    const block = this.block(body);
-    if (otherwise.length === 1 && otherwise[0].type === "if")
-      return head + block + this.if(otherwise[0], "elseif");
-    if (otherwise.length > 0) return `${head}${block}else${this.block(otherwise)}end`;
-    return block.trim().includes("\n") ? `${head}${block}end` : `${head} ${block.trim()} end`;
-  }
+function printIf({ test, body, otherwise }, scope) {
+  const head = `if ${printNode(test, scope)} then`;
+  const block = printBlock(body, scope);
 
-  /** Without an `until`, the body runs once. */
-  repeat({ body }) {
-    if (body.at(-1)?.type !== "until") return `repeat${this.block(body)}until true`;
+  const isElseIf = otherwise.length === 1 && otherwise[0].type === "if";
+  if (isElseIf) return `${head}${block}else${printIf(otherwise[0], scope)}`;
+  if (otherwise.length > 0) return `${head}${block}else${printBlock(otherwise, scope)}end`;
 
-    // The condition sees the variables of the body.
-    const scope = this.innerScope();
-    const block = scope.indented(body.slice(0, -1));
-    const [test] = body.at(-1).values;
-    return `repeat${block}until ${scope.print(test)}`;
-  }
+  const isOneLine = !block.trim().includes("\n");
+  return isOneLine ? `${head} ${block.trim()} end` : `${head}${block}end`;
+}
 
-  for({ variables, operator, values, body }) {
-    const list = this.list(values, { takesMore: operator === "in" });
-    const scope = this.innerScope(this.localCount + HIDDEN_LOOP_LOCALS);
-    const names = scope.declare(variables).join(", ");
-    return `for ${names} ${operator} ${list} do${scope.indented(body)}end`;
-  }
+function printWhile({ test, body }, scope) {
+  return `while ${printNode(test, scope)} do${printBlock(body, scope)}end`;
+}
+
+/** Without an `until`, the body runs once. */
+function printRepeat({ body }, scope) {
+  const last = body.at(-1);
+  if (last?.type !== "until") return `repeat${printBlock(body, scope)}until true`;
+
+  // The condition sees the variables of the body.
+  const inner = scope.createInner();
+  const block = printIndented(body.slice(0, -1), inner);
+  return `repeat${block}until ${printNode(last.values[0], inner)}`;
+}
+
+function printFor({ variables, operator, values, body }, scope) {
+  const list = printList(values, scope, { takesMore: operator === "in" });
+  const inner = scope.createInner(scope.localCount + HIDDEN_LOOP_LOCALS);
+  const names = variables.map((variable) => inner.declare(variable)).join(", ");
+  return `for ${names} ${operator} ${list} do${printIndented(body, inner)}end`;
 }

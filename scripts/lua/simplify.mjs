@@ -1,5 +1,8 @@
 // Removes the waste that inlining leaves: copies of variables, constants, unused variables and tables. Each change
-// applies only if it keeps the meaning, so this step rejects nothing.
+// applies only if it keeps the meaning, so this step rejects nothing. tree.mjs describes the nodes.
+//
+//     local key, cost = given, 1      becomes      take(given)
+//     if cost > 0 then take(key) end
 
 import { fold, isConstant } from "./fold.mjs";
 import { splitTables } from "./split-tables.mjs";
@@ -24,60 +27,77 @@ export function simplify(statements) {
   const captured = new Set(
     findAll(statements, ({ type }) => type === "function").flatMap(capturedBy),
   );
-  const simpler = propagate(splitTables(statements, captured), captured);
+  const simpler = propagateCopies(splitTables(statements, captured), captured);
   return sizeOf(simpler) === sizeOf(statements) ? simpler : simplify(simpler);
 }
 
 /** Puts constants and variables in the place of their copies, folds the result, and drops unused variables. */
-function propagate(statements, captured) {
-  const assigned = assignedIn(statements);
-  const read = readIn(statements);
+function propagateCopies(statements, captured) {
+  const uses = { captured, assigned: assignedIn(statements), read: readIn(statements) };
   /** The values that replace variables. A declaration is visited before the uses of its variables. */
   const replacements = new Map();
 
-  /** Whether `value` is the same at each use of `variable`, which are all in the statements `rest`. */
-  function canReplace(variable, value, rest) {
-    if (assigned.has(variable)) return false;
-    if (value.type !== "name") return isConstant(value);
-    if (captured.has(variable) || captured.has(value.variable)) return false;
-    if (!assigned.has(value.variable)) return true;
-
-    const lastUse = rest.findLastIndex((statement) => usedIn(statement).has(variable));
-    return !assignedIn(rest.slice(0, lastUse + 1)).has(value.variable);
-  }
-
-  function simplifyLocal(node, rest) {
-    for (const [position, variable] of node.variables.entries()) {
-      const value = valueAt(node.values, position);
-      if (value && canReplace(variable, value, rest)) replacements.set(variable, value);
-    }
-
-    const isNeedless = (variable) =>
-      replacements.has(variable) || (!read.has(variable) && !assigned.has(variable));
-    const { targets, values } = dropPairs(node.variables, node.values, isNeedless);
-    return targets.length > 0 ? local(targets, values) : discard(values);
-  }
-
-  function simplifyAssignment(node) {
-    const isNeverRead = (target) => target.type === "name" && !read.has(target.variable);
-    const { targets, values } = dropPairs(node.targets, node.values, isNeverRead);
-    if (targets.length === 0) return discard(values);
-    return assign(targets, values.length > 0 ? values : [NIL]);
-  }
-
   function visit(tree) {
-    if (!Array.isArray(tree))
-      return replacements.get(tree.variable) ?? fold(mapChildren(tree, visit));
-
-    const nodes = tree.flatMap((node, position) => {
-      if (node.type === "local") return simplifyLocal(visit(node), tree.slice(position + 1));
-      if (node.type === "assign") return simplifyAssignment(visit(node));
-      return visit(node);
-    });
-    return dropUnreachable(nodes);
+    if (Array.isArray(tree)) return visitList(tree);
+    return replacements.get(tree.variable) ?? fold(mapChildren(tree, visit));
   }
 
-  return visit(statements);
+  function visitList(nodes) {
+    const results = [];
+    for (const [position, node] of nodes.entries()) {
+      const visited = visit(node);
+      if (node.type === "local") {
+        const copies = findCopies(visited, nodes.slice(position + 1), uses);
+        for (const [variable, value] of copies) replacements.set(variable, value);
+        results.push(trimDeclaration(visited, replacements, uses));
+      } else {
+        results.push(node.type === "assign" ? trimAssignment(visited, uses) : visited);
+      }
+    }
+    return dropUnreachable(results.flat());
+  }
+
+  return visitList(statements);
+}
+
+/** Returns the variables of a declaration that their values can replace in `rest`, the statements after it. */
+function findCopies(declaration, rest, uses) {
+  const copies = new Map();
+  for (const [position, variable] of declaration.variables.entries()) {
+    const value = valueAt(declaration.values, position);
+    if (value && canReplace(variable, value, rest, uses)) copies.set(variable, value);
+  }
+  return copies;
+}
+
+/** Whether `value` is still the same at each use of `variable` in the statements `rest`. */
+function canReplace(variable, value, rest, { assigned, captured }) {
+  if (assigned.has(variable)) return false;
+  if (value.type !== "name") return isConstant(value);
+
+  const original = value.variable;
+  if (captured.has(variable) || captured.has(original)) return false;
+  if (!assigned.has(original)) return true;
+
+  // The original may change, but only after the last use of its copy.
+  const lastUse = rest.findLastIndex((statement) => usedIn(statement).has(variable));
+  return !assignedIn(rest.slice(0, lastUse + 1)).has(original);
+}
+
+/** Drops the variables that are replaced or unused. */
+function trimDeclaration(node, replacements, { read, assigned }) {
+  const isNeedless = (variable) =>
+    replacements.has(variable) || (!read.has(variable) && !assigned.has(variable));
+  const { targets, values } = dropPairs(node.variables, node.values, isNeedless);
+  return targets.length > 0 ? local(targets, values) : discard(values);
+}
+
+/** Drops the variables that nothing reads. */
+function trimAssignment(node, { read }) {
+  const isNeverRead = (target) => target.type === "name" && !read.has(target.variable);
+  const { targets, values } = dropPairs(node.targets, node.values, isNeverRead);
+  if (targets.length === 0) return discard(values);
+  return assign(targets, values.length > 0 ? values : [NIL]);
 }
 
 function dropUnreachable(statements) {
@@ -115,14 +135,18 @@ function dropPairs(targets, values, isNeedless) {
 }
 
 /** Returns the variables that are read. `a = 1` does not read `a`, but `a.b = 1` does. */
-function readIn(tree, read = new Set()) {
-  walk(tree, (node) => {
+function readIn(tree) {
+  const read = new Set();
+
+  function visit(node) {
     if (node.type === "name") read.add(node.variable);
     if (node.type !== "assign") return true;
 
     const indexedTargets = node.targets.filter(({ type }) => type !== "name");
-    readIn([indexedTargets, node.values], read);
+    walk([indexedTargets, node.values], visit);
     return false;
-  });
+  }
+
+  walk(tree, visit);
   return read;
 }

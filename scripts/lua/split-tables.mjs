@@ -34,6 +34,7 @@ export function splitTables(statements, captured) {
     if (variablesByTable.has(access?.table)) {
       const variablesByKey = variablesByTable.get(access.table);
       const names = access.keys.map((key) => nameOf(variablesByKey.get(key)));
+      // `unpack(…)` is open, and stands for all its fields.
       return node.isOpen ? names : names[0];
     }
   }
@@ -49,33 +50,43 @@ function findSplittableTables(statements, captured) {
   }
 
   function visit(node) {
-    if (Array.isArray(node)) return node.forEach(visit);
-
     const write = asTableWrite(node);
-    if (write) {
-      if (write.isDeclaration && !captured.has(write.table))
-        keysByTable.set(write.table, new Set());
-      addKeys(write);
-      return visit(node.values);
-    }
-
     const access = asFieldAccess(node);
-    if (access) return addKeys(access);
 
-    // `if t` and `not t` need only the flag.
-    if (node.type === "if" && node.test.type === "name") return visit([node.body, node.otherwise]);
-    if (node.operator === "not" && node.right.type === "name") return;
-
-    // With any other use of its name, a table escapes.
-    if (node.type === "name") keysByTable.delete(node.variable);
-    visit(childrenOf(node));
+    if (write) {
+      const isCandidate = write.isDeclaration && !captured.has(write.table);
+      if (isCandidate) keysByTable.set(write.table, new Set());
+      addKeys(write);
+      visitAll(node.values);
+    } else if (access) {
+      addKeys(access);
+    } else if (node.type === "name") {
+      // With any other use of its name, a table escapes.
+      keysByTable.delete(node.variable);
+    } else {
+      visitAll(childrenWithoutFlagTest(node));
+    }
   }
 
-  visit(statements);
+  function visitAll(nodes) {
+    for (const node of nodes.flat()) visit(node);
+  }
+
+  visitAll(statements);
   return keysByTable;
 }
 
-/** Describes a statement that sets one variable to nil or to a new table. Returns undefined for any other node. */
+/** Leaves out the `t` of `if t` and `not t`, which need only the flag. */
+function childrenWithoutFlagTest(node) {
+  if (node.type === "if" && node.test.type === "name") return [node.body, node.otherwise];
+  if (node.operator === "not" && node.right.type === "name") return [];
+  return childrenOf(node);
+}
+
+/**
+ * Describes a statement that sets one variable to nil or to a new table. Returns undefined for any other node.
+ * For `local t = { a = 1 }`, that is `{ table: t, isDeclaration: true, flag: true, keys: ["a"], fieldValues: [1] }`.
+ */
 function asTableWrite({ type, variables, targets, values }) {
   if (type !== "local" && type !== "assign") return;
   const isDeclaration = type === "local";

@@ -1,19 +1,37 @@
-// The syntax tree that all steps share. Each node has a `type`, and these fields:
+// The syntax tree that all steps of the Lua linker share, and the functions that search and copy it. A `tree` is a node
+// or an array of nodes, such as a block of statements.
 //
-//     literal   value (null for nil)       local, assign   variables or targets, values
-//     name      variable                   run             values: the one call of a statement `f()`
-//     global    name                       return, until   values
-//     index     base, key                  if              test, body, otherwise
-//     call      base, method, values       while           test, body
-//     unary     operator, right            for             variables, operator ("=" or "in"), values, body
-//     binary    left, operator, right      do, repeat      body; `until` is the last statement of a `repeat`
-//     table     values                     function        variables, hasVarargs, body
-//     field     key, right                 break, vararg   none
-//
-// - A `name` points to its variable, which is an object. So code can move without capturing another variable.
-// - A node declares the variables in its `variables`. A block is an array of statements.
+// - A variable is an object `{ name, at }`, and is compared by identity. So code can move without meeting another
+//   variable of the same name. A node declares its `variables`, and a `name` node refers to its `variable`.
 // - A call or `...` gives one value, unless it `isOpen`: it ends a list, and has no parentheses.
 // - `at` is the file and line of a node.
+
+/** For each `type` of node, the fields that hold its children. The comments show its other fields. */
+const CHILD_FIELDS = {
+  literal: [], // `value`, which is null for nil
+  name: [], // `variable`
+  global: [], // `name`
+  vararg: [],
+  index: ["base", "key"], // base[key]
+  call: ["base", "values"], // base(values), or base:method(values)
+  unary: ["right"], // operator right
+  binary: ["left", "right"], // left operator right
+  table: ["values"], // { values }
+  field: ["key", "right"], // [key] = right, among the values of a table
+  function: ["body"], // `variables`, which are the parameters, and `hasVarargs`
+
+  local: ["values"], // local variables = values
+  assign: ["targets", "values"], // targets = values
+  run: ["values"], // A call as a statement. It is the only value.
+  return: ["values"],
+  break: [],
+  do: ["body"],
+  if: ["test", "body", "otherwise"],
+  while: ["test", "body"],
+  for: ["values", "body"], // for variables operator values do body end, with the operator "=" or "in"
+  repeat: ["body"],
+  until: ["values"], // The last statement in the body of a `repeat`. Its condition is the only value.
+};
 
 /** A fault in the Lua files, or Lua outside the subset of README.md. */
 export class LuaError extends Error {}
@@ -26,6 +44,7 @@ export const literal = (value) => ({ type: "literal", value });
 export const NIL = literal(null);
 export const nameOf = (variable) => ({ type: "name", variable, at: variable.at });
 export const index = (base, key) => ({ type: "index", base, key });
+export const field = (key, right) => ({ type: "field", key, right });
 export const binary = (left, operator, right) => ({ type: "binary", left, operator, right });
 export const local = (variables, values) => ({ type: "local", variables, values });
 export const assign = (targets, values) => ({ type: "assign", targets, values });
@@ -43,13 +62,9 @@ export function callOf({ type, values }) {
   return hasOneValue && values[0].type === "call" ? values[0] : undefined;
 }
 
-const CHILDREN = new Set("base key left right test targets values body otherwise".split(" "));
-
 /** Returns the nodes and the lists of nodes directly below a node. */
 export function childrenOf(node) {
-  return Object.keys(node)
-    .filter((key) => CHILDREN.has(key))
-    .map((key) => node[key]);
+  return CHILD_FIELDS[node.type].map((name) => node[name]);
 }
 
 /** Calls `visit` for each node, parents first. If it returns false, the children of that node are skipped. */
@@ -72,8 +87,9 @@ export function findAll(tree, matches) {
 /** Returns a copy of a node or a list with changed children. In a list, a node may become several. */
 export function mapChildren(tree, change) {
   if (Array.isArray(tree)) return tree.flatMap((node) => change(node));
+
   const copy = { ...tree };
-  for (const key in tree) if (CHILDREN.has(key)) copy[key] = change(tree[key]);
+  for (const name of CHILD_FIELDS[tree.type]) copy[name] = change(tree[name]);
   return copy;
 }
 
@@ -92,8 +108,8 @@ export function substitute(tree, expressions) {
 
 /** Returns a copy that declares variables of its own. */
 export function duplicate(tree) {
-  const declared = findAll(tree, (node) => node.variables).flatMap((node) => node.variables);
-  const fresh = new Map(declared.map((variable) => [variable, { ...variable }]));
+  const fresh = new Map(declaredIn(tree).map((variable) => [variable, { ...variable }]));
+
   const copy = (node) => {
     const result = mapChildren(node, copy);
     if (fresh.has(node.variable)) result.variable = fresh.get(node.variable);
@@ -103,20 +119,26 @@ export function duplicate(tree) {
   return copy(tree);
 }
 
-/** Returns the variables that are read or assigned. */
-export function usedIn(tree) {
-  return new Set(findAll(tree, (node) => node.variable).map((node) => node.variable));
+function declaredIn(tree) {
+  return findAll(tree, (node) => node.variables !== undefined).flatMap((node) => node.variables);
 }
 
+/** Returns the variables that are read or assigned. */
+export function usedIn(tree) {
+  return new Set(findAll(tree, isName).map(({ variable }) => variable));
+}
+
+/** Returns the variables that get a new value after their declaration. `a.b = 1` does not assign `a`. */
 export function assignedIn(tree) {
-  const targets = findAll(tree, (node) => node.targets).flatMap((node) => node.targets);
-  return new Set(targets.flatMap((target) => target.variable ?? []));
+  const assignments = findAll(tree, ({ type }) => type === "assign");
+  const names = assignments.flatMap(({ targets }) => targets).filter(isName);
+  return new Set(names.map(({ variable }) => variable));
 }
 
 /** Returns the variables from outside that a function uses. */
 export function capturedBy(definition) {
-  const captured = usedIn(definition);
-  for (const { variables } of findAll(definition, (node) => node.variables))
-    for (const variable of variables) captured.delete(variable);
-  return [...captured];
+  const declared = new Set(declaredIn(definition));
+  return [...usedIn(definition)].filter((variable) => !declared.has(variable));
 }
+
+const isName = ({ type }) => type === "name";
