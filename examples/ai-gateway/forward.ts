@@ -66,16 +66,21 @@ export async function forward(request: IncomingMessage, response: ServerResponse
     throw new Error(`${upstream.name} rejects the key: check its keyVariable`);
   }
 
+  // The gateway requests the usage of each chat stream, but passes it on only if the caller has requested it too.
+  const wantsUsage = isObject(body.stream_options) && body.stream_options.include_usage;
+  await relay(reply, response, { hidesUsage: isChatStream(path, body) && !wantsUsage });
+}
+
+async function relay(
+  reply: Response,
+  response: ServerResponse,
+  { hidesUsage }: { hidesUsage: boolean },
+) {
   const headers = [...reply.headers].filter(([name]) => RELAYED_HEADERS.includes(name));
   response.writeHead(reply.status, headers.flat());
 
-  // The gateway requests the usage of each chat stream, but passes it on only if the caller has requested it too.
-  const wantsUsage = isObject(body.stream_options) && body.stream_options.include_usage;
-  if (reply.body && isChatStream(path, body) && !wantsUsage) {
-    await pipeline(hideUsage(reply.body), response);
-  } else {
-    await pipeline(reply.body ?? [], response);
-  }
+  if (reply.body && hidesUsage) await pipeline(hideUsage(reply.body), response);
+  else await pipeline(reply.body ?? [], response);
 }
 
 function createLimitedFetch({ limiter, caller }: Call, upstream: Upstream) {

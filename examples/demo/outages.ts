@@ -1,7 +1,7 @@
 // The second part of the demo: sends steady traffic while Redis fails and recovers. Prints a line for each second, and
 // at the end one for each phase, which is the time between two faults.
 
-import type { CircuitState, Limiter } from "tidegate";
+import type { CircuitState, Decision, Limiter } from "tidegate";
 import type { FailingRedis } from "./failing-redis.ts";
 import { describeCircuits, describeVerdict, formatPeriod, type Period, UP } from "./report.ts";
 import { formatDuration, paint, type Screen } from "./terminal.ts";
@@ -10,6 +10,7 @@ import { DemoTally, startTraffic } from "./traffic.ts";
 
 /** The methods of FailingRedis that are called, in this order and at equal distances. */
 const FAULTS = ["kill", "revive", "freeze", "thaw"] as const;
+type Fault = (typeof FAULTS)[number];
 
 interface OutageOptions {
   readonly redis: FailingRedis;
@@ -31,22 +32,16 @@ export async function runOutages(options: OutageOptions): Promise<void> {
   const total = new DemoTally();
   const currentSecond = new PeriodRecorder();
   const currentPhase = new PeriodRecorder();
-  const phases: Period[] = [];
-  let redisState = UP;
-  /** Set from the return of Redis until its first decision. */
-  let returnedAtMs: number | undefined;
-
+  const recovery = new RecoveryWatch(announce);
   const stopTraffic = startTraffic(limiters, key, (mode, decision, timing) => {
-    for (const tally of [currentSecond.tally, currentPhase.tally, total])
+    for (const tally of [currentSecond.tally, currentPhase.tally, total]) {
       tally.add(mode, decision, timing);
-
-    if (returnedAtMs !== undefined && decision.source === "store") {
-      const recovery = formatDuration(performance.now() - returnedAtMs);
-      announce(`Redis decides again, ${recovery} after it came back.`);
-      returnedAtMs = undefined;
     }
+    recovery.observe(decision);
   });
 
+  const phases: Period[] = [];
+  let redisState = UP;
   try {
     for (let second = 1; second <= seconds; second += 1) {
       const isStopped = await within(1_000, stopped);
@@ -60,8 +55,9 @@ export async function runOutages(options: OutageOptions): Promise<void> {
 
       const description = await redis[fault]();
       phases.push(currentPhase.endPeriod(redisState));
-      redisState = fault === "kill" || fault === "freeze" ? redis.states[fault] : UP;
-      returnedAtMs = redisState === UP ? performance.now() : undefined;
+      redisState = stateAfter(fault, redis);
+      if (redisState === UP) recovery.start();
+      else recovery.cancel();
       announce(description);
     }
   } finally {
@@ -69,13 +65,21 @@ export async function runOutages(options: OutageOptions): Promise<void> {
   }
   phases.push(currentPhase.endPeriod(redisState));
 
-  const lines = phases.map((phase) => formatPeriod(`${phase.seconds.toFixed(1)} s`, phase));
-  screen.write(`\n  ${paint("bold", "Answers per second:")}\n${lines.join("\n")}\n`);
+  screen.write(describePhases(phases));
   screen.write(describeVerdict(total));
 }
 
+function describePhases(phases: readonly Period[]): string {
+  const lines = phases.map((phase) => formatPeriod(`${phase.seconds.toFixed(1)} s`, phase));
+  return `\n  ${paint("bold", "Answers per second:")}\n${lines.join("\n")}\n`;
+}
+
+function stateAfter(fault: Fault, redis: FailingRedis): string {
+  return fault === "kill" || fault === "freeze" ? redis.states[fault] : UP;
+}
+
 /** Returns the fault that is due after this second, if there is one. */
-function findFault(second: number, totalSeconds: number) {
+function findFault(second: number, totalSeconds: number): Fault | undefined {
   const phaseCount = FAULTS.length + 1;
   return FAULTS.find(
     (_, index) => Math.round(((index + 1) * totalSeconds) / phaseCount) === second,
@@ -95,5 +99,31 @@ class PeriodRecorder {
     this.tally = new DemoTally();
     this.#startMs = nowMs;
     return period;
+  }
+}
+
+/** Announces the time from the return of Redis to its first decision. */
+class RecoveryWatch {
+  readonly #announce: (sentence: string) => void;
+  #returnedAtMs: number | undefined;
+
+  constructor(announce: (sentence: string) => void) {
+    this.#announce = announce;
+  }
+
+  start(): void {
+    this.#returnedAtMs = performance.now();
+  }
+
+  cancel(): void {
+    this.#returnedAtMs = undefined;
+  }
+
+  observe({ source }: Decision): void {
+    if (this.#returnedAtMs === undefined || source !== "store") return;
+
+    const duration = formatDuration(performance.now() - this.#returnedAtMs);
+    this.#announce(`Redis decides again, ${duration} after it came back.`);
+    this.#returnedAtMs = undefined;
   }
 }

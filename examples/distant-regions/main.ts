@@ -4,7 +4,8 @@ import { once } from "node:events";
 import { type AddressInfo, connect, createServer, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { tokenBucket } from "tidegate";
-import { createKeys, describeAllowed, describeSources, startNode } from "../nodes/start-node.ts";
+import { describeAllowed, describeSources } from "../nodes/outcomes.ts";
+import { createKeys, startNode } from "../nodes/start-node.ts";
 import { startRedis } from "../nodes/start-redis.ts";
 
 const ROUND_TRIPS_MS = { Virginia: 2, "São Paulo": 120, Tokyo: 250 };

@@ -4,13 +4,8 @@ import { randomUUID } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { tokenBucket } from "tidegate";
 import { freePort } from "../demo/failing-redis.ts";
-import {
-  countAllowed,
-  describeAllowed,
-  describeTrouble,
-  sendToEach,
-  startNode,
-} from "../nodes/start-node.ts";
+import { countAllowed, describeAllowed, describeTrouble } from "../nodes/outcomes.ts";
+import { sendToEach, startNode } from "../nodes/start-node.ts";
 
 const LIMIT = 100;
 /** A bot gets some extra requests while the counts travel between the nodes. */

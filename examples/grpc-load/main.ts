@@ -5,7 +5,8 @@ import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { tokenBucket } from "tidegate";
 import { createConfiguration, startService } from "tidegate-server";
-import { createKeys, describeAllowed, describeTimes } from "../nodes/start-node.ts";
+import { describeAllowed, describeTimes } from "../nodes/outcomes.ts";
+import { createKeys } from "../nodes/start-node.ts";
 import { type CheckLimit, createClient } from "./client.ts";
 
 const SECONDS = 10;

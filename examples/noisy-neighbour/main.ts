@@ -1,13 +1,8 @@
 // One tenant floods five nodes. Redis gives it exactly its limit, and the others do not notice.
 
 import { fixedWindow } from "tidegate";
-import {
-  createKeys,
-  describeAllowed,
-  describeTimes,
-  sendToEach,
-  startNode,
-} from "../nodes/start-node.ts";
+import { describeAllowed, describeTimes } from "../nodes/outcomes.ts";
+import { createKeys, sendToEach, startNode } from "../nodes/start-node.ts";
 import { startRedis } from "../nodes/start-redis.ts";
 
 const policy = {

@@ -6,13 +6,11 @@ import { Redis } from "ioredis";
 import { tokenBucket } from "tidegate";
 import {
   countAllowed,
-  createKeys,
   describeAllowed,
   describeTimes,
   describeTrouble,
-  sendToEach,
-  startNode,
-} from "../nodes/start-node.ts";
+} from "../nodes/outcomes.ts";
+import { createKeys, sendToEach, startNode } from "../nodes/start-node.ts";
 import { startRedis } from "../nodes/start-redis.ts";
 
 const policy = {

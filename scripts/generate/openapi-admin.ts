@@ -1,7 +1,19 @@
 // Writes the OpenAPI document of the admin API from its routes.
 
-import { ADMIN_ROUTES, type AdminRoute } from "../../packages/server/src/frontends/admin/admin-routes.ts";
-import { Components, type Json, json, LICENSE, problemResponses, referToProblems, SECURITY_SCHEMES, securityOf } from "./openapi-components.ts";
+import {
+  ADMIN_ROUTES,
+  type AdminRoute,
+} from "../../packages/server/src/frontends/admin/admin-routes.ts";
+import {
+  Components,
+  type Json,
+  json,
+  LICENSE,
+  problemResponses,
+  referToProblems,
+  SECURITY_SCHEMES,
+  securityOf,
+} from "./openapi-components.ts";
 
 /** The statuses of the problems that an operation may report, by the kind of operation. */
 const ADMIN_PROBLEMS = {
@@ -63,4 +75,3 @@ function adminOperations(
   }
   return operations;
 }
-

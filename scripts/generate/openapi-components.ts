@@ -22,7 +22,9 @@ export const SECURITY_SCHEMES = {
   },
 };
 
-export const json = (schema: Json, example?: unknown) => ({ "application/json": { schema, example } });
+export const json = (schema: Json, example?: unknown) => ({
+  "application/json": { schema, example },
+});
 
 /** Returns the shared responses for problems with these statuses, by the names that referToProblems() uses. */
 export function problemResponses(statuses: readonly number[], components: Components): Json {

@@ -1,7 +1,16 @@
 // Writes the OpenAPI document of the service's HTTP port from its routes.
 
 import { readiness } from "../../packages/server/src/node/resources.ts";
-import { Components, type Json, json, LICENSE, problemResponses, referToProblems, SECURITY_SCHEMES, securityOf } from "./openapi-components.ts";
+import {
+  Components,
+  type Json,
+  json,
+  LICENSE,
+  problemResponses,
+  referToProblems,
+  SECURITY_SCHEMES,
+  securityOf,
+} from "./openapi-components.ts";
 import { type RouteExample, recordExamples } from "./openapi-examples.ts";
 
 const DRAFT = "draft-ietf-httpapi-ratelimit-headers-11";
@@ -123,4 +132,3 @@ function servicePaths(components: Components): Json {
     ),
   };
 }
-

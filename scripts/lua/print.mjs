@@ -169,7 +169,9 @@ function printList(values, scope, { takesMore = true } = {}) {
   const mustCut = takesMore && ["call", "vararg"].includes(last?.type) && !last.isOpen;
 
   return values
-    .map((node, position) => wrapIf(mustCut && position === values.length - 1, printNode(node, scope)))
+    .map((node, position) =>
+      wrapIf(mustCut && position === values.length - 1, printNode(node, scope)),
+    )
     .join(", ");
 }
 

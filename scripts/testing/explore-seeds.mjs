@@ -24,7 +24,7 @@ if (files.length === 0) {
 console.log(`${files.length} files have random tests. No file starts after ${minutes} min.`);
 const failures = [];
 const ranAtFullSize = new Set();
-for (const { paths, full } of drawRuns()) {
+for (const { paths, full } of drawRuns(files)) {
   if (performance.now() > minutes * 60_000) break;
   failures.push(...(await runWithNewSeed(paths, full)));
   if (full) for (const path of paths) ranAtFullSize.add(path);
@@ -35,15 +35,15 @@ for (const failure of failures) printFailure(failure);
 process.exit(failures.length === 0 ? 0 : 1);
 
 /** Each file runs at its small size first, so that a short time reaches all. Rounds at full size follow without end. */
-function* drawRuns() {
-  for (const paths of drawGroups()) yield { paths, full: false };
+function* drawRuns(files) {
+  for (const paths of drawGroups(files)) yield { paths, full: false };
   while (true) {
-    for (const paths of drawGroups()) yield { paths, full: true };
+    for (const paths of drawGroups(files)) yield { paths, full: true };
   }
 }
 
 /** Divides all files into groups, in a random order. */
-function* drawGroups() {
+function* drawGroups(files) {
   const remaining = [...files];
   while (remaining.length > 0) {
     const group = [];

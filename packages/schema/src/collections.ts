@@ -1,8 +1,9 @@
 // Schemas of maps and lists. They report all their problems. A key without a value, such as `overrides:` with only
-// comments below it, is an empty map or list.
+// comments below it, is an empty map or list. A section is a map with known keys, and its entries are their schemas.
 
 import { unknownKey } from "tidegate/internal/options";
 import * as v from "valibot";
+import { isOptional, optional } from "./entries.ts";
 import {
   type OutputOf,
   parse,
@@ -22,44 +23,6 @@ export type SectionOf<E extends Entries> = OutputOf<v.StrictObjectSchema<E, unde
 /** A schema of a map with known keys. */
 export type Section<E extends Entries> = Schema<SectionOf<E>> & { readonly entries: E };
 
-/** The documentation of an entry. */
-export interface Notes {
-  /** In Markdown, with links from the folder `docs`. */
-  readonly description?: string;
-  /** The default in words, if the schema does not fill it in. */
-  readonly otherwise?: string;
-  /** The environment variable that overrides the entry, if its name does not follow from the path. */
-  readonly variable?: string;
-  /** Whether a running service applies changes of the entry. Others need a restart. */
-  readonly reloads?: boolean;
-}
-
-/** An entry that may be left out. Its `default` is written as in a file, such as "10s". */
-export function optional<S extends Schema>(
-  schema: S,
-  notes: Notes & { readonly default: unknown },
-): v.ExactOptionalSchema<S, NonNullable<unknown>>;
-export function optional<S extends Schema>(
-  schema: S,
-  notes?: Notes,
-): v.ExactOptionalSchema<S, undefined>;
-export function optional(schema: Schema, notes: Notes & { readonly default?: unknown } = {}) {
-  const { default: defaultValue, ...rest } = notes;
-  return v.pipe(v.exactOptional(schema, defaultValue), v.metadata(rest)) as Schema;
-}
-
-/** A required entry with its description. */
-export function described<S extends Schema>(schema: S, description: string): S {
-  return v.pipe(schema, v.metadata({ description })) as Schema as S;
-}
-
-/** Returns the notes of an entry, and the keywords of its value. */
-export function notesOf(schema: Schema): Notes & Readonly<Record<string, unknown>> {
-  const { wrapped } = schema as { wrapped?: Schema };
-  const inherited = wrapped ? notesOf(wrapped) : {};
-  return { ...inherited, ...v.getMetadata(schema) };
-}
-
 /**
  * A map with known keys. It reports each unknown key, with the one that may be meant.
  * @param example a valid map, for messages.
@@ -76,7 +39,8 @@ export function section<E extends Entries>(entries: E, example: string): Section
     const output: Record<string, unknown> = {};
     let isValid = true;
     for (const [key, entry] of Object.entries(entries)) {
-      const value = readEntry(entry, key, given[key], report);
+      const read = isOptional(entry) ? readOptional : readRequired;
+      const value = read(entry, key, given[key], report);
       if (value !== undefined) output[key] = value;
       else if (!isOptional(entry)) isValid = false;
     }
@@ -84,23 +48,19 @@ export function section<E extends Entries>(entries: E, example: string): Section
   });
 }
 
-function isOptional(entry: Schema): boolean {
-  return entry.type === "exact_optional";
-}
-
-/** An optional entry that is absent or invalid gets its default. */
-function readEntry(entry: Schema, key: string, input: unknown, report: ReportProblem): unknown {
-  if (input === undefined && !isOptional(entry)) return reportMissing(entry, key, report);
-
+/** An entry that is absent or invalid gets its default. */
+function readOptional(entry: Schema, key: string, input: unknown, report: ReportProblem): unknown {
   const value = input === undefined ? undefined : parsePart(entry, input, report, [key]);
-  if (value !== undefined || !isOptional(entry)) return value;
+  if (value !== undefined) return value;
 
   const defaultValue: unknown = v.getDefault(entry);
   return defaultValue === undefined ? undefined : parse(entry, defaultValue).value;
 }
 
-/** Returns undefined, unless the schema has a stand-in for invalid values. */
-function reportMissing(entry: Schema, key: string, report: ReportProblem): unknown {
+/** An entry that is absent or invalid gives undefined, unless its schema has a stand-in for invalid values. */
+function readRequired(entry: Schema, key: string, input: unknown, report: ReportProblem): unknown {
+  if (input !== undefined) return parsePart(entry, input, report, [key]);
+
   // The schema's complaint about `undefined` describes the values that it expects.
   const { value, problems } = parse(entry, undefined);
   const expected = problems[0]?.expected ?? "a value";

@@ -1,21 +1,18 @@
 // The entry point "tidegate-schema": building blocks over valibot, and the schemas of limits and policies.
 
 export {
-  described,
   type Entries,
   either,
   list,
-  type Notes,
   named,
-  notesOf,
   oneOrMany,
-  optional,
   recursive,
   type Section,
   type SectionOf,
   section,
   variant,
 } from "./collections.ts";
+export { described, type Notes, notesOf, optional } from "./entries.ts";
 export {
   type FileProblem,
   formatProblem,

@@ -7,7 +7,8 @@ import {
   MAX_LIMITS,
   validateLimit,
 } from "tidegate/internal/options";
-import { described, list, optional, section, variant } from "./collections.ts";
+import { list, section, variant } from "./collections.ts";
+import { described, optional } from "./entries.ts";
 import { attempt, convert, type Schema } from "./parse.ts";
 import { type Check, checked, checkedText, withUnit, word } from "./values.ts";
 

@@ -15,9 +15,10 @@ import {
   validateName,
   validateOverride,
 } from "tidegate/internal/options";
-import { described, list, named, optional, section } from "./collections.ts";
+import { list, named, section } from "./collections.ts";
+import { described, optional } from "./entries.ts";
 import { asWritten, LIMIT_EXAMPLE, limits } from "./limits.ts";
-import { attempt, refine, type Schema, type SchemaProblem } from "./parse.ts";
+import { attempt, type ReportProblem, refine, type Schema, type SchemaProblem } from "./parse.ts";
 import { checkLimitsAndOverrides, checkOption } from "./policy-checks.ts";
 import { checked, checkedText, flag, text, whole, withUnit, word } from "./values.ts";
 
@@ -75,17 +76,24 @@ export const override: Schema<OverrideOptions> = refine(
 
 const overrides = refine(
   list(override, `a list of overrides such as [${OVERRIDE_EXAMPLE}]`),
-  (all, report) => {
-    const indexes = new Map<string, number>();
-    for (const [index, { key }] of all.entries()) {
-      // Two spellings of one IP range are the same key.
-      const first = indexes.get(canonicalKey(key));
-      const wrong = `${show(key)} is written twice`;
-      if (first === undefined) indexes.set(canonicalKey(key), index);
-      else report({ path: [index, "key"], wrong, repeats: [first, "key"] });
-    }
-  },
+  reportRepeatedKeys,
 );
+
+function reportRepeatedKeys(all: readonly OverrideOptions[], report: ReportProblem): void {
+  const firstIndexByKey = new Map<string, number>();
+
+  for (const [index, { key }] of all.entries()) {
+    // Two spellings of one IP range are the same key.
+    const canonical = canonicalKey(key);
+    const first = firstIndexByKey.get(canonical);
+    if (first === undefined) {
+      firstIndexByKey.set(canonical, index);
+    } else {
+      const wrong = `${show(key)} is written twice`;
+      report({ path: [index, "key"], wrong, repeats: [first, "key"] });
+    }
+  }
+}
 
 /** The name of a new policy or plan. */
 export const policyName: Schema<string> = checkedText(validateName, {

@@ -2,7 +2,7 @@
 // policies and throws at the first problem. The reader of a file wants all problems, each at its line. So these
 // functions give the library one piece at a time, inside an otherwise valid policy.
 
-import { fixedWindow, type OverrideOptions, type PolicyOptions } from "tidegate";
+import { fixedWindow, type PolicyOptions } from "tidegate";
 import {
   type CompiledPolicy,
   compilePolicy,
@@ -11,7 +11,7 @@ import {
   effectText,
 } from "tidegate/internal/options";
 import { asWritten } from "./limits.ts";
-import { attempt, type Path, type ReportProblem } from "./parse.ts";
+import { attempt, type Path, type ReportProblem, type SchemaProblem } from "./parse.ts";
 
 const STAND_IN_NAME = "p";
 const STAND_IN_LIMITS = [fixedWindow({ limit: 1, window: "1s" })];
@@ -29,16 +29,12 @@ export function checkLimitsAndOverrides(
   report: ReportProblem,
   isWrong: (path: Path) => boolean,
 ): void {
-  const isValidWith = (chosen: OverrideOptions[], toPath: (libraryPath: Path) => Path) => {
-    const compiled = attempt(
-      () => compileWithoutNode(STAND_IN_NAME, { limits, plans, overrides: chosen }),
-      (problem) => report({ ...problem, path: toPath(problem.path) }),
-    );
-    return compiled !== undefined;
-  };
-
-  const areLimitsValid = isValidWith([], pathInPolicy);
-  if (!areLimitsValid || isWrong(["plans"])) return;
+  const problemOfLimits = findProblem({ limits, plans, overrides: [] });
+  if (problemOfLimits) {
+    report({ ...problemOfLimits, path: pathInPolicy(problemOfLimits.path) });
+    return;
+  }
+  if (isWrong(["plans"])) return;
 
   // Many overrides differ only in their key. One of them is enough to show that their effect is valid.
   const validEffects = new Set<string>();
@@ -46,13 +42,21 @@ export function checkLimitsAndOverrides(
     const effect = effectText(override);
     if (!effect || validEffects.has(effect)) continue;
 
-    const isValid = isValidWith([override], (path) => [
-      "overrides",
-      index,
-      ...pathInOverride(path),
-    ]);
-    if (isValid) validEffects.add(effect);
+    const problem = findProblem({ limits, plans, overrides: [override] });
+    if (problem)
+      report({ ...problem, path: ["overrides", index, ...pathInOverride(problem.path)] });
+    else validEffects.add(effect);
   }
+}
+
+/** Returns the first problem that the library has with a policy. Its path starts with `["policies", name]`. */
+function findProblem(options: PolicyOptions): SchemaProblem | undefined {
+  const problems: SchemaProblem[] = [];
+  attempt(
+    () => compileWithoutNode(STAND_IN_NAME, options),
+    (problem) => problems.push(problem),
+  );
+  return problems[0];
 }
 
 /**

@@ -1,10 +1,18 @@
 // Converts a YAML tree to plain data. With aliases, a small file can stand for a huge or endless tree. So each key and
 // value is paid for from a budget, as if every alias were written out.
+//
+// Some maps are lenient: they may inherit the entries of other maps, their bases, by a merge key (`<<: *defaults`).
 
 import { describeProblem } from "tidegate/internal/options";
 import type { Path } from "./parse.ts";
 import type { YamlSource } from "./yaml-source.ts";
-import { type NodeId, ROOT, type YamlEntries, type YamlTree } from "./yaml-tree.ts";
+import {
+  type NodeId,
+  ROOT,
+  type SkippedKey,
+  type YamlEntries,
+  type YamlTree,
+} from "./yaml-tree.ts";
 
 /** Enough for 32 levels of Envoy's descriptors, each with a map and a list. */
 const MAX_DEPTH = 72;
@@ -121,41 +129,48 @@ class YamlConverter {
   }
 
   #collectMapEntries(map: NodeId, path: Path): YamlEntries {
-    const written = this.#listWrittenEntries(map, path);
-    this.#budget.pay(written.size, map, path);
+    const { entries, skipped } = this.#tree.readMap(map);
+    for (const key of skipped) this.#reportSkipped(key, path);
+
+    this.#budget.pay(entries.size, map, path);
     if (this.#budget.isExceeded) return new Map();
 
-    const merge = written.get(MERGE_KEY);
-    written.delete(MERGE_KEY);
-    if (!this.#options.isLenient?.(path)) {
-      if (merge) {
-        this.#report(
-          merge.key,
-          "<< is a merge key, which YAML 1.2 does not have: write the keys out",
-        );
-      }
-      return written;
-    }
-
-    const inherited = merge ? this.#collectInherited(merge.value, path) : [];
-    const merged = new Map([...inherited, ...written]);
-    for (const [name, { value }] of merged) {
-      if (this.#tree.readScalar(value) === null) merged.delete(name);
-    }
+    if (!this.#options.isLenient?.(path)) return this.#rejectMergeKey(entries);
+    const merged = this.#resolveMergeKey(entries, path);
     this.#mergedEntries.set(map, merged);
     return merged;
   }
 
-  #listWrittenEntries(map: NodeId, path: Path): YamlEntries {
-    return this.#tree.listEntries(map, (key, repeated) => {
-      if (repeated === undefined) {
-        this.#report(key, "a key must be a string, and not a map, a list or an alias");
-        return;
-      }
-      const { line } = this.#source.positionAt(this.#tree.offsetOf(repeated.first));
-      const wrong = `is written twice, first in line ${line}`;
-      this.#report(key, describeProblem({ path: [...path, repeated.name], wrong }));
-    });
+  #reportSkipped(skipped: SkippedKey, path: Path): void {
+    if (skipped.reason === "not-a-string") {
+      this.#report(skipped.key, "a key must be a string, and not a map, a list or an alias");
+      return;
+    }
+
+    const { line } = this.#source.positionAt(this.#tree.offsetOf(skipped.first));
+    const wrong = `is written twice, first in line ${line}`;
+    this.#report(skipped.key, describeProblem({ path: [...path, skipped.name], wrong }));
+  }
+
+  /** Returns the other entries of a map that is not lenient. */
+  #rejectMergeKey(entries: YamlEntries): YamlEntries {
+    const merge = entries.get(MERGE_KEY);
+    if (merge === undefined) return entries;
+
+    this.#report(merge.key, "<< is a merge key, which YAML 1.2 does not have: write the keys out");
+    return new Map(withoutMergeKey(entries));
+  }
+
+  /** Returns the inherited and the written entries of a lenient map, except for those without a value. */
+  #resolveMergeKey(entries: YamlEntries, path: Path): YamlEntries {
+    const merge = entries.get(MERGE_KEY);
+    const inherited = merge ? this.#collectInherited(merge.value, path) : [];
+
+    const merged = new Map([...inherited, ...withoutMergeKey(entries)]);
+    for (const [name, { value }] of merged) {
+      if (this.#tree.readScalar(value) === null) merged.delete(name);
+    }
+    return merged;
   }
 
   /** @param bases the value of a merge key: a map, or a list of maps in which the earlier ones win. */
@@ -184,4 +199,8 @@ class YamlConverter {
   #report(node: NodeId, message: string): void {
     this.#source.report(this.#tree.offsetOf(node), message);
   }
+}
+
+function withoutMergeKey(entries: YamlEntries) {
+  return [...entries].filter(([name]) => name !== MERGE_KEY);
 }

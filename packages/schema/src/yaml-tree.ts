@@ -9,6 +9,7 @@
 import { CORE_SCHEMA, EVENT_ID, type Event, getScalarValue, SCALAR_STYLE } from "js-yaml";
 import { redactText } from "tidegate/internal/options";
 import { Unquoted } from "./values.ts";
+import { findOffset, NO_OFFSET } from "./yaml-offsets.ts";
 import type { YamlSource } from "./yaml-source.ts";
 
 /** The index of a node's first event. */
@@ -23,15 +24,18 @@ export interface YamlEntry {
 /** By the name of the key, or by the index in a list. */
 export type YamlEntries = Map<string | number, YamlEntry>;
 
+/** A key of a map that gives no entry. */
+export type SkippedKey =
+  | { readonly reason: "not-a-string"; readonly key: NodeId }
+  | {
+      readonly reason: "repeated";
+      readonly key: NodeId;
+      readonly name: string;
+      readonly first: NodeId;
+    };
+
 export const DOCUMENT: NodeId = 0;
 export const ROOT: NodeId = 1;
-
-/** js-yaml's offset for something that is not in the text, such as an empty value or a missing tag. */
-const NO_OFFSET = -1;
-
-/** The end of a key: perhaps a closing quote, then a colon and spaces. It is searched in a few characters only. */
-const KEY_END = /^["']?: */;
-const MAX_KEY_END_LENGTH = 9;
 
 export class YamlTree {
   readonly #source: YamlSource;
@@ -89,56 +93,53 @@ export class YamlTree {
     return value === null || typeof value === "string" ? value : new Unquoted(value, text);
   }
 
-  /**
-   * Returns the entries of a map or a list. It skips keys that are repeated or are not strings.
-   * @param onSkipped receives such a key; for a repeated one also its name and its first occurrence.
-   */
-  listEntries(
-    node: NodeId,
-    onSkipped?: (key: NodeId, repeated?: { name: string | number; first: NodeId }) => void,
-  ): YamlEntries {
-    const entries: YamlEntries = new Map();
-    const isMap = this.isMap(node);
-    const closingEvent = this.#endOf(node) - 1;
+  /** Returns the entries of a map or a list. A scalar has none. */
+  listEntries(node: NodeId): YamlEntries {
+    if (this.isMap(node)) return this.readMap(node).entries;
 
-    let key = node + 1;
-    while (key < closingEvent) {
-      // In a map, the value follows the content of its key.
-      const value = isMap ? this.#endOf(key) : key;
-      const name = isMap ? this.#readKey(key) : entries.size;
-      if (name === undefined) {
-        onSkipped?.(key);
-      } else if (entries.has(name)) {
-        onSkipped?.(key, { name, first: entries.get(name)!.key });
-      } else {
-        entries.set(name, { key, value: this.#aliasTargets.get(value) ?? value });
-      }
-      key = this.#endOf(value);
+    const entries: YamlEntries = new Map();
+    for (const item of this.#listChildren(node)) {
+      entries.set(entries.size, { key: item, value: this.#resolveAlias(item) });
     }
     return entries;
   }
 
-  /** Returns the offset of a node in the text, including the star of an alias and the opening quote of a string. */
-  offsetOf(node: NodeId): number {
-    const event = this.#events[node];
-    if (event === undefined) return 0;
-    if (event.type === EVENT_ID.ALIAS) return event.anchorStart - 1;
-    if (event.type !== EVENT_ID.SCALAR) return "start" in event ? event.start : 0;
-    if (event.valueStart === NO_OFFSET) return this.#offsetOfEmptyValue(node);
+  /** Returns the entries of a map, and the keys that it has skipped. */
+  readMap(map: NodeId): { entries: YamlEntries; skipped: SkippedKey[] } {
+    const entries: YamlEntries = new Map();
+    const skipped: SkippedKey[] = [];
 
-    const isQuoted =
-      event.style === SCALAR_STYLE.SINGLE_QUOTED || event.style === SCALAR_STYLE.DOUBLE_QUOTED;
-    return isQuoted ? event.valueStart - 1 : event.valueStart;
+    const keys = this.#listChildren(map).filter((_, position) => position % 2 === 0);
+    for (const key of keys) {
+      const name = this.#readKey(key);
+      if (name === undefined) {
+        skipped.push({ reason: "not-a-string", key });
+        continue;
+      }
+
+      const earlier = entries.get(name);
+      if (earlier) skipped.push({ reason: "repeated", key, name, first: earlier.key });
+      else entries.set(name, { key, value: this.#resolveAlias(this.#endOf(key)) });
+    }
+    return { entries, skipped };
   }
 
-  /** An empty value has no offset of its own. It stands behind the colon of its key, or else at the node before it. */
-  #offsetOfEmptyValue(node: NodeId): number {
-    let before = node;
-    while (before > 0 && lastOffsetOf(this.#events[before]!) === NO_OFFSET) before -= 1;
+  /** Each child begins at the end of the one before it. */
+  #listChildren(node: NodeId): NodeId[] {
+    const children: NodeId[] = [];
+    const closingEvent = this.#endOf(node) - 1;
+    for (let child = node + 1; child < closingEvent; child = this.#endOf(child))
+      children.push(child);
+    return children;
+  }
 
-    const offset = Math.max(0, lastOffsetOf(this.#events[before]!));
-    const keyEnd = KEY_END.exec(this.#source.text.slice(offset, offset + MAX_KEY_END_LENGTH));
-    return keyEnd ? offset + keyEnd[0].length : this.offsetOf(before);
+  #resolveAlias(node: NodeId): NodeId {
+    return this.#aliasTargets.get(node) ?? node;
+  }
+
+  /** Returns the offset of a node in the text. */
+  offsetOf(node: NodeId): number {
+    return findOffset(this.#source.text, this.#events, node);
   }
 
   #endOf(node: NodeId): number {
@@ -179,12 +180,6 @@ function findEnds(events: readonly Event[]): Int32Array {
     else if (type !== EVENT_ID.SCALAR && type !== EVENT_ID.ALIAS) open.push(index);
   }
   return ends;
-}
-
-/** Returns the end of a scalar or the start of a map or list. */
-function lastOffsetOf(event: Event): number {
-  if ("valueEnd" in event) return event.valueEnd;
-  return "start" in event ? event.start : NO_OFFSET;
 }
 
 /** True for an anchored node (`&name`), and also for an alias (`*name`). */

@@ -28,10 +28,8 @@ export class YamlFile {
   readonly problems: FileProblem[];
   readonly #source: YamlSource;
   readonly #tree: YamlTree | undefined;
-  /** The entries of the maps that may have inherited some by a merge key. */
-  readonly #mergedEntries: ReadonlyMap<NodeId, YamlEntries> = new Map();
-  /** The entries of the maps and lists on the way to earlier problems. */
-  readonly #cachedEntries = new Map<NodeId, YamlEntries>();
+  /** A cache for findPosition(). It starts with the maps that may have inherited entries, which the tree lacks. */
+  readonly #entriesByNode = new Map<NodeId, YamlEntries>();
 
   /** @param name of the file, for its positions. */
   constructor(name: string, bytes: Uint8Array, options: YamlOptions) {
@@ -42,7 +40,7 @@ export class YamlFile {
 
     const { data, mergedEntries } = convertTree(this.#source, this.#tree, options);
     this.data = data;
-    this.#mergedEntries = mergedEntries;
+    this.#entriesByNode = new Map(mergedEntries);
   }
 
   /** Returns a problem of `data` with its message, and with the position of `at`. */
@@ -61,18 +59,18 @@ export class YamlFile {
     let parent = ROOT;
     let found = ROOT;
     for (const name of path) {
-      const entries =
-        this.#mergedEntries.get(parent) ??
-        this.#cachedEntries.get(parent) ??
-        tree.listEntries(parent);
-      this.#cachedEntries.set(parent, entries);
-
-      const entry = entries.get(name);
+      const entry = this.#getEntries(tree, parent).get(name);
       if (entry === undefined) break;
       found = atKey ? entry.key : entry.value;
       parent = entry.value;
     }
     return this.#source.positionAt(tree.offsetOf(found));
+  }
+
+  #getEntries(tree: YamlTree, node: NodeId): YamlEntries {
+    const entries = this.#entriesByNode.get(node) ?? tree.listEntries(node);
+    this.#entriesByNode.set(node, entries);
+    return entries;
   }
 }
 

@@ -5,6 +5,8 @@ export const MINUTE_MS = 60 * SECOND_MS;
 const HOUR_MS = 60 * MINUTE_MS;
 const DAY_MS = 24 * HOUR_MS;
 
+export const toSeconds = (iso: string) => Date.parse(iso) / SECOND_MS;
+
 /** Formats 12345 as "12,345". */
 export const formatExact = new Intl.NumberFormat("en").format;
 

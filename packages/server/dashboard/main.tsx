@@ -74,10 +74,11 @@ function Dashboard() {
   );
 }
 
-/** The key differs after this tab has saved a change, or if the status shows other policies or revisions. */
+/** Pages load their data again whenever this text changes, which it does if the configuration may have changed. */
 function createRefreshKey(status: ServiceStatus | undefined, savedChange: ChangeEntry | undefined) {
-  const revisions = new Set(status?.nodes.map((node) => `${node.revision} ${node.fileHash}`));
-  return [savedChange?.id, status?.traffic.length, ...revisions].sort().join();
+  const policyCount = status?.traffic.length;
+  const nodeRevisions = new Set(status?.nodes.map((node) => `${node.revision} ${node.fileHash}`));
+  return [savedChange?.id, policyCount, ...[...nodeRevisions].sort()].join();
 }
 
 /** Returns the fragment of the URL. After a navigation, the keyboard continues at the top of the new page. */

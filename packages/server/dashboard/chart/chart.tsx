@@ -5,9 +5,9 @@ import uPlot from "uplot";
 import type { History } from "../../src/node/history-resources.ts";
 import { formatShort } from "../format.ts";
 import { currentRange } from "../time-range.ts";
-import { type ChartData, computeChartData } from "./chart-data.ts";
+import { type ChartData, computeChartData, type PlotSetup } from "./chart-data.ts";
 import type { Line } from "./lines.ts";
-import { createPlotOptions, type PlotSetup } from "./plot-options.ts";
+import { createPlotOptions } from "./plot-options.ts";
 
 const DARK_MODE = matchMedia("(prefers-color-scheme: dark)");
 const HEIGHT_PX = 200;
@@ -41,41 +41,57 @@ function explainEmptyChart(history: History | undefined) {
 /** Owns an instance of uPlot, and passes it the data of each render. */
 function Plot({ title, setup, data }: { title: string; setup: PlotSetup; data: ChartData }) {
   const container = useRef<HTMLDivElement>(null);
-  const plot = useRef<uPlot | undefined>(undefined);
-  // The callbacks of the instance outlive this render, so they read the data from a ref.
-  const latestData = useRef(data);
-  latestData.current = data;
-
-  useLayoutEffect(() => plot.current?.setData(toAlignedData(data)));
+  const plot = useRef<MountedPlot | undefined>(undefined);
 
   useLayoutEffect(() => {
-    const parent = container.current as HTMLElement;
-    const size = () => ({
-      width: parent.clientWidth,
-      height: setup.isSmall ? SMALL_HEIGHT_PX : HEIGHT_PX,
-    });
-    const options = createPlotOptions(setup, () => latestData.current);
-    const instance = new uPlot({ ...size(), ...options }, toAlignedData(data), parent);
-    plot.current = instance;
-
-    // A resize inside the observer's callback would trigger the observer again.
-    const observer = new ResizeObserver(() =>
-      requestAnimationFrame(() => plot.current?.setSize(size())),
-    );
-    observer.observe(parent);
-    const redraw = () => instance.redraw();
-    DARK_MODE.addEventListener("change", redraw);
-
-    return () => {
-      DARK_MODE.removeEventListener("change", redraw);
-      observer.disconnect();
-      instance.destroy();
-      plot.current = undefined;
-    };
-  }, []);
+    if (plot.current) plot.current.update(data);
+    else plot.current = mountPlot(container.current as HTMLElement, setup, data);
+  });
+  useLayoutEffect(() => () => plot.current?.destroy(), []);
 
   const label = `${title}, at most: ${describePeaks(setup.lines, data)}`;
   return <div class="chart" ref={container} role="img" aria-label={label} />;
+}
+
+interface MountedPlot {
+  update(data: ChartData): void;
+  destroy(): void;
+}
+
+/** Draws a chart into `parent`. It follows the width of that element, and the colour scheme of the browser. */
+function mountPlot(parent: HTMLElement, setup: PlotSetup, initialData: ChartData): MountedPlot {
+  let data = initialData;
+  let isDestroyed = false;
+
+  const size = () => ({
+    width: parent.clientWidth,
+    height: setup.isSmall ? SMALL_HEIGHT_PX : HEIGHT_PX,
+  });
+  const options = createPlotOptions(setup, () => data);
+  const instance = new uPlot({ ...size(), ...options }, toAlignedData(data), parent);
+
+  function resize() {
+    if (!isDestroyed) instance.setSize(size());
+  }
+  // A resize inside the observer's callback would trigger the observer again.
+  const observer = new ResizeObserver(() => requestAnimationFrame(resize));
+  observer.observe(parent);
+
+  const redraw = () => instance.redraw();
+  DARK_MODE.addEventListener("change", redraw);
+
+  return {
+    update(newData) {
+      data = newData;
+      instance.setData(toAlignedData(data));
+    },
+    destroy() {
+      DARK_MODE.removeEventListener("change", redraw);
+      observer.disconnect();
+      instance.destroy();
+      isDestroyed = true;
+    },
+  };
 }
 
 /** A stepped line needs one more point to end its last step, so the last value is repeated. */

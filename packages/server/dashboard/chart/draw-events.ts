@@ -3,7 +3,7 @@
 import type uPlot from "uplot";
 import type { HistoryEvent } from "../../src/node/history-resources.ts";
 import { faultsFirst, isFault } from "../faults.ts";
-import { toSeconds } from "./chart-data.ts";
+import { toSeconds } from "../format.ts";
 import { colourOf } from "./lines.ts";
 
 /** Opacities, as the last two digits of a hexadecimal colour. */

@@ -1,20 +1,13 @@
 // The options of uPlot for a chart: its axes, series and legend. Times are in seconds.
 
 import uPlot from "uplot";
-import { formatDuration, formatShort, formatTime } from "../format.ts";
+import { formatShort } from "../format.ts";
 import { linkToRange } from "../routes.ts";
-import { currentRange, rangeBetween } from "../time-range.ts";
-import { type ChartData, LAG_SECONDS } from "./chart-data.ts";
+import { rangeBetween } from "../time-range.ts";
+import type { ChartData, PlotSetup } from "./chart-data.ts";
 import { drawEvents } from "./draw-events.ts";
+import { describeLine, describeTime } from "./legend.ts";
 import { colourOf, type Line } from "./lines.ts";
-
-/** The properties of a chart that stay the same while its data changes. */
-export interface PlotSetup {
-  lines: Line[];
-  isSmall: boolean;
-  /** True if the last step of the history has not ended. */
-  isUnfinished: boolean;
-}
 
 const MINUTE = 60;
 const HOUR = 60 * MINUTE;
@@ -56,22 +49,15 @@ export function createPlotOptions(
 ): Omit<uPlot.Options, "width" | "height"> {
   const { lines, isSmall } = setup;
 
-  // The first series of uPlot is the time. `cursor` is the index of the point under the pointer, if there is one.
+  // The first series of uPlot is the time. Its `value` functions give the texts of the legend.
   const timeSeries: uPlot.Series = {
     label: "Time",
-    value: (_plot, _value, _series, cursor) =>
-      typeof cursor === "number"
-        ? timeAtCursor(setup, getData(), cursor)
-        : chooseSummary(setup, getData()).heading,
+    value: (_plot, _value, _series, cursor) => describeTime(setup, getData(), cursor),
   };
   const lineSeries = lines.map(
     (line, index): uPlot.Series => ({
       ...styleOf(line),
-      value(_plot, _value, _series, cursor) {
-        const column = getData().recorded[index] ?? [];
-        if (typeof cursor === "number") return valueAtCursor(column, cursor);
-        return chooseSummary(setup, getData()).summarize(column.map((value) => value ?? 0));
-      },
+      value: (_plot, _value, _series, cursor) => describeLine(setup, getData(), index, cursor),
     }),
   );
 
@@ -91,49 +77,6 @@ export function createPlotOptions(
     },
   };
 }
-
-/** What the legend shows while the pointer is not on the chart. */
-interface Summary {
-  heading: string;
-  summarize(values: number[]): string;
-}
-
-function chooseSummary(
-  { lines, isUnfinished }: PlotSetup,
-  { stepStarts, end }: ChartData,
-): Summary {
-  // A limit applies to one step, so a total beside it would mislead.
-  if (lines.some(({ kind }) => kind === "limit")) {
-    return { heading: "Peak", summarize: (values) => formatShort(Math.max(...values)) };
-  }
-
-  // A live page has current figures. The history lags, so its total would contradict them.
-  const isLive = !currentRange();
-  if (isLive) return { heading: `About ${LAG_SECONDS} s behind`, summarize: () => "" };
-
-  const span = formatDuration(1_000 * (end - (stepStarts[0] ?? end)));
-  return {
-    heading: isUnfinished ? `Total, last ${span}` : `Total over ${span}`,
-    summarize: (values) => formatShort(values.reduce((sum, value) => sum + value, 0)),
-  };
-}
-
-function timeAtCursor({ isUnfinished }: PlotSetup, { stepStarts }: ChartData, cursor: number) {
-  const start = stepAtCursor(stepStarts, cursor);
-  if (start === undefined) return "unknown";
-
-  const time = formatTime(new Date(start * 1_000).toISOString());
-  const isLastStep = cursor >= stepStarts.length - 1;
-  return isLastStep && isUnfinished ? `${time}, so far` : time;
-}
-
-function valueAtCursor(column: (number | null)[], cursor: number) {
-  const value = stepAtCursor(column, cursor);
-  return typeof value === "number" ? formatShort(value) : "unknown";
-}
-
-/** The plot has one more point than there are steps. That point belongs to the last step. */
-const stepAtCursor = <T>(steps: T[], cursor: number) => steps[Math.min(cursor, steps.length - 1)];
 
 /** Lines have no area, because the colours of areas would mix. */
 function styleOf(line: Line): uPlot.Series {

@@ -1,5 +1,6 @@
 // The service reports its problems as plain sentences, which the command line prints too. This adds links to them.
 
+import type { PolicyEntry } from "../../src/node/resources.ts";
 import { withLocalTimes } from "../format.ts";
 import { linkTo } from "../routes.ts";
 import { useService } from "../service.ts";
@@ -10,6 +11,9 @@ interface Segment {
   kind: "text" | "time" | "change" | "name";
   text: string;
 }
+
+/** The time range of the page to which a link leads. */
+type LinkRange = Parameters<typeof linkTo>[2];
 
 const ISO_TIME = /\d{4}-[\d-]+T[\d:.]+Z/;
 /** The "#12" of "change #12". */
@@ -28,31 +32,39 @@ export function LinkedSentence({ text, since }: { text: string; since: string | 
   const { policies } = useService();
   const range = since ? { from: rangeAround(since).from } : {};
 
-  function toLink(segment: Segment) {
-    if (segment.kind === "time")
-      return <a href={linkTo("", {}, range)}>{withLocalTimes(segment.text)}</a>;
-    if (segment.kind === "change") return <a href={linkTo("changes", {}, {})}>{segment.text}</a>;
-
-    const name = segment.text.replaceAll("`", "");
-    const isPolicy = segment.kind === "name" && policies.some((policy) => policy.name === name);
-    return isPolicy ? <a href={linkTo("policy", { name }, range)}>{name}</a> : undefined;
-  }
-
   const segments = splitSentence(text);
-  const content = segments.map((segment) => toLink(segment) ?? withCode(segment.text));
-  if (segments.some(toLink)) return content;
-
-  const cause = text.includes(OVERLOAD_PHRASE) ? (
-    <a href={linkTo("", {}, range)}>See the traffic</a>
-  ) : (
-    <a href={linkTo("nodes", {}, range)}>See the nodes</a>
-  );
+  const links = segments.map((segment) => toLink(segment, policies, range));
+  const content = segments.map((segment, index) => links[index] ?? withCode(segment.text));
+  if (links.some((link) => link !== undefined)) return content;
 
   return (
     <>
-      {content} · {cause}
+      {content} · {linkToCause(text, range)}
     </>
   );
+}
+
+/** Returns undefined for plain text, and for a name that is not that of a policy. */
+function toLink({ kind, text }: Segment, policies: readonly PolicyEntry[], range: LinkRange) {
+  switch (kind) {
+    case "text":
+      return undefined;
+    case "time":
+      return <a href={linkTo("", {}, range)}>{withLocalTimes(text)}</a>;
+    case "change":
+      return <a href={linkTo("changes", {}, {})}>{text}</a>;
+    case "name": {
+      const name = text.replaceAll("`", "");
+      const isPolicy = policies.some((policy) => policy.name === name);
+      return isPolicy ? <a href={linkTo("policy", { name }, range)}>{name}</a> : undefined;
+    }
+  }
+}
+
+function linkToCause(sentence: string, range: LinkRange) {
+  if (sentence.includes(OVERLOAD_PHRASE))
+    return <a href={linkTo("", {}, range)}>See the traffic</a>;
+  return <a href={linkTo("nodes", {}, range)}>See the nodes</a>;
 }
 
 /** Splits a sentence into its references and the plain text around them. */

@@ -29,37 +29,16 @@ export function ChangeDialog({ form, onSaved, onClose }: ChangeDialogProps) {
   const { policies, status } = useService();
   // The path of a change to a policy, or to one of its keys, begins with "policies/NAME".
   const policy = policies.find(({ name }) => `${form.path}/`.startsWith(`policies/${name}/`));
-  const dialog = useRef<HTMLDialogElement>(null);
-  const [problem, setProblem] = useState<Problem>();
-  const [isSending, setSending] = useState(false);
-  const close = () => dialog.current?.close();
-
-  useLayoutEffect(() => {
-    dialog.current?.showModal();
-    addEventListener("hashchange", close);
-    return () => removeEventListener("hashchange", close);
-  }, []);
+  const { dialog, close } = useModal();
+  const { submit, isSending, problem } = useSubmission(form, (change) => {
+    onSaved(change);
+    close();
+  });
 
   // A problem appears at the bottom, which a long form may have scrolled out of view.
   useLayoutEffect(() => {
     if (problem) dialog.current?.scrollTo(0, dialog.current.scrollHeight);
   }, [problem]);
-
-  async function submit(fields: FormData) {
-    if (isSending) return;
-
-    setSending(true);
-    setProblem(undefined);
-    sessionStorage.setItem(AUTHOR_STORAGE_KEY, readText(fields, "author"));
-    const result = await sendChange(form, fields);
-    setSending(false);
-    setProblem(result.problem);
-
-    if (result.data !== undefined) {
-      onSaved(result.data);
-      close();
-    }
-  }
 
   function stayOpenWhileSending(event: Event) {
     if (isSending) event.preventDefault();
@@ -95,6 +74,41 @@ export function ChangeDialog({ form, onSaved, onClose }: ChangeDialogProps) {
       </form>
     </dialog>
   );
+}
+
+/** Opens a dialog as soon as it is rendered, and closes it on a navigation. */
+function useModal() {
+  const dialog = useRef<HTMLDialogElement>(null);
+  const close = () => dialog.current?.close();
+
+  useLayoutEffect(() => {
+    dialog.current?.showModal();
+    addEventListener("hashchange", close);
+    return () => removeEventListener("hashchange", close);
+  }, []);
+
+  return { dialog, close };
+}
+
+/** Sends the fields of a form, one request at a time. `problem` is the reason why the last one has failed. */
+function useSubmission(form: ChangeForm, onSaved: (change: ChangeEntry) => void) {
+  const [problem, setProblem] = useState<Problem>();
+  const [isSending, setSending] = useState(false);
+
+  async function submit(fields: FormData) {
+    if (isSending) return;
+
+    setSending(true);
+    setProblem(undefined);
+    sessionStorage.setItem(AUTHOR_STORAGE_KEY, readText(fields, "author"));
+    const result = await sendChange(form, fields);
+    setSending(false);
+    setProblem(result.problem);
+
+    if (result.data !== undefined) onSaved(result.data);
+  }
+
+  return { submit, isSending, problem };
 }
 
 function sendChange({ path, method, revision, readBody }: ChangeForm, fields: FormData) {

@@ -60,7 +60,8 @@ export function ReplacementWarning({ policy, value }: { policy: string; value: s
   const path = `policies/${policy}/overrides?${new URLSearchParams({ key: value })}`;
   const { data } = useResource<OverridePage>(path, { refreshKey, intervalMs: SLOW_POLL_MS });
 
-  const replaced = data?.overrides.find(({ key, origin }) => origin && key === value);
+  // An override without an origin is from the configuration file, where it stays.
+  const replaced = data?.overrides.find(({ key, origin }) => origin !== undefined && key === value);
   if (replaced === undefined || isPlanOnly(replaced)) return undefined;
 
   return (

@@ -9,7 +9,12 @@ import type { OverrideEntry } from "../../src/node/resources.ts";
 import { readText, withValue } from "../components/form-events.ts";
 import { type ChangeForm, useService } from "../service.ts";
 import { LimitFields } from "./limit-fields.tsx";
-import { describeChangedOptions, describeLimitEdits, readLimits } from "./limit-values.ts";
+import {
+  describeChangedOptions,
+  describeLimitEdits,
+  hasLimitFields,
+  readLimits,
+} from "./limit-values.ts";
 import {
   ExpiryField,
   isPlanOnly,
@@ -46,6 +51,9 @@ const EFFECTS = [
 
 type Effect = (typeof EFFECTS)[number]["value"];
 
+/** The names of the fields that this file renders and reads. LimitFields and ExpiryField have their own readers. */
+const FIELD = { key: "key", effect: "effect", plan: "plan", replacesAll: "only" };
+
 export function overrideForm(draft: OverrideDraft): ChangeForm {
   return {
     title: "Override the limits",
@@ -56,19 +64,19 @@ export function overrideForm(draft: OverrideDraft): ChangeForm {
     revision: draft.revision,
     readBody: (fields) => readOverride(fields, draft),
     describeEdits: (fields) =>
-      fields.has("limit") ? describeLimitEdits(fields, draft.limits) : undefined,
+      hasLimitFields(fields) ? describeLimitEdits(fields, draft.limits) : undefined,
   };
 }
 
 /** Members that do not apply are undefined, so the JSON omits them. */
 function readOverride(fields: FormData, draft: OverrideDraft) {
-  const effect = fields.get("effect");
+  const effect = fields.get(FIELD.effect);
 
   return {
-    key: draft.key ?? readText(fields, "key"),
+    key: draft.key ?? readText(fields, FIELD.key),
     limits: effect === "limits" ? readLimitsToSave(fields, draft) : undefined,
-    plan: fields.get("plan") || undefined,
-    only: fields.has("only") ? true : undefined,
+    plan: fields.get(FIELD.plan) || undefined,
+    only: fields.has(FIELD.replacesAll) ? true : undefined,
     unlimited: effect === "unlimited" ? true : undefined,
     blocked: effect === "blocked" ? true : undefined,
     ...readExpiry(fields, draft.existing),
@@ -77,11 +85,11 @@ function readOverride(fields: FormData, draft: OverrideDraft) {
 
 /** Unless the override replaces all limits, it omits the unchanged ones, so that they follow a new plan. */
 function readLimitsToSave(fields: FormData, { limits, baseLimits }: OverrideDraft) {
-  const limitsByRow = readLimits(fields, limits);
-  if (fields.has("only")) return [...limitsByRow.values()];
+  const limitsById = readLimits(fields, limits);
+  if (fields.has(FIELD.replacesAll)) return [...limitsById.values()];
 
-  const edited = [...limitsByRow].filter(
-    ([row, limit]) => describeChangedOptions(baseLimits[row], limit).length > 0,
+  const edited = [...limitsById].filter(
+    ([id, limit]) => describeChangedOptions(baseLimits[id], limit).length > 0,
   );
   return edited.map(([, limit]) => limit);
 }
@@ -98,7 +106,6 @@ function OverrideFields({ draft }: { draft: OverrideDraft }) {
 
   const definition = useService().policies.find(({ name }) => name === policy)?.definition;
   const plans = Object.keys(definition?.plans ?? {});
-  const offeredEffects = EFFECTS.filter(({ value }) => value !== "plan" || plans.length > 0);
 
   return (
     <>
@@ -107,7 +114,7 @@ function OverrideFields({ draft }: { draft: OverrideDraft }) {
         <label>
           Key, pattern or IP range
           <input
-            name="key"
+            name={FIELD.key}
             required
             placeholder="e.g. user:42, trial-* or 10.0.0.0/8"
             onInput={withValue(setKey)}
@@ -116,24 +123,38 @@ function OverrideFields({ draft }: { draft: OverrideDraft }) {
       )}
       <ManyKeysWarning value={key} />
       {!existing && <ReplacementWarning policy={policy} value={key} />}
-      <div class="choices" role="radiogroup" aria-label="Effect">
-        {offeredEffects.map(({ value, label }) => (
-          <label class="choice">
-            <input
-              type="radio"
-              name="effect"
-              value={value}
-              checked={effect === value}
-              onChange={() => setEffect(value)}
-            />
-            {label}
-          </label>
-        ))}
-      </div>
+      <EffectChoice effect={effect} onChange={setEffect} hasPlans={plans.length > 0} />
       <ExpiryField existing={existing} />
       {effect === "limits" && <CustomLimits draft={draft} plans={plans} />}
       {effect === "plan" && <PlanField plans={plans} selected={existing?.plan} />}
     </>
+  );
+}
+
+interface EffectChoiceProps {
+  effect: Effect;
+  onChange: (effect: Effect) => void;
+  hasPlans: boolean;
+}
+
+function EffectChoice({ effect, onChange, hasPlans }: EffectChoiceProps) {
+  const offeredEffects = EFFECTS.filter(({ value }) => value !== "plan" || hasPlans);
+
+  return (
+    <div class="choices" role="radiogroup" aria-label="Effect">
+      {offeredEffects.map(({ value, label }) => (
+        <label class="choice">
+          <input
+            type="radio"
+            name={FIELD.effect}
+            value={value}
+            checked={effect === value}
+            onChange={() => onChange(value)}
+          />
+          {label}
+        </label>
+      ))}
+    </div>
   );
 }
 
@@ -163,7 +184,7 @@ function CustomLimits({ draft, plans }: { draft: OverrideDraft; plans: string[] 
         <label class="choice">
           <input
             type="checkbox"
-            name="only"
+            name={FIELD.replacesAll}
             checked={replacesAll}
             onChange={() => setReplacesAll(!replacesAll)}
           />
@@ -186,7 +207,7 @@ function PlanField({ plans, selected, isOptional = false }: PlanFieldProps) {
   return (
     <label>
       Plan
-      <select name="plan">
+      <select name={FIELD.plan}>
         {isOptional && <option value="">the key's current plan</option>}
         {plans.map((name) => (
           <option selected={name === selected}>{name}</option>
