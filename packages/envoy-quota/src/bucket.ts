@@ -23,17 +23,20 @@ export interface Report {
   readonly nowMs: number;
 }
 
-/** DividedLimit writes the shares, and EnvoyStream ends its life. Member documents the fields that they share. */
 export class Bucket implements Member {
   /** Its name on the stream. */
   readonly name: string;
   readonly limit: DividedLimit;
   readonly earlierRate: number;
   state: Member["state"];
+  /** Requests per second; undefined until a report covers some time. */
   demand: number | undefined;
+  /** The last share that was sent, in millionths of the limit. */
   share = 0;
+  /** The largest share that Envoy may still be using. */
   counted = 0;
   changedMs: number;
+  /** Whether Envoy is owed an assignment, even if the share stays. */
   isDue = true;
   reportedMs: number;
   /** Whether its last report shows that the demand of the key is within the limit. */
@@ -89,13 +92,34 @@ export class Bucket implements Member {
     return this.#outbox.mayPush(nowMs);
   }
 
-  send(nowMs: number): void {
+  markDue(): void {
+    this.isDue = true;
+  }
+
+  settle(): void {
+    this.state = "settled";
+  }
+
+  /** From now on the bucket asks for nothing, but its share still counts. */
+  leave(): void {
+    this.state = "left";
+  }
+
+  /** Envoy has received the last share, and no longer uses a larger one. */
+  acknowledge(): void {
+    this.counted = this.share;
+  }
+
+  assign(share: number, nowMs: number): void {
+    if (share !== this.share) this.changedMs = nowMs;
+    this.share = share;
+    this.counted = Math.max(this.counted, share);
+    this.#peakShare = Math.max(this.#peakShare, share);
+
     // Only a report extends the lifetime, so the share of an Envoy that has vanished ends in time.
     const lifetimeMs = this.reportedMs + LIFETIME_MS - nowMs;
     this.#outbox.add(this, buildAssignment(this.limit.quota, this.share, lifetimeMs));
     if (!this.isDue) this.#outbox.recordPush(nowMs);
-
-    this.#peakShare = Math.max(this.#peakShare, this.share);
     this.isDue = false;
   }
 

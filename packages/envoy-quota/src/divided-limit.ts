@@ -2,7 +2,8 @@
 // shrink first and grow afterwards: a share grows only into room that other Envoys have acknowledged to be free, and
 // that this node has claimed before any other node. So the shares stay within the limit, except for newcomers.
 //
-// A member's `share` is the last one sent. Its `counted` share is the largest that its Envoy may still be using.
+// A member is the bucket of one Envoy. Its `share` is the last one sent, and its `counted` share is the largest that
+// the Envoy may still be using. A claim tells the other nodes, through a shared log, how much this node wants.
 
 import type { QuotaJob } from "./job-queue.ts";
 import type { QuotaLimit } from "./quota-limits.ts";
@@ -22,9 +23,9 @@ export class DividedLimit {
   /** The whole limit. */
   quota: QuotaLimit;
   /** The share that this node may assign: as much of its claim as no earlier claim contests. */
-  granted = 0;
+  #granted = 0;
   /** The last claim that was sent; undefined if it must be sent again. */
-  published: Claim | undefined;
+  #published: Claim | undefined;
   #hasPostponedChange = false;
   readonly #findQuota: () => QuotaLimit;
 
@@ -41,9 +42,9 @@ export class DividedLimit {
     const isChanged =
       before.capacity !== this.quota.capacity || before.perSecond !== this.quota.perSecond;
     if (isChanged) {
-      for (const member of this.members) member.isDue = true;
+      for (const member of this.members) member.markDue();
     }
-    return isChanged || this.#hasPostponedChange || this.published === undefined;
+    return isChanged || this.#hasPostponedChange || this.#published === undefined;
   }
 
   /** Returns this node's claim: its shares, and as much room for their targets as the other nodes leave. */
@@ -57,8 +58,36 @@ export class DividedLimit {
     return { ...local, share: Math.max(local.share, Math.min(wanted, available)) };
   }
 
-  /** Moves the members towards their targets. Together they grow to at most `allowance`, except for first shares. */
-  *assign(others: Claim, allowance: number, nowMs: number): QuotaJob {
+  /** Whether the log already has this claim. */
+  isPublished(claim: Claim): boolean {
+    return this.#published !== undefined && isEqual(claim, this.#published);
+  }
+
+  /** Records a claim that is being sent. A smaller one applies at once, a larger one only with its grant. */
+  recordPublished(claim: Claim): void {
+    this.#published = claim;
+    this.#granted = Math.min(this.#granted, claim.share);
+  }
+
+  /** Has the next claim sent, even if it is the same as the last. */
+  forgetPublished(): void {
+    this.#published = undefined;
+  }
+
+  /** Takes as much of a claimed share as the other nodes have left. Returns whether that has changed. */
+  grant(claimedShare: number, others: Claim): boolean {
+    const before = this.#granted;
+    this.#granted = Math.min(claimedShare, WHOLE - others.share);
+    return this.#granted !== before;
+  }
+
+  /**
+   * Moves the members towards their targets. Together they grow only up to the grant, except for first shares.
+   * @param unclaimedFraction how much of the room that the others leave may be assigned even without a grant.
+   */
+  *assign(others: Claim, unclaimedFraction: number, nowMs: number): QuotaJob {
+    const unclaimed = Math.floor(unclaimedFraction * (WHOLE - others.share));
+    const allowance = Math.max(this.#granted, unclaimed);
     const local = sumMembers(this.members);
     const { perSecond } = this.quota;
     const round: Round = {
@@ -72,6 +101,7 @@ export class DividedLimit {
 
     for (const { member, target } of this.#listTargets(local, others)) {
       yield;
+      // A member that has returned from a lost stream does not grow before its next report.
       const room = member.state === "returned" ? 0 : Math.max(0, allowance - used);
       const affordable = Math.min(target, member.counted + room);
       const usedByAll = used + others.share;
@@ -80,11 +110,11 @@ export class DividedLimit {
           ? Math.max(affordable, firstShare(member, { target, usedByAll, perSecond }))
           : this.#changeOrKeep(member, affordable, round);
 
-      if (member.state === "new" && isNearTarget(share, target)) member.state = "settled";
+      if (member.state === "new" && isNearTarget(share, target)) member.settle();
       if (share === member.share && !member.isDue) continue;
 
       used += Math.max(0, share - member.counted);
-      sendShare(member, share, nowMs);
+      member.assign(share, nowMs);
     }
   }
 
@@ -102,9 +132,12 @@ export class DividedLimit {
   }
 }
 
-function sendShare(member: Member, share: number, nowMs: number): void {
-  if (share !== member.share) member.changedMs = nowMs;
-  member.counted = Math.max(member.counted, share);
-  member.share = share;
-  member.send(nowMs);
+function isEqual(a: Claim, b: Claim): boolean {
+  return (
+    a.share === b.share &&
+    a.envoys === b.envoys &&
+    a.measured === b.measured &&
+    a.demand === b.demand &&
+    a.waiting === b.waiting
+  );
 }

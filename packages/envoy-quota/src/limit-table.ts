@@ -6,7 +6,7 @@ import { DividedLimit } from "./divided-limit.ts";
 import type { QuotaKey } from "./envoy-link.ts";
 import type { QuotaJob } from "./job-queue.ts";
 import type { OtherNodes } from "./other-nodes.ts";
-import { type Claim, WHOLE } from "./shares.ts";
+import type { Claim } from "./shares.ts";
 
 /** The most claims in one message. */
 const MAX_CLAIMS = 2_000;
@@ -59,11 +59,10 @@ export class LimitTable {
       if (isLogDown) continue;
 
       const claim = limit.claim(this.#others.claimOn(limit.id));
-      if (limit.published !== undefined && isEqual(claim, limit.published)) {
+      if (limit.isPublished(claim)) {
         this.grant(limit.id, claim.share);
       } else {
-        limit.published = claim;
-        limit.granted = Math.min(limit.granted, claim.share);
+        limit.recordPublished(claim);
         claims.set(limit.id, claim);
       }
     }
@@ -73,15 +72,15 @@ export class LimitTable {
   /** Grants as much of a share as the other nodes have left. Call it only with a claim that is in the log. */
   grant(id: string, claimedShare: number): void {
     const limit = this.#byId.get(id);
-    const granted = Math.min(claimedShare, WHOLE - this.#others.claimOn(id).share);
-    if (limit === undefined || granted === limit.granted) return;
-    limit.granted = granted;
-    this.#toAssign.add(id);
+    if (limit === undefined) return;
+
+    const isChanged = limit.grant(claimedShare, this.#others.claimOn(id));
+    if (isChanged) this.#toAssign.add(id);
   }
 
   /** Makes all limits send their next claim, even if it is the same as the last. */
   forgetPublished(): void {
-    for (const limit of this.#byId.values()) limit.published = undefined;
+    for (const limit of this.#byId.values()) limit.forgetPublished();
   }
 
   /** @param unclaimedFraction how much of the room that the others leave may be assigned even without a grant. */
@@ -90,22 +89,10 @@ export class LimitTable {
       const limit = this.#byId.get(id);
       if (limit === undefined) continue;
 
-      const others = this.#others.claimOn(id);
-      const unclaimed = Math.floor(unclaimedFraction * (WHOLE - others.share));
-      yield* limit.assign(others, Math.max(limit.granted, unclaimed), this.#now());
+      yield* limit.assign(this.#others.claimOn(id), unclaimedFraction, this.#now());
       this.#toClaim.add(limit);
       yield;
     }
     this.#toAssign.clear();
   }
-}
-
-function isEqual(a: Claim, b: Claim): boolean {
-  return (
-    a.share === b.share &&
-    a.envoys === b.envoys &&
-    a.measured === b.measured &&
-    a.demand === b.demand &&
-    a.waiting === b.waiting
-  );
 }

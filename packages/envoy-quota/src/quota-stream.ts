@@ -100,7 +100,7 @@ export class EnvoyStream {
   /** Envoy has received the smaller shares of these buckets, so the difference is free. */
   *#releaseShares(shrunk: readonly Bucket[]): QuotaJob {
     for (const bucket of this.#outbox.endConfirmation(shrunk)) {
-      bucket.counted = bucket.share;
+      bucket.acknowledge();
       if (bucket.share === 0) this.#delete(bucket);
       else this.#owner.changed(bucket.limit.id);
       yield;
@@ -132,9 +132,9 @@ export class EnvoyStream {
     }
 
     bucket.record(report);
-    if (known !== undefined && usage.seconds > 0) bucket.state = "settled";
+    if (known !== undefined && usage.seconds > 0) bucket.settle();
     // Each report renews the assignment, so the claim must be renewed too, even if it stays the same.
-    bucket.limit.published = undefined;
+    bucket.limit.forgetPublished();
     this.#owner.changed(bucket.limit.id);
 
     if (bucket.isIdle(nowMs)) {
@@ -180,7 +180,7 @@ export class EnvoyStream {
   #leave(bucket: Bucket): void {
     // If it has left before, another bucket may have its name by now.
     if (bucket.state !== "left") this.#active.delete(bucket.name);
-    bucket.state = "left";
+    bucket.leave();
     this.#owner.changed(bucket.limit.id);
   }
 

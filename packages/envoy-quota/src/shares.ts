@@ -30,29 +30,32 @@ export const emptyClaim = (): Claim => ({
   waiting: 0,
 });
 
-/** One bucket of one Envoy. */
+/** One bucket of one Envoy. Only its own methods change it. */
 export interface Member {
   /**
    * "new": waits for its first full share. "returned": has come from a lost stream, and does not grow before its next
    * report. "left": abandoned or disconnected; it wants nothing, but may still use its share.
    */
-  state: "new" | "returned" | "settled" | "left";
+  readonly state: "new" | "returned" | "settled" | "left";
   /** Requests per second; undefined until a report covers some time. */
-  demand: number | undefined;
+  readonly demand: number | undefined;
   /** For "returned": the rate that it was limited to, per second. Infinity if it denied nothing. */
   readonly earlierRate: number;
   /** The last share that was sent; 0 before the first. */
-  share: number;
+  readonly share: number;
   /** The largest share that may be in force: a smaller one counts only after its acknowledgement. */
-  counted: number;
+  readonly counted: number;
   /** When its share last changed. */
-  changedMs: number;
+  readonly changedMs: number;
   /** Whether it gets a message even if its share stays: after a report, or a change of the limit. */
-  isDue: boolean;
+  readonly isDue: boolean;
   /** Returns whether its Envoy may get a message that it has not asked for. */
   mayPush(nowMs: number): boolean;
-  /** Sends its share. */
-  send(nowMs: number): void;
+  /** Sends a share to its Envoy. */
+  assign(share: number, nowMs: number): void;
+  /** Ends the state "new" or "returned". */
+  settle(): void;
+  markDue(): void;
 }
 
 export function sumMembers(members: Iterable<Member>): Claim {
