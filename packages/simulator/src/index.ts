@@ -22,8 +22,10 @@ export type {
 export { writePage } from "./reports/report-page.ts";
 export { formatReport } from "./reports/report-text.ts";
 export type { BackendOptions } from "./scenario/backend.ts";
-export type { ConfigurationOptions, EnvoysOptions } from "./scenario/configurations.ts";
-export type { FaultDetails, FaultOptions } from "./scenario/faults.ts";
+export type { ConfigurationOptions } from "./scenario/configurations.ts";
+export type { EnvoysOptions } from "./scenario/envoys.ts";
+export type { FaultOptions } from "./scenario/fault-options.ts";
+export type { FaultDetails } from "./scenario/faults.ts";
 export type { LinkOptions, NetworkOptions } from "./scenario/network.ts";
 export type { ScenarioNodesOptions } from "./scenario/nodes.ts";
 export type { ReplayedRequest } from "./scenario/replay.ts";
@@ -33,7 +35,7 @@ export {
   type ScenarioProblem,
   validateScenario,
 } from "./scenario/scenario.ts";
-export type { KeysOptions, TrafficOptions } from "./scenario/streams.ts";
+export type { KeysOptions, TrafficOptions } from "./scenario/stream-options.ts";
 export { type SimulateOptions, simulate } from "./simulate.ts";
 export { simulateLog } from "./simulate-log.ts";
 export {

@@ -2,51 +2,21 @@
 // early it may do so. It depends on which count decided the denial: the store's, the node's own, or that of gossip.
 // The rules are those of "False denials" in docs/measurements/bounds.md.
 
-import type { Source } from "tidegate";
-import {
-  type CompiledLimit,
-  type GossipStatus,
-  isBucket,
-  type Policy,
-  partOfLimit,
-} from "tidegate/internal";
+import { type CompiledLimit, isBucket, partOfLimit } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
-import { RunningTotal } from "../world/sums.ts";
-import type { SimulatedRequest } from "../world/traffic.ts";
+import { type Attempt, isSameProcess, type Margin, sumUp } from "./attempts.ts";
 import { maxDebt } from "./credit-allowance.ts";
+import {
+  clockSkewMargin,
+  partitionMargin,
+  roundingMargin,
+  thinningMargin,
+} from "./gossip-margins.ts";
 import { overLimitUs, spreadUs } from "./gossip-spans.ts";
 import { countSharing, limitInRegion } from "./node-limits.ts";
-import { windowOf } from "./usage-counters.ts";
 
 /** A cached denial has its wait in whole milliseconds. */
 const CACHE_US = 1_000;
-/** A gossiping node rounds the units in use of a bucket up, and its overflow down. */
-const ROUNDED_UNITS = 2;
-/** A sliding window counts two windows, and the matching ones of a peer begin up to half a window earlier. */
-const SHIFTED_WINDOWS = 2.5;
-
-/** The attempt of a request to take units from one counter, with its outcome. */
-export interface Attempt {
-  readonly request: SimulatedRequest;
-  readonly policy: Policy;
-  readonly cost: number;
-  /** Units that may be charged at an unknown time: by a settlement, or by a call that got no answer. */
-  readonly lateUnits: number;
-  readonly allowed: boolean;
-  readonly source: Source | "lost";
-  /** The virtual time of the decision. */
-  readonly atUs: number;
-  readonly node: number;
-  /** Number of restarts of the node before the decision. */
-  readonly generation: number;
-  /** The state of a gossiping node at a denial. */
-  readonly gossip?: Pick<GossipStatus, "peers"> | undefined;
-  /** The offset of the node's clock; undefined once that clock was set. */
-  readonly skewUs: number | undefined;
-}
-
-/** Returns a number of units that may still be free after the cost of a denied request. */
-type Margin = (denial: Attempt, limit: CompiledLimit) => number;
 
 /** A denial is justified if the counted requests, its cost and all margins together exceed one of the limits. */
 export interface DenialAllowance {
@@ -187,56 +157,6 @@ function gossipAllowance(context: DenialContext, skewUs: number): DenialAllowanc
     ...exact,
     // The debt of a peer's bucket starts thinning too, once it has spread to this node.
     ageUs: exact.limits.some(isBucket) ? spreadUs(setup) + overLimitUs(setup) : 0,
-    margins: [...margins, roundingMargin, thinningMargin(context)],
+    margins: [...margins, roundingMargin, thinningMargin(setup, denial, attempts)],
   };
-}
-
-/** With `partition: "share"`, a node that misses a peer keeps only a share of the limit. That excuses any denial. */
-function partitionMargin({ policy, gossip }: Attempt): number {
-  const isDivided =
-    policy.partition === "share" && gossip!.peers.some(({ state }) => state === "unreachable");
-  return isDivided ? Number.POSITIVE_INFINITY : 0;
-}
-
-function roundingMargin(_denial: Attempt, limit: CompiledLimit): number {
-  return isBucket(limit) ? ROUNDED_UNITS : 0;
-}
-
-/** Each denial prolongs the thinning on its node, so only the first of a series needs another excuse. */
-function thinningMargin({ setup, denial, attempts }: DenialContext): Margin {
-  const denials = sumUp(attempts, (other) =>
-    isSameProcess(other, denial) && !other.allowed ? 1 : 0,
-  );
-  return ({ atUs }) => {
-    const isThinned = denials.between(atUs - overLimitUs(setup), atUs - 1) > 0;
-    return isThinned ? Number.POSITIVE_INFINITY : 0;
-  };
-}
-
-/** A window may also count the recent units that the clock of a peer has put into another window. */
-function clockSkewMargin(exact: DenialAllowance): Margin {
-  const windows: CompiledLimit[] = exact.limits.filter((limit) => !isBucket(limit));
-  const shifted = new Map(windows.map((limit) => [limit, sumUpShifted(limit, exact)]));
-  return ({ atUs }, limit) =>
-    shifted.get(limit)?.between(atUs - SHIFTED_WINDOWS * limit.windowUs, atUs) ?? 0;
-}
-
-function isSameProcess(a: Attempt, b: Attempt): boolean {
-  return a.node === b.node && a.generation === b.generation;
-}
-
-/** Sums the units that the clock of their node puts into another window. */
-function sumUpShifted(limit: CompiledLimit, here: DenialAllowance): RunningTotal {
-  return sumUp(here.counted, ({ atUs, skewUs, cost }) => {
-    const isSame =
-      skewUs !== undefined &&
-      windowOf(limit, atUs + skewUs) === windowOf(limit, atUs + here.skewUs);
-    return isSame ? 0 : cost;
-  });
-}
-
-function sumUp(attempts: readonly Attempt[], unitsOf: (attempt: Attempt) => number): RunningTotal {
-  const total = new RunningTotal();
-  for (const attempt of attempts) total.add(attempt.atUs, unitsOf(attempt));
-  return total;
 }

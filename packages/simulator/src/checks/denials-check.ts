@@ -2,18 +2,15 @@
 // must have an excuse: the key's units in use, its cost, and the allowance of the coordination together exceed a limit.
 // denial-allowance.ts has those allowances.
 
-import { type CompiledLimit, costOf, unitsOf } from "tidegate/internal";
+import { costOf, unitsOf } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
 import { formatCount } from "../reports/format-counts.ts";
 import type { CheckResult } from "../reports/report.ts";
 import type { DecidedRequest } from "../world/simulated-node.ts";
-import { sum } from "../world/sums.ts";
 import { type SimulatedRequest, toCheckRequest } from "../world/traffic.ts";
-import { type Attempt, type DenialAllowance, findAllowance } from "./denial-allowance.ts";
-import { createUsageCounter } from "./usage-counters.ts";
-
-/** Buckets use fractions here, and whole numbers in the limiter. */
-const ROUNDING = 1e-9;
+import { type Attempt, byTime } from "./attempts.ts";
+import { findAllowance } from "./denial-allowance.ts";
+import { selectExcusedBy } from "./excused-denials.ts";
 
 /** With any other source, a call to the store has failed, and the store may have executed it all the same. */
 const NORMAL_SOURCES: readonly Attempt["source"][] = ["store", "cache", "credit", "local"];
@@ -140,69 +137,4 @@ export class DenialsCheck {
 
 function isDenial({ allowed, source }: Outcome): boolean {
   return !allowed && source !== "lost";
-}
-
-function byTime(a: { readonly atUs: number }, b: { readonly atUs: number }): number {
-  return a.atUs - b.atUs;
-}
-
-/** Returns the denials for which a limit lacked room for the cost and the margins, at some time in the last `ageUs`. */
-function selectExcusedBy(
-  limit: CompiledLimit,
-  denials: readonly Attempt[],
-  allowance: DenialAllowance,
-): Attempt[] {
-  const readings = readUsage(limit, denials, allowance);
-
-  const excused: Attempt[] = [];
-  for (const [index, { lookBackOf: denial }] of readings.entries()) {
-    if (denial === undefined) continue;
-    const margin = sum(allowance.margins.map((marginOf) => marginOf(denial, limit)));
-    const room = limit.limit - denial.cost - margin;
-    if (exceeds(readings, room + ROUNDING, { fromIndex: index, untilUs: denial.atUs }))
-      excused.push(denial);
-  }
-  return excused;
-}
-
-/** The units of a limit that are in use at one time. */
-interface Reading {
-  readonly atUs: number;
-  readonly used: number;
-  /** The denial for which this is the earliest reading that counts. */
-  readonly lookBackOf: Attempt | undefined;
-}
-
-/** Reads the usage `ageUs` before each denial, and after each allowed request, which is where it peaks. */
-function readUsage(
-  limit: CompiledLimit,
-  denials: readonly Attempt[],
-  { counted, skewUs, ageUs }: DenialAllowance,
-): Reading[] {
-  const events = [
-    ...counted.map(({ atUs, cost }) => ({ atUs, cost, lookBackOf: undefined })),
-    ...denials.map((denial) => ({ atUs: denial.atUs - ageUs, cost: 0, lookBackOf: denial })),
-  ].sort(byTime);
-
-  const count = createUsageCounter(limit, events[0]!.atUs + skewUs);
-  const readings: Reading[] = [];
-  for (const { atUs, cost, lookBackOf } of events) {
-    const used = count({ atUs: atUs + skewUs, trueUs: atUs, cost });
-    readings.push({ atUs, used, lookBackOf });
-  }
-  return readings;
-}
-
-/** Whether any reading in a range is above `units`. */
-function exceeds(
-  readings: readonly Reading[],
-  units: number,
-  { fromIndex, untilUs }: { readonly fromIndex: number; readonly untilUs: number },
-): boolean {
-  for (let index = fromIndex; index < readings.length; index += 1) {
-    const { atUs, used } = readings[index]!;
-    if (atUs > untilUs) break;
-    if (used > units) return true;
-  }
-  return false;
 }

@@ -8,8 +8,8 @@
 import type { CompiledLimit, Policy } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
 import type { SimulatedNode } from "../world/simulated-node.ts";
-import { RunningTotal } from "../world/sums.ts";
 import { findCreditExcess, maxDebt } from "./credit-allowance.ts";
+import { LagTolerance } from "./lag-tolerance.ts";
 import { limitInRegion } from "./node-limits.ts";
 import { type AllowedRequest, type Excess, findExcess, windowOf } from "./usage-counters.ts";
 
@@ -143,77 +143,21 @@ function addTolerances(
   side: Side,
   requests: readonly TracedRequest[],
 ): AllowedRequest[] {
-  const peerUnits = new PeerUnits(limit);
-  const spenders = new RecentSpenders();
+  const lag = new LagTolerance(limit, side.instance);
   const tolerated: AllowedRequest[] = [];
 
   for (const { origin, trueUs, cost } of requests) {
     const { side: sender, receivedUs } = origin!;
-    if (sender.instance !== side.instance) peerUnits.add(trueUs, cost);
-    peerUnits.recordLag(trueUs - receivedUs);
-    spenders.add(sender.instance, trueUs);
-    spenders.dropBefore(receivedUs);
+    lag.add({ instance: sender.instance, trueUs, cost, receivedUs });
 
     tolerated.push({
       atUs: trueUs + side.skewUs,
       trueUs,
       cost,
       // The request of another side adds to the count here, but is judged with its own side.
-      toleratedUnits: sender === side ? peerUnits.maxMissing(receivedUs) : Number.POSITIVE_INFINITY,
-      // A bucket repays a debt of one capacity for each node that allowed the key within the lag.
-      forgivenAbove: (1 + spenders.size) * limit.limit,
+      toleratedUnits: sender === side ? lag.maxMissingUnits(receivedUs) : Number.POSITIVE_INFINITY,
+      forgivenAbove: lag.forgivenAbove,
     });
   }
   return tolerated;
-}
-
-/** The units that the peers of a node have allowed. */
-class PeerUnits {
-  readonly #total = new RunningTotal();
-  readonly #refillPerUs: number;
-  #longestLagUs = 0;
-
-  constructor({ algorithm, limit, windowUs }: CompiledLimit) {
-    this.#refillPerUs = algorithm === "token-bucket" ? limit / windowUs : 0;
-  }
-
-  add(atUs: number, units: number): void {
-    this.#total.add(atUs, units);
-  }
-
-  recordLag(lagUs: number): void {
-    this.#longestLagUs = Math.max(this.#longestLagUs, lagUs);
-  }
-
-  /** Returns how many of the units may be missing in the node's count, if it has received those before a time. */
-  maxMissing(receivedUs: number): number {
-    const inFlight = this.#total.since(receivedUs);
-    // A bucket pays for units that arrive late with its overflow: the refill that it lost meanwhile by being full.
-    const overflow = this.#refillPerUs * this.#longestLagUs;
-    const all = this.#total.since(Number.NEGATIVE_INFINITY);
-    return Math.min(inFlight + overflow, all);
-  }
-}
-
-/** The nodes that have allowed a request lately. */
-class RecentSpenders {
-  /** By instance, the time of its last request. The oldest come first, so that dropping them needs no search. */
-  readonly #lastUs = new Map<string, number>();
-
-  get size(): number {
-    return this.#lastUs.size;
-  }
-
-  add(instance: string, atUs: number): void {
-    // Deleting an entry first moves it to the end.
-    this.#lastUs.delete(instance);
-    this.#lastUs.set(instance, atUs);
-  }
-
-  dropBefore(fromUs: number): void {
-    for (const [instance, atUs] of this.#lastUs) {
-      if (atUs >= fromUs) break;
-      this.#lastUs.delete(instance);
-    }
-  }
 }

@@ -15,7 +15,7 @@ import type { Log } from "../logs/log-reader.ts";
 import { remarksOn } from "../logs/log-warnings.ts";
 import { readLog } from "../logs/read-log.ts";
 import { REQUESTS_EXPECTED, replayedRequest } from "../scenario/replay.ts";
-import { STREAM_EXAMPLE, streamEntries, type TrafficOptions } from "../scenario/streams.ts";
+import { STREAM_EXAMPLE, streamEntries, type TrafficOptions } from "../scenario/stream-options.ts";
 
 /**
  * Returns the bytes of a log, by its path in the scenario. Throws if the log cannot be read.

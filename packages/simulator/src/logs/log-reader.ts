@@ -4,15 +4,13 @@
 import { type ChosenFields, chooseFields, type LogFields } from "./choose-fields.ts";
 import type { SkippedLine, SplitLine } from "./line-fields.ts";
 import { LinePrefixes } from "./line-prefixes.ts";
+import { type LineCounts, type LinePosition, LineTally } from "./line-tally.ts";
 import { splitLines } from "./log-bytes.ts";
 import { createLineSplitter } from "./log-lines.ts";
-import { RejectedLog } from "./log-sample.ts";
 import { LoggedRequests, type SortedRequests } from "./logged-requests.ts";
 import { formatInstant, MIN_DATE_MS, readOffset } from "./parse-instant.ts";
 import { readRequest } from "./read-request.ts";
 
-/** With a larger share of unreadable requests, the replayed traffic would differ too much from the real one. */
-const MAX_UNREADABLE = 0.01;
 /** The sample begins with the first line that has fields. */
 const SAMPLE_LINES = 5_000;
 const MAX_LISTED_WRITERS = 5;
@@ -21,26 +19,20 @@ const MAX_LISTED_WRITERS = 5;
  * The requests of a log, in the order of time.
  * @internal
  */
-export interface Log extends SortedRequests {
+export interface Log extends SortedRequests, LineCounts {
   /** `startMs` in ISO 8601, with the log's offset from UTC. Undefined if the log has no dates. */
   readonly start: string | undefined;
   readonly format: string;
-  readonly lines: number;
-  /** Number of skipped lines, and the problem of the first one. An unreadable request goes before other lines. */
-  readonly skipped: number;
-  readonly firstSkipped: string | undefined;
   /** Assumptions that may be wrong. Each is the end of a sentence that begins with the name of the log. */
   readonly doubts: readonly string[];
 }
 
-interface LogLine {
+interface LogLine extends LinePosition {
   readonly content: SplitLine | SkippedLine;
   /** How often it occurred. syslog writes equal lines only once. */
   readonly times: number;
   /** The service or container that wrote it. */
   readonly source: string | undefined;
-  readonly file: string | undefined;
-  readonly number: number;
 }
 
 type ReaderPhase =
@@ -150,46 +142,6 @@ export class LogReader {
       doubts.push("has only whole minutes, so a caller's requests in one minute count as a burst");
     }
     return doubts;
-  }
-}
-
-/** Counts the lines of a log, and remembers why some were skipped. */
-class LineTally {
-  #lines = 0;
-  #skipped = 0;
-  /** The skipped lines that are requests. */
-  #unreadable = 0;
-  #firstSkipped: string | undefined;
-
-  addRead(): void {
-    this.#lines += 1;
-  }
-
-  addSkipped({ file, number }: LogLine, { problem, isRequest }: SkippedLine): void {
-    // The first unreadable request replaces a harmless line as the example.
-    const isFirst = isRequest ? this.#unreadable === 0 : this.#skipped === 0;
-    if (isFirst) this.#firstSkipped = `line ${number}${file ? ` of ${file}` : ""} ${problem}`;
-
-    this.#lines += 1;
-    this.#skipped += 1;
-    if (isRequest) this.#unreadable += 1;
-  }
-
-  validate(readRequests: number): void {
-    const firstSkipped = this.#firstSkipped;
-    const total = readRequests + this.#unreadable;
-    if (total === 0) {
-      throw new RejectedLog(`has no requests${firstSkipped ? `; ${firstSkipped}` : ""}`);
-    }
-    if (this.#unreadable > MAX_UNREADABLE * total) {
-      throw new RejectedLog(
-        `has ${this.#unreadable} of ${this.#lines} lines that cannot be read, more than 1 %; ${firstSkipped}`,
-      );
-    }
-  }
-
-  report(): Pick<Log, "lines" | "skipped" | "firstSkipped"> {
-    return { lines: this.#lines, skipped: this.#skipped, firstSkipped: this.#firstSkipped };
   }
 }
 

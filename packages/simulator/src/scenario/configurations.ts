@@ -15,26 +15,13 @@ import {
   type Schema,
   type SectionOf,
   section,
-  whole,
-  word,
 } from "tidegate-schema";
-import { anyNumber, type ScenarioContext, span, toUs } from "./shared-schemas.ts";
+import { type CheckedEnvoys, checkEnvoys, completeEnvoys, envoysSchema } from "./envoys.ts";
+import { anyNumber, type ScenarioContext, span } from "./shared-schemas.ts";
 import type { CheckedTraffic } from "./streams.ts";
 
 /** Name of the simulated policy. */
 export const POLICY = "simulated";
-
-const envoysEntries = {
-  /** 1 to 200. */
-  count: whole(1, 200),
-  /** "even" (default): all have the same load. "zipf": the n-th has an n-th of the load of the first. */
-  distribution: optional(word(["even", "zipf"])),
-  /** When the first Envoy stops, and the others get its requests. Default: never. */
-  stops: optional(span),
-};
-
-/** The Envoys in front of the nodes. Each request goes to a random one. @interface */
-export type EnvoysOptions = SectionOf<typeof envoysEntries>;
 
 const gossipEntries = {
   interval: optional(span),
@@ -47,7 +34,7 @@ const simulatorEntries = {
   /** Settings of the gossip between nodes, as for `gossip()`. Only with coordination "gossip". */
   gossip: optional(section(gossipEntries, "{ interval: 100ms }")),
   /** Envoys decide the requests, and the nodes are their quota service. Only with `limits`: one token bucket. */
-  envoys: optional<Schema<EnvoysOptions>>(section(envoysEntries, "{ count: 5 }")),
+  envoys: optional(envoysSchema),
 };
 
 // The checks of a simulation cannot judge the first three options.
@@ -77,13 +64,6 @@ export interface CheckedConfiguration {
   readonly limitsOf: ReturnType<typeof createLimitsLookup>;
   readonly gossip: ReturnType<typeof completeGossip>;
   readonly envoys: CheckedEnvoys | undefined;
-}
-
-export interface CheckedEnvoys {
-  /** Weight of each Envoy in the traffic. */
-  readonly weights: readonly number[];
-  /** When the first Envoy stops, from the start of the traffic. */
-  readonly stopsUs: number | undefined;
 }
 
 interface ConfigurationContext extends ScenarioContext {
@@ -192,6 +172,15 @@ function checkStreams(name: string, options: PolicyOptions, context: Configurati
   }
 }
 
+/** @throws TidegateError if a limiter rejects the requests of a stream, for example for an unknown plan. */
+function tryRequest({ limits, plans = {} }: PolicyOptions, { cost, plan }: CheckedTraffic): void {
+  const limiter = createLimiter({
+    policies: { [POLICY]: { limits, plans } },
+    telemetry: { onWarning() {} },
+  });
+  limiter.checkNow({ policy: POLICY, key: "key", cost, plan });
+}
+
 function listAllLimits({ limits, plans, overrides }: CompiledPolicy): CompiledLimit[] {
   const ofPlans = Array.from(plans.values(), ({ chosen }) => chosen);
   const ofOverrides = new Set(
@@ -215,52 +204,9 @@ function fitStream(stream: CheckedTraffic, plans: ReadonlyMap<string, unknown>):
   return plans.size > 0 ? stream : { ...stream, plan: undefined };
 }
 
-/** @throws TidegateError if a limiter rejects the requests of a stream, for example for an unknown plan. */
-function tryRequest({ limits, plans = {} }: PolicyOptions, { cost, plan }: CheckedTraffic): void {
-  const limiter = createLimiter({
-    policies: { [POLICY]: { limits, plans } },
-    telemetry: { onWarning() {} },
-  });
-  limiter.checkNow({ policy: POLICY, key: "key", cost, plan });
-}
-
 function completeGossip(options: SectionOf<typeof gossipEntries>, report: ReportProblem) {
   // validateGossip() needs a transport, but does not use it.
   const transport = { address: "simulated", open() {}, send() {}, members: () => [], close() {} };
   const checked = attempt(() => validateGossip({ ...options, transport, secret: false }), report);
   return checked ? { ...checked, options } : undefined;
-}
-
-function completeEnvoys({ count, distribution, stops }: EnvoysOptions): CheckedEnvoys {
-  const weightOf = (index: number) => (distribution === "zipf" ? 1 / (index + 1) : 1);
-  return {
-    weights: Array.from({ length: count }, (_, index) => weightOf(index)),
-    stopsUs: stops === undefined ? undefined : toUs(stops),
-  };
-}
-
-function checkEnvoys(
-  { envoys, limits, ...unsupported }: ConfigurationOptions,
-  compiled: LimitSet,
-  { traffic, hasBackend }: ConfigurationContext,
-  report: ReportProblem,
-): void {
-  for (const name of Object.keys(unsupported)) {
-    report({ path: [name], expected: "left out with envoys" });
-  }
-
-  const isPlainBucket = ({ algorithm, soft, unit }: CompiledLimit) =>
-    algorithm === "token-bucket" && !soft && !unit;
-  if (compiled.limits.length > 1 || !compiled.limits.every(isPlainBucket)) {
-    report({ path: ["limits"], expected: "one token bucket with envoys, without soft or unit" });
-  }
-
-  if (hasBackend) report({ path: ["envoys"], expected: "left out if the scenario has a backend" });
-  if (traffic.some(({ cost, replay }) => cost !== 1 || replay?.costs.some((cost) => cost !== 1))) {
-    const wrong = "needs traffic with a cost of 1: Envoy's quota filter counts requests";
-    report({ path: ["envoys"], wrong });
-  }
-  if (envoys?.stops !== undefined && envoys.count === 1) {
-    report({ path: ["envoys", "stops"], wrong: "needs a count of at least 2" });
-  }
 }

@@ -28,17 +28,13 @@ import {
   completeConfiguration,
   configuration,
 } from "./configurations.ts";
-import { type CheckedFault, completeFaults, type FaultOptions, fault } from "./faults.ts";
+import { type FaultOptions, fault } from "./fault-options.ts";
+import { type CheckedFault, completeFaults } from "./faults.ts";
 import { completeNetwork, DEFAULT_NETWORK, network } from "./network.ts";
 import { assignRegions, nodes } from "./nodes.ts";
 import { createNameSchema, DAY_MS, orElse, type ProblemSink, toUs } from "./shared-schemas.ts";
-import {
-  type CheckedTraffic,
-  completeStream,
-  STREAM_EXAMPLE,
-  streamEntries,
-  type TrafficOptions,
-} from "./streams.ts";
+import { STREAM_EXAMPLE, streamEntries, type TrafficOptions } from "./stream-options.ts";
+import { type CheckedTraffic, completeStream } from "./streams.ts";
 
 const MAX_CONFIGURATIONS = 8;
 const MAX_FAULTS = 1_000;

@@ -1,4 +1,4 @@
-// Schedules the faults of a scenario in virtual time. scenario/faults.ts describes each kind.
+// Schedules the faults of a scenario in virtual time. scenario/fault-options.ts describes each kind.
 
 import type { CheckedFault } from "../scenario/faults.ts";
 import { completeNetwork } from "../scenario/network.ts";

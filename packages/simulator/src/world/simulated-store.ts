@@ -2,6 +2,7 @@
 // outages and fail over to a replica. Nodes reach it through store-connection.ts.
 
 import { nameOfPart, type Part, type RosterCounts } from "tidegate/internal";
+import { NodeTurnover } from "./node-turnover.ts";
 import type { SimulatedNetwork } from "./simulated-network.ts";
 import { SimulatedStoreState } from "./simulated-store-state.ts";
 import { addTo } from "./sums.ts";
@@ -12,9 +13,6 @@ type Outage = "store-refuses" | "store-hangs" | "store-freezes";
 
 /** The data of the store after an outage: unchanged, none, or that of a replica that lacks the last writes. */
 export type Recovery = "unchanged" | "empty" | "replica";
-
-/** No node uses its share of `maxOvershoot` this soon after the start. */
-const WARM_UP_US = 2_000_000;
 
 export interface SimulatedStoreOptions {
   readonly time: VirtualTime;
@@ -46,8 +44,6 @@ export class SimulatedStore {
   keyUpdates = 0;
   /** By counter, the units that the store had debited and that failovers lost. */
   readonly lostUnits = new Map<string, number>();
-  /** How much of `maxOvershoot` has moved between nodes: 1/N for each node that joined or left a cluster of N. */
-  movedShares = 0;
   /** Whether the Lua scripts are cached. A new server lacks them, until a connection sends their text. */
   hasScripts = true;
 
@@ -57,9 +53,7 @@ export class SimulatedStore {
   /** A chain: the first standby replicates the primary, and each further one the standby before it. */
   #standbys: Standby[];
   readonly #afterOutage: (() => void)[] = [];
-  /** When the registration of each limiter expires. Unlike the data of the store, this survives every outage. */
-  readonly #memberExpiriesUs = new Map<string, number>();
-  #firstAnnouncedUs: number | undefined;
+  readonly #turnover = new NodeTurnover();
 
   constructor({ time, network, seed, isRegional, failovers }: SimulatedStoreOptions) {
     this.time = time;
@@ -72,6 +66,11 @@ export class SimulatedStore {
 
   get state(): Outage | "up" {
     return this.#state;
+  }
+
+  /** How much of `maxOvershoot` has moved between nodes that joined or left. */
+  get movedShares(): number {
+    return this.#turnover.movedShares;
   }
 
   /**
@@ -95,7 +94,7 @@ export class SimulatedStore {
 
   /** Registers a limiter for `ttlMs`, like `announce` of a `Store`. */
   announce(limiter: string, ttlMs: number, roster: string): RosterCounts {
-    this.#trackMembers(limiter, ttlMs);
+    this.#turnover.announce(limiter, ttlMs, this.time.nowUs);
     return this.execute((state) => state.announce(limiter, ttlMs, roster));
   }
 
@@ -127,25 +126,6 @@ export class SimulatedStore {
     this.#primary = state;
     for (const [counter, units] of missedUnits) addTo(this.lostUnits, counter, units);
     this.hasScripts = false;
-  }
-
-  /** Adds the limiters that have left or joined to `movedShares`. */
-  #trackMembers(limiter: string, ttlMs: number): void {
-    const { nowUs } = this.time;
-    const members = this.#memberExpiriesUs;
-    this.#firstAnnouncedUs ??= nowUs;
-    const isWarm = nowUs - this.#firstAnnouncedUs >= WARM_UP_US;
-    const moveOneShare = () => {
-      if (isWarm) this.movedShares += 1 / (members.size + 1);
-    };
-
-    for (const [member, expiresUs] of members) {
-      if (expiresUs > nowUs) continue;
-      members.delete(member);
-      moveOneShare();
-    }
-    if (!members.has(limiter)) moveOneShare();
-    members.set(limiter, nowUs + 1_000 * ttlMs);
   }
 
   #createStandby(keptUs: number): Standby {
