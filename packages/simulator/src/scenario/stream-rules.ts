@@ -3,7 +3,7 @@
 
 import type { Cost } from "tidegate";
 import { show } from "tidegate/internal/options";
-import { list, type Path } from "tidegate-schema";
+import type { Path } from "tidegate-schema";
 import type { ScenarioContext } from "./shared-schemas.ts";
 import { KEYS_EXAMPLE, type TrafficOptions } from "./stream-options.ts";
 
