@@ -2,7 +2,7 @@
 // defaults. Two faults of one kind must not overlap on a node, because only one could apply.
 
 import { show, validateNumber } from "tidegate/internal/options";
-import { attempt, below, list, type OutputOf, type ReportProblem } from "tidegate-schema";
+import { attempt, below, type OutputOf, type ReportProblem } from "tidegate-schema";
 import { type betweenNodes, type FaultOptions, SIDES } from "./fault-options.ts";
 import type { NetworkOptions } from "./network.ts";
 import { type ScenarioContext, toUs } from "./shared-schemas.ts";
@@ -150,11 +150,15 @@ function completeSides(options: OutputOf<typeof betweenNodes>, context: Scenario
   return { ...partition, storeSide: store };
 }
 
+/** All outages of the store are of one kind. */
+export function kindOf({ fault }: CheckedFault): string {
+  return fault.startsWith("store-") ? "store" : fault;
+}
+
 function doOverlap(a: CheckedFault, b: CheckedFault): boolean {
   // Several partitions between nodes can apply at once.
   if (a.sides || b.sides) return false;
 
-  const kindOf = ({ fault }: CheckedFault) => (fault.startsWith("store-") ? "store" : fault);
   const shareNodes = a.nodes.length === 0 || a.nodes.some((node) => b.nodes.includes(node));
   const shareTime = a.atUs < b.untilUs && b.atUs < a.untilUs;
   return kindOf(a) === kindOf(b) && shareNodes && shareTime;
