@@ -8,6 +8,7 @@
 //   rounds, until no claim has changed.
 
 import type { Timer } from "tidegate/internal";
+import { ClaimExchange } from "./claim-exchange.ts";
 import type { ClaimLog } from "./claim-log.ts";
 import type { DividedLimit } from "./divided-limit.ts";
 import type { EnvoyLink, QuotaKey, QuotaStream, Usage } from "./envoy-link.ts";
@@ -15,7 +16,7 @@ import { JobQueue, type QuotaJob } from "./job-queue.ts";
 import { LimitTable } from "./limit-table.ts";
 import { OtherNodes } from "./other-nodes.ts";
 import { EnvoyStream, type StreamOwner } from "./quota-stream.ts";
-import { type Claim, WHOLE } from "./shares.ts";
+import { WHOLE } from "./shares.ts";
 
 export interface QuotaNodeOptions {
   /** Differs from node to node, and after each restart. */
@@ -30,33 +31,25 @@ export interface QuotaNodeOptions {
   readonly maxBytes?: number;
 }
 
-/** By the id of their limit. */
-type Claims = Map<string, Claim>;
-
 /** Time between exchanges if nothing changes. */
 const TICK_MS = 250;
 const TICKS_PER_SWEEP = 4;
-/** Changes within this time share one exchange. */
-const GATHER_MS = 5;
 const MAX_BYTES = 64 * 2 ** 20;
 
 /** Divides limits among the Envoys of all nodes with the same log. It works until `close`. */
 export class QuotaNode {
-  /** Set while the log is unavailable. */
-  failure: { readonly cause: unknown } | undefined;
   /** Number of reports of buckets for which memory was full. */
   overflows = 0;
   readonly #options: QuotaNodeOptions;
   readonly #others: OtherNodes;
   readonly #jobs: JobQueue;
   readonly #limits: LimitTable;
+  readonly #exchange: ClaimExchange;
   readonly #streamOwner: StreamOwner;
   /** A closed stream stays until its last share has expired. */
   readonly #streams = new Set<EnvoyStream>();
   #openStreams = 0;
   #usedBytes = 0;
-  /** An exchange with the log is scheduled or running in the state "exchanging". */
-  #state: "idle" | "exchanging" | "closed" = "idle";
   #cancelTick: (() => void) | undefined;
 
   constructor(options: QuotaNodeOptions) {
@@ -71,6 +64,13 @@ export class QuotaNode {
       changed: (id) => this.#changed(id),
     });
     this.#limits = new LimitTable(this.#others, now);
+    this.#exchange = new ClaimExchange({
+      timer: options.timer,
+      jobs: this.#jobs,
+      others: this.#others,
+      limits: this.#limits,
+      assign: () => this.#assign(),
+    });
     this.#streamOwner = {
       now,
       join: (key, bytes) => this.#join(key, bytes),
@@ -82,6 +82,11 @@ export class QuotaNode {
       run: (job) => this.#jobs.run(job),
     };
     this.#jobs.run(this.#tick(0));
+  }
+
+  /** Set while the log is unavailable. */
+  get failure(): { readonly cause: unknown } | undefined {
+    return this.#exchange.failure;
   }
 
   /** Number of buckets that have a share. */
@@ -105,13 +110,13 @@ export class QuotaNode {
 
   /** Stops the node. Its claims stay until they expire, as after a crash. */
   close(): void {
-    this.#state = "closed";
+    this.#exchange.close();
     this.#cancelTick?.();
   }
 
   *#report(stream: EnvoyStream, usages: Iterable<Usage | undefined>): QuotaJob {
     yield* stream.report(usages);
-    this.#exchangeSoon();
+    this.#exchange.schedule();
   }
 
   #join(key: QuotaKey, bytes: number): DividedLimit | undefined {
@@ -125,11 +130,11 @@ export class QuotaNode {
 
   #changed(id: string): void {
     const isInUse = this.#limits.markChanged(id);
-    if (isInUse) this.#exchangeSoon();
+    if (isInUse) this.#exchange.schedule();
   }
 
   *#tick(count: number): QuotaJob {
-    if (this.#state === "closed") return;
+    if (this.#exchange.isClosed) return;
     // The next tick is scheduled only when this one starts, so at most two are in the queue.
     const { timer } = this.#options;
     this.#cancelTick = timer.after(TICK_MS, () => this.#jobs.run(this.#tick(count + 1)));
@@ -139,7 +144,7 @@ export class QuotaNode {
     const nowMs = timer.now();
     for (const stream of this.#streams) yield* stream.resume(nowMs);
     if (count % TICKS_PER_SWEEP === 0) yield* this.#sweep(nowMs);
-    this.#exchangeSoon();
+    this.#exchange.schedule();
   }
 
   /** Deletes expired claims, buckets and streams, and follows changes of the policies. */
@@ -154,46 +159,6 @@ export class QuotaNode {
       if (needsWork) this.#changed(limit.id);
       yield;
     }
-  }
-
-  #exchangeSoon(): void {
-    if (this.#state !== "idle") return;
-    this.#state = "exchanging";
-    this.#options.timer.after(GATHER_MS, () => this.#exchange());
-  }
-
-  /** Exchanges claims with the log until this node has no new ones. Even without any, it reads the log once. */
-  async #exchange(): Promise<void> {
-    let claims = await this.#jobs.run(this.#takeClaims());
-    while (this.#state === "exchanging") {
-      let failure: QuotaNode["failure"];
-      try {
-        await this.#others.exchange(claims);
-      } catch (cause) {
-        failure = { cause };
-      }
-      claims = await this.#jobs.run(this.#finishRound(claims, failure));
-      if (claims.size === 0) break;
-    }
-    if (this.#state === "exchanging") this.#state = "idle";
-  }
-
-  /** Assigns shares after an exchange of these claims, and returns the next claims. */
-  *#finishRound(claims: Claims, failure: QuotaNode["failure"]): QuotaJob<Claims> {
-    if (failure === undefined) {
-      for (const [id, { share }] of claims) this.#limits.grant(id, share);
-    } else if (this.failure === undefined) {
-      // The log has just gone down, and may come back empty.
-      this.#limits.forgetPublished();
-    }
-    this.failure = failure;
-
-    yield* this.#assign();
-    return yield* this.#takeClaims();
-  }
-
-  *#takeClaims(): QuotaJob<Claims> {
-    return yield* this.#limits.takeClaims({ isLogDown: this.failure !== undefined });
   }
 
   *#assign(): QuotaJob {
