@@ -22,8 +22,8 @@ export class BoundCheck {
   readonly #gossipBound: GossipBound;
   /** The times at which the store comes back empty. */
   readonly #emptiedUs: readonly number[];
-  /** The requests that were allowed in normal operation. */
-  readonly allowed: AllowedPart[] = [];
+  /** The requests that were allowed in normal operation, in the order of their answers. */
+  readonly #allowed: AllowedPart[] = [];
   /** The requests that nodes allowed by their own count, without the store. */
   readonly #fallbacks: AllowedPart[] = [];
   /** The units that `onStoreFailure` has allowed. */
@@ -62,7 +62,7 @@ export class BoundCheck {
       isOnCredit: source === "credit",
     };
 
-    const history = source === "fallback" ? this.#fallbacks : this.allowed;
+    const history = source === "fallback" ? this.#fallbacks : this.#allowed;
     for (const part of parts) history.push({ ...part, ...details });
   }
 
@@ -72,13 +72,22 @@ export class BoundCheck {
     return this.#emptiedUs.filter((atUs) => atUs <= nowUs).length;
   }
 
+  /** Returns the requests that were allowed in normal operation, in order of time. */
+  listAllowed(): AllowedPart[] {
+    return this.#allowed.toSorted((a, b) => a.atUs - b.atUs);
+  }
+
   verdict(totals: Totals): CheckResult {
-    this.allowed.sort((a, b) => a.atUs - b.atUs);
     const setup = this.#setup;
     const fallback = judgeFallbacks(setup, this.#fallbacks);
     if (!fallback.held) return fallback;
 
-    const run = { ...totals, setup, allowed: this.allowed, degradedUnits: this.#degradedUnits };
+    const run = {
+      ...totals,
+      setup,
+      allowed: this.listAllowed(),
+      degradedUnits: this.#degradedUnits,
+    };
     switch (setup.configuration.coordination) {
       case "local":
         return judgeLocal(run);

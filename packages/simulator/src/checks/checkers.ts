@@ -71,7 +71,7 @@ export class Checkers {
       this.#bound.verdict(totals),
       this.#denials.verdict(),
       this.#convergence.verdict(),
-      checkCounts(this.#setup, this.#bound.allowed, nodes, {
+      checkCounts(this.#setup, this.#bound.listAllowed(), nodes, {
         crashes: this.#crashes,
         operatedKeys: this.#operatedKeys,
       }),

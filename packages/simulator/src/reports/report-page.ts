@@ -1,12 +1,13 @@
 // Writes a report as one self-contained HTML page, without scripts or external resources.
 
+import { classOfStream } from "./chart-series.ts";
 import { describeDenied, describePeak, listDenied } from "./denied-callers.ts";
 import { describeFault, describeWhen } from "./describe-fault.ts";
 import { escapeHtml } from "./escape-html.ts";
 import { formatLength } from "./log-times.ts";
 import { STYLE } from "./page-style.ts";
 import type { ConfigurationReport, Report } from "./report.ts";
-import { classOfStream, drawChart, highestRate } from "./report-chart.ts";
+import { drawChart, highestRate } from "./report-chart.ts";
 import { createRows } from "./report-rows.ts";
 import { summarize, summarizeConfiguration } from "./report-summary.ts";
 
