@@ -13,16 +13,15 @@
 
 import { moveCalendarWindow } from "./calendar-window/arithmetic.ts";
 import { hasSameFamily, hasSameId, keptCounts } from "./compare-limits.ts";
-import { type CompiledLimit, isBucket, isPermits, raise } from "./dispatch.ts";
+import { type CompiledLimit, isBucket, raise } from "./dispatch.ts";
+import { mergedUnitsAt, withInactive } from "./inactive-counts.ts";
 import { entriesOf, fillSlidingLog } from "./sliding-log/arithmetic.ts";
 import { fillSlidingWindow, newestWindow } from "./sliding-window/arithmetic.ts";
 import { freshState } from "./state/key-state.ts";
 import {
   advanceMetadata,
   endOf,
-  type KeyMetadata,
   type LimitCount,
-  type MergedCount,
   metadataOf,
   stateOfCount,
   usedOf,
@@ -30,9 +29,6 @@ import {
 import { mapLimits, type State, stateOfLimit } from "./state/state.ts";
 import { countIdOf } from "./state/stored-rules.ts";
 import { levelOf, setLevel } from "./token-bucket/arithmetic.ts";
-
-/** Maximum number of inactive counts of a key. Further ones are merged. */
-const MAX_INACTIVE = 16;
 
 /**
  * Converts a key's state from the limits `before` to the limits `after`. The result takes over logs and permits, so do
@@ -48,6 +44,7 @@ export function carryOver(
   const metadata = advanceMetadata(metadataOf(keyState), now);
   const active = countsOf(before, keyState);
   const unexpired = [...active, ...metadata.inactive].filter((count) => endOf(count) > now);
+  // By new limit: the count of its earlier version, if it has one.
   const earlierCounts = keptCounts(before, after).map((from) =>
     from < 0 ? undefined : active[from],
   );
@@ -160,42 +157,4 @@ function moveInto(state: State, count: LimitCount): void {
 function withCopiedEntries(count: LimitCount): LimitCount {
   const entries = count.entries?.[0];
   return entries === undefined ? count : { ...count, entries: [entries.copy()] };
-}
-
-/** Returns metadata with these inactive counts. If there are too many, it merges some into one upper bound. */
-function withInactive(metadata: KeyMetadata, counts: LimitCount[], now: number): KeyMetadata {
-  let inactive = counts;
-  let { merged } = metadata;
-  while (inactive.length > MAX_INACTIVE) {
-    const evicted = findNextToMerge(inactive);
-    inactive = inactive.filter((count) => count !== evicted);
-    merged = mergeCount(merged, evicted, now);
-  }
-
-  const inactiveUntil = Math.max(merged.until, ...inactive.map(endOf));
-  return { ...metadata, inactive, merged, inactiveUntil };
-}
-
-/** Returns the count that expires first. Permits come last, because an upper bound cannot stand in for them. */
-function findNextToMerge(counts: readonly LimitCount[]): LimitCount {
-  const afterAnyEnd = 2 ** 53;
-  const ends = counts.map((count) => (isPermits(count.limit) ? afterAnyEnd : endOf(count)));
-  return counts[ends.indexOf(Math.min(...ends))]!;
-}
-
-/** Raises the upper bound `merged` so that it also covers `count`. */
-function mergeCount(merged: MergedCount, count: LimitCount, now: number): MergedCount {
-  return {
-    units: Math.max(mergedUnitsAt(merged, now), usedOf(count, now)),
-    // The units of a bucket return evenly. Others may all stay until the end.
-    from: Math.max(merged.from, isBucket(count.limit) ? now : endOf(count)),
-    until: Math.max(merged.until, endOf(count)),
-  };
-}
-
-/** The bound is `units` until the instant `from`, and then falls evenly to 0 at `until`. */
-function mergedUnitsAt({ units, from, until }: MergedCount, now: number): number {
-  if (now >= until) return 0;
-  if (now <= from) return units;
-  return Math.ceil(units * ((until - now) / (until - from)));
 }

@@ -12,7 +12,7 @@ import { advance, type CompiledLimit, windowStart } from "./dispatch.ts";
 import { startsOnRequest } from "./fixed-window/arithmetic.ts";
 import { followClockSlidingLog } from "./sliding-log/arithmetic.ts";
 import type { State } from "./state/state.ts";
-import { followClockTokenBucket } from "./token-bucket/arithmetic.ts";
+import { followClockTokenBucket } from "./token-bucket/bucket-state.ts";
 import { moveCount, startOfCount } from "./window-count.ts";
 
 /** A step of the wall clock, forward or back, as opposed to time that has passed. */

@@ -67,7 +67,6 @@ import {
   advanceTokenBucket,
   chargeTokenBucket,
   consumedTokenBucket,
-  fullAtOf,
   giveTokenBucket,
   raiseTokenBucket,
   resetAfterTokenBucket,
@@ -75,6 +74,7 @@ import {
   waitTokenBucket,
 } from "./token-bucket/arithmetic.ts";
 import type { BucketLimit, TokenBucketLimit } from "./token-bucket/bucket-limit.ts";
+import { fullAtOf } from "./token-bucket/bucket-state.ts";
 import {
   countOf,
   giveCount,

@@ -13,11 +13,11 @@ const THREE_LETTERS = /^(cet|eet|est|gmt|hst|met|mst|prc|roc|rok|uct|utc|wet)$/i
 const ZONE_NAME = /^[a-z][!-~]*$/i;
 
 /** Such as "UTC+05:30" or "GMT-3". */
-const FIXED_OFFSET = /^(?:utc|gmt)([+-])(\d\d?)(?::([0-5]\d))?$/i;
+const FIXED_OFFSET = /^(?:utc|gmt)(?<sign>[+-])(?<hours>\d\d?)(?::(?<minutes>[0-5]\d))?$/i;
 const MAX_OFFSET_SECONDS = 14 * 3_600;
 
 /** The offset in a date that Intl has formatted, such as "1/1/1890, GMT+00:53:28". An offset of 0 may be only "GMT". */
-const FORMATTED_OFFSET = /GMT(\D)?(\d\d)?:?(\d\d)?:?(\d\d)?/;
+const FORMATTED_OFFSET = /GMT(?<sign>\D)?(?<hours>\d\d)?:?(?<minutes>\d\d)?:?(?<seconds>\d\d)?/;
 
 /**
  * Whether `value` is an IANA time zone that the platform supports ("Europe/Berlin", "UTC", in upper or lower case), or
@@ -52,7 +52,7 @@ export function createOffsets(timeZone: string): OffsetAt {
 }
 
 function parseFormattedOffset(formatted: string): number {
-  const [, sign, hours = 0, minutes = 0, seconds = 0] = FORMATTED_OFFSET.exec(formatted)!;
+  const { sign, hours = 0, minutes = 0, seconds = 0 } = FORMATTED_OFFSET.exec(formatted)!.groups!;
   const offset = 3_600 * Number(hours) + 60 * Number(minutes) + Number(seconds);
   // Any other sign is a minus. `-offset` would turn 0 into -0.
   return sign === "+" ? offset : 0 - offset;
@@ -98,10 +98,10 @@ function findChange(
 
 /** Returns by how many seconds a fixed offset is ahead of UTC; undefined for any other string. */
 function parseFixedOffset(timeZone: string): number | undefined {
-  const match = FIXED_OFFSET.exec(timeZone);
-  if (match === null) return undefined;
+  const parts = FIXED_OFFSET.exec(timeZone)?.groups;
+  if (parts === undefined) return undefined;
 
-  const [, sign, hours, minutes = 0] = match;
+  const { sign, hours, minutes = 0 } = parts;
   const seconds = Number(hours) * 3_600 + Number(minutes) * 60;
   return sign === "-" ? -seconds : seconds;
 }

@@ -15,8 +15,9 @@
 // Sources: ITU-T I.371 annex A; Turner, "New directions in communications" (1986).
 
 import type { State } from "../state/state.ts";
-import { fullAtOf, refillRest, refillUs, restOf } from "../token-bucket/arithmetic.ts";
 import type { BucketLimit } from "../token-bucket/bucket-limit.ts";
+import { fullAtOf, restOf } from "../token-bucket/bucket-state.ts";
+import { refillRest, refillUs } from "../token-bucket/refill-time.ts";
 
 /** Lets one unit pass every periodUs / units microseconds, while up to `limit` - 1 units wait. */
 export interface LeakyBucketLimit extends BucketLimit {

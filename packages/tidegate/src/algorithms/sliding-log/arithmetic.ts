@@ -144,27 +144,44 @@ function addToExtraEntry(state: State, units: number): void {
  * @param takenAt Infinity stands for the units taken last, which may be spread over several entries.
  */
 export function giveSlidingLog(state: State, units: number, takenAt: number): void {
-  const { numbers, at } = state;
-  const log = logOf(state);
-  const givesLastUnits = takenAt === Number.POSITIVE_INFINITY;
+  if (takenAt === Number.POSITIVE_INFINITY) {
+    giveNewest(state, units);
+  } else {
+    giveTakenAt(state, units, takenAt);
+  }
+  refreshSummaryTimes(state);
+}
 
+function giveNewest(state: State, units: number): void {
+  let left = units;
+  for (let index = logOf(state).size - 1; index >= 0 && left > 0; index -= 1) {
+    left -= giveFromEntry(state, index, left);
+  }
+}
+
+function giveTakenAt(state: State, units: number, takenAt: number): void {
+  const log = logOf(state);
   let left = units;
   for (let index = log.size - 1; index >= 0 && left > 0; index -= 1) {
     const time = log.timeAt(index);
-    if (!givesLastUnits && time < takenAt) break;
-    if (!givesLastUnits && time !== takenAt) continue;
-
-    const logged = log.unitsAt(index);
-    const given = Math.min(left, logged);
-    left -= given;
-    numbers[at + UNITS]! -= given;
-    if (given < logged) {
-      log.setUnits(index, logged - given);
-    } else {
-      log.drop(index);
-    }
+    if (time < takenAt) return;
+    if (time === takenAt) left -= giveFromEntry(state, index, left);
   }
-  refreshSummaryTimes(state);
+}
+
+/** Removes up to `units` from one entry, and drops it if it becomes empty. Returns how many it has removed. */
+function giveFromEntry(state: State, index: number, units: number): number {
+  const log = logOf(state);
+  const logged = log.unitsAt(index);
+  const given = Math.min(units, logged);
+
+  state.numbers[state.at + UNITS]! -= given;
+  if (given < logged) {
+    log.setUnits(index, logged - given);
+  } else {
+    log.drop(index);
+  }
+  return given;
 }
 
 /** Returns the microseconds until the log is empty. */

@@ -2,23 +2,20 @@
 //
 // takeFrom() returns a receipt. With it, giveBack() frees exactly these units, and none that a later request has taken.
 // For example, a refund at 12:01 of units taken at 12:00 must not lower the count of the new minute. So a receipt has a
-// "mark" for each limit: one number that identifies its units. Its meaning depends on the algorithm:
+// "mark" for each limit: the instant by which that limit finds the units again, here the start of their window.
 //
-//   any window     the start of the window
-//   sliding log    the time of the entry, without the steps of the wall clock that the log has followed
-//   leaky bucket   the instant at which the queue is empty again
-//   token bucket   the instant at which the bucket is full again, as a "position" that refunds do not move (refunds.ts)
+// Two kinds of instants can move before the refund, so their marks leave those moves out:
+// - The entries of a sliding log move when the wall clock is stepped.
+// - The units of a token bucket return earlier when another request is refunded. bucket-refunds.ts handles that.
 //
 // A `keyState` has the numbers of all limits of a key. A soft limit flags an excess instead of denying it.
 
-import { movedMark } from "../calendar-window/earlier-units.ts";
-import { hasSamePace, keptCounts } from "../compare-limits.ts";
 import { advance, type CompiledLimit, charge, give, markOf, take } from "../dispatch.ts";
-import { fullAtOf, giveTokenBucket } from "../token-bucket/arithmetic.ts";
-import type { BucketLimit } from "../token-bucket/bucket-limit.ts";
+import { fullAtOf } from "../token-bucket/bucket-state.ts";
+import { refundAtPosition, refundIfLastInQueue, refundLastUnits } from "./bucket-refunds.ts";
 import type { EntryLog } from "./entry-log.ts";
 import { unitsToTake } from "./key-state.ts";
-import { addRefund, instantOf, positionOf, type Refunds, recordTake } from "./refunds.ts";
+import { type Refunds, recordTake } from "./refunds.ts";
 import { type State, stateOfLimit } from "./state.ts";
 
 /** The units that a request took from each limit, so that exactly these can be given back. */
@@ -102,34 +99,36 @@ export function giveBack(
     const state = stateOfLimit(limits, keyState, index);
     advance(limit, state);
 
-    const { receipt } = returned;
-    if (receipt === undefined) {
-      giveWithoutReceipt(limit, state, returned, refunds?.[index]);
-      continue;
-    }
-
-    // If 3 units of a cost of 10 are given back, 7 stay taken. So a soft bucket that had only 8 gets 1 back.
-    const stillTaken = receipt.cost - returned.units;
-    const units = receipt.units[index]! - stillTaken;
+    const units = unitsToGive(returned, index);
     if (units <= 0) continue;
 
-    const mark = receipt.marks[index]!;
-    if (limit.algorithm !== "leaky-bucket") {
-      giveByMark(limit, state, units, mark, refunds?.[index]);
-    } else if (returned.isUndone) {
-      giveIfLastInQueue(limit, state, units, mark);
+    const { receipt, takenAt, isUndone } = returned;
+    if (receipt === undefined) {
+      giveByTime(limit, state, units, takenAt, refunds?.[index]);
+    } else if (limit.algorithm !== "leaky-bucket") {
+      giveByMark(limit, state, units, receipt.marks[index]!, refunds?.[index]);
+    } else if (isUndone) {
+      refundIfLastInQueue(limit, state, units, receipt.marks[index]!);
     }
   }
 }
 
-function giveWithoutReceipt(
+/** If 3 units of a cost of 10 are given back, 7 stay taken. So a soft bucket that had only 8 gets 1 back. */
+function unitsToGive({ units, receipt }: Returned, limitIndex: number): number {
+  if (receipt === undefined) return units;
+
+  const stillTaken = receipt.cost - units;
+  return receipt.units[limitIndex]! - stillTaken;
+}
+
+/** Gives back units without a receipt. A token bucket cannot tell whose they are, so it frees the last ones. */
+function giveByTime(
   limit: CompiledLimit,
   state: State,
-  { units, takenAt }: Returned,
+  units: number,
+  takenAt: number,
   refunds: Refunds | undefined,
 ): void {
-  if (units <= 0) return;
-
   if (limit.algorithm === "token-bucket" && refunds !== undefined) {
     refundLastUnits(limit, state, units, takenAt, refunds);
   } else {
@@ -137,7 +136,7 @@ function giveWithoutReceipt(
   }
 }
 
-/** The counterpart of issueMark(). */
+/** Gives back the units for which issueMark() has returned `mark`. */
 function giveByMark(
   limit: CompiledLimit,
   state: State,
@@ -145,83 +144,12 @@ function giveByMark(
   mark: number,
   refunds: Refunds | undefined,
 ): void {
-  if (limit.algorithm !== "token-bucket" || refunds === undefined) {
+  const usesPositions = limit.algorithm === "token-bucket" && refunds !== undefined;
+  if (!usesPositions) {
     give(limit, state, units, mark + clockShiftOf(state));
   } else if (mark === TAKEN_LAST) {
     refundLastUnits(limit, state, units, TAKEN_LAST, refunds);
   } else {
     refundAtPosition(limit, state, units, mark, refunds);
   }
-}
-
-/** A leaky bucket takes units back only if no later request has received a delay that rests on them. */
-function giveIfLastInQueue(limit: BucketLimit, state: State, units: number, mark: number): void {
-  const isLastInQueue = hasUniqueMarks(limit) && mark === fullAtOf(state);
-  if (isLastInQueue) giveTokenBucket(limit, state, units, mark);
-}
-
-/** Gives the units at a position back to a token bucket, and records that those behind them return earlier. */
-function refundAtPosition(
-  limit: BucketLimit,
-  state: State,
-  units: number,
-  position: number,
-  refunds: Refunds,
-): void {
-  const isLast = position === lastPositionOf(state, refunds) && hasUniqueMarks(limit);
-  const sizeUs = giveTokenBucket(limit, state, units, instantOf(refunds, position));
-
-  // No receipt lies behind the units taken last, so their refund needs no record. Most keys then never get one.
-  if (isLast && refunds.positions.length === 0) return;
-  addRefund(refunds, position, sizeUs, state.now);
-}
-
-/** Gives the units taken last back to a token bucket, but at most as many as return by the instant `returnedBy`. */
-function refundLastUnits(
-  limit: BucketLimit,
-  state: State,
-  units: number,
-  returnedBy: number,
-  refunds: Refunds,
-): void {
-  const lastPosition = lastPositionOf(state, refunds);
-  const sizeUs = giveTokenBucket(limit, state, units, returnedBy);
-
-  // Other receipts may cover some of these units. With the refund placed before the units, those return earlier too.
-  addRefund(refunds, lastPosition - sizeUs, sizeUs, state.now);
-}
-
-/** Returns the position of the units taken last. */
-function lastPositionOf(state: State, refunds: Refunds): number {
-  return positionOf(refunds, Math.max(fullAtOf(state), state.now));
-}
-
-/** Marks are whole microseconds. If a unit returns in less, the units of different requests can have the same mark. */
-function hasUniqueMarks(limit: BucketLimit): boolean {
-  return limit.wholeUs > 0;
-}
-
-/** Converts a receipt from the limits `before` to `after`. Only a limit that has kept its count gets units back. */
-export function carryReceipt(
-  before: readonly CompiledLimit[],
-  { cost, units, marks }: Receipt,
-  after: readonly CompiledLimit[],
-): Receipt {
-  // By limit of `after`: the index in `before` whose count it keeps, or -1.
-  const kept = keptCounts(before, after);
-  return {
-    cost,
-    units: kept.map((from) => units[from] ?? 0),
-    marks: kept.map((from, index) =>
-      from < 0 ? 0 : carryMark(before[from]!, marks[from]!, after[index]!),
-    ),
-  };
-}
-
-function carryMark(old: CompiledLimit, mark: number, limit: CompiledLimit): number {
-  // The mark of a bucket is the instant by which its units return, so it is void at another rate.
-  if (!hasSamePace(old, limit)) return TAKEN_LAST;
-
-  const isMovedCalendar = limit.algorithm === "calendar-window" && old.rule !== limit.rule;
-  return isMovedCalendar ? movedMark(mark) : mark;
 }

@@ -15,7 +15,7 @@ export type KeyEntries = (EntryLog | Permits | undefined)[];
 
 /** The state of one limit of a key. That of the first limit also stands for the whole key, as `keyState`. */
 export interface State {
-  /** The limit's numbers begin at `numbers[at]`. The arithmetic.ts of each algorithm has their layout. */
+  /** The limit's numbers begin at `numbers[at]`. The folder of each algorithm has their layout. */
   readonly numbers: Float64Array;
   readonly at: number;
   /** In whole microseconds. Call advance() before any other operation, to bring the numbers to this instant. */

@@ -35,7 +35,7 @@ interface BucketSettings {
   readonly soft?: boolean;
 }
 
-/** The numbers in a key's state. arithmetic.ts has their layout. */
+/** The numbers in a key's state. bucket-state.ts has their layout. */
 const BUCKET_WIDTH = 2;
 
 /** The largest product that the arithmetic may form. The sum of two is still exact in a double. */

@@ -4,7 +4,8 @@
 // count as held, and it may have permits of concurrency limits. For example, a call reserves 1,000 tokens and is
 // settled with 400: the hold ends, and 600 tokens go back to the key.
 
-import { carryReceipt, type Receipt } from "../../algorithms/state/receipts.ts";
+import { carryReceipt } from "../../algorithms/state/carry-receipt.ts";
+import type { Receipt } from "../../algorithms/state/receipts.ts";
 import { hasOnlyPermits, nameOfPart } from "../../ports/parts.ts";
 import type { HeldCommand, Part } from "../../ports/store.ts";
 import { needsRecords } from "../request-identity.ts";

@@ -11,8 +11,8 @@ import { startsOnRequest } from "../../../algorithms/fixed-window/arithmetic.ts"
 import { MAX_LIMITS } from "../../../algorithms/limits.ts";
 import { type KeyMetadata, NO_METADATA } from "../../../algorithms/state/metadata.ts";
 import { createState, mapLimits, widthOf } from "../../../algorithms/state/state.ts";
-import { isInRange } from "../../../algorithms/token-bucket/arithmetic.ts";
 import { MAX_FILL_US } from "../../../algorithms/token-bucket/bucket-limit.ts";
+import { isInRange } from "../../../algorithms/token-bucket/bucket-state.ts";
 import { readLimits, writeLimits } from "../../../stores/rows/limit-format.ts";
 import type { KeyCount } from "../counts/key-counts.ts";
 import { type ByteReader, type ByteWriter, MalformedMessage } from "./bytes.ts";

@@ -4,7 +4,7 @@
 --   marks     optional, by limit: a number of its state right after the take, such as the start of its window
 --   lacking   optional, by limit: how many units less than the cost it gave, as a soft bucket may
 --
--- This file reads them from the record of a reservation. Twin of carryReceipt() in algorithms/state/receipts.ts.
+-- This file reads them from the record of a reservation. Twin of algorithms/state/carry-receipt.ts.
 
 local CalendarWindow = require('calendar-window/arithmetic')
 local Counts = require('counts')

@@ -1,0 +1,57 @@
+// Bounds the memory of a key whose limits change often. A "count" is its state under one limit, and is "inactive" once
+// that limit no longer applies. The key keeps such counts in case their limits come back, but only a few of them.
+// Further ones are merged into one upper bound, so that the key can get too few units, but never too many.
+
+import { isBucket, isPermits } from "./dispatch.ts";
+import {
+  endOf,
+  type KeyMetadata,
+  type LimitCount,
+  type MergedCount,
+  usedOf,
+} from "./state/metadata.ts";
+
+/** Maximum number of inactive counts of a key. Further ones are merged. */
+const MAX_INACTIVE = 16;
+
+/** Returns metadata with these inactive counts. If there are too many, it merges some into one upper bound. */
+export function withInactive(
+  metadata: KeyMetadata,
+  counts: LimitCount[],
+  now: number,
+): KeyMetadata {
+  let inactive = counts;
+  let { merged } = metadata;
+  while (inactive.length > MAX_INACTIVE) {
+    const evicted = findNextToMerge(inactive);
+    inactive = inactive.filter((count) => count !== evicted);
+    merged = mergeCount(merged, evicted, now);
+  }
+
+  const inactiveUntil = Math.max(merged.until, ...inactive.map(endOf));
+  return { ...metadata, inactive, merged, inactiveUntil };
+}
+
+/** Returns the count that expires first. Permits come last, because an upper bound cannot stand in for them. */
+function findNextToMerge(counts: readonly LimitCount[]): LimitCount {
+  const afterAnyEnd = 2 ** 53;
+  const ends = counts.map((count) => (isPermits(count.limit) ? afterAnyEnd : endOf(count)));
+  return counts[ends.indexOf(Math.min(...ends))]!;
+}
+
+/** Raises the upper bound `merged` so that it also covers `count`. */
+function mergeCount(merged: MergedCount, count: LimitCount, now: number): MergedCount {
+  return {
+    units: Math.max(mergedUnitsAt(merged, now), usedOf(count, now)),
+    // The units of a bucket return evenly. Others may all stay until the end.
+    from: Math.max(merged.from, isBucket(count.limit) ? now : endOf(count)),
+    until: Math.max(merged.until, endOf(count)),
+  };
+}
+
+/** The bound is `units` until the instant `from`, and then falls evenly to 0 at `until`. */
+export function mergedUnitsAt({ units, from, until }: MergedCount, now: number): number {
+  if (now >= until) return 0;
+  if (now <= from) return units;
+  return Math.ceil(units * ((until - now) / (until - from)));
+}
