@@ -146,7 +146,7 @@ export function limitMessages<Name extends string>(
     socket.once("disconnect", () => inbox.close());
 
     socket.use((packet, next) => {
-      if (!inbox.accepts() || socket.disconnected) {
+      if (socket.disconnected) {
         socket.disconnect(true);
         return;
       }
@@ -154,7 +154,7 @@ export function limitMessages<Name extends string>(
       const [name, ...args] = packet;
       const acknowledge = popAcknowledgement(args);
       const message = { socket, event: String(name), args };
-      void inbox.receive(packet, {
+      const isAccepted = inbox.offer(packet, {
         decide: (exchange) => guardOf(message.event)?.(message, exchange) ?? "proceed",
         deliver(exchange) {
           if (exchange.isWatched) wrapAcknowledgement(packet, exchange);
@@ -162,6 +162,7 @@ export function limitMessages<Name extends string>(
         },
         deny: (denied) => sendDenial(message, denied, acknowledge),
       });
+      if (!isAccepted) socket.disconnect(true);
     });
   };
 }

@@ -148,13 +148,8 @@ export function limitMessages<Name extends string>(
     socket.once("close", () => inbox.close());
 
     socket.on("message", (data, isBinary) => {
-      if (!inbox.accepts()) {
-        socket.close(TRY_AGAIN_LATER, "Too many messages in progress");
-        return;
-      }
-
       const message = { socket, request, data, isBinary };
-      void inbox.receive(data, {
+      const isAccepted = inbox.offer(data, {
         decide: (exchange) => decide(message, exchange),
         deliver: (exchange) => deliver(message, exchange),
         deny({ denial, answer = JSON.stringify({ error: denial }) }) {
@@ -162,6 +157,7 @@ export function limitMessages<Name extends string>(
           if (answer !== null && isReading) socket.send(answer);
         },
       });
+      if (!isAccepted) socket.close(TRY_AGAIN_LATER, "Too many messages in progress");
     });
   };
 }

@@ -1,16 +1,9 @@
 // Derives the default key of a request from the client's IP address. Behind a proxy, that address comes from
 // X-Forwarded-For, which clients can forge. So we warn about proxy settings that trust too much or too little.
 
-import { addressKey, DEFAULT_IPV6_PREFIX, validateIpv6Prefix } from "../../options/client-ip.ts";
-import { optionError, validateOptions } from "../../options/options.ts";
+import { addressKey, DEFAULT_IPV6_PREFIX } from "../../options/client-ip.ts";
 import { invalid, show } from "../../options/problem.ts";
-import {
-  forwardedAddress,
-  isProxy,
-  lacksClient,
-  type TrustedProxies,
-  validateTrustProxy,
-} from "../../options/trusted-proxies.ts";
+import { forwardedAddress, isProxy, lacksClient } from "../../options/trusted-proxies.ts";
 import { emitWarning } from "../../runtime/warnings.ts";
 import { reportOnce, type Warn } from "./misuse.ts";
 import { visitOf } from "./visit.ts";
@@ -86,34 +79,6 @@ export function forwardedKey(
 
 function coversAllAddresses(range: string): boolean {
   return range.endsWith("/0");
-}
-
-/** Returns the key for a client outside any middleware, from the headers of its request alone. */
-export function headersKey(
-  headers: Pick<Headers, "get">,
-  options: { readonly trustProxy?: TrustedProxies; readonly ipv6Prefix?: number } = {},
-): string {
-  const usage = "behind one proxy, write clientIp(await headers(), { trustProxy: 1 })";
-  if (typeof headers?.get !== "function") {
-    throw optionError("source", "a Request or its headers", headers, usage);
-  }
-
-  validateOptions("clientIp", options, ["trustProxy", "ipv6Prefix"]);
-  const { trustProxy, ipv6Prefix = DEFAULT_IPV6_PREFIX } = options;
-  if (!trustProxy) {
-    const expected = "the number or the IP ranges of the proxies in front of your application";
-    throw optionError("trustProxy", expected, trustProxy, usage);
-  }
-  const proxies = validateTrustProxy(trustProxy);
-
-  const address = forwardedAddress(headers.get("x-forwarded-for") ?? "", proxies);
-  const key = addressKey(address, validateIpv6Prefix("ipv6Prefix", ipv6Prefix));
-  if (key === undefined) {
-    const wrong = "must come from an IP address in X-Forwarded-For";
-    const remedy = "make your proxy set that header";
-    throw invalid({ path: ["key"], wrong, got: show(address), remedy }, "INVALID_REQUEST");
-  }
-  return key;
 }
 
 function warnAboutProxySetting({ trustsAll, ignoresProxy, example }: Client, warn: Warn): void {

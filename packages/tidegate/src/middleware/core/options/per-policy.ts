@@ -64,7 +64,7 @@ export function rejectSharedOptions(options: PerPolicyOptions, policies: readonl
   if (policies.length === 1) return;
 
   for (const field of PER_POLICY) {
-    if (!namesNoPolicy(field, options[field])) continue;
+    if (!isSameForAllPolicies(field, options[field])) continue;
     throw invalid({
       path: [field],
       wrong: `must be set per policy, or it would apply to ${policies.join(" and ")} alike`,
@@ -74,7 +74,7 @@ export function rejectSharedOptions(options: PerPolicyOptions, policies: readonl
 }
 
 /** Whether an option is set in the first of the three forms, which does not tell policies apart. */
-export function namesNoPolicy(field: PerPolicyField, option: unknown): boolean {
+export function isSameForAllPolicies(field: PerPolicyField, option: unknown): boolean {
   if (option === undefined || option === null) return false;
   // The second parameter of `refundWhen` is the response, and not the name of a policy.
   if (field === "refundWhen") return !isTable(option);

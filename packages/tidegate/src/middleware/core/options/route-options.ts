@@ -3,7 +3,7 @@
 
 import { optionError } from "../../../options/options.ts";
 import { memoize } from "../../../platform/memoize.ts";
-import { namesNoPolicy, PER_POLICY, type PerPolicyOptions } from "./per-policy.ts";
+import { isSameForAllPolicies, PER_POLICY, type PerPolicyOptions } from "./per-policy.ts";
 
 /** Options that replace the defaults for one route. False exempts the route. */
 export type RouteOverride<Options> = Partial<Options> | false;
@@ -15,6 +15,9 @@ export type Defaults<Options extends { readonly policy: unknown }> = Omit<Option
 /** The options that this file reads. It passes all others on. */
 type AnyRouteOptions = PerPolicyOptions & { readonly policy?: unknown };
 
+/** A valid option `policy` that lets every request pass. */
+const NO_POLICIES = () => [];
+
 /**
  * Returns a function that finds the middleware of a route by its override; undefined if the route is not limited.
  * @param create checks options and creates a middleware. Runs once for each override.
@@ -23,11 +26,15 @@ export function createRoutes<Options extends { readonly policy: unknown }, Middl
   defaults: Defaults<Options>,
   create: (options: Options) => Middleware,
 ): (override: RouteOverride<Options> | undefined) => Middleware | undefined {
-  // The types cannot show that the result has a policy. create() checks that, with everything else.
-  const createMiddleware = (override: AnyRouteOptions) =>
-    create({ ...inheritDefaults(defaults, override), ...override } as Options);
-  const findOrCreate = memoize(createMiddleware);
-  const defaultMiddleware = createDefault(defaults, createMiddleware);
+  // The types cannot show that the merged options have a policy. create() checks that, with everything else.
+  const createFor = (override: AnyRouteOptions) =>
+    create(mergeOptions(defaults, override) as Options);
+  const findOrCreate = memoize(createFor);
+
+  // Without a default policy, routes without an override are not limited. Mistakes in the other defaults must still
+  // show at start, so they are checked with a policy that limits nothing.
+  const fromDefaults = createFor({ policy: defaults.policy ?? NO_POLICIES });
+  const defaultMiddleware = defaults.policy === undefined ? undefined : fromDefaults;
 
   return (override) => {
     if (override === undefined) return defaultMiddleware;
@@ -60,30 +67,23 @@ export function createNamedRoutes<Options extends { readonly policy: unknown }, 
   return (name) => middlewareFor(overrideByName.get(name));
 }
 
-/** Returns the middleware of the routes without an override. They are not limited if there is no default policy. */
-function createDefault<Middleware>(
-  { policy }: AnyRouteOptions,
-  createMiddleware: (override: AnyRouteOptions) => Middleware,
-): Middleware | undefined {
-  // Mistakes in the other defaults must show at start even then. An empty list of policies lets create() check them.
-  const middleware = createMiddleware({ policy: policy ?? (() => []) });
-  return policy === undefined ? undefined : middleware;
-}
-
 /**
- * Returns the defaults that apply to a route. A default that names no policy was written for the default policy, so a
- * route with another policy does not inherit it: a customer's generous `limits` for "api" must not loosen "login". The
- * `key` is the exception, because the caller is still the same.
+ * Returns the options of a route. If it has a policy of its own, it inherits less, because a customer's generous
+ * `limits` for "api" must not loosen "login". With the default policy "api", a route with "login" inherits:
+ *
+ *   limits: (req) => ...               no: it was written for "api"
+ *   limits: { login: (req) => ... }    yes: it names its policy
+ *   key: (req) => ...                  yes: the caller is still the same
  */
-function inheritDefaults(defaults: AnyRouteOptions, override: AnyRouteOptions): AnyRouteOptions {
-  if (!replacesDefaultPolicy(defaults, override)) return defaults;
-
+function mergeOptions(defaults: AnyRouteOptions, override: AnyRouteOptions): AnyRouteOptions {
   const inherited = { ...defaults };
-  for (const field of PER_POLICY) {
-    const isForDefaultPolicy = field !== "key" && namesNoPolicy(field, defaults[field]);
-    if (isForDefaultPolicy) inherited[field] = undefined;
+  if (replacesDefaultPolicy(defaults, override)) {
+    for (const field of PER_POLICY) {
+      if (field === "key") continue;
+      if (isSameForAllPolicies(field, defaults[field])) inherited[field] = undefined;
+    }
   }
-  return inherited;
+  return { ...inherited, ...override };
 }
 
 /** Either side may have a list of policies. The default is replaced if the route keeps none of them. */
@@ -91,5 +91,6 @@ function replacesDefaultPolicy(defaults: AnyRouteOptions, override: AnyRouteOpti
   if (defaults.policy === undefined || override.policy === undefined) return false;
 
   const routePolicies = [override.policy].flat();
-  return ![defaults.policy].flat().some((name) => routePolicies.includes(name));
+  const keepsAny = [defaults.policy].flat().some((name) => routePolicies.includes(name));
+  return !keepsAny;
 }

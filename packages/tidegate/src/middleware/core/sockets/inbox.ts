@@ -40,17 +40,27 @@ export class Inbox<Result extends RequestOutcome> {
   }
 
   /**
-   * Call it before each `receive`, and close the socket if it returns false. From then on it always returns false,
-   * because no later message may follow a dropped one.
+   * Starts to check a message. Returns false if the inbox has overflowed, and the caller must close the socket. It then
+   * rejects all later messages too, because none may follow a dropped one.
    */
-  accepts(): boolean {
-    const isFull =
-      this.#openExchanges.size >= MAX_OPEN_MESSAGES || this.#queuedBytes >= MAX_QUEUED_BYTES;
-    if (isFull) this.#hasOverflowed = true;
-    return !this.#hasOverflowed;
+  offer<Answer>(data: unknown, steps: InboxSteps<Answer, Result>): boolean {
+    if (this.#isFull()) this.#hasOverflowed = true;
+    if (this.#hasOverflowed) return false;
+
+    void this.#process(data, steps);
+    return true;
   }
 
-  async receive<Answer>(
+  /** Releases the permits and ends the waits of all messages. */
+  close(): void {
+    for (const exchange of this.#openExchanges) exchange.end(this.#unanswered);
+  }
+
+  #isFull(): boolean {
+    return this.#openExchanges.size >= MAX_OPEN_MESSAGES || this.#queuedBytes >= MAX_QUEUED_BYTES;
+  }
+
+  async #process<Answer>(
     data: unknown,
     { decide, deliver, deny }: InboxSteps<Answer, Result>,
   ): Promise<void> {
@@ -72,11 +82,6 @@ export class Inbox<Result extends RequestOutcome> {
     }
 
     this.#deliverInOrder();
-  }
-
-  /** Releases the permits and ends the waits of all messages. */
-  close(): void {
-    for (const exchange of this.#openExchanges) exchange.end(this.#unanswered);
   }
 
   #enqueue(data: unknown): QueuedMessage {

@@ -10,6 +10,8 @@
 import { IS_NODE, IS_WORKER } from "../../../platform/node-module.ts";
 import { systemScheduler, systemTimer } from "../../../runtime/system.ts";
 import type { RequestOutcome } from "../exchange.ts";
+import { createPipe, createWorkerPipe, type Pipe } from "./body-pipes.ts";
+import { CloneReader, MAX_CLONED_BYTES } from "./clone-reader.ts";
 
 /** The sending of one response. */
 export interface Delivery {
@@ -21,15 +23,8 @@ export interface Delivery {
   keepWorkerAlive(start: () => Promise<void>): void;
 }
 
-type Pipe = Pick<TransformStream, "readable" | "writable">;
-
 /** A body without a reader after this time was discarded, for example by an outer middleware. */
 const MAX_UNREAD_MS = 1_000;
-
-/** The longest body that is cloned. The clone is read at once, so the original waits in memory for a slow client. */
-const MAX_CLONED_BYTES = 4 * 2 ** 20;
-/** A chunk counts at least this much, so that many small ones do not block the process. */
-const MIN_CHUNK_BYTES = 1_024;
 
 /** Finishes `delivery` when the body of `response` has been sent. Returns the response to send in its place. */
 export function watchBody(response: Response, delivery: Delivery): Response | Promise<Response> {
@@ -69,8 +64,8 @@ async function watchInBunOrDeno(
   delivery: Delivery,
 ): Promise<Response> {
   const clone = new CloneReader(clonedBody);
-  if (await clone.endsWithinTick()) {
-    clone.reportEndTo(delivery);
+  if (await succeedsWithinTick(clone.reading)) {
+    finishAfterClone(clone, delivery);
     return response;
   }
   clone.cancel();
@@ -93,8 +88,8 @@ async function watchInWorker(
 ): Promise<Response> {
   const clone = new CloneReader(clonedBody);
   const isDeclaredShort = declaredLength(response) <= MAX_CLONED_BYTES;
-  if (isDeclaredShort || (await clone.endsWithinTick())) {
-    clone.reportEndTo(delivery);
+  if (isDeclaredShort || (await succeedsWithinTick(clone.reading))) {
+    finishAfterClone(clone, delivery);
     return response;
   }
   clone.cancel();
@@ -106,43 +101,9 @@ async function watchInWorker(
   return new Response(pipe.readable, response);
 }
 
-/** Reads and discards a cloned body, to see its end. */
-class CloneReader {
-  readonly #reader: ReadableStreamDefaultReader<Uint8Array>;
-  /** Resolves with false if the reading gave up, because the body is too long. */
-  readonly #reading: Promise<boolean>;
-
-  constructor(clonedBody: ReadableStream) {
-    this.#reader = clonedBody.getReader();
-    this.#reading = this.#readToEnd();
-  }
-
-  endsWithinTick(): Promise<boolean> {
-    return succeedsWithinTick(this.#reading);
-  }
-
-  reportEndTo(delivery: Delivery): void {
-    const finished = finishAfter(this.#reading, delivery);
-    delivery.keepWorkerAlive(() => finished);
-  }
-
-  cancel(): void {
-    this.#reader.cancel().catch(() => {});
-  }
-
-  async #readToEnd(): Promise<boolean> {
-    let bytes = 0;
-    while (true) {
-      const { done, value } = await this.#reader.read();
-      if (done) return true;
-
-      if (bytes > MAX_CLONED_BYTES) {
-        this.cancel();
-        return false;
-      }
-      bytes += Math.max(value.byteLength || 0, MIN_CHUNK_BYTES);
-    }
-  }
+function finishAfterClone(clone: CloneReader, delivery: Delivery): void {
+  const finished = finishAfter(clone.reading, delivery);
+  delivery.keepWorkerAlive(() => finished);
 }
 
 /** Starts to pipe a body, and finishes `delivery` at its end. Resolves when the whole body has entered the pipe. */
@@ -175,36 +136,4 @@ function succeedsWithinTick(work: Promise<boolean>): Promise<boolean> {
 /** Returns Content-Length, or NaN if it is missing. */
 function declaredLength({ headers }: Response): number {
   return Number(headers.get("content-length") ?? Number.NaN);
-}
-
-function createPipe(): Pipe {
-  // With room for two chunks, a body that is no stream ends at once, even if nobody reads it.
-  return new TransformStream({}, undefined, { highWaterMark: 2 });
-}
-
-/** A global of Cloudflare Workers, which take Content-Length from such a stream. */
-declare const FixedLengthStream: new (length: bigint) => TransformStream;
-
-/** Creates a pipe that keeps the length of a body, if that is known. */
-function createWorkerPipe(body: ReadableStream): Pipe {
-  const pipe = createPipe();
-  const length = findLengthInWorker(body);
-  if (length === undefined) return pipe;
-
-  // A Worker cannot pipe one of its own transforms directly into another, so ours stays in between.
-  const readable = pipe.readable.pipeThrough(new FixedLengthStream(length));
-  return { readable, writable: pipe.writable };
-}
-
-/**
- * A Worker shows the length of a stream only under a symbol that is meant for `inspect`. The header Content-Length is
- * no substitute, because it stays if a handler has changed the body.
- */
-function findLengthInWorker(body: ReadableStream): bigint | undefined {
-  const symbols = Object.getOwnPropertySymbols(ReadableStream.prototype);
-  const symbol = symbols.find(({ description }) => description === "length");
-  if (symbol === undefined) return undefined;
-
-  const length: unknown = Reflect.get(body, symbol);
-  return typeof length === "bigint" ? length : undefined;
 }

@@ -2,8 +2,8 @@
 
 import type { Decision } from "../../../decisions/decision.ts";
 import { sharedByCopies } from "../../../platform/shared-by-copies.ts";
-import { headersKey } from "../client-key.ts";
 import { Guard } from "../guard.ts";
+import { headersKey } from "../headers-key.ts";
 import type { CommonOptions, HeaderOptions, ProxyOptions } from "../options/options.ts";
 import type { RefundWhen } from "../options/refund-when.ts";
 import { forgetVisit, headersOf, lastDecision } from "../visit.ts";
@@ -53,17 +53,8 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
     const server = rest[0];
     const findWorkerContext = () => rest[1];
 
-    // Limited handlers can be nested. The inner one then inherits the sources of the address from the outer one.
-    const outer = clientByRequest.get(request);
-    const isOutermost = outer === undefined;
-    clientByRequest.set(request, {
-      request,
-      server: server ?? outer?.server,
-      ip: ip ? () => ip(request, ...rest) : outer?.ip,
-    });
-
-    // Tests often send the same Request again, so drop the decisions of its previous run.
-    if (isOutermost) forgetVisit(request);
+    const isOutermost = !clientByRequest.has(request);
+    beginRequest({ request, server, ip: ip ? () => ip(request, ...rest) : undefined });
 
     const exchange = new WebExchange(request, findWorkerContext);
     const next = () => handler(request, rest, exchange);
@@ -91,6 +82,19 @@ export function limitHandler<Input extends Request, Rest extends unknown[]>(
       if (isOutermost) clientByRequest.delete(request);
     }
   };
+}
+
+/** Limited handlers can be nested. An inner one inherits the sources of the address that it lacks. */
+function beginRequest(client: WebClient): void {
+  const { request, server, ip } = client;
+  const outer = clientByRequest.get(request);
+  if (outer === undefined) {
+    clientByRequest.set(request, client);
+    // Tests often send the same Request again, so drop the decisions of its previous run.
+    forgetVisit(request);
+  } else {
+    clientByRequest.set(request, { request, server: server ?? outer.server, ip: ip ?? outer.ip });
+  }
 }
 
 /**

@@ -7,8 +7,7 @@ const UNDECIDED = { decide: () => new Promise<never>(() => {}), deliver() {}, de
 test("an inbox has room for 10,000 undecided messages", () => {
   const inbox = new Inbox({ sent: false });
   for (let count = 0; count < 10_000; count += 1) {
-    assert.ok(inbox.accepts());
-    void inbox.receive("x", UNDECIDED);
+    assert.ok(inbox.offer("x", UNDECIDED));
   }
-  assert.equal(inbox.accepts(), false);
+  assert.equal(inbox.offer("x", UNDECIDED), false);
 });
