@@ -62,3 +62,14 @@ export function createInstrument(meter: OpenTelemetryMeter, name: string): OpenT
     ? meter.createObservableCounter(fullName)
     : meter.createObservableGauge(fullName);
 }
+
+/**
+ * Maximum number of values of a label. Further ones are counted as "(other)". With 17 buckets each, the policies stay
+ * below the 2,000 series that the SDK allows a metric.
+ */
+export const MAX_LABELS = 100;
+
+/** Returns the name itself as long as there is room for it among the `known` labels. */
+export function labelOf(name: string, known: ReadonlyMap<string, unknown>): string {
+  return known.size < MAX_LABELS || known.has(name) ? name : "(other)";
+}

@@ -19,14 +19,20 @@ export function guardTelemetry(hooks: InternalTelemetry): InternalTelemetry {
   if (known !== undefined) return known;
 
   const warn = hooks.onWarning && guardOnWarning(hooks.onWarning.bind(hooks));
-  const guard = (name: (typeof HOOKS)[number]) => {
-    if (name === "onWarning") return warn;
-    const hook: (...args: never[]) => void = hooks[name]!.bind(hooks);
-    return PUBLIC_HOOKS.includes(name) ? guardHook(name, hook, warn) : hook;
-  };
+  const guarded: Record<string, unknown> = {};
+  for (const name of HOOKS) {
+    const hook: ((...args: never[]) => void) | undefined = hooks[name];
+    if (!hook) continue;
 
-  const entries = HOOKS.filter((name) => hooks[name]).map((name) => [name, guard(name)]);
-  const guarded: InternalTelemetry = Object.fromEntries(entries);
+    if (name === "onWarning") {
+      guarded[name] = warn;
+    } else if (PUBLIC_HOOKS.includes(name)) {
+      guarded[name] = guardHook(name, hook.bind(hooks), warn);
+    } else {
+      guarded[name] = hook.bind(hooks);
+    }
+  }
+
   guardedByHooks.set(hooks, guarded);
   return guarded;
 }
