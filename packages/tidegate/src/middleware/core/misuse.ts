@@ -5,7 +5,7 @@ import { getOrCreate } from "../../platform/collections.ts";
 import { guardOnWarning } from "../../runtime/hooks.ts";
 import type { Warning } from "../../runtime/warnings.ts";
 
-/** Codes of the warnings. Each has a row in docs/troubleshooting.md. */
+/** Codes of the warnings. docs/troubleshooting.md explains each. */
 export type MisuseCode =
   | "TIDEGATE_COUNTED_TWICE"
   | "TIDEGATE_CREATED_PER_REQUEST"

@@ -1,4 +1,4 @@
-// Runs the command "give" in memory, which returns units that a take has charged. Lua twin: redis/lua/commands.lua.
+// Runs the command "give" in memory, which returns units that a take has charged. Lua twin: redis/lua/give.lua.
 //
 // It is either a refund or a rollback. A rollback has `undoes`: another store or shard has denied the same call, so the
 // take's recorded answer must become a denial. If the take was a reservation, its hold on the units ends too.

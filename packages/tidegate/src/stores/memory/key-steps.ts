@@ -1,5 +1,5 @@
 // The steps from which the memory store builds its commands: peek at a key, charge it, give units back, and block it.
-// They work under any policy. Lua twin: redis/lua/key-state.lua.
+// They work under any policy. Lua twins: redis/lua/key-state.lua and redis/lua/return-units.lua.
 //
 // Each step takes a part: a policy, a key and a cost. Besides its counts, a key may have a ledger (key-ledgers.ts). It
 // lists the key's holds: units that open reservations have taken, and that may come back when these are settled.

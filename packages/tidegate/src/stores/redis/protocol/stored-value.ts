@@ -1,5 +1,6 @@
-// Reads and writes the value of a key in Redis outside of the script, for add-key.ts. Twin of lua/key-reader.lua and
-// lua/metadata.lua. A string here has one character for each byte, and numbers are little-endian doubles.
+// Reads and writes the value of a key in Redis outside of the script, for add-key.ts. Twin of key-reader.lua,
+// key-writer.lua and metadata.lua. A string here has one character for each byte, and numbers are little-endian
+// doubles.
 //
 //   value      optional metadata | optional "choice@" | counts | optional ledger
 //   metadata   "!" | blockedUntil | blockUs | inactiveUntil | bytes of the rest | merged count | inactive counts
