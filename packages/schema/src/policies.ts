@@ -45,8 +45,7 @@ export const overrideEntries = {
       asWritten<string>((_, key) => validateOverride([], { key: key as string, blocked: true })),
       { minLength: 1, maxLength: MAX_KEY_LENGTH },
     ),
-    'a key; a pattern such as `"user:vip-*"`, `"*@example.com"`, `"*"`; or an IP range such as `10.0.0.0/8`, ' +
-      '`"2001:db8::/32"`. Write quotes if YAML would read the text differently; `42` and `0123` need none',
+    'a key, a pattern such as `"user:vip-*"`, or an IP range such as `10.0.0.0/8`',
   ),
   plan: optional(text("a plan's name"), {
     description:
@@ -54,14 +53,14 @@ export const overrideEntries = {
   }),
   limits: optional(limits, {
     description:
-      "1 to 8 limits. Each replaces the limit with its id, or is added under a new name; the others stay in force",
+      "1 to 8 limits, each of which replaces the limit with the same id, or is added under a new name",
   }),
-  only: optional(flag, { description: "`true`: no other limit than `limits` stays in force" }),
+  only: optional(flag, { description: "`true`: the other limits of the policy do not apply" }),
   unlimited: optional(flag, { description: "`true`: always allowed, and not counted" }),
   blocked: optional(flag, { description: "`true`: always denied" }),
   until: optional(checkedText(validateUntil, { asWritten: false }), {
     description:
-      "the end: a time with its offset, `2027-01-31T12:00:00Z` or `2027-01-31T13:00:00+01:00`",
+      "when the override ends, such as `2027-01-31T12:00:00Z` or `2027-01-31T13:00:00+01:00`",
     otherwise: "no end",
   }),
 } satisfies Record<keyof OverrideOptions, Schema>;
@@ -114,20 +113,20 @@ export const policyEntries = {
       "[other lists of limits](policies.md#plans) by name, which a request or an override chooses",
   }),
   coordination: optional(word(COORDINATIONS), {
-    description: "`local`, `central`, `hybrid` or `gossip`, for this policy alone",
+    description:
+      "how nodes share the counts of this policy: `local`, `central`, `hybrid` or `gossip`",
     otherwise: "that of the file",
   }),
   nearLimit: optional(share, {
     description:
-      "usage of a limit from which decisions have [`nearLimit`](policies.md): `80%` or `0.8`; above 0, up to 1",
+      "the usage from which decisions have the flag [`nearLimit`](policies.md): `80%` or `0.8`; above 0, up to 1",
     otherwise: "`80%`",
   }),
   thresholds: optional(
     named(policyName, list(share, "a list such as [80%, 100%]"), "{ month: [80%, 100%] }"),
     {
       description:
-        "shares of windows and logs by name, such as `{ month: [80%, 100%] }`. One decision and one line " +
-        "of the log [report that a key has reached one](policies.md#thresholds)",
+        "[usage to report](policies.md#thresholds) for each named window or log, such as `{ month: [80%, 100%] }`",
     },
   ),
   shadow: optional(flag, {
@@ -160,8 +159,8 @@ export const policyEntries = {
     checked(checkOption("maxOvershoot"), { type: "number", exclusiveMinimum: 0, maximum: 1 }),
     {
       description:
-        "with `hybrid` or `gossip`: [part of a limit](coordination.md) that nodes allow on credit, beyond the limit: " +
-        "above 0, up to 1. `gossip` has no default",
+        "the [fraction of a limit](coordination.md) that nodes may allow on credit, beyond the limit: " +
+        "above 0, up to 1; with `gossip`, none unless set",
       otherwise: "`0.25`",
     },
   ),
@@ -181,7 +180,7 @@ export const policyEntries = {
   }),
   regions: optional(named(text(), whole(1, 1_000), "{ eu: 3, us: 1 }"), {
     description:
-      "[weights of regions](recipes/regions.md), such as `{ eu: 3, us: 1 }`. Each region enforces its part alone",
+      "[weights that split the limits between regions](recipes/regions.md), such as `{ eu: 3, us: 1 }`",
   }),
 } satisfies Record<keyof PolicyOptions, Schema>;
 

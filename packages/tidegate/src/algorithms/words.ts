@@ -113,7 +113,7 @@ export interface AlgorithmDescription extends AlgorithmTraits {
 const COMMON_WORDS: Readonly<Record<string, OptionWords>> = {
   name: ["Name in decisions and headers", "hourly"],
   unit: ["Unit of the cost that it counts", "tokens"],
-  soft: ["Flag, but allow", true],
+  soft: ["Whether to flag a request over the limit, but allow it", true],
 };
 
 /** All algorithms by name, with a description and an example for each option. Schemas and forms are made from it. */

@@ -154,12 +154,14 @@ const entries = {
       "[files of envoyproxy/ratelimit](coming-from/envoy-ratelimit.md), or their folders",
   }),
   xds: optional(xdsSection, {
-    description: "[a control plane that sends such limits](envoy-gateway.md#settings)",
+    description:
+      "[an xDS server that sends limits](envoy-gateway.md#settings), such as Envoy Gateway",
   }),
   fileDefaults: optional(
     section({ timeout, onStoreFailure, shadow, nearLimit }, "{ onStoreFailure: local }"),
     {
-      description: "`timeout`, `onStoreFailure`, `shadow` and `nearLimit` for the policies of both",
+      description:
+        "`timeout`, `onStoreFailure`, `shadow` and `nearLimit` for the policies from `envoy.files` and `envoy.xds`",
     },
   ),
   quotas: optional(list(quota, `a list of rules such as [${QUOTA_EXAMPLE}]`), {

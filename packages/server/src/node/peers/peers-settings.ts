@@ -49,10 +49,7 @@ const secrets = convert(
 );
 
 const tlsEntries = {
-  cert: pemFile(
-    "the PEM file of this node's certificate, for mutual TLS between nodes, instead of a secret or in addition. " +
-      "The three files are [reloaded when they change](gossip.md#adding-a-node)",
-  ),
+  cert: pemFile("the PEM file of this node's certificate, for mutual TLS between nodes"),
   key: pemFile("the PEM file of its key"),
   ca: pemFile("the PEM file of the authority that signed the certificates of all nodes"),
   name: optional(host, {
@@ -79,7 +76,7 @@ const peersEntries = {
     list(address, `a list of 1 to 1024 addresses such as ${MEMBERS}`, { min: 1, max: 1_024 }),
     {
       description:
-        "all nodes, as `host:port`; the default port is 8083. [Other nodes are rejected](gossip.md#adding-a-node)",
+        "[all nodes that may join](gossip.md#adding-a-node), as `host:port`; the default port is 8083",
     },
   ),
   dns: optional(address, {
@@ -89,9 +86,7 @@ const peersEntries = {
   }),
   secret: optional(secrets, {
     description:
-      "at least 16 characters, for example from `openssl rand -hex 24`. It signs the messages; others are " +
-      "rejected. To [change it](gossip.md#changing-the-secret), give several, as a list or separated by commas. " +
-      "Set it in `TIDEGATE_PEERS_SECRET` rather than in the file. It is never printed",
+      "a secret of at least 16 characters that signs the messages, best set in `TIDEGATE_PEERS_SECRET`",
   }),
   tls: optional(section(tlsEntries, "{ cert: node.pem, key: node-key.pem, ca: ca.pem }"), {
     default: {},
@@ -101,8 +96,7 @@ const peersEntries = {
 const gossipEntries = {
   interval: optional(interval, {
     default: "100ms",
-    description:
-      "time between two rounds of messages, `10ms` to `1m`. Shorter is more exact, longer needs less bandwidth",
+    description: "time between two rounds of messages, `10ms` to `1m`",
   }),
   fanout: optional(whole(1, 16), {
     default: 2,
@@ -114,8 +108,7 @@ const gossipEntries = {
   }),
   maxMessageSize: optional(size(1_024, 4_000_000, "from 1KiB to 4000000 bytes, such as 256KiB"), {
     default: "1MiB",
-    description:
-      "`1KiB` to 4,000,000 bytes, the same on all nodes. Counts that do not fit wait for the next message",
+    description: "maximum size of a message, `1KiB` to 4,000,000 bytes, the same on all nodes",
   }),
 };
 

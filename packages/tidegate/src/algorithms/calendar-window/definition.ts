@@ -106,13 +106,12 @@ export const CALENDAR_WINDOW_WORDS: AlgorithmWords<typeof CALENDAR_WINDOW> = {
     limit: ["Units per window", 1_000],
     per: ["Length of a window", "month"],
     startsOn: [
-      "First day of each window. Of a week: monday (the default) to sunday. Of a month: 1 to 31, or its last day if " +
-        "it is shorter. Of a year: month and day, as in 04-01",
+      "First day of each window: a weekday (as in monday), a month and day (as in 04-01), or a day of the month",
       15,
     ],
-    startsAt: ["Local time of day at which each window starts; midnight by default", "14:30"],
+    startsAt: ["Local time of day at which each window starts (midnight by default)", "14:30"],
     timeZone: [
-      "Time zone of the days: a name, or an offset as in UTC+05:30; UTC by default",
+      "Time zone of the days (UTC by default): an offset as in UTC+05:30, or a name",
       "Europe/Berlin",
     ],
     keepPrevious: ["Whether usage also returns the total of the window before", true],
