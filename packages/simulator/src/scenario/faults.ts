@@ -151,7 +151,7 @@ function completeSides(options: OutputOf<typeof betweenNodes>, context: Scenario
 }
 
 /** All outages of the store are of one kind. */
-export function kindOf({ fault }: CheckedFault): string {
+function kindOf({ fault }: CheckedFault): string {
   return fault.startsWith("store-") ? "store" : fault;
 }
 

@@ -1,6 +1,6 @@
 // Schedules the faults of a scenario in virtual time. scenario/fault-options.ts describes each kind.
 
-import { type CheckedFault, kindOf } from "../scenario/faults.ts";
+import type { CheckedFault } from "../scenario/faults.ts";
 import { completeNetwork } from "../scenario/network.ts";
 import type { Cut, NetworkPartition, SimulatedNetwork } from "./simulated-network.ts";
 import type { Recovery, SimulatedStore } from "./simulated-store.ts";
@@ -39,24 +39,15 @@ export function planFaults(
   targets: FaultTargets,
   startUs: number,
 ): void {
-  for (const fault of sortWithinKinds(faults)) {
+  // Events of the same time run in the order of their planning. If a fault begins just as another one ends, the earlier
+  // must be planned first, or its end would undo the later.
+  const byStart = faults.toSorted((a, b) => a.atUs - b.atUs);
+
+  for (const fault of byStart) {
     const { begin, end } = createEffect(fault, targets);
     targets.time.at(startUs + fault.atUs, begin);
     if (end !== undefined) targets.time.at(startUs + fault.untilUs, end);
   }
-}
-
-/**
- * Events of the same time run in the order of their planning. If a crash begins just as another one ends, the earlier
- * must be planned first, or its end would undo the later. Each kind keeps its places in the list.
- */
-function sortWithinKinds(faults: readonly CheckedFault[]): CheckedFault[] {
-  const byStart = faults.toSorted((a, b) => a.atUs - b.atUs);
-  const queues = Map.groupBy(byStart, kindOf);
-
-  const sorted: CheckedFault[] = [];
-  for (const fault of faults) sorted.push(queues.get(kindOf(fault))!.shift()!);
-  return sorted;
 }
 
 function createEffect(fault: CheckedFault, { network, stores, nodes }: FaultTargets): FaultEffect {

@@ -26,6 +26,7 @@ async function run(faults: readonly FaultOptions[]) {
 
 test.each([
   ["crash", "crash"],
+  ["crash", "pause"],
   ["pause", "pause"],
   ["store-refuses", "store-hangs"],
 ] as const)("a %s and an adjacent %s may be listed in any order", async (first, second) => {
