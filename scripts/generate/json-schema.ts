@@ -78,7 +78,7 @@ function mapSubschemas(
 
 /** Returns sentences without links, which lead nowhere outside the documentation. */
 function describe({ description = "", otherwise }: Notes): string {
-  const text = description.replace(/\[(?<label>.+?)\]\(\S+?\)/g, "$<label>");
+  const text = description.replace(/\[(?<label>[^[\]]+)\]\(\S+?\)/g, "$<label>");
   const sentences: string[] = [];
   if (text) sentences.push(text.charAt(0).toUpperCase() + text.slice(1));
   if (otherwise) sentences.push(`Default: ${otherwise}`);
