@@ -1,5 +1,6 @@
 // Runs the limiter calls for one request from Envoy. A request has several descriptors, such as [user=42] and
-// [path=/login], and each has become a call of one of four kinds. They run in this order:
+// [path=/login], and each has become a call of one of four kinds. They run in this order, with the peeks and the
+// charges in one step:
 //
 //   refund   gives units back, and never denies the request
 //   peek     takes nothing, and denies the request if no unit is left

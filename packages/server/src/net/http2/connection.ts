@@ -5,6 +5,7 @@
 //
 // It begins if the connection is old, if the server stops, or if the client has used up its allowance: the time and
 // the input that it gets before it authenticates. The last two are a shutdown, which also ends streaming calls.
+// A much older connection is shut down too.
 
 import type { Socket } from "node:net";
 import type { TickTimers } from "tidegate-control/base";
