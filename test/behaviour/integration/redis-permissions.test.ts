@@ -159,7 +159,7 @@ test("in a Redis Cluster the user needs the two commands that SECURITY.md adds",
   tags: "long",
   skip: withoutRedis,
 }, async (context) => {
-  const added = /a Redis Cluster `([^`]*)`/.exec(readFileSync(SECURITY, "utf8"));
+  const added = /a Redis Cluster, add `([^`]*)`/.exec(readFileSync(SECURITY, "utf8"));
   assert.ok(added, "SECURITY.md has the commands");
   const cluster = await startRedisCluster();
   context.onTestFinished(() => cluster.stop());
