@@ -1,8 +1,10 @@
-// check, checkEach and peek over the network.
+// check, checkEach and peek over the network. Each validates its arguments and calls the service. If that does not
+// answer, its `fallback` decides, with the denials that are known already: one entry for each request.
 
 import type { Decision, Limiter } from "tidegate";
 import { type QueueHints, runCall } from "tidegate/internal";
 import { requestError } from "tidegate/internal/options";
+import type { Mirror } from "./fallback/mirror.ts";
 import type { Remote } from "./remote.ts";
 import type { RequestDenials } from "./remote-call.ts";
 import {
@@ -13,21 +15,20 @@ import {
   withId,
 } from "./request-bodies.ts";
 
-/** Each method validates its arguments, calls the service, and says how the fallback would decide. */
 export function createChecks(remote: Remote) {
   const { mirror } = remote;
-  const checkInFallback = (body: RequestsBody, id: string | undefined, denials: RequestDenials) =>
-    mirror.decide(body, denials, (limiter, known) => limiter.check(known, { id }));
 
   return {
     check: (requests, options, hints?: QueueHints) =>
       runCall("check", options, async () => {
         const body = requestsBody(requests);
         if (options?.chargeDenied) {
-          throw requestError("chargeDenied", "left out for a client", true);
+          const expected = "left out for a client";
+          throw requestError("chargeDenied", expected, true);
         }
 
-        const fallback = (denials: RequestDenials) => checkInFallback(body, options?.id, denials);
+        const fallback = (denials: RequestDenials) =>
+          checkInFallback(mirror, body, options?.id, denials);
         const call = { method: "check", body: withId(body, options?.id) } as const;
         const decision = await remote.call<Decision>(call, { fallback, ...hints });
         remote.report(decision, body);
@@ -45,18 +46,15 @@ export function createChecks(remote: Remote) {
       runCall("checkEach", options, async () => {
         const requests = bodiesWithIds(all);
         const fallback = (denials: RequestDenials) =>
-          Promise.all(
-            requests.map(({ id, ...request }, index) =>
-              checkInFallback(request, id, [denials[index]]),
-            ),
-          );
+          checkEachInFallback(mirror, requests, denials);
         const decisions = await remote.call(
           { method: "checkEach", body: { requests } },
           { fallback },
         );
 
-        for (const [index, decision] of decisions.entries())
+        for (const [index, decision] of decisions.entries()) {
           remote.report(decision, requests[index]!);
+        }
         return decisions;
       }),
 
@@ -65,9 +63,32 @@ export function createChecks(remote: Remote) {
         const body = checkBody(request);
         const fallback = async (denials: RequestDenials) => {
           const status = await mirror.decide(body, denials, (limiter) => limiter.peek(body));
+          // Only a limiter that counts can list the limits of the key.
           return { limits: [], ...status };
         };
         return remote.call({ method: "peek", body }, { fallback });
       }),
   } satisfies Partial<Limiter>;
+}
+
+function checkInFallback(
+  mirror: Mirror,
+  body: RequestsBody,
+  id: string | undefined,
+  denials: RequestDenials,
+): Promise<Decision> {
+  return mirror.decide(body, denials, (limiter, undecided) => limiter.check(undecided, { id }));
+}
+
+/** The requests are independent, so each is a check of its own, which gets only its own denial. */
+function checkEachInFallback(
+  mirror: Mirror,
+  requests: ReturnType<typeof bodiesWithIds>,
+  denials: RequestDenials,
+): Promise<Decision[]> {
+  return Promise.all(
+    requests.map(({ id, ...request }, index) =>
+      checkInFallback(mirror, request, id, [denials[index]]),
+    ),
+  );
 }

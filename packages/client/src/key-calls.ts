@@ -1,7 +1,15 @@
-// usage, refund, reset, block and unblock over the network. The fallback has counts and blocks of its own, for outages,
-// so most changes are repeated there.
+// usage, refund, reset, block and unblock over the network. For outages, the client may have a fallback: a limiter with
+// counts and blocks of its own. These calls keep it in step:
+//
+//            after a success   if the service is unavailable
+//   refund   -                 the fallback refunds instead (*)
+//   reset    repeated there    the fallback resets instead (*)
+//   block    repeated there    the fallback blocks too, and the call rejects
+//   unblock  repeated there    the call rejects
+//
+// (*) This is the handler `local`. It applies only if the policy's `onStoreFailure` is "local"; others reject.
 
-import type { Clock, Limiter, Warning } from "tidegate";
+import type { Clock, KeyRequest, Limiter, Warning } from "tidegate";
 import {
   createReadAll,
   EXACT_KEY_WARNING,
@@ -43,7 +51,8 @@ export function createKeyCalls(remote: Remote, clock: Clock): KeyCalls {
 
         await remote.call({ method: "reset", body }, isWholeKey ? { local } : undefined);
         warnOfPattern(request.key);
-        if (isWholeKey) await inMirror(local);
+        // If `local` has run in place of the service, a second reset does no harm.
+        if (isWholeKey) await repeatInFallback(local);
       }),
 
     block: (request, duration, options) =>
@@ -54,7 +63,7 @@ export function createKeyCalls(remote: Remote, clock: Clock): KeyCalls {
         // The fallback blocks the key even if the service is unavailable.
         await remote
           .call({ method: "block", body })
-          .finally(() => inMirror(() => mirror.limiter.block(request, body.duration)));
+          .finally(() => repeatInFallback(() => mirror.limiter.block(request, body.duration)));
         warnOfPattern(request.key);
       }),
 
@@ -62,19 +71,23 @@ export function createKeyCalls(remote: Remote, clock: Clock): KeyCalls {
       runCall("unblock", options, async () => {
         await remote.call({ method: "unblock", body: keyBody(request) });
         warnOfPattern(request.key);
-        await inMirror(() => mirror.limiter.unblock(request));
+        await repeatInFallback(() => mirror.limiter.unblock(request));
       }),
   };
 }
 
+/** usage() takes one key or a list. A long list is read in batches, with a bound on the reads in flight. */
 function createUsage(remote: Remote): Limiter["usage"] {
-  const reads = new PatientReads();
-  return createReadAll(createTiming().scheduler, (request) => {
+  const semaphore = new PatientReads();
+
+  /** Validates a request at once, and returns its read for later. */
+  function prepareRead(request: KeyRequest) {
     const body = keyBody(request);
     const read = () => remote.call({ method: "usage", body });
     // In an edge runtime, no request may wait for the calls of another.
-    return IS_PROCESS ? () => reads.read(read) : read;
-  }) as Limiter["usage"];
+    return IS_PROCESS ? () => semaphore.read(read) : read;
+  }
+  return createReadAll(createTiming().scheduler, prepareRead) as Limiter["usage"];
 }
 
 /** Returns a function that reports the first warning with each code. */
@@ -87,7 +100,7 @@ function oncePerCode(remote: Remote): (warning: Warning) => void {
 }
 
 /** Repeats a change for the fallback, which rejects it if it has no counts of that policy. */
-async function inMirror(change: () => Promise<void>): Promise<void> {
+async function repeatInFallback(change: () => Promise<void>): Promise<void> {
   try {
     await change();
   } catch {

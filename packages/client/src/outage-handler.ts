@@ -1,5 +1,6 @@
 // Decides what becomes of a call that the service has not answered, or that the client has shed because of overload.
-// The mirror, which is the client's copy of the policies, may decide in its place.
+// The mirror, which is the client's copy of the policies, may decide in its place. A call brings a handler for that:
+// `fallback` decides a check or a reservation, and `local` makes a refund or a reset in the client's memory.
 
 import { type CheckRequest, type Decision, type KeyStatus, TidegateError } from "tidegate";
 import { isUnavailable, OVERLOADED } from "tidegate/internal";
@@ -32,8 +33,9 @@ export class OutageHandler {
     if (!isUnavailable(error)) throw error;
 
     const isOutage = error !== OVERLOADED;
-    if (local !== undefined && isOutage && this.#mirror.isLocal(requests[0]?.policy))
+    if (local !== undefined && isOutage && this.#mirror.isLocal(requests[0]?.policy)) {
       return local();
+    }
     if (fallback === undefined) throw error;
 
     this.#throwIfUnauthorized();
@@ -52,10 +54,12 @@ export class OutageHandler {
     throw new TidegateError("INVALID_REQUEST", message, { field: "token" });
   }
 
-  /** A call whose answer was lost is not sent again. A peek charges nothing, and still finds a key that is denied. */
+  /** Returns the denial of a request, if one can be found without the answer to its call. */
   async #findDenial(request: CheckRequest, error: unknown): Promise<Decision | undefined> {
     if (error === OVERLOADED) return this.#mirror.denyOverload(request);
 
+    // The call may have been charged, so it is not sent again. But a peek charges nothing, and the error knows the
+    // endpoints that have not been tried.
     const answer = error instanceof UnavailableError ? await error.peek(request) : undefined;
     if (answer?.result === undefined) return undefined;
 
@@ -66,6 +70,7 @@ export class OutageHandler {
 
 /** Returns the decision of a peek if it is a denial. */
 function denialOf(status: KeyStatus): Decision | undefined {
+  // These four fields belong only to a status.
   const { limits, plan, override, estimated, ...decision } = status;
   return decision.allowed ? undefined : decision;
 }

@@ -6,9 +6,10 @@ import type { QueuedCall } from "./network/queued-calls.ts";
 import type { BatchAnswer, ServiceProblem } from "./protocol.ts";
 import { listIn, type RequestsBody } from "./request-bodies.ts";
 
+/** A symbol, so that the URL survives a copy of a reservation, but stays out of its JSON. */
 const GRANTED_BY = Symbol("origin");
 
-/** A reservation with the URL that granted it, unless that is the first. A copy keeps the symbol; JSON does not. */
+/** A reservation with the URL of the endpoint that granted it. The URL is absent for the client's first endpoint. */
 type GrantedHeld = Held & { [GRANTED_BY]?: string };
 
 /** A call of the method with this name. */
@@ -34,8 +35,9 @@ export interface CallHandlers<Result> extends QueueHints {
 export function toQueuedCall<Result>(call: RemoteCall, handlers: CallHandlers<Result>): QueuedCall {
   const { fallback, late, held, maxQueueMs } = handlers;
   return {
-    call,
+    payload: call,
     requests: listIn(call.body),
+    // Calls that ask for a decision have a fallback. The others count as changes, and do not wait behind checks.
     isChange: fallback === undefined,
     isUrgent: call.method === "extend" || (held !== undefined && holdsPermits(held)),
     url: held?.[GRANTED_BY],
@@ -50,9 +52,12 @@ function withoutProblems<Result>(late: (result: Result | undefined) => void) {
   };
 }
 
-/** Returns the result of an answer, completed in place with what JSON cannot carry. */
+/** Returns the result of an answer, with what JSON cannot carry. It is completed in place, to save a copy per call. */
 export function readResult({ method }: RemoteCall, { result, url }: BatchAnswer): unknown {
-  if (method === "reserve" && url !== undefined) (result as GrantedHeld)[GRANTED_BY] = url;
+  if (method === "reserve" && url !== undefined) {
+    const reservation = result as GrantedHeld;
+    reservation[GRANTED_BY] = url;
+  }
 
   // After the denial of a list, the parts that were not decided are null in JSON.
   if (hasParts(result)) {

@@ -35,6 +35,9 @@ import {
 import { listIn, type RequestsBody } from "./request-bodies.ts";
 import { createTiming, IS_PROCESS } from "./runtime/platform.ts";
 
+/** The shortest time between two requests for the catalog of policies. */
+const REFRESH_EVERY_US = 1_000 * RETRY_MS;
+
 /** The service, as the methods of a client see it. A call passes through QueuedCalls and Batches to an Endpoint. */
 export class Remote {
   /** The client's copy of the policies, which also decides during an outage. */
@@ -64,7 +67,7 @@ export class Remote {
       timer,
       clock: this.#clock,
       warn: (warning) => this.telemetry.onWarning?.(warning),
-      // An edge runtime cancels the timers of a request when its response is sent.
+      // An edge runtime cancels the timers of a request when its response is sent, so nothing can wait for a retry.
       maxBytes: IS_PROCESS ? undefined : 0,
     });
     this.mirror = new Mirror(settings, this.telemetry);
@@ -86,11 +89,14 @@ export class Remote {
   /** Makes a call. `Result` is the type that the service returns for its method. */
   call<Result>(call: RemoteCall, handlers?: CallHandlers<Result>): Promise<Result> {
     this.requireOpen();
-    return this.send(call, handlers);
+    return this.callEvenIfClosing(call, handlers);
   }
 
-  /** Like `call`, but also while the client closes. */
-  async send<Result>(call: RemoteCall, handlers: CallHandlers<Result> = {}): Promise<Result> {
+  /** Like `call`, for settlements and extensions, which may still be under way when the client closes. */
+  async callEvenIfClosing<Result>(
+    call: RemoteCall,
+    handlers: CallHandlers<Result> = {},
+  ): Promise<Result> {
     const queued = toQueuedCall(call, handlers);
     const { requests } = queued;
     const sentAtUs = this.#clock.now();
@@ -121,7 +127,7 @@ export class Remote {
   }
 
   /** Changes a reservation in the fallback. Returns undefined if the fallback has not granted it. */
-  async inFallback<Result>(
+  async changeInFallback<Result>(
     change: (local: Limiter) => Promise<Result>,
   ): Promise<Result | undefined> {
     this.requireOpen();
@@ -133,12 +139,14 @@ export class Remote {
     }
   }
 
-  /** Reports a decision to the telemetry, with the cost of the request that it describes. A cost by unit counts 1. */
+  /** Reports a decision to the telemetry, with the cost of the request that it describes. */
   report(decision: Decision, body: RequestsBody): void {
     if (this.telemetry.onDecision === undefined) return;
 
     const request = listIn(body).find(({ policy = decision.policy }) => policy === decision.policy);
-    this.telemetry.onDecision(decision, typeof request?.cost === "number" ? request.cost : 1);
+    // The hook takes one number, so a cost in several units, such as { token: 500 }, is reported as one request.
+    const cost = typeof request?.cost === "number" ? request.cost : 1;
+    this.telemetry.onDecision(decision, cost);
   }
 
   /** See Limiter.describe(). */
@@ -147,12 +155,15 @@ export class Remote {
       return this.mirror.describe(policy, key, choice);
     } catch (error) {
       // The policy may be new. A middleware makes no call for it, so no answer would bring the new catalog.
-      if (this.#clock.steady() >= this.#refreshAtUs) {
-        this.#refreshAtUs = this.#clock.steady() + 1_000 * RETRY_MS;
-        this.ping().catch(() => undefined);
-      }
+      this.#refreshCatalogIfDue();
       throw error;
     }
+  }
+
+  #refreshCatalogIfDue(): void {
+    if (this.#clock.steady() < this.#refreshAtUs) return;
+    this.#refreshAtUs = this.#clock.steady() + REFRESH_EVERY_US;
+    this.ping().catch(() => undefined);
   }
 
   async ping(): Promise<void> {

@@ -1,5 +1,12 @@
 // reserve, settle and extend over the network. A reservation is held by the service or, if that was unavailable, by
 // the fallback in the client. It charges an estimate, which its settlement replaces by the units that were used.
+//
+// The service may grant a reservation that its caller never receives. If the client has chosen the id, nobody else can
+// settle it, so the client does:
+//
+//   the caller has aborted                                  settled with 0 units
+//   the answer is late or lost, and the fallback denied     settled with 0 units
+//   the answer is late or lost, and the fallback allowed    the work runs, so the estimate stays charged
 
 import type { Held, Requests, Reservation, Settlement, Used } from "tidegate";
 import {
@@ -17,12 +24,15 @@ import { messageOf } from "tidegate/internal/platform";
 import { failOpen } from "./fallback/uncounted.ts";
 import type { Remote } from "./remote.ts";
 import type { RequestDenials } from "./remote-call.ts";
-import { heldBody, listIn, requestsBody, withId } from "./request-bodies.ts";
+import { heldBody, listIn, type RequestsBody, requestsBody, withId } from "./request-bodies.ts";
+
+/** In place of the units used: the settlement only releases the permits, and the estimate stays charged. */
+const KEEP_ESTIMATE = undefined;
 
 /** Receives each settlement as it starts, so that waiting jobs can be woken when it ends. */
 type FollowSettlement = (held: Held, result: Promise<Settlement>) => Promise<Settlement>;
 
-/** Ends a reservation that its caller will never settle. Without `used`, its estimate stays charged. */
+/** Ends a reservation that its caller will never settle. */
 type Abandon = (held: Held, used: number | undefined) => void;
 
 type ReserveArguments = Parameters<Reservations["reserve"]>;
@@ -55,40 +65,49 @@ async function reserve(
 ): Promise<Reservation> {
   rejectBareNumber("ttl", ttl);
   const requested = requestsBody(requests);
-  // Unless the caller has chosen an id, the client does. Then it can settle even if the answer is lost, and it must,
-  // because the caller never learns that id.
-  const newId = id === undefined ? createSystemId() : undefined;
+  // With an id of its own choice, the client can settle even if the answer is lost.
+  const generatedId = id === undefined ? createSystemId() : undefined;
 
-  const fallback = async (denials: RequestDenials): Promise<Reservation> => {
-    const unheld = { id: id ?? createSystemId(), ...NOTHING_HELD };
-    const decision = await remote.mirror.decide(requested, denials, (limiter, known) =>
-      (limiter as Reservations).reserve(known, { id, ttl }, hints),
-    );
-    return { ...unheld, ...decision, requests: listIn(requested) };
-  };
+  const body = { ...withId(requested, id), ttl, ...hints, newId: generatedId };
+  const result: Promise<Reservation> = remote.call(
+    { method: "reserve", body },
+    {
+      maxQueueMs,
+      fallback: (denials) => reserveInFallback(remote, requested, denials, { id, ttl }, hints),
+      // This runs only after the timeout, so `result` is that of the fallback.
+      async late(lateReservation: Reservation | undefined) {
+        const ofFallback = await result.catch(() => undefined);
+        if (generatedId === undefined) return;
 
-  // This runs only after the timeout of the call below. `granted` is undefined if the answer is lost.
-  const late = async (granted: Reservation | undefined) => {
-    const returned = await pending.catch(() => undefined);
-    if (newId === undefined) return;
+        // If the answer is lost, the id is enough to settle.
+        const held = lateReservation ?? { ...requested, id: generatedId, ttlMs: MAX_RECORD_MS };
+        abandon(held, ofFallback?.allowed ? KEEP_ESTIMATE : 0);
+      },
+    },
+  );
+  const reservation = await result;
 
-    const orphan = granted ?? { ...requested, id: newId, ttlMs: MAX_RECORD_MS };
-    // If the fallback has let the work run, its estimate stays charged.
-    abandon(orphan, returned?.allowed ? undefined : 0);
-  };
+  if (signal?.aborted && generatedId !== undefined) abandon(reservation, 0);
 
-  const body = { ...withId(requested, id), ttl, ...hints, newId };
-  const handlers = { fallback, late, maxQueueMs };
-  const pending: Promise<Reservation> = remote.call({ method: "reserve", body }, handlers);
-  const reservation = await pending;
-
-  // A caller who has aborted does not receive the reservation.
-  if (signal?.aborted && newId !== undefined) abandon(reservation, 0);
-
-  if (isReported(reservation, hints.waiter) && !("provisional" in reservation)) {
-    remote.report(reservation, requested);
-  }
+  // A provisional denial is not final: its caller waits for a permit, and asks again.
+  const isFinal = !("provisional" in reservation);
+  if (isFinal && isReported(reservation, hints.waiter)) remote.report(reservation, requested);
   return reservation;
+}
+
+async function reserveInFallback(
+  { mirror }: Remote,
+  requested: RequestsBody,
+  denials: RequestDenials,
+  options: Pick<ReserveOptions, "id" | "ttl">,
+  hints: ReserveHints,
+): Promise<Reservation> {
+  // A decision without a count has none of the fields of a reservation.
+  const defaults = { id: options.id ?? createSystemId(), ...NOTHING_HELD };
+  const decision = await mirror.decide(requested, denials, (limiter, undecided) =>
+    (limiter as Reservations).reserve(undecided, options, hints),
+  );
+  return { ...defaults, ...decision, requests: listIn(requested) };
 }
 
 /** Settles a reservation at the side that granted it. */
@@ -99,12 +118,12 @@ async function settle(remote: Remote, reservation: Held, used: Used): Promise<Se
     if (cost !== undefined) validateCost(cost, "used");
   }
 
-  const local = await remote.inFallback((limiter) => limiter.settle(held, used));
+  const local = await remote.changeInFallback((limiter) => limiter.settle(held, used));
   if (local !== undefined) return local;
 
   const post = (used: Used) => {
     const body = { ...held, used };
-    return remote.send<Settlement>({ method: "settle", body }, { held: reservation });
+    return remote.callEvenIfClosing<Settlement>({ method: "settle", body }, { held: reservation });
   };
 
   // If the service is unavailable, the resender repeats the attempt in the background.
@@ -119,7 +138,7 @@ async function settle(remote: Remote, reservation: Held, used: Used): Promise<Se
       // The service has rejected a retry. The caller has moved on and cannot correct it, so release the permits.
       const message = `A pending settlement was rejected, and the estimate stays charged: ${messageOf(error)}`;
       remote.telemetry.onWarning?.({ code: "TIDEGATE_SETTLEMENT_LOST", message });
-      return post(undefined);
+      return post(KEEP_ESTIMATE);
     }
   };
   return remote.resender.settle(held, attempt, () => failOpen(listIn(held)[0]!));
@@ -127,8 +146,8 @@ async function settle(remote: Remote, reservation: Held, used: Used): Promise<Se
 
 async function extend(remote: Remote, reservation: Held): Promise<boolean> {
   const body = heldBody(withoutFailOpen(reservation));
-  const local = await remote.inFallback((limiter) => limiter.extend(body));
-  return local ?? remote.send({ method: "extend", body }, { held: reservation });
+  const local = await remote.changeInFallback((limiter) => limiter.extend(body));
+  return local ?? remote.callEvenIfClosing({ method: "extend", body }, { held: reservation });
 }
 
 /** Leaves out the requests of a list that were allowed without a count. They would seem to be lost. */

@@ -1,5 +1,9 @@
 // The client's copy of the service's policies, which arrive as a catalog with a reply. It describes limits without a
-// call, and decides while the service is unavailable.
+// call, and decides while the service is unavailable. How it decides depends on what it has:
+//
+//   nothing about the policy        allows or denies all requests, as `onServiceFailure` says
+//   the policy                      the same, but by default as the policy's `onStoreFailure` says
+//   the policy and `localFallback`  counts the requests in a limiter in memory
 
 import type {
   CheckRequest,
@@ -28,20 +32,22 @@ import { UncountedPolicies } from "./uncounted-policies.ts";
 
 export class Mirror {
   #version: string | undefined;
-  /** Decides during an outage. It is `#uncounted` until `localFallback` has a policy to count. */
-  #offline: Offline;
-  readonly #uncounted: UncountedPolicies;
-  readonly #createFallback: ReturnType<LocalFallback> | undefined;
+  /** Decides during an outage: `#withoutCounting` at first, and the local limiter once that has policies. */
+  #decider: Offline;
+  readonly #withoutCounting: UncountedPolicies;
+  /** Undefined without the option `localFallback`. */
+  readonly #createLocalLimiter: ReturnType<LocalFallback> | undefined;
   readonly #settings: ClientSettings;
   readonly #telemetry: InternalTelemetry;
+  /** The limits of single keys, as far as answers have shown them. */
   readonly #overrides = new KnownOverrides();
 
   constructor(settings: ClientSettings, telemetry: InternalTelemetry) {
     this.#settings = settings;
     this.#telemetry = telemetry;
-    this.#uncounted = new UncountedPolicies(settings);
-    this.#offline = this.#uncounted;
-    this.#createFallback = settings.localFallback?.(settings.expectedClients ?? 1);
+    this.#withoutCounting = new UncountedPolicies(settings);
+    this.#decider = this.#withoutCounting;
+    this.#createLocalLimiter = settings.localFallback?.(settings.expectedClients ?? 1);
     this.#openLimiter({ policies: settings.initialPolicies ?? {} });
   }
 
@@ -52,24 +58,25 @@ export class Mirror {
 
   /** The limiter of `localFallback`. It throws UNKNOWN_POLICY if the client does not count. */
   get limiter(): Limiter {
-    return this.#offline.limiter;
+    return this.#decider.limiter;
   }
 
   /**
    * Decides without the service.
-   * @param denials by request: a denial that the client has already.
+   * @param denials for each request, its denial if one is known: from overload, or from a peek at another endpoint.
+   * @param call decides the remaining requests in the local limiter, if there is one.
    */
   async decide<Result extends Decision>(
     body: RequestsBody,
     denials: readonly (Decision | undefined)[],
     call: LocalCall<Result>,
   ): Promise<Result | Decision> {
-    // First decide the requests that need no count. The others keep a gap in `parts`, which `#offline` then fills.
+    // `parts` has the decision of each request, or undefined where the decider is still needed.
     const parts = [...denials];
     for (const [index, request] of listIn(body).entries()) {
       if (this.lacks(request.policy)) parts[index] ??= this.#decideWithoutPolicy(request);
     }
-    if (!("requests" in body)) return parts[0] ?? this.#offline.decide(body, call);
+    if (!("requests" in body)) return parts[0] ?? this.#decider.decide(body, call);
 
     // A list is all or nothing, so after a denial the rest must take no units.
     const decided = parts.filter((part) => part !== undefined);
@@ -79,7 +86,7 @@ export class Mirror {
     const undecided = body.requests.filter((_, index) => parts[index] === undefined);
     if (undecided.length === 0) return { ...combineDecisions(decided), parts };
 
-    const decision = await this.#offline.decide(undecided, call);
+    const decision = await this.#decider.decide(undecided, call);
     return { ...withDegraded(decision, decided), parts: fillGaps(parts, decision.parts ?? []) };
   }
 
@@ -91,7 +98,7 @@ export class Mirror {
   /** Returns the denial of a request that was shed. Undefined if it needs none, as under a shadow policy. */
   denyOverload(request: CheckRequest): Decision | undefined {
     if (this.lacks(request.policy)) return undefined;
-    const policy = this.#offline.describe(request.policy ?? "", request.key, request);
+    const policy = this.#decider.describe(request.policy ?? "", request.key, request);
     const decision = decideUncounted(policy, request, "overload");
     return decision.allowed ? undefined : decision;
   }
@@ -116,12 +123,12 @@ export class Mirror {
 
   /** Whether `limiter` refunds and resets the keys of a policy while the service is unavailable. */
   isLocal(policy: string | undefined): boolean {
-    return !this.lacks(policy) && this.#offline.isLocal(policy);
+    return !this.lacks(policy) && this.#decider.isLocal(policy);
   }
 
   /** Ends the fallback's blocks of the keys that the service has allowed. */
   observe(answer: BatchAnswer, askedAt: number): void {
-    this.#offline.observe(answer, askedAt);
+    this.#decider.observe(answer, askedAt);
   }
 
   /** Adopts the catalog of a reply. */
@@ -133,7 +140,7 @@ export class Mirror {
     }
 
     try {
-      this.#uncounted.update(catalog);
+      this.#withoutCounting.update(catalog);
       this.#openLimiter(catalog);
     } catch (error) {
       const message = `The client cannot read the service's policies; upgrade tidegate-client: ${messageOf(error)}`;
@@ -144,7 +151,7 @@ export class Mirror {
   /** See Limiter.describe(). */
   describe(policy: string, key?: string, choice?: LimitChoice): PolicyDescription {
     if (this.lacks(policy)) return { name: policy, limits: [], shadow: false };
-    const common = this.#offline.describe(policy, key, choice);
+    const common = this.#decider.describe(policy, key, choice);
     if (key === undefined) return common;
     return this.#overrides.find(policy, key, choice) ?? common;
   }
@@ -157,7 +164,7 @@ export class Mirror {
   #openLimiter(catalog: Omit<PolicyCatalog, "version" | "limits">): void {
     const { policies, defaultPolicy, region } = catalog;
     const { onServiceFailure } = this.#settings;
-    if (this.#createFallback === undefined || Object.keys(policies).length === 0) return;
+    if (this.#createLocalLimiter === undefined || Object.keys(policies).length === 0) return;
 
     const entries = Object.entries(policies).map(([name, policy]) => [
       name,
@@ -168,7 +175,9 @@ export class Mirror {
       // The client reports this one itself.
       if (warning.code !== EXACT_KEY_WARNING.code) this.#telemetry.onWarning?.(warning);
     };
-    this.#offline = createCounting(this.#createFallback({ ...options, telemetry: { onWarning } }));
+    this.#decider = createCounting(
+      this.#createLocalLimiter({ ...options, telemetry: { onWarning } }),
+    );
   }
 }
 

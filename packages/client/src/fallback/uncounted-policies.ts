@@ -18,6 +18,8 @@ import { decideUncounted } from "./uncounted.ts";
 
 /** In a catalog, the name of the limits for requests without a plan. */
 const NO_PLAN = "";
+/** A name that no policy has. */
+const NO_POLICY = "";
 
 export class UncountedPolicies implements Offline {
   readonly #settings: ClientSettings;
@@ -42,14 +44,14 @@ export class UncountedPolicies implements Offline {
   }
 
   describe(policy: string, key?: string, choice: LimitChoice = {}): PolicyDescription {
-    const all = this.#descriptions;
-    if (all.size === 0) throw noPolicies();
+    const byPolicy = this.#descriptions;
+    if (byPolicy.size === 0) throw noPolicies();
 
     // The default policy applies only to a request, which has a key.
     const defaultPolicy = key === undefined ? undefined : this.#catalog?.defaultPolicy;
-    const plans = all.get(policy) ?? all.get(defaultPolicy ?? "");
+    const plans = byPolicy.get(policy) ?? byPolicy.get(defaultPolicy ?? NO_POLICY);
     if (plans === undefined) {
-      const message = unknownName("policy", policy, "this limiter", [...all.keys()]);
+      const message = unknownName("policy", policy, "this limiter", [...byPolicy.keys()]);
       throw new TidegateError("UNKNOWN_POLICY", message, { field: "policy" });
     }
 
@@ -69,7 +71,7 @@ export class UncountedPolicies implements Offline {
   }
 
   #decideOne(request: CheckRequest): Decision {
-    const policy = this.describe(request.policy ?? "", request.key, request);
+    const policy = this.describe(request.policy ?? NO_POLICY, request.key, request);
     const mode =
       this.#settings.onServiceFailure ?? this.#catalog!.policies[policy.name]!.onStoreFailure;
     return decideUncounted(policy, request, mode === "deny" ? "fail-closed" : "fail-open");
@@ -77,6 +79,7 @@ export class UncountedPolicies implements Offline {
 
   // Nothing is counted, so there is nothing to refund, reset or unblock.
 
+  /** Callers ask isLocal() first, or else ignore the error. */
   get limiter(): never {
     throw noPolicies();
   }

@@ -68,7 +68,7 @@ export class Batch {
       if (spentMs >= allowedMs) break;
 
       const { generation, reason } = endpoint.circuit;
-      if (!endpoint.requestSend()) {
+      if (!endpoint.admitBatch()) {
         reasons.push(`${endpoint.url}: ${reason}`);
         continue;
       }
@@ -79,16 +79,11 @@ export class Batch {
         endpoint.succeeded(generation);
         return reply;
       } catch (error) {
-        const mayHaveRun = !(error instanceof NotExecutedError);
-        // If other calls of its burst were answered, the service is only busy, and the circuit must stay closed.
-        const isOnlyBusy = mayHaveRun && context.queue.busyAnswers !== answersBefore;
-        if (!isOnlyBusy) endpoint.failed(generation, messageOf(error));
-
+        if (!this.#isOnlyBusy(error, answersBefore)) endpoint.failed(generation, messageOf(error));
         reasons.push(`${endpoint.url}: ${messageOf(error)}`);
         spentMs += Math.max(Math.ceil((clock.now() - startedUs) / 1_000), 0);
 
-        // An empty batch is a ping, which is safe to repeat.
-        if (mayHaveRun && this.#calls.length > 0) {
+        if (!this.#isSafeToRepeat(error)) {
           throw new UnavailableError(reasons, this.#untriedAfter(index, timeoutMs - spentMs));
         }
       }
@@ -96,6 +91,18 @@ export class Batch {
     throw new UnavailableError(reasons);
   }
 
+  /** If other calls were answered while this batch waited, the service is slow but up. Its circuit must stay closed. */
+  #isOnlyBusy(error: unknown, answersBefore: number): boolean {
+    if (error instanceof NotExecutedError) return false;
+    return this.#route.context.queue.busyAnswers !== answersBefore;
+  }
+
+  /** An empty batch is a ping, which charges nothing. */
+  #isSafeToRepeat(error: unknown): boolean {
+    return error instanceof NotExecutedError || this.#calls.length === 0;
+  }
+
+  /** Returns a way to ask the remaining endpoints, in the time that is left. */
   #untriedAfter(index: number, restMs: number): CallSender | undefined {
     if (restMs <= 0) return undefined;
     return this.#route.reroute(this.#route.endpoints.slice(index + 1), restMs);
@@ -103,7 +110,7 @@ export class Batch {
 
   #post(endpoint: Endpoint, timeoutMs: number): Promise<BatchReply> {
     const { mirror, timing } = this.#route.context;
-    const timeout = new Timeout(timeoutMs, { ...timing, store: { connecting: () => undefined } });
+    const timeout = new Timeout(timeoutMs, { ...timing, store: NO_EXTRA_TIME });
 
     this.#lastRequest = endpoint.post(this.#calls, mirror.version).then((reply) => {
       // The settlement of a reservation must return to the endpoint that has granted it.
@@ -116,6 +123,9 @@ export class Batch {
     return new PendingCall(timeout, RETHROW, this).wait(this.#lastRequest);
   }
 }
+
+/** The library's Timeout waits longer while a store connects. Here, send() has already allowed for that. */
+const NO_EXTRA_TIME = { connecting: () => undefined };
 
 /** Makes a PendingCall reject at its timeout, instead of falling back. */
 const RETHROW = {

@@ -13,7 +13,10 @@ const LOST_ANSWER: BatchAnswer = {};
 /** Shorter JSON is not encoded to measure it. Each code unit is assumed to have the maximum of three bytes. */
 const MIN_MEASURED_LENGTH = 1_000;
 
-/** If a call's timeout ends, whether it rejects, or waits for a late answer. The latter needs a timeout outside. */
+/**
+ * What a call does when the timeout of its batch ends. "keep-waiting" waits for the end of the HTTP request, and is for
+ * callers that have a timeout of their own.
+ */
 export type AfterTimeout = "reject" | "keep-waiting";
 
 /** A batch, and its reply, which settles within the timeout. */
@@ -68,15 +71,12 @@ export class Batches {
       return (await reply).answers[index]!;
     } catch (error) {
       // The HTTP request goes on after the timeout, so its answer may still arrive.
-      const lateAnswer = batch.lastRequest?.then(
-        ({ answers }) => answers[index]!,
-        (cause) => {
-          if (!(cause instanceof NotExecutedError)) late?.(LOST_ANSWER);
-          throw error;
-        },
-      );
-      if (lateAnswer !== undefined && afterTimeout === "keep-waiting") return lateAnswer;
-      lateAnswer?.then(late, () => undefined);
+      const request = batch.lastRequest;
+      if (request === undefined) throw error;
+
+      const answer = findLateAnswer(request, index, { batchError: error, late });
+      if (afterTimeout === "keep-waiting") return answer;
+      answer.then(late, () => undefined);
       throw error;
     }
   }
@@ -101,7 +101,10 @@ export class Batches {
     await (this.#open ?? this.#begin()).reply;
   }
 
-  /** If the endpoint in use is new, and so has more time: returns a promise for the end of the batches in flight. */
+  /**
+   * The first batches for an endpoint get extra time to connect, so their callers must wait longer too. Returns a
+   * promise for the end of those batches; undefined once the endpoint in use has been tried.
+   */
   connecting(): Promise<void> | undefined {
     const inUse = this.endpoints.find(({ circuit }) => !circuit.isOpen);
     if (!inUse?.isNew) return undefined;
@@ -133,6 +136,22 @@ export class Batches {
     this.#open = { batch, reply };
     return this.#open;
   }
+}
+
+/** If the request fails, this rejects with the error of its batch, which has the reasons of all endpoints. */
+function findLateAnswer(
+  request: Promise<BatchReply>,
+  index: number,
+  { batchError, late }: { batchError: unknown; late: ((answer: BatchAnswer) => void) | undefined },
+): Promise<BatchAnswer> {
+  return request.then(
+    ({ answers }) => answers[index]!,
+    (requestFailure) => {
+      const mayHaveRun = !(requestFailure instanceof NotExecutedError);
+      if (mayHaveRun) late?.(LOST_ANSWER);
+      throw batchError;
+    },
+  );
 }
 
 function maxBytesOf(json: string): number {

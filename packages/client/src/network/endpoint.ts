@@ -43,17 +43,9 @@ export class Endpoint {
     this.#timing = timing;
     this.#transport = createTransport(url, settings);
 
-    // The circuit is that of the library, which takes this endpoint for its store.
-    // An edge runtime would cancel the timer of a probe, and the circuit would stay open. There, calls are the probes.
-    const store = {
-      ping: async () => {
-        await this.post([]);
-      },
-      isServerless: !IS_PROCESS,
-      restsWhenIdle: IS_PROCESS,
-      busyAnswers: 0,
-      connecting: () => undefined,
-    };
+    const store = describeAsStore(async () => {
+      await this.post([]);
+    });
     const options = { ...timing, random: systemRandom, store, telemetry };
     this.circuit = new Circuit(url, settings.timeoutMs, options);
   }
@@ -69,7 +61,7 @@ export class Endpoint {
   }
 
   /** Returns whether a batch may be sent now. If the circuit is open, this also starts a probe that is due. */
-  requestSend(): boolean {
+  admitBatch(): boolean {
     this.circuit.wake();
     if (!IS_PROCESS) this.circuit.beginTrialIfDue();
     return this.circuit.state === "closed";
@@ -123,13 +115,8 @@ export class Endpoint {
     // A request that an edge runtime cancels would stay in the set.
     if (IS_PROCESS) this.#inFlight.add(request);
 
-    const post = () => this.#transport.post(body, request.signal);
     try {
-      return await post().catch((error) => {
-        // Nothing was sent. If there are other endpoints, the remaining time is theirs.
-        if (this.#isOnlyEndpoint && isConnectTimeout(causeOf(error))) return post();
-        throw error;
-      });
+      return await this.#postWithRetry(body, request.signal);
     } catch (error) {
       if (request.signal.aborted) throw new Error(`no answer within ${timeoutMs} ms`);
 
@@ -142,6 +129,29 @@ export class Endpoint {
       this.#inFlight.delete(request);
     }
   }
+
+  /** After a timeout of the connection, nothing was sent. Tries once more, unless other endpoints need the time. */
+  #postWithRetry(body: string, signal: AbortSignal): ReturnType<BatchTransport["post"]> {
+    const post = () => this.#transport.post(body, signal);
+    return post().catch((error) => {
+      if (this.#isOnlyEndpoint && isConnectTimeout(causeOf(error))) return post();
+      throw error;
+    });
+  }
+}
+
+/** The circuit is that of the library, which expects a store. It calls `ping` as its probe. */
+function describeAsStore(ping: () => Promise<void>) {
+  return {
+    ping,
+    // An edge runtime would cancel the timer of a probe, and the circuit would stay open. There, calls are the probes.
+    isServerless: !IS_PROCESS,
+    // In a process, the probes pause while there are no calls.
+    restsWhenIdle: IS_PROCESS,
+    // Batch itself allows for a busy service, and for the time to connect.
+    busyAnswers: 0,
+    connecting: () => undefined,
+  };
 }
 
 function parseReply(text: string): Partial<BatchReply & ServiceProblem> | undefined {

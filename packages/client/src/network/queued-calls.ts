@@ -1,4 +1,7 @@
 // Keeps a burst of calls from making the service seem unavailable: beyond some hundred in flight, calls wait here.
+//
+// The library's CallQueue does the waiting. It lets keys take turns, so that a flood on one key does not delay the
+// others, and sheds calls that wait too long. This file tells it how to send a call, and what to do without an answer.
 
 import { type CheckRequest, type Decision, TidegateError } from "tidegate";
 import {
@@ -27,7 +30,8 @@ const TIMEOUT_RATIO = 5;
 const MAX_DENIED_KEYS = 10_000;
 
 export interface QueuedCall extends QueueHints {
-  readonly call: object;
+  /** The method and its arguments, as they are sent. */
+  readonly payload: object;
   readonly requests: readonly CheckRequest[];
   /** Whether it changes units that were taken earlier. It then does not wait behind the checks of its key. */
   readonly isChange: boolean;
@@ -51,6 +55,21 @@ export function createCallQueue(
   });
 }
 
+/** The timeout of queued calls. It allows for a connection that is being opened, and for the load of the queue. */
+function createTimeout(
+  timeoutMs: number,
+  batches: Batches,
+  { timing, queue }: Pick<BatchContext, "timing" | "queue">,
+): Timeout {
+  const store = { connecting: () => batches.connecting() };
+  const circuits = {
+    get isOpen() {
+      return areAllCircuitsOpen(batches);
+    },
+  };
+  return new Timeout(timeoutMs, { ...timing, store, load: queue }, circuits);
+}
+
 /** Puts the library's CallQueue in front of the batches. */
 export class QueuedCalls {
   readonly #batches: Batches;
@@ -69,13 +88,7 @@ export class QueuedCalls {
     // Each endpoint counts its own failures, and resumes the queue when its circuit closes.
     for (const { circuit } of batches.endpoints) circuit.channel.replaceQueue(this.#queue);
 
-    const store = { connecting: () => batches.connecting() };
-    const circuits = {
-      get isOpen() {
-        return areAllCircuitsOpen(batches);
-      },
-    };
-    this.#timeout = new Timeout(timeoutMs, { ...timing, store, load: this.#queue }, circuits);
+    this.#timeout = createTimeout(timeoutMs, batches, { timing, queue });
   }
 
   /** @throws like Batches.send(); OVERLOADED if the call is shed. */
@@ -97,20 +110,22 @@ export class QueuedCalls {
   }
 
   #post(
-    { call, requests, url, late }: QueuedCall,
+    { payload, requests, url, late }: QueuedCall,
     afterTimeout: AfterTimeout,
   ): Promise<BatchAnswer> {
-    return this.#batches.preferring(url).send(call, requests.length, late, afterTimeout);
+    return this.#batches.preferring(url).send(payload, requests.length, late, afterTimeout);
   }
 
   readonly #queueHooks: QueuedKind<QueuedCall, BatchAnswer> = {
     // The queue has a timeout of its own.
     send: (call) => this.#post(call, "keep-waiting"),
+    // Calls with the same name wait in one line.
     nameOf: ({ requests }) => this.#tightestKeyOf(requests),
     purposeOf: ({ isChange, isUrgent }) => {
       if (isUrgent) return "urgent";
       return isChange ? "change" : "check";
     },
+    // A call ends with an answer in time, or else with `fallback`. Its answer may then still come, and is `late`.
     arrived: ({ requests }, answer) => this.#denied.record(requests, answer),
     late: ({ late }, answer) => late?.(answer),
     fallback: (call, error) => this.#fail(call, error),
@@ -118,7 +133,8 @@ export class QueuedCalls {
 
   /** A list queues under the key with the smallest limit, which is the first that a flood exhausts. */
   #tightestKeyOf(requests: readonly CheckRequest[]): string {
-    if (requests.length <= 1) return requests.map(keyOf).join();
+    if (requests.length === 0) return "";
+    if (requests.length === 1) return keyOf(requests[0]!);
 
     const limits = requests.map((request) => this.#mirror.smallestLimitOf(request));
     return keyOf(requests[limits.indexOf(Math.min(...limits))]!);
@@ -137,7 +153,10 @@ export class QueuedCalls {
   }
 }
 
-/** The keys that were denied in this burst. If a flood makes the service fail, the fallback must not allow its rest. */
+/**
+ * The keys that were denied in this burst. A flood on one key can make the service time out. The fallback might then
+ * allow the remaining requests of that flood, so they are shed instead.
+ */
 class DeniedKeys {
   readonly #keys = new Set<string>();
 
