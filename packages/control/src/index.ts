@@ -20,10 +20,6 @@ export {
   isPlanOnly,
   type OverrideDefinition,
   type PolicyDefinition,
-  summarizeLimits,
-  summarizeOverride,
-  summarizePolicy,
-  summarizeReplaced,
   untilOf,
 } from "./changes/definitions.ts";
 export { editsBetween } from "./changes/diff-policies.ts";
@@ -34,7 +30,12 @@ export {
   type PublishedPolicy,
 } from "./changes/file-policies.ts";
 export { type Follower, type FollowerOptions, followChanges } from "./changes/follow-changes.ts";
-export { isBlockedSince, layered, optionsOf, policyUnder } from "./changes/layers.ts";
+export {
+  combineOverrides,
+  isBlockedInFileSince,
+  overrideSetBy,
+  policyAfterChange,
+} from "./changes/layers.ts";
 export { LivePolicies } from "./changes/policies/live-policies.ts";
 export { LivePolicy } from "./changes/policies/live-policy.ts";
 export type { PolicySet } from "./changes/policies/policy-table.ts";
@@ -47,15 +48,14 @@ export {
 } from "./changes/policy-rules.ts";
 export { Problems, TOPICS } from "./changes/problems.ts";
 export { SharedLog } from "./changes/shared-log.ts";
-export { splitIntoPages } from "./changes/sync/replica-sync.ts";
 export {
-  fingerprintOf,
-  HISTORY_DEFAULTS,
-  PUBLISH_EVERY_MS,
-  type Publication,
-  publish,
-  type SharedHistorySettings,
-} from "./cluster/applications.ts";
+  summarizeLimits,
+  summarizeOverride,
+  summarizePolicy,
+  summarizeReplaced,
+} from "./changes/summaries.ts";
+export { splitIntoPages } from "./changes/sync/replica-sync.ts";
+export { PUBLISH_EVERY_MS, type Publication, publish } from "./cluster/applications.ts";
 export {
   type Cluster,
   type LogReplica,
@@ -64,12 +64,16 @@ export {
   PAGE_BYTES,
   type PeerAnswers,
   POLL_MS,
-  type StepPage,
-  type StepStore,
   singleNode,
 } from "./cluster/cluster.ts";
 export { PublicationReader, type PublishedVersion } from "./cluster/publication-reader.ts";
 export { SharedClock } from "./cluster/shared-clock.ts";
+export {
+  fingerprintOf,
+  HISTORY_DEFAULTS,
+  type SharedHistorySettings,
+} from "./cluster/shared-history-settings.ts";
+export type { StepPage, StepStore } from "./cluster/step-store.ts";
 export type { RecorderSettings } from "./history/interval.ts";
 export { Recorder, type RecorderOptions } from "./history/recorder.ts";
 export {

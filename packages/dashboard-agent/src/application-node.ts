@@ -1,5 +1,10 @@
 // The limiter of an application as a node without ports. It follows the log of changes, reports its traffic and writes
-// the history, with the same code as the service.
+// the history, with the same code as the service. Its parts are built in this order, each on the earlier ones:
+//
+//   follower    applies the operator's changes to the limiter
+//   cluster     reads those changes from Redis, and sends this node's reports
+//   publisher   publishes the policies of the code, and receives the settings of the history
+//   recorder    writes the history
 
 import type { Limiter } from "tidegate";
 import type { DashboardHandle, StoreLink } from "tidegate/internal";
@@ -42,47 +47,51 @@ export class ApplicationNode {
   readonly ready: Promise<void>;
   readonly clock = new SharedClock(timers);
   readonly #limiter: Limiter;
-  readonly #handle: LinkedHandle;
+  readonly #internals: LinkedHandle;
   readonly #redis: WatchedRedis;
   readonly #logger: Logger;
   readonly #status: NodeStatus;
   /** Follows the operator's changes, and applies them to the limiter. */
-  readonly #control: Follower;
+  readonly #follower: Follower;
   readonly #cluster: ThroughRedis;
   readonly #recorder: Recorder;
   readonly #cleanups: readonly (() => unknown)[];
   /** Set by the first call of close(). */
   #closing: Promise<void> | undefined;
 
-  constructor(limiter: Limiter, handle: LinkedHandle, application: string) {
-    const { context, link, region } = handle;
+  constructor(limiter: Limiter, internals: LinkedHandle, application: string) {
+    const { context, link, region } = internals;
     const { prefix, hasHashTag } = link;
     this.#limiter = limiter;
-    this.#handle = handle;
+    this.#internals = internals;
     this.#redis = new WatchedRedis(link.connect() as RedisCommands);
     this.#status = new NodeStatus(this.#redis);
     this.#logger = createWarningLogger(context.telemetry!.onWarning!);
-    this.#control = this.#createFollower();
+    this.#follower = this.#createFollower();
 
-    const code = attachToLimiter(handle, this.#control.policies, this.#status.telemetry);
+    const codePolicies = attachToLimiter(
+      internals,
+      this.#follower.policies,
+      this.#status.telemetry,
+    );
     const { name, release } = reserveNodeName(
       application,
-      Object.keys(code.published.policies),
+      Object.keys(codePolicies.published.policies),
       this.#logger,
     );
-    this.#cluster = this.#createCluster(name, application);
+    this.#cluster = this.#createCluster(name, application, this.#follower);
     const publisher = new Publisher({
       redis: this.#redis,
       prefix,
-      code,
-      problems: this.#control.problems,
+      code: codePolicies,
+      problems: this.#follower.problems,
       facts: { application, hasHashTag, region },
     });
-    this.#recorder = this.#createRecorder(name, publisher);
+    this.#recorder = this.#createRecorder(name, this.#cluster, publisher);
 
     // The background work starts last, because it uses all of the above.
     this.#cleanups = [release, ...this.#startBackgroundWork(publisher)];
-    this.#control.changes.follow(this.#cluster);
+    this.#follower.changes.follow(this.#cluster);
     this.ready = keepProcessAliveDuring(this.#catchUp(publisher));
   }
 
@@ -96,13 +105,13 @@ export class ApplicationNode {
     await Promise.all([
       ...cleanedUp,
       this.#recorder.close(LAST_WRITE_TIMEOUT_MS),
-      this.#control.stop(),
+      this.#follower.stop(),
     ]);
     await this.#cluster.close();
   }
 
   #createFollower(): Follower {
-    const { context, region, gossip, compilePolicy } = this.#handle;
+    const { context, region, gossip, compilePolicy } = this.#internals;
     const options = {
       configuration: { policies: {}, region, peers: gossip },
       isShared: true,
@@ -123,7 +132,7 @@ export class ApplicationNode {
     return followChanges(options, NO_RULES);
   }
 
-  #createCluster(name: string, application: string): ThroughRedis {
+  #createCluster(name: string, application: string, follower: Follower): ThroughRedis {
     const identity = {
       name,
       application,
@@ -131,15 +140,15 @@ export class ApplicationNode {
       version: manifest.version,
       store: "Redis",
     };
-    const node = { name, report: () => this.#status.report(identity, this.#control) };
-    return new ThroughRedis(this.#redis, this.#handle.link.prefix, node, timers);
+    const node = { name, report: () => this.#status.report(identity, follower) };
+    return new ThroughRedis(this.#redis, this.#internals.link.prefix, node, timers);
   }
 
-  #createRecorder(name: string, publisher: Publisher): Recorder {
+  #createRecorder(name: string, cluster: ThroughRedis, publisher: Publisher): Recorder {
     return new Recorder({
       node: name,
       settings: publisher.history,
-      store: this.#cluster.steps,
+      store: cluster.steps,
       readiness: { check: () => this.#status.health() },
       telemetry: this.#status.telemetry,
       timers,
@@ -151,7 +160,7 @@ export class ApplicationNode {
   #startBackgroundWork(publisher: Publisher): (() => unknown)[] {
     const { telemetry } = this.#status;
     return [
-      this.#handle.link.listen({ onWarning: (warning) => telemetry.onWarning(warning) }),
+      this.#internals.link.listen({ onWarning: (warning) => telemetry.onWarning(warning) }),
       timers.every(ROTATE_EVERY_MS, () => telemetry.rotate(), { isAligned: true }),
       timers.every(PUBLISHER_TICK_MS, publisher.publishIfDue),
       beforeExit(() => this.close()),
@@ -160,7 +169,7 @@ export class ApplicationNode {
 
   /** Loads the operator's changes, and then publishes the policies. After the timeout, the polls take over. */
   async #catchUp(publisher: Publisher): Promise<void> {
-    const { changes, problems } = this.#control;
+    const { changes, problems } = this.#follower;
     const deadlineMs = timers.now() + START_TIMEOUT_MS;
     while (this.#closing === undefined) {
       await changes.catchUpFirst();
@@ -177,12 +186,12 @@ export class ApplicationNode {
 
   /** Carries out a change that acts on counts, such as a reset. Never rejects. */
   async #runAction(change: Change): Promise<void> {
-    const policy = this.#control.policies.byName.get(change.policy);
+    const policy = this.#follower.policies.byName.get(change.policy);
     if (policy === undefined) return;
 
     const target = {
       limiter: this.#limiter,
-      link: this.#handle.link,
+      link: this.#internals.link,
       redis: this.#redis,
       clock: this.clock,
     };
@@ -197,6 +206,7 @@ export class ApplicationNode {
 
 /** The connection and the timers of a node keep no process alive, but an application awaits its start. */
 function keepProcessAliveDuring(work: Promise<void>): Promise<void> {
+  // A pending timer keeps the process alive. Its delay only has to be longer than any start.
   const cancelTimer = timers.after(60 * MINUTE_MS, () => {});
   return work.finally(cancelTimer);
 }

@@ -11,18 +11,20 @@ type PublishedCode = Pick<Publication, "policies" | "setsOverrides">;
 export class CodePolicies implements PolicyEditor {
   /** The policies as the code alone would have them. They validate and keep each edit, but decide no request. */
   readonly #code: PolicyEntries;
-  readonly #inForce: PolicyEntries;
+  /** The limiter's own table, which decides requests. Only grants are written to it directly. */
+  readonly #limiterEntries: PolicyEntries;
+  /** Puts the operator's changes on top of the code's policies, and writes the result to the limiter. */
   readonly #live: LivePolicies;
-  /** The policies in which the code has given keys limits that the dashboard cannot see. */
-  readonly #setsOverrides = new Set<string>();
+  /** The policies in which the code has called setOverride() or made a grant. The dashboard cannot see those. */
+  readonly #withKeyLimits = new Set<string>();
   /** A cache, which each edit that affects it clears. */
   #published: PublishedCode | undefined;
 
   constructor(entries: PolicyEntries, live: LivePolicies) {
     this.#code = entries.copy();
-    this.#inForce = entries;
+    this.#limiterEntries = entries;
     this.#live = live;
-    for (const name of entries.grants.policies) this.#setsOverrides.add(name);
+    for (const name of entries.grants.policies) this.#withKeyLimits.add(name);
     for (const name of this.#code.listWritten()) this.#apply(name);
   }
 
@@ -32,7 +34,7 @@ export class CodePolicies implements PolicyEditor {
       policies: Object.fromEntries(
         this.#code.listWritten().map((name) => [name, this.#optionsOf(name)]),
       ),
-      setsOverrides: [...this.#setsOverrides].sort(),
+      setsOverrides: [...this.#withKeyLimits].sort(),
     };
     return this.#published;
   }
@@ -46,25 +48,25 @@ export class CodePolicies implements PolicyEditor {
     this.#code.setOverride(name, key, overrides, dryRun);
     if (dryRun) return;
     this.#live.updateCode(name, key);
-    this.#markSetsOverrides(name);
+    this.#noteKeyLimits(name);
   }
 
   /** Grants add up, so those of the code and those of the operator share one table. */
   setGrant(name: GrantName, grant: Grant | undefined): void {
-    this.#inForce.setGrant(name, grant);
-    this.#markSetsOverrides(name.policy);
+    this.#limiterEntries.setGrant(name, grant);
+    this.#noteKeyLimits(name.policy);
   }
 
   delete(name: string): void {
     this.#live.deleteCode(name);
     this.#code.delete(name);
-    this.#setsOverrides.delete(name);
+    this.#withKeyLimits.delete(name);
     this.#published = undefined;
   }
 
-  #markSetsOverrides(name: string): void {
-    if (this.#setsOverrides.has(name)) return;
-    this.#setsOverrides.add(name);
+  #noteKeyLimits(name: string): void {
+    if (this.#withKeyLimits.has(name)) return;
+    this.#withKeyLimits.add(name);
     this.#published = undefined;
   }
 
@@ -73,11 +75,13 @@ export class CodePolicies implements PolicyEditor {
     const table = this.#code.named(name)!.overrides!;
     this.#live.setCode(name, this.#optionsOf(name), table);
     for (const { isOption } of table.entries()) {
-      if (!isOption) this.#markSetsOverrides(name);
+      // An override is either in the policy's options, or from setOverride().
+      if (!isOption) this.#noteKeyLimits(name);
     }
     this.#published = undefined;
   }
 
+  /** Returns the options as the code has written them, with the default coordination filled in. The policy exists. */
   #optionsOf(name: string): PolicyOptions {
     const options = this.#code.named(name)!.written!;
     return { ...options, coordination: this.#code.coordinationOf(name, options) };

@@ -73,7 +73,7 @@ export class Publisher {
     const { problems } = this.#options;
     const isOverdue = nowMs - (this.#version?.heartbeatDueMs ?? 0) > PUBLISH_EVERY_MS;
     if (isOverdue && problems.of("sync").length === 0) {
-      problems.recur("applications", "", `cannot publish the policies: ${messageOf(error)}`);
+      problems.reportRecurring("applications", `cannot publish the policies: ${messageOf(error)}`);
     }
   }
 }

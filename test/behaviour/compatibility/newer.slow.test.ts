@@ -10,7 +10,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { patient } from "tidegate-test-support/patient";
 import { type RedisServer, withoutRedis } from "tidegate-test-support/redis-server";
 import { type TestContext, test } from "vitest";
-import { VERSION_LENGTH } from "../../../packages/control/src/cluster/cluster.ts";
+import { VERSION_LENGTH } from "../../../packages/control/src/cluster/step-store.ts";
 import { DurableObjectStore } from "../../../packages/tidegate/src/stores/cloudflare/durable-objects.ts";
 import {
   limiterOn,

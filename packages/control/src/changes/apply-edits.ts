@@ -14,6 +14,9 @@ import { areEqual, asStored, indexOfLimit, type SplitPolicy, split } from "./spl
 
 type Outcome = "applied" | "hides" | "missing";
 
+/** In place of the name of a plan: the limits for requests without one. */
+const STANDARD_LIMITS = undefined;
+
 interface EditedPolicy {
   readonly definition: PolicyDefinition;
   /** The edits whose limit no longer exists. */
@@ -62,9 +65,9 @@ class Draft {
   }
 
   toDefinition(): PolicyDefinition {
-    const limits = this.#limitsByPlan.get(undefined) ?? [];
+    const limits = this.#limitsByPlan.get(STANDARD_LIMITS) ?? [];
     const plans = [...this.#limitsByPlan].filter(
-      ([plan, list]) => plan !== undefined && list.length > 0,
+      ([plan, list]) => plan !== STANDARD_LIMITS && list.length > 0,
     );
     if (plans.length === 0) return { limits, ...this.#options };
     return { limits, plans: Object.fromEntries(plans), ...this.#options };
@@ -87,32 +90,40 @@ class Draft {
   #editLimit(edit: LimitEdit): Outcome {
     const { plan, from, to, addsPlan } = edit;
     const written = this.#writtenLimits.get(plan);
-    const isInFileAlready = written?.some((limit) => areEqual(limit, to));
-    if (isInFileAlready) return "applied";
-    if (written === undefined && !addsPlan) return "missing";
+    const isWrittenAlready = written?.some((limit) => areEqual(limit, to));
+    if (isWrittenAlready) return "applied";
+    const isPlanGone = written === undefined && !addsPlan;
+    if (isPlanGone) return "missing";
 
     // An earlier edit may have replaced the target already.
     const limits = this.#limitsByPlan.get(plan) ?? [];
     const target = this.#findTarget(edit, written ?? []);
-    const current = target !== undefined && limits.includes(target) ? target : undefined;
-    if (from !== undefined && current === undefined) return "missing";
+    const replaced = limits.find((limit) => limit === target);
+    const isLimitGone = from !== undefined && replaced === undefined;
+    if (isLimitGone) return "missing";
 
     // A limit that replaces none goes to the end.
-    const index = current === undefined ? limits.length : limits.indexOf(current);
-    this.#limitsByPlan.set(plan, limits.toSpliced(index, 1, ...replacementOf(edit, current)));
-    return areEqual(current, from) ? "applied" : "hides";
+    const index = replaced === undefined ? limits.length : limits.indexOf(replaced);
+    this.#limitsByPlan.set(plan, limits.toSpliced(index, 1, ...replacementOf(edit, replaced)));
+    return areEqual(replaced, from) ? "applied" : "hides";
   }
 
   /** Returns the written limit that an edit replaces. An added limit replaces one with the same id. */
-  #findTarget({ plan = "", from, to }: LimitEdit, written: readonly Limit[]): Limit | undefined {
+  #findTarget({ plan, from, to }: LimitEdit, written: readonly Limit[]): Limit | undefined {
     if (from === undefined) {
-      return to === undefined ? undefined : written[indexOfLimit(written, to)];
+      return to === undefined ? undefined : findLimit(written, to);
     }
 
     // The id of a limit follows from its name or its period, so it may have changed since the edit was made.
-    const [id] = followId(readLimitId(from), this.#idsAtEdit, this.#writtenIds, plan);
-    return written[indexOfLimit(written, from, id)];
+    // PolicyIds has the standard limits under "".
+    const [id] = followId(readLimitId(from), this.#idsAtEdit, this.#writtenIds, plan ?? "");
+    return findLimit(written, from, id);
   }
+}
+
+function findLimit(limits: readonly Limit[], like: Limit, id?: string): Limit | undefined {
+  const index = indexOfLimit(limits, like, id);
+  return index < 0 ? undefined : limits[index];
 }
 
 /** Returns the limit that takes the place of `current`, or none if the edit removes it. */

@@ -1,6 +1,7 @@
 // The log of changes made at run time. It is a set, in which the last change of each target counts. A target is a
 // policy, or the plan, the override or a grant of one key. Logs are merged by their union, in any order, so every copy,
 // in Redis, in a file or on a peer, can restore every other. Times are in ISO 8601, and are compared as strings.
+// The time "" means never.
 
 import { LargeMap } from "tidegate/internal/platform";
 import { toIso, toMs } from "../base/dates.ts";
@@ -12,9 +13,12 @@ import { type Change, type ChangeTarget, endOf, sizeOf, weightOf } from "./chang
 import { LatestChanges } from "./latest-changes.ts";
 
 export class ChangeLog {
-  // The head of the log. add() advances it, and a sync with another copy may overwrite it.
+  // The head of the log. add() advances it. LocalLog and DeploymentGuard also set it, from the head of another copy.
 
-  /** The log's creation time plus random characters. It encrypts the ids of denials. The oldest secret wins a merge. */
+  /**
+   * Identifies the deployment, and is the key with which all its nodes encrypt the ids of denials. It starts with the
+   * log's creation time, so that the oldest secret wins a merge.
+   */
   secret: string;
   /** The address and prefix of the Redis that this copy has last followed. */
   home: string | undefined;
@@ -91,7 +95,8 @@ export class ChangeLog {
   /** Returns a time after that of all changes, even if the clock of this node is behind. */
   nextTime(nowMs: number): string {
     const last = this.lastAt > this.compactedAt ? this.lastAt : this.compactedAt;
-    return toIso(Math.max(nowMs, toMs(last || 0) + 1));
+    const lastMs = last === "" ? 0 : toMs(last);
+    return toIso(Math.max(nowMs, lastMs + 1));
   }
 
   /** Whether a change is new to this log: it is not in the log, and is later than the last compaction. */
@@ -137,8 +142,8 @@ export class ChangeLog {
     return droppedLatest;
   }
 
-  /** Returns when a change ends or was replaced, in milliseconds since the epoch. */
-  overAt(change: Change): number {
+  /** Returns the time from which a compaction may drop a change: when it ends, or was replaced. */
+  obsoleteAtMs(change: Change): number {
     if (this.latest(change) === change) return Math.max(toMs(change.at), endOf(change));
     return toMs(this.#replacedAt.get(change.id) ?? change.at);
   }

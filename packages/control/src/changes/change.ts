@@ -21,42 +21,58 @@ export const CHANGE_KINDS = [
   "unblock",
 ] as const;
 
-export interface Change {
+/** One entry of the log. All kinds have this one shape, so that a node can store and pass on a kind that it lacks. */
+export interface Change extends ChangeOrigin, ChangeContext {
   readonly id: string;
   /** The number by which people refer to it. Two sides of a partition may use the same one. */
   readonly revision: number;
   /** In ISO 8601. It decides the order of changes. */
   readonly at: string;
-  readonly author: string;
-  /** Name of the token or certificate. */
-  readonly caller: string;
-  readonly reason: string;
+  readonly summary: string;
+
+  // The target
   readonly kind: (typeof CHANGE_KINDS)[number];
   readonly policy: string;
   /** Absent for a policy. */
   readonly key?: string | undefined;
   /** Only for a grant: tells it from the other grants of its key. */
   readonly grantId?: string | undefined;
-  /** For a reset: its options. */
+  /** Only for a reset: the options `limit` and `previous` of Limiter.reset(). */
   readonly limit?: string | undefined;
   readonly previous?: boolean | undefined;
-  /** The value before the change. For a reset, it is the status of the key's limits. */
-  readonly before: Change["after"] | readonly Omit<LimitStatus, "unit">[];
-  /** The new value. For a policy it is a list of edits, or a whole definition if no file or code defines the policy. */
-  readonly after: PolicyDefinition | PolicyEdits | OverrideDefinition | Grant | null;
-  readonly summary: string;
+
+  // The values
+  /** For a reset, it is the status of the key's limits. */
+  readonly before: ChangeValue | readonly Omit<LimitStatus, "unit">[];
+  readonly after: ChangeValue;
+  /** Whether `before` was set at run time. Otherwise it is from the file. */
+  readonly wasSet: boolean;
+  /** Whether `after` is set at run time. Otherwise the file's value applies. */
+  readonly isSet: boolean;
+}
+
+/** For a policy it is a list of edits, or a whole definition if no file or code defines the policy. Null is none. */
+export type ChangeValue = PolicyDefinition | PolicyEdits | OverrideDefinition | Grant | null;
+
+/** Who has made a change, and why. */
+interface ChangeOrigin {
+  readonly author: string;
+  /** Name of the token or certificate. */
+  readonly caller: string;
+  readonly reason: string;
   /** Id of the change that this one undoes. */
   readonly undoes?: string | undefined;
-  /** Whether `before` and `after` were set at run time. Otherwise they are from the file. */
-  readonly wasSet: boolean;
-  readonly isSet: boolean;
+}
+
+/** The state that the author saw. It lets a node notice later that the file or the policy has moved on. */
+interface ChangeContext {
   /** Id of the previous change of the same target. */
   readonly replaces?: string | undefined;
-  /** Hash of the definition that the file had for the target then. */
+  /** Hash of the definition that the file had for the target. */
   readonly fileDigest?: string | undefined;
-  /** The override's limits and units that its policy did not have at that time. See LivePolicy.describeUnknown(). */
+  /** The limits and units that an override adds to its policy on purpose, as in 'unit "token"'. */
   readonly adds?: readonly string[] | undefined;
-  /** For an override with limits: the ids that its policy had at that time. */
+  /** For an override with limits: the ids of the limits of its policy. */
   readonly ids?: PolicyIds | undefined;
 }
 
@@ -92,6 +108,7 @@ export function weightOf({ id }: Change): number {
   return Number.parseInt(hash("sha1", id).slice(0, 12), 16);
 }
 
+/** Returns a change in the form in which it is written to another copy of the log. */
 export function entryOf(change: Change): LogEntry {
   return [weightOf(change), JSON.stringify(change)];
 }
@@ -112,6 +129,7 @@ export function tryParseChange(text: string): Change | undefined {
   }
 }
 
+/** The message for an entry that is not a valid change. */
 export const DAMAGED = "the change log is damaged, or was written by a newer version";
 
 /** Checks the fields that the log itself needs. The value is validated when the change is applied. */

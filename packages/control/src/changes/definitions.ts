@@ -1,13 +1,7 @@
-// Converts policies and overrides for the admin API. A definition leaves out a policy's overrides, or an override's
-// key. A summary describes it in words.
+// A definition is the form in which a change stores a policy or an override, and in which the admin API shows it: a
+// policy without its overrides, or an override without its key.
 
-import type { Limit, OverrideOptions, PolicyOptions } from "tidegate";
-import {
-  describeLimit,
-  readLimitId,
-  validateLimit,
-  writtenLimits,
-} from "tidegate/internal/options";
+import type { OverrideOptions, PolicyOptions } from "tidegate";
 import { toIso, toMs } from "../base/dates.ts";
 
 export type PolicyDefinition = Omit<PolicyOptions, "overrides">;
@@ -15,10 +9,12 @@ export type OverrideDefinition = Omit<OverrideOptions, "key" | "until"> & {
   readonly until?: string;
 };
 
+/** Returns the definition of a policy. */
 export function definePolicy({ overrides: _, ...definition }: PolicyOptions): PolicyDefinition {
   return definition;
 }
 
+/** Returns the definition of an override. A valid one without a plan or limits is either unlimited or a block. */
 export function defineOverride({
   plan,
   limits,
@@ -52,79 +48,4 @@ export function defineWithOverrides(options: PolicyOptions): object {
   }));
   const definition = definePolicy(options);
   return overrides.length === 0 ? definition : { ...definition, overrides };
-}
-
-export function summarizeLimits(limits: readonly Limit[]): string {
-  return limits.map(describeLimit).join("; ");
-}
-
-export function summarizePolicy({ limits, plans = {}, shadow }: PolicyOptions): string {
-  const phrases = [summarizeLimits(limits)];
-  if (shadow === true) phrases.push("(shadow)");
-  for (const [plan, planLimits] of Object.entries(plans)) {
-    phrases.push(`(plan ${plan}: ${summarizeLimits(planLimits)})`);
-  }
-  return phrases.join(" ");
-}
-
-/** @param policy undefined if it no longer exists. */
-export function summarizeOverride(
-  override: OverrideOptions,
-  name: string,
-  policy: PolicyOptions | undefined,
-): string {
-  const { until } = override;
-  const effect = describeEffect(override, name, policy);
-  return until === undefined ? effect : `${effect} until ${toIso(toMs(until))}`;
-}
-
-function describeEffect(
-  override: OverrideOptions,
-  name: string,
-  policy: PolicyOptions | undefined,
-): string {
-  const { plan, limits, only, unlimited } = override;
-  if (limits === undefined) {
-    if (plan !== undefined) return `plan ${plan}`;
-    return unlimited === true ? "unlimited" : "blocked";
-  }
-
-  const summary = summarizeLimits(limits);
-  if (only) return `only ${summary}`;
-  if (plan !== undefined) return `plan ${plan} with ${summary}`;
-  if (policy === undefined) return summary;
-  // The limits that stay depend on the plan of each request.
-  if (policy.plans !== undefined) return `${summary} (the other limits stay)`;
-
-  const kept = writtenLimits(name, policy, {}).filter((limit) => !isReplaced(limit, limits));
-  return kept.length === 0 ? summary : `${summary} (still in force: ${summarizeLimits(kept)})`;
-}
-
-/** Describes the limits that an override replaces, for each plan that it may apply to; "" if there are none. */
-export function summarizeReplaced(
-  { plan, limits = [], only }: OverrideDefinition,
-  name: string,
-  policy: PolicyOptions,
-): string {
-  const summarizeFor = (planName: string | undefined) => {
-    const written = writtenLimits(name, policy, { plan: planName });
-    return summarizeLimits(written.filter((limit) => only || isReplaced(limit, limits)));
-  };
-  if (plan !== undefined) return summarizeFor(plan);
-
-  const standard = summarizeFor(undefined);
-  const byPlan = Object.keys(policy.plans ?? {}).map((planName) => ({
-    planName,
-    summary: summarizeFor(planName),
-  }));
-  if (byPlan.every(({ summary }) => summary === standard)) return standard;
-
-  const remarks = byPlan.map(
-    ({ planName, summary }) => `(plan ${planName}: ${summary || "nothing"})`,
-  );
-  return [standard || "nothing", ...remarks].join(" ");
-}
-
-function isReplaced(limit: Limit, by: readonly Limit[]): boolean {
-  return by.flatMap(validateLimit).some((other) => readLimitId(other) === readLimitId(limit));
 }

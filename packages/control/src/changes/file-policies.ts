@@ -1,5 +1,8 @@
-// The policies of the configuration file, indexed for the changes that replace parts of them. A policy from an
-// application's code has the same form, both in that application and in a service that shows it.
+// A policy as it is written, indexed for the run-time changes that replace parts of it. There are three origins:
+//
+//   the configuration file of a service                     neither `code` nor `published`
+//   the code of this application                            has `code`
+//   an application's code, as the service shows it          has `published`
 
 import { createHash, hash } from "node:crypto";
 import type { OverrideOptions, PolicyOptions } from "tidegate";
@@ -12,10 +15,10 @@ import {
 } from "tidegate/internal/options";
 import { LargeMap } from "tidegate/internal/platform";
 import type { Steps } from "../base/slices.ts";
-import type { Change } from "./change.ts";
+import type { ChangeValue } from "./change.ts";
 import { defineOverride, definePolicy, type PolicyDefinition } from "./definitions.ts";
 
-/** A policy as it is written, without run-time changes. One from a file has neither `code` nor `published`. */
+/** A policy as it is written, without run-time changes. */
 export interface FilePolicy {
   readonly definition: PolicyDefinition;
   /** The ids of its limits. Overrides refer to limits by them. */
@@ -24,9 +27,9 @@ export interface FilePolicy {
   readonly overrides: LargeMap<OverrideOptions>;
   /** Equal for policies with the same meaning. */
   readonly digest: string;
-  /** Only in an application: `overrides` together with those of setOverride(). */
+  /** The live table of the application's overrides: those above, together with those of setOverride(). */
   readonly code?: CompiledPolicy["overrides"];
-  /** Only in a service, if the policy is from the code of an application. */
+  /** What the application has published. */
   readonly published?: { readonly options: PolicyOptions; readonly region: string };
 }
 
@@ -39,7 +42,9 @@ export interface PublishedPolicy {
   readonly isRunning: boolean;
   /** Whether another process has other options. */
   readonly differs: boolean;
+  /** Whether the application's Redis keys have a hashTag. The dashboard then cannot find its counts. */
   readonly hasHashTag: boolean;
+  /** Whether the code gives keys limits of their own at run time. The dashboard does not have those. */
   readonly setsOverrides: boolean;
 }
 
@@ -74,8 +79,8 @@ export function* indexPublished(
 }
 
 /**
- * Returns a function that ties an override to the file's limits, so that it replaces the same limit even after the
- * policy is changed. The policy is compiled only once an override has limits.
+ * Returns a function that pins an override: ties it to the file's limits, so that it replaces the same limit even after
+ * the policy is changed. That needs the compiled policy, which is built only once an override has limits.
  */
 function createPinner(name: string, { limits, plans = {} }: PolicyDefinition) {
   let table: CompiledPolicy["overrides"] | undefined;
@@ -96,16 +101,13 @@ export function isFromApplication(file: FilePolicy | undefined): boolean {
 }
 
 /** Returns the definition of a policy, or of its override for `key`; null if there is none. */
-export function definitionIn(
-  file: FilePolicy | undefined,
-  key: string | undefined,
-): Change["after"] {
+export function definitionIn(file: FilePolicy | undefined, key: string | undefined): ChangeValue {
   if (key === undefined) return file?.definition ?? null;
   const override = file?.overrides.get(canonicalKey(key));
   return override === undefined ? null : defineOverride(override);
 }
 
-/** Returns a short hash of a definition; undefined for none. */
+/** Returns the hash that a change keeps as its `fileDigest`; undefined if there is no definition. */
 export function digestOf(definition: unknown): string | undefined {
   return definition === null ? undefined : shortHash(definition);
 }
@@ -114,7 +116,7 @@ function shortHash(value: unknown): string {
   return hash("sha256", JSON.stringify(value)).slice(0, 8);
 }
 
-/** Returns the hash of the policies that a node has configured. */
+/** Returns one hash of all policies in a node's own file or code. It shows whether two nodes have the same ones. */
 export function hashConfigured(
   policies: readonly { name: string; file: FilePolicy | undefined }[],
 ): string {

@@ -12,13 +12,16 @@ import { SharedLog, type SharedLogOptions } from "./shared-log.ts";
 
 export interface Follower {
   readonly policies: LivePolicies;
+  /** The log, and its exchange with the other nodes. */
   readonly changes: SharedLog;
   readonly problems: Problems;
   stop(): Promise<void>;
 }
 
+/** Those of the policies, except for the two parts that followChanges() creates itself. */
 export interface FollowerOptions extends Omit<LivePoliciesOptions, "problems" | "log"> {
   readonly logger: Logger;
+  /** Tells whether the store is known to be down. Absent in an application. */
   readonly readiness?: { readonly hasOutage: () => boolean };
   /** The file in which the node saves its log, if it has one. */
   readonly file?: SharedLogOptions["file"];
@@ -30,16 +33,16 @@ export interface FollowerOptions extends Omit<LivePoliciesOptions, "problems" | 
 
 /** The node has no policies at first. Set them, and then call `changes.follow()`. */
 export function followChanges(options: FollowerOptions, rules: PolicyRules): Follower {
-  const { timers, sharedClock, file, saved } = options;
+  const { timers, sharedClock, file, saved: savedLog } = options;
   const problems = new Problems(options.logger, timers);
-  reportUnknown(problems, saved?.changes ?? []);
+  reportUnknown(problems, savedLog?.changes ?? []);
 
-  const log = saved ?? new ChangeLog(drawSecret(timers));
+  const log = savedLog ?? new ChangeLog(drawSecret(timers));
   const policies = new LivePolicies({ ...options, problems, log }, rules);
   applyGrants(options, log, log.changes);
 
   let isStopped = false;
-  async function changed(added: readonly Change[], dropped: readonly Change[]): Promise<void> {
+  async function applyChanges(added: readonly Change[], dropped: readonly Change[]): Promise<void> {
     if (isStopped) return;
     const affected = [...added, ...dropped];
     reportUnknown(problems, added);
@@ -48,7 +51,10 @@ export function followChanges(options: FollowerOptions, rules: PolicyRules): Fol
     options.applied(added.filter(isKnown), policies);
   }
   const hasOutage = () => options.readiness?.hasOutage() === true;
-  const changes = new SharedLog({ file, timers, sharedClock, problems, changed, hasOutage }, log);
+  const sharedLog = new SharedLog(
+    { file, timers, sharedClock, problems, changed: applyChanges, hasOutage },
+    log,
+  );
 
   const stopExpiry = timers.every(POLL_MS, () => {
     policies.expire();
@@ -56,12 +62,12 @@ export function followChanges(options: FollowerOptions, rules: PolicyRules): Fol
   });
   return {
     policies,
-    changes,
+    changes: sharedLog,
     problems,
     async stop() {
       isStopped = true;
       stopExpiry();
-      await Promise.all([policies.stop(), changes.stop()]);
+      await Promise.all([policies.stop(), sharedLog.stop()]);
     },
   };
 }

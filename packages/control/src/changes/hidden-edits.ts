@@ -4,7 +4,7 @@
 
 import { isDeepStrictEqual } from "node:util";
 import { applyEdits } from "./apply-edits.ts";
-import type { Change } from "./change.ts";
+import type { Change, ChangeValue } from "./change.ts";
 import { isPlanOnly, type OverrideDefinition } from "./definitions.ts";
 import { definitionIn, digestOf, type FilePolicy, isFromApplication } from "./file-policies.ts";
 import { type PolicyEdits, summarizeEdits } from "./policy-edits.ts";
@@ -12,8 +12,11 @@ import { type PolicyEdits, summarizeEdits } from "./policy-edits.ts";
 /** How a warning calls the place where the policy is written. */
 type Source = "code" | "file";
 
-/** Returns the warning for a change, if there is one. */
-export function findHidden(change: Change, file: FilePolicy | undefined): string | undefined {
+/** Returns a warning if a change hides a later edit of the file, or edits a limit that is gone. */
+export function findConflictWarning(
+  change: Change,
+  file: FilePolicy | undefined,
+): string | undefined {
   const source = isFromApplication(file) ? "code" : "file";
   if (file !== undefined && isEdits(change.after)) {
     const { missing, hides } = applyEdits(file.definition, change.after);
@@ -25,19 +28,19 @@ export function findHidden(change: Change, file: FilePolicy | undefined): string
     : undefined;
 }
 
-function isEdits(value: Change["after"]): value is PolicyEdits {
+function isEdits(value: ChangeValue): value is PolicyEdits {
   return value !== null && "edits" in value;
 }
 
 /** Whether the file was edited after a change, to another value than that of the change. */
-function hidesLaterEdit(
-  { kind, key, after, fileDigest }: Change,
-  written: Change["after"],
-): boolean {
+function hidesLaterEdit({ kind, key, after, fileDigest }: Change, written: ChangeValue): boolean {
   if (digestOf(written) === fileDigest || isDeepStrictEqual(written, after)) return false;
   if (key === undefined || written === null) return true;
-  // A plan replaces only a plan, and another override only another override.
-  return isPlanOnly(written as OverrideDefinition) === (kind === "plan");
+
+  // A key's plan and its other override are independent, so a change hides only an override of its own kind.
+  const writtenKind = isPlanOnly(written as OverrideDefinition) ? "plan" : "override";
+  const changedKind = kind === "plan" ? "plan" : "override";
+  return writtenKind === changedKind;
 }
 
 function describeMissing(

@@ -3,7 +3,7 @@
 
 import type { OverrideOptions } from "tidegate";
 import { applyEdits } from "./apply-edits.ts";
-import type { Change, ChangeTarget } from "./change.ts";
+import type { Change, ChangeTarget, ChangeValue } from "./change.ts";
 import {
   isPlanOnly,
   type OverrideDefinition,
@@ -17,7 +17,7 @@ import { digestOf } from "./file-policies.ts";
  * block or a higher limit. Each comes from a change, or else from the file. So a temporary exception does not remove
  * the plan, and a new plan does not lift a block.
  */
-export function layered(
+export function combineOverrides(
   written: OverrideOptions | undefined,
   changedPlan: OverrideOptions | undefined,
   changedException: OverrideOptions | undefined,
@@ -32,10 +32,11 @@ export function layered(
   return hasWrittenException ? addPlan(written, changedPlan) : changedPlan;
 }
 
-/** Puts an exception on top of a plan. Only limits that do not stand alone can be combined with one. */
+/** Puts an exception on top of a plan. */
 function addPlan(exception: OverrideOptions, base: OverrideOptions | undefined): OverrideOptions {
-  if (base?.plan === undefined || exception.limits === undefined || exception.only)
-    return exception;
+  // No limit of a plan remains under a block, under `unlimited`, or under limits that are marked `only`.
+  const replacesAllLimits = exception.limits === undefined || exception.only;
+  if (base?.plan === undefined || replacesAllLimits) return exception;
 
   // The combination ends with the earlier of the two.
   const combined = { ...exception, plan: base.plan };
@@ -49,7 +50,7 @@ export function isAboutOverride({ kind }: ChangeTarget): boolean {
 }
 
 /** Returns the override that a change has set. */
-export function optionsOf({ key, after }: Change): OverrideOptions {
+export function overrideSetBy({ key, after }: Change): OverrideOptions {
   return { key: key!, ...(after as OverrideDefinition) };
 }
 
@@ -63,13 +64,13 @@ export function* overriddenKeys(changes: Iterable<ChangeTarget>): Generator<stri
  * Whether a block of the key was added to the file after this change. That block wins, because the file is the only way
  * to block the key while Redis is down and changes cannot be removed.
  */
-export function isBlockedSince({ fileDigest }: Change, written: Change["after"]): boolean {
+export function isBlockedInFileSince({ fileDigest }: Change, written: ChangeValue): boolean {
   return written !== null && "blocked" in written && digestOf(written) !== fileDigest;
 }
 
 /** Returns the policy that results from the value of a change; undefined if it edits a policy that does not exist. */
-export function policyUnder(
-  value: Change["after"],
+export function policyAfterChange(
+  value: ChangeValue,
   written: PolicyDefinition | undefined,
 ): PolicyDefinition | undefined {
   if (value === null) return written;

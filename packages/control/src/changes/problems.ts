@@ -43,6 +43,11 @@ export class Problems {
     this.#timers = timers;
   }
 
+  /** Like recur(), for a topic with only one kind of recurring problem. */
+  reportRecurring(topic: Topic, text: string): void {
+    this.recur(topic, "", text);
+  }
+
   /** Reports a problem that ends by itself. Each kind keeps its first message while it recurs, to be logged once. */
   recur(topic: Topic, kind: string, text: string): void {
     const name = `${topic} ${kind}`;

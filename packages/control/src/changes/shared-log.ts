@@ -31,7 +31,7 @@ export interface SharedLogOptions extends LocalLogOptions, CompactorOptions, Syn
 /** Returns new changes for the current state of the log. */
 type ProposeChanges = (log: ChangeLog) => Steps<Change[]>;
 
-const ANTI_ENTROPY_MS = 1_000;
+const REPAIR_EVERY_MS = 1_000;
 /** The most attempts to store a change. An attempt is repeated only if another node's write got there first. */
 const MAX_ATTEMPTS = 50;
 /** Time for the other nodes to notice a lost log, and to write their changes back. */
@@ -42,13 +42,17 @@ const UNCERTAIN = "The change may not have been saved; check the list of changes
 
 /** It is a LogReplica itself, so that it can be the primary, and so that peers can sync with it. */
 export class SharedLog implements LogReplica {
+  /** Only remote copies need a name. */
   readonly name = "";
+  /** The changes in memory. Only `#local` adds and drops them. */
   readonly log: ChangeLog;
+  /** Refuses the Redis of another deployment. */
   readonly guard: DeploymentGuard;
   /** Whether this copy has ever caught up with the primary. */
   hasSynced = false;
   readonly #options: SharedLogOptions;
   readonly #local: LocalLog;
+  /** Syncs with the other copies. */
   readonly #replicas: ReplicaSync;
   readonly #compactor: Compactor;
   readonly #alarm: SyncAlarm;
@@ -78,7 +82,7 @@ export class SharedLog implements LogReplica {
     this.#cluster = cluster;
     this.#stopTimers = [
       timers.every(cluster.pollMs ?? POLL_MS, poll),
-      timers.every(ANTI_ENTROPY_MS, repair),
+      timers.every(REPAIR_EVERY_MS, repair),
     ];
   }
 
@@ -135,10 +139,7 @@ export class SharedLog implements LogReplica {
   /** Returns undefined if another node has written to the primary since this attempt read it. */
   async #tryUpdate(propose: ProposeChanges): Promise<Change[] | undefined> {
     const { timers, sharedClock } = this.#options;
-    // After a failure, another peer is the primary.
-    const primary = await this.#syncPrimary()
-      .catch(() => this.#syncPrimary())
-      .catch(failAs(UNCHANGED));
+    const primary = await this.#syncPrimaryOrNext().catch(failAs(UNCHANGED));
     const seenHead = this.log.head();
     const changes = await inSlices(propose(this.log), timers);
 
@@ -147,7 +148,8 @@ export class SharedLog implements LogReplica {
     const head = { ...seenHead, lastAt };
     const added = await inSlices(mapSteps(changes, entryOf), timers);
     // A remote write may have succeeded although its reply was lost.
-    const outcome = primary === this || added.length === 0 ? UNCHANGED : UNCERTAIN;
+    const isOwnPrimary = primary === this;
+    const outcome = isOwnPrimary || added.length === 0 ? UNCHANGED : UNCERTAIN;
     const isStored = await primary.write({ head, added, removed: [] }).catch(failAs(outcome));
     if (!isStored) return undefined;
 
@@ -174,6 +176,12 @@ export class SharedLog implements LogReplica {
     await this.#local.save();
   }
 
+  /** If a peer fails as the primary, the cluster chooses another one, so a second try may succeed. */
+  #syncPrimaryOrNext(): Promise<LogReplica> {
+    return this.#syncPrimary().catch(() => this.#syncPrimary());
+  }
+
+  /** Catches up with the primary, and returns it. */
   async #syncPrimary(): Promise<LogReplica> {
     if (this.#cluster === undefined) throw new Error("the service is starting");
     const primary = this.#cluster.primary();

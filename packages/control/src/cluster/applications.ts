@@ -1,11 +1,12 @@
 // Applications publish the policies of their code in Redis, for the dashboard. Each version is stored once, under its
 // digest, with the time of its last heartbeat. The dashboard publishes its settings of the history in return.
 
-import { createHmac, hash } from "node:crypto";
+import { hash } from "node:crypto";
 import type { PolicyOptions } from "tidegate";
 import type { RedisCommands } from "tidegate/internal/redis";
 import { adminKey, CONNECT_TIMEOUT_MS } from "./admin-keyspace.ts";
 import { PUBLISH_VERSION } from "./lua/scripts.ts";
+import type { SharedHistorySettings } from "./shared-history-settings.ts";
 
 /** One version of an application. */
 export interface Publication {
@@ -21,27 +22,6 @@ export interface Publication {
   readonly region?: string | undefined;
 }
 
-/** The dashboard's settings of the history, without the secret. */
-export interface SharedHistorySettings {
-  readonly enabled: boolean;
-  readonly keep: number;
-  readonly keys: "plain" | "hashed" | "off";
-  /** See fingerprintOf(). */
-  readonly fingerprint?: string | undefined;
-}
-
-export const HISTORY_DEFAULTS: SharedHistorySettings = {
-  enabled: true,
-  keep: 7 * 86_400_000,
-  keys: "plain",
-};
-
-/** Tells two secrets of the history apart. It reveals no more than a hashed key does. */
-export function fingerprintOf(secret: string | undefined): string | undefined {
-  if (!secret) return secret;
-  return createHmac("sha256", secret).update("").digest("hex").slice(0, 8);
-}
-
 export const PUBLISH_EVERY_MS = 10_000;
 /** Publications are kept as long as the history, which refers to their policies. */
 export const KEEP_SECONDS = 7 * 86_400;
@@ -53,7 +33,7 @@ export class PublicationStore {
   readonly #redis: RedisCommands;
   readonly #publicationsKey: string;
   readonly #settingsKey: string;
-  /** In the order that both scripts expect. */
+  /** In the order that PUBLISH_VERSION and LIST_VERSIONS expect. */
   readonly #scriptKeys: readonly string[];
 
   constructor(redis: RedisCommands, prefix: string) {

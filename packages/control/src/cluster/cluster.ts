@@ -1,15 +1,20 @@
 // The nodes of one service exchange three things besides their counts: the log of changes, reports for the dashboard,
 // and the history. They do so through their Redis, or else as peers. No check ever waits for this.
 
+import type { StepPage, StepStore } from "./step-store.ts";
+
 /** The digest of a log is the sum of the hashes of its changes, modulo this number. Equal logs have equal digests. */
 export const DIGEST_RANGE = 2 ** 48;
 /** A page of changes ends after this size. It takes about 2 ms to read. */
 export const PAGE_BYTES = 2 ** 17;
 
-/** The state of a copy of the log of changes, as in ChangeLog. `secret` is "" if there is no such copy. */
+/** The secret in the head of a copy that does not exist, as in a new or wiped Redis. */
+export const NO_LOG = "";
+
+/** The state of a copy of the log of changes, as in ChangeLog. */
 export interface LogHead {
   readonly digest: number;
-  /** Identifies the deployment. */
+  /** Identifies the deployment; or NO_LOG. */
   readonly secret: string;
   /** Changes that had ended by this time were dropped. Both times are in ISO 8601, or "". */
   readonly compactedAt: string;
@@ -44,7 +49,7 @@ export interface RedisIdentity {
   /** The `run_id` of the Redis process; "" if INFO is not available. */
   readonly runId: string;
   readonly uptimeMs: number;
-  /** Whether the reader is a dashboard. */
+  /** Whether the reader is a dashboard, which only watches the limiters of applications. */
   readonly onlyWatches: boolean | undefined;
 }
 
@@ -69,36 +74,6 @@ export interface LogReplica {
   discard?(digest: number): Promise<void>;
 }
 
-/** A step is one interval of the history. It is stored as a string that starts with a version of this length. */
-export const VERSION_LENGTH = 12;
-
-export interface StepSwap {
-  /** The step as it was read; null if it was missing. */
-  readonly before: string | null;
-  readonly after: string;
-  /** The data that `after` adds to `before`; absent or "" if it adds none. */
-  readonly part?: string;
-  readonly ttlMs: number;
-}
-
-/** Keeps the steps of the history by their names. A missing step is null. */
-export interface StepStore {
-  get(names: readonly string[]): Promise<readonly (string | null)[]>;
-  /**
-   * Compare and swap. If the step is no longer `before`, a store may append `part` to it as a line. Returns false if
-   * the caller must read the step again: nothing was written, or it is the caller's turn to merge such lines.
-   */
-  swap(name: string, change: StepSwap): Promise<boolean>;
-  /** Rejects with the reason if a store that nodes share takes no new steps. */
-  requireRoom?(): Promise<void>;
-}
-
-/** Steps of one length, by their starts. */
-export interface StepPage {
-  readonly stepMs: number;
-  readonly starts: readonly number[];
-}
-
 /** This node, as the others use it. */
 export interface OwnNode {
   readonly name: string;
@@ -117,7 +92,7 @@ export interface Cluster {
   readonly pollMs?: number;
   /** Returns the copy that all nodes write to. Only the two sides of a partition have different ones. */
   primary(): LogReplica;
-  /** Returns another copy in each call, for anti-entropy; undefined if there is only the primary. */
+  /** Returns the copies of the peers in turn, to repair differences; undefined if there is only the primary. */
   next(): LogReplica | undefined;
   /** Returns the reports of the other nodes by name; undefined for a node that does not answer. */
   reports(): Promise<PeerAnswers<string>>;

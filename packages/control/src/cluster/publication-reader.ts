@@ -3,15 +3,14 @@
 
 import type { RedisCommands } from "tidegate/internal/redis";
 import {
-  fingerprintOf,
   KEEP_SECONDS,
   MAX_VERSIONS,
   PUBLISH_EVERY_MS,
   type Publication,
   PublicationStore,
-  type SharedHistorySettings,
 } from "./applications.ts";
 import { LIST_VERSIONS } from "./lua/scripts.ts";
+import { fingerprintOf, type SharedHistorySettings } from "./shared-history-settings.ts";
 
 /** A version that has missed three heartbeats no longer runs. */
 const STOPPED_AFTER_MS = 3 * PUBLISH_EVERY_MS;
@@ -25,6 +24,18 @@ export interface PublishedVersion extends Publication {
   readonly startMs: number;
   /** The time since its last heartbeat. */
   readonly silentMs: number;
+}
+
+/** The settings of the history that the operator has given. The others keep their stored values. */
+type OperatorSettings = Partial<SharedHistorySettings> & { readonly secret?: string | undefined };
+
+interface Publications {
+  /** Latest heartbeat first. */
+  readonly versions: PublishedVersion[];
+  /** Has a problem if a running version cannot be read. */
+  readonly unreadable: string[];
+  /** The settings of the history that are in force. */
+  readonly history: Partial<SharedHistorySettings>;
 }
 
 interface CachedVersion {
@@ -41,32 +52,22 @@ const UNREADABLE =
 export class PublicationReader {
   readonly #store: PublicationStore;
   readonly #settings: Partial<SharedHistorySettings>;
-  #hasSharedSettings = false;
+  #hasWrittenSettings = false;
   /** By digest. */
   readonly #cache = new Map<string, CachedVersion>();
 
   /** @param history the operator's settings. They are written to Redis once, and again if Redis loses them. */
-  constructor(
-    redis: RedisCommands,
-    prefix: string,
-    {
-      secret,
-      ...history
-    }: Partial<SharedHistorySettings> & { readonly secret?: string | undefined },
-  ) {
+  constructor(redis: RedisCommands, prefix: string, history: OperatorSettings) {
     this.#store = new PublicationStore(redis, prefix);
-    this.#settings = history.keys ? { ...history, fingerprint: fingerprintOf(secret) } : history;
+    this.#settings = withoutSecret(history);
   }
 
   forgetVersions(): void {
     this.#cache.clear();
   }
 
-  /**
-   * Syncs with Redis. Returns the versions, latest heartbeat first, a problem if a running one is unreadable, and the
-   * settings of the history.
-   */
-  async read() {
+  /** Reads what Redis has, and writes the operator's settings if it lacks them. */
+  async read(): Promise<Publications> {
     const [nowSeconds, listed, storedSettings] =
       await this.#store.runScript<ListReply>(LIST_VERSIONS);
     const history = await this.#shareSettings(storedSettings);
@@ -97,13 +98,13 @@ export class PublicationReader {
   /** Writes the operator's settings over the stored ones if that is still to be done. Returns those in force. */
   async #shareSettings(storedJson: string): Promise<Partial<SharedHistorySettings>> {
     const stored: Partial<SharedHistorySettings> = JSON.parse(storedJson || "{}");
-    const isShared = storedJson !== "" && this.#hasSharedSettings;
-    if (isShared || Object.keys(this.#settings).length === 0) return stored;
+    const isUpToDate = storedJson !== "" && this.#hasWrittenSettings;
+    if (isUpToDate || Object.keys(this.#settings).length === 0) return stored;
 
     const merged = { ...stored, ...this.#settings };
-    const written = this.#store.setSettings(merged);
-    // A full Redis rejects this write, but reads still work.
-    this.#hasSharedSettings = await written.then(Boolean, () => false);
+    // A full Redis rejects this write, but reads still work. The next read tries again.
+    const reply = await this.#store.setSettings(merged).catch(() => undefined);
+    this.#hasWrittenSettings = Boolean(reply);
     return merged;
   }
 
@@ -120,6 +121,11 @@ export class PublicationReader {
     if (json === null) return;
     this.#cache.set(digest, { publication: parsePublication(json), heartbeatSeconds, startMs });
   }
+}
+
+/** The secret stays out of Redis. It belongs to the setting `keys`, so its fingerprint is stored only with that. */
+function withoutSecret({ secret, ...settings }: OperatorSettings): Partial<SharedHistorySettings> {
+  return settings.keys ? { ...settings, fingerprint: fingerprintOf(secret) } : settings;
 }
 
 /** Checks only the outer shape. Each policy is validated later, so that an invalid one does not hide the others. */

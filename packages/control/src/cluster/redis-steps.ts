@@ -1,8 +1,8 @@
 // Stores the steps of the history in Redis, one key for each. All nodes write to the same steps.
 
 import type { AdminKeyspace } from "./admin-keyspace.ts";
-import { type StepStore, type StepSwap, VERSION_LENGTH } from "./cluster.ts";
 import { READ_MEMORY, SWAP_STEP } from "./lua/scripts.ts";
+import { type StepStore, type StepSwap, VERSION_LENGTH } from "./step-store.ts";
 
 /** Above this size, no more lines are appended to a step until it is merged. */
 const MAX_UNMERGED_BYTES = 2 ** 21;

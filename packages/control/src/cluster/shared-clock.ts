@@ -24,6 +24,9 @@ const JITTER_MS = 100;
 /** A peer that has been silent for this long, while others answered, has no vote. */
 const VOTE_MS = 60_000;
 
+/** Redis reports no age. Its clock counts as the oldest, so that it wins every tie. */
+const AGE_OF_REDIS = Number.POSITIVE_INFINITY;
+
 type ClockTimers = Pick<Timers, "now" | "timestamp">;
 
 export class SharedClock {
@@ -50,38 +53,40 @@ export class SharedClock {
     return this.#offsetMs;
   }
 
-  /** Returns the shared time, in milliseconds since the epoch. */
+  /** Returns the shared time, in milliseconds since the epoch. Each call also updates `offsetMs`, and notices jumps. */
   nowMs(): number {
-    return this.#refreshOffset();
+    return this.#readSharedTime();
   }
 
   /** Returns the wall clock of this machine, and for how long it has run without a jump. */
   own(): Required<ClockReading> {
-    const { wallMs, readAtMs } = this.#refreshLocal();
+    const { wallMs, readAtMs } = this.#readLocalClock();
     return { wallMs, clockAgeMs: readAtMs - this.#local.sinceMs };
   }
 
   /** Records the time in a reply of Redis or a peer. Returns how far this node is ahead of it; 0 if both agree. */
-  record(name: string, { wallMs, clockAgeMs = Infinity }: ClockReading, askedAtMs: number): number {
+  record(
+    name: string,
+    { wallMs, clockAgeMs = AGE_OF_REDIS }: ClockReading,
+    askedAtMs: number,
+  ): number {
     // The local clock may have jumped since its last reading.
-    this.#refreshLocal();
+    this.#readLocalClock();
     const local = this.#local;
 
     const readAtMs = this.#timers.now();
     const previous = this.#remote.get(name) ?? local;
     const zeroMs = estimateZero(previous.zeroMs, { wallMs, askedAtMs, readAtMs });
     this.#remote.set(name, { zeroMs, sinceMs: readAtMs - clockAgeMs, readAtMs });
-    for (const [peer, clock] of this.#remote) {
-      if (readAtMs - clock.readAtMs > VOTE_MS) this.#remote.delete(peer);
-    }
+    this.#forgetSilentPeers(readAtMs);
 
     this.#elect();
-    this.#refreshOffset();
+    this.#readSharedTime();
     return agree(local, { zeroMs }) ? 0 : local.zeroMs - zeroMs;
   }
 
   /** Samples the wall clock of this machine. If it has jumped since the last sample, the vote is repeated. */
-  #refreshLocal(): Sample {
+  #readLocalClock(): Sample {
     const sample = sampleLocalClock(this.#timers);
     const { readAtMs } = sample;
     const zeroMs = estimateZero(this.#local.zeroMs, sample);
@@ -94,11 +99,17 @@ export class SharedClock {
   }
 
   /** Updates `offsetMs`, and returns the shared time. */
-  #refreshOffset(): number {
-    const { wallMs } = this.#refreshLocal();
+  #readSharedTime(): number {
+    const { wallMs } = this.#readLocalClock();
     const nowMs = this.#elected ? Math.round(this.#elected.zeroMs + this.#timers.now()) : wallMs;
     this.#offsetMs = nowMs - wallMs;
     return nowMs;
+  }
+
+  #forgetSilentPeers(nowMs: number): void {
+    for (const [peer, clock] of this.#remote) {
+      if (nowMs - clock.readAtMs > VOTE_MS) this.#remote.delete(peer);
+    }
   }
 
   #elect(): void {

@@ -4,18 +4,11 @@
 import type { RedisCommands } from "tidegate/internal/redis";
 import { type Timers, within } from "../base/timers.ts";
 import { AdminKeyspace, type Argument } from "./admin-keyspace.ts";
-import type {
-  Cluster,
-  LogPage,
-  LogReplica,
-  LogWrite,
-  OwnNode,
-  PeerAnswers,
-  StepStore,
-} from "./cluster.ts";
+import type { Cluster, LogPage, LogReplica, LogWrite, OwnNode, PeerAnswers } from "./cluster.ts";
 import { NodeList } from "./node-list.ts";
 import { RedisLog, type RedisUsage } from "./redis-log.ts";
 import { redisSteps } from "./redis-steps.ts";
+import type { StepStore } from "./step-store.ts";
 
 const LEAVE_TIMEOUT_MS = 200;
 

@@ -25,6 +25,7 @@ export class Backlog {
   }
 
   add(interval: Interval, nowMs: number): void {
+    // Normally an interval is written at once. Compressing it pays only if it has to wait behind others.
     const mustWait = this.#intervals.length > 0;
     this.#intervals.push(mustWait ? this.#pack(interval) : interval);
     this.#mergeOld(nowMs);
@@ -42,26 +43,31 @@ export class Backlog {
   }
 
   /**
-   * Merges the intervals of the same minute once their fine steps have expired. Recent ones stay apart, or the traffic
-   * of a minute would appear as a peak in one fine step.
+   * Merges the old intervals of each minute. The history keeps steps of ten seconds, the fine tier, only for a short
+   * time. Until then intervals stay apart, or the traffic of a minute would appear as a peak in one of those steps.
    */
   #mergeOld(nowMs: number): void {
     const expiredMs = nowMs - FINE_TIER.keepMs - FINE_TIER.stepMs;
     const newestFirst: Interval[] = [];
     for (const interval of this.#intervals.toReversed()) {
       const later = newestFirst.at(-1);
-      const canMerge =
-        later !== undefined &&
-        later.sinceMs <= expiredMs &&
-        interval !== this.#sent &&
-        minuteOf(interval) === minuteOf(later);
-      if (canMerge) newestFirst[newestFirst.length - 1] = this.#pack(later, [interval]);
-      else newestFirst.push(interval);
+      if (later !== undefined && later.sinceMs <= expiredMs && this.#canJoin(interval, later)) {
+        newestFirst[newestFirst.length - 1] = this.#pack(later, [interval]);
+      } else {
+        newestFirst.push(interval);
+      }
     }
     this.#intervals = newestFirst.reverse();
   }
 
-  /** Returns a compressed copy of an interval that also has the data of earlier ones. */
+  #canJoin(earlier: Interval, later: Interval): boolean {
+    return earlier !== this.#sent && minuteOf(earlier) === minuteOf(later);
+  }
+
+  /**
+   * Returns a compressed copy of an interval that also has the data of earlier ones. The compression runs in the
+   * background, so the copy's `traffic` is a promise, which unpackTraffic() awaits.
+   */
   #pack(last: Interval, earlier: readonly Interval[] = []): Interval {
     const all = [...earlier, last];
     const traffic = Promise.all(all.map(unpackTraffic)).then((steps) =>

@@ -4,7 +4,7 @@
 
 import { messageOf } from "tidegate/internal/platform";
 import type { Logger } from "../base/logger.ts";
-import type { StepPage } from "../cluster/cluster.ts";
+import type { StepPage } from "../cluster/step-store.ts";
 import type { ServiceTelemetry } from "../traffic/service-telemetry.ts";
 import type { StoreHealth } from "../traffic/store-circuits.ts";
 import { Backlog } from "./backlog.ts";
@@ -75,7 +75,10 @@ export class Recorder {
     return toStoredKey(key, this.#options.settings);
   }
 
-  /** Returns the stored steps plus this node's unwritten data. If the store fails, returns only the unwritten data. */
+  /**
+   * Returns the stored steps plus this node's unwritten data. If the store fails, returns only the unwritten data.
+   * @param asksStore false to skip the store, and get only the unwritten data.
+   */
   read(page: StepPage, asksStore = true): Promise<ReadSteps> {
     const { store, timers } = this.#options;
     const unwritten = { backlog: this.#backlog, current: this.#current, writer: this.#writer };
@@ -96,7 +99,12 @@ export class Recorder {
 
   /** Returns why no node can add steps at the moment. A node that writes nothing itself would not notice. */
   async findShortage(): Promise<string | undefined> {
-    return this.#options.store.requireRoom?.().then(() => undefined, messageOf);
+    try {
+      await this.#options.store.requireRoom?.();
+      return undefined;
+    } catch (error) {
+      return messageOf(error);
+    }
   }
 
   /** Records the last interval and the stop of the node, and tries to write them. */
@@ -104,10 +112,12 @@ export class Recorder {
     const { spans } = this.#current;
     this.#stopTicks();
     spans.recordLoss(this.#options.telemetry.loss);
+
+    // The collection takes several slices. A rotation may come meanwhile, and must still be recorded.
     const tallies = await this.#current.collectTallies();
     this.#stopRotations();
 
-    // Ending the spans also ends that of an outage.
+    // The last write must know of an outage, and ending the spans erases that.
     const wasInOutage = spans.isInOutage;
     spans.endAll();
     this.#current.end(tallies ?? []);

@@ -1,4 +1,4 @@
-// The stored form of a step of the history: a version, then its JSON, compressed by Brotli, in Base64. A step that is
+// The stored form of a step of the history: a checksum, then its JSON, compressed by Brotli, in Base64. A step that is
 // too large is trimmed, level by level, until it fits. A writer that loses a swap may append its data as another line.
 
 import { hash } from "node:crypto";
@@ -6,7 +6,7 @@ import { promisify } from "node:util";
 import { brotliCompress, brotliDecompress, constants } from "node:zlib";
 import { inSlices } from "../base/slices.ts";
 import { systemTimers, type Timers } from "../base/timers.ts";
-import { VERSION_LENGTH } from "../cluster/cluster.ts";
+import { VERSION_LENGTH } from "../cluster/step-store.ts";
 import { MAX_KEYS } from "../traffic/key-rankings.ts";
 import { sumOf } from "../traffic/tally.ts";
 import { addSteps, contains, EMPTY, type Step } from "./step.ts";
@@ -15,15 +15,23 @@ import { trimStep } from "./step-trimming.ts";
 /** Just under a size class of Redis's allocator, 20 KiB. */
 export const MAX_STEP_BYTES = 20_000;
 const MAX_JSON_BYTES = 2 ** 24;
-/** Raise it if an earlier version would misread a step, or drop a field when it adds to one. */
+/** Raise it if an earlier release would misread a step, or drop a field when it adds to one. */
 const FORMAT = 1;
+/** On a scale up to 11, whose top is far slower. */
+const BROTLI_QUALITY = 5;
+/** A window of 256 KiB. */
+const BROTLI_WINDOW_BITS = 18;
 
 /**
- * Returns at most MAX_STEP_BYTES of ASCII that start with a version. Compresses on another thread.
- * @param startMs the start of the step. Omit it for a single interval, in which no process counts as a short job.
+ * Returns at most MAX_STEP_BYTES of ASCII that start with a checksum. Compresses on another thread.
+ * @param startMs the start of the step. A process that has started and stopped since then is trimmed first. Omit it
+ *   for a single interval, to treat all processes alike.
  */
 export async function pack(step: Step, timers: Timers, startMs = Infinity): Promise<string> {
-  const params = { [constants.BROTLI_PARAM_QUALITY]: 5, [constants.BROTLI_PARAM_LGWIN]: 18 };
+  const params = {
+    [constants.BROTLI_PARAM_QUALITY]: BROTLI_QUALITY,
+    [constants.BROTLI_PARAM_LGWIN]: BROTLI_WINDOW_BITS,
+  };
   // The loop ends, because the highest levels keep no policies and no spans.
   for (let level = step.level; ; level += 1) {
     const trimmed = await inSlices(trimStep(step, level, startMs), timers);
@@ -32,7 +40,7 @@ export async function pack(step: Step, timers: Timers, startMs = Infinity): Prom
 
     const json = JSON.stringify({ format: FORMAT, ...trimmed });
     const bytes = await promisify(brotliCompress)(json, { params });
-    const packed = versionOf(bytes) + bytes.toString("base64");
+    const packed = checksumOf(bytes) + bytes.toString("base64");
     if (packed.length <= MAX_STEP_BYTES) return packed;
   }
 }
@@ -70,7 +78,7 @@ async function unpackLine(line: string): Promise<Step> {
   const damaged = { ...EMPTY, isCut: true };
   try {
     const bytes = Buffer.from(line.slice(VERSION_LENGTH), "base64");
-    if (!line.startsWith(versionOf(bytes))) return damaged;
+    if (!line.startsWith(checksumOf(bytes))) return damaged;
 
     const json = await promisify(brotliDecompress)(bytes, { maxOutputLength: MAX_JSON_BYTES });
     const { format, ...step } = JSON.parse(json.toString());
@@ -80,7 +88,7 @@ async function unpackLine(line: string): Promise<Step> {
   }
 }
 
-/** The version is a hash of the content. It also serves as a checksum, because Brotli has none. */
-function versionOf(bytes: Buffer): string {
+/** Brotli has no checksum of its own. Stores also compare this one in a swap, as the version of the step. */
+function checksumOf(bytes: Buffer): string {
   return hash("sha256", bytes).slice(0, VERSION_LENGTH);
 }

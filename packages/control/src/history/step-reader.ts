@@ -4,7 +4,7 @@
 import { messageOf } from "tidegate/internal/platform";
 import { inSlices } from "../base/slices.ts";
 import type { Timers } from "../base/timers.ts";
-import type { StepPage, StepStore } from "../cluster/cluster.ts";
+import type { StepPage, StepStore } from "../cluster/step-store.ts";
 import type { Backlog } from "./backlog.ts";
 import type { CurrentInterval } from "./current-interval.ts";
 import type { Interval } from "./interval.ts";

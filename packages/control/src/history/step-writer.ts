@@ -1,16 +1,21 @@
 // Adds the intervals of this process to the stored steps, by compare and swap, because other nodes write to the same
 // steps. Each step names the last interval that it has from each process, so a repeated write adds nothing.
+//
+// Many nodes write at the same moment, so a lost swap need not be repeated: the store may append the interval to the
+// step, as a separate line. Readers add up the lines. From time to time, the store asks a writer to merge them.
 
 import { toMs } from "../base/dates.ts";
 import { drawBytes } from "../base/random.ts";
 import type { Timers } from "../base/timers.ts";
-import type { StepStore } from "../cluster/cluster.ts";
+import type { StepStore } from "../cluster/step-store.ts";
 import { type Interval, type RecorderSettings, unpackTraffic } from "./interval.ts";
 import { contains, expiryOf, nameOf, type Step, startOf, TIERS } from "./step.ts";
 import { hasAppendedLines, pack, packSum, unpack } from "./step-codec.ts";
 
 /** After so many conflicts with other nodes, a write fails, and is repeated with the next interval. */
 const MAX_ATTEMPTS = 16;
+/** A merge adds no data, so the store has no line to append if the swap is lost. */
+const NOTHING_TO_APPEND = "";
 
 export interface StepWriterOptions {
   readonly settings: RecorderSettings;
@@ -87,6 +92,7 @@ export class StepWriter {
     const [before = null] = await store.get([name]);
     this.replies += 1;
     const stored = await unpack(before);
+    // A newer release has written this step. Replacing it would lose its data, so this interval is left out.
     if (stored.isNewer) return "done";
 
     if (!this.isWritten(interval, stored)) {
@@ -98,7 +104,7 @@ export class StepWriter {
     // After a lost swap, the store may have appended the interval as a line. Then only the merge remains to be done.
     if (!hasAppendedLines(before)) return "done";
     const after = await packSum([stored], timers, startMs);
-    const isSwapped = await store.swap(name, { before, after, part: "", ttlMs });
+    const isSwapped = await store.swap(name, { before, after, part: NOTHING_TO_APPEND, ttlMs });
     return isSwapped ? "done" : "merge-conflict";
   }
 }

@@ -1,7 +1,7 @@
 // A step of the history: the traffic of all policies and the events in ten seconds, a minute, ten minutes or an
 // hour. Steps can be added in any order. step-codec.ts has their stored form.
 
-import { mapSteps, type Steps } from "../base/slices.ts";
+import { mapSteps, type Steps as Pausable } from "../base/slices.ts";
 import { ROTATE_EVERY_MS } from "../traffic/distinct-keys.ts";
 import { addTallies, groupsOf, type PolicyTally } from "../traffic/tally.ts";
 
@@ -19,6 +19,7 @@ export const TIERS = [
   { stepMs: 60 * MINUTE_MS, keepMs: 7 * DAY_MS },
 ] as const;
 
+/** A step remembers so many of the processes that have written to it. */
 const MAX_WRITERS = 256;
 
 /** An outage, a data loss, a reload, or the lifetime of a node. It is recorded in each step that it overlaps. */
@@ -40,9 +41,9 @@ export interface Step {
   readonly spans: readonly Span[];
   /** With these, a writer that retries can tell that its data has arrived already. */
   readonly writers: readonly WriterMark[];
-  /** How far it was trimmed to fit its maximum size; 0 if not at all. */
+  /** How far it was trimmed to fit its maximum size, from 0 for not at all. Each level keeps less detail. */
   readonly level: number;
-  /** Whether policies or events were dropped, other than the starts and stops of short jobs. */
+  /** Whether trimming has dropped policies or events. Processes that ran only within the step do not count. */
   readonly isCut: boolean;
   /** Whether a stored step was skipped because its format is newer. Such a step is neither read nor replaced. */
   readonly isNewer?: boolean | undefined;
@@ -59,13 +60,20 @@ export function nameOf(stepMs: number, atMs: number): string {
   return `${stepMs / MINUTE_MS}-${atMs / MINUTE_MS}`;
 }
 
+/** The inverse of nameOf(). */
+function parseName(name: string): { stepMs: number; startMs: number } {
+  const isInSeconds = name.includes("s-");
+  const unitMs = isInSeconds ? 1_000 : MINUTE_MS;
+  const [length = "", start = ""] = name.split("-");
+  return {
+    stepMs: Number.parseInt(length, 10) * unitMs,
+    startMs: Number.parseInt(start, 10) * unitMs,
+  };
+}
+
 /** Returns the time at which the step of a name expires. */
 export function expiryOf(name: string, keepMs: number): number {
-  const unitMs = name.includes("s-") ? 1_000 : MINUTE_MS;
-  const [length = "", start = ""] = name.split("-");
-  const stepMs = Number.parseInt(length, 10) * unitMs;
-  const startMs = Number.parseInt(start, 10) * unitMs;
-
+  const { stepMs, startMs } = parseName(name);
   const tier = TIERS.find((candidate) => candidate.stepMs === stepMs);
   return startMs + stepMs + Math.min(keepMs, tier?.keepMs ?? keepMs);
 }
@@ -77,7 +85,7 @@ export function addSpans(spans: readonly Span[]): Span[] {
 }
 
 /** Adds up steps, oldest first. It yields after each policy, so that the caller can pause. */
-export function* addSteps(all: readonly Step[]): Steps<Step> {
+export function* addSteps(all: readonly Step[]): Pausable<Step> {
   const tallies = all.flatMap((step) => step.tallies);
   const byPolicy = groupsOf(tallies, (tally) => tally.policy);
   return {

@@ -32,8 +32,8 @@ export function trimKeys(tally: PolicyTally, max: typeof TALLY_KEYS): PolicyTall
 }
 
 /** The counts by which keys are ranked. */
-export const KEY_COUNTS = ["denied", "units", "shadowDenied"] as const;
-export type KeyCountName = (typeof KEY_COUNTS)[number];
+export const RANKINGS = ["denied", "units", "shadowDenied"] as const;
+export type KeyCountName = (typeof RANKINGS)[number];
 
 const SHOWN_KEYS = 20;
 

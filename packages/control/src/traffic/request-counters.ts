@@ -1,6 +1,12 @@
-// Counts the requests of a node by policy, in two forms. The counts only rise, and become metrics in a scrape; keys are
-// never their labels. The traffic is for the dashboard: it ranks keys, and starts anew with each ten-second interval.
-// Both are plain numbers, which costs some tens of nanoseconds per decision.
+// Counts the requests of a node by policy, in plain numbers, which costs some tens of nanoseconds per decision. Each
+// policy has three records:
+//
+//   counts     the metrics. They only rise, and keys are never their labels.
+//   traffic    for the dashboard. It ranks keys, and starts anew every ten seconds.
+//   requests   a single number, by which the busiest policies are chosen each minute.
+//
+// onDecision() and quotaReported() count requests, and so move all three. A request may also take units from other
+// policies than that of its decision. alsoCharged() and addEnvoyUsage() add those to the traffic of such policies.
 
 import type { Cost, Decision } from "tidegate";
 import { isCounted } from "tidegate";
@@ -19,6 +25,10 @@ const IS_DEGRADED = SOURCES.map((source) => source in DEGRADED_MODES);
 const DENIAL_REASONS = SOURCES.map((source) =>
   source === "fail-closed" || source === "overload" ? `(${source})` : undefined,
 );
+
+/** For the requests that an Envoy decides by its quota: the name that stands for their limit, and the cost of each. */
+const QUOTA_LIMIT_NAME = "(quota)";
+const QUOTA_COST = 1;
 
 /** The busiest policies are chosen anew each minute. */
 const ROTATIONS_PER_ROUND = 6;
@@ -102,6 +112,7 @@ export class RequestCounters {
     if (decision.allowed) {
       traffic.allow(key, hash, cost);
     } else {
+      // A denial is a "hit" of the limit, in the name of its metric.
       counts.totals.hits += 1;
       traffic.deny(key, hash, DENIAL_REASONS[source] ?? decision.limitName, cost);
       this.denialLog?.add(decision, byUnit ?? cost);
@@ -117,16 +128,16 @@ export class RequestCounters {
     }
   }
 
-  /** Adds the units that a request has taken from a policy other than that of its decision. */
+  /** A hook of the library: a list of requests has charged this key too, besides the one in its decision. */
   alsoCharged(policy: string, key: string, cost: number): void {
     this.#trafficOf(policy).allow(key, hashOf(key), cost);
   }
 
   /**
-   * Adds a decision that is not counted as a request of its own.
+   * Adds the units of one check within a request from Envoy, which onDecision() has not counted.
    * @param isAllowed whether it belongs to an allowed request, which counts under another policy.
    */
-  alsoUsed(decision: Decision, units: number, isAllowed: boolean): void {
+  addEnvoyUsage(decision: Decision, units: number, isAllowed: boolean): void {
     const { policy, key } = decision;
     if (isAllowed && decision.shadow) this.#countShadowDenials(decision);
 
@@ -135,16 +146,20 @@ export class RequestCounters {
     if (requests > 0 || spent > 0) this.#trafficOf(policy).allow(key, hashOf(key), spent, requests);
   }
 
-  /** Adds the requests that an Envoy has decided by its quota. Each costs one unit. */
+  /** Adds the requests that an Envoy has decided by its quota. */
   quotaReported(name: string, key: string, { allowed, denied }: PolicyCounts["quota"]): void {
     const policy = this.#watched.find(name);
     policy.requests += allowed + denied;
     policy.counts.quota.allowed += allowed;
     policy.counts.quota.denied += denied;
-    if (allowed > 0) policy.ensureTraffic().allow(key, hashOf(key), allowed, allowed);
-    if (denied > 0) policy.ensureTraffic().deny(key, hashOf(key), "(quota)", 1, denied);
+
+    const units = allowed * QUOTA_COST;
+    if (allowed > 0) policy.ensureTraffic().allow(key, hashOf(key), units, allowed);
+    if (denied > 0)
+      policy.ensureTraffic().deny(key, hashOf(key), QUOTA_LIMIT_NAME, QUOTA_COST, denied);
   }
 
+  /** Counts an event that has only a metric, such as an eviction. */
   count(name: CounterName, policy: string): void {
     const watched = this.#watched.find(policy);
     watched.counts.totals[name] += 1;

@@ -43,6 +43,8 @@ export class ServiceTelemetry extends RequestCounters implements InternalTelemet
     for (const [name, facts] of Object.entries(policies)) this.setPolicy(name, facts);
   }
 
+  // The hooks of the library, which InternalTelemetry names and describes. First, those about the store and the load.
+
   storeCalled(operation: string, status: "ok" | "error"): void {
     let calls = this.storeCalls.get(operation);
     if (calls === undefined) {
@@ -69,15 +71,15 @@ export class ServiceTelemetry extends RequestCounters implements InternalTelemet
       this.lost("Redis was restarted, flushed, replaced or restored");
     }
 
-    const loggedCause =
-      code === "TIDEGATE_STORE_FAILED" ? this.#listeners.loggedCause?.() : undefined;
-    if (loggedCause && message.includes(loggedCause)) return;
+    if (code === "TIDEGATE_STORE_FAILED" && this.#isOutageLogged(message)) return;
     this.#listeners.logger?.warn({ code }, message);
   }
 
   onThreshold(crossing: Crossing): void {
     this.#listeners.logger?.info(crossing, "a key has reached a threshold");
   }
+
+  // The hooks about gossip
 
   gossiped(event: GossipMessage): void {
     this.#listeners.gossip?.counts.gossiped(event);
@@ -87,8 +89,15 @@ export class ServiceTelemetry extends RequestCounters implements InternalTelemet
     this.#listeners.gossip?.changed(change);
   }
 
+  /** Receives the function by which the metrics read the current state of gossip. */
   gossipWatched(status: () => GossipStatus): void {
     if (this.#listeners.gossip !== undefined) this.#listeners.gossip.counts.status = status;
+  }
+
+  /** The node logs an outage itself. The library's warning about the same outage quotes the same cause. */
+  #isOutageLogged(message: string): boolean {
+    const cause = this.#listeners.loggedCause?.();
+    return cause ? message.includes(cause) : false;
   }
 }
 

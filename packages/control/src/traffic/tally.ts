@@ -28,7 +28,7 @@ export interface KeyTally {
   readonly denied: number;
   /** Absent if 0, to save bytes. */
   readonly shadowDenied?: number | undefined;
-  /** Scores for ranking: the units used, and the real and shadow denials, each minus the deductions of `trimKeys`. */
+  /** Ranks by use and by denials, real or shadow. They start as those counts, and sink whenever keys are trimmed. */
   readonly useScore: number;
   readonly denialScore: number;
   readonly denials?: KeyDenials | undefined;
@@ -45,8 +45,9 @@ export interface PolicyTally {
   /** Requests that only shadow mode has allowed. */
   readonly shadowDenied?: number;
   readonly deniedBy: readonly (readonly [limitName: string, count: number])[];
-  /** A HyperLogLog of the distinct keys, from sketchToText(). Only the busiest policies have it, and `keys`. */
+  /** A HyperLogLog of the distinct keys, from sketchToText(). "" unless the policy is among the busiest. */
   readonly sketch: string;
+  /** Its top keys. Only the busiest policies have any. */
   readonly keys: readonly KeyTally[];
 }
 

@@ -2,12 +2,14 @@
 // the sum of those. allow() and deny() run for each decision, so they take positional arguments and a ready hash.
 
 import { addToSketch, GENERATIONS, hashOf, sketchToText } from "./distinct-keys.ts";
-import { highestKeys, KEY_COUNTS, type KeyCountName, TALLY_KEYS } from "./key-rankings.ts";
+import { highestKeys, type KeyCountName, RANKINGS, TALLY_KEYS } from "./key-rankings.ts";
 import { addTallies, countDenials, type KeyTally, noOutcomes, type PolicyTally } from "./tally.ts";
 import { TopKeys } from "./top-keys.ts";
 
 /** More keys are kept than shown, because a key may rank high overall without doing so in any one interval or node. */
-const KEPT_KEYS = 50;
+const KEYS_PER_RANKING = 50;
+/** The history keeps many more denied keys, to tell later who was denied. */
+const DENIED_KEYS_IN_HISTORY = TALLY_KEYS.denied;
 /** The standard error of the distinct keys is then 9 %. */
 const SKETCH_REGISTERS = 128;
 const EARLIER_INTERVALS = GENERATIONS - 1;
@@ -69,27 +71,30 @@ export class Traffic {
 
   /** Returns undefined if it has no requests. */
   currentInterval(): PolicyTally | undefined {
-    return this.#tally(TALLY_KEYS.denied);
+    return this.#tally(DENIED_KEYS_IN_HISTORY);
   }
 
   /** Returns the last 60 to 70 seconds; undefined if they have no requests. */
   lastMinute(): PolicyTally | undefined {
-    const tallies = [...this.#earlier, this.#tally(KEPT_KEYS)].filter(
+    const tallies = [...this.#earlier, this.#tally(KEYS_PER_RANKING)].filter(
       (tally) => tally !== undefined,
     );
     return tallies.length === 0 ? undefined : withTopKeys(addTallies(tallies));
   }
 
-  /** Ends the current interval, and returns its tally. Without room in the history, that has fewer denied keys. */
+  /**
+   * Ends the current interval, and returns its tally for the history.
+   * @param hasRoom false if other policies have used up the history's room for keys. The tally then has only few.
+   */
   rotate({ hasRoom }: { hasRoom: boolean }): PolicyTally | undefined {
-    const tally = this.#tally(hasRoom ? TALLY_KEYS.denied : KEPT_KEYS);
+    const tally = this.#tally(hasRoom ? DENIED_KEYS_IN_HISTORY : KEYS_PER_RANKING);
     const kept = tally === undefined ? undefined : withTopKeys(tally);
     this.#earlier = [...this.#earlier, kept].slice(-EARLIER_INTERVALS);
 
     this.#outcomes = noOutcomes();
     this.#deniedBy.clear();
     this.#details?.sketch.fill(0);
-    for (const ranking of KEY_COUNTS) this.#details?.top[ranking].clear();
+    for (const ranking of RANKINGS) this.#details?.top[ranking].clear();
     return tally;
   }
 
@@ -107,12 +112,14 @@ export class Traffic {
 }
 
 function withTopKeys(tally: PolicyTally): PolicyTally {
-  const keys = new Set(KEY_COUNTS.flatMap((ranking) => highestKeys(tally, ranking, KEPT_KEYS)));
+  const keys = new Set(
+    RANKINGS.flatMap((ranking) => highestKeys(tally, ranking, KEYS_PER_RANKING)),
+  );
   return { ...tally, keys: [...keys] };
 }
 
 function createDetails(): KeyDetails {
-  // The chance that 500 keys overflow one of these sets is 1 in 10,000.
+  // Denied keys get more slots, for the history. With 500 of them, the chance of an eviction is 1 in 10,000.
   const denied = new TopKeys({ sets: 128, ways: 16 });
   const top = { denied, units: new TopKeys(), shadowDenied: new TopKeys() };
   return { sketch: new Uint8Array(SKETCH_REGISTERS), top };
@@ -121,8 +128,8 @@ function createDetails(): KeyDetails {
 /** Returns the highest keys of each ranking, with their counts in all rankings. */
 function tallyKeys(top: Rankings, maxDeniedKeys: number): KeyTally[] {
   const keys = new Set(
-    KEY_COUNTS.flatMap((ranking) =>
-      top[ranking].highest(ranking === "denied" ? maxDeniedKeys : KEPT_KEYS),
+    RANKINGS.flatMap((ranking) =>
+      top[ranking].highest(ranking === "denied" ? maxDeniedKeys : KEYS_PER_RANKING),
     ),
   );
   return Array.from(keys, (key) => {

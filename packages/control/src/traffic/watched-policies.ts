@@ -16,6 +16,7 @@ import { Traffic } from "./traffic.ts";
 
 /** The counters under one value of the label `policy`. */
 export class PolicyCounts {
+  /** They decide which series are exported. */
   facts: PolicyFacts;
   /** Requests that Envoys have decided by their quotas. */
   readonly quota = { allowed: 0, denied: 0 };
@@ -85,16 +86,16 @@ export class WatchedPolicies {
     }
     policy.dedicated.facts = facts;
     this.#assignCounters(policy);
-    this.#lastName = "";
+    this.#forgetLastLookup();
   }
 
   delete(name: string): void {
     this.byName.delete(name);
     this.#busiest.delete(name);
-    this.#lastName = "";
+    this.#forgetLastLookup();
   }
 
-  /** Returns the counters by their label. */
+  /** Returns the counters by their label. They include the busiest policies of the last round and of the next. */
   series(): Map<string, PolicyCounts> {
     const series = new Map<string, PolicyCounts>();
     for (const [name, { dedicated }] of this.byName) {
@@ -117,6 +118,7 @@ export class WatchedPolicies {
     return tallies;
   }
 
+  /** Starts a new round, and ranks the policies by their requests in the last one. */
   chooseBusiest(): void {
     this.#busiest.advance(this.byName);
     for (const policy of this.byName.values()) {
@@ -125,6 +127,12 @@ export class WatchedPolicies {
     }
   }
 
+  /** No policy is named "", so the next lookup of a policy misses the cache. */
+  #forgetLastLookup(): void {
+    this.#lastName = "";
+  }
+
+  /** Directs the events of a policy to its own counters, or to the shared ones. */
   #assignCounters(policy: WatchedPolicy): void {
     const { facts } = policy.dedicated;
     const isBusiest = this.#busiest.has(policy.name);

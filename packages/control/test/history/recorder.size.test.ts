@@ -7,7 +7,7 @@ import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { test } from "vitest";
 import { decisionWith } from "../../../server/test/service-support.ts";
-import { HISTORY_DEFAULTS } from "../../src/cluster/applications.ts";
+import { HISTORY_DEFAULTS } from "../../src/cluster/shared-history-settings.ts";
 import { ThroughRedis } from "../../src/cluster/through-redis.ts";
 import { Recorder } from "../../src/history/recorder.ts";
 import { nameOf, TIERS } from "../../src/history/step.ts";

@@ -22,8 +22,8 @@ import {
   TEST_CONFIGURATION,
 } from "../../../server/test/service-support.ts";
 import { systemTimers } from "../../src/base/timers.ts";
-import { HISTORY_DEFAULTS } from "../../src/cluster/applications.ts";
-import type { StepStore } from "../../src/cluster/cluster.ts";
+import { HISTORY_DEFAULTS } from "../../src/cluster/shared-history-settings.ts";
+import type { StepStore } from "../../src/cluster/step-store.ts";
 import { Recorder } from "../../src/history/recorder.ts";
 import { EMPTY, nameOf, TIERS } from "../../src/history/step.ts";
 import { MAX_STEP_BYTES, pack, unpack } from "../../src/history/step-codec.ts";

@@ -15,7 +15,12 @@ import type { PolicyRules } from "../policy-rules.ts";
 import { findKeyChanges, type OverrideScope, resolveOverrides } from "./key-overrides.ts";
 import type { LivePolicy } from "./live-policy.ts";
 
+/** The limiter's times are in microseconds. */
+const US_PER_MS = 1_000;
+
+/** LivePolicy holds the compiled limits and overrides. This class decides which overrides it gets, and when. */
 export class ActivePolicy implements OverrideScope {
+  // The public fields are the scope in which key-overrides.ts resolves a key.
   readonly name: string;
   readonly policy: LivePolicy;
   readonly file: FilePolicy | undefined;
@@ -29,11 +34,11 @@ export class ActivePolicy implements OverrideScope {
   static *create(scope: OverrideScope, nowMs: () => number): Steps<ActivePolicy> {
     const active = new ActivePolicy(scope, nowMs);
     yield* active.#updateChangedKeys();
-    yield* active.update(keysInCode(scope.file));
+    yield* active.update(keysOverriddenInCode(scope.file));
 
     if (isFromApplication(scope.file)) {
-      scope.policy.setYieldRule((pattern, key, nowUs) =>
-        active.#yieldsToBlock(pattern, key, nowUs),
+      scope.policy.setPrecedenceRule((pattern, key, nowUs) =>
+        active.#losesToWiderBlock(pattern, key, nowUs),
       );
     }
     return active;
@@ -83,8 +88,8 @@ export class ActivePolicy implements OverrideScope {
     const keys = this.problems.keys();
     this.#nextEndMs = Number.POSITIVE_INFINITY;
     for (const { options, untilUs } of this.policy.overrides.entries()) {
-      if (untilUs <= 1_000 * nowMs) keys.push(options.key);
-      else this.#expectEnd(untilUs / 1_000);
+      if (untilUs <= US_PER_MS * nowMs) keys.push(options.key);
+      else this.#expectEnd(untilUs / US_PER_MS);
       yield;
     }
     yield* this.update(keys);
@@ -119,8 +124,8 @@ export class ActivePolicy implements OverrideScope {
    * Whether an override from the code must give way to an operator's block of a wider pattern. Normally the most
    * specific override wins, so the code's limit for "user:ada" would beat a block of "user:*".
    */
-  #yieldsToBlock(pattern: string, key: string, nowUs: number): boolean {
-    const nowMs = nowUs / 1_000;
+  #losesToWiderBlock(pattern: string, key: string, nowUs: number): boolean {
+    const nowMs = nowUs / US_PER_MS;
     const isBlockedByOperator = this.policy.compiled.overrides.someMatch(
       key,
       (match) =>
@@ -137,7 +142,7 @@ export class ActivePolicy implements OverrideScope {
 }
 
 /** Returns the keys for which an application's code has an override, or had one in its options. */
-function* keysInCode(file: FilePolicy | undefined): Generator<string> {
+function* keysOverriddenInCode(file: FilePolicy | undefined): Generator<string> {
   if (file?.code === undefined) return;
   // setOverride() may have removed these.
   for (const { key } of file.overrides.values()) yield key;

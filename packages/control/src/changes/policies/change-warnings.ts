@@ -5,7 +5,7 @@ import type { OverrideOptions } from "tidegate";
 import type { Steps } from "../../base/slices.ts";
 import type { Change } from "../change.ts";
 import type { FilePolicy } from "../file-policies.ts";
-import { findHidden } from "../hidden-edits.ts";
+import { findConflictWarning } from "../hidden-edits.ts";
 import { removedIds } from "../policy-edits.ts";
 import { findMisfit, type PolicyRules } from "../policy-rules.ts";
 import type { LivePolicy } from "./live-policy.ts";
@@ -16,8 +16,8 @@ export function* findPolicyWarning(
   changed: LivePolicy,
   file: FilePolicy | undefined,
 ): Steps<string | undefined> {
-  const hidden = findHidden(change, file);
-  if (hidden !== undefined || file === undefined) return hidden;
+  const conflict = findConflictWarning(change, file);
+  if (conflict !== undefined || file === undefined) return conflict;
 
   const removed = removedIds(file.definition, changed.definition);
   if (removed.length === 0) return undefined;
@@ -45,13 +45,16 @@ export function findOverrideWarning(
   { policy, file, rules }: { policy: LivePolicy; file: FilePolicy | undefined; rules: PolicyRules },
 ): string | undefined {
   const { revision, adds: addedOnPurpose } = change;
-  const hidden = findHidden(change, file);
-  if (hidden !== undefined) return hidden;
+  const conflict = findConflictWarning(change, file);
+  if (conflict !== undefined) return conflict;
 
   // A frontend, such as Envoy, builds only keys of certain forms.
-  const misfit = findMisfit(rules.keyForms.get(policy.name), override.key, true);
+  const isOverride = true;
+  const misfit = findMisfit(rules.keyForms.get(policy.name), override.key, isOverride);
   if (misfit !== undefined) return `change #${revision} has no effect on ${misfit}`;
 
+  // An override may name a limit or a unit that its policy lacks. The change lists those that were lacking from the
+  // start, in the same words. Any other one has been removed since.
   const gone = policy.describeUnknown(override).find((name) => !addedOnPurpose?.includes(name));
   if (gone === undefined) return undefined;
   return `change #${revision} overrides the ${gone}, which policy ${policy.name} no longer has; edit or undo it`;

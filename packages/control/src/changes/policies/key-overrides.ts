@@ -1,6 +1,12 @@
 // Computes the overrides of one key. There are up to three sources: the override that is written in the file or the
 // code, a change of the key's plan, and a change that makes an exception, such as a block or a higher limit. A change
 // that does not fit the policy is left out, and recorded as a problem.
+//
+// For one moment in time, the steps are:
+//   1. Find the written override.
+//   2. Check each change alone against the policy. An exception also loses to a block that the file has added since.
+//   3. Combine the three, by the rules of layers.ts.
+//   4. If the new plan and the limits do not fit together, leave the plan out.
 
 import type { OverrideOptions } from "tidegate";
 import { canonicalKey } from "tidegate/internal/options";
@@ -9,7 +15,7 @@ import type { ChangeLog } from "../change-log.ts";
 import type { ChangeProblems } from "../change-problems.ts";
 import { defineOverride, untilOf } from "../definitions.ts";
 import type { FilePolicy } from "../file-policies.ts";
-import { isBlockedSince, layered, optionsOf } from "../layers.ts";
+import { combineOverrides, isBlockedInFileSince, overrideSetBy } from "../layers.ts";
 import type { PolicyRules } from "../policy-rules.ts";
 import { findOverrideWarning } from "./change-warnings.ts";
 import type { LivePolicy } from "./live-policy.ts";
@@ -74,38 +80,45 @@ export function fitsPolicy(
 
 function resolveAt(scope: OverrideScope, key: string, atMs: number): OverrideOptions | undefined {
   const written = findWritten(scope, key, atMs);
-  const { plan: planChange, exception: exceptionChange } = findKeyChanges(scope, key, atMs);
-  const plan = acceptChange(scope, planChange);
-  const isOverruled = losesToBlock(scope, exceptionChange, written);
-  const exception = isOverruled ? undefined : acceptChange(scope, exceptionChange);
+  const changes = findKeyChanges(scope, key, atMs);
+  const plan = acceptOrReport(scope, changes.plan);
+  const isOverruled = losesToBlock(scope, changes.exception, written);
+  const exception = isOverruled ? undefined : acceptOrReport(scope, changes.exception);
 
-  const combined = layered(written, plan, exception);
-  const hasNewPlan = planChange !== undefined && plan !== undefined;
-  if (!hasNewPlan || combined?.limits === undefined) return combined;
-
-  // The plan and the limits each fit the policy. If they do not fit together, the plan gives way.
-  try {
-    scope.policy.checkOverride(scope.rules, combined);
+  const combined = combineOverrides(written, plan, exception);
+  if (changes.plan === undefined || plan === undefined || combined?.limits === undefined)
     return combined;
-  } catch (error) {
-    scope.problems.reject(planChange, error);
-    return layered(written, undefined, exception);
-  }
+  return checkOrReport(scope, changes.plan, combined)
+    ? combined
+    : combineOverrides(written, undefined, exception);
 }
 
 /** Returns the override that the file or the code has for a key, adapted to the current limits of the policy. */
 function findWritten(scope: OverrideScope, key: string, atMs: number): OverrideOptions | undefined {
   const { policy, file } = scope;
-  if (file?.code === undefined) {
-    const override = file?.overrides.get(canonicalKey(key));
-    return override && untilOf(override) > atMs ? policy.adaptOverride(override, file) : undefined;
-  }
+  const override =
+    file?.code === undefined ? findInFile(file, key, atMs) : findInCode(scope, key, atMs);
+  return override === undefined ? undefined : policy.adaptOverride(override, file);
+}
 
-  const entry = file.code.getAt(key, 1_000 * atMs);
+function findInFile(
+  file: FilePolicy | undefined,
+  key: string,
+  atMs: number,
+): OverrideOptions | undefined {
+  const override = file?.overrides.get(canonicalKey(key));
+  return override !== undefined && untilOf(override) > atMs ? override : undefined;
+}
+
+function findInCode(scope: OverrideScope, key: string, atMs: number): OverrideOptions | undefined {
+  const atUs = 1_000 * atMs;
+  const entry = scope.file?.code?.getAt(key, atUs);
   if (entry === undefined) return undefined;
-  // setOverride() may have been called during this build. LivePolicies.updateCode() then builds the policy again.
-  const fits = entry.isOption || fitsPolicy(scope, entry.options);
-  return fits ? policy.adaptOverride(entry.options, file) : undefined;
+
+  // The overrides in the policy's options were checked with it. But the code can call setOverride() at any time, even
+  // while the policy is being built. Such an override is skipped if it does not fit, and another build follows.
+  const wasChecked = entry.isOption;
+  return wasChecked || fitsPolicy(scope, entry.options) ? entry.options : undefined;
 }
 
 /** Whether the file has blocked the key after a change was made. */
@@ -116,30 +129,40 @@ function losesToBlock(
 ): boolean {
   if (change === undefined || !written?.blocked) return false;
   const inFile = file?.overrides.get(canonicalKey(written.key));
-  return inFile !== undefined && isBlockedSince(change, defineOverride(inFile));
+  return inFile !== undefined && isBlockedInFileSince(change, defineOverride(inFile));
 }
 
 /** Returns the override that a change sets, or undefined if it does not fit the policy. Records its problem, if any. */
-function acceptChange(
+function acceptOrReport(
   scope: OverrideScope,
   change: Change | undefined,
 ): OverrideOptions | undefined {
   if (change === undefined) return undefined;
-  const { policy, rules, problems } = scope;
-  const override = policy.adaptOverride(optionsOf(change), change);
+  const { policy, problems } = scope;
+  const override = policy.adaptOverride(overrideSetBy(change), change);
 
-  // A reload may remove the plan of 100,000 keys. An error for each would delay all changes for seconds.
+  // A reload may remove the plan of 100,000 keys, and an error for each would delay all changes for seconds. So once
+  // the list of problems is full, such a change is rejected without an error.
   const { plans = {} } = policy.definition;
   if (problems.isFull && override.plan && !Object.hasOwn(plans, override.plan)) return undefined;
-
-  try {
-    policy.checkOverride(rules, override);
-  } catch (error) {
-    problems.reject(change, error);
-    return undefined;
-  }
+  if (!checkOrReport(scope, change, override)) return undefined;
 
   const warning = findOverrideWarning(change, override, scope);
   if (warning !== undefined) problems.warn(change, warning);
   return override;
+}
+
+/** Returns whether an override fits the policy. If not, records the change as rejected. */
+function checkOrReport(
+  { policy, rules, problems }: OverrideScope,
+  change: Change,
+  override: OverrideOptions,
+): boolean {
+  try {
+    policy.checkOverride(rules, override);
+    return true;
+  } catch (error) {
+    problems.reject(change, error);
+    return false;
+  }
 }

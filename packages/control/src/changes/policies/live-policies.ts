@@ -2,14 +2,18 @@
 // the place of the file. A service also shows the policies that applications have published.
 //
 // This class is the entry point. PolicyUpdater computes each update, UpdateQueue decides when it runs, and PolicyTable
-// holds the result.
+// holds the result. Policies come in by three ways:
+//
+//   setFile()        a service, from its configuration file
+//   setPublished()   a service, from what applications have published
+//   setCode()        an application, from its own code; updateCode() and deleteCode() follow its edits
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import { canonicalKey } from "tidegate/internal/options";
 import { atOnce, type Steps } from "../../base/slices.ts";
 import type { Timers } from "../../base/timers.ts";
 import type { SharedClock } from "../../cluster/shared-clock.ts";
-import type { Change, ChangeTarget } from "../change.ts";
+import type { Change, ChangeTarget, ChangeValue } from "../change.ts";
 import {
   definitionIn,
   type FilePolicy,
@@ -47,6 +51,7 @@ const MAX_SHOWN_PROBLEMS = 20;
 
 /** It has no policies until setFile() or setCode() is called. */
 export class LivePolicies {
+  /** The policies in force. */
   readonly byName: ReadonlyMap<string, LivePolicy>;
   /** The revision of the log that the policies reflect. */
   revision = 0;
@@ -60,7 +65,7 @@ export class LivePolicies {
   readonly #table: PolicyTable;
   readonly #updater: PolicyUpdater;
   readonly #queue: UpdateQueue;
-  /** Whether a name is that of a policy that only other nodes have. */
+  /** From the last setPublished(): whether only other nodes have a policy of this name. */
   #isForeign = (_name: string) => false;
 
   constructor(options: LivePoliciesOptions, rules: PolicyRules) {
@@ -86,7 +91,7 @@ export class LivePolicies {
     return this.#updater.fileHash;
   }
 
-  /** The same object until a policy changes. */
+  /** The definitions of the policies in force. It is the same object until a policy changes. */
   get inForce(): PolicySet {
     return this.#table.snapshot();
   }
@@ -101,17 +106,17 @@ export class LivePolicies {
   }
 
   /** Returns the file's definition of a policy, or of its override for `key`; null if it has none. */
-  inFile(policy: string, key: string | undefined): Change["after"] {
+  inFile(policy: string, key: string | undefined): ChangeValue {
     return definitionIn(this.#table.fileOf(policy), key);
   }
 
   /** Returns a published policy, unless the file replaces it. It also `differs` if this node uses other options. */
-  codeOf(name: string): PublishedPolicy | undefined {
-    const code = this.published.get(name);
+  publishedPolicyOf(name: string): PublishedPolicy | undefined {
+    const published = this.published.get(name);
     const file = this.#table.fileOf(name);
-    if (code === undefined || isConfigured(file)) return undefined;
-    const isInUse = file?.published?.options === code.options;
-    return isInUse ? code : { ...code, differs: true };
+    if (published === undefined || isConfigured(file)) return undefined;
+    const isInUse = file?.published?.options === published.options;
+    return isInUse ? published : { ...published, differs: true };
   }
 
   /** Whether a change is in force for a target. */
@@ -123,15 +128,18 @@ export class LivePolicies {
   findChange(policy: string, key: string): Change | undefined {
     const build = this.#table.builds.get(policy);
     if (build?.policy === undefined) return undefined;
+
+    // Unless a change has affected it, the override in force is the very object that the file has.
     const written = build.file?.overrides.get(canonicalKey(key));
-    if (build.policy.overrides.get(key) === written) return undefined;
+    const isFromFile = build.policy.overrides.get(key) === written;
+    if (isFromFile) return undefined;
 
     const { plan, exception } = findKeyChanges(build, key, this.#clock.nowMs());
     return exception ?? plan;
   }
 
   /** See PolicyUpdater.validate(). */
-  validate(target: ChangeTarget, value: Change["after"]): Steps {
+  validate(target: ChangeTarget, value: ChangeValue): Steps {
     return this.#updater.validate(target, value);
   }
 

@@ -3,18 +3,13 @@
 
 import type { CoordinationName, OverrideOptions } from "tidegate";
 import type { PolicyEntries } from "tidegate/internal";
-import { type CompiledPolicy, compileLimits, followLimits } from "tidegate/internal/options";
+import { type CompiledPolicy, followLimits } from "tidegate/internal/options";
 import type { Steps } from "../../base/slices.ts";
 import type { Change } from "../change.ts";
 import type { PolicyDefinition } from "../definitions.ts";
 import type { FilePolicy } from "../file-policies.ts";
 import type { PolicyRules } from "../policy-rules.ts";
-
-/** A unit, or the id of a limit, that an override has and its policy does not. */
-interface UnknownName {
-  readonly kind: "unit" | "limit";
-  readonly name: string;
-}
+import { findUnknownNames, type UnknownName } from "./unknown-names.ts";
 
 /** All methods throw TidegateError INVALID_OPTION if something does not fit. */
 export class LivePolicy {
@@ -28,8 +23,8 @@ export class LivePolicy {
   readonly overrides: Pick<CompiledPolicy["overrides"], "size" | "get" | "entries" | "pin" | "ids">;
   /** Whether an override has, or had, a soft limit. */
   hasSoftOverride = false;
-  /** Undefined until the policy is in force. */
-  #entries: PolicyEntries | undefined;
+  /** The limiter's table of policies. Undefined until this policy is in force there. */
+  #limiterEntries: PolicyEntries | undefined;
 
   constructor(
     fields: Pick<LivePolicy, "name" | "definition" | "change" | "coordination" | "compiled">,
@@ -73,8 +68,9 @@ export class LivePolicy {
   *checkFrontends(rules: PolicyRules, file: FilePolicy | undefined): Steps {
     this.#checkFrontendsWith(rules, []);
     for (const override of file?.overrides.values() ?? []) {
-      if (override.limits !== undefined)
+      if (override.limits !== undefined) {
         this.#checkFrontendsWith(rules, [this.adaptOverride(override, file)]);
+      }
       yield;
     }
   }
@@ -91,34 +87,17 @@ export class LivePolicy {
   }
 
   /** Returns the units of an override that the policy does not count, and its limits that replace none. */
-  findUnknown({ limits, only, plan }: Omit<OverrideOptions, "key">): UnknownName[] {
-    if (limits === undefined) return [];
-
-    const { limits: standard, plans } = this.compiled;
-    const lists = [standard, ...Array.from(plans.values(), ({ assigned }) => assigned)];
-    const allLimits = lists.flatMap((list) => list.limits);
-    // An override that names a plan can replace only the limits of that plan.
-    const replaceable = plans.get(plan ?? "")?.assigned.limits ?? allLimits;
-
-    const unknown: UnknownName[] = [];
-    for (const { id, unit } of compileLimits(limits)) {
-      const replacesLimit = replaceable.some((limit) => limit.id === id && limit.unit === unit);
-      if (unit && !allLimits.some((limit) => limit.unit === unit)) {
-        unknown.push({ kind: "unit", name: unit });
-      } else if (!only && !replacesLimit) {
-        unknown.push({ kind: "limit", name: id });
-      }
-    }
-    return unknown;
+  findUnknown(override: Omit<OverrideOptions, "key">): UnknownName[] {
+    return findUnknownNames(this.compiled, override);
   }
 
-  /** Replaces the overrides of a key. Each applies when the one before it has ended. */
+  /** Replaces the overrides of a key. Each applies when the one before it has ended. It freezes them. */
   setOverride(key: string, overrides: readonly OverrideOptions[]): void {
     // The limiter copies an override that is not frozen, and those of the file are recognised by their identity.
     for (const override of overrides) Object.freeze(override);
-    // Once the policy is in force, the limiter must learn of each change.
-    if (this.#entries === undefined) this.compiled.overrides.set(key, overrides);
-    else this.#entries.setPinned(this.name, key, overrides);
+    // Before the policy is in force, only its own table changes. After that, the limiter must learn of each change.
+    if (this.#limiterEntries === undefined) this.compiled.overrides.set(key, overrides);
+    else this.#limiterEntries.setPinned(this.name, key, overrides);
 
     for (const { limits } of overrides) {
       if (limits?.some((limit) => "soft" in limit && limit.soft)) this.hasSoftOverride = true;
@@ -126,14 +105,14 @@ export class LivePolicy {
   }
 
   /** Sets the test by which the override of a pattern gives way to a less specific one. */
-  setYieldRule(yields: (pattern: string, key: string, nowUs: number) => boolean): void {
+  setPrecedenceRule(yields: (pattern: string, key: string, nowUs: number) => boolean): void {
     this.compiled.overrides.yields = yields;
   }
 
   /** Replaces the limiter's policy of this name, with all its overrides at once. */
   putInForce(entries: PolicyEntries): void {
     entries.setCompiled(this.name, this.compiled);
-    this.#entries = entries;
+    this.#limiterEntries = entries;
   }
 
   #checkFrontendsWith(rules: PolicyRules, overrides: readonly OverrideOptions[]): void {

@@ -8,17 +8,17 @@ import type { ChangeLog } from "../change-log.ts";
 import { ChangeProblems } from "../change-problems.ts";
 import type { PolicyDefinition } from "../definitions.ts";
 import type { FilePolicy } from "../file-policies.ts";
-import { isAboutOverride, optionsOf, policyUnder } from "../layers.ts";
+import { isAboutOverride, overrideSetBy, policyAfterChange } from "../layers.ts";
 import type { PolicyRules } from "../policy-rules.ts";
 import { ActivePolicy } from "./active-policy.ts";
 import { findPolicyWarning } from "./change-warnings.ts";
 import type { LivePolicy } from "./live-policy.ts";
-import type { CompilePolicy } from "./policy-compiler.ts";
+import type { LivePolicyFactory } from "./policy-compiler.ts";
 
 export interface BuildContext {
   readonly log: ChangeLog;
   readonly nowMs: () => number;
-  readonly compile: CompilePolicy;
+  readonly compile: LivePolicyFactory;
 }
 
 export interface BuildInput {
@@ -50,7 +50,7 @@ export function* buildPolicy(
   const { name, file, rules } = input;
   const problems = new ChangeProblems();
   const policy = yield* choosePolicy(context, input, problems, { isNewFile });
-  if (policy === undefined) return yield* describeMissing(context, name, problems);
+  if (policy === undefined) return yield* buildMissing(context, name, problems);
 
   const scope = { policy, file, log: context.log, rules, problems };
   return yield* ActivePolicy.create(scope, context.nowMs);
@@ -64,15 +64,16 @@ function* choosePolicy(
   { isNewFile }: { isNewFile: boolean },
 ): Steps<LivePolicy | undefined> {
   const { file } = input;
-  if (file !== undefined && isNewFile) {
-    // A new file must work alone, even if a change replaces its policy for now.
-    const written = yield* compileAndCheck(context, input, file.definition);
-    const changed = yield* tryPolicyChange(context, input, problems);
-    return changed ?? written;
-  }
+  // A new file must work alone, even if a change replaces its policy for now. So it is compiled first, and may throw.
+  const fromNewFile =
+    file !== undefined && isNewFile
+      ? yield* compileAndCheck(context, input, file.definition)
+      : undefined;
 
   const changed = yield* tryPolicyChange(context, input, problems);
-  if (changed !== undefined || file === undefined) return changed;
+  if (changed !== undefined) return changed;
+  if (fromNewFile !== undefined) return fromNewFile;
+  if (file === undefined) return undefined;
 
   // This file was checked when it was new.
   const written = context.compile(input, file.definition);
@@ -81,6 +82,7 @@ function* choosePolicy(
 }
 
 /**
+ * Tries out a definition that an operator proposes, and changes nothing.
  * @param current the build in force, if there is one.
  * @throws TidegateError INVALID_OPTION if a new definition does not work with the frontends, or the overrides in force.
  */
@@ -98,7 +100,7 @@ export function* checkDefinition(
     const isInForce =
       isAboutOverride(change) && endOf(change) > nowMs && !current.problems.isRejected(change);
     if (isInForce) {
-      const override = policy.adaptOverride(optionsOf(change), change);
+      const override = policy.adaptOverride(overrideSetBy(change), change);
       policy.checkOverride(input.rules, override);
     }
     yield;
@@ -129,7 +131,7 @@ function* tryPolicyChange(
   if (!change?.isSet) return undefined;
 
   try {
-    const definition = policyUnder(change.after, file?.definition);
+    const definition = policyAfterChange(change.after, file?.definition);
     if (definition === undefined) throw new Error(`policy ${name} no longer exists`);
     const policy = yield* compileAndCheck(context, input, definition, change);
 
@@ -142,8 +144,8 @@ function* tryPolicyChange(
   }
 }
 
-/** Reports the overrides that remain of a policy that no longer exists. */
-function* describeMissing(
+/** Returns the build for a policy that no longer exists. Its remaining overrides are recorded as a problem. */
+function* buildMissing(
   context: BuildContext,
   name: string,
   problems: ChangeProblems,

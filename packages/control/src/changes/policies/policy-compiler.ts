@@ -22,28 +22,29 @@ export interface CompilerOptions {
 }
 
 /** @throws TidegateError INVALID_OPTION if the definition does not fit the running service. */
-export type CompilePolicy = (
+export type LivePolicyFactory = (
   source: { readonly name: string; readonly file: FilePolicy | undefined },
   definition: PolicyDefinition,
   change?: Change,
 ) => LivePolicy;
 
-export function compilerFor(node: CompilerOptions): CompilePolicy {
+export function compilerFor(node: CompilerOptions): LivePolicyFactory {
   return ({ name, file }, definition, change) => {
     const { region = "" } = file?.published ?? node.configuration;
     const { coordination = node.defaultCoordination } = definition;
     const fields = { name, definition, change, coordination };
+    // Clients follow `onStoreFailure` under every coordination, so that option must not be rejected as useless.
     const options = { coordination, region, hasClients: true };
 
-    // The service does not gossip with applications. So it validates the policy as "gossip", but runs it as "local".
     if (file?.published && coordination === "gossip") {
-      const compiled = compilePolicy(name, definition, options);
-      return new LivePolicy({ ...fields, compiled: { ...compiled, coordination: "local" } });
+      // The service is no peer of the application. It shows the policy as "gossip", but its limiter runs it as "local".
+      const validated = compilePolicy(name, definition, options);
+      return new LivePolicy({ ...fields, compiled: { ...validated, coordination: "local" } });
     }
 
     requireCoordination(node, name, coordination);
-    const compile = node.compilePolicy ?? compilePolicy;
-    return new LivePolicy({ ...fields, compiled: compile(name, definition, options) });
+    const compiled = (node.compilePolicy ?? compilePolicy)(name, definition, options);
+    return new LivePolicy({ ...fields, compiled });
   };
 }
 

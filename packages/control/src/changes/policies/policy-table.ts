@@ -1,4 +1,6 @@
 // The current build of each policy. Installing a build also updates the limiter and the telemetry, so all three agree.
+// A build is a compiled policy, together with the problems of its changes. If the policy no longer exists, its build
+// has only the problems.
 
 import type { PolicyOptions } from "tidegate";
 import type { PolicyEntries } from "tidegate/internal";
@@ -74,8 +76,10 @@ export class PolicyTable {
     }
     this.#snapshot = undefined;
 
-    if (build.policy === undefined && build.problems.isEmpty) this.#builds.delete(name);
-    else this.#builds.set(name, build);
+    // A build without a policy is kept only so that its problems are shown.
+    const isWorthKeeping = build.policy !== undefined || !build.problems.isEmpty;
+    if (isWorthKeeping) this.#builds.set(name, build);
+    else this.#builds.delete(name);
   }
 
   /** @throws TidegateError as Limiter.deletePolicy(). Nothing is changed then. */

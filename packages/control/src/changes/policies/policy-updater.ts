@@ -1,13 +1,14 @@
 // The updates of a table of policies: after changes in the log, a reload of the file, an edit by the code, or expiry.
 // An override changes in place. A changed policy is built beside the old one, and then replaces it at once.
-// A build is such a compiled policy, together with the problems of its changes.
+// A build is such a compiled policy, together with the problems of its changes. If the policy no longer exists,
+// but still has changes in the log, its build has only those problems, and `build.policy` is undefined.
 //
 // The generators may pause between their steps. Updates must not overlap, so run them through an UpdateQueue.
 
 import { validateName } from "tidegate/internal/options";
 import { groupBy, messageOf } from "tidegate/internal/platform";
 import { atOnce, type Steps } from "../../base/slices.ts";
-import type { Change, ChangeTarget } from "../change.ts";
+import type { ChangeTarget, ChangeValue } from "../change.ts";
 import type { ChangeLog } from "../change-log.ts";
 import type { OverrideDefinition } from "../definitions.ts";
 import {
@@ -17,7 +18,7 @@ import {
   isConfigured,
   type PublishedPolicy,
 } from "../file-policies.ts";
-import { overriddenKeys, policyUnder } from "../layers.ts";
+import { overriddenKeys, policyAfterChange } from "../layers.ts";
 import type { PolicyRules } from "../policy-rules.ts";
 import {
   type BuildContext,
@@ -66,7 +67,7 @@ export class PolicyUpdater {
   }
 
   /** @throws TidegateError INVALID_OPTION if the policy does not work with `value`. Null restores the file's value. */
-  *validate({ kind, policy: name, key = "" }: ChangeTarget, value: Change["after"]): Steps {
+  *validate({ kind, policy: name, key = "" }: ChangeTarget, value: ChangeValue): Steps {
     if (kind === "policy") {
       yield* this.#validatePolicy(name, value);
     } else if (kind !== "grant" && value !== null) {
@@ -75,10 +76,10 @@ export class PolicyUpdater {
     }
   }
 
-  *#validatePolicy(name: string, value: Change["after"]): Steps {
+  *#validatePolicy(name: string, value: ChangeValue): Steps {
     const current = this.#table.builds.get(name);
     const file = current?.file;
-    const definition = policyUnder(value, file?.definition);
+    const definition = policyAfterChange(value, file?.definition);
     if (definition === undefined) return;
     yield* checkDefinition(this.#context, { name, file, rules: this.#rules }, definition, current);
   }
@@ -131,18 +132,18 @@ export class PolicyUpdater {
   *replacePublished(published: ReadonlyMap<string, PublishedPolicy>): Steps<string[]> {
     const problems: string[] = [];
     for (const name of new Set([...published.keys(), ...this.#table.builds.keys()])) {
-      const code = published.get(name);
+      const latest = published.get(name);
       const old = this.#table.fileOf(name);
-      const isUnchanged = old?.published?.options === code?.options;
+      const isUnchanged = old?.published?.options === latest?.options;
       // A policy in this node's own file takes precedence.
       if (isConfigured(old) || isUnchanged) continue;
 
       try {
         validateName("its name", name);
-        const file = code === undefined ? undefined : yield* indexPublished(name, code);
+        const file = latest === undefined ? undefined : yield* indexPublished(name, latest);
         yield* this.#rebuild(name, file, { isNewFile: true });
       } catch (error) {
-        problems.push(`cannot show \`${name}\` of ${code?.applications[0]}: ${messageOf(error)}`);
+        problems.push(`cannot show \`${name}\` of ${latest?.applications[0]}: ${messageOf(error)}`);
       }
     }
     return problems;
@@ -165,11 +166,15 @@ export class PolicyUpdater {
   /** Replaces a policy of an application's code, without a pause. */
   replaceCode(name: string, file: FilePolicy | undefined): void {
     atOnce(this.#rebuild(name, file));
-    this.#fileHash = hashConfigured([...this.#table.builds.values()]);
+    this.#refreshFileHash();
   }
 
   deleteCode(name: string): void {
     this.#table.delete(name);
+    this.#refreshFileHash();
+  }
+
+  #refreshFileHash(): void {
     this.#fileHash = hashConfigured([...this.#table.builds.values()]);
   }
 

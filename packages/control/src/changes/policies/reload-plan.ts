@@ -19,7 +19,7 @@ interface Reload {
 }
 
 interface ReloadPlan {
-  /** A build for each name. It is the current one if the policy can stay, so that it keeps its credit and its cache. */
+  /** A build for each name. An unchanged policy keeps its build, and so what the limiter has cached for it. */
   readonly builds: PolicyBuild[];
   /** The policies that the new file adds, edits or removes. */
   readonly changed: string[];
@@ -27,7 +27,7 @@ interface ReloadPlan {
 
 /** @throws TidegateError INVALID_OPTION if the file does not fit the running service. */
 export function* planReload(context: BuildContext, reload: Reload): Steps<ReloadPlan> {
-  const { policies, rules, current, defaultPolicy, defaultCoordination } = reload;
+  const { policies, rules, current, defaultPolicy } = reload;
   if (defaultPolicy !== undefined && !Object.hasOwn(policies, defaultPolicy)) {
     const expected = `a set that still includes the defaultPolicy "${defaultPolicy}" (removing it needs a restart)`;
     throw optionError("policies", expected, Object.keys(policies));
@@ -38,28 +38,38 @@ export function* planReload(context: BuildContext, reload: Reload): Steps<Reload
   for (const name of names) {
     const old = current.get(name);
     const options = Object.hasOwn(policies, name) ? policies[name] : undefined;
-    const { file, isChanged } = yield* compareWithOld(name, options, old?.file);
+    const { file, isChanged } = yield* indexAndCompare(name, options, old?.file);
     if (isChanged) plan.changed.push(name);
 
-    // A frontend may need the policy that the file drops.
-    if (isChanged && file === undefined) {
-      rules.validate({ name, options: undefined, coordination: defaultCoordination });
-    }
+    const isRemoved = isChanged && file === undefined;
+    if (isRemoved) checkRemoval(name, reload);
 
-    if (!isChanged && old?.policy !== undefined && (yield* old.canStayUnder(rules))) {
-      plan.builds.push(old);
-    } else {
-      plan.builds.push(
-        yield* buildPolicy(context, { name, file, rules }, { isNewFile: isChanged }),
-      );
-    }
+    const kept = isChanged ? undefined : yield* keepIfValid(old, rules);
+    const build =
+      kept ?? (yield* buildPolicy(context, { name, file, rules }, { isNewFile: isChanged }));
+    plan.builds.push(build);
     yield;
   }
   return plan;
 }
 
+/** Throws if a frontend needs the policy. To the rules, a policy without options is one that is being removed. */
+function checkRemoval(name: string, { rules, defaultCoordination }: Reload): void {
+  rules.validate({ name, options: undefined, coordination: defaultCoordination });
+}
+
+/** Returns the build in force, if it has a policy that also fits the new rules. */
+function* keepIfValid(
+  old: PolicyBuild | undefined,
+  rules: PolicyRules,
+): Steps<PolicyBuild | undefined> {
+  if (old?.policy === undefined) return undefined;
+  const canStay = yield* old.canStayUnder(rules);
+  return canStay ? old : undefined;
+}
+
 /** Indexes the new options of a policy. One that an application has published stays, unless the file replaces it. */
-function* compareWithOld(
+function* indexAndCompare(
   name: string,
   options: PolicyOptions | undefined,
   old: FilePolicy | undefined,

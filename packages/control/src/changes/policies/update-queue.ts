@@ -1,5 +1,11 @@
 // Runs the updates of the policies one after another, and in slices, so that they delay no request. Only the edits by
 // an application's code cannot wait, because calls such as setPolicy() are synchronous.
+//
+// Such an edit may come while an update is paused between two slices. That update has read the old state, and would
+// overwrite the edit when it resumes. There are two remedies:
+//
+//   runNow()         finishes the paused update first. It suits rare edits, such as a new policy.
+//   repeatIfBusy()   makes the edit again after the update. It suits frequent ones, such as the override of one key.
 
 import { createQueue } from "../../base/queue.ts";
 import { atOnce, inSlices, type Steps, type TickTimers } from "../../base/slices.ts";
@@ -42,14 +48,14 @@ export class UpdateQueue {
 
   /** Runs an edit at once, ahead of the updates that wait. */
   runNow(edit: () => void): void {
-    // A paused update would later overwrite the edit, so it is finished first. Its next slice then finds nothing to do.
+    // This exhausts the generator, so the next slice of run() finds it done, and resolves.
     if (this.#running !== undefined) atOnce(this.#running);
     edit();
-    // An empty update has the edit reported like any other.
+    // The edit needs a call of `updated` too, in order with the other updates.
     this.run(noSteps());
   }
 
-  /** For an edit that was made beside the queue: if an update is running, which may undo it, queues it again. */
+  /** Call it after an edit that is safe to repeat. If an update is paused, the edit is queued again. */
   repeatIfBusy(edit: () => void): void {
     if (this.#running !== undefined) this.#queue(async () => edit());
   }

@@ -75,7 +75,7 @@ export class Compactor {
 function* measureHistory(log: ChangeLog, nowMs: number): Steps<Map<number, number>> {
   const history = new Map<number, number>();
   for (const change of log.changes) {
-    const ms = log.overAt(change);
+    const ms = log.obsoleteAtMs(change);
     if (ms <= nowMs) history.set(ms, (history.get(ms) ?? 0) + sizeOf(change));
     yield;
   }

@@ -1,8 +1,12 @@
 // Keeps a log of changes from reaching the Redis of another deployment, as when a tunnel moves from staging to
 // production. A log's secret identifies its deployment. See docs/design/changes.md.
+//
+// A Redis without our secret is either foreign, or is ours and has lost its data. At our usual address, it is ours if:
+//   - it is the very server that we last used, or
+//   - it has replaced that server: it did not run beside it, and has no log from before our last contact.
 
 import { toMs } from "../../base/dates.ts";
-import type { LogPage, RedisIdentity } from "../../cluster/cluster.ts";
+import { type LogPage, NO_LOG, type RedisIdentity } from "../../cluster/cluster.ts";
 import type { ChangeLog } from "../change-log.ts";
 
 const FOREIGN =
@@ -58,18 +62,20 @@ export class DeploymentGuard {
     if (redis === undefined) return;
 
     const log = this.#log;
-    const contact = { redis, wallMs, isEmpty: secret === "" };
+    const contact = { redis, wallMs, isEmpty: secret === NO_LOG };
     const isSameDeployment = secret === log.secret || this.#isSuccessor(contact);
     this.#isForeign = !isSameDeployment && log.changes.length > 0 && !this.#isVouchedFor;
     if (this.#isForeign) throw new Error(FOREIGN);
 
-    if (!isSameDeployment) {
-      // Two deployments must never share a secret, and the compaction of one must not drop the other's changes.
-      log.secret = secret || this.#drawSecret();
-      log.compactedAt = "";
-    }
+    if (!isSameDeployment) this.#joinDeployment(secret);
     log.home = redis.address;
     this.#lastContact = contact;
+  }
+
+  /** Two deployments must never share a secret, and the compaction of one must not drop the other's changes. */
+  #joinDeployment(secret: string): void {
+    this.#log.secret = secret || this.#drawSecret();
+    this.#log.compactedAt = "";
   }
 
   /** Whether a Redis without our log is still ours, and has only lost it. It may have a newly started log by now. */
@@ -87,6 +93,7 @@ export class DeploymentGuard {
 
     // If the server or its log already existed while ours was in use, it belongs to another deployment.
     if (last !== undefined && ranBeside(contact, last)) return false;
+    // After a restart of this node, only the last change shows when the log was in use.
     const lastUsedMs = last?.wallMs ?? toMs(lastAt || 0);
     return isEmpty || redis.createdMs >= Math.floor(lastUsedMs);
   }

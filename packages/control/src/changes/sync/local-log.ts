@@ -6,7 +6,7 @@ import { toMs } from "../../base/dates.ts";
 import { createQueue } from "../../base/queue.ts";
 import { inSlices, mapSteps, type Steps } from "../../base/slices.ts";
 import type { Timers } from "../../base/timers.ts";
-import type { LogHead, LogPage, LogWrite } from "../../cluster/cluster.ts";
+import { type LogHead, type LogPage, type LogWrite, NO_LOG } from "../../cluster/cluster.ts";
 import type { SharedClock } from "../../cluster/shared-clock.ts";
 import { type Change, parseChange } from "../change.ts";
 import type { ChangeLog } from "../change-log.ts";
@@ -14,7 +14,7 @@ import type { Problems } from "../problems.ts";
 
 export interface LocalLogOptions {
   /** Saves the log, and changes that are about to be added to it. Undefined if this node keeps no file. */
-  readonly file: { save(log: ChangeLog, coming?: readonly Change[]): Promise<void> } | undefined;
+  readonly file: { save(log: ChangeLog, pending?: readonly Change[]): Promise<void> } | undefined;
   readonly timers: Timers;
   readonly sharedClock: SharedClock;
   readonly problems: Problems;
@@ -32,7 +32,7 @@ export class LocalLog {
     this.#options = options;
   }
 
-  /** See LogReplica.read(). */
+  /** Returns a page of the changes after a position; none if this copy has the known digest. */
   read(knownDigest: number, after: number): Promise<LogPage> {
     return this.#queue(async () => ({
       ...this.#log.read(knownDigest, after),
@@ -40,7 +40,10 @@ export class LocalLog {
     }));
   }
 
-  /** See LogReplica.write(). New changes reach the file first, so that a failure changes nothing. */
+  /**
+   * Adds and removes changes. With a `head`, it is a compare and swap: it returns false unless this copy has that
+   * digest. New changes reach the file first, so that a failure changes nothing.
+   */
   write({ head, added, removed }: LogWrite): Promise<boolean> {
     return this.#queue(async () => {
       const log = this.#log;
@@ -57,10 +60,7 @@ export class LocalLog {
 
       const removedIds = new Set(removed.map(([, text]) => parseChange(text).id));
       if (removedIds.size > 0) await this.#drop(({ id }) => removedIds.has(id));
-      if (head !== undefined) {
-        this.#adoptSecretAndTime(head);
-        await this.#compactTo(head.compactedAt);
-      }
+      if (head !== undefined) await this.#adoptHead(head);
       return true;
     });
   }
@@ -79,8 +79,7 @@ export class LocalLog {
     return this.#queue(async () => {
       const wasCompacted = head.compactedAt !== "";
       if (isDeleted !== undefined && wasCompacted) await this.#drop(isDeleted);
-      this.#adoptSecretAndTime(head);
-      await this.#compactTo(head.compactedAt);
+      await this.#adoptHead(head);
     });
   }
 
@@ -114,10 +113,15 @@ export class LocalLog {
     if (dropped.length > 0) await this.#options.changed([], dropped);
   }
 
+  #adoptHead(head: LogHead): Promise<void> {
+    this.#adoptSecretAndTime(head);
+    return this.#compactTo(head.compactedAt);
+  }
+
   #adoptSecretAndTime({ secret, lastAt }: LogHead): void {
     const log = this.#log;
     // A secret starts with its time, and the oldest one wins.
-    if (secret !== "" && secret < log.secret) log.secret = secret;
+    if (secret !== NO_LOG && secret < log.secret) log.secret = secret;
     if (lastAt > log.lastAt && toMs(lastAt) > 0) log.lastAt = lastAt;
   }
 
@@ -127,7 +131,7 @@ export class LocalLog {
     if (compactedAt <= log.compactedAt) return;
     log.compactedAt = compactedAt;
     const cutoffMs = toMs(compactedAt);
-    await this.#drop((change) => log.overAt(change) <= cutoffMs);
+    await this.#drop((change) => log.obsoleteAtMs(change) <= cutoffMs);
   }
 }
 

@@ -23,8 +23,12 @@ export interface Inventory {
   readonly lastPage: LogPage;
   readonly ids: ReadonlySet<string>;
   /** Its changes that our log has not taken, because they are older than our compaction. */
-  readonly notTaken: readonly Change[];
-  /** Its changes may fail to add up to its digest because it was written during the read, or else by damage. */
+  readonly tooOld: readonly Change[];
+  /**
+   * "complete": the changes that were read add up to the replica's digest.
+   * "changed": they do not, but the replica was written to during the read.
+   * "damaged": they do not, although its digest was the same on all pages.
+   */
   readonly state: "complete" | "changed" | "damaged";
 }
 
@@ -34,35 +38,42 @@ export function pullAfter(
   replica: LogReplica,
   position: number,
 ): Promise<LogPage> {
-  return pull(context, replica, context.log.digest, position);
+  return pull(context, replica, { knownDigest: context.log.digest, after: position });
 }
 
 /** Pulls all changes, and checks that they add up to the digest that the replica states. */
 export async function pullAll(context: PullContext, replica: LogReplica): Promise<Inventory> {
   const ids = new Set<string>();
-  const notTaken: Change[] = [];
+  const tooOld: Change[] = [];
   const statedDigests = new Set<number>();
   let digest = 0;
-  const lastPage = await pull(context, replica, NO_DIGEST, 0, (changes, page) => {
+  const onPageAdded = (changes: readonly Change[], page: LogPage) => {
     statedDigests.add(page.digest);
     for (const change of changes) {
       ids.add(change.id);
       digest = (digest + weightOf(change)) % DIGEST_RANGE;
-      if (context.log.find(change.id) === undefined) notTaken.push(change);
+      if (context.log.find(change.id) === undefined) tooOld.push(change);
     }
-  });
+  };
+  const lastPage = await pull(context, replica, { knownDigest: NO_DIGEST, after: 0, onPageAdded });
 
-  if (digest === lastPage.digest) return { lastPage, ids, notTaken, state: "complete" };
-  return { lastPage, ids, notTaken, state: statedDigests.size > 1 ? "changed" : "damaged" };
+  if (digest === lastPage.digest) return { lastPage, ids, tooOld, state: "complete" };
+  return { lastPage, ids, tooOld, state: statedDigests.size > 1 ? "changed" : "damaged" };
+}
+
+interface PullOptions {
+  /** A replica with this digest sends no changes. */
+  readonly knownDigest: number;
+  /** The position to start from. */
+  readonly after: number;
+  readonly onPageAdded?: (changes: readonly Change[], page: LogPage) => void;
 }
 
 /** Adds a replica's changes after a position to our log, and then adopts its head. Returns the last page. */
 async function pull(
   context: PullContext,
   replica: LogReplica,
-  knownDigest: number,
-  after: number,
-  onPageAdded?: (changes: readonly Change[], page: LogPage) => void,
+  { knownDigest, after, onPageAdded }: PullOptions,
 ): Promise<LogPage> {
   const { local, guard, timers } = context;
   // If a damaged replica can be discarded, its unreadable changes are skipped. Otherwise they fail the sync.
@@ -102,5 +113,5 @@ function recordClock(
   const problem =
     `the clock of this node is ${seconds} ${aheadMs > 0 ? "ahead of" : "behind"} that of ${name}; blocks and ` +
     "overrides expire by the clock of Redis, or of most peers; fix the clock that is wrong, for example with NTP";
-  problems.recur("clock", "", problem);
+  problems.reportRecurring("clock", problem);
 }

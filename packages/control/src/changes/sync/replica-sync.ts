@@ -5,17 +5,24 @@
 // the replica lacks. A damaged copy in Redis counts as lost: the node keeps what it can read, and deletes the copy.
 
 import { isDeepStrictEqual } from "node:util";
-import { type LogEntry, type LogPage, type LogReplica, PAGE_BYTES } from "../../cluster/cluster.ts";
+import {
+  type LogEntry,
+  type LogPage,
+  type LogReplica,
+  NO_LOG,
+  PAGE_BYTES,
+} from "../../cluster/cluster.ts";
 import { type Change, entryOf } from "../change.ts";
 import { type Inventory, type PullContext, pullAfter, pullAll } from "./pull-replica.ts";
 
 /** A bound on the remembered cursors, well above any real number of peers. */
 const MAX_CURSORS = 4_096;
+const DIGEST_OF_NO_CHANGES = 0;
 
-const LOST =
+const LOST_WARNING =
   "Redis has lost the change log, or it was damaged; this node is restoring its blocks and overrides. Check that " +
   "Redis has persistence and maxmemory-policy noeviction, or set data.directory";
-const EMPTY =
+const NEW_REDIS_WARNING =
   "Redis has no change log, so this node is copying its saved blocks and overrides there. This is normal the " +
   "first time you use this Redis";
 
@@ -48,9 +55,9 @@ export class ReplicaSync {
     this.#warnIfWiped(pulled, cursor);
 
     const digests = { ours: log.digest, theirs: pulled.digest };
-    // Another peer may only be behind its primary. So wait until the same difference shows twice.
-    const isLasting = role === "primary" || isDeepStrictEqual(digests, cursor?.digests);
-    const mustReconcile = digests.ours !== digests.theirs && isLasting;
+    // A peer may differ only because it has not polled its primary yet. So wait until the same difference shows twice.
+    const mayOnlyLag = role === "peer" && !isDeepStrictEqual(digests, cursor?.digests);
+    const mustReconcile = digests.ours !== digests.theirs && !mayOnlyLag;
     const lastPage = mustReconcile ? await this.#reconcile(replica) : pulled;
 
     if (this.#cursors.size >= MAX_CURSORS) this.#cursors.clear();
@@ -63,25 +70,32 @@ export class ReplicaSync {
   /** Warns if the replica has no log, although this node has changes. */
   #warnIfWiped(page: LogPage, cursor: Cursor | undefined): void {
     const { log, problems } = this.#context;
-    if (page.secret !== "" || log.changes.length === 0) return;
-    // At the first contact, an empty Redis may simply be new.
-    if (cursor === undefined && page.digest === 0) problems.recur("store", "", EMPTY);
-    else problems.recur("lost", "", LOST);
+    if (page.secret !== NO_LOG || log.changes.length === 0) return;
+
+    const isFirstContact = cursor === undefined;
+    const mayBeNew = isFirstContact && page.digest === DIGEST_OF_NO_CHANGES;
+    if (mayBeNew) problems.reportRecurring("store", NEW_REDIS_WARNING);
+    else problems.reportRecurring("lost", LOST_WARNING);
   }
 
   /** Makes a replica and our log equal by comparing all their changes. Returns the last page of the replica. */
   async #reconcile(replica: LogReplica): Promise<LogPage> {
     const { log, local } = this.#context;
-    const { lastPage, ids, notTaken, state } = await this.#pullAllOrDiscard(replica);
+    const { lastPage, ids: theirIds, tooOld, state } = await this.#pullAllOrDiscard(replica);
     // The next sync starts again.
     if (state !== "complete") return lastPage;
 
-    // A change that one side lacks was deleted if it is older than that side's compaction. Otherwise it is missing.
-    await local.adopt(lastPage, ({ id, at }) => at <= lastPage.compactedAt && !ids.has(id));
-    const deleted = notTaken.filter(({ at }) => at <= log.compactedAt);
-    for (const removed of splitIntoPages(deleted)) await replica.write({ added: [], removed });
-    const missing = log.changes.filter(({ id }) => !ids.has(id));
-    for (const added of splitIntoPages(missing)) await replica.write({ added, removed: [] });
+    // If the replica lacks a change from before its last compaction, it has dropped it. So must we.
+    const wasDroppedThere = ({ id, at }: Change) => at <= lastPage.compactedAt && !theirIds.has(id);
+    await local.adopt(lastPage, wasDroppedThere);
+
+    // In turn, the replica must drop what our compaction has dropped.
+    const droppedHere = tooOld.filter(({ at }) => at <= log.compactedAt);
+    for (const removed of splitIntoPages(droppedHere)) await replica.write({ added: [], removed });
+
+    // It has lost, or never received, any other change that it lacks.
+    const missingThere = log.changes.filter(({ id }) => !theirIds.has(id));
+    for (const added of splitIntoPages(missingThere)) await replica.write({ added, removed: [] });
     return lastPage;
   }
 
@@ -92,7 +106,7 @@ export class ReplicaSync {
 
     await replica.discard(inventory.lastPage.digest);
     this.#hasDiscarded = true;
-    this.#context.problems.recur("lost", "", LOST);
+    this.#context.problems.reportRecurring("lost", LOST_WARNING);
     return pullAll(this.#context, replica);
   }
 }

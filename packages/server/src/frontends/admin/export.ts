@@ -79,7 +79,7 @@ function* writePolicy(
   const notes = {
     overridesFile: source?.overridesFile,
     isImported: source?.isImported,
-    isFromCode: Boolean(control.policies.codeOf(name)),
+    isFromCode: Boolean(control.policies.publishedPolicyOf(name)),
     covered,
   };
   for (const text of listNotes(notes)) output.add(writeComment(text));

@@ -4,11 +4,11 @@
 import type { Limit, OverrideOptions } from "tidegate";
 import { readLimitId, readPolicyIds } from "tidegate/internal/options";
 import {
+  combineOverrides,
   endOf,
   type LivePolicy,
-  layered,
   type OverrideDefinition,
-  optionsOf,
+  overrideSetBy,
   type PolicyDefinition,
   untilOf,
 } from "tidegate-control";
@@ -37,7 +37,11 @@ export function* listLastingOverrides(
     const fileEntry = policies.inFile(name, key) as OverrideDefinition | null;
     const planChange = changes.log.inForce({ kind: "plan", policy: name, key }, nowMs);
     const fromFile = fileEntry ? policy.adaptOverride({ key, ...fileEntry }, { ids }) : undefined;
-    return layered(fromFile, planChange ? optionsOf(planChange) : undefined, undefined);
+    return combineOverrides(
+      fromFile,
+      planChange ? overrideSetBy(planChange) : undefined,
+      undefined,
+    );
   };
 
   for (const override of overridesAt(policy, nowMs)) {

@@ -14,7 +14,7 @@ import {
   NO_POLICIES,
   type OverrideDefinition,
   type PolicyDefinition,
-  policyUnder,
+  policyAfterChange,
   removedIds,
 } from "tidegate-control";
 import { describeUnusedOptions } from "../store/store-settings.ts";
@@ -53,7 +53,7 @@ function findApplicationCaveat(
   policies: LivePolicies,
   { kind, policy }: ChangeTarget,
 ): string | undefined {
-  if (!isAction(kind) && policies.codeOf(policy)?.isRunning === false) {
+  if (!isAction(kind) && policies.publishedPolicyOf(policy)?.isRunning === false) {
     return "only once a process with this policy has joined";
   }
 
@@ -70,7 +70,7 @@ function findActionCaveat(
   { kind, policy, key = "" }: ChangeTarget,
 ): string | undefined {
   // With a hash tag, only the application can locate its counts.
-  const code = policies.codeOf(policy);
+  const code = policies.publishedPolicyOf(policy);
   if (code?.hasHashTag && !code.isRunning) {
     return "only if a process with this policy joins within a minute";
   }
@@ -84,7 +84,7 @@ function findActionCaveat(
 
 function findPolicyCaveat(policies: LivePolicies, name: string, value: Value): string | undefined {
   const inFile = policies.inFile(name, undefined) as PolicyDefinition | null;
-  const next = policyUnder(value, inFile ?? undefined);
+  const next = policyAfterChange(value, inFile ?? undefined);
   if (!next) return undefined;
 
   const live = policies.byName.get(name);

@@ -17,7 +17,7 @@ export function nothingToRemove(
     reason = "is only a plan. To remove that, pass plan: true (--plan on the command line)";
   } else if (policies.inFile(target.policy, target.key) === null) {
     reason = "does not exist";
-  } else if (policies.codeOf(target.policy)) {
+  } else if (policies.publishedPolicyOf(target.policy)) {
     reason = "is from the code; edit the code";
   } else if (servesExamples) {
     reason =

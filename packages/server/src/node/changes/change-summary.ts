@@ -34,7 +34,7 @@ export function summarizeChange(
       : summarizeOverride({ key, ...(definition as OverrideDefinition) }, name, policy);
   if (value !== null) return summary;
 
-  return `as in the ${policies.codeOf(name) ? "code" : "file"}: ${summary}`;
+  return `as in the ${policies.publishedPolicyOf(name) ? "code" : "file"}: ${summary}`;
 }
 
 function summarizeGrant({ units, limit, periodEnd, period }: Grant): string {

@@ -6,11 +6,11 @@ import { compileLimits, keptCounts, writtenLimits } from "tidegate/internal/opti
 import { groupBy } from "tidegate/internal/platform";
 import {
   type Change,
+  combineOverrides,
   type LivePolicies,
-  layered,
-  optionsOf,
+  overrideSetBy,
   type PolicyDefinition,
-  policyUnder,
+  policyAfterChange,
   summarizeLimits,
 } from "tidegate-control";
 
@@ -27,17 +27,19 @@ export function warnOfChange(
   const { definition, compiled } = live;
   if (key === undefined) {
     const inFile = policies.inFile(name, undefined) as PolicyDefinition | null;
-    return warnOfPolicy(name, definition, policyUnder(after, inFile ?? undefined)!);
+    return warnOfPolicy(name, definition, policyAfterChange(after, inFile ?? undefined)!);
   }
 
-  const requested = optionsOf(change);
+  const requested = overrideSetBy(change);
   if (requested.blocked || requested.unlimited) return undefined;
 
   // The present override may be that of a pattern. The new one is laid only over that of the key itself.
   const present = compiled.overrides.find(key, 1_000 * nowMs)?.options;
   const exact = compiled.overrides.get(key);
   const next =
-    kind === "plan" ? layered(exact, requested, undefined) : layered(exact, undefined, requested);
+    kind === "plan"
+      ? combineOverrides(exact, requested, undefined)
+      : combineOverrides(exact, undefined, requested);
 
   const limitsUnder = (override: OverrideOptions | undefined) =>
     writtenLimits(name, definition, { plan: override?.plan }, override);

@@ -9,7 +9,7 @@ import {
   isAction,
   isKnown,
   type LivePolicies,
-  optionsOf,
+  overrideSetBy,
 } from "tidegate-control";
 import { ProblemError } from "../../base/problem.ts";
 import { conflictWith } from "./change-errors.ts";
@@ -70,7 +70,7 @@ function findPreviousState(
 
   // An override refers to the limits of its policy by their ids, and records them. They may have changed since.
   const adapted = earlier.ids
-    ? policies.byName.get(policy)?.adaptOverride(optionsOf(earlier), earlier)
+    ? policies.byName.get(policy)?.adaptOverride(overrideSetBy(earlier), earlier)
     : undefined;
 
   // The digest names the file's definition at the time of the earlier change. If the file has blocked the key since,

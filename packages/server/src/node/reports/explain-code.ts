@@ -13,7 +13,7 @@ export function explainCode(node: ServiceNode, explanation: Explanation): Explan
   if (published === undefined) return explanation;
 
   const names = listFirstNames(published.applications);
-  const code = policies.codeOf(explanation.policy);
+  const code = policies.publishedPolicyOf(explanation.policy);
   if (code === undefined) {
     const note = `This policy is from the configuration file. The one in the code of ${names} may differ.`;
     return { ...explanation, freshness: `${explanation.freshness} ${note}` };

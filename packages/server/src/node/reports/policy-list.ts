@@ -58,7 +58,7 @@ export function showOverride(
 
 /** Names the applications whose code defines a policy. Undefined for any other policy. */
 export function showCode(policies: LivePolicies, name: string): PolicyEntry["code"] {
-  const code = policies.codeOf(name);
+  const code = policies.publishedPolicyOf(name);
   if (code === undefined) return undefined;
   return { applications: [...code.applications], isRunning: code.isRunning };
 }

@@ -16,7 +16,7 @@ import {
   type Change,
   type ChangeLog,
   defineOverride,
-  isBlockedSince,
+  isBlockedInFileSince,
   isPlanOnly,
   type LivePolicies,
   type OverrideDefinition,
@@ -161,7 +161,7 @@ function readKeyState(
     fileEntry: policies.inFile(policy, key) as OverrideDefinition | null,
     planChange: log.inForce({ kind: "plan", policy, key }, nowMs),
     overrideChange: log.inForce({ kind: "override", policy, key }, nowMs),
-    source: policies.codeOf(policy) === undefined ? "file" : "code",
+    source: policies.publishedPolicyOf(policy) === undefined ? "file" : "code",
   };
 }
 
@@ -203,7 +203,9 @@ function describeObstacle(
 
 /** A block that was written to the file after a change wins over that change. */
 function isOverruled(change: Change, fileEntry: OverrideDefinition | null, nowMs: number): boolean {
-  return fileEntry !== null && isBlockedSince(change, fileEntry) && untilOf(fileEntry) > nowMs;
+  return (
+    fileEntry !== null && isBlockedInFileSince(change, fileEntry) && untilOf(fileEntry) > nowMs
+  );
 }
 
 function diffPlan(value: OverrideDefinition, state: KeyState, batch: Batch): KeyDiff {

@@ -33,7 +33,7 @@ function describeRemedy(edit: Edit, { control, servesExamples }: ServiceNode): s
   const { kind, policy, key } = edit;
 
   // A policy from the code of an application reads no file.
-  if (policies.codeOf(policy)) return undefined;
+  if (policies.publishedPolicyOf(policy)) return undefined;
   if (policies.sources?.[policy]?.isImported) {
     return "To change it now, edit its rule in envoy.files or on the server of envoy.xds.";
   }

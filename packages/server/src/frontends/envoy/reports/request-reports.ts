@@ -44,7 +44,7 @@ export class RequestReports {
         this.#countRequest(call, isRequestAllowed);
       } else {
         const isOfNewAllowedRequest = isRequestAllowed && newCalls.includes(call);
-        this.#telemetry.alsoUsed(call.decision, chargedUnits(call), isOfNewAllowedRequest);
+        this.#telemetry.addEnvoyUsage(call.decision, chargedUnits(call), isOfNewAllowedRequest);
       }
     }
   }
@@ -71,7 +71,7 @@ export class RequestReports {
     const deniedUnits = call.hits || 1;
     this.#telemetry.onDecision(call.decision, deniedUnits);
     // A denied charge has still used its units.
-    this.#telemetry.alsoUsed(call.decision, chargedUnits(call), false);
+    this.#telemetry.addEnvoyUsage(call.decision, chargedUnits(call), false);
   }
 }
 
