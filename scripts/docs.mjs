@@ -2,7 +2,7 @@
 // builds it.
 
 import { join } from "node:path";
-import { ensurePackages, installApart, root } from "./setup/packages.mjs";
+import { ensurePackages, installFolderPackages, root } from "./setup/packages.mjs";
 import { runNode } from "./testing/run-node.mjs";
 
 const given = process.argv.slice(2).join(" ");
@@ -13,7 +13,7 @@ if (given !== "" && given !== "--build") {
 
 const site = join(root, "site");
 ensurePackages();
-installApart(site);
+installFolderPackages(site);
 const program = join(site, "node_modules", "@rspress", "core", "bin", "rspress.js");
 const rspress = (...args) =>
   runNode([program, ...args, "--config", join(site, "rspress.config.mjs")], process.env);

@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { ensureRedisServer } from "./programs/redis-server.mjs";
-import { ensurePackages, ensureService, root } from "./setup/packages.mjs";
+import { ensurePackages, ensureServicePackages, root } from "./setup/packages.mjs";
 import { runSource } from "./setup/run-source.mjs";
 
 const WITH_OWN_REDIS = ["notifications", "distant-regions", "noisy-neighbour", "demo"];
@@ -27,7 +27,7 @@ if (example === undefined) {
 }
 
 // The README names the demo, so it must start soon. The packages of the service include all that it needs.
-if (wanted === "demo") ensureService();
+if (wanted === "demo") ensureServicePackages();
 else ensurePackages();
 
 const hasRedisUrl = process.argv.some((argument) => /rediss?:\/\//.test(argument));

@@ -5,7 +5,7 @@ import { spawn } from "node:child_process";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { whenOrphaned } from "./setup/orphaned.mjs";
-import { ensureService, root } from "./setup/packages.mjs";
+import { ensureServicePackages, root } from "./setup/packages.mjs";
 import { pinnedNode, SOURCE_CONDITION } from "./setup/pinned-node.mjs";
 import { exitWith } from "./setup/run-source.mjs";
 
@@ -13,7 +13,7 @@ import { exitWith } from "./setup/run-source.mjs";
 // once", so the echo must not reach it.
 const ECHO_MS = 300;
 
-ensureService();
+ensureServicePackages();
 const args = [
   SOURCE_CONDITION,
   `--import=${pathToFileURL(join(root, "scripts", "setup", "end-with-parent.mjs"))}`,

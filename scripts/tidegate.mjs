@@ -1,7 +1,7 @@
 // `npm run tidegate -- ARGS`: installs the packages of the service, then runs the command line from its sources.
 
-import { ensureService } from "./setup/packages.mjs";
+import { ensureServicePackages } from "./setup/packages.mjs";
 import { runSource } from "./setup/run-source.mjs";
 
-ensureService();
+ensureServicePackages();
 runSource("packages/server/bin/tidegate.js");

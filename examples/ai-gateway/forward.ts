@@ -7,7 +7,7 @@ import type { Limiter } from "tidegate";
 import { limitModelFetch } from "tidegate/ai";
 import { hideUsage } from "./hide-usage.ts";
 import { readBody, sendError } from "./http.ts";
-import { estimateValueCount, isObject, parseFields } from "./json.ts";
+import { estimateValueCount, type Fields, isObject, parseFields } from "./json.ts";
 import { type ApiPath, findProblem, isChatStream, toUpstreamBody } from "./requests.ts";
 import type { GatewayCaller, GatewaySettings, Upstream } from "./settings.ts";
 
@@ -38,6 +38,7 @@ export async function forward(request: IncomingMessage, response: ServerResponse
     cost: estimateValueCount(text),
   });
   if (!parsing.allowed) {
+    // There is no time to retry at if this request alone costs more than the whole limit.
     const canNeverPass = parsing.retryAfterMs === null;
     return sendError(response, canNeverPass ? 413 : 429, "Too many JSON values.");
   }
@@ -51,24 +52,32 @@ export async function forward(request: IncomingMessage, response: ServerResponse
   );
   if (upstream === undefined) return sendError(response, 404, "The model is not in /v1/models.");
 
+  const reply = await callUpstream(call, upstream, body, disconnect.signal);
+
+  // The gateway requests the usage of each chat stream, but passes it on only if the caller has requested it too.
+  const wantsUsage = isObject(body.stream_options) && body.stream_options.include_usage;
+  await relay(reply, response, { hidesUsage: isChatStream(path, body) && !wantsUsage });
+}
+
+async function callUpstream(call: Call, upstream: Upstream, body: Fields, signal: AbortSignal) {
+  const { path, settings } = call;
   const fetchWithinBudgets = createLimitedFetch(call, upstream);
-  const reply = await fetchWithinBudgets(upstream.url + path.slice("/v1".length), {
+  // The URL of an upstream includes its version, as in https://api.openai.com/v1.
+  const url = upstream.url + path.slice("/v1".length);
+  const reply = await fetchWithinBudgets(url, {
     method: "POST",
     headers: createHeaders(upstream, path),
     // The body is serialised again, so that the provider reads the same value of a field that was sent twice.
     body: JSON.stringify(toUpstreamBody(path, body, upstream, settings)),
     redirect: "error",
-    signal: disconnect.signal,
+    signal,
   });
 
   // A 401 is not relayed: it may quote a part of the gateway's key, and callers would suspect their key.
   if (reply.status === 401) {
     throw new Error(`${upstream.name} rejects the key: check its keyVariable`);
   }
-
-  // The gateway requests the usage of each chat stream, but passes it on only if the caller has requested it too.
-  const wantsUsage = isObject(body.stream_options) && body.stream_options.include_usage;
-  await relay(reply, response, { hidesUsage: isChatStream(path, body) && !wantsUsage });
+  return reply;
 }
 
 async function relay(

@@ -145,17 +145,21 @@ export function toUpstreamBody(
   upstream: Upstream,
   settings: GatewaySettings,
 ): Fields {
-  const callerFields = MAX_TOKEN_FIELDS[path];
-  const upstreamFields = path === CHAT ? upstream.maximumFields : callerFields;
-
-  // A high maximum is lowered instead of rejected, because some clients request all that the model can write.
-  const requested =
-    callerFields.map((name) => body[name]).find(Boolean) ?? settings.defaultOutputTokens;
-  const maxTokens = Math.min(Number(requested), settings.maxOutputTokens);
-
   const result = { ...body };
-  for (const name of callerFields) delete result[name];
-  for (const name of upstreamFields) result[name] = maxTokens;
+
+  // Chat has two names for the maximum of output tokens. Whichever the caller has used, send those of the upstream.
+  const acceptedNames = MAX_TOKEN_FIELDS[path];
+  const sentNames = path === CHAT ? upstream.maximumFields : acceptedNames;
+  for (const name of acceptedNames) delete result[name];
+  for (const name of sentNames) result[name] = chooseMaxTokens(path, body, settings);
+
   if (isChatStream(path, body)) result.stream_options = { include_usage: true };
   return result;
+}
+
+/** A high maximum is lowered instead of rejected, because some clients request all that the model can write. */
+function chooseMaxTokens(path: ApiPath, body: Fields, settings: GatewaySettings): number {
+  const usedName = MAX_TOKEN_FIELDS[path].find((name) => body[name]);
+  const requested = usedName === undefined ? settings.defaultOutputTokens : Number(body[usedName]);
+  return Math.min(requested, settings.maxOutputTokens);
 }

@@ -1,6 +1,6 @@
 // The nodes of the demo: limiters in this process, each with its own connection to one Redis.
 
-// The store would load ioredis lazily. On a busy machine, that can use up the second that it waits for a connection.
+// Loaded here in advance. The store would load it while it connects, and on a busy machine miss its timeout for that.
 import "ioredis";
 import { createLimiter, type Limiter, type PolicyOptions, type Telemetry } from "tidegate";
 import { createSystemClock } from "tidegate/internal";
@@ -11,16 +11,26 @@ import { within } from "./timers.ts";
 
 const CONNECT_TIMEOUT_MS = 3_000;
 const CLOSE_TIMEOUT_MS = 3_000;
-/** A faster failure is a refusal. A slower one may be due to a busy machine, and is retried. */
+/** A ping that fails at once was refused, and will be again. One that takes this long may be due to a busy machine. */
 const MIN_RETRIED_FAILURE_MS = 400;
 const ATTEMPTS = 3;
 
 export interface NodesOptions {
-  readonly redis: string;
-  /** The URL for error messages, if `redis` is that of a proxy. */
+  readonly url: string;
+  /** The URL for error messages, if `url` is that of a proxy. */
   readonly shownAs?: string | undefined;
   readonly nodes: number;
 }
+
+interface ConnectionFailure {
+  readonly reason: string;
+  readonly remedy: string;
+}
+
+const PASSWORD_REMEDY =
+  "Pass it as redis://user:password@host:6379, or without the user if Redis has none.";
+const ADDRESS_REMEDY =
+  "Is Redis running there? Without --redis, the demo starts a redis-server of its own.";
 
 /**
  * Opens a limiter for each node.
@@ -31,9 +41,9 @@ export async function openNodes(
   policies: Readonly<Record<string, PolicyOptions>>,
   telemetryOf: (node: number) => Telemetry,
 ): Promise<Limiter[]> {
-  const { redis, nodes, shownAs = redis } = options;
+  const { url, nodes, shownAs = url } = options;
   const limiters = Array.from({ length: nodes }, (_, node) => {
-    const store = redisStore({ url: redis });
+    const store = redisStore({ url });
     // Limiters that share a clock count as one node, so each gets a separate clock.
     const clock = createSystemClock();
     return createLimiter({
@@ -50,10 +60,8 @@ export async function openNodes(
 
   // The error need not wait for this.
   closeNodes(limiters);
-  const remedy = /password/.test(failure)
-    ? "Pass it as redis://user:password@host:6379, or without the user if Redis has none."
-    : "Is Redis running there? Without --redis, the demo starts a redis-server of its own.";
-  throw new DemoError(`--redis ${redactUrl(shownAs)} cannot be used: ${failure}.\n${remedy}`);
+  const { reason, remedy } = failure;
+  throw new DemoError(`--redis ${redactUrl(shownAs)} cannot be used: ${reason}.\n${remedy}`);
 }
 
 /** Closes the nodes, but does not wait for a store that hangs. */
@@ -62,8 +70,10 @@ export async function closeNodes(limiters: readonly Limiter[]): Promise<void> {
   await within(CLOSE_TIMEOUT_MS, closing);
 }
 
-/** Pings Redis from all nodes, with retries. Returns the reason of the last failure, or undefined on success. */
-async function findConnectionFailure(limiters: readonly Limiter[]): Promise<string | undefined> {
+/** Pings Redis from all nodes, with retries. Returns the last failure, or undefined on success. */
+async function findConnectionFailure(
+  limiters: readonly Limiter[],
+): Promise<ConnectionFailure | undefined> {
   for (let attempt = 1; ; attempt += 1) {
     const startedMs = performance.now();
     const failure = await pingAll(limiters);
@@ -72,13 +82,25 @@ async function findConnectionFailure(limiters: readonly Limiter[]): Promise<stri
   }
 }
 
-async function pingAll(limiters: readonly Limiter[]): Promise<string | undefined> {
+async function pingAll(limiters: readonly Limiter[]): Promise<ConnectionFailure | undefined> {
   const pings = Promise.all(limiters.map((limiter) => limiter.ping()));
   try {
     const isInTime = await within(CONNECT_TIMEOUT_MS, pings);
-    return isInTime ? undefined : `no answer within ${formatDuration(CONNECT_TIMEOUT_MS)}`;
+    if (isInTime) return undefined;
+    return {
+      reason: `no answer within ${formatDuration(CONNECT_TIMEOUT_MS)}`,
+      remedy: ADDRESS_REMEDY,
+    };
   } catch (error) {
-    const { message } = error as Error;
-    return message.includes("NOAUTH") ? "it requires a password" : message.replace(/\.+$/, "");
+    return explainError(error as Error);
   }
+}
+
+function explainError({ message }: Error): ConnectionFailure {
+  if (message.includes("NOAUTH"))
+    return { reason: "it requires a password", remedy: PASSWORD_REMEDY };
+
+  // Redis rejects a wrong password with "invalid username-password pair".
+  const remedy = message.includes("password") ? PASSWORD_REMEDY : ADDRESS_REMEDY;
+  return { reason: message.replace(/\.+$/, ""), remedy };
 }

@@ -1,16 +1,16 @@
 // The second part of the demo: sends steady traffic while Redis fails and recovers. Prints a line for each second, and
-// at the end one for each phase, which is the time between two faults.
+// at the end one for each phase, which is the time between two actions on Redis.
 
 import type { CircuitState, Decision, Limiter } from "tidegate";
 import type { FailingRedis } from "./failing-redis.ts";
-import { describeCircuits, describeVerdict, formatPeriod, type Period, UP } from "./report.ts";
+import { formatCircuits, formatPeriod, formatVerdict, type Period, UP } from "./report.ts";
 import { formatDuration, paint, type Screen } from "./terminal.ts";
 import { within } from "./timers.ts";
 import { DemoTally, startTraffic } from "./traffic.ts";
 
-/** The methods of FailingRedis that are called, in this order and at equal distances. */
-const FAULTS = ["kill", "revive", "freeze", "thaw"] as const;
-type Fault = (typeof FAULTS)[number];
+/** The methods of FailingRedis that break and repair it. They are called in this order, at equal distances. */
+const ACTIONS = ["kill", "revive", "freeze", "thaw"] as const;
+type Action = (typeof ACTIONS)[number];
 
 interface OutageOptions {
   readonly redis: FailingRedis;
@@ -44,18 +44,19 @@ export async function runOutages(options: OutageOptions): Promise<void> {
   let redisState = UP;
   try {
     for (let second = 1; second <= seconds; second += 1) {
+      // Sleeps for a second, unless the user stops the demo first.
       const isStopped = await within(1_000, stopped);
       if (isStopped) break;
 
-      const period = currentSecond.endPeriod(redisState, describeCircuits(circuits));
+      const period = currentSecond.endPeriod(redisState, formatCircuits(circuits));
       screen.writeStatus(formatPeriod(`${second} s`, period));
 
-      const fault = findFault(second, seconds);
-      if (fault === undefined) continue;
+      const action = findDueAction(second, seconds);
+      if (action === undefined) continue;
 
-      const description = await redis[fault]();
+      const description = await redis[action]();
       phases.push(currentPhase.endPeriod(redisState));
-      redisState = stateAfter(fault, redis);
+      redisState = stateAfter(action, redis);
       if (redisState === UP) recovery.start();
       else recovery.cancel();
       announce(description);
@@ -65,23 +66,23 @@ export async function runOutages(options: OutageOptions): Promise<void> {
   }
   phases.push(currentPhase.endPeriod(redisState));
 
-  screen.write(describePhases(phases));
-  screen.write(describeVerdict(total));
+  screen.write(formatPhases(phases));
+  screen.write(formatVerdict(total));
 }
 
-function describePhases(phases: readonly Period[]): string {
+function formatPhases(phases: readonly Period[]): string {
   const lines = phases.map((phase) => formatPeriod(`${phase.seconds.toFixed(1)} s`, phase));
   return `\n  ${paint("bold", "Answers per second:")}\n${lines.join("\n")}\n`;
 }
 
-function stateAfter(fault: Fault, redis: FailingRedis): string {
-  return fault === "kill" || fault === "freeze" ? redis.states[fault] : UP;
+function stateAfter(action: Action, redis: FailingRedis): string {
+  return action === "kill" || action === "freeze" ? redis.states[action] : UP;
 }
 
-/** Returns the fault that is due after this second, if there is one. */
-function findFault(second: number, totalSeconds: number): Fault | undefined {
-  const phaseCount = FAULTS.length + 1;
-  return FAULTS.find(
+/** Returns the action that is due after this second, if there is one. */
+function findDueAction(second: number, totalSeconds: number): Action | undefined {
+  const phaseCount = ACTIONS.length + 1;
+  return ACTIONS.find(
     (_, index) => Math.round(((index + 1) * totalSeconds) / phaseCount) === second,
   );
 }

@@ -1,8 +1,12 @@
 // Formats the table of the demo, which has a row for each period, and the verdict on the duration of the checks.
+//
+//                                 allow               deny                  …  slowest
+//            Redis    circuits     yes   no by         yes   no by          …   answer
+//        3 s up       closed        12   48 store       12   48 store       …   1.2 ms
 
 import type { CircuitState } from "tidegate";
 import { formatDuration, formatNumber, paint } from "./terminal.ts";
-import { type DemoTally, MODES, type PolicyCounts, TIMEOUT_MS, TOLERANCE_MS } from "./traffic.ts";
+import { type DemoTally, MODES, type Mode, TIMEOUT_MS, TOLERANCE_MS } from "./traffic.ts";
 
 /** The state of a Redis that works. */
 export const UP = "up";
@@ -20,6 +24,8 @@ const WIDTHS = {
   mark: 5,
 };
 const RATE_WIDTH = 4;
+/** The allowed and the denied rate, each with a space after it. */
+const BOTH_RATES_WIDTH = 2 * (RATE_WIDTH + 1);
 export const LINE_WIDTH = Object.values(WIDTHS).reduce((sum, width) => sum + width);
 
 /** A second, or the time between two faults. */
@@ -33,7 +39,7 @@ export interface Period {
 }
 
 /** Returns the two lines above the columns. */
-export function describeHeader(): string {
+export function formatHeader(): string {
   const states =
     " ".repeat(WIDTHS.label) + "Redis".padEnd(WIDTHS.redis) + "circuits".padEnd(WIDTHS.circuits);
   const policies = MODES.map((mode) => mode.padEnd(WIDTHS[mode])).join("");
@@ -48,7 +54,8 @@ export function describeHeader(): string {
 
 const alignRate = (text: string) => text.padStart(RATE_WIDTH);
 
-export function formatPeriod(label: string, { redis, circuits, seconds, tally }: Period): string {
+export function formatPeriod(label: string, period: Period): string {
+  const { redis, circuits, tally } = period;
   const slowestMs = tally.slowest.tookMs;
   const slowest = slowestMs < 10 ? `${slowestMs.toFixed(1)} ms` : formatDuration(slowestMs);
 
@@ -56,33 +63,30 @@ export function formatPeriod(label: string, { redis, circuits, seconds, tally }:
     `${label} `.padStart(WIDTHS.label),
     paint(redis === UP ? "green" : "red", redis.padEnd(WIDTHS.redis)),
     paint(circuits === "closed" ? "green" : "yellow", circuits.padEnd(WIDTHS.circuits)),
-    ...MODES.map((mode) => formatPolicyCell(tally.byPolicy[mode], seconds, WIDTHS[mode])),
+    ...MODES.map((mode) => formatPolicyCell(mode, period)),
     slowest.padStart(WIDTHS.slowest),
-    markLateness(tally),
+    formatLateness(tally),
   ].join("");
 }
 
 /** Returns the allowed and the denied checks per second, and the most frequent source, with "+" if there are more. */
-function formatPolicyCell(
-  { allowed, denied, bySource }: PolicyCounts,
-  seconds: number,
-  width: number,
-): string {
+function formatPolicyCell(mode: Mode, { tally, seconds }: Period): string {
+  const { allowed, denied, bySource } = tally.byPolicy[mode];
   const formatRate = (count: number) => alignRate(String(Math.round(count / seconds)));
   const [mainSource = ""] = [...bySource].sort(([, a], [, b]) => b - a).map(([source]) => source);
   const sources = bySource.size > 1 ? `${mainSource}+` : mainSource;
-  const sourceWidth = width - 2 * (RATE_WIDTH + 1);
+  const sourceWidth = WIDTHS[mode] - BOTH_RATES_WIDTH;
 
   return `${paint("green", formatRate(allowed))} ${paint("red", formatRate(denied))} ${sources.padEnd(sourceWidth)}`;
 }
 
-function markLateness({ lateByStalls, lateWithoutStalls }: DemoTally): string {
-  if (lateWithoutStalls > 0) return paint("red", " LATE");
-  return lateByStalls > 0 ? paint("yellow", " busy") : "";
+function formatLateness({ excusedLate, unexcusedLate }: DemoTally): string {
+  if (unexcusedLate > 0) return paint("red", " LATE");
+  return excusedLate > 0 ? paint("yellow", " busy") : "";
 }
 
 /** Returns the worst state. If only some circuits are not closed, it adds their share, as in "open 2/3". */
-export function describeCircuits(states: readonly CircuitState[]): string {
+export function formatCircuits(states: readonly CircuitState[]): string {
   const tripped = states.filter((state) => state !== "closed");
   if (tripped.length === 0) return "closed";
 
@@ -91,14 +95,14 @@ export function describeCircuits(states: readonly CircuitState[]): string {
 }
 
 /** Compares all checks with the timeout. A stall, in which the machine did not run this process, excuses a delay. */
-export function describeVerdict(tally: DemoTally): string {
-  const { checks, slowest, lateByStalls, lateWithoutStalls, slowestWithoutStallsMs } = tally;
+export function formatVerdict(tally: DemoTally): string {
+  const { checks, slowest, excusedLate, unexcusedLate, slowestWithoutStallsMs } = tally;
   const timeout = `the timeout of ${TIMEOUT_MS} ms`;
   const lines = [
     `All ${formatNumber(checks)} checks got an answer. The slowest took ${formatDuration(slowest.tookMs)}.`,
   ];
 
-  if (lateByStalls + lateWithoutStalls === 0) {
+  if (excusedLate + unexcusedLate === 0) {
     lines.push(
       paint(
         "green",
@@ -107,16 +111,16 @@ export function describeVerdict(tally: DemoTally): string {
     );
   }
 
-  if (lateByStalls > 0) {
+  if (excusedLate > 0) {
     const stall = formatDuration(slowest.stalledMs);
     lines.push(
       `${paint("yellow", "This machine is busy")}: it did not run this process for ${stall} of that time.`,
-      `${formatNumber(lateByStalls)} ("busy") came after ${timeout} only because of such stalls.`,
+      `${formatNumber(excusedLate)} ("busy") came after ${timeout} only because of such stalls.`,
     );
   }
 
-  if (lateWithoutStalls > 0) {
-    const count = formatNumber(lateWithoutStalls);
+  if (unexcusedLate > 0) {
+    const count = formatNumber(unexcusedLate);
     const worst = formatDuration(slowestWithoutStallsMs);
     lines.push(
       paint("red", `${count} ("LATE") exceeded ${timeout}: without stalls, up to ${worst}.`),

@@ -13,7 +13,7 @@ const ATTEMPTS = 4;
 const RECOVERY_MS = 1_000;
 
 /** The policy of this part. Its window is long, so that no unit comes back during the race. */
-export const SHARED: Readonly<Record<string, PolicyOptions>> = {
+export const SHARED_LIMIT_POLICIES: Readonly<Record<string, PolicyOptions>> = {
   shared: {
     limits: [slidingLog({ limit: LIMIT, window: "10m" })],
     timeout: TIMEOUT,
@@ -30,13 +30,13 @@ export async function shareLimit(
   key: string,
   recoveryMs = RECOVERY_MS,
 ) {
-  const separateLimiters = limiters.map(() => createLimiter({ policies: SHARED }));
+  const separateLimiters = limiters.map(() => createLimiter({ policies: SHARED_LIMIT_POLICIES }));
   const alone = await race(separateLimiters, key, recoveryMs);
   await Promise.all(separateLimiters.map((limiter) => limiter.close()));
 
   const together = await race(limiters, key, recoveryMs);
-  const isKept = sum(together) === LIMIT;
-  return { isKept, text: describeRaces({ alone, together, isKept }) };
+  const wasLimitKept = sum(together) === LIMIT;
+  return { wasLimitKept, text: describeRaces({ alone, together, wasLimitKept }) };
 }
 
 interface Races {
@@ -44,11 +44,13 @@ interface Races {
   alone: number[];
   /** The same, with the count in Redis. */
   together: number[];
-  isKept: boolean;
+  wasLimitKept: boolean;
 }
 
-function describeRaces({ alone, together, isKept }: Races): string {
-  const verdict = isKept ? paint("green", "exactly the limit") : paint("red", "NOT the limit");
+function describeRaces({ alone, together, wasLimitKept }: Races): string {
+  const verdict = wasLimitKept
+    ? paint("green", "exactly the limit")
+    : paint("red", "NOT the limit");
   return `
   ${paint("bold", "1. One limit for all nodes.")} A user may send ${LIMIT} requests, but sends ${REQUESTS_PER_NODE} \
 to each node, all nodes at once.

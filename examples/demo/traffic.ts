@@ -10,20 +10,20 @@ import {
 import { watchStalls } from "./stalls.ts";
 import { every } from "./timers.ts";
 
-/** The policies. Each is named after its `onStoreFailure`. */
+/** The values of `onStoreFailure`. The demo has one policy for each mode, with the name of that mode. */
 export const MODES = ["allow", "deny", "local", "share"] as const;
 export type Mode = (typeof MODES)[number];
 
 /** Checks of one policy by one node. */
 export const CHECKS_PER_SECOND = 20;
-/** It is below the checks of a single node, so that "local" denies some too. */
+/** Lower than CHECKS_PER_SECOND, so that a node denies some checks even when it has the whole limit to itself. */
 export const LIMIT_PER_SECOND = 12;
 /** The capacity of the limit, for each node. */
 export const BURST = 2;
 
 /** The default timeout of a policy. */
 export const TIMEOUT_MS = 50;
-/** The limiter waits for its timeout in five steps, and the timer of each may fire a millisecond or two late. */
+/** The limiter measures its timeout with five timers in a row, and each may fire a millisecond or two late. */
 export const TOLERANCE_MS = 10;
 
 /** The duration of a check. */
@@ -40,7 +40,7 @@ export function policiesFor(nodes: number): Record<string, PolicyOptions> {
 }
 
 /** The decisions of one policy. */
-export interface PolicyCounts {
+interface PolicyCounts {
   allowed: number;
   denied: number;
   readonly bySource: Map<Source, number>;
@@ -57,9 +57,12 @@ export class DemoTally {
     share: noCounts(),
   };
   checks = 0;
-  lateByStalls = 0;
-  lateWithoutStalls = 0;
+  /** Checks that exceeded the timeout only because the machine stalled. */
+  excusedLate = 0;
+  /** Checks that exceeded the timeout even after subtracting the stalls. */
+  unexcusedLate = 0;
   slowest: DemoTiming = { tookMs: 0, stalledMs: 0 };
+  /** The longest duration after subtracting the stalls. */
   slowestWithoutStallsMs = 0;
 
   add(mode: Mode, { allowed, source }: Decision, timing: DemoTiming): void {
@@ -74,8 +77,8 @@ export class DemoTally {
     this.slowestWithoutStallsMs = Math.max(this.slowestWithoutStallsMs, withoutStallsMs);
 
     const maxMs = TIMEOUT_MS + TOLERANCE_MS;
-    if (withoutStallsMs > maxMs) this.lateWithoutStalls += 1;
-    else if (tookMs > maxMs) this.lateByStalls += 1;
+    if (withoutStallsMs > maxMs) this.unexcusedLate += 1;
+    else if (tookMs > maxMs) this.excusedLate += 1;
   }
 }
 

@@ -112,7 +112,10 @@ function includedExports(startsOn?: number) {
   return [calendarWindow({ name: "month", limit: 3, per: "month", startsOn })];
 }
 
-/** Credits do not expire: the window ends in 2069. A purchase raises its limit, and the used credits stay counted. */
+/**
+ * Credits do not expire. Fixed windows are counted from 1970, so the first one of 100 years lasts until 2069.
+ * A purchase raises its limit, and the used credits stay counted.
+ */
 function creditLimits(credits: number) {
   return [fixedWindow({ name: "credits", limit: credits, window: "36500d" })];
 }
@@ -150,7 +153,7 @@ function payForExport(limiter: Limiter): RequestHandler {
     const decision = await limiter.check({ policy: "exports", key: customer.id, limits });
     if (decision.allowed) return next();
 
-    // A denial during an outage of the store must not cost a credit.
+    // During an outage of the store, the policy denies without counting. That must not cost a credit.
     const isAllowanceUsedUp = decision.limitName === "month" && isCounted(decision);
     if (isAllowanceUsedUp) payWithCredits(req, res, next);
     else res.status(503).send("Exports are not available right now.");
@@ -165,6 +168,7 @@ function showUsage(limiter: Limiter): RequestHandler {
         { policy: "api", key: customer.id, limits: apiLimits(customer) },
         { policy: "credits", key: customer.id, limits: creditLimits(customer.credits) },
       ]);
+      // There is a usage for each request, and the policy "credits" has a single limit.
       res.send(usagePage(customer, api!, credits!.limits[0]!));
     } catch (error) {
       const isOutage = error instanceof TidegateError && error.transient;

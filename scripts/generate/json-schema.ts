@@ -1,7 +1,7 @@
 // Converts a schema of valibot, or of tidegate-schema, to JSON Schema.
 
 import { toJsonSchema } from "@valibot/to-json-schema";
-import { GROUPED, type Notes } from "tidegate-schema";
+import { GROUPED_DIGITS, type Notes } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
 
 export type JsonSchema = Record<string, unknown>;
@@ -19,26 +19,29 @@ export function jsonSchemaOf(schema: GenericSchema, options: Options = {}): Json
   const converted = toJsonSchema(schema, {
     definitions,
     target: isYaml ? "draft-07" : "draft-2020-12",
-    // Conversions and checks by functions have no keywords.
+    // JSON Schema cannot express a step that is a function. Leave those out, where the converter would throw.
     overrideAction: ({ jsonSchema }) => jsonSchema,
     overrideSchema: ({ valibotSchema }) => (valibotSchema.type === "custom" ? {} : undefined),
   });
 
   // The round trip drops whatever JSON cannot hold, such as undefined values.
   const plain: JsonSchema = JSON.parse(JSON.stringify({ ...converted, $schema: undefined }));
-  return translateNotes(plain, isYaml);
+  return standardize(plain, isYaml);
 }
 
 /** The converter copies the notes that tidegate-schema keeps about a setting. These are no keywords of JSON Schema. */
 const NOTES = ["asWritten", "isPort", "reloads", "otherwise", "variable"];
 
-/** Replaces the notes by standard keywords, in a schema and all its subschemas. */
-function translateNotes(schema: JsonSchema, isYaml: boolean): JsonSchema {
+/**
+ * Leaves only standard keywords in a schema and all its subschemas. Notes are dropped or join the description, an empty
+ * `required` is dropped, and for YAML the types are widened to the other spellings of a value.
+ */
+function standardize(schema: JsonSchema, isYaml: boolean): JsonSchema {
   const result: JsonSchema = {};
   for (const [keyword, value] of Object.entries(schema)) {
     const requiresNothing = keyword === "required" && Array.isArray(value) && value.length === 0;
     if (NOTES.includes(keyword) || requiresNothing) continue;
-    result[keyword] = mapSubschemas(keyword, value, (inner) => translateNotes(inner, isYaml));
+    result[keyword] = mapSubschemas(keyword, value, (inner) => standardize(inner, isYaml));
   }
 
   if (schema.description !== undefined) result.description = describe(schema);
@@ -86,14 +89,15 @@ function describe({ description = "", otherwise }: Notes): string {
 }
 
 function yamlTextKeywords({ pattern = "" }: JsonSchema): JsonSchema {
-  // Editors suggest true and false for every value that may be a boolean, so allow that only if the pattern does.
+  // Editors suggest true and false for every value that may be a boolean, so allow booleans only where the text
+  // "true" would be valid.
   const mayBeBoolean = new RegExp(String(pattern)).test("true");
   return { type: mayBeBoolean ? ["string", "number", "boolean"] : ["string", "number"] };
 }
 
 function yamlValueKeywords({ type, required, minItems }: JsonSchema): JsonSchema {
   // YAML reads an integer with grouped digits as a string.
-  if (type === "integer") return { type: [type, "string"], pattern: GROUPED.source };
+  if (type === "integer") return { type: [type, "string"], pattern: GROUPED_DIGITS.source };
 
   // A key without a value is an empty map or list.
   const mayBeEmpty = (type === "object" && !required) || (type === "array" && !minItems);

@@ -5,6 +5,12 @@ import type { GenericSchema } from "valibot";
 import { PROBLEM_TYPE, PROBLEMS, problemDetails } from "../../packages/server/src/base/problem.ts";
 import { jsonSchemaOf } from "./json-schema.ts";
 
+/** The converter refers to the definitions of a schema with the first prefix. OpenAPI needs the second. */
+const DEFINITIONS_PREFIX = "#/$defs/";
+const COMPONENTS_PREFIX = "#/components/schemas/";
+
+const referToSchema = (title: string) => ({ $ref: COMPONENTS_PREFIX + title });
+
 export type Json = Record<string, unknown>;
 
 export const LICENSE = { name: "Apache-2.0", identifier: "Apache-2.0" };
@@ -58,20 +64,22 @@ export class Components {
   /** Collects the titled schemas within a schema, and returns it as JSON Schema that refers to them. */
   add(schema: GenericSchema): Json {
     const { $defs, ...converted } = jsonSchemaOf(schema, { definitions: { Limit: limit } });
-    const usesDefinitions = JSON.stringify(converted).includes("#/$defs/");
+    // The converter returns the definition of Limit even for a schema that has no limit.
+    const usesDefinitions = JSON.stringify(converted).includes(DEFINITIONS_PREFIX);
     if (usesDefinitions) Object.assign(this.schemas, $defs);
     return this.#collectObject(converted);
   }
 
+  /** Returns a query parameter for each property of a schema. */
   parametersOf(query: GenericSchema | undefined): Json[] {
     const { properties = {}, required = [] } = (query ? jsonSchemaOf(query) : {}) as {
       properties?: Record<string, Json>;
       required?: string[];
     };
     return Object.entries(properties).map(([name, { description, ...schema }]) => {
-      // A cost may be an object, so a query has it as JSON.
+      // A cost may be an object, so a query has it as JSON. Its schema is collected from the bodies of requests.
       if (schema.title === "Cost") {
-        return { name, in: "query", content: json({ $ref: "#/components/schemas/Cost" }) };
+        return { name, in: "query", content: json(referToSchema("Cost")) };
       }
       return { name, in: "query", required: required.includes(name), description, schema };
     });
@@ -80,10 +88,11 @@ export class Components {
   /** Copies a JSON value, with a reference in the place of each titled schema. */
   #collect(value: unknown): unknown {
     if (Array.isArray(value)) return value.map((item) => this.#collect(item));
-    if (typeof value === "string") return value.replace("#/$defs/", "#/components/schemas/");
+    if (typeof value === "string") return value.replace(DEFINITIONS_PREFIX, COMPONENTS_PREFIX);
     return typeof value === "object" && value !== null ? this.#collectObject(value) : value;
   }
 
+  /** Moves an object with a title to `schemas`, and returns a reference to it. Any other is only copied. */
   #collectObject(source: object): Json {
     const schema: Json = {};
     for (const [key, value] of Object.entries(source)) schema[key] = this.#collect(value);
@@ -96,6 +105,6 @@ export class Components {
       throw new Error(`two different schemas have the title ${title}`);
     }
     this.schemas[title] = schema;
-    return { $ref: `#/components/schemas/${title}` };
+    return referToSchema(title);
   }
 }

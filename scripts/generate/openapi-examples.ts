@@ -18,17 +18,18 @@ export interface RouteExample {
 }
 
 const CHECK = { policy: "api", key: "user:42" };
-const RESERVED = [{ ...CHECK, cost: 20 }];
-/** The example of `settle` ends the reservation of `reserve`, so `extend` needs another one. */
-const SETTLED_ID = "call-7";
-const EXTENDED_ID = "call-6";
+const RESERVED_REQUESTS = [{ ...CHECK, cost: 20 }];
+/** The example of `reserve` makes this reservation, and that of `settle`, which comes later, ends it. */
+const ID_TO_SETTLE = "call-7";
+/** createContext() makes this reservation, so that it is open whenever the example of `extend` runs. */
+const ID_TO_EXTEND = "call-6";
 
 /** The request of each route that does not take a plain check. */
 const REQUESTS: Readonly<Record<string, Fields>> = {
   "check-each": { requests: [CHECK] },
-  reserve: { ...CHECK, cost: 20, id: SETTLED_ID, ttl: "30s" },
-  settle: { id: SETTLED_ID, requests: RESERVED, used: 12 },
-  extend: { id: EXTENDED_ID, requests: RESERVED },
+  reserve: { ...CHECK, cost: 20, id: ID_TO_SETTLE, ttl: "30s" },
+  settle: { id: ID_TO_SETTLE, requests: RESERVED_REQUESTS, used: 12 },
+  extend: { id: ID_TO_EXTEND, requests: RESERVED_REQUESTS },
   block: { policy: "api", key: "user:9", duration: "4s" },
   batch: { calls: [{ method: "check", body: CHECK }] },
 };
@@ -43,6 +44,7 @@ export async function recordExamples(): Promise<RouteExample[]> {
   for (const [name, route] of Object.entries<LimiterRoute>(V1_ROUTES)) {
     const request = REQUESTS[name] ?? CHECK;
     const { body, headers } = await call(route, request, context);
+    // The main route gets more examples than the others.
     const further = name === "check" ? await recordFurtherChecks(route, context) : {};
     const responses = { usual: toExample(body), ...further };
     examples.push({ name, route, request, responses, hasHeaders: headers !== undefined });
@@ -77,7 +79,7 @@ async function createContext(): Promise<FrontendContext> {
   const limits = [tokenBucket({ capacity: CAPACITY, refill: "10/s" })];
   const policies = { api: { limits }, org: { limits } };
   const limiter = createLimiter({ policies, store: memoryStore({ clock: manualClock() }) });
-  await limiter.reserve(RESERVED, { id: EXTENDED_ID });
+  await limiter.reserve(RESERVED_REQUESTS, { id: ID_TO_EXTEND });
 
   // A real node would need ports and a real clock. This stub has only what the routes read.
   const node = {

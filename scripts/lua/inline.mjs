@@ -20,30 +20,27 @@ import {
 } from "./tree.mjs";
 
 const LOOPS = ["while", "repeat", "for"];
-const OWN_STATEMENT =
+const CALL_AS_STATEMENT =
   "Declare it at the top level of a file, and call it as `f(…)` or `local a, b = f(…)`";
 
 const returnsIn = (tree) => findAll(tree, ({ type }) => type === "return");
 
 /**
- * Returns a node or a list in which all calls are inlined. Rejects any function that would remain.
+ * Returns a node or a list without functions: it expands the `plainLimit` directives (see plain-limit.mjs), inlines
+ * all calls, also those in the inlined bodies, and rejects any function that it cannot inline.
  * @param functions the definitions of the files' functions, by variable.
  * @param callers the definitions whose bodies are being inlined.
  */
-export function inlineCalls(tree, functions, callers = []) {
+export function inlineFirstStage(tree, functions, callers = []) {
   if (Array.isArray(tree)) {
     return expandDirectives(tree, functions).flatMap((node) =>
-      inlineCalls(node, functions, callers),
+      inlineFirstStage(node, functions, callers),
     );
   }
 
-  if (tree.type === "function" || functions.has(tree.variable)) {
-    const name = tree.variable?.name ?? "a function";
-    reject(tree, `the first stage cannot inline ${name} here`, OWN_STATEMENT);
-  }
-
+  rejectFunctionValue(tree, functions);
   const definition = calleeOf(tree, functions);
-  if (!definition) return mapChildren(tree, (child) => inlineCalls(child, functions, callers));
+  if (!definition) return mapChildren(tree, (child) => inlineFirstStage(child, functions, callers));
 
   const call = callOf(tree);
   const obstacle = findRecursion(call, definition, callers) ?? findObstacle(definition);
@@ -52,15 +49,21 @@ export function inlineCalls(tree, functions, callers = []) {
   }
 
   const { variables, body } = duplicate(definition);
-  const parameters = bind(variables, inlineCalls(call.values, functions, callers));
-  const inlinedBody = inlineCalls(body, functions, [...callers, definition]);
+  const parameters = declareParameters(
+    variables,
+    inlineFirstStage(call.values, functions, callers),
+  );
+  const inlinedBody = inlineFirstStage(body, functions, [...callers, definition]);
   return replaceCall(tree, [...parameters, ...inlinedBody]);
 }
 
-/** Returns the statements that replace the call `f(…)` or `local a, b = f(…)`. The calls in its body stay. */
+/** Inlines only the call of this statement, `f(…)` or `local a, b = f(…)`. The calls in the body stay. */
 export function inlineCall(statement, definition) {
   const { variables, body } = duplicate(definition);
-  return replaceCall(statement, [...bind(variables, callOf(statement).values), ...body]);
+  return replaceCall(statement, [
+    ...declareParameters(variables, callOf(statement).values),
+    ...body,
+  ]);
 }
 
 export function canInline(definition) {
@@ -73,6 +76,14 @@ function expandDirectives(nodes, functions) {
   const position = nodes.findIndex((node) => isGlobal(callOf(node)?.base, "plainLimit"));
   if (position < 0) return nodes;
   return [...nodes.slice(0, position), ...expandPlainLimit(nodes.slice(position), functions)];
+}
+
+/** A function that is stored or passed on, or called within an expression, would have to exist in the script. */
+function rejectFunctionValue(node, functions) {
+  if (node.type === "function" || functions.has(node.variable)) {
+    const name = node.variable?.name ?? "a function";
+    reject(node, `the first stage cannot inline ${name} here`, CALL_AS_STATEMENT);
+  }
 }
 
 /** Returns the definition of the function that a statement calls, if the linker knows it. */
@@ -107,22 +118,28 @@ function findObstacle(definition) {
 /** Returns statements that run `body`, and declare the variables of the calling statement with its results. */
 function replaceCall(statement, body) {
   const variables = statement.variables ?? [];
-  // In `local a, b = (f())`, only `a` gets a result.
+  // Parentheses cut a call down to one result, so that it is not "open". In `local a, b = (f())`, `b` is nil.
   const resultCount = callOf(statement).isOpen ? variables.length : 1;
   return [
-    ...withResults(body, variables.slice(0, resultCount)),
+    ...replaceReturns(body, variables.slice(0, resultCount)),
     local(variables.slice(resultCount), []),
   ];
 }
 
-/** Declares the parameters one by one, so that a table among them can be split. */
-function bind(parameters, values) {
+/**
+ * Declares the parameters one by one, so that a table among them can be split. When one side is down to its last entry,
+ * the rest stay together: a last call fills all remaining parameters, and surplus values must still be evaluated.
+ */
+function declareParameters(parameters, values) {
   if (parameters.length <= 1 || values.length <= 1) return [local(parameters, values)];
-  return [local([parameters[0]], [values[0]]), ...bind(parameters.slice(1), values.slice(1))];
+  return [
+    local([parameters[0]], [values[0]]),
+    ...declareParameters(parameters.slice(1), values.slice(1)),
+  ];
 }
 
 /** Returns statements that run the body of a function, and declare `results` with the values that it returns. */
-function withResults(body, results) {
+function replaceReturns(body, results) {
   const [exit] = returnsIn(body);
   if (exit === undefined) return [{ type: "do", body }, local(results, [])];
   if (exit === body.at(-1)) return [...body.slice(0, -1), local(results, exit.values)];

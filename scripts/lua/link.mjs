@@ -1,8 +1,12 @@
 // Links the Lua files into one script. README.md describes the steps, and the Lua that they accept.
+//
+// A module is a file with its `path`, its `imports` and the statements of its `body`; tree.mjs describes those nodes.
+// The script has two stages. The first runs on every call, and has its functions inlined. The second has the code that
+// only some calls need, and defines each function on first use.
 
 import { isConstant } from "./fold.mjs";
 import { expandFormulas } from "./formulas.mjs";
-import { inlineCalls } from "./inline.mjs";
+import { inlineFirstStage } from "./inline.mjs";
 import { readModules } from "./module.mjs";
 import { defineOnFirstUse } from "./on-first-use.mjs";
 import { DIRECTIVES, parse } from "./parse.mjs";
@@ -15,7 +19,8 @@ const NO_USAGE = { groups: [], rareFiles: [], inlined: [], cached: {} };
 /**
  * Returns the script as `text`, and as `readable` with the same lines.
  * @param files the texts of the Lua files, by path.
- * @param usage see USAGE in sources.mjs.
+ * @param usage tunes the script for speed: which functions are inlined or defined together, and which globals are
+ *   cached. See USAGE in sources.mjs.
  * @throws LuaError
  */
 export function link(files, mainPath, usage = NO_USAGE) {
@@ -26,7 +31,7 @@ export function link(files, mainPath, usage = NO_USAGE) {
   );
 
   const stages = splitStages(modules, mainPath);
-  const firstStage = inlineCalls(withFormulas(stages.first), functions);
+  const firstStage = inlineFirstStage(withFormulas(stages.first), functions);
   const script = insertSecondStage(firstStage, stages.second, functions, usage);
   rejectLeftoverDirectives(script);
 
@@ -37,13 +42,13 @@ export function link(files, mainPath, usage = NO_USAGE) {
  * Takes the aliases, constants and functions out of the top level of the modules. Aliases and constants replace their
  * uses. Functions are returned as `definitions`, by variable.
  */
-function resolveTopLevel(sources) {
-  const assigned = assignedIn(statementsOf(sources));
-  const resolved = replaceConstants(replaceAliases(sources, assigned), assigned);
+function resolveTopLevel(modules) {
+  const assigned = assignedIn(statementsOf(modules));
+  const resolved = replaceConstants(replaceAliases(modules, assigned), assigned);
 
   const isFunction = ({ type }) => type === "function";
-  const { modules, values } = extractDeclarations(resolved, assigned, isFunction);
-  return { modules, definitions: values };
+  const { remaining, extracted } = extractDeclarations(resolved, assigned, isFunction);
+  return { modules: remaining, definitions: extracted };
 }
 
 const statementsOf = (modules) => modules.flatMap(({ body }) => body);
@@ -53,7 +58,7 @@ const substituteInModules = (modules, expressions) =>
 
 /**
  * Finds the top-level declarations whose variables are never assigned, and whose values all satisfy `matches`.
- * Returns their `values` by variable, and the `modules` without them.
+ * Returns the `extracted` values by variable, and the `remaining` modules without them.
  */
 function extractDeclarations(modules, assigned, matches) {
   const isExtracted = ({ type, variables, values }) =>
@@ -62,10 +67,10 @@ function extractDeclarations(modules, assigned, matches) {
     variables.every((variable) => !assigned.has(variable)) &&
     values.every(matches);
 
-  const values = new Map();
+  const extracted = new Map();
   for (const declaration of statementsOf(modules).filter(isExtracted)) {
     for (const [position, variable] of declaration.variables.entries()) {
-      values.set(variable, declaration.values[position]);
+      extracted.set(variable, declaration.values[position]);
     }
   }
 
@@ -73,25 +78,25 @@ function extractDeclarations(modules, assigned, matches) {
     ...module,
     body: module.body.filter((statement) => !isExtracted(statement)),
   }));
-  return { values, modules: remaining };
+  return { extracted, remaining };
 }
 
 /** After `local now = Call.now`, both names stand for one variable. */
-function replaceAliases(sources, assigned) {
+function replaceAliases(modules, assigned) {
   const isFixedName = ({ type, variable }) => type === "name" && !assigned.has(variable);
-  const { modules, values: aliases } = extractDeclarations(sources, assigned, isFixedName);
+  const { remaining, extracted: aliases } = extractDeclarations(modules, assigned, isFixedName);
 
   const resolve = (node) =>
     aliases.has(node.variable) ? resolve(aliases.get(node.variable)) : node;
   const originals = new Map([...aliases].map(([alias, node]) => [alias, resolve(node)]));
-  return substituteInModules(modules, originals);
+  return substituteInModules(remaining, originals);
 }
 
 /** Puts the constants of all files in their places, so that their order does not matter. One may use another. */
-function replaceConstants(sources, assigned) {
-  const { modules, values: constants } = extractDeclarations(sources, assigned, isConstant);
-  if (constants.size === 0) return modules;
-  return replaceConstants(substituteInModules(modules, constants), assigned);
+function replaceConstants(modules, assigned) {
+  const { remaining, extracted: constants } = extractDeclarations(modules, assigned, isConstant);
+  if (constants.size === 0) return remaining;
+  return replaceConstants(substituteInModules(remaining, constants), assigned);
 }
 
 /** The first stage runs on every call: the main file, after those that it imports. The second has all other files. */
@@ -125,6 +130,7 @@ function cacheGlobals(script, cached) {
   const names = Object.keys(cached);
   if (names.length === 0) return script;
 
+  // An error in this declaration is one in USAGE, so it is reported for that file.
   const source = `local ${names.join(", ")} = ${Object.values(cached).join(", ")}`;
   const [declaration] = parse("scripts/lua/sources.mjs", source);
   const replaced = rewrite(script, (node) => {

@@ -9,6 +9,18 @@
 import { parse } from "./parse.mjs";
 import { callOf, findAll, isGlobal, local, nameOf, reject, rewrite, walk } from "./tree.mjs";
 
+/**
+ * @typedef {object} File A parsed file, whose `require` statements are not resolved yet.
+ * @property {string} path
+ * @property {object[]} body Its statements. tree.mjs describes their nodes.
+ *
+ * @typedef {object} Exports
+ * @property {object | undefined} table The variable `M`, if the file returns one.
+ * @property {Map<string, object>} fields The variable that replaces each `M.name`, by name.
+ *
+ * @typedef {File & Exports} Library Any file but the main one.
+ */
+
 const isRequire = (statement) => isGlobal(callOf(statement)?.base, "require");
 
 /**
@@ -23,20 +35,20 @@ export function readModules(files, mainPath) {
   return parsed.map((file) => resolveImports(file, libraries));
 }
 
-/** A library is any file but the main one. `table` is its variable `M`, and `fields` has a variable for each name. */
+/** @returns {Library} */
 function readLibrary(path, text) {
   const statements = parse(path, text);
-  const exit = statements.at(-1);
-  if (exit?.type !== "return") {
+  const returnStatement = statements.at(-1);
+  if (returnStatement?.type !== "return") {
     checkTopLevel(statements);
     return { path, body: statements, table: undefined, fields: new Map() };
   }
 
-  const beforeExit = statements.slice(0, -1);
-  checkTopLevel(beforeExit);
-  const declaration = findDeclaration(exit, beforeExit);
+  const beforeReturn = statements.slice(0, -1);
+  checkTopLevel(beforeReturn);
+  const declaration = findTableDeclaration(returnStatement, beforeReturn);
   const [table] = declaration.variables;
-  const rest = beforeExit.filter((statement) => statement !== declaration);
+  const rest = beforeReturn.filter((statement) => statement !== declaration);
   return { path, table, ...declareFields(rest, table) };
 }
 
@@ -51,14 +63,16 @@ function checkTopLevel(statements) {
 }
 
 /** Returns the statement `local M = {}` for the statement `return M`. */
-function findDeclaration(exit, statements) {
-  const returnsOneName = exit.values.length === 1 && exit.values[0].type === "name";
+function findTableDeclaration(returnStatement, statements) {
+  const returnsOneName =
+    returnStatement.values.length === 1 && returnStatement.values[0].type === "name";
   const declaration = statements.find(
     (statement) =>
-      declaresEmptyTable(statement) && statement.variables[0] === exit.values[0]?.variable,
+      declaresEmptyTable(statement) &&
+      statement.variables[0] === returnStatement.values[0]?.variable,
   );
   if (returnsOneName && declaration) return declaration;
-  reject(exit, "a file can return only its module", "Declare that with `local M = {}`");
+  reject(returnStatement, "a file can return only its module", "Declare that with `local M = {}`");
 }
 
 function declaresEmptyTable({ type, variables, values }) {
@@ -72,7 +86,7 @@ function declareFields(statements, table) {
   const fields = new Map();
   for (const statement of statements) {
     const hasOneTarget = statement.type === "assign" && statement.targets.length === 1;
-    const name = hasOneTarget ? fieldOf(statement.targets[0], table) : undefined;
+    const name = hasOneTarget ? fieldNameOf(statement.targets[0], table) : undefined;
     if (!name || fields.has(name)) {
       body.push(statement);
       continue;
@@ -86,7 +100,7 @@ function declareFields(statements, table) {
 }
 
 /** Returns "name" if the node is `table.name`, and otherwise undefined. */
-function fieldOf({ type, base, key }, table) {
+function fieldNameOf({ type, base, key }, table) {
   const isField = type === "index" && base.variable === table && typeof key.value === "string";
   return isField ? key.value : undefined;
 }
@@ -109,8 +123,13 @@ function resolveImports(file, libraries) {
 }
 
 /**
- * A `require` in a block of the main file loads the second stage, which is the code that only some calls need. That
- * statement then declares a variable for each field that the main file uses, and lists the fields as `entryPoints`.
+ * A `require` in a block of the main file loads the second stage, which is the code that only some calls need.
+ *
+ *     local Rest = require('rest')      becomes      local run = require('rest')
+ *     Rest.run()                                     run()
+ *
+ * The new statement lists the library's own variables for these fields as its `entryPoints`. link.mjs finds it by that
+ * property, and puts the second stage in its place.
  */
 function resolveLateImport(statements, libraries) {
   const [lateImport] = findAll(statements, (node) => node.type === "local" && isRequire(node));
@@ -119,17 +138,20 @@ function resolveLateImport(statements, libraries) {
   const library = findRequired(lateImport, libraries);
   const [table] = lateImport.variables;
   const entryPoints = findUsedFields(statements, table, library);
-  const fields = new Map(entryPoints.map(({ name }) => [name, { name, at: lateImport.at }]));
 
-  const declaration = { ...lateImport, variables: [...fields.values()], entryPoints };
+  const variables = entryPoints.map(({ name }) => ({ name, at: lateImport.at }));
+  const declaration = { ...lateImport, variables, entryPoints };
   const declared = rewrite(statements, (node) => (node === lateImport ? declaration : undefined));
-  return replaceFields(declared, new Map([[table, { ...library, fields }]]));
+
+  // The main file uses the new variables, and not those of the library.
+  const fields = new Map(variables.map((variable) => [variable.name, variable]));
+  return replaceFields(declared, new Map([[table, { path: library.path, fields }]]));
 }
 
 /** Returns the variables of the library's fields that the statements use as `table.name`. */
 function findUsedFields(statements, table, library) {
-  const accesses = findAll(statements, (node) => fieldOf(node, table) !== undefined);
-  const usedNames = new Set(accesses.map((node) => fieldOf(node, table)));
+  const accesses = findAll(statements, (node) => fieldNameOf(node, table) !== undefined);
+  const usedNames = new Set(accesses.map((node) => fieldNameOf(node, table)));
   return [...library.fields.values()].filter(({ name }) => usedNames.has(name));
 }
 
@@ -151,7 +173,7 @@ function replaceFields(body, librariesByTable) {
 
     const library = librariesByTable.get(node.base?.variable);
     if (!library) return;
-    const name = fieldOf(node, node.base.variable);
+    const name = fieldNameOf(node, node.base.variable);
     if (!name) return;
 
     if (library.fields.has(name)) return { ...nameOf(library.fields.get(name)), at: node.at };

@@ -9,8 +9,8 @@
 //       return F[n]
 //     end })
 //
-// That also spares Lua 5.1 a search: a function that captures a variable of the running function looks through all
-// variables captured before.
+// Calling through `F` also makes each definition cheaper. For each variable that a new function captures, Lua 5.1
+// searches the list of those captured before. Functions that capture `F`, and not one another, keep that list short.
 
 import { fullNameOf, functionsNamed, reduceFunctions } from "./reduce-functions.mjs";
 import {
@@ -31,28 +31,28 @@ import {
 
 /**
  * Returns the statements of the second stage.
- * @param statements those of its files, without their constants and functions.
- * @param entry the statement that declares its entry points.
- * @param definitions those of all functions, by variable.
+ * @param statements the statements of its files, without their constants and functions.
+ * @param entryStatement the statement that declares its entry points, the functions that the first stage calls.
+ * @param allFunctions a map from the variable of each function to its syntax tree, also of the unused ones.
  * @param usage see USAGE in sources.mjs.
  */
-export function defineOnFirstUse(statements, entry, definitions, usage) {
-  checkDeclarations(statements, definitions);
+export function defineOnFirstUse(statements, entryStatement, allFunctions, usage) {
+  checkDeclarations(statements, allFunctions);
 
-  const functions = reduceFunctions(definitions, entry, usage.inlined);
+  const functions = reduceFunctions(allFunctions, entryStatement, usage.inlined);
   const { frequent, rare } = groupFunctions([...functions.keys()], usage);
   const groups = [...frequent, ...rare];
 
-  const table = { name: "F", at: entry.variables[0]?.at };
-  const elements = numberFunctions(groups.flat(), table);
+  const table = { name: "F", at: entryStatement.variables[0]?.at };
+  const lookups = numberFunctions(groups.flat(), table);
 
-  // Reserving room spares Lua the growing of the table. A rare function, which is a group alone, gets none.
+  // `{ nil, nil }` allocates two slots, so the table need not grow later. Rare functions come last, and get no slot.
   const reservedSlots = Array(functions.size - rare.length).fill(NIL);
   const setUp = [
     local([table], [{ type: "table", values: reservedSlots }]),
-    callGlobal("setmetatable", nameOf(table), createMetatable(table, groups, functions, elements)),
+    callGlobal("setmetatable", nameOf(table), createMetatable(table, groups, functions, lookups)),
   ];
-  return substitute([...statements, ...setUp, entry], elements);
+  return substitute([...statements, ...setUp, entryStatement], lookups);
 }
 
 /** Returns the groups of functions that are defined together. A function in no group of `usage` is a group alone. */
@@ -60,7 +60,7 @@ function groupFunctions(variables, usage) {
   const listed = usage.groups.map((names) => functionsNamed(names, variables));
   const unlisted = variables.filter((variable) => !listed.flat().includes(variable));
 
-  const isRare = ({ at }) => usage.rareFiles.some((file) => at.includes(`/${file}.lua:`));
+  const isRare = (variable) => usage.rareFiles.some((file) => isDeclaredIn(file, variable));
   const alone = (variable) => [variable];
   return {
     frequent: [...listed, ...unlisted.filter((variable) => !isRare(variable)).map(alone)],
@@ -68,18 +68,21 @@ function groupFunctions(variables, usage) {
   };
 }
 
+/** `at` is the path and line of the declaration, such as "lua/keys.lua:12". */
+const isDeclaredIn = (file, { at }) => at.includes(`/${file}.lua:`);
+
 /** Returns the expressions `F[1]`, `F[2]` and so on, by the variable that each replaces. */
 function numberFunctions(variables, table) {
-  const elements = new Map();
+  const lookups = new Map();
   for (const [position, variable] of variables.entries()) {
-    const element = index(nameOf(table), literal(position + 1));
-    elements.set(variable, { ...element, label: fullNameOf(variable) });
+    const lookup = index(nameOf(table), literal(position + 1));
+    lookups.set(variable, { ...lookup, label: fullNameOf(variable) });
   }
-  return elements;
+  return lookups;
 }
 
 /** Returns `{ __index = function(_, n) … end }`, which finds the group of function `n` by a binary search. */
-function createMetatable(table, groups, functions, elements) {
+function createMetatable(table, groups, functions, lookups) {
   const ignored = { name: "_", at: table.at };
   const number = { name: "n", at: table.at };
   const define = (variable) => assign([nameOf(variable)], [functions.get(variable)]);
@@ -90,7 +93,7 @@ function createMetatable(table, groups, functions, elements) {
     const middle = Math.floor(candidates.length / 2);
     const lower = candidates.slice(0, middle);
     const upper = candidates.slice(middle);
-    const lastOfLower = elements.get(lower.flat().at(-1)).key;
+    const lastOfLower = lookups.get(lower.flat().at(-1)).key;
     return [branch(binary(nameOf(number), "<=", lastOfLower), search(lower), search(upper))];
   }
 

@@ -1,6 +1,7 @@
-// Expands the directive `plainLimit`, which README.md describes. A kind is an algorithm: a function that returns a
-// table of members. The rest of the block is repeated for each kind, with the kind's members in the place of
-// `kind.member`. So each algorithm has one source, and is still as fast as code written for it alone.
+// Expands the directive `plainLimit`, which README.md describes. It reads a limit from an array: a tag that names the
+// algorithm, and then its parameters. An algorithm is a function that returns a table of members. The rest of the block
+// is repeated for each algorithm, with its members in the place of `kind.member`. So each algorithm has one source, and
+// is still as fast as code written for it alone.
 //
 //     local kind, limit = plainLimit(given, at, { tb = tokenBucket, fw = fixedWindow })
 //     REST
@@ -36,58 +37,65 @@ const USAGE =
 
 /** Returns the replacement of a block's statements, from the directive to the block's end. */
 export function expandPlainLimit([directive, ...rest], functions) {
-  const { given, position, kinds } = readArguments(directive, rest);
-  const [kind, limit] = directive.variables;
+  const { array, position, choices } = readArguments(directive, rest);
+  const [kindVariable, limitVariable] = directive.variables;
   // In the source, `kind` is a table of members. The script has only a string such as 'tb', in a new variable.
-  const tag = { name: kind.name, at: kind.at };
+  const tagVariable = { name: kindVariable.name, at: kindVariable.at };
 
-  // Several tags may stand for one kind, and then share a branch.
-  const fieldsByKind = Map.groupBy(kinds.values, (field) => field.right.variable);
+  // Several tags may stand for one algorithm, and then share a branch.
+  const choicesByAlgorithm = Map.groupBy(choices, ({ algorithm }) => algorithm);
 
-  // The chain of `elseif` is built from its end.
-  let chain = [callGlobal("error", nameOf(tag))];
-  for (const fields of [...fieldsByKind.values()].reverse()) {
-    const members = membersOf(fields[0], functions);
-    const creation = local([limit], [callCreate(members, given, position)]);
-    const body = duplicate([creation, ...withMembers(rest, kind, members)]);
-    chain = [branch(equalsAnyKey(tag, fields), body, chain)];
+  // Each `if` is the `else` of the one before it, so the last one is built first.
+  let chain = [callGlobal("error", nameOf(tagVariable))];
+  for (const synonyms of [...choicesByAlgorithm.values()].reverse()) {
+    const members = membersOf(synonyms[0], functions);
+    const creation = local([limitVariable], [callCreate(members, array, position)]);
+    const body = duplicate([creation, ...withMembers(rest, kindVariable, members)]);
+    chain = [branch(equalsAnyTag(tagVariable, synonyms), body, chain)];
   }
-  return [local([tag], [index(given, position)]), ...chain];
+  return [local([tagVariable], [index(array, position)]), ...chain];
 }
 
+/** A choice is an entry such as `tb = tokenBucket`. It has a `tag`, and the variable of an `algorithm`. */
 function readArguments(directive, rest) {
   const call = callOf(directive);
-  const [given, position, kinds] = call.values;
+  const [array, position, table] = call.values;
 
   const hasArguments =
-    call.values.length === 3 && given.variable && position.variable && isRecord(kinds);
+    call.values.length === 3 && array.variable && position.variable && isRecord(table);
   const hasTwoResults = call.isOpen && directive.variables.length === 2;
   // The condition of `until` could not see variables that have moved into a branch.
   const isInRepeat = rest.at(-1)?.type === "until";
   if (!hasArguments || !hasTwoResults || isInRepeat) {
     reject(directive, "the linker cannot expand this plainLimit()", USAGE);
   }
-  return { given, position, kinds };
+
+  const choices = table.values.map(({ key, right, at }) => ({
+    tag: key,
+    algorithm: right.variable,
+    at,
+  }));
+  return { array, position, choices };
 }
 
-/** Returns `create(given[position + 1], …, given[position + arity])`. */
-function callCreate(members, given, position) {
+/** Returns `create(array[position + 1], …, array[position + arity])`. */
+function callCreate(members, array, position) {
   const values = Array.from({ length: members.get("arity").value }, (_, offset) =>
-    index(given, binary(position, "+", literal(offset + 1))),
+    index(array, binary(position, "+", literal(offset + 1))),
   );
   return { type: "call", base: members.get("create"), values };
 }
 
-/** Returns `tag == 'a' or tag == 'b'` for the fields of `{ a = …, b = … }`. */
-function equalsAnyKey(tag, fields) {
-  return fields
-    .map(({ key }) => binary(nameOf(tag), "==", key))
+/** Returns `tag == 'a' or tag == 'b'` for the choices `{ a = …, b = … }`. */
+function equalsAnyTag(tagVariable, choices) {
+  return choices
+    .map(({ tag }) => binary(nameOf(tagVariable), "==", tag))
     .reduce((left, right) => binary(left, "or", right));
 }
 
-/** Returns the members of the kind in a field such as `tb = tokenBucket`, by name. */
-function membersOf(field, functions) {
-  const table = returnedTableOf(field, functions);
+/** Returns the members of the chosen algorithm, by name. */
+function membersOf(choice, functions) {
+  const table = returnedTableOf(choice, functions);
 
   const members = new Map();
   for (const { key, right: member } of table.values) {
@@ -108,15 +116,15 @@ function membersOf(field, functions) {
   return members;
 }
 
-function returnedTableOf(field, functions) {
-  const definition = functions.get(field.right.variable);
+function returnedTableOf(choice, functions) {
+  const definition = functions.get(choice.algorithm);
   const statement = definition?.body[0];
   const returnsRecord =
     statement?.type === "return" && statement.values.length === 1 && isRecord(statement.values[0]);
   if (returnsRecord && definition.variables.length === 0) return statement.values[0];
 
   const remedy = "Write a function that only returns `{ name = value, … }`, with each name once";
-  reject(statement ?? field, `the linker cannot read the kind ${field.key.value}`, remedy);
+  reject(statement ?? choice, `the linker cannot read the kind ${choice.tag.value}`, remedy);
 }
 
 /** Whether a node is a table constructor with only named fields. */
@@ -124,15 +132,15 @@ function isRecord(node) {
   return keysOf(node)?.every((key) => typeof key === "string") ?? false;
 }
 
-/** Replaces each `kind.name` by that member, or by nil if the kind has none. */
-function withMembers(statements, kind, members) {
+/** Replaces each `kind.name` by that member, or by nil if the algorithm has none. */
+function withMembers(statements, kindVariable, members) {
   const isMember = ({ type, base, key }) =>
-    type === "index" && base.variable === kind && key.type === "literal";
+    type === "index" && base.variable === kindVariable && key.type === "literal";
 
   return rewrite(statements, (node) => {
-    if (node.variable === kind || node.targets?.some(isMember)) {
-      const remedy = `Only read it, as in ${kind.name}.width`;
-      reject(node, `${kind.name} is no table in the script`, remedy);
+    if (node.variable === kindVariable || node.targets?.some(isMember)) {
+      const remedy = `Only read it, as in ${kindVariable.name}.width`;
+      reject(node, `${kindVariable.name} is no table in the script`, remedy);
     }
     if (isMember(node)) return { ...(members.get(node.key.value) ?? NIL), at: node.at };
   });

@@ -1,4 +1,5 @@
 // Writes a tree of tree.mjs as Lua. It chooses the parentheses, and a name for each variable that hides no other.
+// Only here is it known which variables are in scope, so it also rejects a function that exceeds Lua's limits.
 
 import { GLOBALS } from "./parse.mjs";
 import { capturedBy, reject, usedIn } from "./tree.mjs";
@@ -161,16 +162,17 @@ function precedenceOf({ type, operator }) {
 const wrapIf = (needsParentheses, code) => (needsParentheses ? `(${code})` : code);
 
 /**
- * A call or `...` at the end of a list gives all its values. If it must give only one, because it is not `isOpen`, it
- * gets parentheses. They are needless unless the place of the list `takesMore` values than are listed.
+ * In Lua, a call or `...` at the end of a list gives all its values: `g(f())`. If the node is not `isOpen`, it must
+ * give only one, so it gets parentheses: `g((f()))`. Pass `takesMore: false` where Lua drops further values anyway, as in
+ * `local a = f()`.
  */
 function printList(values, scope, { takesMore = true } = {}) {
   const last = values.at(-1);
-  const mustCut = takesMore && ["call", "vararg"].includes(last?.type) && !last.isOpen;
+  const lastNeedsParentheses = takesMore && ["call", "vararg"].includes(last?.type) && !last.isOpen;
 
   return values
     .map((node, position) =>
-      wrapIf(mustCut && position === values.length - 1, printNode(node, scope)),
+      wrapIf(lastNeedsParentheses && position === values.length - 1, printNode(node, scope)),
     )
     .join(", ");
 }

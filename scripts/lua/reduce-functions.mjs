@@ -13,16 +13,17 @@ import { callOf, reject, rewrite, usedIn, walk } from "./tree.mjs";
  */
 export function reduceFunctions(functions, entry, namesToInline) {
   // Each step leaves functions that nothing refers to any more.
-  const reachable = reachableFrom(entry, functions);
-  const afterInlining = reachableFrom(entry, inlineSome(reachable, entry, namesToInline));
-  return reachableFrom(entry, defineInTables(afterInlining, entry));
+  const reachable = dropUnreachable(functions, entry);
+  const inlined = inlineSingleUses(reachable, entry, namesToInline);
+  const moved = moveIntoTables(dropUnreachable(inlined, entry), entry);
+  return dropUnreachable(moved, entry);
 }
 
 const mapDefinitions = (functions, change) =>
   new Map([...functions].map(([variable, definition]) => [variable, change(definition)]));
 
 /** Returns the functions that the entry points can reach. */
-function reachableFrom(entry, functions) {
+function dropUnreachable(functions, entry) {
   const reached = usedIn(entry);
   // The loop also visits the variables that it adds.
   for (const variable of reached) {
@@ -36,7 +37,7 @@ function reachableFrom(entry, functions) {
  * Inlines functions wherever their call is a statement of its own: those that have only one
  * use, and those with the given names.
  */
-function inlineSome(functions, entry, names) {
+function inlineSingleUses(functions, entry, names) {
   const uses = countUses(functions, entry);
   const named = functionsNamed(names, [...functions.keys()]);
   const isWanted = (variable) => uses.get(variable) === 1 || named.includes(variable);
@@ -64,7 +65,7 @@ function countUses(functions, entry) {
 }
 
 /** If `{ wait = wait }` is the only use of a function, it is defined right there. That spares looking it up. */
-function defineInTables(functions, entry) {
+function moveIntoTables(functions, entry) {
   const uses = countUses(functions, entry);
   const define = (node) => {
     if (node.type !== "field" || uses.get(node.right.variable) !== 1) return;

@@ -3,6 +3,9 @@
 //
 //     local key, cost = given, 1      becomes      take(given)
 //     if cost > 0 then take(key) end
+//
+// Lua pairs the targets of `a, b, c = x, f()` with its values by position. A call at the end of the values is "open":
+// it fills all remaining targets. Without one, those get nil. So a pair can go only if the others stay as they are.
 
 import { fold, isConstant } from "./fold.mjs";
 import { splitTables } from "./split-tables.mjs";
@@ -31,9 +34,12 @@ export function simplify(statements) {
   return sizeOf(simpler) === sizeOf(statements) ? simpler : simplify(simpler);
 }
 
-/** Puts constants and variables in the place of their copies, folds the result, and drops unused variables. */
+/**
+ * Copy propagation: after `local a = b`, puts `b` in the place of `a`. The same pass folds the constants that this
+ * reveals, and drops the variables that it makes needless.
+ */
 function propagateCopies(statements, captured) {
-  const uses = { captured, assigned: assignedIn(statements), read: readIn(statements) };
+  const usage = { captured, assigned: assignedIn(statements), read: readIn(statements) };
   /** The values that replace variables. A declaration is visited before the uses of its variables. */
   const replacements = new Map();
 
@@ -45,27 +51,29 @@ function propagateCopies(statements, captured) {
   function visitList(nodes) {
     const results = [];
     for (const [position, node] of nodes.entries()) {
-      const visited = visit(node);
-      if (node.type === "local") {
-        const copies = findCopies(visited, nodes.slice(position + 1), uses);
-        for (const [variable, value] of copies) replacements.set(variable, value);
-        results.push(trimDeclaration(visited, replacements, uses));
-      } else {
-        results.push(node.type === "assign" ? trimAssignment(visited, uses) : visited);
-      }
+      if (node.type === "local") results.push(visitDeclaration(node, nodes.slice(position + 1)));
+      else if (node.type === "assign") results.push(trimAssignment(visit(node), usage));
+      else results.push(visit(node));
     }
     return dropUnreachable(results.flat());
+  }
+
+  function visitDeclaration(node, rest) {
+    const declaration = visit(node);
+    for (const [copy, value] of findCopies(declaration, rest, usage)) replacements.set(copy, value);
+    return trimDeclaration(declaration, replacements, usage);
   }
 
   return visitList(statements);
 }
 
 /** Returns the variables of a declaration that their values can replace in `rest`, the statements after it. */
-function findCopies(declaration, rest, uses) {
+function findCopies(declaration, rest, usage) {
   const copies = new Map();
   for (const [position, variable] of declaration.variables.entries()) {
-    const value = valueAt(declaration.values, position);
-    if (value && canReplace(variable, value, rest, uses)) copies.set(variable, value);
+    if (isFilledByCall(declaration.values, position)) continue;
+    const value = declaration.values[position] ?? NIL;
+    if (canReplace(variable, value, rest, usage)) copies.set(variable, value);
   }
   return copies;
 }
@@ -76,6 +84,7 @@ function canReplace(variable, value, rest, { assigned, captured }) {
   if (value.type !== "name") return isConstant(value);
 
   const original = value.variable;
+  // A function that has captured either of them may run at any time.
   if (captured.has(variable) || captured.has(original)) return false;
   if (!assigned.has(original)) return true;
 
@@ -88,15 +97,15 @@ function canReplace(variable, value, rest, { assigned, captured }) {
 function trimDeclaration(node, replacements, { read, assigned }) {
   const isNeedless = (variable) =>
     replacements.has(variable) || (!read.has(variable) && !assigned.has(variable));
-  const { targets, values } = dropPairs(node.variables, node.values, isNeedless);
-  return targets.length > 0 ? local(targets, values) : discard(values);
+  const { targets, values } = dropNeedlessPairs(node.variables, node.values, isNeedless);
+  return targets.length > 0 ? local(targets, values) : keepOnlyEffects(values);
 }
 
 /** Drops the variables that nothing reads. */
 function trimAssignment(node, { read }) {
   const isNeverRead = (target) => target.type === "name" && !read.has(target.variable);
-  const { targets, values } = dropPairs(node.targets, node.values, isNeverRead);
-  if (targets.length === 0) return discard(values);
+  const { targets, values } = dropNeedlessPairs(node.targets, node.values, isNeverRead);
+  if (targets.length === 0) return keepOnlyEffects(values);
   return assign(targets, values.length > 0 ? values : [NIL]);
 }
 
@@ -106,28 +115,24 @@ function dropUnreachable(statements) {
 }
 
 /** Evaluates values only for their effects. */
-function discard(values) {
+function keepOnlyEffects(values) {
   return values.length > 0 ? local([{ name: "_", at: values[0].at }], values) : [];
 }
 
-/**
- * Returns the value that a target gets. For `b`, that is nil in `a, b = 1`. In `a, b = f()` it is a further result of
- * the call, which has no node, so this returns undefined.
- */
-function valueAt(values, position) {
-  if (position < values.length) return values[position];
-  return values.at(-1)?.isOpen ? undefined : NIL;
+/** Whether a target gets a further result of an open call, as `b` does in `a, b = f()`. That result has no node. */
+function isFilledByCall(values, position) {
+  return position >= values.length && Boolean(values.at(-1)?.isOpen);
 }
 
 /** Returns both sides of `a, b = x, y` without the pairs whose target `isNeedless` and whose value has no effect. */
-function dropPairs(targets, values, isNeedless) {
+function dropNeedlessPairs(targets, values, isNeedless) {
   const lastNeeded = targets.findLastIndex((target) => !isNeedless(target));
 
   function canDrop(position) {
     if (position < targets.length && !isNeedless(targets[position])) return false;
-    const value = valueAt(values, position);
     // In `a, b, c = f()`, `b` must stay while `c` does, or `c` would get the second result.
-    return value ? hasNoEffect(value) : position > lastNeeded;
+    if (isFilledByCall(values, position)) return position > lastNeeded;
+    return hasNoEffect(values[position] ?? NIL);
   }
 
   const isKept = (_, position) => !canDrop(position);

@@ -6,6 +6,13 @@
 //
 // An inlined function may return a table or nil. So the variable may also be assigned nil or a new table, and be tested
 // by `if t` or `not t`. It then stays, as a flag that is true while there is a table.
+//
+// tree.mjs describes the nodes. This file recognizes two patterns among them:
+//
+// - A write sets one variable to nil or to a new table: `local t = { a = 1 }`, `t = nil`.
+// - An access uses fields whose keys are known: `t.a`, `unpack(t, 1, 3)`.
+//
+// With any other use, such as `f(t)` or `t[i]`, the table escapes, and cannot be split.
 
 import { assign, childrenOf, isGlobal, literal, local, NIL, nameOf, rewrite } from "./tree.mjs";
 
@@ -13,6 +20,7 @@ import { assign, childrenOf, isGlobal, literal, local, NIL, nameOf, rewrite } fr
 const MAX_FIELDS = 16;
 
 const isKey = (key) => Number.isSafeInteger(key) || (typeof key === "string" && /^\w+$/.test(key));
+const isNil = (node) => node.type === "literal" && node.value === null;
 
 /** @param captured the variables that functions capture. Their tables are not split. */
 export function splitTables(statements, captured) {
@@ -34,35 +42,30 @@ export function splitTables(statements, captured) {
     if (variablesByTable.has(access?.table)) {
       const variablesByKey = variablesByTable.get(access.table);
       const names = access.keys.map((key) => nameOf(variablesByKey.get(key)));
-      // `unpack(…)` is open, and stands for all its fields.
-      return node.isOpen ? names : names[0];
+      return access.isUnpack ? names : names[0];
     }
   }
   return rewrite(statements, replace);
 }
 
-/** Returns the keys of each local table that never escapes, which means that no code uses it as a whole. */
+/** Returns the keys of each local table that never escapes, in the order of their first use. */
 function findSplittableTables(statements, captured) {
-  const keysByTable = new Map();
-
-  function addKeys({ table, keys }) {
-    for (const key of keys) keysByTable.get(table)?.add(key);
-  }
+  const writes = [];
+  const writesAndAccesses = [];
+  const escaped = new Set(captured);
 
   function visit(node) {
     const write = asTableWrite(node);
     const access = asFieldAccess(node);
 
     if (write) {
-      const isCandidate = write.isDeclaration && !captured.has(write.table);
-      if (isCandidate) keysByTable.set(write.table, new Set());
-      addKeys(write);
+      writes.push(write);
+      writesAndAccesses.push(write);
       visitAll(node.values);
     } else if (access) {
-      addKeys(access);
+      writesAndAccesses.push(access);
     } else if (node.type === "name") {
-      // With any other use of its name, a table escapes.
-      keysByTable.delete(node.variable);
+      escaped.add(node.variable);
     } else {
       visitAll(childrenWithoutFlagTest(node));
     }
@@ -73,6 +76,14 @@ function findSplittableTables(statements, captured) {
   }
 
   visitAll(statements);
+
+  const splittable = writes.filter(
+    ({ table, isDeclaration }) => isDeclaration && !escaped.has(table),
+  );
+  const keysByTable = new Map(splittable.map(({ table }) => [table, new Set()]));
+  for (const { table, keys } of writesAndAccesses) {
+    for (const key of keys) keysByTable.get(table)?.add(key);
+  }
   return keysByTable;
 }
 
@@ -84,9 +95,15 @@ function childrenWithoutFlagTest(node) {
 }
 
 /**
- * Describes a statement that sets one variable to nil or to a new table. Returns undefined for any other node.
- * For `local t = { a = 1 }`, that is `{ table: t, isDeclaration: true, flag: true, keys: ["a"], fieldValues: [1] }`.
+ * @typedef {object} TableWrite Such as `local t = { a = 1 }`.
+ * @property {object} table The variable `t`.
+ * @property {boolean} isDeclaration Whether the statement begins with `local`.
+ * @property {boolean} isTable False if it sets `t` to nil.
+ * @property {(string | number)[]} keys Here `["a"]`.
+ * @property {object[]} fieldValues The node of each key's value.
  */
+
+/** @returns {TableWrite | undefined} */
 function asTableWrite({ type, variables, targets, values }) {
   if (type !== "local" && type !== "assign") return;
   const isDeclaration = type === "local";
@@ -94,18 +111,19 @@ function asTableWrite({ type, variables, targets, values }) {
   if (!table || others.length > 0 || values.length > 1) return;
 
   const [value = NIL] = values;
-  if (value.value === null) return { table, isDeclaration, flag: NIL, keys: [], fieldValues: [] };
+  if (isNil(value)) return { table, isDeclaration, isTable: false, keys: [], fieldValues: [] };
 
   const keys = keysOf(value);
   if (!keys) return;
   const fieldValues = value.values.map((item) => (item.type === "field" ? item.right : item));
-  return { table, isDeclaration, flag: literal(true), keys, fieldValues };
+  return { table, isDeclaration, isTable: true, keys, fieldValues };
 }
 
 /** Sets the flag and all fields. Those that the constructor lacks come last, so that Lua sets them to nil. */
-function splitWrite({ table, isDeclaration, flag, keys, fieldValues }, variablesByKey) {
+function splitWrite({ table, isDeclaration, isTable, keys, fieldValues }, variablesByKey) {
   const orderedKeys = [...new Set([...keys, ...variablesByKey.keys()])];
   const variables = [table, ...orderedKeys.map((key) => variablesByKey.get(key))];
+  const flag = isTable ? literal(true) : NIL;
   const values = [flag, ...fieldValues];
   return isDeclaration ? local(variables, values) : assign(variables.map(nameOf), values);
 }
@@ -113,20 +131,24 @@ function splitWrite({ table, isDeclaration, flag, keys, fieldValues }, variables
 /** Returns the table and the keys of `t.name`, `t[1]` or `unpack(t, 1, 3)`, and undefined for any other node. */
 function asFieldAccess(node) {
   if (node.type === "index" && node.base.variable && isKey(node.key.value)) {
-    return { table: node.base.variable, keys: [node.key.value] };
+    return { table: node.base.variable, keys: [node.key.value], isUnpack: false };
   }
 
+  // Only an open call gives all its results. One in parentheses, or in the middle of a list, gives only the first.
   const isUnpack = node.isOpen && !node.method && isGlobal(node.base, "unpack");
   if (!isUnpack || node.values.length !== 3) return;
   const [{ variable: table }, { value: first }, { value: last }] = node.values;
   const isShortRange = first === 1 && Number.isInteger(last) && last > 0 && last <= MAX_FIELDS;
   if (!table || !isShortRange) return;
-  return { table, keys: Array.from({ length: last }, (_, offset) => offset + 1) };
+  return { table, keys: Array.from({ length: last }, (_, offset) => offset + 1), isUnpack: true };
 }
 
 /** Returns the keys of a table's constructor, if they are all known and different. */
 export function keysOf({ type, values }) {
-  if (type !== "table" || values.at(-1)?.isOpen) return;
+  if (type !== "table") return;
+  // `{ f() }` has as many elements as the call has results.
+  const hasUnknownLength = values.at(-1)?.isOpen;
+  if (hasUnknownLength) return;
 
   const keys = [];
   let nextPosition = 1;

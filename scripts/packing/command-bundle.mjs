@@ -1,4 +1,5 @@
 // Rolldown plugins for the bundles of packages/server, which is the working directory. tsdown-config.mjs uses them.
+// They change the code as text, so each depends on a spelling in the sources or in the output of Rolldown.
 
 import { readdirSync, readFileSync } from "node:fs";
 import { posix, relative, resolve, sep } from "node:path";
@@ -36,20 +37,22 @@ export const keepModuleUrls = {
  * Replaces the imports of Node's modules by `getBuiltinModule()`, so that the command starts faster. An import would
  * also load the lazy members of a module, such as Web Crypto. An import that the pattern misses stays, and still works.
  */
-export const getBuiltins = {
+export const builtinsWithoutImport = {
   name: "get-builtins",
   renderChunk(code) {
-    return code.replace(BUILTIN_IMPORT, (...match) => {
-      const { defaultName, namedImports, specifier } = match.at(-1);
-      const destructuring = namedImports?.replaceAll(" as ", ": ").trim();
-
-      return [defaultName, destructuring]
-        .filter((target) => target !== undefined)
-        .map((target) => `const ${target} = globalThis.process.getBuiltinModule(${specifier});`)
-        .join(" ");
-    });
+    // The last argument of a replacer has the named groups of the match.
+    return code.replace(BUILTIN_IMPORT, (...match) => toBuiltinLookup(match.at(-1)));
   },
 };
+
+/** `import fs, { open as open$1 } from …` becomes `const fs = …; const { open: open$1 } = …;`. */
+function toBuiltinLookup({ defaultName, namedImports, specifier }) {
+  const destructuring = namedImports?.replaceAll(" as ", ": ").trim();
+  return [defaultName, destructuring]
+    .filter((target) => target !== undefined)
+    .map((target) => `const ${target} = globalThis.process.getBuiltinModule(${specifier});`)
+    .join(" ");
+}
 
 /** The builds of the command and of the embedded service run at the same time, and share this promise. */
 let bundledDashboard;

@@ -27,11 +27,17 @@ export function writePackedDocs(directory, environment) {
   if (directory === LIBRARY && existsSync(join(root, "docs"))) copyDocs();
 }
 
-/** A workflow of another repository may pack a clone, so the package must name the workflow's repository too. */
+/**
+ * Returns undefined unless this is a release: a GitHub workflow of the repository that the package names. If another
+ * repository's workflow packs a clone, links to that repository would lead nowhere.
+ */
 function findReleaseUrl(directory, environment) {
-  const { repository } = JSON.parse(read(`${directory}/package.json`));
-  const isSameRepository = JSON.stringify(repository ?? "").includes(environment.GITHUB_REPOSITORY);
-  return isSameRepository ? repositoryUrl(environment) : undefined;
+  const url = repositoryUrl(environment);
+  if (url === undefined) return undefined;
+
+  // The field is a string, or an object with a URL.
+  const { repository = "" } = JSON.parse(read(`${directory}/package.json`));
+  return JSON.stringify(repository).includes(environment.GITHUB_REPOSITORY) ? url : undefined;
 }
 
 /** In a GitHub workflow, returns the base URL of the files in its repository. */
@@ -53,8 +59,9 @@ function copyDocs() {
 
 /** Returns the relative link from `page` to the copy of `target`, or undefined if that is not copied. */
 function linkToCopy(page, target) {
-  const isFolderPageOrPicture = /^[^.]*(\.(md|svg|png))?$/.test(target);
-  if (!isUserDocs(target) || !isFolderPageOrPicture) return undefined;
+  // A path without an extension is a folder.
+  const isCopiedType = /^[^.]*(\.(md|svg|png))?$/.test(target);
+  if (!isUserDocs(target) || !isCopiedType) return undefined;
   return posix.relative(posix.dirname(page), `${COPY_ROOT}/${target}`);
 }
 

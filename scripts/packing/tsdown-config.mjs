@@ -1,10 +1,22 @@
 // Settings of tsdown for the package in the working directory. Its entry points are those of its package.json.
 // A library is built as ESM and as CommonJS. The server, the only package with a command, has three builds instead.
+//
+//   build          based on   bundles
+//   library        common     workspaces among the devDependencies, and in the core library the hash package
+//   commonJs       library    the same
+//   service        common     the same
+//   serviceTypes   common     the declarations of the same
+//   command        service    also the dependencies that every start loads
 
 import { readFileSync } from "node:fs";
 import { isAbsolute } from "node:path";
 import license from "rollup-plugin-license";
-import { getBuiltins, inlineDashboard, keepModuleUrls, shipScenarios } from "./command-bundle.mjs";
+import {
+  builtinsWithoutImport,
+  inlineDashboard,
+  keepModuleUrls,
+  shipScenarios,
+} from "./command-bundle.mjs";
 
 const manifest = JSON.parse(readFileSync("package.json", "utf8"));
 const isCoreLibrary = manifest.name === "tidegate";
@@ -64,7 +76,7 @@ const commonJs = {
   ...library,
   format: "cjs",
   outDir: "dist/cjs",
-  // Its only use is createRequire(), which also accepts a path.
+  // CommonJS has no `import.meta`. The sources only pass this URL to createRequire(), which also accepts a path.
   define: { "import.meta.url": "__filename" },
 };
 
@@ -114,7 +126,7 @@ const command = {
   ],
   deps: { neverBundle: isLoadedLater, alwaysBundle: (id) => !isLoadedLater(id), onlyBundle: false },
   inputOptions: { resolve: { conditionNames: ["@tidegate/source", "node", "default"] } },
-  plugins: [keepModuleUrls, inlineDashboard, getBuiltins, listLicences, shipScenarios],
+  plugins: [keepModuleUrls, inlineDashboard, builtinsWithoutImport, listLicences, shipScenarios],
   outputOptions: {
     chunkFileNames: "cli/chunks/[name]-[hash].js",
     comments: false,

@@ -1,11 +1,12 @@
 // A mutex between processes: a file with the id of its owner. It makes installs in two terminals take turns.
 
-import { mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdirSync, rmSync, writeFileSync } from "node:fs";
 import { dirname } from "node:path";
+import { readIfPresent } from "./read-if-present.mjs";
 
 const POLL_MS = 200;
 
-/** Blocks until this process has created `file`. The caller deletes it to release the mutex. */
+/** Blocks until this process has created `file`. Returns a function that releases the mutex. */
 export function acquireMutex(file) {
   mkdirSync(dirname(file), { recursive: true });
   let hasWaited = false;
@@ -26,6 +27,7 @@ export function acquireMutex(file) {
     }
     sleep(POLL_MS);
   }
+  return () => rmSync(file);
 }
 
 function tryCreate(file) {
@@ -51,15 +53,7 @@ function isRunning(pid) {
   }
 }
 
+/** Blocks the thread, by waiting for a signal that never comes. */
 function sleep(ms) {
   Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, ms);
-}
-
-export function readIfPresent(file) {
-  try {
-    return readFileSync(file, "utf8");
-  } catch (error) {
-    if (error.code === "ENOENT") return undefined;
-    throw error;
-  }
 }

@@ -3,13 +3,20 @@
 //
 // It is not `npm ci`, because that first empties node_modules: a service may be running on it, and node_modules/.cache
 // holds the programs that the tests have downloaded.
+//
+// The file STAMP tells the state of node_modules:
+//
+//   absent             nothing is installed, or npm has failed and undone its changes: install
+//   "unfinished"       an install was killed: remove the packages, and install
+//   "SCOPE LOCK_HASH"  install only if the lock file has changed, or a wider scope is needed
 
 import { spawnSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import { existsSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { basename, join } from "node:path";
 import { fileURLToPath } from "node:url";
-import { acquireMutex, readIfPresent } from "./mutex.mjs";
+import { acquireMutex } from "./mutex.mjs";
+import { readIfPresent } from "./read-if-present.mjs";
 
 /** The directory of the repository. */
 export const root = fileURLToPath(new URL("../..", import.meta.url));
@@ -42,12 +49,12 @@ export function ensurePackages() {
 }
 
 /** Like ensurePackages(), without the tools that only tests and builds need. */
-export function ensureService() {
+export function ensureServicePackages() {
   ensure("service");
 }
 
 /** Installs the packages of a folder that has its own lock file, such as the site. Ends the process on failure. */
-export function installApart(directory) {
+export function installFolderPackages(directory) {
   const { status } = runNpm([...INSTALL, ...SCOPES.all], directory);
   if (status !== 0) process.exit(1);
 }
@@ -55,10 +62,10 @@ export function installApart(directory) {
 function ensure(scope) {
   if (isInstalled(scope)) return;
 
-  acquireMutex(MUTEX);
+  const release = acquireMutex(MUTEX);
   // Another terminal may have installed the packages meanwhile.
   const hasSucceeded = isInstalled(scope) || install(scope);
-  rmSync(MUTEX);
+  release();
   if (!hasSucceeded) process.exit(1);
 }
 
@@ -73,6 +80,7 @@ function stampOf(scope) {
 
 function install(wanted) {
   // npm removes the packages that it omits, so a clone that has the tools must ask for them again.
+  // Biome stands for all of them.
   const hasTools = existsSync(join(MODULES, "@biomejs/biome"));
   const scope = hasTools ? "all" : wanted;
   if (readIfPresent(STAMP) === UNFINISHED) removePackages();

@@ -1,4 +1,9 @@
 // Runs a step, such as Vitest or the type checker, on the pinned Node, and leaves no process of it behind.
+//
+// A step ends in two stages:
+// 1. Its main process exits, by itself or through `stop`. That passes on a signal, or sends SIGTERM after the timeout,
+//    and follows with SIGKILL.
+// 2. `endLeftovers` ends the rest of its process group, such as servers: first with SIGTERM, then with SIGKILL.
 
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -20,8 +25,8 @@ const POLL_MS = 50;
  * Runs Node in the repository, and resolves with its exit code. After a signal, or if npm is killed, it ends this
  * process too.
  * @param timeoutMs ends a step that hangs, with the code 1.
- * @param isLauncher whether the step is a script that runs steps of its own with this function. Such a script kills its
- * steps itself, and may then need a minute to remove their temporary files. So it is not killed after a signal.
+ * @param isLauncher spares the step the SIGKILL of `stop`. Set it for a script that calls runNode() itself, and needs
+ * time to clean up after its own steps.
  */
 export async function runNode(args, env, { timeoutMs, isLauncher = false } = {}) {
   // In a process group of its own, the step can be ended together with all servers that it has started.
@@ -41,7 +46,7 @@ export async function runNode(args, env, { timeoutMs, isLauncher = false } = {})
   const timeout = startTimeout(timeoutMs, stop);
 
   const [code] = await once(child, "exit");
-  await endGroup(child);
+  await endLeftovers(child);
   clearTimeout(timeout);
 
   const signal = interruptions.close();
@@ -82,7 +87,7 @@ function startTimeout(timeoutMs, stop) {
 }
 
 /** Ends the processes that a step has left. They get a moment to stop their servers, which may be in other groups. */
-async function endGroup(child) {
+async function endLeftovers(child) {
   const deadline = performance.now() + GRACE_MS;
   let hasProcesses = signalGroup(child, "SIGTERM");
   while (hasProcesses && performance.now() < deadline) {

@@ -1,5 +1,8 @@
 // Schemas of maps and lists. They report all their problems. A key without a value, such as `overrides:` with only
 // comments below it, is an empty map or list. A section is a map with known keys, and its entries are their schemas.
+//
+// Each schema has two halves, which `withRun` joins. Its `shape` is valibot's, and only provides the JSON Schema. The
+// function after it does the checking, since valibot's own would stop at the first unknown key.
 
 import { unknownKey } from "tidegate/internal/options";
 import * as v from "valibot";
@@ -29,9 +32,11 @@ export type Section<E extends Entries> = Schema<SectionOf<E>> & { readonly entri
  */
 export function section<E extends Entries>(entries: E, example: string): Section<E> {
   const known = Object.keys(entries);
-  return withRun<Section<E>>(v.strictObject(entries), (input, report) => {
+  const shape = v.strictObject(entries);
+  return withRun<Section<E>>(shape, (input, report) => {
     const given = readMap(input, example, report);
     if (given === undefined) return undefined;
+
     for (const key of Object.keys(given)) {
       if (!known.includes(key)) report({ ...unknownKey([key], known, "key"), atKey: true });
     }
@@ -57,11 +62,11 @@ function readOptional(entry: Schema, key: string, input: unknown, report: Report
   return defaultValue === undefined ? undefined : parse(entry, defaultValue).value;
 }
 
-/** An entry that is absent or invalid gives undefined, unless its schema has a stand-in for invalid values. */
+/** An entry that is absent or invalid gives undefined, unless its schema returns a placeholder with its problems. */
 function readRequired(entry: Schema, key: string, input: unknown, report: ReportProblem): unknown {
   if (input !== undefined) return parsePart(entry, input, report, [key]);
 
-  // The schema's complaint about `undefined` describes the values that it expects.
+  // The message should say what to write. Only the schema knows that, and says it when it rejects `undefined`.
   const { value, problems } = parse(entry, undefined);
   const expected = problems[0]?.expected ?? "a value";
   report({ path: [key], wrong: `is missing: write ${expected}`, atKey: true });
@@ -74,17 +79,18 @@ export function variant<S extends Schema & { readonly entries: Entries }>(
   sections: Readonly<Record<string, S>>,
   example: string,
 ): Schema<OutputOf<S>> {
-  const all = Object.values(sections);
+  const choices = Object.values(sections);
   const byName = new Map<unknown, Schema>(Object.entries(sections));
 
   // If no section is chosen, this one reports the wrong name, and the keys that none of the sections has.
-  const allKeys = all.flatMap(({ entries }) => Object.keys(entries));
+  const allKeys = choices.flatMap(({ entries }) => Object.keys(entries));
   const anyEntries = Object.fromEntries(allKeys.map((name) => [name, optional(v.unknown())]));
-  const fallback = section({ ...anyEntries, [key]: word(Object.keys(sections)) }, example);
+  const unknownVariant = section({ ...anyEntries, [key]: word(Object.keys(sections)) }, example);
 
-  return withRun(v.variant(key, all as never), (input, report) => {
+  const shape = v.variant(key, choices as never);
+  return withRun(shape, (input, report) => {
     const name = (input as Record<string, unknown> | null | undefined)?.[key];
-    return parsePart<unknown>(byName.get(name) ?? fallback, input, report) as never;
+    return parsePart<unknown>(byName.get(name) ?? unknownVariant, input, report) as never;
   });
 }
 
@@ -132,7 +138,8 @@ export function list<T>(
   if (min > 0) keywords.minItems = min;
   if (Number.isFinite(max)) keywords.maxItems = max;
 
-  return withRun(v.pipe(v.array(item), v.metadata(keywords)), (input, report) => {
+  const shape = v.pipe(v.array(item), v.metadata(keywords));
+  return withRun(shape, (input, report) => {
     const items = input === null ? [] : input;
     if (!Array.isArray(items) || items.length < min || items.length > max) {
       const got = Array.isArray(items) ? `${items.length} of them` : describeKind(input);
@@ -148,7 +155,8 @@ export function list<T>(
 /** One value, or a list. The result is always a list. */
 export function oneOrMany<T>(item: Schema<T>, { mayBeEmpty = false } = {}): Schema<readonly T[]> {
   const many = list(item, "one value, or a list of at least one", { min: mayBeEmpty ? 0 : 1 });
-  return withRun(v.union([item, many]), (input, report) => {
+  const shape = v.union([item, many]);
+  return withRun(shape, (input, report) => {
     if (Array.isArray(input)) return parsePart(many, input, report);
     const parsed = parsePart(item, input, report);
     return parsed === undefined ? undefined : [parsed];
@@ -161,7 +169,8 @@ export function either<A, B>(
   first: Schema<A>,
   second: Schema<B>,
 ): Schema<A | B> {
-  return withRun(v.union([first, second]), (input, report) =>
+  const shape = v.union([first, second]);
+  return withRun(shape, (input, report) =>
     parsePart<A | B>(isFirst(input) ? first : second, input, report),
   );
 }

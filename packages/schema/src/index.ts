@@ -24,6 +24,7 @@ export {
   attempt,
   below,
   convert,
+  createWrongPathTest,
   type OutputOf,
   type Path,
   parse,
@@ -33,7 +34,6 @@ export {
   type Schema,
   type SchemaProblem,
   withRun,
-  wrongPaths,
 } from "./parse.ts";
 export {
   override,
@@ -51,7 +51,7 @@ export {
   describeKind,
   duration,
   flag,
-  GROUPED,
+  GROUPED_DIGITS,
   type Keywords,
   secret,
   size,

@@ -1,4 +1,5 @@
 // The schema of a list of limits. It follows from the library's table of algorithms.
+// The library checks each option. `checked` and its variants in values.ts turn such a check into a schema.
 
 import type { Limit } from "tidegate";
 import {
@@ -15,6 +16,9 @@ import { type Check, checked, checkedText, withUnit, word } from "./values.ts";
 /** A valid limit, for messages. */
 export const LIMIT_EXAMPLE = "{ algorithm: token-bucket, capacity: 100, refill: 10/s }";
 const EXPECTED = `a list of 1 to ${MAX_LIMITS} limits such as [${LIMIT_EXAMPLE}]`;
+
+/** Matches "10/s" and "10 per second". JSON Schema has no flag to ignore the case. */
+const RATE_PATTERN = "\\d.*(/|[Pp][Ee][Rr])";
 
 /** Wraps a check of the library, so that a valid value stays as it is written: "1m" does not become 60,000. */
 export function asWritten<T>(read: Check<unknown>): Check<T> {
@@ -33,7 +37,7 @@ function buildOptionSchema({ kind, read, choices, min, max, example }: Algorithm
     case "duration":
       return withUnit(check, { examples });
     case "rate":
-      return checked(check, { type: "string", pattern: "\\d.*(/|[Pp][Ee][Rr])", examples });
+      return checked(check, { type: "string", pattern: RATE_PATTERN, examples });
     case "text":
       return checkedText(check, { enum: choices, examples });
     case "flag":
@@ -58,7 +62,7 @@ const sections = Object.entries(ALGORITHMS).map(([name, { options }]) => [
   buildAlgorithmSection(name, options),
 ]);
 
-/** One limit as it is written. The result is a list, because a burst becomes two token buckets. */
+/** One limit as it is written. The result is a list, because the library turns a limit with a burst into two. */
 export const limit: Schema<readonly Limit[]> = convert(
   variant("algorithm", Object.fromEntries(sections), LIMIT_EXAMPLE),
   (value, report) => attempt(() => validateLimit(value), report),

@@ -1,6 +1,10 @@
 // Runs a schema, and returns all its problems as data. Schemas are those of valibot, so that their types and their JSON
 // Schema follow from them. But valibot's own checks stop at the first unknown key, skip keys such as "constructor", and
 // return nothing if anything is invalid. So `withRun` replaces them, and passes our problems inside valibot's issues.
+//
+// A value with problems may still be partly usable. In `{ port: "x", host: "a" }`, an optional `port` is reported and
+// gets its default. Checks across the whole value then still run, so that the user sees all mistakes at once. They stay
+// silent about `port`, since a further problem there would only be a consequence of the first.
 
 import { TidegateError } from "tidegate";
 import { type FieldProblem, redactText, show } from "tidegate/internal/options";
@@ -21,12 +25,15 @@ export type SchemaProblem = FieldProblem & {
   readonly atKey?: boolean;
   /** The path of an earlier value that this one repeats. */
   readonly repeats?: Path;
-  /** Set for a duration that is a number. Code may write milliseconds so; the parsed value has them. */
+  /** Set for a duration without a unit, such as 500. Only files forbid that, so it is parsed as milliseconds. */
   readonly isValidInCode?: boolean;
 };
 
 /** Receives a problem. */
 export type ReportProblem = (problem: SchemaProblem) => void;
+
+/** Whether the value at a path is invalid, or is inside an invalid one, or contains one. */
+type WrongPathTest = (path: Path) => boolean;
 
 /** The result of `parse`. */
 export interface Parsed<T> {
@@ -61,8 +68,8 @@ export function below(path: Path, problem: SchemaProblem): SchemaProblem {
   return problem.repeats ? { ...moved, repeats: [...path, ...problem.repeats] } : moved;
 }
 
-/** Returns a test of whether the value at a path is invalid, or is inside an invalid one, or contains one. */
-export function wrongPaths(problems: readonly SchemaProblem[]): (path: Path) => boolean {
+/** With a problem at `a.b`, the paths `a`, `a.b` and `a.b.c` are wrong, but `a.x` is not. */
+export function createWrongPathTest(problems: readonly SchemaProblem[]): WrongPathTest {
   // An unknown key and a duration without a unit leave the parsed value usable.
   const paths = problems
     .filter(({ unknown, isValidInCode }) => !unknown && !isValidInCode)
@@ -109,6 +116,7 @@ export function withRun<S extends Schema>(
     const value = run(dataset.value, (problem) => issues.push({ kind: "schema", problem }));
     return { typed: value !== undefined, value, issues: issues.length > 0 ? issues : undefined };
   };
+  // Valibot has no public way to replace that method. This helper is how it completes each of its own schemas.
   return v._standardSchema<S>({ ...shape, "~run": runOn } as never);
 }
 
@@ -131,18 +139,14 @@ export function parsePart<T>(
  */
 export function convert<S extends Schema, T>(
   schema: S,
-  change: (
-    value: OutputOf<S>,
-    report: ReportProblem,
-    isWrong: (path: Path) => boolean,
-  ) => T | undefined,
+  change: (value: OutputOf<S>, report: ReportProblem, isWrong: WrongPathTest) => T | undefined,
 ): Schema<T> {
   return withRun(schema, (input, report) => {
     const { value, problems } = parse(schema, input);
     for (const problem of problems) report(problem);
     if (value === undefined) return undefined;
 
-    const isWrong = wrongPaths(problems);
+    const isWrong = createWrongPathTest(problems);
     const reportIfNew: ReportProblem = (problem) => {
       if (!isWrong(problem.path)) report(problem);
     };
@@ -153,7 +157,7 @@ export function convert<S extends Schema, T>(
 /** Adds a check across the parts of a value. Like `convert`, it also runs if only some of them are valid. */
 export function refine<S extends Schema>(
   schema: S,
-  check: (value: OutputOf<S>, report: ReportProblem, isWrong: (path: Path) => boolean) => void,
+  check: (value: OutputOf<S>, report: ReportProblem, isWrong: WrongPathTest) => void,
 ): S {
   return convert(schema, (value, report, isWrong) => {
     check(value, report, isWrong);

@@ -30,10 +30,15 @@ function validateUntil(field: string, until: unknown): string {
   throw optionError(field, 'a time with its offset, such as "2027-01-31T12:00:00Z"', until);
 }
 
+/** The library checks only whole overrides. So this completes a single field to the simplest one, a block. */
+function validateField(field: { key: string } | { until: string }) {
+  return validateOverride([], { key: "*", blocked: true, ...field });
+}
+
 function isValidUntil(until: string): boolean {
   const problems: SchemaProblem[] = [];
   attempt(
-    () => validateOverride([], { key: "*", blocked: true, until }),
+    () => validateField({ until }),
     (problem) => problems.push(problem),
   );
   return problems.length === 0;
@@ -42,7 +47,7 @@ function isValidUntil(until: string): boolean {
 export const overrideEntries = {
   key: described(
     checkedText(
-      asWritten<string>((_, key) => validateOverride([], { key: key as string, blocked: true })),
+      asWritten<string>((_, key) => validateField({ key: key as string })),
       { minLength: 1, maxLength: MAX_KEY_LENGTH },
     ),
     'a key, a pattern such as `"user:vip-*"`, or an IP range such as `10.0.0.0/8`',
@@ -58,6 +63,7 @@ export const overrideEntries = {
   only: optional(flag, { description: "`true`: the other limits of the policy do not apply" }),
   unlimited: optional(flag, { description: "`true`: always allowed, and not counted" }),
   blocked: optional(flag, { description: "`true`: always denied" }),
+  // An unquoted number must stay a number here, so that the message does not show it as a string.
   until: optional(checkedText(validateUntil, { asWritten: false }), {
     description:
       "when the override ends, such as `2027-01-31T12:00:00Z` or `2027-01-31T13:00:00+01:00`",

@@ -1,6 +1,9 @@
 // Lets the library check policies, so that its rules exist only once. It is made for code, so it checks only whole
 // policies and throws at the first problem. The reader of a file wants all problems, each at its line. So these
 // functions give the library one piece at a time, inside an otherwise valid policy.
+//
+// The library has three levels of checks: `createPolicy` for the options, `compileWithoutNode` also for the plans and
+// overrides, and `compilePolicy` also for the region and the coordination of a node.
 
 import { fixedWindow, type PolicyOptions } from "tidegate";
 import {
@@ -39,6 +42,7 @@ export function checkLimitsAndOverrides(
   // Many overrides differ only in their key. One of them is enough to show that their effect is valid.
   const validEffects = new Set<string>();
   for (const [index, override] of overrides.entries()) {
+    // The text is empty for an override without limits or a plan, which cannot conflict with the policy.
     const effect = effectText(override);
     if (!effect || validEffects.has(effect)) continue;
 
@@ -69,16 +73,19 @@ export function checkPolicy(
   node: Parameters<typeof compilePolicy>[2],
   report: ReportProblem,
 ): CompiledPolicy | undefined {
-  return attempt(
+  const problems: SchemaProblem[] = [];
+  const compiled = attempt(
     () => compilePolicy(name, options, node),
-    (problem) => {
-      report(problem);
-
-      // The wrong option may hide others, so check the rest without it.
-      const rest = withoutOptionAt(problem.path, options);
-      if (rest !== undefined) checkPolicy(name, rest, node, report);
-    },
+    (problem) => problems.push(problem),
   );
+  const [problem] = problems;
+  if (problem === undefined) return compiled;
+  report(problem);
+
+  // The wrong option may hide others, so check the rest without it.
+  const rest = withoutOptionAt(problem.path, options);
+  if (rest !== undefined) checkPolicy(name, rest, node, report);
+  return undefined;
 }
 
 /** Returns undefined if the option cannot be left out, because it is required or already absent. */

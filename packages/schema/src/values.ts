@@ -16,11 +16,16 @@ import { attempt, parsePart, type Schema, withRun } from "./parse.ts";
 /** Returns the valid value, or throws a TidegateError with a `problem`. */
 export type Check<T> = (field: string, value: unknown) => T;
 
-/**
- * Keywords of JSON Schema, such as `{ type: "string", minLength: 1 }`. They only describe a check, with two
- * exceptions: a numeric `type` permits grouped digits, and our own `asWritten: true` keeps the spelling of a number.
- */
-export type Keywords = Readonly<Record<string, unknown>>;
+/** Keywords of JSON Schema that describe a check, such as `{ type: "string", minLength: 1 }`. */
+export type Keywords = ReadingKeywords & Readonly<Record<string, unknown>>;
+
+/** These two also decide how a value is read before its check. */
+interface ReadingKeywords {
+  /** With "integer" or "number", digits may be grouped: 1_000. */
+  readonly type?: string | readonly string[];
+  /** Our own keyword. If true, an unquoted number or boolean is read as its spelling: 0123 is "0123". */
+  readonly asWritten?: boolean;
+}
 
 /** A number or a boolean of a YAML file, with its spelling. As a key or a name, 0123 must not become "123". */
 export class Unquoted {
@@ -32,6 +37,9 @@ export class Unquoted {
     this.source = source;
   }
 }
+
+const parsedValueOf = (input: unknown) => (input instanceof Unquoted ? input.value : input);
+const spellingOf = (input: unknown) => (input instanceof Unquoted ? input.source : input);
 
 /** Names a value without showing its content, such as "a map". */
 export function describeKind(input: unknown): string {
@@ -58,16 +66,16 @@ export function checked<T>(check: Check<T>, keywords: Keywords): Schema<T> {
 }
 
 /** Turns the spelling in a YAML file into the value that code would pass. */
-function readScalar(input: unknown, { type, asWritten }: Keywords): unknown {
+function readScalar(input: unknown, { type, asWritten }: ReadingKeywords): unknown {
   if (input instanceof Unquoted) return asWritten ? input.source : input.value;
 
   const expectsNumber = type === "integer" || type === "number";
-  const isGrouped = expectsNumber && typeof input === "string" && GROUPED.test(input);
+  const isGrouped = expectsNumber && typeof input === "string" && GROUPED_DIGITS.test(input);
   return isGrouped ? Number(input.replaceAll("_", "")) : input;
 }
 
 /** A whole number in groups of three digits. */
-export const GROUPED = /^[1-9]\d{0,2}(_\d{3})+$/;
+export const GROUPED_DIGITS = /^[1-9]\d{0,2}(_\d{3})+$/;
 
 /** Like `checked`, for a string that needs no quotes in YAML, even if it looks like a number. */
 export function checkedText<T>(check: Check<T>, keywords: Keywords = {}): Schema<T> {
@@ -118,7 +126,7 @@ export function withUnit<T>(check: Check<T>, keywords?: Keywords): Schema<T> {
   return withRun(schema, (input, report) => {
     const value = parsePart(schema, input, report);
     // Zero is the same in every unit.
-    const isZero = (input instanceof Unquoted ? input.value : input) === 0;
+    const isZero = parsedValueOf(input) === 0;
     const lacksUnit = value !== undefined && typeof input !== "string" && !isZero;
     if (lacksUnit) report({ path: [], expected, got: describeKind(input), isValidInCode: true });
     return value;
@@ -162,7 +170,7 @@ export function secret<T>(schema: Schema<T>, remedy = "write the value itself"):
       return undefined;
     }
 
-    const written = input instanceof Unquoted ? input.source : input;
+    const written = spellingOf(input);
     const got = typeof written === "string" ? `${written.length} characters` : describeKind(input);
     return parsePart(schema, input, (problem) => report({ ...problem, got }));
   });

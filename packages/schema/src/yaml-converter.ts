@@ -1,5 +1,6 @@
 // Converts a YAML tree to plain data. With aliases, a small file can stand for a huge or endless tree. So each key and
 // value is paid for from a budget, as if every alias were written out.
+// Once the budget is exceeded, every step returns an empty value without descending, and the result is discarded.
 //
 // Some maps are lenient: they may inherit the entries of other maps, their bases, by a merge key (`<<: *defaults`).
 
@@ -74,7 +75,7 @@ class YamlConverter {
   readonly #source: YamlSource;
   readonly #tree: YamlTree;
   readonly #options: ConversionOptions;
-  /** The data of each anchor and its cost, by the node, its depth and its leniency. */
+  /** The data of each anchor and its cost, by `#cacheKeyOf`. */
   readonly #anchored = new Map<string, { readonly data: unknown; readonly cost: number }>();
   readonly #mergedEntries = new Map<NodeId, YamlEntries>();
   readonly #budget: Budget;
@@ -98,8 +99,8 @@ class YamlConverter {
   #convert(node: NodeId, path: Path): unknown {
     if (!this.#tree.hasAnchor(node)) return this.#build(node, path);
 
-    const id = `${node} ${path.length} ${this.#options.isLenient?.(path)}`;
-    const known = this.#anchored.get(id);
+    const cacheKey = this.#cacheKeyOf(node, path);
+    const known = this.#anchored.get(cacheKey);
     if (known !== undefined) {
       this.#budget.pay(known.cost, node, path);
       return this.#budget.isExceeded ? null : known.data;
@@ -107,8 +108,13 @@ class YamlConverter {
 
     const spentBefore = this.#budget.spent;
     const data = this.#build(node, path);
-    this.#anchored.set(id, { data, cost: this.#budget.spent - spentBefore });
+    this.#anchored.set(cacheKey, { data, cost: this.#budget.spent - spentBefore });
     return data;
+  }
+
+  /** The same anchor may be too deep in one place and not in another, and a lenient place reads it differently. */
+  #cacheKeyOf(node: NodeId, path: Path): string {
+    return `${node} ${path.length} ${this.#options.isLenient?.(path)}`;
   }
 
   #build(node: NodeId, path: Path): unknown {
@@ -190,7 +196,10 @@ class YamlConverter {
     return inherited;
   }
 
-  /** Returns the entries of a base. It is converted like any map, which pays for it and resolves its own merge key. */
+  /**
+   * Returns the entries of a base, including those that it inherits itself. Converting it like any map records them in
+   * `#mergedEntries`, and pays for them. Its data is not needed: the inheriting map converts the entries that it keeps.
+   */
   #resolveBase(base: NodeId, path: Path): YamlEntries {
     this.#convert(base, [...path, MERGE_KEY]);
     return this.#mergedEntries.get(base) ?? new Map();

@@ -28,19 +28,24 @@ export class YamlFile {
   readonly problems: FileProblem[];
   readonly #source: YamlSource;
   readonly #tree: YamlTree | undefined;
-  /** A cache for findPosition(). It starts with the maps that may have inherited entries, which the tree lacks. */
+  /** The entries of the maps that may inherit some by a merge key. The tree has only the written ones. */
+  readonly #mergedEntries: ReadonlyMap<NodeId, YamlEntries> = new Map();
+  /** A cache for findPosition(). */
   readonly #entriesByNode = new Map<NodeId, YamlEntries>();
 
   /** @param name of the file, for its positions. */
   constructor(name: string, bytes: Uint8Array, options: YamlOptions) {
     this.#source = decode(name, bytes, options);
+    // The steps below report their problems to the source, which adds them to this array.
     this.problems = this.#source.problems;
-    this.#tree = this.problems.length === 0 ? parseTree(this.#source, options) : undefined;
+
+    const isDecoded = this.#source.problems.length === 0;
+    this.#tree = isDecoded ? parseTree(this.#source, options) : undefined;
     if (this.#tree === undefined) return;
 
     const { data, mergedEntries } = convertTree(this.#source, this.#tree, options);
     this.data = data;
-    this.#entriesByNode = new Map(mergedEntries);
+    this.#mergedEntries = mergedEntries;
   }
 
   /** Returns a problem of `data` with its message, and with the position of `at`. */
@@ -68,7 +73,8 @@ export class YamlFile {
   }
 
   #getEntries(tree: YamlTree, node: NodeId): YamlEntries {
-    const entries = this.#entriesByNode.get(node) ?? tree.listEntries(node);
+    const entries =
+      this.#entriesByNode.get(node) ?? this.#mergedEntries.get(node) ?? tree.listEntries(node);
     this.#entriesByNode.set(node, entries);
     return entries;
   }
@@ -119,8 +125,10 @@ function parseTree(source: YamlSource, { requiredContent }: YamlOptions): YamlTr
 
   const secondRoot = tree.findSecondRoot();
   if (secondRoot !== undefined) {
-    // An empty document has the offset 0. Then the last separator is reported.
-    const lineBreak = source.text.lastIndexOf("\n---", tree.offsetOf(secondRoot) || undefined);
+    // Point at the separator before the second document. An empty one has no offset, so search from the end.
+    const offset = tree.offsetOf(secondRoot);
+    const searchFrom = offset === 0 ? source.text.length : offset;
+    const lineBreak = source.text.lastIndexOf("\n---", searchFrom);
     source.report(lineBreak + 1, "the file must contain a single YAML document: remove `---`");
   }
   return source.problems.length === 0 ? tree : undefined;

@@ -1,10 +1,9 @@
 // Turns a history into the numbers that a chart draws. A step is one interval of the history, such as a minute.
-// All times are in seconds, as uPlot expects.
+// The history has ISO times. The chart has seconds since the epoch, as uPlot expects. A `step` is the index of a step.
 
 import type { History, HistoryEvent } from "../../src/node/history-resources.ts";
 import { isFault } from "../faults.ts";
 import { toSeconds } from "../format.ts";
-import { currentRange } from "../time-range.ts";
 import { type Column, withEstimates } from "./estimates.ts";
 import type { Line } from "./lines.ts";
 
@@ -27,12 +26,17 @@ export interface ChartData {
   events: HistoryEvent[];
 }
 
-export function computeChartData(history: History, lines: Line[]): ChartData {
+/** A chart is live unless the user has chosen a time range. */
+export function computeChartData(
+  history: History,
+  lines: Line[],
+  { isLive }: { isLive: boolean },
+): ChartData {
   const starts = listStepStarts(history);
   // A chosen range is shown in full, and so is a history with gaps, in which an empty step need not be idle.
-  const showsAllSteps = Boolean(currentRange()) || history.gaps.length > 0;
+  const showsAllSteps = !isLive || history.gaps.length > 0;
   const firstStep = showsAllSteps ? 0 : findFirstVisibleStep(history);
-  const visibleFrom = toSeconds(history.from) + (firstStep * history.stepMs) / 1_000;
+  const visibleFromSeconds = toSeconds(history.from) + (firstStep * history.stepMs) / 1_000;
 
   const visibleSteps = [...starts.keys()].slice(firstStep);
   const recorded = listColumns(history, lines, visibleSteps);
@@ -42,7 +46,9 @@ export function computeChartData(history: History, lines: Line[]): ChartData {
     end: toSeconds(history.isUnfinished ? history.now : history.to),
     recorded,
     estimated: recorded.map((column) => withEstimates(column, history)),
-    events: history.events.filter(({ at }) => firstStep === 0 || toSeconds(at) >= visibleFrom),
+    events: history.events.filter(
+      ({ at }) => firstStep === 0 || toSeconds(at) >= visibleFromSeconds,
+    ),
   };
 }
 
@@ -57,22 +63,23 @@ function listColumns({ gaps }: History, lines: Line[], steps: number[]): Column[
   });
 }
 
-/** The step in which the first node started begins with that start, so that its traffic is not drawn earlier. */
+/** If the first node started at 12:00:40, the step of 12:00 starts at 12:00:40, so that no traffic is drawn before. */
 function listStepStarts({ from, to, stepMs, firstStartAt = from }: History) {
   const stepSeconds = stepMs / 1_000;
-  const nodeStart = toSeconds(firstStartAt);
+  const nodeStartSeconds = toSeconds(firstStartAt);
   const length = Math.round((toSeconds(to) - toSeconds(from)) / stepSeconds);
 
   return Array.from({ length }, (_, step) => {
     const start = toSeconds(from) + step * stepSeconds;
-    const containsNodeStart = start < nodeStart && nodeStart < start + stepSeconds;
-    return containsNodeStart ? nodeStart : start;
+    const containsNodeStart = start < nodeStartSeconds && nodeStartSeconds < start + stepSeconds;
+    return containsNodeStart ? nodeStartSeconds : start;
   });
 }
 
 /**
  * A live chart skips the idle steps at its start, so that recent traffic fills it. It begins one step before the first
- * request or fault, unless no node was running then. The lines play no role, so all charts of a page begin together.
+ * request or fault, unless no node was running then.
+ * It looks at all policies, and not only at the lines of one chart, so that all charts of a page begin together.
  */
 function findFirstVisibleStep({ from, stepMs, firstStartAt = from, policies, events }: History) {
   const firstRequestSteps = policies
@@ -82,7 +89,7 @@ function findFirstVisibleStep({ from, stepMs, firstStartAt = from, policies, eve
 
   const stepOf = (at: string) => Math.floor((Date.parse(at) - Date.parse(from)) / stepMs);
   const faultSteps = events.filter(isFault).map(({ at }) => stepOf(at));
-  const firstActive = Math.min(...firstRequestSteps, ...faultSteps);
-  const wasRunningBefore = stepOf(firstStartAt) < firstActive;
-  return Math.max(0, wasRunningBefore ? firstActive - 1 : firstActive);
+  const firstActiveStep = Math.min(...firstRequestSteps, ...faultSteps);
+  const wasRunningBefore = stepOf(firstStartAt) < firstActiveStep;
+  return Math.max(0, wasRunningBefore ? firstActiveStep - 1 : firstActiveStep);
 }

@@ -29,7 +29,8 @@ export function Chart({ title, history, lines, isSmall = false }: ChartProps) {
   const setup = { lines, isSmall, isUnfinished: history.isUnfinished };
   // uPlot reads its options only once, so another setup needs a new instance.
   const key = [history.isUnfinished, ...lines.map(({ label }) => label)].join();
-  return <Plot key={key} title={title} setup={setup} data={computeChartData(history, lines)} />;
+  const data = computeChartData(history, lines, { isLive: !currentRange() });
+  return <Plot key={key} title={title} setup={setup} data={data} />;
 }
 
 function explainEmptyChart(history: History | undefined) {

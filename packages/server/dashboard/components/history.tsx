@@ -1,6 +1,6 @@
 // The parts of a page that show its history: the choice of the time range, and the list of events.
 
-import type { HistoryEvent } from "../../src/node/history-resources.ts";
+import type { History, HistoryEvent } from "../../src/node/history-resources.ts";
 import { faultsFirst, isFault } from "../faults.ts";
 import { formatDuration, formatTime, withLocalTimes } from "../format.ts";
 import { linkToRange } from "../routes.ts";
@@ -17,6 +17,9 @@ const HISTORY_OFF =
 const KEYS_HASHED =
   "History keeps hashes instead of keys (history.keys: hashed). Search for a key to see its history.";
 const KEYS_OFF = "History keeps no keys (history.keys: off).";
+
+/** The service begins the line of the banner that explains an outage with this. */
+const CAUSE_PREFIX = "Cause: ";
 
 /** The range picker, and the reasons why the history of the range is incomplete. */
 export function HistoryRange({ report }: { report: TrafficReport }) {
@@ -41,13 +44,17 @@ function listCaveats({ history, isLive }: TrafficReport): string[] {
   if (!history.isOn) return [...caveats, HISTORY_OFF];
   if (isLive) return caveats;
 
-  const fromMs = Date.parse(currentRange()?.from ?? "");
-  if (fromMs < Date.parse(history.keptFrom) - history.stepMs) {
+  if (beginsBeforeHistory(currentRange()?.from, history)) {
     caveats.push(`Nothing is kept from before ${formatTime(history.keptFrom)}.`);
   }
   if (history.keys === "hashed") caveats.push(KEYS_HASHED);
   if (history.keys === "off") caveats.push(KEYS_OFF);
   return caveats;
+}
+
+/** The history is kept in whole steps, so a range that begins up to one step earlier does not count. */
+function beginsBeforeHistory(from: string | undefined, { keptFrom, stepMs }: History): boolean {
+  return from !== undefined && Date.parse(from) < Date.parse(keptFrom) - stepMs;
 }
 
 export function EventsCard({ report }: { report: TrafficReport }) {
@@ -68,8 +75,8 @@ export function EventsCard({ report }: { report: TrafficReport }) {
 
 function EventRow({ event }: { event: HistoryEvent }) {
   const { at, until, kind, policy, text } = event;
-  // While an outage lasts, the banner above the page may already show its cause.
-  const bannerHasCause = useService().status.degraded.some((line) => line.startsWith("Cause: "));
+  // While an outage lasts, the banner above the page may already show its cause. The row does not repeat it.
+  const bannerHasCause = useService().status.degraded.some((line) => line.startsWith(CAUSE_PREFIX));
   const isOngoingOutage = kind === "outage" && !until;
 
   return (

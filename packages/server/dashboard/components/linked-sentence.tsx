@@ -1,4 +1,5 @@
 // The service reports its problems as plain sentences, which the command line prints too. This adds links to them.
+// In "change #12 to `api` failed at 2030-01-01T12:00:00Z", the change, the policy and the time each become a link.
 
 import type { PolicyEntry } from "../../src/node/resources.ts";
 import { withLocalTimes } from "../format.ts";
@@ -22,6 +23,8 @@ const CHANGE = /(?<=change )#\d+/;
 const NAME = /`[^`]+`|(?<=policies\.)[\w-]+/;
 const REFERENCE = new RegExp(`${NAME.source}|${CHANGE.source}|${ISO_TIME.source}`, "g");
 
+const linkToOverview = (range: LinkRange) => linkTo("", {}, range);
+
 /** An overload is caused by the traffic. The page of the nodes explains any other problem. */
 const OVERLOAD_PHRASE = " is overloaded: ";
 
@@ -30,7 +33,7 @@ export const findTime = (sentence: string) => ISO_TIME.exec(sentence)?.[0];
 /** Links the policies, changes and times in a sentence. If it has none, it ends in a link to the likely cause. */
 export function LinkedSentence({ text, since }: { text: string; since: string | undefined }) {
   const { policies } = useService();
-  const range = since ? { from: rangeAround(since).from } : {};
+  const range: LinkRange = since ? { from: rangeAround(since).from } : {};
 
   const segments = splitSentence(text);
   const links = segments.map((segment) => toLink(segment, policies, range));
@@ -50,7 +53,7 @@ function toLink({ kind, text }: Segment, policies: readonly PolicyEntry[], range
     case "text":
       return undefined;
     case "time":
-      return <a href={linkTo("", {}, range)}>{withLocalTimes(text)}</a>;
+      return <a href={linkToOverview(range)}>{withLocalTimes(text)}</a>;
     case "change":
       return <a href={linkTo("changes", {}, {})}>{text}</a>;
     case "name": {
@@ -62,8 +65,8 @@ function toLink({ kind, text }: Segment, policies: readonly PolicyEntry[], range
 }
 
 function linkToCause(sentence: string, range: LinkRange) {
-  if (sentence.includes(OVERLOAD_PHRASE))
-    return <a href={linkTo("", {}, range)}>See the traffic</a>;
+  const isOverload = sentence.includes(OVERLOAD_PHRASE);
+  if (isOverload) return <a href={linkToOverview(range)}>See the traffic</a>;
   return <a href={linkTo("nodes", {}, range)}>See the nodes</a>;
 }
 

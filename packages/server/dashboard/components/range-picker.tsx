@@ -43,7 +43,7 @@ export function RangePicker({ noRangeLabel = "Now" }: { noRangeLabel?: string })
 
 /** Accepts the two times in either order. */
 function showCustomRange(fields: FormData) {
-  const times = Array.from(fields.values(), (value) => Date.parse(String(value)));
+  const times = ["From", "To"].map((name) => Date.parse(String(fields.get(name))));
   location.hash = linkToRange(rangeBetween(Math.min(...times), Math.max(...times)));
 }
 

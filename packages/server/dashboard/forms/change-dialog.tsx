@@ -12,12 +12,12 @@ const AUTHOR_STORAGE_KEY = "tidegate-author";
 const CONFLICT_STATUS = 409;
 
 /**
- * Some new limits cannot take over the old counts, so every key would start afresh. A PUT asks to keep the counts, and
- * the service rejects it if it cannot. The dialog then shows a checkbox, with which the user withdraws that demand.
+ * Some new limits cannot take over the old counts, so every key would start with a fresh limit. A PUT therefore sends
+ * `keepCounts: true`, which the service rejects in that case. The dialog then shows this checkbox. If the user ticks
+ * it, the next attempt sends `keepCounts: false`.
  */
-const CONSENT_CHECKBOX = "acceptsFresh";
-const demandsCounts = (fields: FormData) => !fields.has(CONSENT_CHECKBOX);
-const needsConsent = (problem: Problem) => problem.field === "keepCounts";
+const DROP_COUNTS_CHECKBOX = "acceptsFresh";
+const cannotKeepCounts = (problem: Problem) => problem.field === "keepCounts";
 
 interface ChangeDialogProps {
   form: ChangeForm;
@@ -27,8 +27,7 @@ interface ChangeDialogProps {
 
 export function ChangeDialog({ form, onSaved, onClose }: ChangeDialogProps) {
   const { policies, status } = useService();
-  // The path of a change to a policy, or to one of its keys, begins with "policies/NAME".
-  const policy = policies.find(({ name }) => `${form.path}/`.startsWith(`policies/${name}/`));
+  const policy = policies.find(({ name }) => changesPolicy(form, name));
   const { dialog, close } = useModal();
   const { submit, isSending, problem } = useSubmission(form, (change) => {
     onSaved(change);
@@ -76,6 +75,11 @@ export function ChangeDialog({ form, onSaved, onClose }: ChangeDialogProps) {
   );
 }
 
+/** The path of a change to a policy, or to one of its keys, begins with "policies/NAME". */
+function changesPolicy({ path }: ChangeForm, name: string): boolean {
+  return `${path}/`.startsWith(`policies/${name}/`);
+}
+
 /** Opens a dialog as soon as it is rendered, and closes it on a navigation. */
 function useModal() {
   const dialog = useRef<HTMLDialogElement>(null);
@@ -117,7 +121,7 @@ function sendChange({ path, method, revision, readBody }: ChangeForm, fields: Fo
     reason: fields.get("reason"),
     author: readText(fields, "author") || undefined,
     revision,
-    keepCounts: method === "PUT" ? demandsCounts(fields) : undefined,
+    keepCounts: method === "PUT" ? !fields.has(DROP_COUNTS_CHECKBOX) : undefined,
   };
   return callApi<ChangeEntry>(path, { method, body });
 }
@@ -140,12 +144,12 @@ function AuditFields({ caller }: { caller: string }) {
 }
 
 function Rejection({ problem }: { problem: Problem }) {
-  if (needsConsent(problem)) {
+  if (cannotKeepCounts(problem)) {
     return (
       <div class="notice warn stack" role="alert">
         <p>Not saved yet. {problem.detail}</p>
         <label class="choice">
-          <input type="checkbox" name={CONSENT_CHECKBOX} />
+          <input type="checkbox" name={DROP_COUNTS_CHECKBOX} />
           Hand out the fresh limit
         </label>
       </div>
@@ -177,16 +181,8 @@ function EditSummary({ form }: { form: ChangeForm }) {
       else setText(edits.join("\n") || "You have not changed a limit yet.");
     };
 
-    formElement.addEventListener("input", update);
-    // Adding or removing a limit fires no input event.
-    const observer = new MutationObserver(update);
-    observer.observe(formElement, { childList: true, subtree: true });
     update();
-
-    return () => {
-      formElement.removeEventListener("input", update);
-      observer.disconnect();
-    };
+    return watchFields(formElement, update);
   }, [form]);
 
   return (
@@ -194,4 +190,17 @@ function EditSummary({ form }: { form: ChangeForm }) {
       {text}
     </output>
   );
+}
+
+/** Calls `onChange` when a field is edited, added or removed. Returns a function that stops this. */
+function watchFields(formElement: HTMLFormElement, onChange: () => void) {
+  formElement.addEventListener("input", onChange);
+  // Adding or removing a field fires no input event.
+  const observer = new MutationObserver(onChange);
+  observer.observe(formElement, { childList: true, subtree: true });
+
+  return () => {
+    formElement.removeEventListener("input", onChange);
+    observer.disconnect();
+  };
 }

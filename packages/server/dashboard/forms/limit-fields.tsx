@@ -35,7 +35,11 @@ export function LimitFields({
   const isFull = ids.length >= MAX_LIMITS;
 
   function addLimit() {
-    if (!isFull) setIds([...ids, Math.max(initial.length, ...ids) + 1]);
+    if (isFull) return;
+
+    // The id of a removed initial limit is not used again, or the new limit would show its values.
+    const newId = Math.max(initial.length, ...ids) + 1;
+    setIds([...ids, newId]);
   }
 
   function removeLimit(id: number) {
@@ -55,7 +59,7 @@ export function LimitFields({
           {limitTitle(initial[id], id)} {isExceeded && <span class="badge bad">exceeded</span>}
         </summary>
         <input type="hidden" name="limit" value={id} />
-        <OptionFields id={id} initial={initial[id]} needsName={isNew && newLimitsNeedName} />
+        <SingleLimitFields id={id} initial={initial[id]} needsName={isNew && newLimitsNeedName} />
         {isRemovable && (
           <button type="button" onClick={() => removeLimit(id)}>
             Remove
@@ -77,7 +81,7 @@ export function LimitFields({
   );
 }
 
-interface OptionFieldsProps {
+interface SingleLimitFieldsProps {
   id: number;
   /** Undefined for a new limit. */
   initial: LimitValues | undefined;
@@ -85,7 +89,7 @@ interface OptionFieldsProps {
 }
 
 /** The required options of a limit, and below them the algorithm and the other options. */
-function OptionFields({ id, initial, needsName }: OptionFieldsProps) {
+function SingleLimitFields({ id, initial, needsName }: SingleLimitFieldsProps) {
   const values = initial ?? NEW_LIMIT;
   const [algorithm, setAlgorithm] = useState(values.algorithm);
 

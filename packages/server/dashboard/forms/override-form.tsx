@@ -2,6 +2,13 @@
 //
 // Other limits come in two kinds. By default, the override has only the limits that the user has edited, and the rest
 // follow the key's plan or the policy. With `only`, it has all limits of the form, and no others apply.
+//
+// The form shows only the fields of the chosen effect, and a field that is not shown is absent from the FormData:
+//
+//   effect               fields besides the key and the expiry
+//   limits               the limits, `only`, and without `only` an optional plan
+//   plan                 the plan
+//   unlimited, blocked   none
 
 import { useState } from "preact/hooks";
 import type { Limit } from "tidegate";
@@ -32,7 +39,10 @@ export interface OverrideDraft {
   key?: string;
   /** The limits that apply now, which the form shows. */
   limits: readonly Limit[];
-  /** The first entries of `limits`, as the policy or the plan defines them. */
+  /**
+   * The limits without any override, as the policy or the plan defines them. `limits[i]` is the current form of
+   * `baseLimits[i]`. Any further entries of `limits` were added by the override.
+   */
   baseLimits: readonly Limit[];
   /** The plan that the key has through a pattern. An override for the key itself must take it over. */
   inheritedPlan?: string | undefined;
@@ -52,7 +62,7 @@ const EFFECTS = [
 type Effect = (typeof EFFECTS)[number]["value"];
 
 /** The names of the fields that this file renders and reads. LimitFields and ExpiryField have their own readers. */
-const FIELD = { key: "key", effect: "effect", plan: "plan", replacesAll: "only" };
+const FIELD = { key: "key", effect: "effect", plan: "plan", only: "only" };
 
 export function overrideForm(draft: OverrideDraft): ChangeForm {
   return {
@@ -76,26 +86,29 @@ function readOverride(fields: FormData, draft: OverrideDraft) {
     key: draft.key ?? readText(fields, FIELD.key),
     limits: effect === "limits" ? readLimitsToSave(fields, draft) : undefined,
     plan: fields.get(FIELD.plan) || undefined,
-    only: fields.has(FIELD.replacesAll) ? true : undefined,
+    only: fields.has(FIELD.only) ? true : undefined,
     unlimited: effect === "unlimited" ? true : undefined,
     blocked: effect === "blocked" ? true : undefined,
     ...readExpiry(fields, draft.existing),
   };
 }
 
-/** Unless the override replaces all limits, it omits the unchanged ones, so that they follow a new plan. */
+/** Without `only`, the override omits the unchanged ones, so that they follow a new plan. */
 function readLimitsToSave(fields: FormData, { limits, baseLimits }: OverrideDraft) {
-  const limitsById = readLimits(fields, limits);
-  if (fields.has(FIELD.replacesAll)) return [...limitsById.values()];
+  const limitsByIndex = readLimits(fields, limits);
+  if (fields.has(FIELD.only)) return [...limitsByIndex.values()];
 
-  const edited = [...limitsById].filter(
-    ([id, limit]) => describeChangedOptions(baseLimits[id], limit).length > 0,
+  const edited = [...limitsByIndex].filter(
+    ([index, limit]) => describeChangedOptions(baseLimits[index], limit).length > 0,
   );
   return edited.map(([, limit]) => limit);
 }
 
-/** Returns the plan that the unedited limits follow. Without one, they follow whichever plan the key has. */
-function findPinnedPlan({ existing, inheritedPlan }: OverrideDraft): string | undefined {
+/**
+ * An override pins a plan if it names one. Its unedited limits then follow that plan, and otherwise whichever plan the
+ * key has. The form starts with the plan that is pinned now, by this override or by that of a pattern.
+ */
+function findPreselectedPlan({ existing, inheritedPlan }: OverrideDraft): string | undefined {
   return existing?.pinsPlan ? existing.plan : inheritedPlan;
 }
 
@@ -168,30 +181,25 @@ function effectOf(override: OverrideEntry | undefined): Effect {
 /** The limits of the override, and the choice of what happens to those that the user leaves unchanged. */
 function CustomLimits({ draft, plans }: { draft: OverrideDraft; plans: string[] }) {
   const { existing, limits, baseLimits, exceededIndex } = draft;
-  const [replacesAll, setReplacesAll] = useState(existing?.only === true);
-  const plan = findPinnedPlan(draft);
+  const [only, setOnly] = useState(existing?.only === true);
+  const plan = findPreselectedPlan(draft);
 
   return (
     <>
       <LimitFields
         initial={limits}
         exceededIndex={exceededIndex}
-        fixedCount={replacesAll ? 0 : baseLimits.length}
+        fixedCount={only ? 0 : baseLimits.length}
         newLimitsNeedName
       />
       <details open={Boolean(existing?.only || plan)}>
         <summary>The limits that you leave unchanged</summary>
         <label class="choice">
-          <input
-            type="checkbox"
-            name={FIELD.replacesAll}
-            checked={replacesAll}
-            onChange={() => setReplacesAll(!replacesAll)}
-          />
+          <input type="checkbox" name={FIELD.only} checked={only} onChange={() => setOnly(!only)} />
           Only these limits. If unchecked, limits that you do not edit follow the policy or the
           plan.
         </label>
-        {!replacesAll && plans.length > 0 && <PlanField plans={plans} selected={plan} isOptional />}
+        {!only && plans.length > 0 && <PlanField plans={plans} selected={plan} isOptional />}
       </details>
     </>
   );

@@ -23,11 +23,13 @@ export function KeyHistory({ explanation }: { explanation: Explanation }) {
     const recordsKeys = history?.isOn && history.keys !== "off" && history.gaps.length === 0;
     // Nodes write their history some seconds after they report their traffic.
     const willBeRecorded = isLive && liveDenials !== undefined;
+    // If the history keeps no keys at all, or has gaps, HistoryRange explains the missing charts.
+    const wasLeftOut = recordsKeys && !willBeRecorded;
 
     return (
       <>
         <HistoryRange report={report} />
-        {recordsKeys && !willBeRecorded && <p class="notice accent">{NOT_RECORDED}</p>}
+        {wasLeftOut && <p class="notice accent">{NOT_RECORDED}</p>}
       </>
     );
   }
@@ -85,24 +87,28 @@ function tightestLimitLines(explanation: Explanation, stepMs: number): LimitLine
   return lines;
 }
 
+/** `limits` has the current size of each limit, and `definitions` its algorithm, in the same order. */
 function listAllowances({ limits, definitions }: Explanation, stepMs: number): StepAllowance[] {
   return limits.flatMap(({ name, limit, windowMs }, index) => {
     if (windowMs === undefined) return [];
 
-    const windowsPerStep = stepMs / windowMs;
-    if (definitions[index]?.algorithm.endsWith("bucket")) {
-      return {
-        label: `Limit “${name}”, burst + refill`,
-        maxUnits: Math.round(limit * (1 + windowsPerStep)),
-        // Keep one decimal, because a short step may refill less than one unit.
-        sustainedUnits: Math.round(10 * limit * windowsPerStep) / 10,
-      };
-    }
-
-    // A key may take a whole daily quota in one step, so the limit is not spread over its window.
-    return {
-      label: `Limit “${name}” now`,
-      maxUnits: Math.round(limit * Math.ceil(windowsPerStep)),
-    };
+    const algorithm = definitions[index]?.algorithm;
+    const isBucket = algorithm === "token-bucket" || algorithm === "leaky-bucket";
+    const allowanceOf = isBucket ? bucketAllowance : windowAllowance;
+    return allowanceOf(name, limit, stepMs / windowMs);
   });
+}
+
+function bucketAllowance(name: string, capacity: number, refillsPerStep: number): StepAllowance {
+  return {
+    label: `Limit “${name}”, burst + refill`,
+    maxUnits: Math.round(capacity * (1 + refillsPerStep)),
+    // Keep one decimal, because a short step may refill less than one unit.
+    sustainedUnits: Math.round(10 * capacity * refillsPerStep) / 10,
+  };
+}
+
+/** A key may take a whole daily quota in one step, so the limit is not spread over its window. */
+function windowAllowance(name: string, limit: number, windowsPerStep: number): StepAllowance {
+  return { label: `Limit “${name}” now`, maxUnits: Math.round(limit * Math.ceil(windowsPerStep)) };
 }

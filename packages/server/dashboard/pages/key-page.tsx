@@ -36,7 +36,7 @@ export function KeyPage({ query }: { query: URLSearchParams }) {
     );
   }
 
-  const { policy, key, code, denial } = explanation;
+  const { policy, key, code: codeOrigin, denial } = explanation;
   const note = (
     <>
       Key of the policy <PolicyLink name={policy} />
@@ -50,7 +50,7 @@ export function KeyPage({ query }: { query: URLSearchParams }) {
         <ChangeButtons explanation={explanation} />
       </PageHead>
       <ProblemNotice problem={problem} />
-      {code?.isRunning === false && <ReachNotice code={code} />}
+      {codeOrigin?.isRunning === false && <ReachNotice code={codeOrigin} />}
       <Verdict explanation={explanation} />
       <KeyHistory explanation={explanation} />
       <div class="split">
@@ -80,17 +80,19 @@ function ChangeButtons({ explanation }: { explanation: Explanation }) {
   const mayChange = useMayChange(explanation.policy);
   if (!mayChange) return undefined;
 
+  // For a key that an override blocks, the service gives this in the place of a limit's name.
+  const isBlocked = explanation.limitName === "blocked";
+
   return (
     <>
       <GrantButton explanation={explanation} />
       <FormButton form={overrideForm(draftOverride(explanation))}>Override limits</FormButton>
-      {explanation.limitName !== "blocked" && (
-        <FormButton form={blockForm(explanation)}>Block</FormButton>
-      )}
+      {!isBlocked && <FormButton form={blockForm(explanation)}>Block</FormButton>}
     </>
   );
 }
 
+/** The form edits the key's own override if that has more than a plan. Otherwise it creates a new one. */
 function draftOverride(explanation: Explanation): OverrideDraft {
   const { policy, key, revision, override } = explanation;
   const draft = {
@@ -132,12 +134,13 @@ function useDenialSummary({ policy, key, recent }: Explanation): string | undefi
 
 /** Returns the time at which a denied key is allowed again, if that is certain. */
 function findEndOfWait({ allowed, allowedAt, onlyHeld, source }: Explanation) {
-  // Permits may be released early, and a store may come back at any time.
+  // With `onlyHeld`, the missing units are held by other calls, and may be released early.
+  // With "fail-closed", the store is down, and may come back at any time.
   const mayEndEarly = onlyHeld || source === "fail-closed";
   return allowed || mayEndEarly ? undefined : allowedAt;
 }
 
-/** The next decision, and the recent denials. A busy key alternates, so the decision alone could mislead. */
+/** The next decision, and the recent denials. A key at its limit is allowed one moment and denied the next. */
 function Verdict({ explanation }: { explanation: Explanation }) {
   const { summary, recent, historyNote } = explanation;
   const denialSummary = useDenialSummary(explanation);

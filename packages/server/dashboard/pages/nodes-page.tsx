@@ -130,6 +130,8 @@ function StatusCells({ status }: { status: NodeStatus }) {
       <td>{status.isDashboard ? "none" : hash}</td>
       <td>
         <StoreDetails status={status} />
+        <GossipDetails readiness={status.readiness} />
+        <Problems status={status} />
       </td>
     </>
   );
@@ -141,20 +143,28 @@ function StateBadge({ readiness }: Pick<NodeStatus, "readiness">) {
 }
 
 function StoreDetails({ status }: { status: NodeStatus }) {
-  const { store, circuits, gossip } = status.readiness;
-  const storeTone = store === "reachable" ? "good" : "warn";
+  const { store: reachability, circuits } = status.readiness;
+  const storeTone = reachability === "reachable" ? "good" : "warn";
   const trippedCircuits = circuits.filter(({ state }) => state !== "closed");
-  const lostPeers = gossip?.peers?.filter(({ state }) => state !== "reachable") ?? [];
 
   return (
     <>
       <p>
         {status.store}{" "}
-        {status.store !== "memory" && <span class={`badge ${storeTone}`}>{store}</span>}
+        {status.store !== "memory" && <span class={`badge ${storeTone}`}>{reachability}</span>}
       </p>
       {trippedCircuits.map(({ node: address, state, since }) => (
         <p>{`Circuit ${address} ${state} since ${formatTime(since)}`}</p>
       ))}
+    </>
+  );
+}
+
+function GossipDetails({ readiness: { gossip } }: Pick<NodeStatus, "readiness">) {
+  const lostPeers = gossip?.peers?.filter(({ state }) => state !== "reachable") ?? [];
+
+  return (
+    <>
       {gossip && (
         <p>
           Gossip: {formatExact(gossip.reachable)} of {formatExact(gossip.nodes)} reachable, lag{" "}
@@ -167,6 +177,13 @@ function StoreDetails({ status }: { status: NodeStatus }) {
           {address} <span class="badge warn">{state}</span> {reason}
         </p>
       ))}
+    </>
+  );
+}
+
+function Problems({ status }: { status: NodeStatus }) {
+  return (
+    <>
       {status.problemsSince && (
         <p>
           <span class="badge warn">problems since {formatTime(status.problemsSince)}</span>

@@ -38,18 +38,18 @@ export function SearchPage({ query }: { query: URLSearchParams }) {
 
 function MatchLists({ text, report }: { text: string; report: TrafficReport }) {
   const { policies } = useService();
-  const recorded = findRecordedKeys(text, report);
-  const recordedIds = new Set(recorded.map(idOf));
-  const unrecorded = policies
+  const matches = findMatches(text, report);
+  const matchIds = new Set(matches.map(idOf));
+  const exactKeys = policies
     .map(({ name }) => ({ policy: name, key: text, denied: 0 }))
-    .filter((match) => !recordedIds.has(idOf(match)));
+    .filter((match) => !matchIds.has(idOf(match)));
   const renderRow = (match: Match) => <MatchRow key={idOf(match)} match={match} />;
 
   return (
     <>
       <Card title="Keys that contain it" aside="denied keys first; add a word to narrow the search">
         <Rows
-          items={recorded}
+          items={matches}
           renderRow={renderRow}
           initialCount={5}
           emptyText="No match was recorded. Try a longer time range."
@@ -57,7 +57,7 @@ function MatchLists({ text, report }: { text: string; report: TrafficReport }) {
       </Card>
       <Card title="This exact key">
         <Rows
-          items={unrecorded}
+          items={exactKeys}
           renderRow={renderRow}
           initialCount={10}
           emptyText="No other policies."
@@ -67,8 +67,8 @@ function MatchLists({ text, report }: { text: string; report: TrafficReport }) {
   );
 }
 
-/** Returns each key that contains all words of the text once, denied keys first. */
-function findRecordedKeys(text: string, { history, traffic, isLive }: TrafficReport): Match[] {
+/** Returns the keys of the history and of the live traffic that contain all words of the text, denied keys first. */
+function findMatches(text: string, { history, traffic, isLive }: TrafficReport): Match[] {
   const words = text.toLowerCase().split(/\s+/);
 
   // The history is some seconds behind, and may have no readable keys, so the live traffic is searched too.
@@ -96,7 +96,8 @@ function dropRepeats(matches: Match[]): Match[] {
 const idOf = ({ policy, key }: Match) => `${policy} ${key}`;
 
 /** Polls the current state of a key. */
-function MatchRow({ match: { policy, key, denied } }: { match: Match }) {
+function MatchRow({ match }: { match: Match }) {
+  const { policy, key } = match;
   const { refreshKey } = useService();
   const range = currentRange() ?? lastMinutes(LIVE_CHART_MINUTES);
   const path = `explain?${new URLSearchParams({ policy, key, ...range })}`;
@@ -113,6 +114,11 @@ function MatchRow({ match: { policy, key, denied } }: { match: Match }) {
     );
   }
 
+  return <ExplainedRow match={match} explanation={explanation} />;
+}
+
+function ExplainedRow({ match, explanation }: { match: Match; explanation: Explanation }) {
+  const { policy, key, denied } = match;
   const recentDenials = describeDenials(explanation, denied);
   const wasDenied = recentDenials !== undefined;
   // The service does not know the next decision if only an application has the counts. Then go by the past.

@@ -4,11 +4,11 @@
 import { resolve } from "node:path";
 import { describeProblem } from "tidegate/internal/options";
 import {
+  createWrongPathTest,
   type Entries,
   type FileProblem,
   type Schema,
   type SchemaProblem,
-  wrongPaths,
 } from "tidegate-schema";
 import type { YamlFile } from "tidegate-schema/yaml";
 import type { Environment } from "./environment.ts";
@@ -77,7 +77,7 @@ export class Loading<Settings = unknown> {
   readonly #overridable: readonly Setting[];
   /** Whether `data` is a map, so that checks across settings make sense. */
   readonly #isReadable: boolean;
-  readonly #isWrong: ReturnType<typeof wrongPaths>;
+  readonly #isWrong: ReturnType<typeof createWrongPathTest>;
 
   constructor(schema: Schema<Settings>, sources: Sources) {
     const parsed = parseSources(schema, sources);
@@ -88,7 +88,7 @@ export class Loading<Settings = unknown> {
     this.#schema = schema;
     this.#overridable = listSettings(schema);
     this.#isReadable = parsed.isReadable;
-    this.#isWrong = wrongPaths(parsed.invalid);
+    this.#isWrong = createWrongPathTest(parsed.invalid);
   }
 
   /** Completes and checks the settings. */
