@@ -39,7 +39,7 @@ test("each node has its own share in an outage", { skip: withoutRedis }, async (
   t.onTestFinished(() => redis.stop());
   const limits = [tokenBucket({ capacity: 30, refill: "1/1d" })];
   const api = { limits, onStoreFailure: "share", timeout: "1s" } as const;
-  const nodes = await openNodes({ redis: redis.url, nodes: 3 }, { api }, () => ({
+  const nodes = await openNodes({ url: redis.url, nodes: 3 }, { api }, () => ({
     onWarning() {},
   }));
   t.onTestFinished(() => closeNodes(nodes));

@@ -10,8 +10,8 @@ import {
   slidingLog,
 } from "tidegate";
 import { test } from "vitest";
-import { describeCircuits, describeVerdict, formatPeriod } from "../../../examples/demo/report.ts";
-import { SHARED, shareLimit } from "../../../examples/demo/shared-limit.ts";
+import { formatCircuits, formatVerdict, formatPeriod } from "../../../examples/demo/report.ts";
+import { SHARED_LIMIT_POLICIES, shareLimit } from "../../../examples/demo/shared-limit.ts";
 import { watchStalls } from "../../../examples/demo/stalls.ts";
 import { DemoTally } from "../../../examples/demo/traffic.ts";
 import { decisionWith } from "../../../packages/server/test/service-support.ts";
@@ -19,10 +19,10 @@ import { decisionWith } from "../../../packages/server/test/service-support.ts";
 const answerFrom = (source: Source) =>
   decisionWith({ allowed: false, limit: 30, remaining: 0, source });
 
-for (const { limit, isKept, verdict } of [
-  { limit: 99, isKept: false, verdict: "NOT the limit" },
-  { limit: 100, isKept: true, verdict: "exactly the limit" },
-  { limit: 101, isKept: false, verdict: "NOT the limit" },
+for (const { limit, wasLimitKept, verdict } of [
+  { limit: 99, wasLimitKept: false, verdict: "NOT the limit" },
+  { limit: 100, wasLimitKept: true, verdict: "exactly the limit" },
+  { limit: 101, wasLimitKept: false, verdict: "NOT the limit" },
 ]) {
   test(`${limit} allowed requests are ${verdict}`, async () => {
     const limiter = createLimiter({
@@ -31,21 +31,21 @@ for (const { limit, isKept, verdict } of [
 
     const result = await shareLimit([limiter, limiter], "key", 0);
 
-    assert.equal(result.isKept, isKept);
+    assert.equal(result.wasLimitKept, wasLimitKept);
     assert.ok(result.text.endsWith(`= ${limit} allowed: ${verdict}`), result.text);
   });
 }
 
 test("a race with a missing answer starts again with a new key", async () => {
-  const real = createLimiter({ policies: SHARED });
+  const real = createLimiter({ policies: SHARED_LIMIT_POLICIES });
   let calls = 0;
   const check = async (request: CheckRequest) => {
     calls += 1;
     return calls === 20 ? answerFrom("fail-closed") : real.check(request);
   };
 
-  const { isKept } = await shareLimit([{ check } as unknown as Limiter], "key", 0);
-  assert.equal(isKept, true);
+  const { wasLimitKept } = await shareLimit([{ check } as unknown as Limiter], "key", 0);
+  assert.equal(wasLimitKept, true);
 });
 
 test("without an answer from Redis, the demo does not judge the limit", async () => {
@@ -64,7 +64,7 @@ test("a line shows the answers per second and their most frequent source", () =>
     tally.add("allow", decision, { tookMs: index === 7 ? 51.2 : 1, stalledMs: 0 });
   }
   const say = (label: string, redis: string, seconds: number, states: CircuitState[]) => {
-    const circuits = describeCircuits(states);
+    const circuits = formatCircuits(states);
     return formatPeriod(label, { redis, circuits, seconds, tally });
   };
 
@@ -126,7 +126,7 @@ for (const { name, timings, expected, mark } of VERDICTS) {
     const tally = new DemoTally();
     for (const timing of timings) tally.add("deny", answerFrom("store"), timing);
 
-    const text = describeVerdict(tally);
+    const text = formatVerdict(tally);
     assert.deepEqual(
       [KEPT, BUSY, MISSED].filter((pattern) => pattern.test(text)),
       expected,
