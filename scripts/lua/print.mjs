@@ -163,8 +163,8 @@ const wrapIf = (needsParentheses, code) => (needsParentheses ? `(${code})` : cod
 
 /**
  * In Lua, a call or `...` at the end of a list gives all its values: `g(f())`. If the node is not `isOpen`, it must
- * give only one, so it gets parentheses: `g((f()))`. Pass `takesMore: false` where Lua drops further values anyway, as in
- * `local a = f()`.
+ * give only one, so it gets parentheses: `g((f()))`. Pass `takesMore: false` where Lua drops further values anyway,
+ * as in `local a = f()`.
  */
 function printList(values, scope, { takesMore = true } = {}) {
   const last = values.at(-1);

@@ -10,7 +10,7 @@ import {
   slidingLog,
 } from "tidegate";
 import { test } from "vitest";
-import { formatCircuits, formatVerdict, formatPeriod } from "../../../examples/demo/report.ts";
+import { formatCircuits, formatPeriod, formatVerdict } from "../../../examples/demo/report.ts";
 import { SHARED_LIMIT_POLICIES, shareLimit } from "../../../examples/demo/shared-limit.ts";
 import { watchStalls } from "../../../examples/demo/stalls.ts";
 import { DemoTally } from "../../../examples/demo/traffic.ts";
