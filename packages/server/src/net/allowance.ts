@@ -1,4 +1,5 @@
-// What a client may use before it has authenticated: some time, and some cost, which stands for processor time.
+// What a client may use before it has authenticated: some time, and some cost. The cost stands for processor time, and
+// is counted in bytes.
 //
 // Above the soft limits, its connection should close gracefully. The hard limits are twice as high, and end it at once.
 // A client that needs no token gets a new allowance instead, because pools connect long before their first call.
@@ -11,7 +12,6 @@ export type AllowanceStatus = "ok" | "exceeded";
 
 interface AllowanceTerms {
   readonly softLimitMs: number;
-  /** In bytes. */
   readonly softLimitCost: number;
   readonly mayRenew: () => boolean;
 }
@@ -21,7 +21,10 @@ export class Allowance {
   readonly #socket: Socket;
   readonly #terms: AllowanceTerms;
   #sinceMs: number;
-  #cost = 0;
+  /** The cost that was charged since #sinceMs. */
+  #chargedCost = 0;
+  /** A socket's count of output never restarts, so a renewal notes it here, and it is deducted from the cost. */
+  #writtenAtRenewal = 0;
   #extensionMs = 0;
 
   constructor(socket: Socket, terms: AllowanceTerms, nowMs: number) {
@@ -30,22 +33,26 @@ export class Allowance {
     this.#sinceMs = nowMs;
   }
 
-  /** Here the output of the socket counts as cost too. */
-  checkSoftLimits(nowMs: number): AllowanceStatus {
+  get #cost(): number {
+    return this.#chargedCost - this.#writtenAtRenewal;
+  }
+
+  /** The output of the socket counts towards the soft limit, but not towards the hard one. */
+  checkSoftLimitsOrRenew(nowMs: number): AllowanceStatus {
     const { softLimitMs, softLimitCost } = this.#terms;
     const isLate = nowMs - this.#sinceMs > softLimitMs;
     const isCostly = this.#cost + this.#socket.bytesWritten > softLimitCost;
     return isLate || isCostly ? this.#tryToRenew(nowMs) : "ok";
   }
 
-  checkHardTimeLimit(nowMs: number): AllowanceStatus {
+  checkHardTimeLimitOrRenew(nowMs: number): AllowanceStatus {
     const limitMs = HARD_LIMIT_FACTOR * this.#terms.softLimitMs + this.#extensionMs;
     return nowMs - this.#sinceMs > limitMs ? this.#tryToRenew(nowMs) : "ok";
   }
 
   /** Adds to the cost, and checks it against the hard limit. */
   charge(cost: number, nowMs: number): AllowanceStatus {
-    this.#cost += cost;
+    this.#chargedCost += cost;
     const limit = HARD_LIMIT_FACTOR * this.#terms.softLimitCost;
     return this.#cost > limit ? this.#tryToRenew(nowMs) : "ok";
   }
@@ -59,8 +66,8 @@ export class Allowance {
     if (!this.#terms.mayRenew()) return "exceeded";
 
     this.#sinceMs = nowMs;
-    // A socket's count of output never restarts, so the cost starts below zero to offset it.
-    this.#cost = -this.#socket.bytesWritten;
+    this.#chargedCost = 0;
+    this.#writtenAtRenewal = this.#socket.bytesWritten;
     return "ok";
   }
 }

@@ -11,14 +11,16 @@ import { watchHandshakes } from "./tls-handshakes.ts";
 
 /** Memory of an idle connection. During a TLS handshake, OpenSSL may hold a message of 128 KiB. */
 const BASE_BYTES = { plain: 12_288, tls: 65_536, handshake: 131_072 };
-/** File descriptors are limited too, so a connection counts as at least the budget divided by this. */
+/** File descriptors are limited too. Each connection counts as at least 1/16,000 of the budget, so no more fit. */
 const MAX_CONNECTIONS = 16_000;
 /** Unauthenticated connections may always use this share of the budget, so that a new caller can authenticate. */
 const UNAUTHENTICATED_SHARE = 1 / 4;
 /** Idle time adds to the weight of a connection, up to this limit. */
 const MAX_IDLE_MS = 30_000;
-/** Memory that the last input of a connection may have taken before its cut. */
+/** Memory is measured only after input is read. So a cut connection is assumed to have this much more. */
 const UNMEASURED_BYTES = 262_144;
+/** The budget is congested if connections that are cut, but not yet closed, have more than this share of it. */
+const CONGESTED_SHARE = 1 / 2;
 const TICK_MS = 1_000;
 /** By default, the budget is a share of the heap, but not less than 64 MiB. */
 const DEFAULT_HEAP_SHARE = 1 / 8;
@@ -35,7 +37,7 @@ interface Account {
 export class ConnectionBudget implements Budget {
   /** The time of the last tick. */
   nowMs: number;
-  /** Counts the connections that were cut for their memory or their cost. The node puts its own counter here. */
+  /** Counts the cuts. The budget exists before the metrics do, so open-limiter.ts replaces this by their counter. */
   shedCounts = { connections: 0 };
   readonly stop: () => void;
   readonly #maxBytes: number;
@@ -63,7 +65,7 @@ export class ConnectionBudget implements Budget {
   }
 
   get isCongested(): boolean {
-    return this.#closingBytes > this.#maxBytes / 2;
+    return this.#closingBytes > this.#maxBytes * CONGESTED_SHARE;
   }
 
   /** Puts each connection of a server under the budget. `accept` receives it, with TLS after the handshake. */
@@ -103,7 +105,8 @@ export class ConnectionBudget implements Budget {
     account.connection.rank = rank;
   }
 
-  report({ socket }: Connection, bytes: number): void {
+  /** Sets the memory of a connection. Then it cuts connections, possibly this one, until the total fits. */
+  updateAndEvict({ socket }: Connection, bytes: number): void {
     const account = this.#accounts.get(socket);
     if (account === undefined) return;
 
@@ -155,8 +158,8 @@ export class ConnectionBudget implements Budget {
   }
 
   /**
-   * Returns the oldest unauthenticated connection if those exceed their share. Otherwise the others exceed theirs, and
-   * it returns the heaviest of their lowest rank. So there is always a victim while the budget is exceeded.
+   * If unauthenticated connections exceed their share, the oldest of them is the victim. Otherwise it is one of the
+   * others: anonymous before named, and then by `weightOf`. The budget is exceeded, so that group is never empty.
    */
   #chooseVictim(): Account {
     if (this.#unauthenticatedBytes > this.#maxBytes * UNAUTHENTICATED_SHARE) {

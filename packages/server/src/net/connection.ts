@@ -24,8 +24,9 @@ export const CALL_COST = 1_024;
 
 /** A client's next connection may reach another node. So new nodes get their share of the load. */
 const MAX_AGE_MS = 60_000;
-/** Each connection gets up to this share more, in one of so many steps. */
+/** The maximum age varies between connections, by up to this share. */
 const MAX_AGE_JITTER = 0.2;
+/** The number of different maximum ages. */
 const JITTER_STEPS = 100;
 const MAX_UNAUTHENTICATED_MS = ARRIVAL_MS;
 const MAX_UNAUTHENTICATED_COST = 1_048_576;
@@ -59,10 +60,13 @@ export interface Protocol {
 /** The memory that all connections share. See connection-budget.ts. */
 export interface Budget {
   readonly nowMs: number;
-  /** Whether much memory belongs to connections that are cut, but close only after all other sockets were read. */
+  /**
+   * A cut frees memory only when the socket closes, and Node first reads all other sockets that have input. The budget
+   * is congested while much memory waits for that.
+   */
   readonly isCongested: boolean;
   /** Sets the memory of a connection, and cuts connections if the total is too high. */
-  report(connection: Connection, bytes: number): void;
+  updateAndEvict(connection: Connection, bytes: number): void;
   cut(connection: Connection): void;
 }
 
@@ -114,7 +118,7 @@ export class Connection {
   /** If the allowance is "exceeded", the protocol should close gracefully. It may be renewed instead. */
   checkAllowance(): AllowanceStatus {
     if (this.rank !== RANK.unauthenticated) return "ok";
-    return this.#allowance.checkSoftLimits(this.#budget.nowMs);
+    return this.#allowance.checkSoftLimitsOrRenew(this.#budget.nowMs);
   }
 
   /** Lets the last request before a graceful close finish. Further calls add no more time. */
@@ -126,7 +130,10 @@ export class Connection {
     this.#budget.cut(this);
   }
 
-  /** While the budget is congested, cutting others frees nothing. So a costly chunk cuts its own connection, unread. */
+  /**
+   * Usually a chunk is parsed first, and other connections are then cut to make room. While the budget is congested,
+   * that room would come too late. So this connection is cut instead, if its chunk is large or `isCostly` to parse.
+   */
   beforeRead(chunk: Buffer, isCostly?: (chunk: Buffer) => boolean): void {
     if (!this.#budget.isCongested || this.rank === RANK.named) return;
     if (chunk.length > SMALL_CHUNK_BYTES || isCostly?.(chunk)) this.cut();
@@ -152,14 +159,15 @@ export class Connection {
     const bytes = unreadBytes + writableLength + (this.protocol?.heldBytes ?? 0);
 
     if (bytes > MAX_CONNECTION_BYTES + (this.#rules.extraBytes ?? 0)) this.cut();
-    else this.#budget.report(this, this.#baseBytes + bytes);
+    else this.#budget.updateAndEvict(this, this.#baseBytes + bytes);
   }
 
   /** Call it every second. */
   tick(): void {
     if (this.rank === RANK.unauthenticated) {
-      const status = this.#allowance.checkHardTimeLimit(this.#budget.nowMs);
+      const status = this.#allowance.checkHardTimeLimitOrRenew(this.#budget.nowMs);
       if (status === "exceeded") {
+        // This is a timeout. A cut would count it as shed load.
         this.socket.destroy();
         return;
       }

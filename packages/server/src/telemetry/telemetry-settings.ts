@@ -5,14 +5,14 @@ import { checked, optional, type SectionOf, section, whole, word } from "tidegat
 import { fileName } from "../config/file-name.ts";
 import type { Feature } from "../config/loading.ts";
 
+/** Splits "authorization=Bearer%20secret" into the name, the scheme and the secret. */
+const HEADER_WORD_SEPARATOR = /=|%20/;
+
+// `description`, and `otherwise` for a setting that is left out, are texts for the reference of the configuration.
+
 const level = optional(word(["debug", "info", "warn", "error", "silent"]), {
   default: "info",
   description: "`debug`, `info`, `warn`, `error` or `silent`",
-});
-
-const url = optional(checked(validateCollector, { type: "string" }), {
-  description:
-    "the OTLP/HTTP collector for [traces](monitoring.md#traces), such as `http://collector:4318`",
 });
 
 const denials = section(
@@ -29,6 +29,11 @@ const denials = section(
   "{ file: denials.jsonl }",
 );
 
+const url = optional(checked(toCollectorUrl, { type: "string" }), {
+  description:
+    "the OTLP/HTTP collector for [traces](monitoring.md#traces), such as `http://collector:4318`",
+});
+
 export const telemetrySchema = {
   tracing: optional(section({ url }, "{ url: http://collector:4318 }")),
   log: optional(section({ level, denials: optional(denials) }, "{ level: info }"), { default: {} }),
@@ -36,14 +41,16 @@ export const telemetrySchema = {
 
 export type TelemetrySettings = SectionOf<typeof telemetrySchema>;
 
+/** The least severe level to log; "silent" logs nothing. */
+export type LogLevel = TelemetrySettings["log"]["level"];
+
 /** The exporter reads its headers, such as an API key, from variables. This rejects a placeholder in them. */
 export const tracingFeature: Feature<TelemetrySettings> = {
   check({ tracing }, loading) {
     if (!tracing?.url) return;
 
     for (const name of ["OTEL_EXPORTER_OTLP_HEADERS", "OTEL_EXPORTER_OTLP_TRACES_HEADERS"]) {
-      // A value looks like "authorization=Bearer%20secret".
-      const words = loading.sources.environment[name]?.split(/=|%20/) ?? [];
+      const words = loading.sources.environment[name]?.split(HEADER_WORD_SEPARATOR) ?? [];
       if (!words.some(hasPlaceholder)) continue;
 
       loading.report("tracing.url", {
@@ -54,11 +61,8 @@ export const tracingFeature: Feature<TelemetrySettings> = {
   },
 };
 
-/** The least severe level to log; "silent" logs nothing. */
-export type LogLevel = TelemetrySettings["log"]["level"];
-
-/** Without a path, the URL gets the default path of OTLP. */
-function validateCollector(field: string, value: unknown): string {
+/** Validates the URL of a collector. If it has no path, it gets the default path of OTLP. */
+function toCollectorUrl(field: string, value: unknown): string {
   const address = typeof value === "string" ? URL.parse(value) : null;
   if (!address || !/^https?:$/.test(address.protocol) || address.username || address.password) {
     const expected =

@@ -1,6 +1,12 @@
-// Puts the connections of node:http under the memory budget. Node does not tell how much memory its parser uses, so
-// each connection feeds the parser itself, estimates the memory from that input, and stops feeding it after a cut.
-// A cut means that the budget has destroyed the socket.
+// Puts the connections of node:http under the memory budget, which may cut them: destroy their socket at once.
+//
+// Node does not tell how much memory its parser uses, and would parse a whole chunk even after a cut. So each
+// connection stands between its socket and Node's parser:
+//
+//   socket -> #read -> slices -> Node's parser -> begin(), for each request that it finds
+//
+// ParserMemory estimates the parser's memory from the slices. The rest is counted by exchange: a request with its
+// response. Only `detachParser` and `#watchChunkedBody` depend on Node's internals.
 
 import type { IncomingMessage, Server, ServerResponse } from "node:http";
 import type { Socket } from "node:net";
@@ -20,11 +26,17 @@ export const http = process.getBuiltinModule("node:http");
 
 /** Requests of a connection that may wait for the response to an earlier one. */
 const MAX_PIPELINED = 32;
+/** The request that is being answered, and those that wait behind it. */
+const MAX_EXCHANGES = 1 + MAX_PIPELINED;
+/** Node destroys a socket that is silent for longer than a request may take to arrive, and its response to be read. */
+const SILENCE_TIMEOUT_MS = 2 * ARRIVAL_MS;
 /** Memory of the objects of a request and its response. */
 const REQUEST_BYTES = 4_096;
 /** Above this, a connection closes gracefully. Otherwise a proxy's clients could grow its buffers until it is cut. */
 const MAX_PARSER_BYTES = 262_144;
 const MAX_IDLE_PARSERS = 8;
+const EXPECTATION_FAILED = 417;
+const END_OF_HEADER = "\r\n\r\n";
 
 /**
  * Puts the connections of a server under the budget. Its handler must ignore requests of a destroyed socket.
@@ -39,7 +51,7 @@ export function watchHttp(
 
   // The parser of a closed connection keeps its buffers while it waits for the next one.
   http.setMaxIdleHTTPParsers(MAX_IDLE_PARSERS);
-  server.timeout = 2 * ARRIVAL_MS;
+  server.timeout = SILENCE_TIMEOUT_MS;
 
   budget.watch(server, rules, (connection) => {
     const { socket } = connection;
@@ -54,7 +66,7 @@ export function watchHttp(
   // A request with an unknown Expect header has no "request" event. It is counted, and rejected as Node would.
   server.on("checkExpectation", (request, response) => {
     begin(request, response);
-    response.writeHead(417).end();
+    response.writeHead(EXPECTATION_FAILED).end();
   });
   return connections;
 }
@@ -67,8 +79,11 @@ interface Exchange {
   bytes: number;
 }
 
+type Parser = (input: Buffer) => void;
+
 class HttpConnection implements Protocol {
   readonly #connection: Connection;
+  readonly #parse: Parser;
   readonly #measure = () => this.#connection.measureMemory();
   readonly #parserMemory = new ParserMemory();
   /** Oldest first. */
@@ -80,13 +95,14 @@ class HttpConnection implements Protocol {
     this.#connection = connection;
     connection.protocol = this;
 
-    // The only listener so far is Node's parser. This class takes its place.
-    const { socket } = connection;
-    const parse = socket.listeners("data")[0] as (chunk: Buffer) => void;
-    socket.off("data", parse).on("data", (chunk: Buffer) => this.#read(chunk, parse));
+    this.#parse = detachParser(connection.socket);
+    connection.socket.on("data", (chunk: Buffer) => this.#read(chunk));
   }
 
-  /** No single event tells that both sides of an exchange have finished, so each measurement forgets finished ones. */
+  /**
+   * The memory of the parser and of the unfinished exchanges. Reading it also drops the finished ones, because no
+   * single event tells that both a request and its response have ended. It is read at least once a second.
+   */
   get heldBytes(): number {
     const exchanges = this.#exchanges;
     while (exchanges[0] !== undefined && isFinished(exchanges[0])) exchanges.shift();
@@ -108,13 +124,14 @@ class HttpConnection implements Protocol {
     const exchange = { request, response, bytes: REQUEST_BYTES + headerBytes };
 
     this.#exchanges.push(exchange);
-    if (this.#exchanges.length > MAX_PIPELINED + 1) this.#connection.cut();
+    if (this.#exchanges.length > MAX_EXCHANGES) this.#connection.cut();
     this.#connection.addCost(CALL_COST);
 
     // A response has no socket while an earlier one is still being sent.
     if (response.socket === null) this.#hasPipelined = true;
     this.#closeAfterIfDue(response);
 
+    // Memory grows when the response is queued in the socket ("prefinish"), and shrinks when it has left ("close").
     response.on("prefinish", this.#measure).on("close", this.#measure);
     if (request.headers["transfer-encoding"] !== undefined) this.#watchChunkedBody(exchange);
   }
@@ -133,7 +150,10 @@ class HttpConnection implements Protocol {
     }
   }
 
-  /** One slice may have many chunks of a body. All pass through `push`, whether Node or a handler buffers them. */
+  /**
+   * One slice may have many tiny chunks of a body, each in a Buffer of its own. Listening for them would consume the
+   * body, so this wraps `request.push`. The parser calls that with each chunk, and with null at the end.
+   */
   #watchChunkedBody(exchange: Exchange): void {
     const { request } = exchange;
     const push = request.push;
@@ -149,7 +169,7 @@ class HttpConnection implements Protocol {
   }
 
   /** Feeds the parser in slices, so that it stops soon after a cut or a pause. */
-  #read(chunk: Buffer, parse: (chunk: Buffer) => void): void {
+  #read(chunk: Buffer): void {
     const { socket } = this.#connection;
     this.#connection.beforeRead(chunk, hasSeveralRequests);
 
@@ -162,11 +182,11 @@ class HttpConnection implements Protocol {
       const slice = chunk.subarray(at, at + this.#parserMemory.nextSliceLength);
       at += slice.length;
       this.#countSlice(slice);
-      parse(slice);
+      this.#parse(slice);
       this.#connection.afterRead(slice.length);
     }
 
-    // Input after the last response has a cost too.
+    // After the last response, input is no longer parsed. It is still charged, or a client could send it for free.
     if (!socket.writable) this.#connection.afterRead(chunk.length);
   }
 
@@ -179,8 +199,15 @@ class HttpConnection implements Protocol {
   }
 }
 
+/** Node feeds its parser from the first "data" listener of a new socket. Removes that listener, and returns it. */
+function detachParser(socket: Socket): Parser {
+  const parse = socket.listeners("data")[0] as Parser;
+  socket.off("data", parse);
+  return parse;
+}
+
 function hasSeveralRequests(chunk: Buffer): boolean {
-  return chunk.indexOf("\r\n\r\n") !== chunk.lastIndexOf("\r\n\r\n");
+  return chunk.indexOf(END_OF_HEADER) !== chunk.lastIndexOf(END_OF_HEADER);
 }
 
 function isFinished({ request, response }: Exchange): boolean {

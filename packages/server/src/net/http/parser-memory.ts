@@ -21,16 +21,20 @@ const SLICE_BYTES = 1_024;
 const COPIES = 2;
 
 export class ParserMemory {
-  /** Memory of the input that may belong to an unfinished header. */
-  #headerBytes = 0;
-  /** The latest slice's share of #headerBytes. */
-  #sliceHeaderBytes = 0;
-  /** So many of the next bytes certainly belong to a body. Zero or less if none do. */
+  /** Memory of the earlier slices that may belong to the unfinished header. */
+  #earlierSlicesBytes = 0;
+  /** Memory of the latest slice. It counts even after a header has ended in it, as the next one may start there. */
+  #latestSliceBytes = 0;
+  /** The number of coming bytes that certainly belong to a body. */
   #certainBodyBytes = 0;
   readonly #buffers = new FieldBuffers();
 
   get totalBytes(): number {
     return this.#headerBytes + this.#buffers.bytes;
+  }
+
+  get #headerBytes(): number {
+    return this.#earlierSlicesBytes + this.#latestSliceBytes;
   }
 
   /** The memory that stays as long as the connection does. */
@@ -45,38 +49,37 @@ export class ParserMemory {
 
   /** Call it before the parser gets the slice. */
   addSlice(slice: Buffer): void {
+    // With this much body ahead, nextSliceLength has made the slice end where the certain body ends, or earlier.
     const isAllBody = this.#certainBodyBytes > SLICE_BYTES;
-    this.#sliceHeaderBytes = isAllBody ? 0 : estimateHeaderMemory(slice);
-    this.#certainBodyBytes -= slice.length;
+    const endsInsideBody = this.#certainBodyBytes > slice.length;
 
-    if (this.#certainBodyBytes > 0) this.#restartHeader();
-    else this.#headerBytes += this.#sliceHeaderBytes;
+    this.#earlierSlicesBytes = endsInsideBody ? 0 : this.#headerBytes;
+    this.#latestSliceBytes = isAllBody ? 0 : estimateHeaderMemory(slice);
+    this.#certainBodyBytes = Math.max(0, this.#certainBodyBytes - slice.length);
   }
 
   /** Returns the memory of the finished header, which now belongs to the request. */
   endHeader(request: IncomingMessage): number {
     const headerBytes = this.#headerBytes;
     this.#buffers.growToFit(request.rawHeaders);
+    // The estimate has no separate buffer for the URL. It counts in the first position.
     this.#buffers.growToFit([request.url ?? ""]);
-    this.#restartHeader();
+    this.#earlierSlicesBytes = 0;
+
     // The slice that ended the header may have had the start of the body.
-    this.#certainBodyBytes = Number(request.headers["content-length"] ?? 0) - SLICE_BYTES;
+    const bodyLength = Number(request.headers["content-length"] ?? 0);
+    this.#certainBodyBytes = Math.max(0, bodyLength - SLICE_BYTES);
     return headerBytes;
   }
 
   /** The length of a chunked body is not known in advance, so each chunk has counted as a header until now. */
   endChunk(): void {
-    this.#restartHeader();
+    this.#earlierSlicesBytes = 0;
   }
 
   endTrailers(request: IncomingMessage): void {
-    this.#restartHeader();
+    this.#earlierSlicesBytes = 0;
     this.#buffers.growToFit(request.rawTrailers);
-  }
-
-  /** The parser is outside any header. The next header, or trailers, may start in the latest slice. */
-  #restartHeader(): void {
-    this.#headerBytes = this.#sliceHeaderBytes;
   }
 }
 

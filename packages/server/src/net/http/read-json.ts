@@ -1,5 +1,9 @@
-// Checks the JSON of a request against its declaration. It stops at the first problem, and copies nothing: this is the
-// path of every check over HTTP.
+// Checks the input of a request, a JSON body or a query string, against a schema of valibot.
+//
+// This is the path of every check over HTTP. Valibot's own parser would copy the value, so this file walks through
+// optional values, objects and arrays itself, and stops at the first problem. Valibot checks only the leaves.
+//
+// It expects two things of a schema: an array has `maxItems` in its metadata, and each `message` completes "must be".
 
 import { type FieldPath, invalid, show, unknownKey } from "tidegate/internal/options";
 import * as v from "valibot";
@@ -9,18 +13,18 @@ import { ProblemError } from "../../base/problem.ts";
 const MAX_SHOWN_NAME = 64;
 
 /** The properties of valibot's schemas that the check reads. */
-interface Declared extends v.GenericSchema {
+interface SchemaNode extends v.GenericSchema {
   /** Describes the valid values. */
   readonly message?: string;
   /** Set for an optional value. */
-  readonly wrapped?: Declared;
+  readonly wrapped?: SchemaNode;
   /** Set for an object. */
   readonly entries?: Fields;
   /** Set for an array. */
-  readonly item?: Declared;
+  readonly item?: SchemaNode;
 }
 
-type Fields = Readonly<Record<string, Declared>>;
+type Fields = Readonly<Record<string, SchemaNode>>;
 
 /**
  * Returns `value` unchanged if the names and types of its fields are right.
@@ -36,7 +40,7 @@ export function readJson<T>(
   return value as T;
 }
 
-function validate(schema: Declared, value: unknown, path: FieldPath): void {
+function validate(schema: SchemaNode, value: unknown, path: FieldPath): void {
   const { wrapped, entries, item, message } = schema;
   if (wrapped !== undefined) {
     if (value !== undefined) validate(wrapped, value, path);
@@ -71,7 +75,12 @@ function validateObject(fields: Fields, value: unknown, path: FieldPath): void {
   }
 }
 
-function validateArray(schema: Declared, item: Declared, value: unknown, path: FieldPath): void {
+function validateArray(
+  schema: SchemaNode,
+  item: SchemaNode,
+  value: unknown,
+  path: FieldPath,
+): void {
   if (!Array.isArray(value)) throw mismatch(path, schema.message, value);
 
   const { maxItems } = v.getMetadata(schema) as { maxItems: number };
@@ -100,23 +109,26 @@ export function jsonOrText(text: string): unknown {
 
 /** Reads a query string like a body. A field that occurs twice becomes a list, which is rejected as the wrong type. */
 export function readQuery<T>(schema: v.GenericSchema<unknown, T>, query: string): T {
-  const { entries = {} }: Declared = schema;
+  const { entries = {} }: SchemaNode = schema;
   const fields = new Map(Object.entries(entries));
 
   const values = new Map<string, unknown>();
   for (const parameter of query.split("&")) {
     if (parameter === "") continue;
     const { name, text } = decodeParameter(parameter, fields);
-    // An optional field with a custom check, such as a cost, is written as JSON. All others are strings.
-    const isJson = fields.get(name)?.wrapped?.type === "custom";
-    const value = isJson ? jsonOrText(text) : text;
+    const value = isWrittenAsJson(fields.get(name)) ? jsonOrText(text) : text;
     values.set(name, values.has(name) ? [values.get(name), value] : value);
   }
   return readJson(schema, Object.fromEntries(values));
 }
 
+/** In a query, an optional field with a custom check is JSON, such as cost={"tokens":5}. All others are strings. */
+function isWrittenAsJson(field: SchemaNode | undefined): boolean {
+  return field?.wrapped?.type === "custom";
+}
+
 /** Decodes "name=text". Unlike URLSearchParams, it rejects invalid UTF-8, which would make different keys equal. */
-function decodeParameter(parameter: string, fields: ReadonlyMap<string, Declared>) {
+function decodeParameter(parameter: string, fields: ReadonlyMap<string, SchemaNode>) {
   const [name = "", ...rest] = parameter.split("=");
   const text = rest.join("=").replaceAll("+", " ");
   try {

@@ -5,11 +5,15 @@
 //   request    open -> ended
 //   response   idle -> started -> flushing -> closed      (steps may be skipped)
 //
-// Once the response is closed, so is the stream: an unfinished request is reset.
+// A unary method gets one message and replies once; a streaming method exchanges any number. A call ends in one of
+// these ways, which all lead to #close:
 //
-// A unary method gets one message and replies once; a streaming method exchanges any number. The connection calls the
-// methods for the request, and the handler those of ServerCall. All state is in one object, because each check over
-// gRPC creates one.
+//   method              caller       the client gets                       the stream closes
+//   reply, end          handler      trailers with the status              when flow control has let them out
+//   endWithoutHandler   connection   trailers with an error                likewise
+//   closeAtOnce         connection   nothing: it is gone, or has a reset   at once
+//
+// All state is in one object, because each check over gRPC creates one.
 
 import type { Socket } from "node:net";
 import { CALL_COST, type Connection, PIECE_BYTES } from "../connection.ts";
@@ -42,9 +46,11 @@ export interface CallOwner {
   addAbandonedHandlers(change: 1 | -1): void;
   /** Sends WINDOW_UPDATE. */
   updateWindow(id: number, bytes: number): void;
-  /** Sends RST_STREAM, and cancels the call. */
+  /** Sends RST_STREAM, and calls `closeAtOnce` on the call. */
   reset(id: number, code: number): void;
+  /** Sends PING. The client acknowledges it after it has received all earlier frames. */
   ping(onAck: () => void): void;
+  /** Forgets a call whose stream has closed. */
   remove(call: Http2Call): void;
 }
 
@@ -58,6 +64,13 @@ type ResponseState =
   /** The trailers have been sent, or the stream was reset. */
   | "closed";
 
+type UnaryHandlerState =
+  /** It has not started, or has called `reply` or `end`. */
+  | "inactive"
+  | "running"
+  /** It still runs, although the stream has closed. The owner counts such handlers. */
+  | "abandoned";
+
 export class Http2Call implements ServerCall, SendingStream {
   readonly id: number;
   readonly head: RequestHead;
@@ -66,11 +79,10 @@ export class Http2Call implements ServerCall, SendingStream {
 
   #request: "open" | "ended" = "open";
   #response: ResponseState = "idle";
+  #unaryHandler: UnaryHandlerState = "inactive";
 
   /** Set if the method is a streaming one. */
   #streamHandler: StreamHandler | undefined;
-  /** A unary handler runs until it calls `reply` or `end`, which may be after the stream has closed. */
-  #isUnaryHandlerRunning = false;
   /** Messages that the stream handler still works on. */
   #messagesInProgress = 0;
 
@@ -126,12 +138,13 @@ export class Http2Call implements ServerCall, SendingStream {
     if (rejection !== undefined) {
       this.end(rejection);
     } else if (isGrpc && method?.kind === "stream") {
-      // A client may watch the health for long before its first call. Its token keeps the connection from being closed.
+      // A public stream, such as a health watch, needs no token. But a connection that stays unauthenticated is soon
+      // closed, so a token is accepted if there is one.
       if (method.isPublic && authorization !== undefined) this.#owner.authenticate(this);
       this.#streamHandler = method.open(this);
     }
 
-    if (endsRequest) this.endRequest();
+    if (endsRequest) this.receiveEnd();
   }
 
   /** Handles a DATA frame. `frameBytes` includes the padding, which flow control counts too (section 6.9.1). */
@@ -150,7 +163,7 @@ export class Http2Call implements ServerCall, SendingStream {
   }
 
   /** Handles the end of a request that comes without data: in its trailers, or in its first frame. */
-  endRequest(): void {
+  receiveEnd(): void {
     this.#request = "ended";
     this.#readBody(NO_BYTES, 0, 0);
   }
@@ -246,7 +259,7 @@ export class Http2Call implements ServerCall, SendingStream {
   #dispatch(message: Buffer): void {
     const { method } = this.head;
     if (method?.kind === "unary") {
-      this.#isUnaryHandlerRunning = true;
+      this.#unaryHandler = "running";
       method.handle(message, this);
       return;
     }
@@ -268,7 +281,7 @@ export class Http2Call implements ServerCall, SendingStream {
   #afterLastMessage(): void {
     if (this.#streamHandler !== undefined) {
       this.#streamHandler.ended?.();
-    } else if (!this.#isUnaryHandlerRunning) {
+    } else if (this.#unaryHandler === "inactive") {
       // This does nothing if the handler has replied already.
       this.end({ code: STATUS.unimplemented, details: "a unary call must have one message" });
     }
@@ -285,6 +298,7 @@ export class Http2Call implements ServerCall, SendingStream {
     sender.sendData(this, prefixed(message));
   }
 
+  /** Calls `received` once the client has all messages so far: they have left, and a later PING is acknowledged. */
   confirm(received: () => void): void {
     const earlier = this.#onFlushed;
     this.#onFlushed = () => {
@@ -312,15 +326,13 @@ export class Http2Call implements ServerCall, SendingStream {
   }
 
   /** Ends the call with an error, although its handler may still run. */
-  abort(status: CallStatus): void {
+  endWithoutHandler(status: CallStatus): void {
     if (this.#canSend) this.#sendTrailers(encodeTrailers(status));
   }
 
   #markHandlerDone(): void {
-    // If the stream closed first, #close has counted the handler as abandoned.
-    const wasAbandoned = this.#isUnaryHandlerRunning && this.#response === "closed";
-    if (wasAbandoned) this.#owner.addAbandonedHandlers(-1);
-    this.#isUnaryHandlerRunning = false;
+    if (this.#unaryHandler === "abandoned") this.#owner.addAbandonedHandlers(-1);
+    this.#unaryHandler = "inactive";
   }
 
   #sendTrailers(trailers: Buffer): void {
@@ -345,18 +357,21 @@ export class Http2Call implements ServerCall, SendingStream {
   checkTimeouts(nowMs: number, graceMs: number): void {
     this.#firstTickMs ??= nowMs;
     const ageMs = nowMs - this.#firstTickMs;
-    const hasHandler = this.isStreaming || this.#isUnaryHandlerRunning;
+    const hasHandler = this.isStreaming || this.#unaryHandler !== "inactive";
     const waitsForClient = this.#response === "flushing" || !hasHandler;
 
     if (ageMs >= this.head.timeoutMs) {
-      this.abort({ code: STATUS.deadlineExceeded, details: "the deadline of the call has passed" });
+      this.endWithoutHandler({
+        code: STATUS.deadlineExceeded,
+        details: "the deadline of the call has passed",
+      });
     } else if (waitsForClient && ageMs >= graceMs) {
       this.#owner.reset(this.id, ERROR.cancel);
     }
   }
 
   /** Closes both directions without sending anything, after RST_STREAM or the end of the connection. */
-  cancel(): void {
+  closeAtOnce(): void {
     if (this.#response === "closed") return;
 
     this.#owner.sender.dropBacklog(this);
@@ -377,8 +392,12 @@ export class Http2Call implements ServerCall, SendingStream {
   }
 
   #close(): void {
+    // This comes first, because the reset below calls closeAtOnce, which must then do nothing.
     this.#response = "closed";
-    if (this.#isUnaryHandlerRunning) this.#owner.addAbandonedHandlers(1);
+    if (this.#unaryHandler === "running") {
+      this.#unaryHandler = "abandoned";
+      this.#owner.addAbandonedHandlers(1);
+    }
     this.#messages?.release();
 
     // After a complete response, NO_ERROR asks the client to stop sending its request (section 8.1).

@@ -1,11 +1,16 @@
 // The life of one HTTP/2 connection: its settings, its timeouts and its end. It hands each frame to its receiver.
 //
-// A graceful close sends GOAWAY twice, so that no call is lost (RFC 9113, section 6.8). The first asks the client to
-// use another connection. After a round trip, the second names the last stream that gets a response.
+// A graceful close sends GOAWAY twice, so that no call is lost (RFC 9113, section 6.8):
 //
-// It begins if the connection is old, if the server stops, or if the client has used up its allowance: the time and
-// the input that it gets before it authenticates. The last two are a shutdown, which also ends streaming calls.
-// A much older connection is shut down too.
+//   open -> announced   #announceClose    the first GOAWAY asks the client to use another connection
+//        -> finishing   #refuseNewCalls   a round trip later, the second names the last stream that gets a response
+//        -> ended       #endSocket        the last call has closed
+//
+// An old connection closes like this, and lets its streaming calls go on. A shutdown takes the same steps, but ends
+// the streaming calls and waits less. It begins if the server stops, if the connection is very old, or if the client
+// has used up its allowance: the time and the input that it gets before it authenticates.
+//
+// From any state, a protocol error or the loss of the socket leads straight to "ended".
 
 import type { Socket } from "node:net";
 import type { TickTimers } from "tidegate-control/base";
@@ -34,7 +39,7 @@ const SHUTDOWN_GRACE_MS = 1_000;
 const STREAM_AGE_FACTOR = 60;
 
 /** The dependencies that all connections of a server share. */
-export interface Shared extends StreamHandlers {
+export interface ConnectionDependencies extends StreamHandlers {
   readonly timers: TickTimers;
 }
 
@@ -43,7 +48,7 @@ type State =
   /** The first GOAWAY is sent. New calls are still accepted, because the client may not have received it yet. */
   | "announced"
   /** The second GOAWAY is sent. The connection ends after its last call. */
-  | "draining"
+  | "finishing"
   | "ended";
 
 export class Http2Connection implements Protocol {
@@ -64,14 +69,14 @@ export class Http2Connection implements Protocol {
   /** The first tick since which the client has been reading too slowly. */
   #outputFullSinceMs: number | undefined;
 
-  constructor(connection: Connection, shared: Shared) {
+  constructor(connection: Connection, dependencies: ConnectionDependencies) {
     const { socket } = connection;
     this.#socket = socket;
     this.#connection = connection;
-    this.#openedMs = shared.timers.now();
-    this.#output = new FrameOutput(connection, shared.timers);
+    this.#openedMs = dependencies.timers.now();
+    this.#output = new FrameOutput(connection, dependencies.timers);
     this.#control = new ControlFrames(this.#output);
-    this.#streams = new Streams(connection, this.#output, this.#control, shared);
+    this.#streams = new Streams(connection, this.#output, this.#control, dependencies);
     this.#reader = new FrameReader(this.#receiveFrame);
     connection.protocol = this;
 
@@ -93,9 +98,10 @@ export class Http2Connection implements Protocol {
     return buffers + this.#streams.heldBytes + this.#control.heldBytes;
   }
 
+  /** Frees the calls once the socket is closed or destroyed. */
   release(): void {
     this.#state = "ended";
-    for (const call of this.#streams.openCalls) call.cancel();
+    for (const call of this.#streams.openCalls) call.closeAtOnce();
   }
 
   /** Closes gracefully: unary calls in flight finish, and streaming calls end with UNAVAILABLE. */
@@ -106,25 +112,28 @@ export class Http2Connection implements Protocol {
 
     for (const call of this.#streams.openCalls) {
       if (!call.isStreaming) continue;
-      call.abort({ code: STATUS.unavailable, details: "the connection is closing; connect again" });
+      call.endWithoutHandler({
+        code: STATUS.unavailable,
+        details: "the connection is closing; connect again",
+      });
     }
     // A client that has not begun HTTP/2 has no calls in flight, so there is no round trip to wait for.
-    if (!this.#reader.hasPreface) this.#drain();
+    if (!this.#reader.hasPreface) this.#refuseNewCalls();
   }
 
   /** Enforces all timeouts. Call it every second. */
   tick(nowMs: number): void {
     this.#control.startSecond();
-    this.#checkCloseTimeout(nowMs);
+    this.#advanceStalledClose(nowMs);
     this.#destroyIfStalled(nowMs);
 
     for (const call of this.#streams.openCalls) call.checkTimeouts(nowMs, this.#graceMs);
     if (this.#streams.isIdle) this.#output.release();
 
-    this.#closeIfDue(nowMs);
+    this.#beginCloseIfDue(nowMs);
   }
 
-  #closeIfDue(nowMs: number): void {
+  #beginCloseIfDue(nowMs: number): void {
     const { isOld, maxAgeMs } = this.#connection;
     const isTooOldForStreams = nowMs - this.#openedMs > STREAM_AGE_FACTOR * maxAgeMs;
     const isOverAllowance = this.#connection.checkAllowance() === "exceeded";
@@ -139,12 +148,12 @@ export class Http2Connection implements Protocol {
   }
 
   /** Continues a close if the client does not acknowledge the ping, or does not close its side. */
-  #checkCloseTimeout(nowMs: number): void {
+  #advanceStalledClose(nowMs: number): void {
     if (this.#state === "ended") {
       this.#socket.destroy();
     } else if (this.#state === "announced") {
       this.#announcedMs ??= nowMs;
-      if (nowMs - this.#announcedMs >= this.#graceMs) this.#drain();
+      if (nowMs - this.#announcedMs >= this.#graceMs) this.#refuseNewCalls();
     }
   }
 
@@ -171,7 +180,7 @@ export class Http2Connection implements Protocol {
 
       // A connection error (section 5.4.1).
       this.#control.goAway(this.#streams.lastId, error.code, error.message);
-      this.#end();
+      this.#endSocket();
     }
   }
 
@@ -223,19 +232,19 @@ export class Http2Connection implements Protocol {
     this.#state = "announced";
     this.#control.goAway(MAX_STREAM_ID, ERROR.none, "");
     this.#control.ping(() => {
-      if (this.#state === "announced") this.#drain();
+      if (this.#state === "announced") this.#refuseNewCalls();
     });
   }
 
-  #drain(): void {
-    this.#state = "draining";
+  #refuseNewCalls(): void {
+    this.#state = "finishing";
     this.#control.goAway(this.#streams.lastId, ERROR.none, "");
     this.#streams.stopAccepting(() => {
-      if (this.#state === "draining") this.#end();
+      if (this.#state === "finishing") this.#endSocket();
     });
   }
 
-  #end(): void {
+  #endSocket(): void {
     this.#state = "ended";
     this.#output.flush();
     this.#socket.end();

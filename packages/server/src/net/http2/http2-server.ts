@@ -2,9 +2,9 @@
 
 import type { PortSettings } from "../listen-error.ts";
 import { startTcpServer, type TcpServer, type TcpServerOptions } from "../tcp-server.ts";
-import { Http2Connection, type Shared } from "./connection.ts";
+import { type ConnectionDependencies, Http2Connection } from "./connection.ts";
 
-export type Http2ServerOptions = Omit<TcpServerOptions, "alpn"> & Shared;
+export type Http2ServerOptions = Omit<TcpServerOptions, "alpn"> & ConnectionDependencies;
 
 /** @throws ListenError if the port is not available. */
 export function startHttp2Server(

@@ -14,12 +14,12 @@ export class FrameOutput {
   readonly #connection: Connection;
   readonly #socket: Socket;
   readonly #timers: Pick<Timers, "afterTick">;
-  readonly #flush = () => this.flush();
+  readonly #flushCallback = () => this.flush();
   #buffer = NO_BYTES;
   /** The bytes from #flushedTo to #position have not been handed to the socket yet. */
   #flushedTo = 0;
   #position = 0;
-  /** Writes that wait in the socket. */
+  /** An upper bound of the earlier writes that wait in the socket, each in a Buffer. Reset when the socket is empty. */
   #queuedWrites = 0;
   #isFlushScheduled = false;
   #isFull = false;
@@ -98,7 +98,7 @@ export class FrameOutput {
     this.#socket.resume();
   }
 
-  /** Frees the buffer of an idle connection. */
+  /** Frees the buffer of an idle connection, unless frames in it still wait for their flush. */
   release(): void {
     if (this.#position === this.#flushedTo) this.#replaceBuffer(NO_BYTES);
   }
@@ -120,6 +120,6 @@ export class FrameOutput {
   #scheduleFlush(): void {
     if (this.#isFlushScheduled) return;
     this.#isFlushScheduled = true;
-    this.#timers.afterTick(this.#flush);
+    this.#timers.afterTick(this.#flushCallback);
   }
 }

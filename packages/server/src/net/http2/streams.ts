@@ -2,6 +2,9 @@
 //
 // A payload is passed as `buffer, from, end`, so that a frame needs no allocation. A method throws Http2Error for a
 // connection error, and resets the stream for a stream error. Section numbers refer to RFC 9113; see 5.4 for errors.
+//
+// Frames go down to the calls, and the calls ask for things through CallOwner, which this class implements. However a
+// call ends, it finally calls `remove`. For a reset, that is: reset -> Http2Call.closeAtOnce -> remove.
 
 import { CALL_COST, type Connection } from "../connection.ts";
 import { type CallOwner, Http2Call } from "./call.ts";
@@ -52,7 +55,7 @@ export class Streams implements CallOwner {
   /** Memory of the calls, with their unfinished requests and unsent responses. */
   #callBytes = 0;
   #bytesSinceWindowUpdate = 0;
-  /** Set once no more calls are accepted. */
+  #isAccepting = true;
   #onLastCallClosed: (() => void) | undefined;
 
   constructor(
@@ -87,6 +90,7 @@ export class Streams implements CallOwner {
   }
 
   stopAccepting(onLastCallClosed: () => void): void {
+    this.#isAccepting = false;
     this.#onLastCallClosed = onLastCallClosed;
     if (this.isIdle) onLastCallClosed();
   }
@@ -107,7 +111,7 @@ export class Streams implements CallOwner {
     // Every block must be decoded, even for a stream that is ignored, because it may change HPACK's table (4.3).
     const head = this.#heads.read(buffer, from, end);
     // After the final GOAWAY, the client retries newer streams on another connection (6.8).
-    if (this.#onLastCallClosed !== undefined) return;
+    if (!this.#isAccepting) return;
 
     this.#lastId = id;
     if (this.#calls.size + this.#abandonedHandlers >= MAX_STREAMS) {
@@ -138,9 +142,10 @@ export class Streams implements CallOwner {
   ): void {
     const fields = this.#heads.readFields(buffer, from, end);
     const call = this.#calls.get(id);
-    if (call === undefined && !this.#resetIds.has(id)) {
-      throw new Http2Error(ERROR.streamClosed, `stream ${id} is closed`);
-    }
+    // A client may have sent its trailers before it saw our reset. On any other closed stream, they are an error.
+    const isKnown = call !== undefined || this.#resetIds.has(id);
+    if (!isKnown) throw new Http2Error(ERROR.streamClosed, `stream ${id} is closed`);
+
     if (call === undefined || call.hasRequestEnded) {
       this.#rejectLateFrame(id);
       return;
@@ -151,7 +156,7 @@ export class Streams implements CallOwner {
     }
 
     try {
-      call.endRequest();
+      call.receiveEnd();
     } catch (error) {
       this.#failCall(call, error);
     }
@@ -195,7 +200,7 @@ export class Streams implements CallOwner {
   /** RST_STREAM (6.4). */
   receiveReset(id: number): void {
     this.#requireOpened(id);
-    this.#calls.get(id)?.cancel();
+    this.#calls.get(id)?.closeAtOnce();
   }
 
   /** WINDOW_UPDATE (6.9). */
@@ -227,7 +232,7 @@ export class Streams implements CallOwner {
     else this.reset(id, errorCode);
   }
 
-  /** An error in a handler ends only its call. */
+  /** An error in a handler ends only its call. Each caller has its own try, as a wrapper would need a closure. */
   #failCall(call: Http2Call, error: unknown): void {
     this.#unexpected(error);
     call.end({ code: STATUS.internal, details: "internal error" });
@@ -267,7 +272,7 @@ export class Streams implements CallOwner {
   reset(id: number, code: number): void {
     this.#control.reset(id, code);
     this.#resetIds.add(id);
-    this.#calls.get(id)?.cancel();
+    this.#calls.get(id)?.closeAtOnce();
   }
 
   remove(call: Http2Call): void {

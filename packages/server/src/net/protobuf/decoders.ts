@@ -19,6 +19,8 @@ const AS_OBJECT = { longs: Number };
 const WIRE_TYPE_BITS = 3;
 const WIRE_TYPE_MASK = 0b111;
 const LENGTH_DELIMITED = 2;
+/** The depth of nesting of a field of the message itself. */
+const TOP_LEVEL = 0;
 
 /**
  * Returns the decoder of a message, which throws WireError. Absent fields and empty lists are left out. Numbers beyond
@@ -36,10 +38,7 @@ export function createDecoder<Message>(
     type ??= loadProto(protoFile).lookupType(name);
 
     const reader = createBoundedReader(bytes);
-    if (strings === "latin1") {
-      // protobufjs reads each string through this method, which would reject invalid UTF-8.
-      reader.stringVerify = () => (reader.bytes() as Buffer).toString("latin1");
-    }
+    if (strings === "latin1") readStringsAsLatin1(reader);
 
     try {
       return type.toObject(type.decode(reader), AS_OBJECT) as Message;
@@ -49,7 +48,12 @@ export function createDecoder<Message>(
   };
 }
 
-/** Returns a reader that throws after MAX_FIELDS. Each field starts with a tag, so it counts those. */
+/** protobufjs has no option for this. It reads each string through `stringVerify`, which rejects invalid UTF-8. */
+function readStringsAsLatin1(reader: Reader): void {
+  reader.stringVerify = () => (reader.bytes() as Buffer).toString("latin1");
+}
+
+/** Returns a reader that throws after MAX_FIELDS. protobufjs has no such bound, but calls `tag` once for each field. */
 function createBoundedReader(bytes: Buffer): Reader {
   const reader = loadProtobufjs().Reader.create(bytes);
   const readTag = reader.tag;
@@ -64,7 +68,11 @@ function createBoundedReader(bytes: Buffer): Reader {
   return reader;
 }
 
-/** Yields each string or nested message with this field number, still encoded. @throws WireError */
+/**
+ * Yields each string or nested message with this field number, still encoded. It keeps none of them, so it needs no
+ * bound on the number of fields.
+ * @throws WireError
+ */
 export function* readEach(bytes: Buffer, field: number): Generator<Buffer> {
   const reader = loadProtobufjs().Reader.create(bytes);
   try {
@@ -73,7 +81,7 @@ export function* readEach(bytes: Buffer, field: number): Generator<Buffer> {
       const number = tag >>> WIRE_TYPE_BITS;
       const wireType = tag & WIRE_TYPE_MASK;
       if (number === field && wireType === LENGTH_DELIMITED) yield reader.bytes() as Buffer;
-      else reader.skipType(wireType, 0, number);
+      else reader.skipType(wireType, TOP_LEVEL, number);
     }
   } catch (error) {
     throw invalidMessage(error);
