@@ -21,26 +21,31 @@ export async function main(): Promise<void> {
   const args = readArguments();
   const isService = args[0] === "serve" || args[0] === "ratelimit";
 
-  // A command still succeeds if its warnings cannot be written. It fails if its result cannot.
+  handleOutputErrors({ isService });
+  const code = await run(args, context);
+  exitAfterOutput(code, { isService });
+}
+
+/** A command fails if its result cannot be written, but not for its warnings. A service runs on without its banner. */
+function handleOutputErrors({ isService }: { isService: boolean }): void {
   process.stderr.on("error", () => undefined);
   process.stdout.on("error", (error) => {
-    // A service runs on without its banner.
     if (!isService) exitForOutputError(error);
   });
+}
 
-  const code = await run(args, context);
-
-  // Exit once the output is written, even if a library still holds a handle open.
+/** Exits even if a library still holds a handle open. The callback of an empty write runs after all earlier writes. */
+function exitAfterOutput(code: number, { isService }: { isService: boolean }): void {
   process.stdout.write("", (error) => {
-    // After an error, the listener above ends the process.
-    if (!error || isService) process.exit(code);
+    const isLeftToErrorHandler = Boolean(error) && !isService;
+    if (!isLeftToErrorHandler) process.exit(code);
   });
 }
 
 function readArguments(): string[] {
   const args = process.argv.slice(2);
-  // The image's /bin/ratelimit passes its own name, and so does a Compose file that has it as its command. As in
-  // envoyproxy/ratelimit, none of the further arguments is an option.
+  // "/bin/ratelimit" is the first argument if the image's program of that name was run, or if a Compose file has it as
+  // its command. As in envoyproxy/ratelimit, none of the further arguments is an option.
   return args[0] === "/bin/ratelimit" ? ["ratelimit", "--", ...args.slice(1)] : args;
 }
 

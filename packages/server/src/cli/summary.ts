@@ -7,11 +7,10 @@ import { type Grant, includesPermission } from "../access/caller.ts";
 import { formatDuration, formatNumber, formatPercent, listFirstNames } from "../base/words.ts";
 import type { Configuration } from "../configuration.ts";
 import { type FrontendName, NAMED_FRONTENDS } from "../frontends/frontends.ts";
-
-/** A label with its lines. A row without lines is not shown. */
-export type TableRow = readonly [label: string, lines: readonly string[]];
+import type { TableRow } from "./table.ts";
 
 const MAX_POLICIES = 12;
+const MAX_FRONTEND_LINES = 12;
 const MAX_CALLERS = 5;
 
 /** Describes the store, without its password. */
@@ -67,10 +66,8 @@ function describeGrant({ permissions, policies }: Grant): string {
   return `${permissions.join(", ")} for ${scope}`;
 }
 
-/**
- * Returns the rows about the policies, and those of the frontends. `addressOf` finds a frontend's address by its name.
- */
-export function describeRules(
+/** Returns table rows. `addressOf` finds a frontend's address by its name. */
+export function describePoliciesAndFrontends(
   configuration: Configuration,
   addressOf?: (frontend: FrontendName) => string | undefined,
 ): TableRow[] {
@@ -79,13 +76,17 @@ export function describeRules(
   );
   return [
     ["Policies", describePolicies(configuration)],
-    ...rows.map(([label, lines]) => [label, truncate(lines, MAX_POLICIES)] as const),
+    ...rows.map(([label, lines]) => [label, truncate(lines, MAX_FRONTEND_LINES)] as const),
   ];
 }
 
 function truncate(lines: readonly string[], max: number): string[] {
-  const more = lines.length > max ? [`and ${lines.length - max} more`] : [];
-  return [...lines.slice(0, max), ...more];
+  return withRemainder(lines.slice(0, max), lines.length);
+}
+
+/** Adds a line such as "and 3 more" if not all of `total` are shown. */
+function withRemainder(shown: string[], total: number): string[] {
+  return total > shown.length ? [...shown, `and ${total - shown.length} more`] : shown;
 }
 
 /** Returns a line for each policy: "api    burst of 100, refilled at 10/s; 1,000 per 1m (default, 2 overrides)". */
@@ -101,9 +102,7 @@ export function describePolicies(configuration: Configuration): string[] {
     const details = notes.length === 0 ? "" : ` (${notes.join(", ")})`;
     return `${name.padEnd(width)}  ${summarizeLimits(policy.limits)}${details}`;
   });
-
-  const more = policies.length - shown.length;
-  return more === 0 ? lines : [...lines, `and ${more} more`];
+  return withRemainder(lines, policies.length);
 }
 
 /** Returns a phrase for each notable setting of a policy, besides its limits. */
@@ -125,14 +124,4 @@ function describeSettings(policy: PolicyOptions): string[] {
     notes.push(`${formatNumber(overrides.length)} ${noun}`);
   }
   return notes;
-}
-
-/** Formats labelled lines in two columns. A label appears once, and not at all if it has no lines. */
-export function writeTable(rows: readonly TableRow[]): string {
-  const width = Math.max(...rows.map(([label, lines]) => (lines.length > 0 ? label.length : 0)));
-  return rows
-    .flatMap(([label, lines]) => {
-      return lines.map((line, index) => `  ${(index === 0 ? label : "").padEnd(width)}  ${line}\n`);
-    })
-    .join("");
 }

@@ -13,24 +13,30 @@ import type { Context } from "../context.ts";
 import { withLocalTimes } from "./admin-report.ts";
 
 /** The options of all admin commands. admin-commands.ts describes them, and which command has which. */
-export interface AdminOptions {
+export interface AdminOptions extends ReadOptions, ChangeOptions, LimitOptions, CountOptions {
   readonly url: string;
   readonly json?: boolean;
+}
 
-  // Commands that read
+/** For the commands that only read. */
+interface ReadOptions {
   readonly from?: string;
   readonly to?: string;
   readonly search?: string;
   readonly first?: number;
   readonly cost?: Cost;
   readonly directory?: string;
+}
 
-  // All commands that change something
+/** For all commands that change something. */
+interface ChangeOptions {
   readonly reason?: string;
   readonly author?: string;
   readonly revision?: number;
+}
 
-  // Policies and overrides
+/** For policies and overrides. */
+interface LimitOptions {
   readonly limit?: readonly string[];
   readonly only?: boolean;
   readonly shadow?: boolean;
@@ -41,8 +47,10 @@ export interface AdminOptions {
   readonly unlimited?: boolean;
   readonly for?: string;
   readonly until?: string;
+}
 
-  // Grants and resets
+/** For grants and resets. */
+interface CountOptions {
   readonly id?: string;
   readonly periodEnd?: string;
   readonly previous?: boolean;
@@ -62,13 +70,13 @@ export class AdminClient {
   }
 
   async get<Body>(path: string): Promise<Body> {
-    const response = await this.#send(path);
+    const response = requireOk(await this.#send(path));
     if (response.body === undefined) throw rejectionError(response);
     return response.body as Body;
   }
 
   async getText(path: string): Promise<string> {
-    const response = await this.#send(path);
+    const response = requireOk(await this.#send(path));
     return response.text;
   }
 
@@ -96,8 +104,13 @@ export class AdminClient {
     const { reason, author = USER || USERNAME || undefined, revision } = this.options;
     const json = { revision, ...fields, reason, author };
 
-    const response = await this.#send(path, { method, json });
-    return response.body as Body;
+    let response = await this.#send(path, { method, json });
+    // With `keepCounts`, the service rejects a change that would lose counts. The user may insist.
+    if (wouldLoseCounts(response)) {
+      await this.#confirmLoss(response);
+      response = await this.#send(path, { method, json: { ...json, keepCounts: false } });
+    }
+    return requireOk(response).body as Body;
   }
 
   /** Returns the output for a body: JSON with --json, or else the text of `write`. */
@@ -106,20 +119,22 @@ export class AdminClient {
     return withLocalTimes(write(body));
   }
 
-  /** If the service rejects a change because it would lose counts, this asks the user and sends it again. */
-  async #send(path: string, request: ServiceRequest = {}): Promise<ServiceResponse> {
-    const response = await askService(this.context, this.options.url, `/admin/v1${path}`, request);
-    if (response.ok) return response;
+  #send(path: string, request: ServiceRequest = {}): Promise<ServiceResponse> {
+    return askService(this.context, this.options.url, `/admin/v1${path}`, request);
+  }
 
-    const error = rejectionError(response);
-    if (!wouldLoseCounts(response)) throw error;
-
-    this.context.stderr.write(`${error.message}\n`);
+  /** Shows the service's warning, and throws unless the user confirms. */
+  async #confirmLoss(rejection: ServiceResponse): Promise<void> {
+    this.context.stderr.write(`${rejectionError(rejection).message}\n`);
     // A script has no terminal to confirm in, so it only gets the warning.
     const isConfirmed = (await this.context.confirm?.("Save anyway?")) ?? true;
     if (!isConfirmed) throw new Error("nothing was saved");
-    return this.#send(path, { ...request, json: { ...request.json, keepCounts: false } });
   }
+}
+
+function requireOk(response: ServiceResponse): ServiceResponse {
+  if (!response.ok) throw rejectionError(response);
+  return response;
 }
 
 export function policyPath(policy: string): string {

@@ -10,10 +10,11 @@ import type {
   PolicyEntry,
   PolicyList,
 } from "../../node/resources.ts";
-import { type TableRow, writeTable } from "../summary.ts";
+import { type TableRow, writeTable } from "../table.ts";
 
-/** A quoted string, or a time in UTC. Matching the strings keeps the times inside them from being matched. */
-const STRING_OR_TIME = /"(?:[^"\\\n]|\\.)*"|\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/g;
+const QUOTED_STRING = /"(?:[^"\\\n]|\\.)*"/;
+const UTC_TIME = /\d{4}-\d\d-\d\dT\d\d:\d\d:\d\d\.\d{3}Z/;
+const STRING_OR_TIME = new RegExp(`${QUOTED_STRING.source}|${UTC_TIME.source}`, "g");
 
 export function writePolicies({ revision, policies }: PolicyList): string {
   const rows = policies.map((policy): TableRow => [policy.name, describePolicy(policy)]);
@@ -49,11 +50,11 @@ export function writeOverrides({ revision, policies }: OverridesByPolicy): strin
   return `Overrides at revision ${revision}:\n${writeTable(rows)}`;
 }
 
-export function writeChanges({ changes, total }: ChangeList): string {
+export function writeChangeLog({ changes, total }: ChangeList): string {
   if (changes.length === 0) return "No changes.\n";
 
   const rows = changes.map((change): TableRow => {
-    const lines = [describeChange(change), describeAuthor(change)];
+    const lines = [writeHeadline(change), describeAuthor(change)];
     if (change.conflict)
       lines.push("conflict: replaced by a change from the other side of a partition");
     return [`#${change.revision}`, lines];
@@ -66,15 +67,18 @@ function describeOmitted(rows: number): string {
   return `${formatNumber(rows)} more; pass --search or --first`;
 }
 
-/** @param details further lines, each with its line break. */
-export function writeChange(change: ChangeEntry, details = ""): string {
+/**
+ * Confirms the change that a command has just made.
+ * @param details further lines, each with its line break.
+ */
+export function writeSavedChange(change: ChangeEntry, details = ""): string {
   const undo = change.canUndo
     ? `To undo it: tidegate undo ${change.revision} --reason "..."\n`
     : "";
-  return `Change #${change.revision}: ${describeChange(change)}\n${details}${undo}`;
+  return `Change #${change.revision}: ${writeHeadline(change)}\n${details}${undo}`;
 }
 
-function describeChange({ kind, policy, key, summary, undoesRevision }: ChangeEntry): string {
+function writeHeadline({ kind, policy, key, summary, undoesRevision }: ChangeEntry): string {
   const target = key === undefined ? policy : `of ${quote(key)} in ${policy}`;
   const undoes = undoesRevision === undefined ? "" : ` (undoes #${undoesRevision})`;
   return `${kind} ${target}: ${summary}${undoes}`;
@@ -91,11 +95,15 @@ function describeAuthor({ at, author, caller, reason }: Origin): string {
   return `by ${author}${author === caller ? "" : ` (as ${caller})`} at ${at}: ${reason}`;
 }
 
-/** Converts all times to the time zone in which --from is read. A quoted string, such as a key, stays as it is. */
+/**
+ * Converts all times to the time zone in which --from is read. It works on finished text, because the service's own
+ * sentences contain times too. A key may look like a time, so quoted strings are skipped.
+ */
 export function withLocalTimes(text: string): string {
-  return text.replace(STRING_OR_TIME, (found) =>
-    Number.isNaN(toMs(found)) || found.startsWith('"') ? found : toLocal(found),
-  );
+  return text.replace(STRING_OR_TIME, (found) => {
+    const isTime = !found.startsWith('"') && !Number.isNaN(toMs(found));
+    return isTime ? toLocal(found) : found;
+  });
 }
 
 /** Keys come from strangers, so control characters must not reach the terminal. */

@@ -3,7 +3,7 @@
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
 import { load } from "js-yaml";
-import type { Limit, PolicyOptions } from "tidegate";
+import type { PolicyOptions } from "tidegate";
 import {
   editsBetween,
   type OverrideDefinition,
@@ -14,12 +14,13 @@ import {
 import { warnOfPolicy } from "../../node/changes/fresh-counts.ts";
 import type { ChangeEntry, PolicyEntry, PolicyList, ServiceStatus } from "../../node/resources.ts";
 import { type AdminClient, policyPath } from "./admin-client.ts";
-import { writeChange } from "./admin-report.ts";
+import { writeSavedChange } from "./admin-report.ts";
 import { completeOverride, parseLimit, withLimits } from "./limit-option.ts";
 import { writeNodes } from "./nodes-report.ts";
 
 /** A policy that only the service will validate, so anything may be missing. */
 type Draft = Partial<PolicyOptions>;
+type Definition = PolicyEntry["definition"];
 
 export async function setPolicy(client: AdminClient, policy: string): Promise<string> {
   const { file, limit, shadow, dryRun } = client.options;
@@ -28,15 +29,19 @@ export async function setPolicy(client: AdminClient, policy: string): Promise<st
   }
 
   const current = await findPolicy(client, policy);
-  const base = file === undefined ? current?.definition : readPolicyFile(client, file);
-  const definition = applyOptions(client, policy, base);
+  const original = file === undefined ? current?.definition : readPolicyFile(client, file);
+  const definition = applyOptions(client, policy, original);
   if (dryRun) return previewPolicy(client, policy, current?.definition, definition);
 
-  const fields = { definition, base: file ? undefined : base, keepCounts: true };
+  // Given the definition that was edited, the service keeps what others have changed since. --file replaces everything.
+  const base = file ? undefined : original;
+  const fields = { definition, base, keepCounts: true };
   const change = await client.change("PUT", policyPath(policy), fields);
-  // The summary of a change compares it with the file. If an earlier change was in force, that is shown too.
-  const before = current?.origin && limit ? `Before: ${current.summary}\n` : "";
-  return client.format(change, () => writeChange(change, before));
+
+  // The summary of a change compares it with tidegate.yaml, which would hide the limits of an earlier change.
+  const wasChangedAtRunTime = current?.origin !== undefined;
+  const before = wasChangedAtRunTime && limit ? `Before: ${current.summary}\n` : "";
+  return client.format(change, () => writeSavedChange(change, before));
 }
 
 function readPolicyFile({ context }: AdminClient, file: string): Draft {
@@ -58,7 +63,7 @@ function applyOptions({ options }: AdminClient, policy: string, base: Draft | un
 function previewPolicy(
   client: AdminClient,
   policy: string,
-  current: PolicyEntry["definition"] | undefined,
+  current: Definition | undefined,
   draft: Draft,
 ): string {
   const next = { limits: [], ...draft };
@@ -83,38 +88,27 @@ export async function setOverride(
     throw new Error("pass --limit, --plan or --unlimited");
   }
 
-  const { limits, definition } = await resolveLimits(client, policy);
+  const given = limit?.map(parseLimit);
+  const definition =
+    given === undefined ? undefined : (await findPolicy(client, policy))?.definition;
+  // Unless --only is set, the policy fills in the options that were left out.
+  const limits =
+    definition === undefined || only
+      ? given
+      : given?.map((partial) => completeOverride(policy, definition, plan, partial));
+
   const fields = { key, limits, plan, only, unlimited, keepCounts: true, for: duration, until };
   const change = await client.change("PUT", `${policyPath(policy)}/overrides`, fields);
   return client.format(change, () =>
-    writeChange(change, describeReplaced(change, policy, definition)),
+    writeSavedChange(change, describeReplaced(change, policy, definition)),
   );
-}
-
-/**
- * Returns the limits of --limit, and the definition of the policy if it exists. Unless --only is set, the policy fills
- * in the options that were left out. Without --limit, the service is not asked.
- */
-async function resolveLimits(
-  client: AdminClient,
-  policy: string,
-): Promise<{ limits?: Limit[]; definition?: PolicyEntry["definition"] | undefined }> {
-  const { limit, plan, only } = client.options;
-  if (limit === undefined) return {};
-
-  const given = limit.map(parseLimit);
-  const definition = (await findPolicy(client, policy))?.definition;
-  if (definition === undefined || only) return { limits: given, definition };
-
-  const limits = given.map((partial) => completeOverride(policy, definition, plan, partial));
-  return { limits, definition };
 }
 
 /** Returns lines about the limits of the policy, and those of an earlier override, that an override replaces. */
 function describeReplaced(
   change: ChangeEntry,
   policy: string,
-  definition: PolicyEntry["definition"] | undefined,
+  definition: Definition | undefined,
 ): string {
   const after = change.after as OverrideDefinition;
   const before = change.before as OverrideDefinition | null;
@@ -178,7 +172,7 @@ async function sendChange(
   path: string,
   fields: object = {},
 ): Promise<string> {
-  return client.format(await client.change(method, path, fields), writeChange);
+  return client.format(await client.change(method, path, fields), writeSavedChange);
 }
 
 async function findPolicy(client: AdminClient, policy: string): Promise<PolicyEntry | undefined> {

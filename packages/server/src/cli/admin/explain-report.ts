@@ -3,7 +3,7 @@
 import { isBlocked } from "tidegate/internal/options";
 import { formatDuration, formatNumber, listFirstNames } from "../../base/words.ts";
 import type { Denial, Explanation } from "../../node/resources.ts";
-import { type TableRow, writeTable } from "../summary.ts";
+import { type TableRow, writeTable } from "../table.ts";
 import { describeOrigin, quote } from "./admin-report.ts";
 
 const POLICY_HINT = "For the limits of one policy: tidegate explain POLICY KEY\n";
@@ -31,14 +31,16 @@ export function writeExplanation(explanation: Explanation): string {
 
 /**
  * Gives details for the policies in which a key is or was denied, or has an override, and only names the others.
- * @param explanations first those of longer keys that contain the requested key, then those of the key itself.
+ * @param requestedKey `explanations` may also have longer keys that contain it.
  */
-export function writeExplanations(explanations: readonly Explanation[]): string {
-  const last = explanations.at(-1);
-  if (last === undefined) return POLICY_HINT;
-  if (explanations.length === 1) return writeExplanation(last);
+export function writeAllPolicies(
+  explanations: readonly Explanation[],
+  requestedKey: string,
+): string {
+  const [first] = explanations;
+  if (first === undefined) return POLICY_HINT;
+  if (explanations.length === 1) return writeExplanation(first);
 
-  const requestedKey = last.key;
   const notable = explanations.filter(isNotable);
   const others = explanations.filter((explanation) => !isNotable(explanation));
   const allowed = others.filter(({ isUnused }) => !isUnused);
@@ -67,6 +69,7 @@ function listPolicies(explanations: readonly Explanation[]): string {
 
 function toExplanationRow(explanation: Explanation, requestedKey: string): TableRow {
   const { policy, key, recent, summary } = explanation;
+  // A table has no blank lines.
   const lines = recent ? describeVerdict(explanation).split(/\n+/) : [summary];
   return [policy, key === requestedKey ? lines : [`As a part of ${quote(key)}:`, ...lines]];
 }
@@ -75,13 +78,21 @@ function toExplanationRow(explanation: Explanation, requestedKey: string): Table
 function describeVerdict({ summary, recent }: Explanation): string {
   if (!recent) return summary;
 
-  const past = `Since ${recent.since}, ${recent.summary.replace("At least", "at least")}`;
   const remedy = recent.remedy ? `\n${recent.remedy}` : "";
-  const next = summary.replace(
+  return `${describeRecent(recent)}${remedy}\n\n${asForecast(summary)}`;
+}
+
+/** The service's summary continues a sentence here, so "At least 5 …" becomes "Since 12:00, at least 5 …". */
+function describeRecent({ since, summary }: NonNullable<Explanation["recent"]>): string {
+  return `Since ${since}, ${summary.replace("At least", "at least")}`;
+}
+
+/** Beside past denials, a bare "Allowed …" would confuse. It becomes "The next request would be allowed …". */
+function asForecast(summary: string): string {
+  return summary.replace(
     /^(Allowed|Denied)/,
     (verdict) => `The next request would be ${verdict.toLowerCase()}`,
   );
-  return `${past}${remedy}\n\n${next}`;
 }
 
 function describeLimits({ limits }: Explanation): string[] {

@@ -51,10 +51,10 @@ export function withLimits(
 ): readonly Limit[] {
   if (existing.length === 0) return given;
 
-  // Validation also expands a burst into the two limits that it stands for.
-  const current = existing.flatMap(validateLimit);
+  const current = expandBursts(existing);
+  // Any other given limit may still lack required options, so it cannot be validated yet.
   const changes = given.flatMap((limit) =>
-    limit.algorithm === "burst" ? validateLimit(limit) : limit,
+    limit.algorithm === "burst" ? expandBursts([limit]) : limit,
   );
 
   const replacements = new Map<Limit, Limit>();
@@ -66,6 +66,11 @@ export function withLimits(
   return current.map((limit) => replacements.get(limit) ?? limit);
 }
 
+/** Validates limits, and replaces each "burst", which is a shorthand, by the two limits that it stands for. */
+function expandBursts(limits: readonly Limit[]): Limit[] {
+  return limits.flatMap(validateLimit);
+}
+
 /** Fills in an override's limit from the limits that it replaces, so that raising a quota keeps its billing day. */
 export function completeOverride(
   policy: string,
@@ -73,7 +78,7 @@ export function completeOverride(
   plan: string | undefined,
   limit: Limit,
 ): Limit {
-  // A burst stands for two limits.
+  // A burst stands for two limits, so there is no single match to inherit from.
   if (limit.algorithm === "burst") return limit;
 
   // Without a plan, the override applies whichever plan a request has.
@@ -82,10 +87,13 @@ export function completeOverride(
   return { ...inheritOptions(replaced, limit), name: limit.name };
 }
 
-/** A missing match is no error here. The service decides whether such a limit is added or rejected. */
+/**
+ * Returns undefined if nothing matches, and also if a limit is too incomplete or invalid to be compared. The given
+ * limit is then sent as it is, and the service either adds it or reports the problem.
+ */
 function findMatch(policy: string, limits: readonly Limit[], given: Limit): Limit | undefined {
   try {
-    return requireMatch(policy, limits.flatMap(validateLimit), given);
+    return requireMatch(policy, expandBursts(limits), given);
   } catch {
     return undefined;
   }
@@ -112,16 +120,17 @@ function requireMatch(policy: string, current: readonly Limit[], given: Limit): 
   const sole = current.length === 1 ? current[0] : undefined;
   if (sole !== undefined && given.name === undefined && hasFittingUnit(sole)) return sole;
 
-  const id = identify(given, current);
-  const namesOf = (limit: Limit) => [
-    readLimitId(limit),
-    limit.name ?? derivedName(policy, readLimitId(limit), current.length),
-  ];
-  const match = current.find((limit) => namesOf(limit).includes(id) && hasFittingUnit(limit));
+  const nameOrId = identify(given, current);
+  const match = current.find((limit) => {
+    // A limit without a name can also be called by the name that decisions show for it.
+    const id = readLimitId(limit);
+    const name = limit.name ?? derivedName(policy, id, current.length);
+    return (nameOrId === id || nameOrId === name) && hasFittingUnit(limit);
+  });
   if (match !== undefined) return match;
 
   const unit = given.name && given.unit ? ` with the unit ${given.unit}` : "";
-  throw matchError(current, `"${id}"${unit} matches none of the policy's limits`);
+  throw matchError(current, `"${nameOrId}"${unit} matches none of the policy's limits`);
 }
 
 /** Returns the name of a given limit, or else its id. `current` is only for the error message. */

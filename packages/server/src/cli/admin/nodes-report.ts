@@ -2,7 +2,7 @@
 
 import { formatDuration } from "../../base/words.ts";
 import type { NodeStatus, ServiceStatus } from "../../node/resources.ts";
-import { writeTable } from "../summary.ts";
+import { writeTable } from "../table.ts";
 
 export function writeNodes({
   deployment,

@@ -10,35 +10,40 @@ import type {
   ChangeList,
   Explanation,
   OverridePage,
+  PolicyEntry,
   PolicyList,
   ServiceStatus,
 } from "../../node/resources.ts";
 import { type AdminClient, policyPath, toQuery } from "./admin-client.ts";
-import { writeChanges, writeOverrides, writePolicies } from "./admin-report.ts";
-import { writeExplanation, writeExplanations } from "./explain-report.ts";
+import { writeChangeLog, writeOverrides, writePolicies } from "./admin-report.ts";
+import { writeAllPolicies, writeExplanation } from "./explain-report.ts";
 import { writeNodes } from "./nodes-report.ts";
 import { lastMinute, type TopTraffic, writeTop } from "./top-report.ts";
 
 const DENIAL_ID = /^(urn:tidegate:denial:)?tgd_/;
-/** The line of an exported policy that names its CSV file. */
+/** The line of an exported policy that names its CSV file. The service indents a policy's settings by four spaces. */
 const OVERRIDES_FILE = /^ {4}overridesFile: (?<policy>[\w.-]+)\.overrides\.csv$/gm;
 
 const DEFAULT_TOP_KEYS = 5;
-const RECENT_MS = 60_000;
+const MINUTE_MS = 60_000;
 const REFRESH_MS = 2_000;
 const CLEAR_SCREEN = "\x1b[H\x1b[2J";
 
 /** Takes a policy and a key, a key alone, or the id of a denial. */
-export async function explain(client: AdminClient, first: string, key?: string): Promise<string> {
+export async function explain(client: AdminClient, subject: string, key?: string): Promise<string> {
   if (key !== undefined) {
     // Without a range, the service does not look for denials.
-    const explanation = await getExplanation(client, { policy: first, key, to: "now" });
+    const explanation = await getExplanation(client, { policy: subject, key, to: "now" });
     return client.format(explanation, writeExplanation);
   }
-  if (DENIAL_ID.test(first)) {
-    return client.format(await getExplanation(client, { id: first }), writeExplanation);
+  if (DENIAL_ID.test(subject)) {
+    return client.format(await getExplanation(client, { id: subject }), writeExplanation);
   }
-  return client.format(await explainInAllPolicies(client, first), writeExplanations);
+
+  const explanations = await explainInAllPolicies(client, subject);
+  // The last explanation is of the key itself, as the service spells it.
+  const requestedKey = explanations.at(-1)?.key ?? subject;
+  return client.format(explanations, () => writeAllPolicies(explanations, requestedKey));
 }
 
 /** Explains the denied keys that contain this key, and then the key itself in each policy. */
@@ -78,10 +83,10 @@ function getExplanation(
 
 /** In a terminal and without a range, it repeats until Ctrl-C. */
 export async function top(client: AdminClient, policy?: string): Promise<string> {
-  const { json, first = DEFAULT_TOP_KEYS } = client.options;
+  const { json, first: maxKeys = DEFAULT_TOP_KEYS } = client.options;
   const { stdout } = client.context;
   const render = async () =>
-    client.format(await getTraffic(client, policy), (traffic) => writeTop(traffic, first));
+    client.format(await getTraffic(client, policy), (traffic) => writeTop(traffic, maxKeys));
 
   let text = await render();
   const isLive = !hasRange(client) && stdout.isTTY && !json;
@@ -96,14 +101,20 @@ export async function top(client: AdminClient, policy?: string): Promise<string>
 
 async function getTraffic(client: AdminClient, policy: string | undefined): Promise<TopTraffic> {
   const query = queryWithRange(client, { policy });
-  if (!hasRange(client)) query.set("from", systemTimers.timestamp(RECENT_MS));
+  if (!hasRange(client)) {
+    const aMinuteAgo = systemTimers.timestamp(MINUTE_MS);
+    query.set("from", aMinuteAgo);
+  }
+
   const history = await client.get<History>(`/history?${query}`);
   if (!history.isOn && hasRange(client)) {
     throw new Error("history is turned off, so --from and --to cannot be used");
   }
 
   // A removed policy still has its history, so a name is rejected as unknown only if there is none.
-  if (policy !== undefined && history.policies.length === 0) await getPolicies(client, policy);
+  if (policy !== undefined && history.policies.length === 0) {
+    requirePolicy(await getPolicies(client), policy);
+  }
 
   if (!history.isOn) return lastMinute(await client.get("/status"), policy);
   const end = client.options.to === undefined ? "now" : history.to;
@@ -120,17 +131,19 @@ export async function listPolicies(client: AdminClient): Promise<string> {
 }
 
 export async function listOverrides(client: AdminClient, policy?: string): Promise<string> {
-  const { revision, policies } = await getPolicies(client, policy);
+  const list = await getPolicies(client);
+  const policies = policy === undefined ? list.policies : [requirePolicy(list, policy)];
+
   const pages = [];
   for (const { name } of policies.filter(({ overrideCount }) => overrideCount > 0)) {
     const page = await client.getPages<OverridePage>(`${policyPath(name)}/overrides`, "overrides");
     pages.push({ name, ...page });
   }
-  return client.format({ revision, policies: pages }, writeOverrides);
+  return client.format({ revision: list.revision, policies: pages }, writeOverrides);
 }
 
 export async function listChanges(client: AdminClient): Promise<string> {
-  return client.format(await client.getPages<ChangeList>("/changes", "changes"), writeChanges);
+  return client.format(await client.getPages<ChangeList>("/changes", "changes"), writeChangeLog);
 }
 
 /** Returns the YAML, and writes the CSV files that it names. */
@@ -160,13 +173,15 @@ export async function exportPolicies(client: AdminClient): Promise<string> {
   return yaml;
 }
 
-/** Returns all policies, or only the named one. Throws if it is unknown. */
-async function getPolicies(client: AdminClient, policy?: string): Promise<PolicyList> {
-  const { revision, policies } = await client.get<PolicyList>("/policies");
-  if (policy === undefined) return { revision, policies };
+function getPolicies(client: AdminClient): Promise<PolicyList> {
+  return client.get("/policies");
+}
 
+/** Returns the policy of this name. Throws if there is none. */
+function requirePolicy({ policies }: PolicyList, policy: string): PolicyEntry {
   const found = policies.find(({ name }) => name === policy);
-  if (found !== undefined) return { revision, policies: [found] };
+  if (found !== undefined) return found;
+
   const names = policies.map(({ name }) => name);
   throw new Error(unknownName("policy", policy, "this service", names));
 }

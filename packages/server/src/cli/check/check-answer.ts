@@ -19,7 +19,10 @@ export function isDecision(body: unknown): body is Decision {
   return typeof allowed === "boolean" && [limit, remaining, resetAfterMs].every(Number.isFinite);
 }
 
-/** Returns a sentence, and a line for each limit if there are several. */
+/**
+ * Returns a sentence, and a line for each limit if there are several. The sentence is a list of phrases, with the
+ * policy in parentheses: "allowed, 4 of 5 remaining, full again in 12s (login)".
+ */
 export function describeDecision(
   decision: Decision & Pick<KeyStatus, "estimated">,
   cost: Cost = 1,
@@ -35,7 +38,7 @@ export function describeDecision(
 
 function describeAllowed(decision: Decision): string {
   const { delayMs, soft, nearLimit, shadow, source, crossed = [] } = decision;
-  if (!isCounted(decision)) return `allowed, ${SOURCES[source]} (${describeDecider(decision)})`;
+  if (!isCounted(decision)) return `allowed, ${SOURCES[source]} (${namePolicyAndLimit(decision)})`;
 
   const phrases = [delayMs > 0 ? `allowed after a wait of ${formatDuration(delayMs)}` : "allowed"];
   if (soft) phrases.push("above a soft limit");
@@ -46,16 +49,16 @@ function describeAllowed(decision: Decision): string {
   for (const { threshold, limitName } of crossed) {
     phrases.push(`reached ${formatPercent(threshold)} of ${limitName}`);
   }
-  return `${phrases.join(", ")}${describeReset(decision)} (${describeDecider(decision)})`;
+  return `${phrases.join(", ")}${describeReset(decision)} (${namePolicyAndLimit(decision)})`;
 }
 
 function describeDenied(decision: Decision, cost: Cost): string {
   const { retryAfterMs, limit, source } = decision;
-  const decider = describeDecider(decision);
-  if (isBlocked(decision)) return `denied, ${describeBlock(decision, cost)} (${decider})`;
+  const names = namePolicyAndLimit(decision);
+  if (isBlocked(decision)) return `denied, ${describeBlock(decision, cost)} (${names})`;
   if (retryAfterMs === null) {
     const reason = `${formatCost(cost)} is above the limit of ${formatNumber(limit)}`;
-    return `denied, and retrying will not help: ${reason} (${decider})`;
+    return `denied, and retrying will not help: ${reason} (${names})`;
   }
 
   const phrases = ["denied"];
@@ -63,9 +66,10 @@ function describeDenied(decision: Decision, cost: Cost): string {
   if (decision.onlyHeld) phrases.push("the units it needs are reserved for now");
   phrases.push(`retry in ${formatDuration(retryAfterMs)}`);
   const remaining = isCounted(decision) ? `: ${describeRemaining(decision)}` : "";
-  return `${phrases.join(", ")} (${decider}${remaining})`;
+  return `${phrases.join(", ")} (${names}${remaining})`;
 }
 
+/** `retryAfterMs` is null if the cost would not fit even after the block. A block without an end has the time 0. */
 function describeBlock({ retryAfterMs, resetAfterMs }: Decision, cost: Cost): string {
   const remainingMs = retryAfterMs ?? resetAfterMs;
   if (remainingMs === 0) return "the key is blocked";
@@ -84,12 +88,13 @@ function describeRemaining({ remaining, limit }: Pick<Decision, "remaining" | "l
 }
 
 /** Returns the policy, and the limit if it has a name of its own. */
-function describeDecider(decision: Decision): string {
+function namePolicyAndLimit(decision: Decision): string {
   const { policy, limitName } = decision;
   const isPolicyEnough = limitName === policy || isBlocked(decision) || isUnlimited(decision);
   return isPolicyEnough ? policy : `${policy}, ${limitName}`;
 }
 
+/** A key with an unlimited override gets this stand-in for a limit. A real limit may have the same name. */
 function isUnlimited({ limit, remaining, limitName }: Decision): boolean {
   return limitName === "unlimited" && limit === MAX_UNITS && remaining === limit;
 }

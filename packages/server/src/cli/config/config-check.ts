@@ -11,11 +11,10 @@ import { failWithProblems, reportWarnings } from "../report-problems.ts";
 import {
   describeAccess,
   describePeers,
-  describeRules,
+  describePoliciesAndFrontends,
   describeStore,
-  type TableRow,
-  writeTable,
 } from "../summary.ts";
+import { type TableRow, writeTable } from "../table.ts";
 
 const PING_TIMEOUT_MS = 10_000;
 
@@ -49,7 +48,7 @@ function summarize(configuration: Configuration, variables: readonly string[]): 
     ["Store", [describeStore(configuration)]],
     ...describeAccess(configuration),
     ...describePeers(configuration),
-    ...describeRules(configuration),
+    ...describePoliciesAndFrontends(configuration),
     ["Set by", variables.length > 0 ? [variables.join(", ")] : []],
   ];
 }
@@ -63,20 +62,14 @@ async function pingRedis(configuration: Configuration): Promise<void> {
     );
   }
 
-  const { redisStore } = await import("tidegate/redis");
-  const store = unwrapStore(
-    redisStore({ ...toRedisOptions(configuration.redis), url: configuration.store }),
-  );
-  const { remote } = store as Extract<AnyStore, { isShared: true }>;
+  const remote = await createRedisClient(configuration);
 
-  // Attaching opens the connection. There is no limiter to attach, hence the undefined.
+  // The connection is open from attach to detach. Their argument is the telemetry, which a ping does not have.
   remote.attach(undefined);
   try {
-    const isConnected = await within(
-      PING_TIMEOUT_MS,
-      systemTimers,
-      Promise.resolve(remote.connecting()),
-    );
+    // There is no promise if the connection is open already.
+    const connected = Promise.resolve(remote.connecting());
+    const isConnected = await within(PING_TIMEOUT_MS, systemTimers, connected);
     if (!isConnected) throw new Error(`no answer within ${PING_TIMEOUT_MS} ms`);
   } catch (error) {
     throw new CommandError(
@@ -86,4 +79,11 @@ async function pingRedis(configuration: Configuration): Promise<void> {
   } finally {
     await remote.detach(undefined);
   }
+}
+
+/** Returns the layer of a Redis store that talks to the server. It is not connected yet. */
+async function createRedisClient({ redis, store: url }: Configuration) {
+  const { redisStore } = await import("tidegate/redis");
+  const store = unwrapStore(redisStore({ ...toRedisOptions(redis), url }));
+  return (store as Extract<AnyStore, { isShared: true }>).remote;
 }

@@ -1,5 +1,7 @@
 // `tidegate migrate`: adds the changes and the counts of a data directory to Redis. The changes are those made at
-// run time, such as overrides and blocks. Each node has its databases there.
+// run time, such as overrides and blocks. The directory has a folder for each node, with that node's databases.
+//
+// The command can be repeated, for example after a failure: Redis ignores what it has already received.
 
 import { writeFile } from "node:fs/promises";
 import { dirname, join, resolve } from "node:path";
@@ -7,7 +9,7 @@ import { redactUrl } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
 import { connectRedis } from "tidegate/internal/redis";
 import { systemTimers } from "tidegate-control/base";
-import { ThroughRedis } from "tidegate-control/redis";
+import { ThroughRedis as RedisChangeLog } from "tidegate-control/redis";
 import { type Configuration, loadConfiguration } from "../../configuration.ts";
 import { SavedChanges } from "../../node/changes/saved-changes.ts";
 import {
@@ -25,8 +27,11 @@ import { moveChanges } from "./move-changes.ts";
 import { moveCounts, type Target } from "./move-counts.ts";
 
 const CONNECT_TIMEOUT_MS = 5_000;
-/** The change log in Redis is opened in the name of a node. This command has no status to report. */
-const NODE = { name: "tidegate migrate", report: () => Promise.reject(new Error("no service")) };
+/** Whoever opens the change log in Redis needs a name, and a way to report its status. This command has no status. */
+const LOG_USER = {
+  name: "tidegate migrate",
+  report: () => Promise.reject(new Error("no service")),
+};
 
 interface MigrateOptions {
   readonly config?: string;
@@ -47,9 +52,9 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
     );
   }
 
-  const databases = await openDatabases(
-    from ? resolve(directory, from) : directoryWithoutRedis(settings, source),
-  );
+  // By default, the data is where this configuration kept it while its store was the memory.
+  const dataDirectory = from ? resolve(directory, from) : directoryWithoutRedis(settings, source);
+  const databases = await openDatabases(dataDirectory);
   const warn = (warning: string) => reportWarnings([warning], stderr);
   await migrateAndClose(databases, settings, warn, context);
 
@@ -66,7 +71,7 @@ async function migrateAndClose(
 ): Promise<void> {
   const { prefix } = settings.redis;
   const redis = connectRedis(settings.store, toRedisOptions(settings.redis));
-  const redisLog = new ThroughRedis(redis, prefix, NODE, systemTimers);
+  const redisLog = new RedisChangeLog(redis, prefix, LOG_USER, systemTimers);
 
   try {
     // Fail early if Redis is unreachable, or denies access to the prefix.
@@ -93,7 +98,7 @@ async function migrateAndClose(
 async function openDatabases(directory: string): Promise<Database[]> {
   const databases: Database[] = [];
   for (const folder of await nodeFoldersIn(directory)) {
-    for (const path of pathsIn(folder)) databases.push(await openIdleDatabase(path));
+    for (const path of pathsIn(folder)) databases.push(await openUnlessCounting(path));
   }
 
   if (databases.length > 0) return databases;
@@ -103,8 +108,8 @@ async function openDatabases(directory: string): Promise<Database[]> {
   );
 }
 
-/** A service may have the database open, as long as it saves no counts in it. */
-async function openIdleDatabase(path: string): Promise<Database> {
+/** A service that already counts in Redis may still have the database open. The counts in it no longer change. */
+async function openUnlessCounting(path: string): Promise<Database> {
   const database = await new Database().openFile(path);
   const owner = database.isInUse ? await database.readMeta<Owner>("owner") : undefined;
   if (!owner?.savesCounts) return database;
@@ -117,29 +122,24 @@ async function openIdleDatabase(path: string): Promise<Database> {
 
 async function migrateDatabase(
   database: Database,
-  redisLog: ThroughRedis,
+  redisLog: RedisChangeLog,
   target: Target,
   { stdout }: Context,
 ): Promise<void> {
-  const reportChanges = (count: number) =>
-    stdout.write(`${database.path}\n  changes in Redis: ${count}\n`);
-
   const saved = new SavedChanges(database);
   const log = await saved.read();
-  if (log) {
-    const { changes, secret } = await moveChanges(log, redisLog, target.warn);
-    reportChanges(changes);
-    if (!database.isInUse) {
-      // With the same secret, both logs belong to one deployment.
-      log.secret = secret;
-      await saved.save(log);
-    }
-  } else {
-    reportChanges(0);
+  const moved = log ? await moveChanges(log, redisLog, target.warn) : undefined;
+  stdout.write(`${database.path}\n  changes in Redis: ${moved?.changes ?? 0}\n`);
+
+  // A change log has a secret, which identifies its deployment. The saved log takes that of Redis, so that the node
+  // later recognizes Redis as its own. A database that a service has open must not be written.
+  if (log && moved && !database.isInUse) {
+    log.secret = moved.secret;
+    await saved.save(log);
   }
 
-  const { added, known } = await moveCounts(database, target);
-  stdout.write(`  counts added: ${added}, added earlier: ${known}\n`);
+  const { added, addedEarlier } = await moveCounts(database, target);
+  stdout.write(`  counts added: ${added}, added earlier: ${addedEarlier}\n`);
 }
 
 /** Warns about policies that will not use the migrated counts as the user may expect. */

@@ -20,10 +20,8 @@ export interface Target {
 /** The number of keys for each outcome. */
 interface Totals {
   added: number;
-  /** Added by an earlier run. */
-  known: number;
-  /** All their counts had expired. */
-  unused: number;
+  addedEarlier: number;
+  expired: number;
   /** Counters that several keys shared. They belong to no key in Redis. */
   shared: number;
 }
@@ -36,9 +34,12 @@ interface LoadedCounts {
   readonly version: number;
 }
 
-/** The largest `maxMemory`. */
+/** The total that each outcome of `addKey` belongs to. */
+const TOTAL_OF = { added: "added", known: "addedEarlier", unused: "expired" } as const;
+/** The counts are loaded into a memory store of the largest size that a service can have, so that all fit. */
 const MAX_BYTES = 2 ** 29;
 const KEYS_IN_FLIGHT = 32;
+const NO_HASH_TAG = undefined;
 
 export async function moveCounts(
   database: Database,
@@ -46,19 +47,21 @@ export async function moveCounts(
 ): Promise<Totals> {
   const { store, digest, version } = await loadCounts(database, warn);
   const source = { id: await ensureSourceId(database, digest), version };
-  const nameOf = createKeyNames(prefix, undefined);
-  const totals: Totals = { added: 0, known: 0, unused: 0, shared: 0 };
+  const nameOf = createKeyNames(prefix, NO_HASH_TAG);
+  const totals: Totals = { added: 0, addedEarlier: 0, expired: 0, shared: 0 };
 
   // All workers take their keys from one iterator.
   const keys = store.keys();
   const work = async () => {
     for (const { policy, key, limits, state } of keys) {
       // A number in place of a key stands for a counter that several keys shared.
-      const outcome =
-        typeof key === "number"
-          ? "shared"
-          : await addKey(redis, source, { name: nameOf(policy, key), limits, state });
-      totals[outcome] += 1;
+      if (typeof key === "number") {
+        totals.shared += 1;
+        continue;
+      }
+
+      const outcome = await addKey(redis, source, { name: nameOf(policy, key), limits, state });
+      totals[TOTAL_OF[outcome]] += 1;
     }
   };
   await Promise.all(Array.from({ length: KEYS_IN_FLIGHT }, work));
@@ -72,8 +75,9 @@ export async function moveCounts(
 }
 
 /**
- * Returns the id of the database. At first it is the digest of the counts, so a copy has the same id. The name of an
- * empty file then keeps it, in case a service changes the counts afterwards.
+ * Returns the id of the database. The first run takes the digest of the counts, so that a copy gets the same id. If a
+ * service counts on afterwards, the digest changes, but the id must not. So it is remembered as the name of an empty
+ * file beside the database, such as "tidegate.db.id-3fa9c01b72de".
  */
 async function ensureSourceId(database: Database, digest: string): Promise<string> {
   const folder = dirname(database.path);

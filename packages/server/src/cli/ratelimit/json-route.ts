@@ -1,5 +1,9 @@
 // POST /json: Envoy's request and response in the JSON form of protobuf. As in envoyproxy/ratelimit, the status is 200,
 // 429, or 400 for every error.
+//
+// The gRPC service makes the decision, so the JSON is converted to its bytes and back:
+//
+//   JSON -> normalize -> requestSchema -> bytes -> RateLimitService -> bytes -> decodeResponse -> JSON
 
 import type { IncomingMessage } from "node:http";
 import { describeProblem } from "tidegate/internal/options";
@@ -27,16 +31,19 @@ import { AS_OBJECT, REQUEST, RESPONSE } from "./messages.ts";
 
 /** No valid request is nested deeper. */
 const MAX_DEPTH = 4;
+/** The fields of `requestSchema` that are numbers. A client may send them in quotes. */
 const NUMBER_FIELDS = ["hitsAddend", "requestsPerUnit"];
 
 const uint32 = whole(0, MAX_UINT32);
+/** In JSON, the message UInt32Value is a bare number. protobufjs expects an object. */
+const uint32Value = convert(uint32, (value) => ({ value }));
 const unit = word(UNITS.map(({ name }) => name.toUpperCase()));
 const entry = section({ key: text(), value: optional(text()) }, '{ "key": "user" }');
 const descriptor = section(
   {
     entries: list(entry, "a list of entries"),
     limit: optional(section({ requestsPerUnit: optional(uint32), unit }, '{ "unit": "DAY" }')),
-    hitsAddend: optional(convert(uint32, (value) => ({ value }))),
+    hitsAddend: optional(uint32Value),
     isNegativeHits: optional(flag),
   },
   '{ "entries": [] }',
@@ -94,15 +101,24 @@ function normalize(json: unknown, depth = 0): unknown {
   return Object.fromEntries(entries);
 }
 
+/** The fields of a descriptor's status that have a special form in JSON. */
+interface DecodedStatus {
+  readonly durationUntilReset?: { readonly seconds?: number };
+  readonly currentLimit?: { readonly unitMultiplier?: { readonly value?: number } };
+}
+
 /** protobufjs decodes Duration, UInt32Value and Struct as plain messages, but each has a special form in JSON. */
 function decodeResponse(bytes: Buffer): Record<string, unknown> {
   const { dynamicMetadata, ...response } = RESPONSE.toObject(RESPONSE.decode(bytes), AS_OBJECT);
   for (const status of response.statuses ?? []) {
-    const { durationUntilReset, currentLimit } = status;
+    const { durationUntilReset, currentLimit }: DecodedStatus = status;
+    // { seconds: 5 } becomes "5s", and { value: 5 } becomes 5.
     if (durationUntilReset) status.durationUntilReset = `${durationUntilReset.seconds ?? 0}s`;
-    if (currentLimit?.unitMultiplier)
-      currentLimit.unitMultiplier = currentLimit.unitMultiplier.value;
+    if (currentLimit?.unitMultiplier) {
+      status.currentLimit.unitMultiplier = currentLimit.unitMultiplier.value;
+    }
   }
+
   if (dynamicMetadata) response.dynamicMetadata = fromStruct(dynamicMetadata);
   return response;
 }

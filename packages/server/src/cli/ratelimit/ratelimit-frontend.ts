@@ -1,6 +1,6 @@
-// Envoy's frontend as envoyproxy/ratelimit has it: with its errors, metadata and metrics, /json and /healthcheck.
+// Makes Tidegate's frontend for Envoy behave like the service envoyproxy/ratelimit. It extends each response, and adds
+// that service's HTTP routes, /json and /healthcheck.
 
-import { withoutOverlap } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
 import type { Configuration } from "../../configuration.ts";
 import { openEnvoy } from "../../frontends/envoy/envoy-frontend.ts";
@@ -9,11 +9,8 @@ import type {
   ResponseExtension,
 } from "../../frontends/envoy/rate-limit-service.ts";
 import type { FrontendContext, OpenFrontend } from "../../frontends/frontend.ts";
-import { createServer } from "../../frontends/http/http-server.ts";
 import { sendBody } from "../../net/http/answer.ts";
-import { createRouter, get, type HttpHandler } from "../../net/http/router.ts";
-import { listen } from "../../net/tcp-server.ts";
-import { METRICS_TYPE } from "../../telemetry/exposition.ts";
+import { get, type HttpHandler } from "../../net/http/router.ts";
 import { createJsonRoute } from "./json-route.ts";
 import { metadataWriter } from "./messages.ts";
 import type { RuleMetrics } from "./rule-metrics.ts";
@@ -22,15 +19,15 @@ import type { RatelimitOptions } from "./variables.ts";
 /** Created once, because a stack trace takes longer than a decision. */
 const NO_REDIS = new ProblemError("store-unavailable", "Redis does not answer.");
 
-/** Opens in the place of Envoy's frontend, and serves on the ports of gRPC and HTTP. */
+/** A frontend registers its services and routes in `context`. The gRPC and HTTP ports then serve them. */
 export async function openRatelimit(
   context: FrontendContext,
   { envoy }: Configuration,
   options: RatelimitOptions,
-  metrics: RuleMetrics | undefined,
+  ruleMetrics: RuleMetrics | undefined,
 ): Promise<OpenFrontend<Configuration>> {
   if (envoy === undefined) throw new Error("the section envoy must be set");
-  const frontend = await openEnvoy(context, envoy, createExtension(options, metrics));
+  const frontend = await openEnvoy(context, envoy, createExtension(options, ruleMetrics));
   const { rateLimits } = frontend;
 
   // Clients ask gRPC health for a service of this name. It needs no methods.
@@ -40,9 +37,10 @@ export async function openRatelimit(
   return frontend;
 }
 
+/** `prepare` sees a request before its decision. `finish` then counts it, and fails it or adds its metadata. */
 function createExtension(
   { sendsMetadata, headers }: RatelimitOptions,
-  metrics: RuleMetrics | undefined,
+  ruleMetrics: RuleMetrics | undefined,
 ): ResponseExtension {
   return {
     numberHeaders: headers,
@@ -51,7 +49,7 @@ function createExtension(
 
       return function finish(response, answered) {
         const hasFailed = hasStoreFailed(answered);
-        metrics?.count(answered, hasFailed);
+        ruleMetrics?.count(answered, hasFailed);
         if (hasFailed) throw NO_REDIS;
         return addMetadata?.(response, answered) ?? response;
       };
@@ -81,24 +79,4 @@ function createHealthRoute(
     if (ready && !lacksRedis && !lacksLimits) sendBody(response, readiness, 200, "OK", headers);
     else sendBody(response, readiness, 500, "", headers);
   });
-}
-
-/** Opens a port with the metrics of the service and of the rules. */
-export async function openPrometheus(
-  context: FrontendContext,
-  rules: RuleMetrics,
-  { path = "/metrics", ...address }: NonNullable<RatelimitOptions["prometheus"]>,
-): Promise<OpenFrontend> {
-  const { metrics, timers, readiness } = context;
-  // Concurrent scrapes share one response body.
-  const write = withoutOverlap(() => metrics.write(timers, rules.read()));
-  const page = get(async (_, response) => {
-    sendBody(response, readiness, 200, await write(), { "Content-Type": METRICS_TYPE });
-  });
-  const listener = createRouter({ [path]: page }, `this port serves ${path}`, context);
-
-  const { server, drain } = createServer({ ...context, secure: undefined }, listener);
-  const setting = "PROMETHEUS_ADDR";
-  const port = { ...address, name: "Prometheus", setting, hostSetting: setting };
-  return { address: await listen(server, port), drain };
 }

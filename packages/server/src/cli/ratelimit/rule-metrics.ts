@@ -1,7 +1,8 @@
 // The counters ratelimit_service_rate_limit_* of envoyproxy/ratelimit, with the same labels.
 //
-// Each descriptor of a request counts its hits in one series. A series has a plain name, with the values that the rules
-// fix, or a detailed one, with values that callers sent. Callers can send any number of values, so names are bounded.
+// A request has descriptors, such as user=42, and each counts its hits in one series. The series has a plain name from
+// the matching rule, "edge.user", or a detailed one with the value that was sent, "edge.user_42". Callers can send any
+// number of values, so the number of names is bounded.
 
 import type { DescriptorCall } from "../../frontends/envoy/ask-limiter.ts";
 import type { DescriptorRule } from "../../frontends/envoy/envoy-settings.ts";
@@ -24,8 +25,10 @@ type Series = Record<CounterName, number> & { labels: Record<string, string> };
 
 /** The maximum of detailed names. Further values are counted under the name of their rule. */
 export const MAX_DETAILED = 2_000;
-/** The maximum of all names. Further ones are counted as "other". */
+/** The maximum of all names. Further ones are counted under OVERFLOW_NAME. */
 const MAX_NAMES = 10_000;
+/** Gives the labels domain="other" and key1="other". */
+const OVERFLOW_NAME = "other.other";
 
 export class RuleMetrics {
   readonly #series = new Map<string, Series>();
@@ -43,12 +46,12 @@ export class RuleMetrics {
     for (const [index, call] of calls.entries()) {
       if (call === undefined || call.kind === "refund") continue;
 
-      // A limit that Envoy has sent has no rules.
+      // Envoy may send a limit along with a descriptor. Then none of our rules applies.
       const { entries } = request.descriptors[index]!;
       const rules = call.request.limits ? [] : traceRules(domain.tree, entries).matched;
       const series = this.#seriesFor(request.domain, entries, rules);
 
-      // The denials of a budget have a cost of 0. They count as one hit, or they would not show.
+      // If the cost is known only later, Envoy first asks with 0 hits. Such a denial counts as 1, or it would not show.
       const hits = call.hits === 0 && isOverLimit(call) ? 1 : call.hits;
       series.total_hits += hits;
       if (!hasFailed) this.#countOutcome(series, call, hits);
@@ -94,7 +97,7 @@ export class RuleMetrics {
 
   #ensureSeries(wantedName: string): Series {
     const hasRoom = this.#series.has(wantedName) || this.#series.size < MAX_NAMES;
-    const name = hasRoom ? wantedName : "other.other";
+    const name = hasRoom ? wantedName : OVERFLOW_NAME;
 
     const series = this.#series.get(name) ?? createSeries(name);
     this.#series.set(name, series);
@@ -102,6 +105,7 @@ export class RuleMetrics {
   }
 }
 
+/** Also true if the request passed anyway: in shadow mode, or because an alternative rule still had room. */
 function isOverLimit({ isDenied, decision, alternative }: DescriptorCall): boolean {
   return isDenied || Boolean(decision?.shadow) || alternative === "exhausted";
 }

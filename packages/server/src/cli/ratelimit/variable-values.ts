@@ -25,7 +25,10 @@ const GO_UNITS_MS = { ns: 1e-6, us: 1e-3, µs: 1e-3, ms: 1, s: 1_000, m: 60_000,
 const GO_DURATION_TERM = /(\d+\.?\d*|\.\d+)([nuµm]?s|m|h)/g;
 
 const LISTEN_ADDRESS = /^\[?(?<host>.*?)\]?:(?<port>\d{1,5})$/;
+/** Such as "redis:6379", or "rediss://user:password@redis:6379". The login includes its "@". */
 const REDIS_ADDRESS = /^(?:(?<scheme>rediss?):\/\/)?(?<login>.*@)?(?<address>.*)$/s;
+/** A name in "Name:value,Other:value", with the comma before it. */
+const HEADER_NAME = /(^|,)[^:]*/g;
 const REDIS_AUTH = /^(?:(?<user>[^:]*):)?(?<password>.+)$/s;
 
 export function isTrue(text: string | undefined): boolean {
@@ -69,10 +72,8 @@ export function toPairs(text: string, separator: "=" | ":"): Record<string, stri
 
 /** Reads a list such as "Name:value,Other:value", and puts the names in lower case. */
 export function toHeaders(text: string): Record<string, string> {
-  return toPairs(
-    text.replace(/(^|,)[^:]*/g, (name) => name.toLowerCase()),
-    ":",
-  );
+  const lowered = text.replace(HEADER_NAME, (name) => name.toLowerCase());
+  return toPairs(lowered, ":");
 }
 
 export const toTimeout: Converter = (text, _read, warn) => {
@@ -96,18 +97,16 @@ function parseGoDuration(text: string): number {
   return Math.ceil(ms);
 }
 
-/** Combines REDIS_URL with REDIS_TYPE, REDIS_TLS and the credentials into one URL. */
+/**
+ * Combines REDIS_URL with REDIS_TYPE, REDIS_TLS and the credentials into one URL. With the type "sentinel",
+ * "main,a:26379,b:26379" becomes "redis+sentinel://a:26379,b:26379/main".
+ */
 export function toRedisUrl(text: string, read: ReadVariable): string {
-  const {
-    scheme: writtenScheme,
-    login: writtenLogin = "",
-    address = "",
-  } = REDIS_ADDRESS.exec(text)?.groups ?? {};
-  const scheme = writtenScheme === "rediss" || isTrue(read("REDIS_TLS")) ? "rediss" : "redis";
-  const { user, password } = parseAuth(read("REDIS_AUTH"));
-  const login = password
-    ? `${encodeURIComponent(user)}:${encodeURIComponent(password)}@`
-    : writtenLogin;
+  const written = REDIS_ADDRESS.exec(text)?.groups ?? {};
+  const { address = "" } = written;
+  const scheme = written.scheme === "rediss" || isTrue(read("REDIS_TLS")) ? "rediss" : "redis";
+  const login = readLogin(read) ?? written.login ?? "";
+
   if (text.startsWith("/")) return `${scheme}+unix://${login}${text}`;
 
   switch (read("REDIS_TYPE")?.toLowerCase()) {
@@ -120,6 +119,12 @@ export function toRedisUrl(text: string, read: ReadVariable): string {
     default:
       return `${scheme}://${login}${address}`;
   }
+}
+
+/** Returns "user:password@" from REDIS_AUTH, if that has a password. */
+function readLogin(read: ReadVariable): string | undefined {
+  const { user, password } = parseAuth(read("REDIS_AUTH"));
+  return password ? `${encodeURIComponent(user)}:${encodeURIComponent(password)}@` : undefined;
 }
 
 function sentinelQuery(read: ReadVariable): string {
@@ -138,7 +143,7 @@ function parseAuth(text = ""): { user: string; password: string } {
 
 // These only validate.
 
-export function oneOf(...words: string[]): Converter {
+export function checkOneOf(...words: string[]): (text: string) => void {
   return (text) => {
     if (!words.includes(text.toLowerCase()))
       throw new Error(`must be ${words.join(" or ")}, got ${show(text)}`);

@@ -10,9 +10,9 @@ import type { Environment } from "../../config/environment.ts";
 import type { NumberHeaders } from "../../frontends/envoy/write-response.ts";
 import {
   type Converter,
+  checkOneOf,
   checkPassword,
   isTrue,
-  oneOf,
   type ReadVariable,
   requireVariable,
   toFlag,
@@ -55,11 +55,11 @@ const DEFAULT_SETTINGS = { host: "::", drain: { delay: "5s" } };
 /** An invalid flag counts as off here. Its own row reports it. */
 const isOn = (name: string) => (read: ReadVariable) => isTrue(read(name));
 const usesXds = (read: ReadVariable) => read("CONFIG_TYPE") === "GRPC_XDS_SOTW";
-const xdsTls = (read: ReadVariable) =>
+const usesXdsTls = (read: ReadVariable) =>
   usesXds(read) && isTrue(read("CONFIG_GRPC_XDS_SERVER_USE_TLS"));
-const grpcTls = isOn("GRPC_SERVER_USE_TLS");
-const redisTls = isOn("REDIS_TLS");
-const prometheus = isOn("USE_PROMETHEUS");
+const usesGrpcTls = isOn("GRPC_SERVER_USE_TLS");
+const usesRedisTls = isOn("REDIS_TLS");
+const usesPrometheus = isOn("USE_PROMETHEUS");
 const sendsHeaders = isOn("LIMIT_RESPONSE_HEADERS_ENABLED");
 
 const PROMETHEUS_REMEDY = "set USE_PROMETHEUS=true";
@@ -71,6 +71,7 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
   // Listeners
   HOST: { to: "options.hosts.http", as: toHost },
   GRPC_HOST: { to: "options.hosts.grpc", as: toHost },
+  // Without a token, the admin port listens only on this machine by default. With one, it keeps the service's host.
   DEBUG_HOST: {
     to: "options.hosts.admin",
     if: (read) => Boolean(read("DEBUG_HOST") || !read("TIDEGATE_ADMIN_TOKEN")),
@@ -96,17 +97,17 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
       return usesTls;
     },
   },
-  GRPC_SERVER_TLS_CERT: { to: "tls.cert", if: grpcTls },
-  GRPC_SERVER_TLS_KEY: { to: "tls.key", if: grpcTls },
+  GRPC_SERVER_TLS_CERT: { to: "tls.cert", if: usesGrpcTls },
+  GRPC_SERVER_TLS_KEY: { to: "tls.key", if: usesGrpcTls },
   // The handshake of the gRPC port demands the certificate. The other ports have no TLS, so they cannot.
   GRPC_CLIENT_TLS_CACERT: {
     to: "tls",
-    if: grpcTls,
+    if: usesGrpcTls,
     as: (clientCa) => ({ clientCa, clientCertificate: "optional" }),
   },
   GRPC_CLIENT_TLS_SAN: {
     to: "options.tls.name",
-    if: grpcTls,
+    if: usesGrpcTls,
     as(name, read) {
       requireVariable("GRPC_CLIENT_TLS_CACERT", read);
       return name;
@@ -139,7 +140,7 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
     to: "envoy.xds.url",
     if: usesXds,
     default: "localhost:18000",
-    as: (text, read) => `${xdsTls(read) ? "https" : "http"}://${text.replace(/^dns:\/*/, "")}`,
+    as: (text, read) => `${usesXdsTls(read) ? "https" : "http"}://${text.replace(/^dns:\/*/, "")}`,
   },
   CONFIG_GRPC_XDS_NODE_ID: { to: "envoy.xds.nodeId", if: usesXds, default: "default" },
   CONFIG_GRPC_XDS_NODE_METADATA: {
@@ -153,21 +154,21 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
     as: toHeaders,
   },
   CONFIG_GRPC_XDS_SERVER_USE_TLS: { as: toFlag },
-  CONFIG_GRPC_XDS_CLIENT_TLS_CERT: { to: "envoy.xds.cert", if: xdsTls },
-  CONFIG_GRPC_XDS_CLIENT_TLS_KEY: { to: "envoy.xds.key", if: xdsTls },
-  CONFIG_GRPC_XDS_SERVER_TLS_CACERT: { to: "envoy.xds.ca", if: xdsTls },
-  CONFIG_GRPC_XDS_SERVER_TLS_SAN: { to: "envoy.xds.serverName", if: xdsTls },
+  CONFIG_GRPC_XDS_CLIENT_TLS_CERT: { to: "envoy.xds.cert", if: usesXdsTls },
+  CONFIG_GRPC_XDS_CLIENT_TLS_KEY: { to: "envoy.xds.key", if: usesXdsTls },
+  CONFIG_GRPC_XDS_SERVER_TLS_CACERT: { to: "envoy.xds.ca", if: usesXdsTls },
+  CONFIG_GRPC_XDS_SERVER_TLS_SAN: { to: "envoy.xds.serverName", if: usesXdsTls },
 
   // Redis
-  BACKEND_TYPE: { as: oneOf("redis") },
+  BACKEND_TYPE: { as: checkOneOf("redis") },
   REDIS_URL: { to: "store", default: "/var/run/nutcracker/ratelimit.sock", as: toRedisUrl },
-  REDIS_TYPE: { as: oneOf("single", "cluster", "sentinel") },
+  REDIS_TYPE: { as: checkOneOf("single", "cluster", "sentinel") },
   REDIS_AUTH: { as: checkPassword },
   REDIS_SENTINEL_AUTH: { as: checkPassword },
   REDIS_TLS: { as: toFlag },
-  REDIS_TLS_CACERT: { to: "redis.tls.ca", if: redisTls },
-  REDIS_TLS_CLIENT_CERT: { to: "redis.tls.cert", if: redisTls },
-  REDIS_TLS_CLIENT_KEY: { to: "redis.tls.key", if: redisTls },
+  REDIS_TLS_CACERT: { to: "redis.tls.ca", if: usesRedisTls },
+  REDIS_TLS_CLIENT_CERT: { to: "redis.tls.cert", if: usesRedisTls },
+  REDIS_TLS_CLIENT_KEY: { to: "redis.tls.key", if: usesRedisTls },
   REDIS_TLS_SKIP_HOSTNAME_VERIFICATION: {
     if: isOn("REDIS_TLS_SKIP_HOSTNAME_VERIFICATION"),
     remedy: "set TIDEGATE_REDIS_TLS_NAME to its name",
@@ -201,11 +202,11 @@ export const VARIABLES: Readonly<Record<string, Row>> = {
   USE_PROMETHEUS: { as: toFlag },
   PROMETHEUS_ADDR: {
     to: "options.prometheus",
-    if: prometheus,
+    if: usesPrometheus,
     default: ":9090",
     as: toListenAddress,
   },
-  PROMETHEUS_PATH: { to: "options.prometheus.path", if: prometheus },
+  PROMETHEUS_PATH: { to: "options.prometheus.path", if: usesPrometheus },
   // The file of Envoy Gateway has the default labels.
   PROMETHEUS_MAPPER_YAML: {
     if: (read) => read("PROMETHEUS_MAPPER_YAML") !== "/etc/statsd-exporter/conf.yaml",
@@ -245,6 +246,7 @@ export function translateVariables(environment: Environment) {
     if (row.remedy) warn(`is not supported: ${row.remedy}`);
     try {
       const value = row.as ? row.as(text, read, warn) : text;
+      // Where two rows set the same path, the later one wins.
       if (row.to !== undefined) tree = merge(nestAt(row.to, value), tree);
     } catch (error) {
       problems.push(`${name} ${(error as Error).message}`);

@@ -12,14 +12,14 @@ export interface Rung {
   readonly limit: Limit;
   readonly deniedCallers: number;
   readonly deniedRequests: number;
-  /** The callers that no higher rung denies, most denied first. */
+  /** The callers that this rung is the first to deny, as the limit goes down. The most denied come first. */
   readonly hitFirst: readonly { key: string; requests: number; denied: number }[];
 }
 
 interface LoggedCaller {
   readonly key: string;
   requests: number;
-  units: number;
+  totalCost: number;
   /** Its units in the last window, and the most that it had in any window. */
   inWindow: number;
   peak: number;
@@ -37,13 +37,13 @@ type Callers = ReadonlyMap<string, LoggedCaller>;
 
 interface LadderOptions {
   /** The units per window of each rung. */
-  readonly steps: readonly number[];
+  readonly rungUnits: readonly number[];
   readonly limitOf: (units: number) => Limit;
   readonly report: ReportProgress;
 }
 
 /** The replay of one rung. */
-interface Trial extends Pick<Rung, "units" | "limit"> {
+interface RungReplay extends Pick<Rung, "units" | "limit"> {
   /** The number of denied requests of each caller that has any. */
   readonly denials: Map<LoggedCaller, number>;
 }
@@ -66,11 +66,11 @@ export function findCallers({ requests }: Log, windowMs: number, report: ReportP
 
     let caller = callers.get(key);
     if (caller === undefined) {
-      caller = { key, requests: 0, units: 0, inWindow: 0, peak: 0 };
+      caller = { key, requests: 0, totalCost: 0, inWindow: 0, peak: 0 };
       callers.set(key, caller);
     }
     caller.requests += 1;
-    caller.units += cost;
+    caller.totalCost += cost;
     caller.inWindow += cost;
     caller.peak = Math.max(caller.peak, caller.inWindow);
   }
@@ -78,14 +78,14 @@ export function findCallers({ requests }: Log, windowMs: number, report: ReportP
 }
 
 /** Returns round numbers of units per window, from the peak of the median caller to that of the busiest. */
-export function chooseSteps(callers: Callers): number[] {
+export function chooseRungUnits(callers: Callers): number[] {
   const peaks = Float64Array.from(callers.values(), ({ peak }) => peak).sort();
   const peakAt = (quantile: number) => Math.max(1, peaks[Math.ceil(quantile * peaks.length) - 1]!);
-  const steps = QUANTILES.map(peakAt);
+  const rungUnits = QUANTILES.map(peakAt);
 
   // The busiest caller is often far above the others, so further rungs fill the gaps.
-  for (let units = peakAt(0.5); units < peakAt(1); units *= GAP_FACTOR) steps.push(units);
-  return steps.map(roundUp);
+  for (let units = peakAt(0.5); units < peakAt(1); units *= GAP_FACTOR) rungUnits.push(units);
+  return rungUnits.map(roundUp);
 }
 
 /** 130 gives 150, and 7,001 gives 10,000. */
@@ -98,14 +98,14 @@ function roundUp(units: number): number {
 export async function replayLadder(
   log: Log,
   callers: Callers,
-  { steps, limitOf, report }: LadderOptions,
+  { rungUnits, limitOf, report }: LadderOptions,
 ): Promise<Rung[]> {
   const clock = manualClock(new Date(log.startMs));
-  const descending = [...new Set(steps)].sort((a, b) => b - a);
-  const trials = descending.map((units) => {
+  const descending = [...new Set(rungUnits)].sort((a, b) => b - a);
+  const replays = descending.map((units) => {
     const limit = limitOf(units);
     const limiter = createLimiter({ policies: { log: { limits: [limit] } }, clock });
-    const denials: Trial["denials"] = new Map();
+    const denials: RungReplay["denials"] = new Map();
     return { units, limit, limiter, denials };
   });
 
@@ -115,7 +115,7 @@ export async function replayLadder(
 
     const caller = callers.get(key)!;
     clock.setUs(Math.round((log.startMs + atMs) * 1_000));
-    for (const { units, limiter, denials } of trials) {
+    for (const { units, limiter, denials } of replays) {
       // Skipping these callers keeps most keys out of the limiter's memory.
       if (isNeverDenied(caller, units)) continue;
       const { allowed } = limiter.checkNow({ policy: "log", key, cost })!;
@@ -123,20 +123,23 @@ export async function replayLadder(
     }
   }
 
-  for (const { limiter } of trials) await limiter.close();
-  return toRungs(trials);
+  for (const { limiter } of replays) await limiter.close();
+  return toRungs(replays);
 }
 
-/** No algorithm denies a caller if the limit fits its whole traffic, or twice its peak. */
+/**
+ * No algorithm denies a caller if the limit fits its whole traffic, or twice its peak. The peak itself is not enough,
+ * because a sliding counter also counts a share of the previous window.
+ */
 function isNeverDenied(caller: LoggedCaller, units: number): boolean {
-  return caller.units <= units || 2 * caller.peak <= units;
+  return caller.totalCost <= units || 2 * caller.peak <= units;
 }
 
-/** @param trials highest limit first. */
-function toRungs(trials: readonly Trial[]): Rung[] {
+/** @param replays highest limit first. */
+function toRungs(replays: readonly RungReplay[]): Rung[] {
   const rungs: Rung[] = [];
   const deniedHigherUp = new Set<LoggedCaller>();
-  for (const { units, limit, denials } of trials) {
+  for (const { units, limit, denials } of replays) {
     const deniedRequests = [...denials.values()].reduce((sum, denied) => sum + denied, 0);
     const hitFirst = [...denials]
       .filter(([caller]) => !deniedHigherUp.has(caller))

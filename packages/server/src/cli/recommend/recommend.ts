@@ -9,7 +9,7 @@ import { printable } from "../../base/words.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { openLog } from "../open-log.ts";
 import { withProgress } from "../progress.ts";
-import { chooseSteps, findCallers, type Rung, replayLadder } from "./ladder.ts";
+import { chooseRungUnits, findCallers, type Rung, replayLadder } from "./ladder.ts";
 import { type Recommendation, writeRecommendation } from "./recommendation.ts";
 
 interface RecommendFlags extends LogFields {
@@ -46,10 +46,10 @@ async function evaluate(
   for (const doubt of findDoubts(log, window, windowMs)) stderr.write(`warning: ${doubt}\n`);
 
   const callers = await withProgress(stderr, (report) => findCallers(log, windowMs, report));
-  const steps = flags.ladder ?? chooseSteps(callers);
+  const rungUnits = flags.ladder ?? chooseRungUnits(callers);
   const limitOf = (units: number) => createLimit(units, flags);
   const ladder = await withProgress(stderr, (report) =>
-    replayLadder(log, callers, { steps, limitOf, report }),
+    replayLadder(log, callers, { rungUnits, limitOf, report }),
   );
 
   // The ladder descends, so the last acceptable rung is the lowest.

@@ -7,10 +7,10 @@ import type { Service } from "../../service.ts";
 import {
   describeAccess,
   describePeers,
-  describeRules,
+  describePoliciesAndFrontends,
   describeStore,
-  writeTable,
 } from "../summary.ts";
+import { writeTable } from "../table.ts";
 
 /** The contents of a banner. */
 export interface BannerFacts {
@@ -26,12 +26,16 @@ export interface BannerFacts {
   readonly hasPortOption?: boolean;
 }
 
-const MINIMAL_FILE = `
-    policies:
+/** The example policy "login" allows five requests. */
+const EXAMPLE_INVITATION = "  Send a request. The sixth in a row is denied:\n";
+const OWN_LIMITS_HINT = [
+  "  To serve your own limits, write them to tidegate.yaml. They apply at once:\n",
+  `    policies:
       api:
         limits:
           - { algorithm: token-bucket, capacity: 100, refill: 10/s }
-`;
+`,
+];
 
 /** Returns the banner. It contains no password. */
 export function writeBanner(facts: BannerFacts): string {
@@ -42,25 +46,23 @@ export function writeBanner(facts: BannerFacts): string {
 }
 
 function writeServiceBanner(facts: BannerFacts): string {
-  const hasFile = facts.file !== undefined;
-  const invitation = hasFile ? "Send a request:" : "Send a request. The sixth in a row is denied:";
-  const hint = hasFile
-    ? ""
-    : `\n  To serve your own limits, write them to tidegate.yaml. They apply at once:\n${MINIMAL_FILE}`;
+  const hasExamples = facts.file === undefined;
   const { curl, grpcurl } = writeExampleCommands(facts);
 
-  return `
-  Tidegate ${facts.version} is listening.
+  return joinParagraphs([
+    `  Tidegate ${facts.version} is listening.\n`,
+    writeServiceTable(facts),
+    ...describePortVariables(facts),
+    hasExamples ? EXAMPLE_INVITATION : "  Send a request:\n",
+    `    ${curl}\n    ${grpcurl}\n`,
+    ...(hasExamples ? OWN_LIMITS_HINT : []),
+    "  Ctrl-C stops it.\n",
+  ]);
+}
 
-${writeServiceTable(facts)}${describePortVariables(facts)}
-  ${invitation}
-
-    ${curl}
-    ${grpcurl}
-${hint}
-  Ctrl-C stops it.
-
-`;
+/** Puts a blank line before, between and after the paragraphs. Each must end with a line break. */
+function joinParagraphs(paragraphs: readonly string[]): string {
+  return `\n${paragraphs.join("\n")}\n`;
 }
 
 function writeServiceTable(facts: BannerFacts): string {
@@ -79,7 +81,7 @@ function writeServiceTable(facts: BannerFacts): string {
     ["Store", [`${describeStore(configuration, facts.isUnwritable)}${down}`]],
     ...describeAccess(configuration),
     ...describePeers(configuration, addresses.peers?.port),
-    ...describeRules(configuration, (frontend) => {
+    ...describePoliciesAndFrontends(configuration, (frontend) => {
       const address = addresses[frontend];
       return address === undefined ? undefined : authority(address);
     }),
@@ -113,32 +115,32 @@ function writeDashboardBanner(facts: BannerFacts): string {
     ...describeAccess(configuration, { onlyAdminPort: true }),
     ["From", file ? [file] : []],
   ]);
-  return `
-  The dashboard of Tidegate ${version} is listening.
-
-${table}${describePortVariables(facts)}
-  An application appears when it joins, with the same Redis and prefix:
-
-    await joinDashboard(limiter); // from the package tidegate-dashboard-agent
-
-  Ctrl-C stops the dashboard. Changes you made in it still apply.
-
-`;
+  return joinParagraphs([
+    `  The dashboard of Tidegate ${version} is listening.\n`,
+    table,
+    ...describePortVariables(facts),
+    "  An application appears when it joins, with the same Redis and prefix:\n",
+    "    await joinDashboard(limiter); // from the package tidegate-dashboard-agent\n",
+    "  Ctrl-C stops the dashboard. Changes you made in it still apply.\n",
+  ]);
 }
 
-function describePortVariables({ hasPortOption, addresses: { http, admin } }: BannerFacts): string {
-  if (!hasPortOption) return "";
-  return `
-  Before you use commands such as \`tidegate top\` in another terminal, run this there:
+/** Returns no paragraphs unless --port chose the ports. */
+function describePortVariables({ hasPortOption, addresses }: BannerFacts): string[] {
+  if (!hasPortOption) return [];
 
-    export ${http ? `TIDEGATE_HTTP_PORT=${http.port} ` : ""}TIDEGATE_ADMIN_PORT=${admin.port}
-`;
+  const httpVariable = addresses.http ? `TIDEGATE_HTTP_PORT=${addresses.http.port} ` : "";
+  return [
+    "  Before you use commands such as `tidegate top` in another terminal, run this there:\n",
+    `    export ${httpVariable}TIDEGATE_ADMIN_PORT=${addresses.admin.port}\n`,
+  ];
 }
 
 /** Returns the options of curl and grpcurl for credentials, with the variables that the commands of Tidegate read. */
 function formatCredentialFlags({ access, tls }: Configuration, policy: string): string {
   const anonymous = createCaller(ANONYMOUS, access?.anonymous ? [access.anonymous] : []);
   const hasTokens = Object.values(access?.callers ?? {}).some((caller) => caller.tokenHash?.length);
+  // An optional certificate is left out if a token can identify the caller.
   const needsCertificate = tls.clientCa && (tls.clientCertificate !== "optional" || !hasTokens);
   const needsToken = hasTokens && !anonymous.may("check", policy);
 

@@ -1,21 +1,25 @@
 // Loads the configuration again whenever one of its files changes.
 //
-// A file that has just changed may be half written, and still be valid. Such a load is applied with `mayBeCut`, which
-// rejects it if settings have vanished. When the files have stopped changing, it is applied again without that flag.
+// A file that has just changed may be half written, and still be valid. So its load is applied twice:
+//
+//   1. At once, with `mayBeCut`. The service then rejects it if settings have vanished.
+//   2. When the files have stopped changing, without that flag. This step is dropped if a newer load replaces it.
 
 import { messageOf } from "tidegate/internal/platform";
 import { createQueue, type Timers } from "tidegate-control/base";
 import type { LoadOptions } from "../../config/find-file.ts";
-import { type Versions, watchFiles } from "../../config/watch-files.ts";
+import { watchFiles } from "../../config/watch-files.ts";
 import type { LoadedConfiguration } from "../../configuration.ts";
 import type { Reloaded } from "../../configuration-reload.ts";
 import { withDataPaths } from "../../node/data-settings.ts";
-import { loadAside } from "./load-aside.ts";
+import { loadAside as loadInWorker } from "./load-aside.ts";
 
 /** Why a load starts. A request, such as SIGHUP, implies that the files are complete. */
 type Trigger = "file changed" | "request";
 
 type Apply = (loaded: Reloaded) => unknown;
+/** Receives the files that a load has read, each with its version. */
+type OnFilesRead = (versions: LoadedConfiguration["versions"]) => void;
 
 /**
  * Starts to watch. `reload` also loads a file that has not changed, and takes it as complete.
@@ -27,12 +31,18 @@ export function followFile(
   apply: Apply,
 ): { readonly reload: () => void; readonly stop: () => void } {
   const watched = new Map(versions);
-  const loader = new Loader(options, watched, apply);
+  // A new configuration may name other files than the one before.
+  const watchInstead: OnFilesRead = (latest) => {
+    watched.clear();
+    for (const [path, version] of latest) watched.set(path, version);
+  };
+
+  const loader = new Loader(options, watchInstead, apply);
   const stop = watchFiles(
     watched,
     timers,
     () => loader.scheduleLoad("file changed"),
-    () => loader.scheduleSettling(),
+    () => loader.scheduleFinalApply(),
   );
   return { reload: () => loader.scheduleLoad("request"), stop };
 }
@@ -40,21 +50,20 @@ export function followFile(
 /** Loads and applies the configuration, one job at a time. */
 class Loader {
   readonly #options: LoadOptions;
-  readonly #watched: Versions;
+  readonly #onFilesRead: OnFilesRead;
   readonly #apply: Apply;
   readonly #queue = createQueue();
 
-  /** Undefined until a file is found. From then on, a missing file is a problem, and brings back no examples. */
+  /** Undefined until a file is found. From then on, each load asks for that file, and fails if it is missing. */
   #file: LoadOptions["file"];
   /** Set while a load waits in the queue. At most one does, and it runs for the latest trigger. */
   #waitingTrigger: Trigger | undefined;
   /** The latest load, while its files may be half written. */
-  #unsettled: Reloaded | undefined;
+  #provisional: Reloaded | undefined;
 
-  /** @param watched is refilled by each load, because a configuration may name other files than before. */
-  constructor(options: LoadOptions, watched: Versions, apply: Apply) {
+  constructor(options: LoadOptions, onFilesRead: OnFilesRead, apply: Apply) {
     this.#options = options;
-    this.#watched = watched;
+    this.#onFilesRead = onFilesRead;
     this.#apply = apply;
     this.#file = options.file;
   }
@@ -66,10 +75,10 @@ class Loader {
   }
 
   /** Applies the latest load again as complete, unless a newer one is about to replace it. */
-  scheduleSettling(): void {
+  scheduleFinalApply(): void {
     this.#queue(async () => {
-      if (this.#unsettled === undefined || this.#waitingTrigger !== undefined) return;
-      await this.#apply({ ...this.#unsettled, mayBeCut: false });
+      if (this.#provisional === undefined || this.#waitingTrigger !== undefined) return;
+      await this.#apply({ ...this.#provisional, mayBeCut: false });
     });
   }
 
@@ -78,17 +87,17 @@ class Loader {
     this.#waitingTrigger = undefined;
 
     const loaded = await this.#load(hasJustChanged).catch(toProblems);
-    this.#unsettled = loaded.mayBeCut ? loaded : undefined;
+    this.#provisional = loaded.mayBeCut ? loaded : undefined;
     await this.#apply(loaded);
   }
 
   async #load(hasJustChanged: boolean): Promise<Reloaded> {
-    const loaded = await loadAside({ ...this.#options, file: this.#file });
-    this.#watched.clear();
-    for (const [path, version] of loaded.versions) this.#watched.set(path, version);
+    const loaded = await loadInWorker({ ...this.#options, file: this.#file });
+    this.#onFilesRead(loaded.versions);
     if ("problems" in loaded) return loaded;
 
-    // Without a file, the service has example policies. The first file replaces them at once.
+    // Without a file or the variables of envoyproxy/ratelimit, the service has example policies. These are meant to
+    // vanish, so the first file replaces them at once.
     const servedExamples = this.#file === undefined && this.#options.translated === undefined;
     this.#file = loaded.file;
 

@@ -12,7 +12,7 @@ const WORKER = new URL("./load-worker.ts", import.meta.url);
 const MAX_SMALL_BYTES = 256 * 1_024;
 
 /** For the start. A small file does not pay for a thread. */
-export function loadFirst(options: LoadOptions): Promise<LoadedConfiguration> {
+export function loadAtStart(options: LoadOptions): Promise<LoadedConfiguration> {
   const found = findFile(options);
   const bytes = found.state === "read" ? found.bytes : undefined;
   const isLarge = bytes && (bytes.length > MAX_SMALL_BYTES || bytes.includes("overridesFile"));

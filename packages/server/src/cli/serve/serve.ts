@@ -3,14 +3,18 @@
 import { access, constants } from "node:fs/promises";
 import { systemTimers } from "tidegate-control/base";
 import { readVersion } from "../../base/version.ts";
-import { findUnread, ownFolderOf, withDataPaths } from "../../node/data-settings.ts";
+import {
+  ownFolderOf,
+  findUnread as warnOfUnreadFiles,
+  withDataPaths,
+} from "../../node/data-settings.ts";
 import type { FrontendList, Service } from "../../service.ts";
 import { type Context, EXIT } from "../context.ts";
 import { stopSignal } from "../stop-signal.ts";
 import type { BannerFacts } from "./banner.ts";
 import { boundHeap } from "./bound-heap.ts";
 import { followFile } from "./follow-file.ts";
-import { loadFirst } from "./load-aside.ts";
+import { loadAtStart } from "./load-aside.ts";
 import { describeStartError, openStartReporter } from "./start-reporter.ts";
 
 export interface ServeOptions {
@@ -32,6 +36,8 @@ interface Variant {
 const RATELIMIT_VARIABLE =
   /^(RUNTIME_(ROOT|SUBDIRECTORY)$|REDIS_SOCKET_TYPE$|CONFIG_GRPC_XDS_|GRPC_SERVER_USE_TLS$)/;
 
+const STOPPING = "\n  Stopping: waiting for calls in flight. Press Ctrl-C again to stop now.\n";
+
 /**
  * Runs the service until a signal. The log is JSON on standard error. A terminal gets the banner, and problems as
  * plain text. Returns 0, 1 if the service cannot start, or 2 if the configuration is wrong.
@@ -44,16 +50,19 @@ export async function serve(
   const { environment, directory, stdout } = context;
   const hasPortOption = port !== undefined;
   const reporter = openStartReporter(context);
-  boundHeap(`${process.execArgv} ${environment.NODE_OPTIONS}`);
+
+  // V8 would keep much garbage. Its heap is bounded, unless the user has set its size in the options of Node.
+  const nodeOptions = `${process.execArgv} ${environment.NODE_OPTIONS}`;
+  boundHeap(nodeOptions);
 
   // Signals are caught from the very start. Until the service runs, there is nothing to reload.
   let reload = () => {};
   const stopped = stopSignal(() => reload());
 
   // The code of the service loads while the configuration is read.
-  const options = { file, environment, directory, translated: variant?.translated };
+  const loadOptions = { file, environment, directory, translated: variant?.translated };
   const [loaded, { startWithFrontends }] = await Promise.all([
-    loadFirst(options),
+    loadAtStart(loadOptions),
     import("../../service.ts"),
   ]);
   const warnings = [
@@ -65,12 +74,13 @@ export async function serve(
     return EXIT.unusable;
   }
 
-  const source = { ...options, file: loaded.file };
-  const configuration = withDataPaths(loaded.configuration, source);
-  reporter.warnings(warnings, await findUnread(configuration, source));
+  const foundFile = { ...loadOptions, file: loaded.file };
+  const configuration = withDataPaths(loaded.configuration, foundFile);
+  reporter.warnings(warnings, await warnOfUnreadFiles(configuration, foundFile));
 
   let service: Service;
   try {
+    // Only a plain `tidegate serve` with no other source of policies has the example policies.
     const servesExamples = !loaded.file && !variant && !configuration.applications;
     service = await startWithFrontends(configuration, variant?.frontends, { servesExamples });
   } catch (error) {
@@ -79,21 +89,20 @@ export async function serve(
   }
 
   const follower = followFile(
-    { ...source, versions: loaded.versions },
+    { ...foundFile, versions: loaded.versions },
     systemTimers,
     service.reload,
   );
   reload = follower.reload;
 
-  if (banner || (stdout.isTTY && !variant?.translated)) {
+  const replacesRatelimit = Boolean(variant?.translated);
+  if (banner || (stdout.isTTY && !replacesRatelimit)) {
     stdout.write(await createBanner(service, { configuration, file: loaded.file, hasPortOption }));
   }
 
   await stopped;
   follower.stop();
-  if (stdout.isTTY) {
-    stdout.write("\n  Stopping: waiting for calls in flight. Press Ctrl-C again to stop now.\n");
-  }
+  if (stdout.isTTY) stdout.write(STOPPING);
   await service.drain();
   return EXIT.ok;
 }

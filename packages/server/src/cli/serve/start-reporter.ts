@@ -18,9 +18,14 @@ interface StartReporter {
   cannotStart(reason: string): void;
 }
 
-/** Call it once: without a terminal, it also redirects the warnings and the last error of the process to the log. */
+/** Call it once: without a terminal, it also sends Node's warnings and uncaught exceptions to the log. */
 export function openStartReporter(context: Context): StartReporter {
-  return context.stderr.isTTY ? reportToTerminal(context) : reportToLog(takeOverProcessLog());
+  if (context.stderr.isTTY) return reportToTerminal(context);
+
+  // This log ignores the configured level, so that the reason for a failed start is never silenced.
+  const log = createLogger("warn");
+  logProcessEvents(log);
+  return reportToLog(log);
 }
 
 function reportToTerminal(context: Context): StartReporter {
@@ -51,16 +56,14 @@ function reportToLog(log: Logger): StartReporter {
   };
 }
 
-/** Returns a log that no level silences. */
-function takeOverProcessLog(): Logger {
-  const log = createLogger("warn");
+/** Replaces Node's plain text for warnings and uncaught exceptions, which would break a log of JSON lines. */
+function logProcessEvents(log: Logger): void {
   process.removeAllListeners("warning");
   process.on("warning", ({ name, message }) => log.warn({ name }, message));
   process.on("uncaughtException", (err) => {
     log.error({ err }, "stopped by an internal error");
     process.exit(EXIT.failed);
   });
-  return log;
 }
 
 /** Describes why the service did not start, and how to fix it. Throws an unexpected error again. */

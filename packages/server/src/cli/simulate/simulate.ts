@@ -11,9 +11,9 @@ import {
   listScenarios,
   loadLog,
   loadShippedScenario,
-  type ReadScenario,
+  type ReadScenario as ParsedScenario,
+  readScenario as parseScenario,
   type Report,
-  readScenario,
   simulate as runScenario,
   writePage,
 } from "tidegate-simulator";
@@ -50,17 +50,20 @@ export async function simulate(options: SimulateFlags, context: Context): Promis
 
   const run = options.limit || options.policy ? replayLog : runScenarioFile;
   const result = await run(options.files, options, context);
-  const report = { ...result.report, notes: [...result.warnings, ...result.report.notes] };
+  // The warnings have already gone to standard error. JSON and the page are read elsewhere, so only they repeat them.
+  const fullReport = { ...result.report, notes: [...result.warnings, ...result.report.notes] };
 
-  const text = json ? `${JSON.stringify(report)}\n` : formatReport(result.report, stdout.columns);
+  const text = json
+    ? `${JSON.stringify(fullReport)}\n`
+    : formatReport(result.report, stdout.columns);
   // Keys come from the log, so control characters other than our line breaks must not reach the terminal.
   stdout.write(text.replace(/[^\n]+/g, printable));
 
   if (html !== undefined) {
-    savePage(report, html, directory);
+    savePage(fullReport, html, directory);
     if (!json) stdout.write(`  Written: ${html}\n`);
   }
-  return exitCode(report);
+  return exitCode(fullReport);
 }
 
 function savePage(report: Report, file: string, directory: string): void {
@@ -81,12 +84,12 @@ async function runScenarioFile(files: readonly string[], options: SimulateFlags,
     throw new CommandError("a scenario is a single file", LOG_REMEDY);
   }
 
-  const { scenario, notes } = loadScenario(file, context);
+  const { scenario, notes: warnings } = loadScenario(file, context);
   const seeded = options.seed === undefined ? scenario : { ...scenario, seed: options.seed };
   const report = await withProgress(context.stderr, (onProgress) =>
     runScenario(seeded, { onProgress }),
   );
-  return { report, warnings: notes };
+  return { report, warnings };
 }
 
 /** Returns the exit code for a report that was written. */
@@ -99,14 +102,14 @@ function formatList(): string {
   const names = listScenarios();
   const width = Math.max(...names.map((name) => name.length));
   const lines = names.map((name) => {
-    const read = readScenario(name, loadShippedScenario(name));
-    return `  ${name.padEnd(width)}  ${"scenario" in read ? read.scenario.name : ""}\n`;
+    const parsed = parseScenario(name, loadShippedScenario(name));
+    return `  ${name.padEnd(width)}  ${"scenario" in parsed ? parsed.scenario.name : ""}\n`;
   });
   return `${lines.join("")}\nRun one with \`tidegate simulate ${names[0]}\`.\n`;
 }
 
 /** Loads a scenario. Ends the command if it is missing or invalid. */
-function loadScenario(nameOrPath: string, context: Context): ReadScenario {
+function loadScenario(nameOrPath: string, context: Context): ParsedScenario {
   const { directory, stderr } = context;
   const isShipped = listScenarios().includes(nameOrPath);
   const bytes = readScenarioBytes(nameOrPath, () =>
@@ -115,17 +118,22 @@ function loadScenario(nameOrPath: string, context: Context): ReadScenario {
 
   // Paths in a scenario are relative to its file.
   const folder = isShipped ? directory : dirname(resolve(directory, nameOrPath));
-  const read = readScenario(nameOrPath, bytes, (log) => readFileSync(resolve(folder, log)));
-  if ("scenario" in read) {
-    for (const note of read.notes) stderr.write(`${printable(note)}\n`);
-    return read;
+  const parsed = parseScenario(nameOrPath, bytes, (log) => readFileSync(resolve(folder, log)));
+  if ("scenario" in parsed) {
+    for (const note of parsed.notes) stderr.write(`${printable(note)}\n`);
+    return parsed;
   }
 
   // The user may have passed a log, and forgotten --limit.
-  const isLog = LOG_FILE_NAME.test(nameOrPath) || !("wrong" in loadLog(() => bytes));
-  if (isLog)
+  if (LOG_FILE_NAME.test(nameOrPath) || parsesAsLog(bytes)) {
     throw new CommandError(`${JSON.stringify(nameOrPath)} is a log, and no scenario`, LOG_REMEDY);
-  failWithProblems(read, context, "docs/scenarios.md explains every key.");
+  }
+  failWithProblems(parsed, context, "docs/scenarios.md explains every key.");
+}
+
+function parsesAsLog(bytes: Uint8Array): boolean {
+  const logOrProblem = loadLog(() => bytes);
+  return !("wrong" in logOrProblem);
 }
 
 /** If `read` fails, the error suggests the built-in scenarios. */
