@@ -38,7 +38,10 @@ function summarizeReset({ limit, previous }: ResetOptions, { blocked }: Explanat
   return summary;
 }
 
-/** A key can be blocked by an override, by a block in the store, or by both. This ends both. */
+/**
+ * A key can be blocked by an override, by a block in the store, or by both. An override hides the block in the store,
+ * so it is removed first, and then the key is read again.
+ */
 export async function unblock(call: EditCall, { key }: { key: string }): Promise<ChangeEntry> {
   authorize(call);
   const before = await readKeyState(call, key);
@@ -46,12 +49,16 @@ export async function unblock(call: EditCall, { key }: { key: string }): Promise
 
   const removal = await removeBlockingOverride(call, key, before.override.key, before);
 
-  // The override may have hidden a block in the store. Meanwhile, the policy may also have been removed.
+  // The policy may have been removed while the removal was being stored.
   authorize(call);
   const after = await readKeyState(call, key);
-  const mayHaveStoredBlock =
-    mayBeBlocked(after) && !after.override?.blocked && !looksLikePattern(key);
-  return mayHaveStoredBlock ? endStoredBlock(call, key, after) : removal;
+  return mayHaveStoredBlock(key, after) ? endStoredBlock(call, key, after) : removal;
+}
+
+function mayHaveStoredBlock(key: string, state: Explanation): boolean {
+  // A pattern such as "bot-*" names only an override. The store blocks single keys.
+  if (looksLikePattern(key)) return false;
+  return mayBeBlocked(state) && !state.override?.blocked;
 }
 
 async function removeBlockingOverride(
@@ -60,8 +67,7 @@ async function removeBlockingOverride(
   overrideKey: string,
   { policy, revision }: Explanation,
 ): Promise<ChangeEntry> {
-  // Removing an override needs the permission `admin`; `reset` is not enough.
-  requirePermission(call, policy);
+  requirePermission(needing("admin", call), policy);
   if (overrideKey !== key) {
     const detail = `This key is blocked as ${show(overrideKey)}; pass that to end the block.`;
     throw new ProblemError("conflict", detail);
@@ -79,18 +85,22 @@ function endStoredBlock(call: EditCall, key: string, state: Explanation): Promis
   return recordAndRun(call, key, { kind: "unblock", summary });
 }
 
-/** `allowed` is unknown if the key's counters are in the memory of an application. */
 function mayBeBlocked({ blocked, allowed }: Explanation): boolean {
-  return blocked || allowed === undefined;
+  // If the key's counters are in the memory of an application, this node has no decision, and cannot see a block.
+  const isUnknown = allowed === undefined;
+  return blocked || isUnknown;
 }
 
 /** The policy must exist, and the caller needs `read`, and either `admin` or `reset`. */
 function authorize(call: EditCall): void {
   const policy = call.pathParameter;
-  if (!call.caller.may("admin", policy)) {
-    requirePermission({ ...call, permission: "reset" }, policy);
-  }
-  findPolicy({ ...call, permission: "read" }, policy);
+  if (!call.caller.may("admin", policy)) requirePermission(needing("reset", call), policy);
+  findPolicy(needing("read", call), policy);
+}
+
+/** Sets the permission that requirePermission() and findPolicy() demand of the caller. */
+function needing(permission: EditCall["permission"], call: EditCall): EditCall {
+  return { ...call, permission };
 }
 
 /** Returns the key's limits, its override and whether it is blocked. With a cost of 0, only a block denies it. */

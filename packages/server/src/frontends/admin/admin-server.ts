@@ -1,4 +1,5 @@
 // The admin port: the probes, /metrics, the dashboard and the admin API.
+// The code of the last three is imported on demand, so that the service starts sooner.
 
 import { withoutOverlap } from "tidegate-control/base";
 import { readVersion } from "../../base/version.ts";
@@ -20,7 +21,6 @@ export async function startAdminServer(
 ): Promise<OpenFrontend> {
   const api = createLazyApi(context);
   const dashboard = serveContent(context, async (request) => {
-    // Loaded on demand, so that the service starts sooner.
     const { readDashboardFile } = await import("./dashboard-files.ts");
     return readDashboardFile(pathOf(request));
   });
@@ -50,10 +50,11 @@ export async function startAdminServer(
 }
 
 /**
- * The admin API is imported a second after the start, so that the service starts sooner. It does not wait for its first
- * request, because importing and answering together would delay checks.
+ * Imports the admin API a second after the start, or for its first request if that comes earlier. Importing and
+ * answering both keep checks waiting, and the preload keeps the two pauses apart.
  */
 function createLazyApi(context: FrontendContext): { handle: HttpHandler; cancelPreload(): void } {
+  // This timer fires only once, because load() cancels it.
   const cancelPreload = context.timers.every(PRELOAD_API_MS, () =>
     load().catch(context.unexpected),
   );
@@ -78,7 +79,6 @@ function createLazyApi(context: FrontendContext): { handle: HttpHandler; cancelP
 function createMetricsPage({ metrics, timers }: FrontendContext) {
   let readProcess: (() => Promise<Metric[]>) | undefined;
   metrics.add(async function* () {
-    // Loaded by the first scrape, so that the service starts sooner.
     const { watchProcess } = await import("../../telemetry/process-metrics.ts");
     readProcess ??= watchProcess(readVersion());
     yield* await readProcess();

@@ -45,7 +45,7 @@ export function* exportYaml(
   for (const name of exported) {
     // A policy may be removed while the export pauses.
     const policy = policies.byName.get(name);
-    if (policy !== undefined) yield* writePolicy(output, control, policy, nowMs);
+    if (policy !== undefined) yield* appendPolicy(output, control, policy, nowMs);
   }
   return output.toBuffer();
 }
@@ -60,7 +60,8 @@ export function* exportCsv(control: Control, name: string, nowMs: number): Steps
   return output.toBuffer();
 }
 
-function* writePolicy(
+/** Appends the definition of a policy, then notes as comments, then the overrides that do not go into a CSV file. */
+function* appendPolicy(
   output: Output,
   control: Control,
   policy: LivePolicy,
@@ -70,63 +71,61 @@ function* writePolicy(
   const source = control.policies.sources?.[name];
 
   // The overrides are listed twice, because the lines above them depend on their numbers.
-  const { csvRows, covered } = yield* countOverrides(listLastingOverrides(control, name, nowMs));
+  const { csvRows, temporarilyReplaced } = yield* countOverrides(
+    listLastingOverrides(control, name, nowMs),
+  );
   const usesCsv = csvRows > MAX_PLANS_IN_YAML || source?.overridesFile !== undefined;
 
   output.add(writeBlock({ [name]: policy.definition }, "  "));
   if (usesCsv) output.add(`    overridesFile: ${name}.overrides.csv\n`);
 
-  const notes = {
-    overridesFile: source?.overridesFile,
-    isImported: source?.isImported,
-    isFromCode: Boolean(control.policies.publishedPolicyOf(name)),
-    covered,
-  };
-  for (const text of listNotes(notes)) output.add(writeComment(text));
+  for (const note of listNotes(control, name, source, temporarilyReplaced))
+    output.add(formatComment(note));
 
   const belongsInYaml = (override: OverrideOptions) => !usesCsv || !fitsCsv(override);
-  yield* writeOverrides(output, policy, listLastingOverrides(control, name, nowMs), belongsInYaml);
+  yield* appendOverrides(output, policy, listLastingOverrides(control, name, nowMs), belongsInYaml);
   yield;
 }
 
-/** What the reader of the export must know about a policy. */
-interface PolicyNotes {
-  readonly overridesFile: string | undefined;
-  readonly isImported: boolean | undefined;
-  readonly isFromCode: boolean;
-  /** The number of overrides that a temporary block or limit replaces at the moment. */
-  readonly covered: number;
-}
+type PolicySource = {
+  readonly overridesFile?: string | undefined;
+  readonly isImported?: boolean | undefined;
+};
 
-function* listNotes({
-  overridesFile,
-  isImported,
-  isFromCode,
-  covered,
-}: PolicyNotes): Generator<string> {
+/** Lists what the reader of the export must know about a policy. */
+function* listNotes(
+  { policies }: Control,
+  name: string,
+  source: PolicySource | undefined,
+  temporarilyReplaced: number,
+): Generator<string> {
+  const { overridesFile, isImported } = source ?? {};
+  const isFromCode = policies.publishedPolicyOf(name) !== undefined;
+
   if (overridesFile !== undefined) {
     yield `If another program writes ${writeFlow(overridesFile)}, keep that name instead.`;
   }
   if (isFromCode) yield "From the code of an application, which reads no file. Keep its changes.";
   if (isImported) yield "Changed at run time. It replaces the policy of envoy.files or envoy.xds.";
-  if (covered > 0) {
-    yield `Left out: ${covered} blocks or limits that temporarily replace a key's override.`;
+  if (temporarilyReplaced > 0) {
+    yield `Left out: ${temporarilyReplaced} blocks or limits that temporarily replace a key's override.`;
   }
 }
 
+/** Counts the overrides that fit into a CSV file, and those that a temporary block or limit replaces now. */
 function* countOverrides(
   overrides: Iterable<ExportedOverride>,
-): Steps<{ csvRows: number; covered: number }> {
-  const counts = { csvRows: 0, covered: 0 };
+): Steps<{ csvRows: number; temporarilyReplaced: number }> {
+  const counts = { csvRows: 0, temporarilyReplaced: 0 };
   for (const override of overrides) {
     if (fitsCsv(override)) counts.csvRows += 1;
-    if (override.isCovered) counts.covered += 1;
+    if (override.isTemporarilyReplaced) counts.temporarilyReplaced += 1;
     yield;
   }
   return counts;
 }
 
-function* writeOverrides(
+function* appendOverrides(
   output: Output,
   policy: LivePolicy,
   overrides: Iterable<OverrideOptions>,
@@ -140,22 +139,22 @@ function* writeOverrides(
     const { exported, hadStaleLimits } = dropStaleLimits(policy, override);
     if (hadStaleLimits) {
       output.add(
-        writeComment(`Left out: the limits that replace nothing in ${writeOverride(override)}`),
+        formatComment(`Left out: the limits that replace nothing in ${formatOverride(override)}`),
       );
     }
     if (exported === undefined) continue;
 
     if (!hasHeading) output.add("    overrides:\n");
     hasHeading = true;
-    output.add(`      - ${writeOverride(exported)}\n`);
+    output.add(`      - ${formatOverride(exported)}\n`);
   }
 }
 
-function writeComment(text: string): string {
+function formatComment(text: string): string {
   return `    # ${text}\n`;
 }
 
-function writeOverride(override: OverrideOptions): string {
+function formatOverride(override: OverrideOptions): string {
   return writeFlow({ key: override.key, ...defineOverride(override) });
 }
 

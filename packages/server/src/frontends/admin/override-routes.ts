@@ -28,7 +28,9 @@ export async function listOverrides(call: AdminCall): Promise<OverridePage | Buf
 }
 
 function exportOverrides(call: AdminCall): Promise<Buffer> {
-  if (new URLSearchParams(call.query).size > 1) {
+  // The export always has all overrides, so it can be neither searched nor paged.
+  const hasOtherParameters = new URLSearchParams(call.query).size > 1;
+  if (hasOtherParameters) {
     throw requestError("format", "the only parameter if it is csv", call.query);
   }
   const { control, timers } = call.node;
@@ -70,7 +72,10 @@ export function setOverride(
   return recordOrSuggestFile(call, () => {
     const { definition, overrides } = findPolicy(call, policy);
     const override = readOverride(definition, fields, sharedNowMs(call));
-    const value = defineOverride(overrides.pin(override));
+    // pin() names each limit after the policy's limit that it replaces, so that a later edit cannot redirect it.
+    const pinned = overrides.pin(override);
+    // The log keeps the key apart from the definition.
+    const value = defineOverride(pinned);
     return { kind: isPlanOnly(value) ? "plan" : "override", policy, key: fields.key, value };
   });
 }
@@ -84,6 +89,7 @@ export function removeOverride(
   return recordRemoval(call, { kind: plan ? "plan" : "override", policy, key });
 }
 
+/** Sets and removes many overrides in one batch. */
 export async function changeOverrides(
   call: EditCall,
   lists: Pick<Batch, "set" | "remove">,

@@ -1,7 +1,12 @@
 // The routes that list, set and revert policies. The path parameter is the name of the policy.
 
 import { validateName } from "tidegate/internal/options";
-import { applyEdits, editsBetween, type PolicyDefinition } from "tidegate-control";
+import {
+  applyEdits,
+  editsBetween,
+  type LivePolicies,
+  type PolicyDefinition,
+} from "tidegate-control";
 import { inSlices } from "tidegate-control/base";
 import { ProblemError } from "../../base/problem.ts";
 import { readQuery } from "../../net/http/read-json.ts";
@@ -44,10 +49,18 @@ export function setPolicy(
     const current = policies.byName.get(policy)?.definition;
     const wanted = base && current ? rebase(definition, { base, current }) : definition;
 
-    // For a policy of the file, only the difference is stored, so that other edits of the file still take effect.
-    const inFile = policies.inFile(policy, undefined) as PolicyDefinition | null;
-    return { kind: "policy", policy, value: inFile ? editsBetween(inFile, wanted) : wanted };
+    return { kind: "policy", policy, value: toStoredValue(policies, policy, wanted) };
   });
+}
+
+/**
+ * A policy that the file lacks is stored as a whole definition. For a policy of the file, only a list of edits is
+ * stored, so that later changes of its other fields in the file still take effect.
+ */
+function toStoredValue(policies: LivePolicies, policy: string, wanted: PolicyDefinition) {
+  // Without a key, inFile() returns the policy itself instead of one of its overrides.
+  const fileDefinition = policies.inFile(policy, undefined) as PolicyDefinition | null;
+  return fileDefinition ? editsBetween(fileDefinition, wanted) : wanted;
 }
 
 /** Applies the difference between `base` and `edited` to the current definition. */

@@ -8,18 +8,19 @@ import { requestQuery } from "../../calls/requests.ts";
 import { MAX_OVERRIDES } from "./edits/request-bodies.ts";
 
 export const DEFAULT_PAGE_SIZE = 100;
+const MAX_PAGE_SIZE = MAX_OVERRIDES;
 
 const ISO_TIME = /^\d{4}-\d\d-\d\dT\d\d:\d\d(:\d\d(\.\d+)?)?(Z|[+-]\d\d:\d\d)$/;
 
 const isPageSize = (size: unknown) =>
-  Number.isInteger(size) && Number(size) >= 1 && Number(size) <= MAX_OVERRIDES;
+  Number.isInteger(size) && Number(size) >= 1 && Number(size) <= MAX_PAGE_SIZE;
 
 const pageEntries = {
   after: parameter("The `next` of the page before"),
-  limit: optionalOf(v.custom<number>(isPageSize, `a whole number from 1 to ${MAX_OVERRIDES}`), {
+  limit: optionalOf(v.custom<number>(isPageSize, `a whole number from 1 to ${MAX_PAGE_SIZE}`), {
     type: "integer",
     minimum: 1,
-    maximum: MAX_OVERRIDES,
+    maximum: MAX_PAGE_SIZE,
     description: `Size of the page; default ${DEFAULT_PAGE_SIZE}`,
   }),
 };
@@ -41,12 +42,14 @@ export const overridesQuery = v.strictObject({
   ),
 });
 
+/** Asks for the state of a key. With a range of time, the response also has the key's traffic in it, as `recent`. */
 export const keyQuery = v.strictObject({
   ...requestQuery.entries,
   from: parameter("Adds `recent`, from a time such as 2027-01-31T03:00:00Z"),
   to: parameter("The end of that range; without `from`, it has 15 minutes"),
 });
 
+/** Like keyQuery, but it may name a denial instead of a key. A denied client gets that id in the field `instance`. */
 export const explainQuery = v.strictObject({
   ...v.partial(keyQuery).entries,
   id: parameter("The `instance` of a denial, instead of the other parameters"),

@@ -9,7 +9,7 @@ import type { ChangeEntry } from "../../../node/resources.ts";
 import type { ServiceNode } from "../../../node/service-node.ts";
 import { type EditCall, recordEdit } from "./record-change.ts";
 
-const FILE = "the configuration file of each node, which reloads it within seconds";
+const FILE_PHRASE = "the configuration file of each node, which reloads it within seconds";
 
 /** Stores an edit that sets a policy or an override. If the log cannot be written, it adds the remedy to the error. */
 export async function recordOrSuggestFile(
@@ -19,6 +19,7 @@ export async function recordOrSuggestFile(
   try {
     return await recordEdit(call, buildEdit);
   } catch (error) {
+    // Its other kind, "overloaded", needs no remedy but a retry.
     if (!(error instanceof NotStoredError) || error.kind !== "not-stored") throw error;
 
     const remedy = describeRemedy(buildEdit(), call.node);
@@ -32,8 +33,10 @@ function describeRemedy(edit: Edit, { control, servesExamples }: ServiceNode): s
   const { policies } = control;
   const { kind, policy, key } = edit;
 
-  // A policy from the code of an application reads no file.
-  if (policies.publishedPolicyOf(policy)) return undefined;
+  // An application that defines its policy in code reads no file.
+  const isDefinedInCode = policies.publishedPolicyOf(policy) !== undefined;
+  if (isDefinedInCode) return undefined;
+
   if (policies.sources?.[policy]?.isImported) {
     return "To change it now, edit its rule in envoy.files or on the server of envoy.xds.";
   }
@@ -41,19 +44,24 @@ function describeRemedy(edit: Edit, { control, servesExamples }: ServiceNode): s
   // An earlier change at run time wins over the file, unless the file has a block.
   if (!isBlock(edit) && policies.hasChange({ kind, policy, key })) return undefined;
 
+  // A service that has started without a configuration file serves example policies.
   if (servesExamples) {
     return "To change it now, write your policies to tidegate.yaml. They replace the examples.";
   }
-  if (key === undefined) return `To change it now, edit policies.${policy} in ${FILE}.`;
+  if (key === undefined) return `To change it now, edit policies.${policy} in ${FILE_PHRASE}.`;
   return describeOverrideRemedy(edit, policies);
 }
 
 function describeOverrideRemedy(edit: Edit, policies: LivePolicies): string {
-  const lines = [`To ${isBlock(edit) ? "block the key" : "change it"} now, add this to ${FILE}.`];
-  if (!policies.inFile(edit.policy, undefined)) {
+  const lines = [
+    `To ${isBlock(edit) ? "block the key" : "change it"} now, add this to ${FILE_PHRASE}.`,
+  ];
+  const fileHasPolicy = Boolean(policies.inFile(edit.policy, undefined));
+  const fileHasKey = Boolean(policies.inFile(edit.policy, edit.key));
+  if (!fileHasPolicy) {
     lines.push("This policy is not in the file, so add its limits too.");
   }
-  if (policies.inFile(edit.policy, edit.key)) {
+  if (fileHasKey) {
     lines.push("Remove the key's other entry, in overrides or in the overridesFile.");
   }
   return [...lines, ...toYamlLines(edit)].join("\n");

@@ -1,7 +1,8 @@
-// Stores the requests that skip what is already as they want it: batches of overrides, and removals.
+// Stores batches of overrides, and removals. Both write nothing for a key that needs no change.
 //
-// Such a request leaves no trace in the log of changes for a key that needs no change. If an older change of that key
-// then arrives from another node, the older one would win. So the node remembers the request, and repeats it then.
+// Suppose that a batch asks for the plan "pro", which Ann already has here, so nothing is written. Then an older change
+// to "free" arrives from another node, and would win. So the node remembers each request in `control.batches`, which
+// repeats it when such a change arrives. There, a removal counts as a batch of one.
 
 import type { Change, ChangeLog, ChangeTarget, LivePolicies } from "tidegate-control";
 import type { Steps } from "tidegate-control/base";
@@ -18,13 +19,22 @@ import type { EditCall } from "./record-change.ts";
 const OBJECT_BYTES = 1_000;
 
 /** A request in the form in which the node remembers it. */
-type Repeat = Omit<RecentBatch, "at">;
+type RepeatableRequest = Omit<RecentBatch, "at">;
+
+/** One attempt to write a request to the log. */
+interface Attempt {
+  /** The time of the request in the order of changes. */
+  readonly at: string;
+  /** The number of changes in the log with which the request was compared. */
+  readonly seenChanges: number;
+  readonly conflicts: BatchDiff["conflicts"];
+}
 
 export async function recordBatch(call: EditCall, batch: Batch): Promise<BatchResult> {
   const { policies } = call.node.control;
-  const repeat = repeatOfBatch(batch, policies);
+  const request = toRepeatableBatch(batch, policies);
 
-  const { stored, conflicts } = await storeAndRemember(call, repeat, (log) => {
+  const { stored, conflicts } = await storeAndRemember(call, request, (log) => {
     // The policy must exist, except that the overrides of a removed one can still be removed.
     const isCleanup = !batch.set?.length && [...log.policies()].includes(batch.policy);
     if (!isCleanup) findPolicy(call, batch.policy);
@@ -38,9 +48,9 @@ export async function recordBatch(call: EditCall, batch: Batch): Promise<BatchRe
  * fails, but the removal is still remembered: this node may only lack that change so far.
  */
 export async function recordRemoval(call: EditCall, target: ChangeTarget): Promise<ChangeEntry> {
-  const repeat = repeatOfRemoval({ ...target, value: null, ...call.by });
-  const { stored } = await storeAndRemember(call, repeat, function* (log) {
-    return { edits: yield* repeat.buildEdits(log, sharedNowMs(call)), conflicts: [] };
+  const request = toRepeatableRemoval({ ...target, value: null, ...call.by });
+  const { stored } = await storeAndRemember(call, request, function* (log) {
+    return { edits: yield* request.buildEdits(log, sharedNowMs(call)), conflicts: [] };
   });
 
   const [change] = stored;
@@ -50,29 +60,31 @@ export async function recordRemoval(call: EditCall, target: ChangeTarget): Promi
 
 async function storeAndRemember(
   call: EditCall,
-  repeat: Repeat,
+  request: RepeatableRequest,
   diff: (log: ChangeLog) => Steps<BatchDiff>,
 ): Promise<{ stored: Change[]; conflicts: BatchDiff["conflicts"] }> {
   const { changes, batches, policies } = call.node.control;
 
-  // The update starts again if another node has written first. Only its last attempt counts.
-  let lastAttempt = { at: "", logLength: 0, conflicts: [] as BatchDiff["conflicts"] };
+  // update() runs the generator again if another node has written first. It returns only the stored changes, so the
+  // other results of the successful attempt are kept here.
+  let lastAttempt: Attempt = { at: "", seenChanges: 0, conflicts: [] };
   const stored = await changes.update(function* (log) {
     const at = log.nextTime(sharedNowMs(call));
-    const logLength = log.changes.length;
+    const seenChanges = log.changes.length;
     const { edits, conflicts } = yield* diff(log);
-    lastAttempt = { at, logLength, conflicts };
+    lastAttempt = { at, seenChanges, conflicts };
     return yield* toChanges(log, edits, policies, sharedNowMs(call));
   });
 
-  batches.add({ at: lastAttempt.at, ...repeat });
-  // A peer may have sent changes while these were being stored.
-  batches.arrived(changes.log.changes.slice(lastAttempt.logLength));
+  batches.add({ at: lastAttempt.at, ...request });
+  // An older change may have arrived after the comparison, but before add(). It must cause a repeat too.
+  const unseenChanges = changes.log.changes.slice(lastAttempt.seenChanges);
+  batches.arrived(unseenChanges);
   return { stored, conflicts: lastAttempt.conflicts };
 }
 
 /** The batch is kept as text, to save memory. Without its revision, a repeat replaces no override of another author. */
-function repeatOfBatch(batch: Batch, policies: LivePolicies): Repeat {
+function toRepeatableBatch(batch: Batch, policies: LivePolicies): RepeatableRequest {
   const json = new TextEncoder().encode(JSON.stringify({ ...batch, revision: undefined }));
   return {
     bytes: json.length + OBJECT_BYTES,
@@ -84,10 +96,11 @@ function repeatOfBatch(batch: Batch, policies: LivePolicies): Repeat {
   };
 }
 
-function repeatOfRemoval(edit: Edit & Authorship): Repeat {
+function toRepeatableRemoval(edit: Edit & Authorship): RepeatableRequest {
   return {
     bytes: JSON.stringify(edit).length + OBJECT_BYTES,
     *buildEdits(log, nowMs) {
+      // Pause once, as a batch does before each key, so that checks can run.
       yield;
       return log.inForce(edit, nowMs) ? [edit] : [];
     },

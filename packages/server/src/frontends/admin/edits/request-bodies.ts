@@ -1,5 +1,8 @@
 // The bodies of admin requests. Definitions have the schemas of the configuration file. So the API accepts the same
 // policies as the file, and an export is a valid file.
+//
+// A `description`, and whatever about() or described() add, is only for the OpenAPI document. withRun() keeps the
+// documentation of a schema, but replaces its validation.
 
 import { MAX_UNITS } from "tidegate/internal/options";
 import {
@@ -46,9 +49,35 @@ function changeBody<Fields extends Entries>(title: string, entries: Fields) {
   return about(section({ ...entries, ...common }, '{ "reason": "ticket 4711" }'), { title });
 }
 
-export const changeRequest = changeBody("ChangeRequest", {});
-
 const key = about(text("a string that is not empty", /[\s\S]/), { minLength: 1 });
+
+// Makes a request fail if its change would start the counts of keys from zero.
+const keepCounts = optional(flag, {
+  description:
+    "With `true`, the request gets 409 if it would hand out a fresh limit, as another algorithm or window does",
+});
+
+/** A policy without its overrides. Someone who pastes one from the file gets a better message than "unknown key". */
+const definition = withRun<typeof policyDefinition>(policyDefinition, (input, report) => {
+  const hasOverrides =
+    typeof input === "object" && input !== null && Object.hasOwn(input, "overrides");
+  if (!hasOverrides) return parsePart(policyDefinition, input, report);
+
+  const wrong = "must be left out: a policy keeps its overrides, and each is set on its own";
+  report({ path: ["overrides"], wrong });
+  return undefined;
+});
+
+/** Is documented as an override, but accepts anything. A batch validates its items later, without blocking checks. */
+const uncheckedOverride = withRun(override, (input) => input);
+const batchOf = <Item>(item: Schema<Item>, name: string, description: string) =>
+  optional(list(item, `a list of at most ${MAX_OVERRIDES} ${name}`, { max: MAX_OVERRIDES }), {
+    description,
+  });
+
+// The bodies.
+
+export const changeRequest = changeBody("ChangeRequest", {});
 
 export const keyRequest = changeBody("KeyRequest", { key });
 
@@ -85,22 +114,6 @@ export const removalRequest = changeBody("RemovalRequest", {
   }),
 });
 
-/** A policy without its overrides. Someone who pastes one from the file gets a better message than "unknown key". */
-const definition = withRun<typeof policyDefinition>(policyDefinition, (input, report) => {
-  const hasOverrides =
-    typeof input === "object" && input !== null && Object.hasOwn(input, "overrides");
-  if (!hasOverrides) return parsePart(policyDefinition, input, report);
-
-  const wrong = "must be left out: a policy keeps its overrides, and each is set on its own";
-  report({ path: ["overrides"], wrong });
-  return undefined;
-});
-
-const keepCounts = optional(flag, {
-  description:
-    "With `true`, the request gets 409 if it would hand out a fresh limit, as another algorithm or window does",
-});
-
 export const policyRequest = changeBody("PolicyRequest", {
   definition,
   // The definition that the author has edited.
@@ -113,13 +126,6 @@ export const overrideRequest = changeBody("OverrideRequest", {
   for: optional(duration(), { description: 'A duration such as "2h", instead of until' }),
   keepCounts,
 });
-
-/** Is documented as an override, but accepts anything. A batch validates its items later, without blocking checks. */
-const uncheckedOverride = withRun(override, (input) => input);
-const batchOf = <Item>(item: Schema<Item>, name: string, description: string) =>
-  optional(list(item, `a list of at most ${MAX_OVERRIDES} ${name}`, { max: MAX_OVERRIDES }), {
-    description,
-  });
 
 export const batchRequest = changeBody("BatchRequest", {
   set: batchOf(
