@@ -16,8 +16,8 @@ import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 /** The limiter call for one descriptor. Only this file writes its mutable fields. */
 export interface DescriptorCall {
   /**
-   * Envoy may report a cost after the response, and that looks like any other request. Such a cost is a "charge": if a
-   * denial took nothing, the last units of a limit would never be used up.
+   * A "charge" is a cost that may have been spent already, such as the tokens of a finished response. It is taken even
+   * if it exceeds the limit. Otherwise a key with 10 units left could spend 100 again and again.
    */
   readonly kind: "check" | "peek" | "charge" | "refund";
   readonly request: CheckRequest & { readonly policy: string };
@@ -37,7 +37,11 @@ export interface AskOptions {
   readonly limiter: Limiter;
   /** Receives the error of a refund. The other calls are still decided. */
   readonly refundFailed: (error: unknown) => void;
-  /** The limiter's telemetry sees only checks. This receives the other decided calls, and those checks. */
+  /**
+   * The limiter reports only the calls that it runs as checks.
+   * @param unreported the other calls of the request, except refunds and skipped alternatives.
+   * @param checks the calls that the limiter has reported.
+   */
   readonly report: (unreported: DescriptorCall[], checks: readonly DescriptorCall[]) => void;
 }
 
@@ -55,7 +59,7 @@ export function askLimiter(
     : askInSteps(calls, options);
 }
 
-/** Returns how many round trips to the store askLimiter() may need, one after another. */
+/** Returns how many round trips to the store askLimiter() may need in a row, for the four steps of askInSteps(). */
 export function countSteps(calls: readonly DescriptorCall[], limiter: Limiter): number {
   if (calls.length === 1) return 1;
 
@@ -67,6 +71,8 @@ export function countSteps(calls: readonly DescriptorCall[], limiter: Limiter): 
   return steps;
 }
 
+const NO_CHECKS: readonly DescriptorCall[] = [];
+
 const isCheck = (call: DescriptorCall) => call.kind === "check";
 const isRefund = (call: DescriptorCall) => call.kind === "refund";
 const isPeekOrCharge = (call: DescriptorCall) => call.kind === "peek" || call.kind === "charge";
@@ -77,26 +83,30 @@ async function askInSteps(
   allCalls: readonly DescriptorCall[],
   { limiter, refundFailed, report }: AskOptions,
 ): Promise<void> {
+  // 1. Refunds, so that their units are there for the other calls.
   const refunds = allCalls.filter(isRefund);
   if (refunds.length > 0) {
     await decideEach(refunds, ({ request }) => limiter.refund(request)).catch(refundFailed);
   }
 
+  // 2. Find the alternatives to skip.
   const calls = allCalls.filter((call) => !isRefund(call));
   const alternatives = calls.filter(isAlternative);
   if (alternatives.length > 1) await markExhausted(limiter, alternatives);
 
+  // 3. Peeks and charges.
   const active = calls.filter(isActive);
   const peeksAndCharges = active.filter(isPeekOrCharge);
   await decideEach(peeksAndCharges, ({ kind, request }) =>
     kind === "charge" ? chargeAfterwards(limiter, request) : peekBeforeCharge(limiter, request),
   );
 
+  // 4. Checks. They come last, because they take their costs only if nothing else has denied the request.
   const checks = active.filter(isCheck);
   if (calls.some(({ isDenied }) => isDenied)) {
     // The request is denied, so the checks must take nothing. Peek anyway, because one may have a longer wait.
     await decideEach(checks, ({ request }) => peekBeforeCharge(limiter, request));
-    report(active, []);
+    report(active, NO_CHECKS);
     return;
   }
 

@@ -74,7 +74,7 @@ function tryOverride(
     );
     const call = buildCall(descriptor, request, domain, { policy, key });
     const withLimits = { ...call.request, limits };
-    // Validate the limit now. In the check, an invalid limit would fail all descriptors of the request.
+    // describe() throws for an invalid limit. Later, in the check, that would fail all descriptors of the request.
     limiter.describe(policy, undefined, withLimits);
     return { ...call, request: withLimits };
   } catch (error) {
@@ -99,10 +99,11 @@ function buildCall(
   { policy, key, plan, unit, alternative }: Target,
 ): DescriptorCall {
   const kind = kindOf(descriptor, request, domain);
+  // `hits` is the number that Envoy has sent, and `cost` is what the limiter is asked for.
   const hits = descriptor.cost ?? request.cost;
   // A peek tests whether one more unit is left.
-  const amount = kind === "peek" ? 1 : hits;
-  const cost: Cost = unit === undefined ? amount : { [unit]: amount };
+  const units = kind === "peek" ? 1 : hits;
+  const cost: Cost = unit === undefined ? units : { [unit]: units };
 
   return {
     kind,

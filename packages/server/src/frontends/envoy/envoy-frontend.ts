@@ -7,15 +7,15 @@ import { proxyProblems } from "../proxy-policy.ts";
 import { checkEnvoy } from "./check-envoy.ts";
 import { listKeyForms } from "./envoy-key-forms.ts";
 import { type EnvoySection, type EnvoySettings, envoySchema } from "./envoy-settings.ts";
-import { completeEnvoy } from "./imported-limits.ts";
+import { resolveEnvoyFiles } from "./imported-limits.ts";
 import { groupUsesByPolicy } from "./policy-uses.ts";
-import { describeQuotas, findQuotaWarnings } from "./quota/quota-rules.ts";
+import { describeQuotas, findQuotaWarnings } from "./quota/quota-advice.ts";
 import type { RateLimitService, ResponseExtension } from "./rate-limit-service.ts";
 import { XdsLimits } from "./xds/xds-limits.ts";
 
 export const envoyFrontend: Frontend<typeof envoySchema> = {
   schema: envoySchema,
-  complete: completeEnvoy,
+  complete: resolveEnvoyFiles,
   check: checkEnvoy,
   warn: findQuotaWarnings,
 
@@ -48,7 +48,10 @@ interface OpenEnvoy extends OpenFrontend<EnvoySettings & CommonSettings> {
   readonly rateLimits: RateLimitService;
 }
 
-/** Adds both services to the gRPC port. */
+/**
+ * Adds both services to the gRPC port.
+ * @param extension is passed by the command `tidegate ratelimit`, to imitate the responses of envoyproxy/ratelimit.
+ */
 export async function openEnvoy(
   context: FrontendContext,
   envoy: EnvoySection,
@@ -59,7 +62,8 @@ export async function openEnvoy(
 
   // xDS, by which a control plane sends limits, changes the settings of the running service. So it begins in start().
   let xds: XdsLimits | undefined;
-  const isWaitingForXds = () => (xds === undefined ? envoy.xds !== undefined : xds.isWaiting);
+  const hasControlPlane = envoy.xds !== undefined;
+  const isWaitingForXds = () => xds?.isWaiting ?? hasControlPlane;
 
   const quotas = new QuotaService(context, envoy);
   const rateLimits = new RateLimitService(context, envoy, { isWaitingForXds, extension });
@@ -75,6 +79,7 @@ export async function openEnvoy(
       // Only an extension reads the rules' settings for metrics and metadata.
       const keepsExtras = extension !== undefined;
       xds = new XdsLimits({ ...context, keepsExtras, releaseReadiness }, amend);
+      // Not awaited: it runs until a reload or the shutdown ends it.
       xds.follow(envoy.xds);
     },
     reload(settings) {

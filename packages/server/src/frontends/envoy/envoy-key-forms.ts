@@ -2,7 +2,8 @@
 // whose key will never occur.
 
 import type { KeyForm } from "tidegate-control";
-import { joinedForm, type KeyPart, singleForm } from "../key-forms.ts";
+import { joinedForm, singleForm } from "../key-forms.ts";
+import type { KeyPart } from "../key-parts.ts";
 import type { DescriptorRule, EnvoySettings, QuotaRule } from "./envoy-settings.ts";
 import { overridePoliciesOf } from "./policy-uses.ts";
 

@@ -1,5 +1,6 @@
 // The section `envoy`: the rules that map Envoy's descriptors and quota buckets to policies and keys.
 // A descriptor is a list of entries, such as [user=42, path=/login]. Rules form a tree, with a level for each entry.
+// The "hits" of a descriptor are its cost. Each `description` is a cell in a table of the configuration reference.
 
 import { validateIpv6Prefix } from "tidegate/internal/options";
 import {
@@ -66,6 +67,7 @@ export type DescriptorRule = SectionOf<typeof ruleEntries> & {
   };
 };
 
+// A rule has a list of rules for the next entry, so these two schemas refer to each other.
 const descriptors = optional(
   recursive(() => rules),
   { description: "rules for the next entry" },
@@ -73,34 +75,12 @@ const descriptors = optional(
 
 const rules: Schema<readonly DescriptorRule[]> = ruleList(
   refine(section({ ...ruleEntries, descriptors }, RULE_EXAMPLE), (rule, report, isWrong) => {
-    if (rule.policy !== undefined && rule.replaces?.includes(rule.policy)) {
-      report({ path: ["replaces"], wrong: "must not have the policy of its own rule" });
-    }
+    rejectReplacingItself(rule, report);
     checkValueOptions(rule, report);
     // An invalid policy is missing from the rule too, but it has been reported already.
     if (rule.policy === undefined && !isWrong(["policy"])) rejectPolicyOptions(rule, report);
   }),
 );
-
-/** `shared` and `ipv6Prefix` make sense only if the rule would count several values separately. */
-function checkValueOptions(rule: SectionOf<typeof ruleEntries>, report: ReportProblem): void {
-  const { value, shared, ipv6Prefix } = rule;
-  const isExact = value !== undefined && value !== "" && !value.includes("*");
-  const wrong = "has no effect on a rule with a single count: leave it out";
-
-  if (isExact && shared !== undefined) {
-    report({ path: ["shared"], wrong });
-  } else if (ipv6Prefix && (isExact || shared !== undefined)) {
-    report({ path: ["ipv6Prefix"], wrong });
-  }
-}
-
-function rejectPolicyOptions(rule: SectionOf<typeof ruleEntries>, report: ReportProblem): void {
-  const wrong = "has no effect on a rule without a policy: leave it out";
-  for (const option of ["alternative", "plan", "unit"] as const) {
-    if (rule[option]) report({ path: [option], wrong });
-  }
-}
 
 const domain = section(
   {
@@ -176,6 +156,32 @@ export const envoySchema = {
 
 export type Domain = OutputOf<typeof domain>;
 export type QuotaRule = OutputOf<typeof quota>;
-/** Once the configuration is loaded, `files` is gone: completeEnvoy() has added their policies and domains. */
+/** Once the configuration is loaded, `files` is gone: resolveEnvoyFiles() has added their policies and domains. */
 export type EnvoySection = SectionOf<typeof entries>;
 export type EnvoySettings = SectionOf<typeof envoySchema>;
+
+function rejectReplacingItself(rule: SectionOf<typeof ruleEntries>, report: ReportProblem): void {
+  if (rule.policy !== undefined && rule.replaces?.includes(rule.policy)) {
+    report({ path: ["replaces"], wrong: "must not have the policy of its own rule" });
+  }
+}
+
+/** `shared` and `ipv6Prefix` make sense only if the rule would count several values separately. */
+function checkValueOptions(rule: SectionOf<typeof ruleEntries>, report: ReportProblem): void {
+  const { value, shared, ipv6Prefix } = rule;
+  const isExact = value !== undefined && value !== "" && !value.includes("*");
+  const wrong = "has no effect on a rule with a single count: leave it out";
+
+  if (isExact && shared !== undefined) {
+    report({ path: ["shared"], wrong });
+  } else if (ipv6Prefix && (isExact || shared !== undefined)) {
+    report({ path: ["ipv6Prefix"], wrong });
+  }
+}
+
+function rejectPolicyOptions(rule: SectionOf<typeof ruleEntries>, report: ReportProblem): void {
+  const wrong = "has no effect on a rule without a policy: leave it out";
+  for (const option of ["alternative", "plan", "unit"] as const) {
+    if (rule[option]) report({ path: [option], wrong });
+  }
+}

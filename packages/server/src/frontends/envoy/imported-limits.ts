@@ -1,5 +1,6 @@
 // Merges imported limits into the settings. They come from files of envoyproxy/ratelimit (`envoy.files`) or from a
-// control plane (`envoy.xds`). A policy or domain of Tidegate's own configuration replaces one of the same name.
+// control plane (`envoy.xds`). If Tidegate's own configuration has the same name, its policy or domain wins.
+// For a domain of `envoy.files`, that is also reported as a mistake.
 
 import { isDeepStrictEqual } from "node:util";
 import { summarizeLimits } from "tidegate-control";
@@ -12,8 +13,11 @@ import type { ImportedLimits } from "./ratelimit/ratelimit-import.ts";
 
 type Settings = EnvoySettings & LimiterSettings;
 
-/** Replaces `envoy.files` by their limits, and the names of the PEM files in `envoy.xds` by full paths. */
-export async function completeEnvoy(settings: Settings, loading: Loading) {
+/**
+ * The step of loading that resolves the file names in the section `envoy`. Returns the settings that change: the PEM
+ * files of `envoy.xds` get full paths, and `envoy.files` is replaced by the limits in those files.
+ */
+export async function resolveEnvoyFiles(settings: Settings, loading: Loading) {
   if (settings.envoy === undefined) return {};
 
   const { files, xds, ...others } = settings.envoy;
@@ -21,19 +25,17 @@ export async function completeEnvoy(settings: Settings, loading: Loading) {
   if (files === undefined) return { envoy };
 
   const imported = await importFiles(files, loading);
-  for (const name of Object.keys(envoy.domains)) {
-    if (!imported.domains.has(name)) continue;
-    loading.report(["envoy", "domains", name], {
-      wrong: "is also in envoy.files: keep one of them",
-    });
-  }
+  reportRepeatedDomains(Object.keys(envoy.domains), imported, loading);
   warnOfReplacedLimits(settings, imported, loading);
 
   return withImported({ ...settings, envoy }, imported);
 }
 
 /** Returns the settings that change if the imported limits are added. */
-export function withImported(settings: Settings, imported: ImportedLimits) {
+export function withImported(
+  settings: Settings,
+  imported: ImportedLimits,
+): Pick<Settings, "policies" | "sources" | "envoy"> {
   const { envoy = { domains: {} }, policies, sources } = settings;
 
   const added = [...imported.policies].filter(([name]) => !Object.hasOwn(policies, name));
@@ -44,7 +46,7 @@ export function withImported(settings: Settings, imported: ImportedLimits) {
   const addedSources = added.map(([name]) => [name, { isImported: true }]);
   const addedDomains = [...imported.domains].map(([name, domain]) => [
     name,
-    adaptToGossip(domain, settings),
+    dropOverridesUnderGossip(domain, settings),
   ]);
 
   return {
@@ -56,7 +58,8 @@ export function withImported(settings: Settings, imported: ImportedLimits) {
 
 async function importFiles(files: readonly string[], loading: Loading): Promise<ImportedLimits> {
   const { readRatelimitFiles } = await import("./ratelimit/ratelimit-files.ts");
-  // Only `tidegate ratelimit` has translated settings, and only it uses the rules' metrics and metadata.
+  // Only the command `tidegate ratelimit` translates its settings from those of envoyproxy/ratelimit. It alone uses the
+  // rules' extras, which are their settings for metrics and metadata.
   const keepsExtras = loading.sources.translated !== undefined;
   const imported = readRatelimitFiles(files, (name) => loading.watch(name), keepsExtras);
 
@@ -64,6 +67,19 @@ async function importFiles(files: readonly string[], loading: Loading): Promise<
   for (const problem of imported.problems) loading.problems.push({ position, ...problem });
   for (const warning of imported.warnings) loading.warnings.push(warning);
   return imported;
+}
+
+function reportRepeatedDomains(
+  configuredNames: readonly string[],
+  imported: ImportedLimits,
+  loading: Loading,
+): void {
+  for (const name of configuredNames) {
+    if (!imported.domains.has(name)) continue;
+    loading.report(["envoy", "domains", name], {
+      wrong: "is also in envoy.files: keep one of them",
+    });
+  }
 }
 
 /** Warns of each imported limit that a configured policy replaces by a different one. */
@@ -86,8 +102,11 @@ function warnOfReplacedLimits(
   }
 }
 
-/** Gossip cannot count the limits that Envoy sends. Without the settings for them, the rules decide, with a warning. */
-function adaptToGossip(domain: Domain, { policies, coordination }: Settings): Domain {
+/**
+ * Envoy may send a limit with a descriptor, but a policy under gossip cannot count such a limit override. So the domain
+ * loses its settings for them. Its rules then decide those descriptors, and the ignored override causes a warning.
+ */
+function dropOverridesUnderGossip(domain: Domain, { policies, coordination }: Settings): Domain {
   const { overridePolicy, shadowOverridePolicy, shareCounts, ...withoutOverrides } = domain;
   const configured = overridePolicy === undefined ? undefined : policies[overridePolicy];
   const usesGossip = (configured?.coordination ?? coordination) === "gossip";

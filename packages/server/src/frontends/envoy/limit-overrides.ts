@@ -28,11 +28,9 @@ export function resolveOverride(
   limiter: Limiter,
 ): ResolvedOverride {
   if (overridePolicy === undefined) {
-    throw requestError(
-      "overridePolicy",
-      "set in the domain, to a policy without gossip",
-      undefined,
-    );
+    // The message reads "overridePolicy must be set in the domain, ...".
+    const expected = "set in the domain, to a policy without gossip";
+    throw requestError("overridePolicy", expected, undefined);
   }
   const unit = UNITS.find(({ code }) => code === override.unit);
   if (unit === undefined) throw requestError("unit", "a unit from SECOND to YEAR", override.unit);
@@ -41,13 +39,13 @@ export function resolveOverride(
   const windowMs = 1_000 * unit.seconds * override.multiplier;
   const limit = { algorithm: "fixed-window", limit: override.requests, window } as const;
 
-  // Two settings of the domain let the descriptor's rule decide where the override counts.
-  let policy = overridePolicy;
+  // The descriptor's rule matters only for `shareCounts` and `shadowOverridePolicy`.
   const match = shareCounts || shadowOverridePolicy ? findRule(tree, entries) : undefined;
-  if (match?.rule.policy !== undefined) {
-    const rulePolicy = limiter.describe(match.rule.policy);
+  const rulePolicy =
+    match?.rule.policy === undefined ? undefined : limiter.describe(match.rule.policy);
 
-    const shared = shareCounts ? findSharedLimit(match.rule, rulePolicy, windowMs) : undefined;
+  if (shareCounts && match?.rule.policy !== undefined && rulePolicy) {
+    const shared = findSharedLimit(match.rule, rulePolicy, windowMs);
     if (shared !== undefined) {
       return {
         policy: match.rule.policy,
@@ -55,10 +53,10 @@ export function resolveOverride(
         limits: [{ ...limit, name: shared.name }],
       };
     }
-    // A rule in shadow mode denies nothing, and so neither should its override.
-    if (rulePolicy.shadow && shadowOverridePolicy !== undefined) policy = shadowOverridePolicy;
   }
 
+  // A rule in shadow mode denies nothing, and so neither should its override.
+  const policy = rulePolicy?.shadow ? (shadowOverridePolicy ?? overridePolicy) : overridePolicy;
   // The key includes the window, so that equal entries can have one limit per second and another per day.
   const key = buildDescriptorKey([...entries.flatMap(({ key, value }) => [key, value]), window]);
   return { policy, key, limits: [limit] };

@@ -2,18 +2,16 @@
 // request, such as [user=42]. It gets a verdict on each. Here, an "rpc" is that exchange, and a "call" is what
 // one descriptor asks of the limiter.
 //
-// After a gRPC error, Envoy allows the request by default. So any fault that Envoy's client could cause is answered
-// with a denial. Only a ProblemError becomes a gRPC error: a wrong token or permission, or an rpc that comes before a
-// control plane has sent its limits (xDS).
+// An rpc takes these steps. rate-limit-method.ts then sends the response, or handles the error.
+//
+//   readRequest -> buildCalls -> selectPermittedCalls -> askLimiter -> writeResponse -> the extension, if any
 
 import type { Decision } from "tidegate";
 import { MAX_LIST_REQUESTS, requestError, show } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
-import type { Caller } from "../../access/caller.ts";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 import { ProblemError } from "../../base/problem.ts";
-import { CALLS, describeDecision } from "../../calls/calls.ts";
-import { statusOf } from "../../net/http2/error-status.ts";
+import { describeDecision } from "../../calls/calls.ts";
 import type { ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
 import type { FrontendContext, GrpcService } from "../frontend.ts";
@@ -21,6 +19,8 @@ import { askLimiter, type DescriptorCall } from "./ask-limiter.ts";
 import { buildCalls } from "./descriptor-calls.ts";
 import { toBytes } from "./descriptor-key.ts";
 import type { EnvoySection } from "./envoy-settings.ts";
+import { selectPermittedCalls } from "./permitted-calls.ts";
+import { createRateLimitMethod, METHOD } from "./rate-limit-method.ts";
 import { type RateLimitRequest, readRequest } from "./read-request.ts";
 import { createMisses, type Misses } from "./reports/misses.ts";
 import { RequestReports } from "./reports/request-reports.ts";
@@ -34,12 +34,13 @@ import {
 } from "./write-response.ts";
 
 const SERVICE = "envoy.service.ratelimit.v3.RateLimitService";
-const METHOD = "ShouldRateLimit";
 
 const ALLOWED: DescriptorStatus = { isDenied: false };
-const DENIED: DescriptorStatus = { isDenied: true };
 /** Created once, because a stack trace takes longer than a decision. */
-const NO_LIMITS = new ProblemError("store-unavailable", "No limits have arrived over xDS yet.");
+const WAITING_FOR_XDS_ERROR = new ProblemError(
+  "store-unavailable",
+  "No limits have arrived over xDS yet.",
+);
 
 /** A request after the limiter has decided it. */
 export interface AnsweredRequest {
@@ -68,22 +69,15 @@ interface RateLimitServiceOptions {
 export class RateLimitService implements GrpcService {
   readonly name = SERVICE;
   readonly protoFile = "envoy/service/ratelimit/v3/rls.proto";
-  readonly methods: GrpcService["methods"] = {
-    [METHOD]: {
-      kind: "unary",
-      handle: (message, rpc) => this.#handle(message, rpc),
-      rejected: (reason) => this.#misses.rejected(reason),
-      fallback: (reason) => this.#denyUndecided(reason),
-    },
-  };
+  readonly methods: GrpcService["methods"];
 
   readonly #context: FrontendContext;
   readonly #isWaitingForXds: () => boolean;
   readonly #extension: ResponseExtension | undefined;
   /** Reports whatever is not limited as Envoy has asked. */
   readonly #misses: Misses;
+  /** Has the options of askLimiter(), each with a timeout for the store that fits into a timeout of Envoy. */
   readonly #timeouts: StoreTimeouts;
-  readonly #observeDuration: (durationMs: number) => void;
   #domains: ReadonlyMap<string, IndexedDomain>;
 
   constructor(context: FrontendContext, envoy: EnvoySection, options: RateLimitServiceOptions) {
@@ -92,7 +86,7 @@ export class RateLimitService implements GrpcService {
     this.#extension = options.extension;
     this.#domains = indexDomains(envoy);
     this.#misses = createMisses(context);
-    this.#observeDuration = context.metrics.timer("grpc", METHOD);
+    this.methods = { [METHOD]: createRateLimitMethod(context, this.#misses, this) };
 
     const reports = new RequestReports(context.node.telemetry);
     this.#timeouts = new StoreTimeouts(context.node, {
@@ -107,7 +101,7 @@ export class RateLimitService implements GrpcService {
   }
 
   /**
-   * Decides a RateLimitRequest, and returns the encoded response.
+   * Decides a RateLimitRequest, and returns the encoded response. That is a promise only if the limiter has to wait.
    * @throws if the message is invalid, or the caller lacks the permission.
    */
   respond(
@@ -121,86 +115,30 @@ export class RateLimitService implements GrpcService {
     if (domain === undefined) return this.#respondToUnknownDomain(request);
 
     const calls = buildCalls(request, domain, this.#misses, limiter);
-    const permitted = this.#authorize(caller, calls);
+    const permitted = selectPermittedCalls(access, caller, calls, this.#misses);
+    requireFewEnough(permitted);
 
     const finish = this.#extension?.prepare(message);
-    const write = () => {
+    const buildResponse = () => {
       const response = this.#encodeResponse(calls, domain);
       return finish ? finish(response, { request, domain, calls }) : response;
     };
-    if (permitted.length === 0) return write();
+    if (permitted.length === 0) return buildResponse();
 
     const endSpan = tracing?.grpc(`${SERVICE}/${METHOD}`, rpc.metadata);
-    const options = this.#timeouts.optionsFor(permitted, rpc.head.timeoutMs ?? 0);
-    return andThen(askLimiter(permitted, options), () => {
+    const timedOptions = this.#timeouts.optionsFor(permitted, rpc.head.timeoutMs ?? 0);
+    // askLimiter() writes each decision into its call.
+    return andThen(askLimiter(permitted, timedOptions), () => {
       endSpan?.(STATUS.ok, decisionForSpan(permitted));
-      return write();
+      return buildResponse();
     });
   }
 
-  #handle(message: Buffer, rpc: ServerCall): void {
-    const { timers, unexpected } = this.#context;
-    const startedMs = timers.now();
-
-    const reply = (response: Buffer) => {
-      rpc.reply(response);
-      this.#observeDuration(timers.now() - startedMs);
-    };
-    const fail = (error: unknown) => {
-      if (!(error instanceof ProblemError)) return reply(this.#denyUndecided(messageOf(error)));
-      this.#misses.rejected(error.message);
-      rpc.end(statusOf(error, unexpected));
-      this.#observeDuration(timers.now() - startedMs);
-    };
-
-    // No `await`: a decision from memory is sent without a promise.
-    try {
-      const response = this.respond(message, rpc);
-      if (response instanceof Promise) response.then(reply).catch(fail);
-      else reply(response);
-    } catch (error) {
-      fail(error);
-    }
-  }
-
-  #denyUndecided(reason: string): Buffer {
-    this.#misses.undecided(reason);
-    return writeBareResponse([DENIED]);
-  }
-
   #respondToUnknownDomain({ domain, descriptors }: RateLimitRequest): Buffer {
-    if (this.#isWaitingForXds()) throw NO_LIMITS;
+    if (this.#isWaitingForXds()) throw WAITING_FOR_XDS_ERROR;
 
     this.#misses.unknownDomain(`${show(domain)} is not in envoy.domains or envoy.files`);
     return writeBareResponse(descriptors.map(() => ALLOWED));
-  }
-
-  /**
-   * Returns the calls to run. A refund without the permission is left out, so that the checks beside it are decided.
-   * @throws ProblemError if the caller may not check, and TidegateError if there are too many calls.
-   */
-  #authorize(caller: Caller, calls: AnsweredRequest["calls"]): DescriptorCall[] {
-    const permitted: DescriptorCall[] = [];
-    for (const call of calls) {
-      if (call === undefined) continue;
-      const { permission } = CALLS[call.kind === "charge" ? "check" : call.kind];
-      try {
-        this.#context.access.require(caller, permission, call.request.policy);
-        permitted.push(call);
-      } catch (error) {
-        if (call.kind !== "refund") throw error;
-        this.#misses.failedRefund(messageOf(error));
-      }
-    }
-
-    if (permitted.length > MAX_LIST_REQUESTS) {
-      throw requestError(
-        "descriptors",
-        `at most ${MAX_LIST_REQUESTS} with a limit`,
-        permitted.length,
-      );
-    }
-    return permitted;
   }
 
   #encodeResponse(calls: AnsweredRequest["calls"], domain: IndexedDomain): Buffer {
@@ -223,6 +161,11 @@ export class RateLimitService implements GrpcService {
     }
     return { isDenied, decision, description: describeDecision(limiter, decision, request) };
   };
+}
+
+function requireFewEnough({ length }: readonly DescriptorCall[]): void {
+  if (length <= MAX_LIST_REQUESTS) return;
+  throw requestError("descriptors", `at most ${MAX_LIST_REQUESTS} with a limit`, length);
 }
 
 /** A trace shows one decision for an rpc: its first denial, or else its first decision. */

@@ -9,6 +9,9 @@ import { BLOCKED, type QuotaKey, quotaLimits, UNLIMITED } from "tidegate-envoy-q
 import type { FrontendContext } from "../../frontend.ts";
 
 const ID_LENGTH = 20;
+const DELAY_PER_PEEK_MS = 1;
+/** For a policy whose limits are the same at all times. */
+const ANY_TIME_US = 0;
 
 /** What the background peeks have found out about one key. */
 interface BlockWatch {
@@ -31,7 +34,10 @@ export class QuotaKeys {
     this.#region = context.node.configuration.region ?? "";
   }
 
-  /** Returns an id that all nodes derive alike, and a function that returns the key's limit without waiting. */
+  /**
+   * Returns an id that all nodes derive alike, and a function that returns the key's limit without waiting. That
+   * function also starts the key's next peek when it is due, so a key that nobody asks for causes none.
+   */
   create(policy: string, key: string): QuotaKey {
     const identity = JSON.stringify([this.#scopeOf(policy), policy, key]);
     const id = hash("sha256", identity, "base64url").slice(0, ID_LENGTH);
@@ -64,7 +70,7 @@ export class QuotaKeys {
     }
 
     // Only overrides expire, so a policy without them need not read the clock.
-    const nowUs = compiled.overrides.size > 0 ? 1_000 * sharedClock.nowMs() : 0;
+    const nowUs = compiled.overrides.size > 0 ? 1_000 * sharedClock.nowMs() : ANY_TIME_US;
     return limitOf(key, nowUs);
   }
 
@@ -72,7 +78,7 @@ export class QuotaKeys {
   async #peekInBackground(watch: BlockWatch): Promise<void> {
     const { limiter, timers } = this.#context;
     const { policy, key } = watch;
-    watch.nextPeekMs = this.#schedule.add(timers.now());
+    watch.nextPeekMs = this.#schedule.scheduleNext(timers.now());
 
     // Only a blocked key is denied a cost of 0.
     const status = await limiter.peek({ policy, key, cost: 0 }).catch(() => undefined);
@@ -90,12 +96,12 @@ class PeekSchedule {
   #secondEndsMs = 0;
 
   /** Counts a peek, and returns the time of its key's next one. */
-  add(nowMs: number): number {
+  scheduleNext(nowMs: number): number {
     if (nowMs >= this.#secondEndsMs) {
       this.#peeksThisSecond = 0;
       this.#secondEndsMs = nowMs + 1_000;
     }
-    const delayMs = this.#peeksThisSecond;
+    const delayMs = this.#peeksThisSecond * DELAY_PER_PEEK_MS;
     this.#peeksThisSecond += 1;
     return nowMs + delayMs;
   }

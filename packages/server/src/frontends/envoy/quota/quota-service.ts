@@ -76,10 +76,12 @@ export class QuotaService implements GrpcService {
     const telemetry = this.#telemetry;
     this.#quotaNode ??= this.#createQuotaNode();
     const stream = this.#quotaNode.open({
+      // A generator, so that encoding many assignments can pause for checks.
       *send(assignments) {
         telemetry.countMessage("sent");
         call.send(yield* writeActions(assignments));
       },
+      // Calls `received` once Envoy has got everything that was sent so far.
       confirm: (received) => call.confirm(received),
     });
 
@@ -90,7 +92,7 @@ export class QuotaService implements GrpcService {
     return {
       message: (bytes) => {
         telemetry.countMessage("received");
-        // The message is read later, in steps, when the server has reused its bytes.
+        // Copy the bytes: they are decoded later, and the server reuses its buffer once this function returns.
         const usages = readUsages(Buffer.from(bytes));
         lastReport = stream.report(usages).catch((error) => this.#reject(call, error));
         return lastReport;
@@ -103,14 +105,15 @@ export class QuotaService implements GrpcService {
   }
 
   #createQuotaNode(): QuotaNode {
-    const { node, timers } = this.#context;
+    const { node: serviceNode, timers } = this.#context;
+    // Appends this node's claims to the shared log, and reads the entries after a position.
     const log: ClaimLog = async (text, after) => {
-      const page = node.claims(text, after);
+      const page = serviceNode.claims(text, after);
       if (await within(LOG_TIMEOUT_MS, timers, page)) return page;
       throw new Error(`no answer within ${LOG_TIMEOUT_MS} ms`);
     };
 
-    const { expectedNodes } = node.configuration;
+    const { expectedNodes } = serviceNode.configuration;
     return new QuotaNode({ name: this.#nodeName, log, timer: timers, expectedNodes });
   }
 

@@ -10,11 +10,21 @@ import { CENTURY_SECONDS, type RatelimitRule } from "./ratelimit-schema.ts";
 
 type RuleDraft = { -readonly [Field in keyof DescriptorRule]: DescriptorRule[Field] };
 
+/** A rule while files are still being read. It may replace a limit of a later file, whose policy is not known yet. */
+interface PendingRule {
+  readonly fields: DescriptorRule;
+  readonly replacedLimitNames: readonly string[];
+  readonly children: readonly PendingRule[];
+}
+
 /** The policies of all domains, under names that are valid and unique. */
 export class ImportedPolicies {
   readonly byName = new Map<string, PolicyOptions>();
 
-  /** Returns the name of the new policy. Counters are stored under it, so a label must not depend on a line number. */
+  /**
+   * Returns the name of the new policy, which is made from the label. Counters are stored under that name, so the label
+   * must stay the same when rules are added or moved.
+   */
   add(label: string, options: PolicyOptions): string {
     let name = toValidName(label);
     for (let number = 2; this.byName.has(name); number += 1) {
@@ -31,8 +41,7 @@ export class DomainImport {
   readonly #name: string;
   readonly #policies: ImportedPolicies;
   readonly #keepsExtras: boolean;
-  /** Their `replaces` has names of limits, which may be in a later file. finish() turns them into policies. */
-  readonly #rules: DescriptorRule[] = [];
+  readonly #rules: PendingRule[] = [];
   readonly #policiesByLimitName = new Map<string, string[]>();
   #hasShadowRule = false;
 
@@ -66,7 +75,7 @@ export class DomainImport {
   }
 
   /** A label has the domain, and the keys and values down to a rule, such as "edge.path_/login.user". */
-  #convertRule(source: RatelimitRule, parentLabel: string): DescriptorRule {
+  #convertRule(source: RatelimitRule, parentLabel: string): PendingRule {
     const { key, value, rate_limit: limit } = source;
     const label = value ? `${parentLabel}.${key}_${value}` : `${parentLabel}.${key}`;
     const rule: RuleDraft = value ? { key, value } : { key };
@@ -74,19 +83,19 @@ export class DomainImport {
     const policy = this.#addLimitPolicy(source, label);
     if (policy !== undefined) rule.policy = policy;
     if (policy !== undefined && source.quota_mode) rule.alternative = true;
-    if (limit !== undefined) rule.replaces = limit.replaces.map(({ name }) => name);
 
     const { detailed_metric: isDetailed, value_to_metric: showsValue, metadata } = source;
     if (this.#keepsExtras && (isDetailed || showsValue || metadata)) {
       rule.original = { isDetailed, showsValue, metadata };
     }
 
-    // Envoy Gateway repeats the name of a route as its value. A "*" in it is the host, and is sent as it is.
-    const isRouteName = key === value && key.includes("*");
-    if (source.share_threshold || isRouteName) rule.shared = true;
+    if (source.share_threshold || isGatewayRoute(source)) rule.shared = true;
 
-    rule.descriptors = source.descriptors.map((child) => this.#convertRule(child, label));
-    return rule;
+    return {
+      fields: rule,
+      replacedLimitNames: limit?.replaces.map(({ name }) => name) ?? [],
+      children: source.descriptors.map((child) => this.#convertRule(child, label)),
+    };
   }
 
   /** Adds a policy for the limit of a rule, and returns its name; undefined if the rule is unlimited. */
@@ -126,16 +135,24 @@ export class DomainImport {
   }
 }
 
-/** Turns the names of limits in `replaces` into those of their policies, and drops empty lists. */
+/**
+ * Envoy Gateway uses the name of a route as both key and value. For the host "*.example.com", that name has a "*". It
+ * looks like a pattern, but all requests send the same text, so they have one count.
+ */
+function isGatewayRoute({ key, value }: RatelimitRule): boolean {
+  return key === value && key.includes("*");
+}
+
+/** Completes the rules: each `replaces` the policies of the limits that it names. Empty lists are left out. */
 function resolveReplaces(
-  rules: readonly DescriptorRule[],
+  rules: readonly PendingRule[],
   findPolicies: (limitName: string) => string[],
 ): DescriptorRule[] {
-  return rules.map(({ replaces: limitNames = [], descriptors = [], ...rest }) => {
-    const rule: RuleDraft = rest;
-    const policies = limitNames.flatMap(findPolicies);
+  return rules.map(({ fields, replacedLimitNames, children }) => {
+    const rule: RuleDraft = { ...fields };
+    const policies = replacedLimitNames.flatMap(findPolicies);
     if (policies.length > 0) rule.replaces = policies;
-    if (descriptors.length > 0) rule.descriptors = resolveReplaces(descriptors, findPolicies);
+    if (children.length > 0) rule.descriptors = resolveReplaces(children, findPolicies);
     return rule;
   });
 }

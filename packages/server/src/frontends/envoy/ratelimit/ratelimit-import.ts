@@ -3,22 +3,13 @@
 
 import type { PolicyOptions } from "tidegate";
 import { show } from "tidegate/internal/options";
-import {
-  below,
-  type FileProblem,
-  formatProblem,
-  type Path,
-  parse,
-  type SchemaProblem,
-} from "tidegate-schema";
+import { below, type FileProblem, parse, type SchemaProblem } from "tidegate-schema";
 import { YamlFile } from "tidegate-schema/yaml";
 import type { Domain } from "../envoy-settings.ts";
 import { reportRepeats, ruleIdOf } from "../rule-schema.ts";
 import { DomainImport, ImportedPolicies } from "./domain-import.ts";
+import { ExtrasWarnings } from "./extras-warnings.ts";
 import { type RatelimitFile, type RatelimitRule, ratelimitFile } from "./ratelimit-schema.ts";
-
-/** Settings for metrics and metadata. They change no decision, and only `tidegate ratelimit` uses them. */
-const EXTRAS = ["detailed_metric", "value_to_metric", "metadata"] as const;
 
 const YAML_OPTIONS = {
   requiredContent: "`domain`",
@@ -37,11 +28,10 @@ export interface ImportedLimits {
 export class RatelimitImport {
   readonly #domains = new Map<string, DomainImport>();
   readonly #policies = new ImportedPolicies();
-  /** By the name of the setting. Only its first use gets a warning. */
-  readonly #extrasWarnings = new Map<string, string>();
+  readonly #extrasWarnings = new ExtrasWarnings();
   readonly #keepsExtras: boolean;
 
-  /** @param keepsExtras whether rules keep their EXTRAS. If not, these cause a warning. */
+  /** @param keepsExtras whether rules keep their settings for metrics and metadata. If not, these cause a warning. */
   constructor(keepsExtras: boolean) {
     this.#keepsExtras = keepsExtras;
   }
@@ -76,7 +66,7 @@ export class RatelimitImport {
     }
 
     domain.addRules(descriptors);
-    if (!this.#keepsExtras) this.#warnOfExtras(descriptors, [], file);
+    if (!this.#keepsExtras) this.#extrasWarnings.add(descriptors, file);
   }
 
   /** Whether the domain already has a top-level rule with this key and value. */
@@ -87,7 +77,7 @@ export class RatelimitImport {
   /** @param callerWarnings are appended to the warnings of the import. */
   finish(callerWarnings: readonly string[]): ImportedLimits {
     const domains = new Map<string, Domain>();
-    const warnings = [...this.#extrasWarnings.values()];
+    const warnings = this.#extrasWarnings.list();
 
     for (const [name, domainImport] of this.#domains) {
       const { domain, unknownLimitNames } = domainImport.finish();
@@ -101,23 +91,5 @@ export class RatelimitImport {
 
     const policies = this.#policies.byName;
     return { domains, policies, warnings: [...new Set(warnings), ...callerWarnings] };
-  }
-
-  #warnOfExtras(
-    rules: readonly RatelimitRule[],
-    parentPath: Path,
-    file: YamlFile | undefined,
-  ): void {
-    for (const [index, rule] of rules.entries()) {
-      const path = [...parentPath, "descriptors", index];
-      for (const setting of EXTRAS) {
-        if (!rule[setting] || this.#extrasWarnings.has(setting)) continue;
-
-        const position = file?.findPosition([...path, setting], true);
-        const message = `${setting} has no effect: only \`tidegate ratelimit\` uses it`;
-        this.#extrasWarnings.set(setting, formatProblem({ message, position }));
-      }
-      this.#warnOfExtras(rule.descriptors, path, file);
-    }
   }
 }

@@ -11,6 +11,7 @@ import {
   type OutputOf,
   optional,
   parse,
+  type ReportProblem,
   recursive,
   refine,
   type Schema,
@@ -22,6 +23,7 @@ import {
 import { looseFlag, matchEntries, RULE_EXAMPLE, ruleList } from "../rule-schema.ts";
 import { MAX_UINT32, UNITS } from "../units.ts";
 
+// UNITS is sorted from the longest to the shortest. Error messages list the shortest first.
 const UNIT_NAMES = UNITS.map(({ name }) => name).reverse();
 const [YEAR] = UNITS;
 /** The longest window of a limit. */
@@ -47,33 +49,47 @@ const limitEntries = {
   replaces: optional(list(replaced, "a list such as [{ name: basic }]"), { default: [] }),
 };
 
+type LimitFields = SectionOf<typeof limitEntries>;
+
 const rateLimit = refine(
   section(limitEntries, "{ unit: minute, requests_per_unit: 10 }"),
-  ({ unit, unit_multiplier: multiplier, unlimited, name, replaces }, report) => {
-    const hasUnit = Boolean(unit);
-    if (hasUnit === unlimited) {
-      report({
-        path: [],
-        wrong: "must have either a unit, such as unit: minute, or unlimited: true",
-      });
-    }
-
-    const max = Math.floor(CENTURY_SECONDS / (unit?.seconds ?? 1));
-    attempt(
-      () => validateNumber("unit_multiplier", multiplier, { min: 1, max, whole: true }),
-      report,
-    );
-
-    const selfIndex = replaces.findIndex((other) => other.name === name);
-    if (selfIndex !== -1) {
-      report({
-        path: ["replaces", selfIndex, "name"],
-        expected: "the name of another limit",
-        got: show(name),
-      });
-    }
+  (limit, report) => {
+    requireUnitOrUnlimited(limit, report);
+    rejectLongWindow(limit, report);
+    rejectReplacingItself(limit, report);
   },
 );
+
+function requireUnitOrUnlimited({ unit, unlimited }: LimitFields, report: ReportProblem): void {
+  const hasExactlyOne = Boolean(unit) !== unlimited;
+  if (hasExactlyOne) return;
+  report({ path: [], wrong: "must have either a unit, such as unit: minute, or unlimited: true" });
+}
+
+function rejectLongWindow(
+  { unit, unit_multiplier: multiplier }: LimitFields,
+  report: ReportProblem,
+): void {
+  const max = Math.floor(CENTURY_SECONDS / (unit?.seconds ?? 1));
+  // attempt() reports the error of the validator instead of throwing it.
+  attempt(
+    () => validateNumber("unit_multiplier", multiplier, { min: 1, max, whole: true }),
+    report,
+  );
+}
+
+function rejectReplacingItself({ name, replaces }: LimitFields, report: ReportProblem): void {
+  const index = replaces.findIndex((other) => other.name === name);
+  if (index === -1) return;
+  report({
+    path: ["replaces", index, "name"],
+    expected: "the name of another limit",
+    got: show(name),
+  });
+}
+
+/** The JSON Schema that allows every value. */
+const ANY_JSON = {};
 
 /** Accepts any value. The YAML reader wraps numbers to keep their spelling, and parsing each element unwraps them. */
 const plainData: Schema<unknown> = checked((_, value) => {
@@ -82,7 +98,7 @@ const plainData: Schema<unknown> = checked((_, value) => {
   const unwrap = (element: unknown) => parse(plainData, element).value ?? null;
   if (Array.isArray(value)) return value.map(unwrap);
   return Object.fromEntries(Object.entries(value).map(([key, element]) => [key, unwrap(element)]));
-}, {});
+}, ANY_JSON);
 
 const ruleEntries = {
   ...matchEntries,

@@ -12,9 +12,12 @@ import type { ServiceTelemetry } from "tidegate-control";
 import type { DescriptorCall } from "../ask-limiter.ts";
 import { isStricter } from "../write-response.ts";
 
-/** More than 1, because a load balancer also sends a node the charges for other nodes' peeks. */
+/**
+ * How many charges a node expects after each peek. On average one follows, but a load balancer spreads them unevenly,
+ * so a node also gets charges for the peeks of other nodes. The second one is a margin for that.
+ */
 const CHARGES_PER_PEEK = 2;
-/** If a rule stops being a budget, at most this many of its requests are mistaken for second calls. */
+/** If Envoy stops peeking for a policy, at most this many later charges are wrongly taken to follow a peek. */
 const MAX_EXPECTED_CHARGES = 1_000;
 
 type DecidedCall = DescriptorCall & { readonly decision: Decision };
@@ -35,30 +38,25 @@ export class RequestReports {
    */
   report(unreported: readonly DescriptorCall[], checks: readonly DescriptorCall[]): void {
     const calls = unreported.filter(isDecided);
-    const newCalls = this.#takeNewCalls(calls);
-    const isRequestAllowed = !newCalls.some(isDenied) && !checks.some(isDenied);
-    const countedCall = checks.length > 0 ? undefined : findStrictest(newCalls);
+    const uncounted = this.#expectedCharges.observe(calls);
+    const isRequestAllowed = !uncounted.some(isDenied) && !checks.some(isDenied);
+    const strictest = checks.length > 0 ? undefined : findStrictest(uncounted);
 
     for (const call of calls) {
-      if (call === countedCall) {
-        this.#countRequest(call, isRequestAllowed);
-      } else {
-        const isOfNewAllowedRequest = isRequestAllowed && newCalls.includes(call);
-        this.#telemetry.addEnvoyUsage(call.decision, chargedUnits(call), isOfNewAllowedRequest);
-      }
+      if (call === strictest) this.#countRequest(call, isRequestAllowed);
+      else if (isRequestAllowed && uncounted.includes(call)) this.#addAllowedUse(call);
+      else this.#addUnitsOnly(call);
     }
   }
 
-  /** Returns the calls that stand for a new request, and updates the guess with all of them. */
-  #takeNewCalls(calls: readonly DecidedCall[]): DecidedCall[] {
-    const newCalls: DecidedCall[] = [];
-    for (const call of calls) {
-      const followsPeek = this.#expectedCharges.expects(call);
-      this.#expectedCharges.update(call);
-      // An exhausted alternative is a limit that the request did not need, because another one had room.
-      if (!followsPeek && call.alternative !== "exhausted") newCalls.push(call);
-    }
-    return newCalls;
+  /** Shows the call in its policy's traffic as allowed, although the request counts under another policy. */
+  #addAllowedUse(call: DecidedCall): void {
+    this.#telemetry.addEnvoyUsage(call.decision, chargedUnits(call), true);
+  }
+
+  /** Adds the units of a charge to its policy's traffic, but no request. */
+  #addUnitsOnly(call: DecidedCall): void {
+    this.#telemetry.addEnvoyUsage(call.decision, chargedUnits(call), false);
   }
 
   #countRequest(call: DecidedCall, isAllowed: boolean): void {
@@ -71,7 +69,7 @@ export class RequestReports {
     const deniedUnits = call.hits || 1;
     this.#telemetry.onDecision(call.decision, deniedUnits);
     // A denied charge has still used its units.
-    this.#telemetry.addEnvoyUsage(call.decision, chargedUnits(call), false);
+    this.#addUnitsOnly(call);
   }
 }
 
@@ -85,15 +83,27 @@ class ExpectedCharges {
     this.#telemetry = telemetry;
   }
 
+  /** Updates the guess with each call. Returns those that stand for a request which has not been counted yet. */
+  observe(calls: readonly DecidedCall[]): DecidedCall[] {
+    const uncounted: DecidedCall[] = [];
+    for (const call of calls) {
+      const followsPeek = this.#expects(call);
+      this.#update(call);
+      // An exhausted alternative is a limit that the request did not need, because another one had room.
+      if (!followsPeek && call.alternative !== "exhausted") uncounted.push(call);
+    }
+    return uncounted;
+  }
+
   /** Whether this call is probably the charge that follows a peek. */
-  expects({ kind, request }: DescriptorCall): boolean {
+  #expects({ kind, request }: DescriptorCall): boolean {
     if (kind !== "charge") return false;
     const policy = this.#telemetry.policies.get(request.policy);
     return policy !== undefined && (this.#byPolicy.get(policy) ?? 0) > 0;
   }
 
   /** Each peek raises the number, and each charge lowers it. */
-  update({ kind, request }: DescriptorCall): void {
+  #update({ kind, request }: DescriptorCall): void {
     const policy = this.#telemetry.policies.get(request.policy);
     if (policy === undefined || kind === "check") return;
 

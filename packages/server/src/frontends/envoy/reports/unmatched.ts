@@ -15,9 +15,9 @@ const MAX_KEY_LENGTH = 64;
 
 export class UnmatchedReport {
   readonly #context: FrontendContext;
-  /** The messages of this period, by domain and keys. */
-  readonly #unknownKeyMessages = new Map<string, string>();
-  readonly #unknownValueMessages = new Map<string, string>();
+  // What has been reported in this period. An id consists of the domain and the keys.
+  readonly #problemsById = new Map<string, string>();
+  readonly #loggedIds = new Set<string>();
   #periodEndMs = 0;
 
   constructor(context: FrontendContext) {
@@ -25,34 +25,34 @@ export class UnmatchedReport {
   }
 
   add(domainName: string, domain: IndexedDomain, entries: readonly DescriptorEntry[]): void {
-    const { logger, node } = this.#context;
     this.#startPeriodIfDue();
 
     const { matched, isKeyKnown } = traceRules(domain.tree, entries);
     const keys = entries.slice(0, MAX_KEYS).map(({ key }) => key.slice(0, MAX_KEY_LENGTH));
     const id = `${domainName} ${keys}`;
 
-    const messages = isKeyKnown ? this.#unknownValueMessages : this.#unknownKeyMessages;
-    const earlier = messages.get(id);
-    if (earlier === undefined && messages.size >= MAX_MESSAGES) return;
-    const message = earlier ?? describeUnmatched(domainName, domain, keys, matched);
-    messages.set(id, message);
-
-    if (!isKeyKnown) {
-      // An unknown key is probably a mistake. The dashboard shows it for as long as it recurs.
-      node.control.problems.recur("envoy", id, message);
-    } else if (earlier === undefined) {
+    if (isKeyKnown) {
       // Rules for only some values are common, so an unknown value gets just one line in the log.
-      logger.info({}, message);
+      if (this.#loggedIds.has(id) || this.#loggedIds.size >= MAX_MESSAGES) return;
+      this.#loggedIds.add(id);
+      this.#context.logger.info({}, describeUnmatched(domainName, domain, keys, matched));
+      return;
     }
+
+    // An unknown key is probably a mistake. The dashboard shows it for as long as it recurs.
+    if (!this.#problemsById.has(id) && this.#problemsById.size >= MAX_MESSAGES) return;
+    const message =
+      this.#problemsById.get(id) ?? describeUnmatched(domainName, domain, keys, matched);
+    this.#problemsById.set(id, message);
+    this.#context.node.control.problems.recur("envoy", id, message);
   }
 
   #startPeriodIfDue(): void {
     const { timers } = this.#context;
     if (timers.now() < this.#periodEndMs) return;
 
-    this.#unknownKeyMessages.clear();
-    this.#unknownValueMessages.clear();
+    this.#problemsById.clear();
+    this.#loggedIds.clear();
     this.#periodEndMs = timers.now() + PERIOD_MS;
   }
 }
@@ -76,7 +76,9 @@ function describeNearestRule(
   matched: readonly DescriptorRule[],
   unmatchedKey: string,
 ): string {
-  const { descriptors: nextRules = [] } = matched.at(-1) ?? domain;
+  const lastMatched = matched.at(-1);
+  const nextRules =
+    lastMatched === undefined ? domain.descriptors : (lastMatched.descriptors ?? []);
   const nextKeys = [...new Set(nextRules.map((rule) => rule.key))];
   if (nextKeys.includes(unmatchedKey))
     return `the rules for ${show(unmatchedKey)} are for other values`;

@@ -14,13 +14,18 @@ import type { XdsSettings } from "./xds-settings.ts";
 type Settings = EnvoySettings & CommonSettings;
 type Context = Omit<XdsContext, "hasLimits">;
 
+/** An amendment replaces the one before it, so this one removes the limits of the control plane. */
+const ADD_NOTHING = () => ({});
+/** Stands for a rule without options, which demands only that Envoy can enforce the algorithms of its policy. */
+const PLAIN_RULE = { path: [] };
+
 export class XdsLimits {
   readonly #context: Context;
   readonly #amend: Amend<Settings>;
   /** Aborted when the service stops. It also ends a client that a later reload starts. */
   readonly #shutdown = new AbortController();
   /** The current control plane, with the means to end its client. */
-  #source: { readonly xds: XdsSettings; readonly replaced: AbortController } | undefined;
+  #source: { readonly xds: XdsSettings; readonly stopClient: AbortController } | undefined;
   #hasLimits = false;
 
   constructor(context: Context, amend: Amend<Settings>) {
@@ -33,16 +38,19 @@ export class XdsLimits {
     return this.#source !== undefined && !this.#hasLimits;
   }
 
-  /** Switches to a control plane, or to none. The last limits stay until a new server sends its own. */
+  /**
+   * Switches to a control plane, or to none. The last limits stay until a new server sends its own.
+   * The promise lasts as long as the new client runs, so do not await it.
+   */
   async follow(xds: XdsSettings | undefined): Promise<void> {
     if (isDeepStrictEqual(xds, this.#source?.xds)) return;
 
-    this.#source?.replaced.abort();
-    this.#source = xds === undefined ? undefined : { xds, replaced: new AbortController() };
+    this.#source?.stopClient.abort();
+    this.#source = xds === undefined ? undefined : { xds, stopClient: new AbortController() };
     this.#context.node.control.problems.set("xds", []);
     if (this.#source === undefined) return this.#dropLimits();
 
-    const signal = AbortSignal.any([this.#source.replaced.signal, this.#shutdown.signal]);
+    const signal = AbortSignal.any([this.#source.stopClient.signal, this.#shutdown.signal]);
     return this.#runClient(this.#source.xds, signal);
   }
 
@@ -54,7 +62,7 @@ export class XdsLimits {
   #dropLimits(): Promise<void> {
     this.#hasLimits = false;
     this.#context.releaseReadiness();
-    return this.#amend(() => ({}));
+    return this.#amend(ADD_NOTHING);
   }
 
   async #runClient(xds: XdsSettings, signal: AbortSignal): Promise<void> {
@@ -68,6 +76,7 @@ export class XdsLimits {
   async #apply(limits: ImportedLimits): Promise<string[]> {
     let warnings: string[] = [];
     // The amendment runs now, and again after each reload, which may have removed `envoy.xds`.
+    // Only the warnings of the first run are returned.
     await this.#amend((file) => {
       if (file.envoy?.xds === undefined) return {};
       warnings = findConflicts(file, limits);
@@ -91,8 +100,8 @@ function findConflicts(file: Settings, limits: ImportedLimits): string[] {
 
   for (const [name, options] of Object.entries(file.policies)) {
     if (!limits.policies.has(name)) continue;
-    // Only the policy's algorithms matter here, so it is tested as if a plain rule used it.
-    const problems = proxyProblems({ name, options, coordination: "local" }, [{ path: [] }]);
+    // Only the policy's algorithms matter here. "local" skips the tests for gossip.
+    const problems = proxyProblems({ name, options, coordination: "local" }, [PLAIN_RULE]);
     for (const { expected } of problems) {
       warnings.push(`policies.${name} replaces a policy from xDS, and must be ${expected}`);
     }
