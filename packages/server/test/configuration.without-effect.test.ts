@@ -5,7 +5,7 @@ import { test } from "vitest";
 import { findMisfit } from "../../control/src/changes/policy-rules.ts";
 import { forwardAuthKey } from "../src/frontends/forward-auth/forward-auth-key.ts";
 import { createPolicyRules } from "../src/frontends/frontends.ts";
-import type { KeyPart } from "../src/frontends/key-forms.ts";
+import type { KeyPart } from "../src/frontends/key-parts.ts";
 import { accepted, load, POLICIES, rejected } from "./config/support.ts";
 import { adminOf, bucket } from "./frontends/admin/support.ts";
 import { serveFiles } from "./frontends/envoy/support.ts";

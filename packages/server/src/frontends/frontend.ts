@@ -21,7 +21,10 @@ import type { Tracing } from "../telemetry/tracing.ts";
 /** The settings that every frontend gets, besides its own. */
 export type CommonSettings = ListenSettings & LimiterSettings;
 
-/** This object is loaded with every configuration, even if the frontend is off. So `open` imports the rest lazily. */
+/**
+ * This object is loaded with every configuration, even if the frontend is off. So `open` imports the rest lazily.
+ * From `Feature` it has the optional steps of loading a configuration, such as `complete`, `check` and `warn`.
+ */
 export interface Frontend<
   Schema extends Entries = Record<never, never>,
   Settings = SectionOf<Schema> & CommonSettings,
@@ -30,7 +33,7 @@ export interface Frontend<
 
   /**
    * Checks a policy of the file, or of a change at run time.
-   * @param running the settings that the service has started with, for those that need a restart.
+   * @param running the settings at the start. They still hold for options that a reload cannot change, such as ports.
    * @returns a problem for each setting that uses the policy, if the frontend cannot enforce it.
    */
   validatePolicy?(policy: ProposedPolicy, settings: Settings, running: Settings): FieldProblem[];
@@ -69,7 +72,7 @@ export interface OpenFrontend<Settings = unknown> {
 export type Amend<Settings> = (amendment: Amendment<Settings>) => Promise<void>;
 export type Amendment<Settings> = (file: Settings) => Partial<Settings>;
 
-/** The parts of the service that frontends use. */
+/** The parts of the service that frontends use. The inherited ones include `limiter`, `logger`, `metrics`, `timers`. */
 export interface FrontendContext extends CallParts, Listening, Infrastructure {
   readonly access: Access;
   readonly node: ServiceNode;

@@ -1,8 +1,9 @@
 // The list of frontends, and what they contribute together: their sections of the configuration, and their demands on
 // policies. To add a frontend, list it in FRONTENDS.
 
+import type { PolicyOptions } from "tidegate";
 import { type FieldProblem, invalid } from "tidegate/internal/options";
-import { findMisfit, type PolicyRules, type ProposedPolicy } from "tidegate-control";
+import { findMisfit, type KeyForm, type PolicyRules, type ProposedPolicy } from "tidegate-control";
 import type { SectionOf } from "tidegate-schema";
 import type { Feature, Loading } from "../config/loading.ts";
 import { coordinationOf } from "../node/store/store-settings.ts";
@@ -42,27 +43,27 @@ export const NAMED_FRONTENDS = Object.entries(FRONTENDS as object) as [
   FrontendName,
   Frontend<FrontendSchema>,
 ][];
-const frontends = NAMED_FRONTENDS.map(([, frontend]) => frontend);
+const FRONTEND_LIST = NAMED_FRONTENDS.map(([, frontend]) => frontend);
 
 /** The sections of all frontends in the configuration file. */
 export const frontendSchema: FrontendSchema = Object.assign(
   {},
-  ...frontends.map(({ schema }) => schema),
+  ...FRONTEND_LIST.map(({ schema }) => schema),
 );
 
 /** The steps that the frontends add to the loading of a configuration. */
 export const FRONTEND_FEATURES: readonly Feature<FrontendSettings>[] = [
-  ...frontends,
+  ...FRONTEND_LIST,
   reusePortFeature,
   { check: checkFilePolicies },
 ];
 
 /**
  * Returns the demands of all frontends on policies and keys, to validate changes at run time.
- * @param running the settings that the service has started with, for those that need a restart.
+ * @param running the settings at the start. They still hold for options that a reload cannot change, such as ports.
  */
 export function createPolicyRules(settings: FrontendSettings, running = settings): PolicyRules {
-  const forms = frontends.flatMap((frontend) => frontend.keyForms?.(settings) ?? []);
+  const forms = FRONTEND_LIST.flatMap((frontend) => frontend.keyForms?.(settings) ?? []);
   return {
     validate(policy) {
       const [problem] = findProblems(policy, settings, running);
@@ -78,22 +79,31 @@ function checkFilePolicies(settings: FrontendSettings, loading: Loading): void {
 
   for (const [name, options] of Object.entries(settings.policies)) {
     const policy = { name, options, coordination: coordinationOf(settings, options) };
-    reportProblems(name, findProblems(policy, settings, settings), loading);
+    reportProblems(name, findProblems(policy, settings), loading);
+    warnOfUnmatchableOverrides(policy, keyForms.get(name), loading);
+  }
+}
 
-    for (const [index, { key }] of (options.overrides ?? []).entries()) {
-      const misfit = findMisfit(keyForms.get(name), key, true);
-      if (misfit)
-        loading.unused.push(`${loading.nameOverride(name, index)} has no effect on ${misfit}`);
-    }
+/** An override is useless if no frontend can build its key, such as "ann" for an endpoint that counts IP addresses. */
+function warnOfUnmatchableOverrides(
+  { name, options }: { name: string; options: PolicyOptions },
+  forms: readonly KeyForm[] | undefined,
+  loading: Loading,
+): void {
+  const isOverride = true;
+  for (const [index, { key }] of (options.overrides ?? []).entries()) {
+    const keySource = findMisfit(forms, key, isOverride);
+    if (keySource)
+      loading.unused.push(`${loading.nameOverride(name, index)} has no effect on ${keySource}`);
   }
 }
 
 function findProblems(
   policy: ProposedPolicy,
   settings: FrontendSettings,
-  running: FrontendSettings,
+  running = settings,
 ): FieldProblem[] {
-  const problems = frontends.flatMap(
+  const problems = FRONTEND_LIST.flatMap(
     (frontend) => frontend.validatePolicy?.(policy, settings, running) ?? [],
   );
   return running.reusePort ? [...problems, ...reusePortProblems(policy)] : problems;

@@ -1,5 +1,4 @@
-// Builds the key for a forward auth request from the headers that the proxy sends. Two more functions detect a wrong
-// `trustedHops`, with which all clients would be counted as one.
+// Builds the key for a forward auth request from the headers that the proxy sends.
 
 import type { IncomingHttpHeaders } from "node:http";
 import { posix } from "node:path";
@@ -8,11 +7,11 @@ import {
   addressKey,
   DEFAULT_IPV6_PREFIX,
   forwardedAddress,
-  lacksClient,
   type TrustedProxies,
 } from "tidegate/internal/options";
 import { ProblemError } from "../../base/problem.ts";
-import { escapePart, joinParts, type KeyPart } from "../key-forms.ts";
+import { escapePart, joinParts } from "../key-forms.ts";
+import type { KeyPart } from "../key-parts.ts";
 import type { ForwardAuthEndpoint } from "./forward-auth-settings.ts";
 
 /**
@@ -37,47 +36,22 @@ function readKeyPart(
     return escapePart(requireHeader(headers, "x-forwarded-method").toUpperCase());
 
   // Without the header, count by IP address. A header's own "|" is escaped, so a client cannot forge this form.
-  const value = headers[part.slice("header:".length)]?.toString();
+  const value = headers[headerNameOf(part)]?.toString();
   return value ? escapePart(value) : `|${clientIp(headers, trustedHops)}`;
 }
 
-/** If X-Forwarded-For lists only trusted proxies, returns the address that is counted in place of the client's. */
-export function findProxyCountedAsClient(
-  { trustedHops }: ForwardAuthEndpoint,
-  headers: IncomingHttpHeaders,
-): string | undefined {
-  const forwardedFor = headers["x-forwarded-for"]?.toString();
-  if (!forwardedFor || !lacksClient(forwardedFor, allTrustedProxies(trustedHops))) return undefined;
-  return clientIp(headers, trustedHops);
-}
-
-/** Whether the key has the last of several addresses in X-Forwarded-For, which is then probably a load balancer. */
-export function countsUntrustedHop(
-  { key, trustedHops }: ForwardAuthEndpoint,
-  headers: IncomingHttpHeaders,
-): boolean {
-  const forwardedFor = headers["x-forwarded-for"]?.toString();
-  if (!forwardedFor?.includes(",")) return false;
-
-  const usesAddress = key.some(
-    (part) =>
-      part === "ip" || (part.startsWith("header:") && !headers[part.slice("header:".length)]),
-  );
-  if (!usesAddress) return false;
-
-  // A proxy that has found the client itself, as nginx does with set_real_ip_from, appends that address again.
-  const hops = forwardedFor.split(",").map((hop) => hop.trim());
-  const counted = forwardedAddress(forwardedFor, allTrustedProxies(trustedHops)).trim();
-  return hops.indexOf(counted) === hops.length - 1;
+/** Returns "x-user" for the part "header:x-user". */
+export function headerNameOf(part: KeyPart): string {
+  return part.slice("header:".length);
 }
 
 /** A number of `trustedHops` counts the proxies in front of the one that calls us. That one is trusted too. */
-function allTrustedProxies(trustedHops: TrustedProxies): TrustedProxies {
+export function allTrustedProxies(trustedHops: TrustedProxies): TrustedProxies {
   return typeof trustedHops === "number" ? trustedHops + 1 : trustedHops;
 }
 
 /** The result needs no escapes. */
-function clientIp(headers: IncomingHttpHeaders, trustedHops: TrustedProxies): string {
+export function clientIp(headers: IncomingHttpHeaders, trustedHops: TrustedProxies): string {
   const address = forwardedAddress(
     requireHeader(headers, "x-forwarded-for"),
     allTrustedProxies(trustedHops),

@@ -11,12 +11,9 @@ import { CALLS, describeDecision } from "../../calls/calls.ts";
 import type { HttpAnswer } from "../../net/http/answer.ts";
 import { type AnsweringRoute, pathOf } from "../../net/http/router.ts";
 import type { FrontendContext } from "../frontend.ts";
-import {
-  countsUntrustedHop,
-  findProxyCountedAsClient,
-  forwardAuthKey,
-} from "./forward-auth-key.ts";
+import { forwardAuthKey } from "./forward-auth-key.ts";
 import { FORWARD_AUTH_PREFIX, type ForwardAuthEndpoint } from "./forward-auth-settings.ts";
+import { countsUntrustedHop, findProxyCountedAsClient } from "./wrong-hops.ts";
 
 type EndpointLookup = (name: string) => ForwardAuthEndpoint | undefined;
 
@@ -39,7 +36,7 @@ export function createForwardAuthRoute(
     async answer(request) {
       const startedMs = timers.now();
       const { headers } = request;
-      const endpoint = authorize(context, endpointOf, request);
+      const endpoint = findPermittedEndpoint(context, endpointOf, request);
       const { policy, cost } = endpoint;
       const checkRequest = {
         policy,
@@ -48,7 +45,7 @@ export function createForwardAuthRoute(
         plan: choosePlan(context, endpoint, request),
       };
 
-      // Any client may cause this with a forged header, so it is one line in the log and no problem of the node.
+      // Any client may cause this with a forged header, so it is logged once, and not shown on the dashboard.
       if (!hasWarnedOfHop && countsUntrustedHop(endpoint, headers)) {
         hasWarnedOfHop = true;
         logger.warn({ path: pathOf(request) }, UNTRUSTED_HOP_WARNING);
@@ -67,7 +64,7 @@ export function createForwardAuthRoute(
 }
 
 /** Returns the endpoint of the path, if the proxy may check its policy. */
-function authorize(
+function findPermittedEndpoint(
   { access }: FrontendContext,
   endpointOf: EndpointLookup,
   request: IncomingMessage,
@@ -77,7 +74,9 @@ function authorize(
   const token = headers["tidegate-token"];
 
   try {
-    const caller = access.identify(socket, { authorization: token ? `Bearer ${token}` : token });
+    // A missing or empty header is passed on as it is.
+    const authorization = token ? `Bearer ${token}` : token;
+    const caller = access.identify(socket, { authorization });
 
     const name = pathOf(request).slice(FORWARD_AUTH_PREFIX.length);
     const endpoint = endpointOf(name);
@@ -145,16 +144,19 @@ function reportIfProxyIsDenied(
 function buildAnswer(
   { limiter, node }: FrontendContext,
   { deniedStatus = 429 }: ForwardAuthEndpoint,
-  request: CheckRequest,
+  checkRequest: CheckRequest,
   decision: Decision,
   accept: string | undefined,
 ): HttpAnswer {
-  const limits = rateLimitHeaders(decision, describeDecision(limiter, decision, request));
-  const headers = { "Cache-Control": "no-store", ...limits };
+  const limitHeaders = rateLimitHeaders(
+    decision,
+    describeDecision(limiter, decision, checkRequest),
+  );
+  const headers = { "Cache-Control": "no-store", ...limitHeaders };
   // Without a body, because nginx does not reuse a connection after a body that it has not read.
   if (decision.allowed) return { status: 200, body: "", headers, result: decision };
 
-  const problem = { ...denialProblem(decision), instance: node.denialId(decision, request) };
+  const problem = { ...denialProblem(decision), instance: node.denialId(decision, checkRequest) };
   const status = problem.status === 429 ? deniedStatus : problem.status;
   if (wantsPage(accept)) {
     const body = denialPage(decision, problem.instance);

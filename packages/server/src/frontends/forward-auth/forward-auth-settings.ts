@@ -16,7 +16,7 @@ import {
   whole,
 } from "tidegate-schema";
 import { policyReference } from "../../node/policy-settings.ts";
-import type { KeyPart } from "../key-forms.ts";
+import type { KeyPart } from "../key-parts.ts";
 
 /** The start of the path of every endpoint. */
 export const FORWARD_AUTH_PREFIX = "/forward-auth/";

@@ -57,7 +57,10 @@ function countRequests(calls: readonly BatchItem[]): number {
   return total;
 }
 
-/** Never rejects: an error becomes the `problem` of this call alone. */
+/**
+ * Never rejects: an error becomes the `problem` of this call alone.
+ * The option `ready` asks for ready-made headers, instead of the limits from which a client would build them.
+ */
 async function runItem(
   context: FrontendContext,
   caller: Caller,
@@ -67,27 +70,30 @@ async function runItem(
   const { limiter, unexpected } = context;
   try {
     const call =
-      method === "guard" ? chooseGuardCall(limiter, body, timeoutMs) : METHODS.get(method);
+      method === "guard" ? chooseCheckOrReserve(limiter, body, timeoutMs) : METHODS.get(method);
     if (call === undefined) throw requestError("method", joinWords([...METHODS.keys()]), method);
 
     const input = readJson(call.input, body);
     const result = await runCall(context, caller, call, input);
 
-    if (wantsHeaders && isDecision(result)) return withHeaders(limiter, result, input);
-    return withUnknownLimits(limiter, result, input);
+    if (wantsHeaders && isDecision(result)) return addHeaders(limiter, result, input);
+    return addUncataloguedLimits(limiter, result, input);
   } catch (error) {
     return { problem: toProblemError(error, unexpected).details };
   }
 }
 
 /** For a thin client, which passes on the headers and the denial as they are. */
-function withHeaders(limiter: Limiter, decision: Decision, input: CallInput): CallOutcome {
+function addHeaders(limiter: Limiter, decision: Decision, input: CallInput): CallOutcome {
   const denial = decision.allowed ? undefined : denialProblem(decision);
   return { result: decision, headers: { ...rateLimitHeadersOf(limiter, decision, input) }, denial };
 }
 
-/** For a client that builds the headers itself. It needs any limits that its catalog lacks. */
-function withUnknownLimits(limiter: Limiter, result: unknown, input: CallInput): CallOutcome {
+/**
+ * For a client that builds the headers itself. Its catalog has the limits of policies and plans, but not those of a
+ * key's override, or of the request itself. Such limits are sent in the field `overrides`, by request.
+ */
+function addUncataloguedLimits(limiter: Limiter, result: unknown, input: CallInput): CallOutcome {
   const overrides = requestsOf(input).map((request) => describeIfNotInCatalog(limiter, request));
   return overrides.some((override) => override !== null) ? { result, overrides } : { result };
 }
@@ -100,7 +106,8 @@ function describeIfNotInCatalog(limiter: Limiter, request: CheckRequest): object
 
     // Descriptions are cached, so a key without an override gets the same object as its policy or plan.
     const withoutKey = limiter.describe(description.name, undefined, request);
-    return description === withoutKey ? null : description;
+    const hasOverride = description !== withoutKey;
+    return hasOverride ? description : null;
   } catch {
     // A reload has removed the plan of a reservation. The call has succeeded all the same.
     return null;
@@ -108,15 +115,23 @@ function describeIfNotInCatalog(limiter: Limiter, request: CheckRequest): object
 }
 
 /** "guard" is the call of a middleware: a reservation if the limits have permits, and otherwise a check. */
-function chooseGuardCall(limiter: Limiter, body: unknown, timeoutMs: number): AnyCall {
+function chooseCheckOrReserve(limiter: Limiter, body: unknown, timeoutMs: number): AnyCall {
+  if (!hasPermits(limiter, body)) return CALLS.check;
+
+  // RESERVE_SOON waits up to 50 ms for a free permit. A client with a short timeout cannot afford that.
+  return timeoutMs < MIN_TIMEOUT_TO_WAIT_MS ? CALLS.reserve : RESERVE_SOON;
+}
+
+/**
+ * Whether a request has a concurrency limit. The body is not validated yet, because its schema depends on the result.
+ * For an invalid one, this returns false: the check then reports the mistake to the client.
+ */
+function hasPermits(limiter: Limiter, body: unknown): boolean {
   try {
-    // The body has not been validated yet, so describe() may throw.
     const request = body as CheckRequest;
     const { limits } = limiter.describe(request.policy ?? "", request.key, request);
-    if (!hasTrait(limits, "holdsPermits")) return CALLS.check;
-    return timeoutMs < MIN_TIMEOUT_TO_WAIT_MS ? CALLS.reserve : RESERVE_SOON;
+    return hasTrait(limits, "holdsPermits");
   } catch {
-    // The check reports the mistake, after it has tested the permissions.
-    return CALLS.check;
+    return false;
   }
 }

@@ -1,4 +1,5 @@
 // The request and the response of POST /v1/batch, for validation and for the OpenAPI document.
+// A string passed to a `v.` schema is what an error message expects. All other text is for the document.
 
 import * as v from "valibot";
 import { about, flag, listOf, optionalOf, resource, text } from "../../base/json-schemas.ts";
@@ -9,7 +10,10 @@ import { catalogSchema } from "./catalog.ts";
 
 const MAX_CALLS = 100;
 
-/** With a shorter timeout, a client would take the wait for a permit for an outage, and might allow the request. */
+/**
+ * A call waits for a permit only if the client's timeout is at least this. Otherwise the client could time out,
+ * conclude that the service is down, and allow the request.
+ */
 export const MIN_TIMEOUT_TO_WAIT_MS = 200;
 
 const batchItem = v.strictObject({
@@ -29,6 +33,7 @@ const batchItem = v.strictObject({
 export const batchBody = resource("BatchRequest", {
   calls: boundedList(batchItem, MAX_CALLS, "calls"),
   catalogVersion: v.exactOptional(v.string("the version of the last catalog")),
+  // Asks for ready-made headers and denials, for a client that only passes them on.
   ready: v.optional(flag("Adds `headers` and `denial` to decisions")),
   timeoutMs: optionalOf(
     v.number("a number"),

@@ -27,7 +27,8 @@ export const catalogSchema = resource(
   "The policies for which the caller has a permission, without overrides. Absent if catalogVersion is current.",
 );
 
-interface Catalog {
+/** The part of a catalog that is cached and versioned. withLimits() completes it. */
+interface BaseCatalog {
   /** A hash of the rest, so nodes with equal policies have the same version. */
   readonly version: string;
   readonly policies: Readonly<Record<string, PolicyOptions>>;
@@ -36,12 +37,17 @@ interface Catalog {
 }
 
 const VERSION_LENGTH = 16;
+/** In `limits`, the name under which a policy has its own limits, beside those of its plans. */
+const NO_PLAN = "";
 
 /** The last catalog of each caller. It is valid until the policies are replaced. */
-const cache = new WeakMap<Caller, { readonly policySet: PolicySet; readonly catalog: Catalog }>();
+const cache = new WeakMap<
+  Caller,
+  { readonly policySet: PolicySet; readonly catalog: BaseCatalog }
+>();
 
 /** Returns the policies for which the caller has any permission. */
-export function catalogFor(policySet: PolicySet, caller: Caller): Catalog {
+export function catalogFor(policySet: PolicySet, caller: Caller): BaseCatalog {
   const cached = cache.get(caller);
   if (cached?.policySet === policySet) return cached.catalog;
 
@@ -51,7 +57,10 @@ export function catalogFor(policySet: PolicySet, caller: Caller): Catalog {
 }
 
 /** Adds the limits as plain numbers, for clients that cannot read the form of the configuration file. */
-export function withLimits(base: Catalog, limiter: Limiter): v.InferOutput<typeof catalogSchema> {
+export function withLimits(
+  base: BaseCatalog,
+  limiter: Limiter,
+): v.InferOutput<typeof catalogSchema> {
   const limits = Object.entries(base.policies).map(([name, options]) => [
     name,
     describePlans(limiter, name, options),
@@ -59,7 +68,7 @@ export function withLimits(base: Catalog, limiter: Limiter): v.InferOutput<typeo
   return { ...base, limits: Object.fromEntries(limits) };
 }
 
-/** Returns the limits of a policy by plan. The name "" stands for no plan. */
+/** Returns the limits of a policy by plan. */
 function describePlans(limiter: Limiter, name: string, options: PolicyOptions): object {
   const describe = (plan: string | undefined) => {
     // Both lists have the same order. Only the written limits still have their name and start as configured.
@@ -78,11 +87,14 @@ function describePlans(limiter: Limiter, name: string, options: PolicyOptions): 
       // Under gossip, only an override can choose a plan, so the limiter rejects it here.
     }
   }
-  byPlan.set("", describe(undefined));
+  byPlan.set(NO_PLAN, describe(undefined));
   return Object.fromEntries(byPlan);
 }
 
-function createCatalog({ policies, defaultPolicy, region }: PolicySet, caller: Caller): Catalog {
+function createCatalog(
+  { policies, defaultPolicy, region }: PolicySet,
+  caller: Caller,
+): BaseCatalog {
   const visible = Object.keys(policies)
     .filter((name) => PERMISSIONS.some((permission) => caller.may(permission, name)))
     .sort();

@@ -79,7 +79,7 @@ export const LIMITER_ROUTES: Readonly<Record<string, LimiterRoute>> = {
       "Settling again changes nothing. Returns the current state of the keys.",
     maxBytes: MAX_CALL_BYTES,
   }),
-  extend: route(CALLS.extend, (done) => `{"extended":${done}}`, results.extended, {
+  extend: route(CALLS.extend, (extended) => toJson({ extended }), results.extended, {
     summary: "Restart the ttl of a reservation and of its permits",
     maxBytes: MAX_CALL_BYTES,
   }),
@@ -137,6 +137,7 @@ export function rateLimitHeadersOf(limiter: Limiter, decision: Decision, input: 
   return rateLimitHeaders(decision, description);
 }
 
+/** Of the results of all calls, only decisions have `allowed`. A status and a reservation are decisions too. */
 export function isDecision(result: unknown): result is Decision {
   return typeof result === "object" && result !== null && "allowed" in result;
 }

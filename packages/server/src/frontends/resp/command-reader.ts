@@ -9,13 +9,14 @@ export const MAX_COMMAND_BYTES = 16_384;
 const MAX_ARGUMENTS = 256;
 const MAX_LENGTH_DIGITS = 5;
 /** V8 stores a longer substring as a reference to the whole, so a stored key would keep its whole packet. */
-const MAX_SLICE = 12;
+const MAX_COPIED_SLICE = 12;
 
 const ARRAY = 0x2a; // "*"
 const BULK = 0x24; // "$"
 const CR = 0x0d;
 const LF = 0x0a;
 const ZERO = 0x30;
+const NINE = 0x39;
 const CRLF_BYTES = 2;
 const EMPTY = Buffer.alloc(0);
 
@@ -137,14 +138,17 @@ export class CommandReader {
     const firstDigit = this.#offset + 1;
     if (this.#offset < input.length && input[this.#offset] !== type) throw malformed();
 
+    // The last byte of the input cannot begin a complete CRLF, so it waits for more.
+    const lastIndex = input.length - 1;
     let number = 0;
-    for (let index = firstDigit; index + 1 < input.length; index += 1) {
+    for (let index = firstDigit; index < lastIndex; index += 1) {
       const byte = input[index]!;
-      if (byte === CR && input[index + 1] === LF && index > firstDigit) {
+      const isLineEnd = byte === CR && input[index + 1] === LF;
+      if (isLineEnd && index > firstDigit) {
         this.#consumeUpTo(index + CRLF_BYTES);
         return number;
       }
-      if (byte < ZERO || byte > ZERO + 9) throw malformed();
+      if (byte < ZERO || byte > NINE) throw malformed();
       if (index - firstDigit >= MAX_LENGTH_DIGITS) throw tooLarge();
       number = number * 10 + (byte - ZERO);
     }
@@ -153,7 +157,7 @@ export class CommandReader {
 
   #decode(start: number, end: number): string {
     if (this.#asciiInput !== undefined) {
-      if (end - start <= MAX_SLICE) return this.#asciiInput.slice(start, end);
+      if (end - start <= MAX_COPIED_SLICE) return this.#asciiInput.slice(start, end);
       return this.#input.toString("latin1", start, end);
     }
 

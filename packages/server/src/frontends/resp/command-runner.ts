@@ -14,13 +14,13 @@ export interface CommandContext {
   /** By name in upper case. */
   readonly commands: ReadonlyMap<string, RespCommand>;
   readonly unexpected: (error: unknown) => void;
-  /** Number of commands that wait for the store. */
+  /** The number of commands that wait for the store, on all connections. Only CommandRunner changes it. */
   inFlight: number;
 }
 
 /** Other connections get their turn after this number of commands. */
 const MAX_BATCH = 128;
-/** Beyond this number, each connection runs one command at a time. So a long pipeline waits, and is not shed. */
+/** Beyond this number, each connection runs one command at a time. So a long pipeline cannot overload the store. */
 const MAX_IN_FLIGHT = 250;
 /** Memory of the promises of a command in flight. */
 const PENDING_BYTES = 1_024;
@@ -72,13 +72,7 @@ export class CommandRunner {
     this.#batchBytes = 0;
 
     while (!this.#isFinished && !this.#connection.socket.destroyed) {
-      let argv: string[] | undefined;
-      try {
-        argv = this.#takeCommand();
-      } catch (error) {
-        replies.push(failure(`ERR Protocol error: ${messageOf(error)}`));
-        this.#isFinished = true;
-      }
+      const argv = this.#takeCommand(replies);
       if (argv === undefined) break;
 
       if (replies.length === MAX_BATCH || this.#mustWait(argv, nameInFlight)) {
@@ -98,11 +92,20 @@ export class CommandRunner {
     return replies;
   }
 
-  /** @throws ProtocolError if the input is not a command. */
-  #takeCommand(): string[] | undefined {
+  /**
+   * Takes the deferred command, or else the next one of an EXEC, or else the next one of the input.
+   * If the input is not a command, this adds the error to `replies`, and finishes the connection.
+   */
+  #takeCommand(replies: RespReply[]): string[] | undefined {
     const deferred = this.#deferred;
     this.#deferred = undefined;
-    return deferred ?? this.#transaction.takeNext() ?? this.#reader.next();
+    try {
+      return deferred ?? this.#transaction.takeNext() ?? this.#reader.next();
+    } catch (error) {
+      replies.push(failure(`ERR Protocol error: ${messageOf(error)}`));
+      this.#isFinished = true;
+      return undefined;
+    }
   }
 
   /** Commands of one name may be in flight together. A different one waits for them, so that it sees their effect. */

@@ -2,12 +2,20 @@
 // while a batch waits for the store, or the client does not read, it receives nothing more. That bounds its memory.
 //
 // The cycle is #receive -> #runBatch -> #send -> #continue, which runs the next batch or waits for input again.
+//
+//   idle   input starts a batch, and a shutdown ends the connection at once
+//   busy   a batch waits for the store, for the client to read, or for its turn. Input is only buffered, and a
+//          shutdown is left to #continue
 
 import type { Socket } from "node:net";
 import type { Timers } from "tidegate-control/base";
 import type { Access } from "../../access/access.ts";
 import type { Caller } from "../../access/caller.ts";
-import { ARRIVAL_MS, type Connection, type Protocol } from "../../net/connection.ts";
+import {
+  type Connection,
+  type Protocol as ConnectionHandler,
+  ARRIVAL_MS as MAX_STALL_MS,
+} from "../../net/connection.ts";
 import type { TcpProtocol } from "../../net/tcp-server.ts";
 import type { RespClient } from "./command.ts";
 import { type CommandContext, CommandRunner, isReady } from "./command-runner.ts";
@@ -23,7 +31,8 @@ const KEEP_ALIVE_MS = 60_000;
 /** Time for a client to read its last replies and close its side. */
 const LINGER_MS = 200;
 
-export class RespConnection implements RespClient, TcpProtocol, Protocol {
+export class RespConnection implements RespClient, TcpProtocol, ConnectionHandler {
+  /** The version of RESP that the client has chosen with HELLO. */
   protocol: 2 | 3 = 2;
   readonly #connection: Connection;
   readonly #socket: Socket;
@@ -31,12 +40,8 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
   readonly #runner: CommandRunner;
   #credentials: { readonly authorization?: string } = {};
   /** Set when the service stops. Commands that have arrived still run, and new input is discarded. */
-  #isDraining = false;
-  /**
-   * Whether the cycle goes on without new input: a batch waits for the store, for the client to read, or for its turn.
-   * Meanwhile, input is only buffered, and a shutdown is left to #continue.
-   */
-  #isBusy = false;
+  #isStopping = false;
+  #state: "idle" | "busy" = "idle";
   #stalledSinceMs: number | undefined;
 
   constructor(connection: Connection, context: RespContext) {
@@ -75,26 +80,26 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
   /** Closes the connection if the client does not finish its command, or does not read its replies. */
   tick(nowMs: number): void {
     const hasUnreadReplies = this.#socket.writableLength > 0;
-    const hasPartialCommand = !this.#isBusy && this.#runner.hasInput;
+    const hasPartialCommand = this.#state === "idle" && this.#runner.hasInput;
     if (!hasUnreadReplies && !hasPartialCommand) {
       this.#stalledSinceMs = undefined;
       return;
     }
 
     this.#stalledSinceMs ??= nowMs;
-    if (nowMs - this.#stalledSinceMs >= ARRIVAL_MS) this.#socket.destroy();
+    if (nowMs - this.#stalledSinceMs >= MAX_STALL_MS) this.#socket.destroy();
   }
 
   shutDown(): void {
-    this.#isDraining = true;
-    if (!this.#isBusy) this.#end();
+    this.#isStopping = true;
+    if (this.#state === "idle") this.#end();
   }
 
   #receive(chunk: Buffer): void {
-    if (!this.#socket.writable || this.#isDraining || this.#runner.isFinished) return;
+    if (!this.#socket.writable || this.#isStopping || this.#runner.isFinished) return;
 
     this.#runner.add(chunk);
-    if (this.#isBusy) this.#socket.pause();
+    if (this.#state === "busy") this.#socket.pause();
     else this.#runBatch();
   }
 
@@ -102,7 +107,7 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
     if (!this.#socket.writable) return;
 
     const replies = this.#runner.startBatch();
-    this.#isBusy = true;
+    this.#state = "busy";
 
     if (replies.every(isReady)) {
       this.#send(replies.join(""));
@@ -123,6 +128,7 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
       this.#stalledSinceMs = undefined;
       // Like Redis, read from all connections before writing to any. Clients then wake up less often.
       socket.cork();
+      // A reply may echo an argument that is not UTF-8. withBinary() restores its bytes.
       socket.write(withBinary(text));
       this.#context.timers.afterTick(() => socket.uncork());
     }
@@ -137,10 +143,10 @@ export class RespConnection implements RespClient, TcpProtocol, Protocol {
       this.#socket.once("drain", () => this.#runBatch());
     } else if (next === "run next batch") {
       this.#context.timers.afterTick(() => this.#runBatch());
-    } else if (this.#isDraining) {
+    } else if (this.#isStopping) {
       this.#end();
     } else {
-      this.#isBusy = false;
+      this.#state = "idle";
       this.#socket.resume();
     }
   }

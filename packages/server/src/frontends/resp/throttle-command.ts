@@ -10,7 +10,7 @@ import type { RespCommand } from "./command.ts";
 import { failure } from "./replies.ts";
 
 const USAGE = "Usage: cl.throttle <key> <max_burst> <count per period> <period> [<quantity>]";
-/** The words of the usage without the quantity. */
+/** The name of the command and its four required arguments. The quantity may follow. */
 const REQUIRED_WORDS = 5;
 const KEY_INDEX = 1;
 /** Redis allows an empty key, and the limiter does not. This stands for it, since no other key decodes to it. */
@@ -48,7 +48,7 @@ export function createThrottleCommand(
     const isRefund = quantity < 0;
     const call = isRefund ? CALLS.refund : CALLS.check;
     const caller = client.identify();
-    // A request with its own limits usually needs the permission `choose`. Here, resp.throttlePolicy allows them.
+    // Elsewhere, a caller needs an extra permission to send its own limits. Setting resp.throttlePolicy grants that.
     access.require(caller, call.permission, policy);
 
     const request = {
@@ -107,17 +107,18 @@ function buildLimits(name: string, { capacity, count, seconds }: Rate): readonly
 }
 
 /**
- * Returns five integers: 1 if denied, the limit, the rest, and the seconds until a retry (or -1) and until the reset.
+ * Returns five integers: 1 if denied, the limit, the remaining units, the seconds until a retry (or -1), and the
+ * seconds until the reset.
  */
 function encodeReply(
   { allowed, limit, remaining, retryAfterMs, resetAfterMs }: Decision,
   perSecond: number,
 ): string {
   // redis-cell drops fractions of a millisecond, and a decision rounds them up. That shows only at high rates.
-  const excessMs = perSecond > 1_000 ? 1 : 0;
+  const roundingErrorMs = perSecond > 1_000 ? 1 : 0;
   const retry =
-    allowed || retryAfterMs === null ? -1 : Math.ceil((retryAfterMs - excessMs) / 1_000);
-  const reset = Math.ceil((resetAfterMs - excessMs) / 1_000);
+    allowed || retryAfterMs === null ? -1 : Math.ceil((retryAfterMs - roundingErrorMs) / 1_000);
+  const reset = Math.ceil((resetAfterMs - roundingErrorMs) / 1_000);
   return `*5\r\n:${allowed ? 0 : 1}\r\n:${limit}\r\n:${remaining}\r\n:${retry}\r\n:${reset}\r\n`;
 }
 
