@@ -82,7 +82,9 @@ function isHiddenByFileBlock(
   fileEntry: OverrideDefinition | null,
   nowMs: number,
 ): boolean {
-  return fileEntry !== null && isBlockedInFileSince(change, fileEntry) && untilOf(fileEntry) > nowMs;
+  return (
+    fileEntry !== null && isBlockedInFileSince(change, fileEntry) && untilOf(fileEntry) > nowMs
+  );
 }
 
 /** Gives the key only a plan. A block, and limits from another author, stay on top of it. */
