@@ -5,8 +5,8 @@ import type { GossipStatus, Warning } from "../../ports/telemetry.ts";
 import { Allowance } from "./allowance/allowance.ts";
 import { evictKeys } from "./allowance/eviction.ts";
 import { KeyPolicies } from "./allowance/key-policies.ts";
-import { sumDebts, sweepKeys } from "./allowance/key-scans.ts";
 import type { LimitLookup } from "./allowance/limit-lookup.ts";
+import { sweepKeys } from "./allowance/sweep-keys.ts";
 import { CountedKeys } from "./counts/counted-keys.ts";
 import type { CountingStore } from "./counts/counting-store.ts";
 import { Credit } from "./counts/credit.ts";
@@ -16,6 +16,7 @@ import type { CheckedGossip } from "./gossip-options.ts";
 import { Gossiper } from "./gossiper.ts";
 import { Joining } from "./membership/joining.ts";
 import { Peers } from "./membership/peers.ts";
+import { readStatus } from "./read-status.ts";
 import { Compactor } from "./replication/compactor.ts";
 import { Publisher } from "./replication/publisher.ts";
 import { RemoteUsage } from "./replication/remote-usage.ts";
@@ -61,8 +62,8 @@ export function assembleNode(options: GossipingOptions): GossipNode {
   const { gossip, telemetry, timer, clock } = options;
   const warn = (warning: Warning) => telemetry?.onWarning?.(warning);
 
-  const counting = assembleCounting(options);
-  const { context, policies, usage, replica, publisher, compactor, resets } = counting;
+  const { context, policies, remoteUsage, replica, publisher, compactor, resets } =
+    assembleCounting(options);
   const peers = createPeers(options, context, replica);
 
   const states = new KeyStates(context, replica);
@@ -88,7 +89,7 @@ export function assembleNode(options: GossipingOptions): GossipNode {
     peers,
     joining,
     publisher,
-    usage,
+    usage: remoteUsage,
     stateTransfer,
     pageServer: new PageServer(context, replica, states),
     transport: withSignatures(gossip, telemetry),
@@ -108,24 +109,25 @@ export function assembleNode(options: GossipingOptions): GossipNode {
     joining,
     gossiper,
     saved,
-    status: () => readStatus(counting, peers, joining),
+    status: () => readStatus({ context, replica, publisher, remoteUsage, peers, joining }),
   };
 }
 
-type Counting = ReturnType<typeof assembleCounting>;
-
-/** Creates the parts that keep the counts. They depend on each other, so two callbacks refer to later parts. */
+/**
+ * Creates the parts that keep the counts. There are two cycles: `context` with `policies`, and `replica` with `resets`.
+ * The first of each pair reaches the second through a callback, which no constructor calls.
+ */
 function assembleCounting(options: GossipingOptions) {
   const { gossip, telemetry } = options;
 
   const context: NodeContext = createContext(options, (key) => policies.update(key));
-  const usage = new RemoteUsage(context, telemetry);
+  const remoteUsage = new RemoteUsage(context, telemetry);
   const policies = new KeyPolicies(context, options);
 
   const ownNode = createOwnNode(options);
   const replica: Replica = new Replica(ownNode, context.keys, (register, previous) => {
     const cutChange = resets.applyWrite(register, previous);
-    return usage.add(register, previous, cutChange);
+    return remoteUsage.add(register, previous, cutChange);
   });
   replica.enterPhase("empty");
 
@@ -137,7 +139,7 @@ function assembleCounting(options: GossipingOptions) {
   const compactor = new Compactor(context, replica, retirement);
   const resets = new Resets(context, replica, retirement);
 
-  return { context, policies, usage, replica, publisher, compactor, resets };
+  return { context, policies, remoteUsage, replica, publisher, compactor, resets };
 }
 
 /** Messages list only nodes with a version above 0. So start at 1, and peers find this node before its first write. */
@@ -179,28 +181,4 @@ function createPeers(options: GossipingOptions, context: NodeContext, replica: R
     },
     context.steady(),
   );
-}
-
-function readStatus(counting: Counting, peers: Peers, joining: Joining): GossipStatus {
-  const { context, replica, publisher, usage } = counting;
-  const { address, instance, region } = replica.own;
-  const { cluster, keys, store } = context;
-  const now = context.steady();
-  return {
-    address,
-    instance,
-    region,
-    joined: cluster.hasJoined,
-    joinTimedOut: joining.hasTimedOut,
-    slowPeers: joining.slowPeers,
-    lacksCounts: replica.catchUp.lacksCounts,
-    peers: peers.status(now),
-    rounds: cluster.round,
-    lagMs: Math.round(peers.lagUs(now) / 1_000),
-    keys: Math.max(store.size, keys.size),
-    recentKeys: keys.size,
-    keysWaiting: publisher.waiting,
-    forgivenUnits: usage.forgivenUnits,
-    debts: () => sumDebts(context),
-  };
 }

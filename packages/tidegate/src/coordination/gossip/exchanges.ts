@@ -6,6 +6,12 @@
 //
 // If the writes do not fit one message, A follows up with another syn. Any message may be lost: the next round repeats
 // its content. This file reacts to each message, and outbox.ts writes the next one.
+//
+// A node may be reachable under several addresses, so a header has three:
+//
+//   address        the one by which the sender calls itself; new requests go there
+//   to             the one to which this message was sent
+//   askedAddress   in an answer: the one under which we had reached the sender; our waits are recorded under it
 
 import { withResolvers } from "../../platform/es2024.ts";
 import type { Timer } from "../../ports/timer.ts";
@@ -79,9 +85,16 @@ export class Exchanges {
     peers.addAlias(header.askedAddress, header.address);
     if (header.kind === "syn") {
       this.#receiveSyn(received);
-    } else {
-      this.#receiveAnswer(received, bytes.length, now);
+      return;
     }
+
+    if (header.kind === "ack") {
+      this.#receiveAck(received, bytes.length, now);
+    } else {
+      this.#receivePush(received, bytes.length, now);
+    }
+    // The round goes on only now, so that any follow-up to this peer is sent first.
+    this.requests.continueRound();
   }
 
   /** Reads a message, and charges its writes to the store. */
@@ -112,32 +125,34 @@ export class Exchanges {
     this.#outbox.sendAck(syn, { declinesPush });
   }
 
-  /** Handles an ack or a push. */
-  #receiveAnswer(answer: ReceivedMessage, byteCount: number, now: number): void {
-    const { peers, replica, isLeaving } = this.#options;
-    const { header, roundTripUs } = answer;
-    if (header.kind === "ack") {
-      this.requests.recordAck(header.askedAddress, { roundTripUs, bytes: byteCount }, now);
-    } else {
-      this.requests.recordPush(header.askedAddress, byteCount);
-    }
+  /** A push ends its exchange. Its writes are merged already. */
+  #receivePush({ header }: ReceivedMessage, byteCount: number, now: number): void {
+    this.requests.recordPush(header.askedAddress, byteCount);
+    this.#noteSignOfLife(header.instance, now);
+  }
 
-    const sender = replica.find(header.instance);
+  #receiveAck(ack: ReceivedMessage, byteCount: number, now: number): void {
+    const { header, roundTripUs } = ack;
+    this.requests.recordAck(header.askedAddress, { roundTripUs, bytes: byteCount }, now);
+    this.#noteSignOfLife(header.instance, now);
+
+    if (this.#options.isLeaving()) {
+      this.#answerAckWhileLeaving(ack);
+    } else {
+      this.#answerAck(ack);
+    }
+  }
+
+  #noteSignOfLife(instance: string, now: number): void {
+    const { peers, replica } = this.#options;
+    const sender = replica.find(instance);
     if (sender !== undefined) {
       peers.refreshIfReturned(sender, now);
     }
-
-    if (header.kind === "ack") {
-      if (isLeaving()) {
-        this.#receiveAckWhileLeaving(answer);
-      } else {
-        this.#receiveAck(answer);
-      }
-    }
-    this.requests.askNext();
   }
 
-  #receiveAck(ack: ReceivedMessage): void {
+  /** Pushes the writes that the peer lacks, and asks it again if it has more for us. */
+  #answerAck(ack: ReceivedMessage): void {
     // Push before the next request: the peer's next digest then includes these writes, and they are not sent twice.
     if (!ack.header.declinesPush) {
       this.#outbox.sendPush(ack);
@@ -152,14 +167,14 @@ export class Exchanges {
   }
 
   /** A node that is leaving pushes even if the peer declines, and starts no state transfer. */
-  #receiveAckWhileLeaving(ack: ReceivedMessage): void {
+  #answerAckWhileLeaving(ack: ReceivedMessage): void {
     const { header, versions } = ack;
     const { own } = this.#options.replica;
     const hasPushedAll = this.#outbox.sendPush(ack);
     this.#followUpOrFinish(ack);
 
     // Give the push time to arrive before asking for its confirmation.
-    this.requests.startWaitingFor(header.askedAddress);
+    this.requests.markJustAsked(header.askedAddress);
 
     const peerHasAllWrites = (versions.get(own.instance) ?? 0) >= own.version;
     if (peerHasAllWrites) {
@@ -169,12 +184,17 @@ export class Exchanges {
     }
   }
 
-  /** Asks for the rest of an incomplete answer. A complete one counts towards joining, unless we must still copy. */
+  /** Asks for the rest of an incomplete answer. A complete one counts towards joining the cluster. */
   #followUpOrFinish({ header, isComplete }: ReceivedMessage): void {
     const { replica, stateTransfer, joining } = this.#options;
     if (!isComplete) {
       this.requests.followUp(header.address);
-    } else if (!replica.catchUp.lacksCounts || stateTransfer.hasHadExactTransfer) {
+      return;
+    }
+
+    // A node that lacks counts must first copy a peer's store. One whole copy is enough, even if it finds new gaps.
+    const mustCopyFirst = replica.catchUp.lacksCounts && !stateTransfer.hasHadExactTransfer;
+    if (!mustCopyFirst) {
       joining.recordComplete(header);
     }
   }

@@ -119,7 +119,7 @@ export class Gossiper {
     if (this.#phase === "opening") return;
     pageServer.dropIdleListings(now);
     this.#sendProbes(now);
-    this.#requests.askInTurn(this.#choosePartners(now), roundMs);
+    this.#requests.queueRound(this.#choosePartners(now), roundMs);
     joining.update(now);
   }
 

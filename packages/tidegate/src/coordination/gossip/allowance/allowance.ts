@@ -14,7 +14,7 @@ import type { ActiveKey, Share } from "../counts/counted-key.ts";
 import { maxCreditOf } from "../counts/credit.ts";
 import { groupOf, type NodeContext } from "../counts/node-context.ts";
 import { advanceShares } from "../counts/partition-share.ts";
-import { stopThinning, thinOut } from "./thinning.ts";
+import { resetPassingFraction, thinOut } from "./thinning.ts";
 
 /** The fraction of a key's remaining units that all nodes together may spend before they report. */
 const UNREPORTED_FRACTION = 0.5;
@@ -35,6 +35,7 @@ export class Allowance {
 
   /**
    * Adds a request to the demand for its key, the rate of its requests, and finds out whether gossip denies it.
+   * After a denial, by gossip or for lack of units, the key counts as over its limit for a while.
    * @returns 0 if the store is to decide the request. Otherwise it is denied, for this many microseconds.
    */
   screen(key: ActiveKey, policy: Policy, cost: number, now: number): number {
@@ -48,24 +49,28 @@ export class Allowance {
     if (!fitsStore && available.remaining > 0) return NO_WAIT;
 
     key.demand.add(cost);
-    stopThinning(key);
+    // The fraction describes the latest request. `thinOut()` lowers it again if it screens this one.
+    resetPassingFraction(key);
 
-    const waitUs = fitsStore ? this.#shareThinOrReport(key, policy, cost, now, available) : NO_WAIT;
+    const waitUs = fitsStore ? this.#applyRules(key, policy, cost, now, available) : NO_WAIT;
     if (!fitsStore || waitUs > 0) {
       key.markOverLimit(now + overLimitUs);
     }
     return waitUs;
   }
 
-  /** Screens a request that the store would allow. Returns NO_WAIT or the wait of a denial. May lower `available`. */
-  #shareThinOrReport(
+  /**
+   * Applies rules 5, 4 and 3 to a request that the store would allow. Returns NO_WAIT or the wait of a denial.
+   * @param available during a partition, rule 5 lowers it to this side's share, to which the other rules then keep.
+   */
+  #applyRules(
     key: ActiveKey,
     policy: Policy,
     cost: number,
     now: number,
     available: Availability,
   ): number {
-    // During a partition, this side has only its share of the key.
+    // Rule 5: during a partition, this side has only its share of the key.
     const shares = advanceShares(this.#context, key.counted, policy);
     if (shares !== undefined) {
       const waitUs = this.#waitForShares(shares, policy, cost);
@@ -73,10 +78,12 @@ export class Allowance {
       lowerToShares(available, shares);
     }
 
+    // Rule 4: a key that was denied lately passes only a fraction of its requests.
     if (key.isOverLimit(now)) {
       return thinOut(this.#context, { key, policy, cost, now }, available);
     }
 
+    // Rule 3: the request passes, but the peers may need to know soon.
     if (key.unpublished + cost > this.#maxUnreported(policy, available)) {
       this.#reportEarly(key);
     }

@@ -1,8 +1,10 @@
 // Counts the requests and the units of this node, so that they can be published to its peers. Each key that gets
 // requests here has a record for that, an `ActiveKey`.
 //
-// Units reach the record in two ways. The store's fast path for a single check reports nothing, so the caller adds its
-// cost afterwards. All other commands, such as takes, settlements and refunds, report to the store's `onCharge` hook.
+// The store reports the units that it charges or refunds to a hook, `#onCharge()`. There are two exceptions:
+//
+// - A single check usually takes a fast path without the hook. `runCheck()` adds whatever the hook has not counted.
+// - Units on credit, a small allowance of each key, are never published. `runTake()` makes the hook skip them.
 
 import { consumed } from "../../../algorithms/dispatch.ts";
 import { type State, stateOfLimit } from "../../../algorithms/state/state.ts";
@@ -46,7 +48,7 @@ export class OwnUsage {
       evictKeys(this.#context, this.#telemetry);
       key = keys.activate(policy.name, name);
       // The record counts against the store's memory too.
-      store.keys.trim(policy, [], store.now());
+      store.trimToFit(policy, store.now());
     }
 
     if (key.counted.policy !== policy) {
@@ -60,7 +62,7 @@ export class OwnUsage {
     const unitsBefore = key.units;
     const decision = this.#context.store.check(part);
     if (decision.allowed && !decision.shadow) {
-      // With thresholds, or if it converts the key to other limits, the store leaves its fast path and calls the hook.
+      // This is 0 on the fast path. The store leaves that path for thresholds, or to convert the key to other limits.
       const countedByHook = key.units - unitsBefore;
       key.spend(part.cost - countedByHook);
     }
@@ -82,11 +84,13 @@ export class OwnUsage {
     if (this.#partsOnCredit.some((part) => part.policy === policy && part.key === name)) return;
     const context = this.#context;
 
-    // Not this.activate(), which may evict keys: the store is in the middle of a command.
+    // The store is in the middle of a command, so no key may be evicted now. Add the record without making room.
     const key = context.keys.activate(policy.name, name);
     key.demand.markBusy();
-    // A settlement has the limits of its reservation. Publish the present ones.
-    startWindows(context, key, this.#policies.update(key.counted) ?? policy);
+
+    // If a reservation is settled, `policy` has the limits from when it was made. They may have changed since.
+    const presentPolicy = this.#policies.update(key.counted) ?? policy;
+    startWindows(context, key, presentPolicy);
     key.spend(units);
 
     if (units < 0) {

@@ -68,7 +68,7 @@ export function thinOut(
 }
 
 /** Records that all requests of a key pass, until the next `thinOut()`. */
-export function stopThinning({ thinning }: ActiveKey): void {
+export function resetPassingFraction({ thinning }: ActiveKey): void {
   if (thinning !== undefined) thinning.fraction = 1;
 }
 
@@ -101,16 +101,25 @@ function findPassingFraction(
   // If only this node gets requests, its count is exact, and the store can decide them all.
   if (peersPerSecond === 0) return 1;
 
-  // The supply is the refill, plus the remaining units spread over `overLimitUs`: the "next second" of the example.
-  const refillPerUs = available.refill / context.intervalUs;
-  // A fixed window has no refill, and its last units would go unused without this minimum.
-  const minForWindowsPerUs = policy.limits.some(isWindow) ? slowestRateOf(policy) : 0;
-  const supplyPerUs = Math.max(
-    refillPerUs + remaining / context.overLimitUs,
-    MIN_REFILL_FRACTION * refillPerUs,
-    minForWindowsPerUs,
-  );
-  return Math.min((SECOND_US * supplyPerUs) / (ownPerSecond + peersPerSecond), 1);
+  const supply = supplyPerSecond(context, policy, available.refill, remaining);
+  return Math.min(supply / (ownPerSecond + peersPerSecond), 1);
+}
+
+/** Returns the units per second that all nodes together may pass: the refill, and a part of the remaining units. */
+function supplyPerSecond(
+  { intervalUs, overLimitUs }: NodeContext,
+  policy: Policy,
+  refillPerRound: number,
+  remaining: number,
+): number {
+  const refillPerUs = refillPerRound / intervalUs;
+  // The remaining units are spread over the time for which the key counts as over its limit: 1 s in the example.
+  const remainingPerUs = remaining / overLimitUs;
+
+  // A fixed window has no refill, and its last units would go unused without a minimum.
+  const windowRatePerUs = policy.limits.some(isWindow) ? slowestRateOf(policy) : 0;
+  const minPerUs = Math.max(MIN_REFILL_FRACTION * refillPerUs, windowRatePerUs);
+  return SECOND_US * Math.max(refillPerUs + remainingPerUs, minPerUs);
 }
 
 /** Returns the units per second that a peer is asked for; 0 if it is gone, or does not share our count. */

@@ -52,6 +52,8 @@ export class ActiveKeyOf<Key extends { recordSpent(units: number): void }> {
   units = 0;
   /** One entry for each limit that counts in windows. */
   windows = NO_WINDOWS;
+
+  // These decide when the key is published next.
   #roundsWaited = 0;
   #silentSince: number | undefined;
 
@@ -93,7 +95,7 @@ export class ActiveKeyOf<Key extends { recordSpent(units: number): void }> {
     this.#silentSince = now;
   }
 
-  /** The time of the last write counts as the start of a silence. Before the first write, this call sets it. */
+  /** A key is "silent" from its last write. For a key that was never written, this starts the silence now. */
   startSilence(now: number): void {
     this.#silentSince ??= now;
   }
@@ -126,11 +128,15 @@ export class ActiveKeyOf<Key extends { recordSpent(units: number): void }> {
   /** Removes and returns the forgiven units. */
   takeForgiven(): Forgiven<Key> | undefined {
     const forgiven = this.#forgiven;
-    this.#forgiven = undefined;
+    this.dropForgiven();
     return forgiven;
   }
 
-  /** A reset clears the forgiven units too. */
+  dropForgiven(): void {
+    this.#forgiven = undefined;
+  }
+
+  /** For a reset, which clears the forgiven units too. A record of 0 units stays, with the register. */
   cancelForgiven(): void {
     if (this.#forgiven !== undefined) {
       this.#forgiven = { ...this.#forgiven, units: 0 };

@@ -9,7 +9,7 @@ import type { RegisterOf } from "./register.ts";
 export type Register = RegisterOf<CountedKey>;
 export type ActiveKey = ActiveKeyOf<CountedKey>;
 
-/** The `generation` of a key whose policy is not cached, and must be looked up each time. */
+/** The `policyGeneration` of a key whose policy is not cached, and must be looked up each time. */
 export const NO_GENERATION = -1;
 
 /** Saved files are numbered from 1. */
@@ -29,19 +29,21 @@ export class CountedKey {
   /** The policy with the limits of this key; undefined if that policy does not use gossip on this node. */
   policy: Policy | undefined;
   /** The limiter counts the changes of its policies. `policy` is valid while that count has this value. */
-  generation = NO_GENERATION;
+  policyGeneration = NO_GENERATION;
 
   // Written by `CountedKeys`, which accounts for their memory.
   /** The registers of the other nodes, and earlier ones of this node. */
   registers = NO_REGISTERS;
-  /** The present register of this node, if it has an open one. */
+  /** The register to which this node writes; undefined before its first write, and after its compaction. */
   own: Register | undefined;
+  /** Set while the key gets requests on this node. */
   active: ActiveKey | undefined;
   /** Created on demand: for a bucket that several nodes spend, and for any key during a network partition. */
   estimates: KeyEstimates | undefined;
 
+  // Written only by the methods below.
   #savedInFile = NO_FILE;
-  #spentHere = 0;
+  #spentSinceReport = 0;
 
   constructor(policyName: string, name: string) {
     this.policyName = policyName;
@@ -49,13 +51,13 @@ export class CountedKey {
   }
 
   /** Units allowed on this node since units of a peer last arrived. The key's `Twin` does not include them. */
-  get spentHere(): number {
-    return this.#spentHere;
+  get spentSinceReport(): number {
+    return this.#spentSinceReport;
   }
 
   /** Records units that this node has allowed; below 0 for a refund. */
   recordSpent(units: number): void {
-    this.#spentHere += units;
+    this.#spentSinceReport += units;
     this.chargeShares(units);
   }
 
@@ -69,15 +71,18 @@ export class CountedKey {
     }
   }
 
-  /** Drops the twin, and counts `spentHere` from 0. Both describe the time between two arrivals of peers' units. */
-  dropTwin(): void {
-    this.#spentHere = 0;
+  /** Call it when a peer reports units. The twin and `spentSinceReport` both start from the last report. */
+  startReportInterval(): void {
+    this.#spentSinceReport = 0;
     if (this.estimates !== undefined) {
       this.estimates.twin = undefined;
     }
   }
 
-  /** Call it after a reset or a change of limits, which make all conclusions from the old count wrong. */
+  /**
+   * Call it after a reset or a change of limits, which make all conclusions from the old count wrong.
+   * `spentSinceReport` stays, because no report has arrived.
+   */
   forgetEstimates(): void {
     if (this.estimates !== undefined) {
       this.estimates.twin = undefined;
@@ -104,6 +109,7 @@ export class CountedKey {
   }
 }
 
+/** What this node concludes about a key beyond its count, to make up for reports that are late or missing. */
 export interface KeyEstimates {
   twin: Twin | undefined;
   /** By limit, and only during a partition. See partition-share.ts. */

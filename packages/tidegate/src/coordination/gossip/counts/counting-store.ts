@@ -40,23 +40,30 @@ export class CountingStore extends InMemory {
    */
   addRemoteUnits(policy: Policy, key: KeySlot, units: RemoteUnits, now = this.now()): number {
     // Gossip's own records count against the store's memory too, so it may be over its bound.
-    if (this.keys.freeBytes < 0) this.keys.trim(policy, [], now);
+    if (this.keys.freeBytes < 0) this.trimToFit(policy, now);
 
-    const state = this.#find(policy, key, now) ?? this.#add(policy, key, now);
+    const state = this.#findAndCacheSlot(policy, key, now) ?? this.#add(policy, key, now);
     return addRemoteUnits(policy.limits, state, units);
+  }
+
+  /** Evicts keys if the store is over its memory bound. No key is exempt. */
+  trimToFit(policy: Policy, now: number): void {
+    this.keys.trim(policy, [], now);
   }
 
   /** Returns a denial that lasts for `minWaitUs` microseconds, or for as long as the limits deny if that is longer. */
   deny(policy: Policy, key: KeySlot, cost: number, minWaitUs: number): Decision {
     const state = this.#findOrEmpty(policy, key);
     const waitUs = Math.max(peek(policy.limits, state, cost), minWaitUs);
+
+    // Like any denial of the store, it tells how many units open reservations hold.
     const held = this.commands.steps.ledgers.heldFor({ policy, key: key.name }, waitUs, state.now);
     return createHinted(policy, key.name, state, { cost, waitUs, source: "local" }, held);
   }
 
   /** Returns the state of a key, advanced to the present; undefined if the key is unused. */
   stateOf(policy: Policy, key: KeySlot): State | undefined {
-    const state = this.#find(policy, key, this.now());
+    const state = this.#findAndCacheSlot(policy, key, this.now());
     if (state !== undefined) {
       advanceAll(policy.limits, state);
     }
@@ -76,11 +83,11 @@ export class CountingStore extends InMemory {
 
   #findOrEmpty(policy: Policy, key: KeySlot): State {
     const now = this.now();
-    return this.#find(policy, key, now) ?? this.#emptyState(now);
+    return this.#findAndCacheSlot(policy, key, now) ?? this.#emptyState(now);
   }
 
   /** Looks in the key's last known slot first, and updates that slot. */
-  #find(policy: Policy, key: KeySlot, now: number): State | undefined {
+  #findAndCacheSlot(policy: Policy, key: KeySlot, now: number): State | undefined {
     const table = this.keys.tableOf(policy);
     const slot =
       table.findAt(key.name, key.slot) ?? this.keys.findAndConvert(policy, key.name, now)?.slot;

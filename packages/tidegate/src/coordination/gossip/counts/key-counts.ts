@@ -25,7 +25,8 @@ const UNKNOWN_SLOT = 0;
 
 export class KeyCounts {
   readonly #keySpace: InMemory["keys"];
-  #lastPolicy = storedPolicy("", []);
+  /** The last result of `#standInFor()`. */
+  #standIn = storedPolicy("", []);
 
   constructor(keys: InMemory["keys"]) {
     this.#keySpace = keys;
@@ -52,9 +53,9 @@ export class KeyCounts {
     return { limits, numbers: state.numbers, at: state.at, metadata: metadataOf(state) };
   }
 
-  /** Replaces the state of a key. In a full store, new keys share counts: such a count is only raised. */
+  /** Replaces the state of a key. */
   set(policy: string, key: string, count: KeyCount, now: number): void {
-    this.#keySpace.remove(this.#policyNamed(policy), key);
+    this.#keySpace.remove(this.#standInFor(policy), key);
 
     const state = stateOfCount(count, now);
     advanceAll(count.limits, state);
@@ -62,7 +63,8 @@ export class KeyCounts {
       longestReset(count.limits, state) === 0 && metadataOf(state).inactiveUntil <= now;
     if (hasExpired) return;
 
-    const { table, slot } = this.#keySpace.add(this.#policyNamed(policy, count.limits), key, state);
+    const { table, slot } = this.#keySpace.add(this.#standInFor(policy, count.limits), key, state);
+    // A full store may put several new keys into one slot. Its count then belongs to all of them, so it may only rise.
     if (table.isShared(slot)) {
       raiseTo(count.limits, table.stateOf(slot, now), count);
     }
@@ -73,18 +75,18 @@ export class KeyCounts {
     const { lastPolicy, lastTable } = this.#keySpace;
     const table = lastPolicy?.name === policy ? lastTable : undefined;
     if (table?.keys[lastSlot] === key) return { table, slot: lastSlot };
-    return this.#keySpace.findAsStored(this.#policyNamed(policy), key);
+    return this.#keySpace.findAsStored(this.#standInFor(policy), key);
   }
 
   /**
-   * Wraps a name as the `Policy` that the store takes. Only adding a key needs the right limits. Keys arrive in runs of
-   * one policy, so the last object is reused.
+   * The store takes a `Policy`, but we have only a name. So this returns a stand-in. To find or remove a key, its
+   * limits do not matter, and may be left out. Keys arrive in runs of one policy, so the last stand-in is reused.
    */
-  #policyNamed(name: string, limits = this.#lastPolicy.limits): Policy {
-    if (name !== this.#lastPolicy.name || limits !== this.#lastPolicy.limits) {
-      this.#lastPolicy = storedPolicy(name, limits);
+  #standInFor(name: string, limits = this.#standIn.limits): Policy {
+    if (name !== this.#standIn.name || limits !== this.#standIn.limits) {
+      this.#standIn = storedPolicy(name, limits);
     }
-    return this.#lastPolicy;
+    return this.#standIn;
   }
 }
 
@@ -95,7 +97,8 @@ export function stateOfCount({ numbers, at, metadata }: KeyCount, now: number): 
 
 /**
  * Raises each limit of a key to its value in `count`, if that is higher.
- * @returns the difference for the first limit that differs: positive if `count` was higher, negative if it was lower.
+ * @returns how the two compared before: above 0 if `count` was higher, below 0 if it was lower, and 0 if they were
+ * equal. The first limit in which they differ decides.
  */
 export function raiseTo(
   limits: readonly CompiledLimit[],

@@ -3,6 +3,13 @@
 //
 // A record has registers, the running totals that the nodes exchange, which compaction removes in time. A key that gets
 // requests on this node is "active", and has further data, which can be evicted at once.
+//
+// As memory runs out, each part of gossip reacts to its own measure:
+//
+//   isFull         active keys are evicted
+//   roomForKeys    this node publishes fewer new registers
+//   supply         compaction hurries
+//   recordsFill    at 1, the new registers of peers must wait
 
 import type { Cut } from "./cut.ts";
 
@@ -26,8 +33,9 @@ const GUARANTEED_FILL = 0.5;
 /** This fill is reserved for active keys, so that registers cannot crowd them out. */
 const RESERVED_ACTIVE_FILL = 0.1;
 
-// Memory is short if the records reach the first fill. The second applies if the memory as a whole is nearly full.
+/** Memory is short if the records reach this fill. */
 const SHORT_FILL = 0.7;
+/** If the records and the store together reach NEARLY_FULL, it is short at this lower fill of the records. */
 const SHORT_FILL_IF_NEARLY_FULL = 0.25;
 const NEARLY_FULL = 0.9;
 

@@ -6,8 +6,10 @@
 //
 //   0 ─── compacted ─── lowWatermark ─── perhaps missing ─── loggedAfter ─── in the log ─── version
 //
-// A message of limited size may end in the middle of a log. For example, a register was written at the versions 10 and
-// 90, and a message has the writes up to 50. Its sender then sets `consistentFrom` to its own version, at least 90.
+// The log has only the last write of a register, so a copy can be misleading. Say a busy register was written at the
+// versions 10 and 90, and a full message ends at 50. Our copy then has version 50, and still the write 10. If we now
+// followed a peer's watermark of 40, we would remove that register as idle, and ignore its write 90. So the message
+// also sets `consistentFrom` to 90 or more, and we follow no watermark until `version` has reached that.
 //
 // All times are in microseconds of this node's steady clock.
 
@@ -36,19 +38,20 @@ export class NodeState implements Writer {
   readonly log = new WriteLog();
   readonly windowPacker = new WindowPacker();
 
-  // The marks of the diagram. They only rise, and only through the methods below.
+  // Versions. They only rise, and only through the methods below.
   /** All writes up to this version have arrived, or a later write has replaced them. */
   version = 0;
   /** Registers whose last write is not after this version are closed: compacted, and never written again. */
   lowWatermark = 0;
   /** Writes up to this version may be missing from the log, because this node or a relay has compacted them. */
   loggedAfter = 0;
-  /** Until `version` reaches this one, some registers of our copy may lack their last write. See the example above. */
+  /** Not in the diagram, since it may lie beyond `version`. See `isConsistent`, and the example above. */
   consistentFrom = 0;
 
-  /** Our copy was complete at this time. Later writes may be missing. */
+  // Times.
+  /** What we know of the node: we have all writes that it made up to this time. */
   asOf = Number.NEGATIVE_INFINITY;
-  /** The node itself had the writes of all its peers up to this time, so it will not ask for older ones. */
+  /** What the node knows of others: it has all its peers' writes up to this time, and will not ask for them. */
   caughtUpUntil = Number.NEGATIVE_INFINITY;
 
   /** Whether the node has announced that it stops. */
@@ -93,17 +96,6 @@ export class NodeState implements Writer {
     this.caughtUpUntil = Math.max(this.caughtUpUntil, time);
   }
 
-  /** For this node's own state, which always has all its writes. Call it before a message reports their age. */
-  markCurrent(now: number): void {
-    this.asOf = now;
-  }
-
-  /** For this node's own state. */
-  announceDeparture(): void {
-    this.hasLeft = true;
-    this.bumpVersion();
-  }
-
   /** Creates a register. Record its first write next. */
   addRegister(id: number, key: CountedKey, limitCount: number): Register {
     this.log.countNewRegister();
@@ -116,11 +108,6 @@ export class NodeState implements Writer {
     register.key.markUnsaved();
     this.version = version;
     this.log.append(register, version);
-  }
-
-  /** Uses up a version without a write, so that anti-entropy carries a change such as `hasLeft` to the peers. */
-  bumpVersion(): void {
-    this.version += 1;
   }
 
   /**
@@ -144,5 +131,22 @@ export class NodeState implements Writer {
     });
     this.lowWatermark = lowWatermark;
     this.loggedAfter = Math.max(lowWatermark, this.loggedAfter);
+  }
+
+  // The remaining methods are only for the state of this node itself.
+
+  /** This node always has all its own writes. Call it before a message reports their age. */
+  markCurrent(now: number): void {
+    this.asOf = now;
+  }
+
+  announceDeparture(): void {
+    this.hasLeft = true;
+    this.bumpVersion();
+  }
+
+  /** Uses up a version without a write, so that anti-entropy carries a change such as `hasLeft` to the peers. */
+  bumpVersion(): void {
+    this.version += 1;
   }
 }

@@ -1,8 +1,8 @@
 // Carries gossip from node to node over HTTP: a server for incoming messages, and a link to each peer.
 //
-// A node accepts requests from its members, and from the processes that it sends messages to itself: a member under
-// another address, or a node that a member has reported. So two clusters stay apart, even if one of them lists a node
-// of the other: that node rejects its messages, and sends none.
+// A node accepts requests from its members. It also accepts them from any process that has answered one of its own
+// messages: a member under another address, or a node that a member has reported. So two clusters stay apart, even if
+// one of them lists a node of the other: that node rejects its messages, and sends none.
 
 import { optionError, validateOptions } from "../../../options/options.ts";
 import {
@@ -117,7 +117,7 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
 
   const state: TransportState = {
     name: "",
-    membership: { members: () => list, close() {} },
+    membership: fixedMembership(list),
     receiver: undefined,
     handler: undefined,
   };
@@ -143,9 +143,7 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
 
   // The port may be known only now.
   const { port } = server;
-  const host = isAnyHost(listen.host) ? findOwnHost() : listen.host;
-  const advertised = parsePeerAddress(advertise ?? "", port);
-  const address = formatPeerAddress(advertised ?? { host, port });
+  const address = findAdvertisedAddress(listen.host, port, advertise);
   state.name = formatNodeName(address, createSystemId());
 
   if (dnsName !== undefined) {
@@ -157,6 +155,17 @@ export async function httpTransport(options: HttpTransportOptions): Promise<Http
   }
   const hasFixedMembers = dnsName === undefined;
   return createTransport(state, { address, server, links, telemetry, hasFixedMembers });
+}
+
+/** Returns `advertise` if it is set, with `port` as its default port. Otherwise, the address on which we listen. */
+function findAdvertisedAddress(
+  listenHost: string,
+  port: number,
+  advertise: string | undefined,
+): string {
+  const host = isAnyHost(listenHost) ? findOwnHost() : listenHost;
+  const advertised = advertise === undefined ? undefined : parsePeerAddress(advertise, port);
+  return formatPeerAddress(advertised ?? { host, port });
 }
 
 /** The values that are set after the server has begun to listen. It reads them for each request. */
@@ -230,6 +239,11 @@ function createTransport(state: TransportState, parts: TransportParts): HttpTran
       links.setTls(renewed);
     },
   };
+}
+
+/** A list of members that never changes, and so has nothing to close. */
+function fixedMembership(list: string[]): DnsMembers {
+  return { members: () => list, close() {} };
 }
 
 /** Returns either a list of addresses, or an empty one and a DNS name. */

@@ -37,23 +37,31 @@ export class ClusterSummary {
   }
 
   /**
-   * Updates the time up to which this node has all counts, which its messages report to the peers. From their reports,
-   * it derives the time up to which all nodes have them. Older writes are then safe to compact. For example, if we
-   * have all counts up to 10 s, and two peers report 9 s and 7 s, the writes before 7 s are stable.
+   * Updates `stableAsOf`: the time up to which all nodes have all counts, so that older writes are safe to compact.
+   * Each node reports the time up to which it has them itself, its `caughtUpUntil`. If ours is 10 s, and two peers
+   * report 9 s and 7 s, the writes before 7 s are stable.
    */
   updateStability(peers: readonly PeerRecord[], now: number): void {
-    const { replica, cluster, unreachableAfterUs } = this.#options;
-    const isCatchingUp = now - replica.catchUp.lastTruncatedAt <= unreachableAfterUs;
-    if (!isCatchingUp) {
+    const { replica, cluster } = this.#options;
+    if (!this.#isCatchingUp(now)) {
+      // A peer's `asOf` is the time up to which we have its counts.
       replica.own.raiseCaughtUpUntil(Math.min(oldestAsOf(peers), now));
     }
 
-    const reports = peers.map(({ caughtUpUntil, since, region }) => {
-      // Soon after a peer has appeared, its report may be from before it had met this node.
-      const isValid = caughtUpUntil > since + this.#detector.timeoutUsFor(region);
-      return isValid ? caughtUpUntil : NEVER;
-    });
+    const reports = peers.map((peer) => this.#trustedReportOf(peer));
     cluster.stableAsOf = Math.min(replica.own.caughtUpUntil, ...reports);
+  }
+
+  /** After an incomplete answer, more counts are due. We expect them for as long as a peer may be silent. */
+  #isCatchingUp(now: number): boolean {
+    const { replica, unreachableAfterUs } = this.#options;
+    return now - replica.catchUp.lastTruncatedAt <= unreachableAfterUs;
+  }
+
+  /** Returns a peer's `caughtUpUntil`. Soon after it has appeared, that may be from before it had met this node. */
+  #trustedReportOf({ caughtUpUntil, since, region }: PeerRecord): number {
+    const knowsUsAfter = since + this.#detector.timeoutUsFor(region);
+    return caughtUpUntil > knowsUsAfter ? caughtUpUntil : NEVER;
   }
 }
 

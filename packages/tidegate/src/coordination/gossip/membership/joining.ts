@@ -13,12 +13,13 @@ export interface JoiningOptions {
   readonly replica: Replica;
   readonly peers: Peers;
   readonly transport: Transport;
-  /** Whether a state transfer has merged the counts of a peer that lacks some itself. That peer has no more to send. */
+  /** Whether we have copied all that a peer has, although it lacks counts itself. It is then not worth waiting for. */
   readonly hasMerged: (address: string) => boolean;
 }
 
-/** The wait for peers that are down. Rounds of gossip must pass too, because a frozen node has sent no requests. */
+/** The wait for peers that are down. */
 const ABSENT_TIMEOUT_US = 2_000_000;
+/** Rounds of gossip must pass too. If this process was paused, time has passed without any peer being asked. */
 const ABSENT_TIMEOUT_ROUNDS = 10;
 
 /** The wait for a peer that listens, but sends nothing new. */
@@ -77,7 +78,10 @@ export class Joining {
     } else {
       this.#wait = this.#restartAtProgress(this.#wait);
     }
-    this.#checkTimeouts(this.#wait, now);
+
+    const { slowPeers, hasTimedOut } = this.#judgeWait(this.#wait, now);
+    this.#slowPeers = slowPeers;
+    this.#hasTimedOut = hasTimedOut;
 
     const isOnlyNode = cluster.nodes === 1 && !lacksMemberList;
     if (this.#hasTimedOut || isOnlyNode) {
@@ -114,15 +118,15 @@ export class Joining {
   }
 
   /** Finds out which peers prolong a wait, and whether it is time to give up. */
-  #checkTimeouts(wait: Wait, now: number): void {
-    const { cluster } = this.#context;
+  #judgeWait(wait: Wait, now: number): { slowPeers: readonly string[]; hasTimedOut: boolean } {
     const waitedUs = now - wait.since;
-    const hasStalled =
-      waitedUs > ABSENT_TIMEOUT_US && cluster.round - wait.round >= ABSENT_TIMEOUT_ROUNDS;
-    this.#slowPeers = hasStalled ? this.#findSlowPeers() : [];
+    const waitedRounds = this.#context.cluster.round - wait.round;
+    const hasStalled = waitedUs > ABSENT_TIMEOUT_US && waitedRounds >= ABSENT_TIMEOUT_ROUNDS;
+    if (!hasStalled) return { slowPeers: [], hasTimedOut: false };
 
-    const arePeersAbsent = this.#slowPeers.length === 0;
-    this.#hasTimedOut = hasStalled && (arePeersAbsent || waitedUs > SLOW_TIMEOUT_US);
+    const slowPeers = this.#findSlowPeers();
+    const arePeersAbsent = slowPeers.length === 0;
+    return { slowPeers, hasTimedOut: arePeersAbsent || waitedUs > SLOW_TIMEOUT_US };
   }
 
   /** Returns a new wait if counts have arrived during this one. */

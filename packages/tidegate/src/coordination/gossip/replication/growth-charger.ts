@@ -21,6 +21,8 @@ import {
 import { payAfterSilence, payFromOverflow } from "./late-units.ts";
 import type { PreviousCount } from "./write-merger.ts";
 
+const SINGLE_BUCKET_OF_DEBT = 1;
+
 export class GrowthCharger {
   readonly #context: NodeContext;
   readonly #telemetry: InternalTelemetry | undefined;
@@ -66,9 +68,12 @@ export class GrowthCharger {
       payFromOverflow(context, key, policy, units.present);
     }
 
-    // Each writer, a node that spends the key, lets the debt grow by one bucket.
+    // The debt may reach one bucket for each writer: each node that spends the key. But units from before the limit was
+    // lowered would then lock the key out for long, so for them the debt stops at a single bucket.
     const isFromOldLimit = hadLargerBucket(register, policy, units, arrival);
-    units.writers = isFromOldLimit ? 1 : countWriters(key, context.cluster.nodes);
+    units.writers = isFromOldLimit
+      ? SINGLE_BUCKET_OF_DEBT
+      : countWriters(key, context.cluster.nodes);
     const forgiven = this.#chargeAndReportThresholds(key, policy, units, arrival.now);
     this.#recordForgiven(register, policy, forgiven);
   }
@@ -89,7 +94,9 @@ export class GrowthCharger {
     const forgiven = store.addRemoteUnits(policy, key, units, now);
     const after = steps.levelsOf(part, now);
 
-    const crossed = findCrossings(part, before, after, () => steps.peek(part, 0, now).state);
+    // A peek at no cost reads the key's state without changing it.
+    const readState = () => steps.peek(part, 0, now).state;
+    const crossed = findCrossings(part, before, after, readState);
     reportCrossed(this.#telemetry, { crossed });
     return forgiven;
   }
@@ -105,14 +112,14 @@ export class GrowthCharger {
       const active = keys.budget.isFull ? key.active : keys.activate(key.policyName, key.name);
       active?.addForgiven(forgiven, register);
     } else {
-      key.active?.takeForgiven();
+      key.active?.dropForgiven();
     }
   }
 }
 
 /**
- * Whether a peer reports more units than its level and the refill explain: say 900, with a bucket of 100. It then
- * allowed them before its limit was lowered, and a debt of one bucket for each node would lock the key out for long.
+ * Whether a peer must have allowed its units under a higher limit. A bucket of 100 that is 80 % used and has refilled
+ * 20 since the last report explains 100 units. So if the peer reports 900, its bucket was larger then.
  */
 function hadLargerBucket(
   register: Register,

@@ -5,8 +5,13 @@
 // Example: a bucket of 100 refills at 2,000/s, and a peer reports the 190 units of its last 100 ms. Charged in full,
 // they would leave a debt of 90. But the bucket here has lost 200 units of refill in that time, so it stays full.
 //
-// Both functions get `lateUnits` by limit, and lower them to the units that the store must still be charged. They do so
-// in place, for speed: they run for every key of every message.
+// There are two ways to find the overflow:
+//
+// - `payFromOverflow()` measures it, if the peer reports regularly.
+// - `payAfterSilence()` estimates it, if the peer is new or was unreachable.
+//
+// Both get `lateUnits` by limit, and lower them to the units that the store must still be charged. They do so in place,
+// for speed: they run for every key of every message.
 
 import type { Policy } from "../../../policy/policy.ts";
 import { isWindow, usedOfLimit } from "../counts/availability.ts";
@@ -15,8 +20,13 @@ import { maxCreditOf } from "../counts/credit.ts";
 import { groupOf, type NodeContext } from "../counts/node-context.ts";
 
 /**
- * The usual case: the peer reports regularly. To measure the overflow, each bucket has a twin, which keeps refilling
- * when it is full. If the bucket has 10 units in use and its twin -30, then 40 have overflowed.
+ * To measure the overflow, each bucket has a twin, which keeps refilling when it is full. The overflow is the distance
+ * between the two. Each report starts a new twin. For example, in units in use:
+ *
+ *                            bucket   twin   overflow
+ *   before the report            10    -30         40
+ *   after 25 late units          10     -5         15    the bucket is charged nothing
+ *   after 25 more                20     20          0    the bucket is charged 10
  */
 export function payFromOverflow(
   context: NodeContext,
@@ -39,21 +49,23 @@ export function payFromOverflow(
 
     const used = usedOfLimit(policy, store.stateOf(policy, key), index);
     const twinUsed = usedByTwin(key, index, refillPerUs, now);
-    const lostRefill =
-      twinUsed === undefined
-        ? guessLostRefill(context, key, policy, used)
-        : Math.max(used - twinUsed, 0);
-    const overflow = Math.min(lostRefill, maxOverflow);
+    let overflow = 0;
+    if (twinUsed !== undefined) {
+      overflow = Math.min(Math.max(used - twinUsed, 0), maxOverflow);
+    } else if (wasProbablyFull(context, key, policy, used)) {
+      overflow = maxOverflow;
+    }
 
-    // The bucket is charged only the late units beyond the overflow. The twin is charged all of them, so that it keeps
-    // the rest of the overflow for the next report.
+    // The bucket is charged only the late units beyond the overflow. The twin is charged all of them.
     const late = lateUnits[index]!;
     lateUnits[index] = Math.max(late - Math.floor(overflow), 0);
+    const twinBeforeCharge = used - overflow;
     nextTwin ??= { at: now, used: new Array(policy.limits.length) };
-    nextTwin.used[index] = used - overflow + late;
+    nextTwin.used[index] = twinBeforeCharge + late;
   }
 
-  key.dropTwin();
+  // The new twin includes the units that this node has spent so far.
+  key.startReportInterval();
   if (nextTwin !== undefined) {
     keys.ensureEstimates(key).twin = nextTwin;
   }
@@ -70,27 +82,28 @@ function usedByTwin(
   const usedThen = twin?.used[index];
   if (twin === undefined || usedThen === undefined) return undefined;
 
-  return usedThen + key.spentHere - refillPerUs * (now - twin.at);
+  // Since the last report, the twin has been charged the units of this node, and has refilled without a bound.
+  const refilled = refillPerUs * (now - twin.at);
+  return usedThen + key.spentSinceReport - refilled;
 }
 
-/**
- * For a bucket that has no twin yet. If this node's own units explain its level, we assume that it was full for long
- * before them, and has lost any amount of refill. Otherwise we assume that it has lost none.
- */
-function guessLostRefill(
+/** For a bucket without a twin. If this node's own units and credit explain its level, it was full before them. */
+function wasProbablyFull(
   context: NodeContext,
   key: CountedKey,
   policy: Policy,
   used: number,
-): number {
-  const wasFull = used <= key.spentHere + maxCreditOf(context, policy);
-  return wasFull ? Number.POSITIVE_INFINITY : 0;
+): boolean {
+  return used <= key.spentSinceReport + maxCreditOf(context, policy);
 }
 
 /**
- * For a peer that is new or was unreachable. The whole refill of its silence counts as overflow, but the bucket ends up
- * no fuller than the peer's. For example, 10 s at 100/s pay for 1,000 of 1,020 late units. If the peer has 80 in use
- * and this node 30, the charge is 50 instead of 20.
+ * Charges the larger of two estimates, but never more than the late units. Say a peer reports 1,020 units after a
+ * silence of 10 s, and the bucket refills at 100/s:
+ *
+ * - The refill of the silence pays for 1,000 units, which leaves 20.
+ * - Our bucket must end up as empty as the peer's. If that has 80 units in use and ours 30, this takes 50.
+ *
  * @param register the peer's report about the key.
  */
 export function payAfterSilence(
@@ -103,21 +116,21 @@ export function payAfterSilence(
   const now = steady();
   const silenceUs = now - Math.max(peer.asOf, peer.previousRunEnd);
   const isFirstContact = !Number.isFinite(peer.asOf);
-  key.dropTwin();
+  key.startReportInterval();
 
   for (const [index, limit] of policy.limits.entries()) {
     if (isWindow(limit)) continue;
 
     const late = lateUnits[index]!;
     const refillPerUs = limit.limit / limit.windowUs;
-    const beyondRefill = late - refillPerUs * silenceUs;
+    const unpaidByRefill = late - refillPerUs * silenceUs;
 
     const usedHere = usedOfLimit(policy, store.stateOf(policy, key), index);
     const usedByPeer = register.usedAt(policy, index, now);
     // At the first contact, the two buckets have no units in common, so they add up.
-    const toMatchPeer = isFirstContact ? usedByPeer : usedByPeer - usedHere;
+    const neededToMatchPeer = isFirstContact ? usedByPeer : usedByPeer - usedHere;
 
-    const charge = Math.ceil(Math.max(beyondRefill, toMatchPeer, 0));
+    const charge = Math.ceil(Math.max(unpaidByRefill, neededToMatchPeer, 0));
     lateUnits[index] = Math.min(late, charge);
   }
 }

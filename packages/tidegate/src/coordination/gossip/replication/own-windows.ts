@@ -58,7 +58,10 @@ export function clampWindows({ units, windows }: ActiveKey): void {
   }
 }
 
-/** Lowers the running total of a key together with its marks, so that the count of each window stays. */
+/**
+ * Lowers the running total of a key together with its marks, so that the count of each window stays. With a total of 12
+ * and the marks 9 and 4, an `amount` of 10 leaves 2, and the marks -1 and -6. The windows still have 3 and 5 units.
+ */
 export function rebase(key: ActiveKey, amount: number): void {
   key.units -= amount;
   for (const window of key.windows) {
@@ -70,8 +73,10 @@ export function rebase(key: ActiveKey, amount: number): void {
 /** Converts the marks of a window to the counts that peers get. */
 export function reportWindow(window: OwnWindow, units: number, moment: Moment): WindowCount {
   const { start, base, baseBefore } = window;
-  // The whole register is from the present window. That is the usual case, so it has a short form.
-  const hasAllUnits = base <= 0 && base === baseBefore;
+  // Usually the whole register is from the present window, so that case has a short form.
+  const coversWholeRegister = base <= 0;
+  const isPreviousEmpty = base === baseBefore;
+  const hasAllUnits = coversWholeRegister && isPreviousEmpty;
   return {
     startedAt: moment.steadyNow - (moment.now - start),
     present: hasAllUnits ? ALL_UNITS : units - base,

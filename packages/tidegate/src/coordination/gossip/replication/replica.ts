@@ -5,7 +5,13 @@
 // A message has a digest, which is the sender's version of each node, and deltas: for some nodes, the writes that the
 // receiver lacks. Old writes are compacted: each node's registers are removed up to a version, its low watermark.
 // If we lack writes that the sender has compacted, we have a gap, and must copy a peer's whole store.
-// This file merges messages. node-table.ts keeps the nodes, and write-merger.ts updates their registers.
+//
+// A message is merged in two steps:
+//
+// 1. Each delta: find or add its node, note any gap, and merge its writes (write-merger.ts).
+// 2. Each entry of the digest: if we now have all that the sender has of that node, adopt its times and watermark.
+//
+// The base class, in node-table.ts, keeps the list of nodes.
 
 import type { CountedKeys } from "../counts/counted-keys.ts";
 import type { NodeState } from "../counts/node-state.ts";
@@ -19,7 +25,9 @@ import { type OnUpdate, WriteMerger } from "./write-merger.ts";
 /** The time of an event that has not happened. It is earlier than all others. */
 export const NEVER = Number.NEGATIVE_INFINITY;
 
-/** A node starts "empty", may read saved files ("loading", then "loaded"), and finally has "joined" the cluster. */
+/**
+ * How far the start of this node has come: "empty", then "loading" and "loaded" if it has saved files, then "joined".
+ */
 export type StartPhase = "empty" | "loading" | "loaded" | "joined";
 
 /** The parts of a merged message that its answer depends on. */
@@ -53,6 +61,7 @@ export class Replica extends NodeTable {
   readonly deltaWriter = new DeltaWriter(this);
   readonly #keys: CountedKeys;
   readonly #writeMerger: WriteMerger;
+  /** The rules for a starting node apply only once `enterPhase()` has announced a start. */
   #phase: StartPhase = "joined";
 
   constructor(ownNode: NodeState, keys: CountedKeys, onUpdate: OnUpdate) {
@@ -74,9 +83,12 @@ export class Replica extends NodeTable {
     let isComplete = isSentInFull;
     if (isAnswer) {
       const { hasNewWrites, isMergedInFull } = this.#mergeDeltas(deltas, arrival);
-      isComplete = isSentInFull && isMergedInFull;
-      if (!isComplete) this.catchUp.recordTruncation(now);
-      if (!isComplete && hasNewWrites) this.catchUp.recordProgress(now);
+      isComplete &&= isMergedInFull;
+      if (!isComplete) {
+        // More messages must follow.
+        this.catchUp.recordTruncation(now);
+        if (hasNewWrites) this.catchUp.recordProgress(now);
+      }
     }
 
     for (const entry of digest) {
@@ -146,43 +158,36 @@ export class Replica extends NodeTable {
     const node = this.#admitNode(delta, asOf);
     if (node === undefined) return;
 
+    // Each of the next steps may raise the node's version.
     const versionBefore = node.version;
-    const isNewer = delta.to > versionBefore;
     if (node.isForgotten) {
       this.#skipForgottenWrites(node, delta, asOf);
     }
-
-    if (this.#revealsGap(delta, node, versionBefore, arrival)) {
-      this.catchUp.recordGap();
-    }
-    if (isNewer) {
-      node.inheritGaps(Math.min(delta.loggedAfter, MAX_VERSION), delta.consistentFrom);
-    }
+    this.#recordGaps(node, delta, versionBefore, arrival);
 
     const source = this.#phase === "loading" ? "file" : "peer";
-    // If the memory is full, the next round makes room, and the sender then repeats the rest.
     const hadRoom = this.#writeMerger.merge(node, delta.registers, { source, now: arrival.now });
-    if (!hadRoom) return;
-
-    node.raiseVersion(delta.to);
-    if (delta.isComplete) {
-      node.raiseAsOf(arrival.askedAt - delta.ageUs);
-    }
-    if (isNewer && !delta.hasLeft) {
-      // A node that still writes has not left, even if a forged message claimed so.
-      node.hasLeft = false;
+    // If the memory is full, the next round makes room, and the sender then repeats the rest.
+    if (hadRoom) {
+      recordMerged(node, delta, versionBefore, arrival);
     }
   }
 
-  /** Whether we need a copy of a peer's store, because the writes of a delta are not enough. */
-  #revealsGap(delta: Delta, node: NodeState, versionBefore: number, arrival: Arrival): boolean {
+  /** Notes the writes that a delta cannot bring. Only a copy of a peer's store has their units. */
+  #recordGaps(node: NodeState, delta: Delta, versionBefore: number, arrival: Arrival): void {
     const lacksCompactedWrites = delta.loggedAfter > node.version;
-    if (lacksCompactedWrites) return true;
-
     // An empty node that joins a running cluster has a gap even if nothing is compacted, because a total does not show
     // how far a bucket has refilled since.
     const hasFirstTotals = versionBefore === 0 && delta.registers.length > 0;
-    return hasFirstTotals && this.#phase === "empty" && arrival.senderHasJoined;
+    const lacksRefills = hasFirstTotals && this.#phase === "empty" && arrival.senderHasJoined;
+    if (lacksCompactedWrites || lacksRefills) {
+      this.catchUp.recordGap();
+    }
+
+    // The writes that are missing from the sender's log will be missing from ours too, when we pass them on.
+    if (delta.to > versionBefore) {
+      node.inheritGaps(Math.min(delta.loggedAfter, MAX_VERSION), delta.consistentFrom);
+    }
   }
 
   /**
@@ -201,7 +206,10 @@ export class Replica extends NodeTable {
     return known ?? this.add(delta, asOf);
   }
 
-  /** A node that was removed here once has its units in the store. So we take its version, without its registers. */
+  /**
+   * A "forgotten" node ended long ago, and was removed here, but a peer has sent it again. Its units are in our store
+   * already. So we take its version, without its registers.
+   */
   #skipForgottenWrites(node: NodeState, delta: Delta, asOf: number | undefined): void {
     node.raiseVersion(delta.to);
     this.#keys.compact(node, node.version);
@@ -212,5 +220,24 @@ export class Replica extends NodeTable {
       node.isForgotten = false;
       this.catchUp.recordGap();
     }
+  }
+}
+
+/** Updates our record of a node, once all writes of a delta are merged. */
+function recordMerged(
+  node: NodeState,
+  delta: Delta,
+  versionBefore: number,
+  arrival: Arrival,
+): void {
+  node.raiseVersion(delta.to);
+  if (delta.isComplete) {
+    node.raiseAsOf(arrival.askedAt - delta.ageUs);
+  }
+
+  // A forged message may have claimed that the node has left. Its later writes disprove that.
+  const isStillWriting = delta.to > versionBefore && !delta.hasLeft;
+  if (isStillWriting) {
+    node.hasLeft = false;
   }
 }

@@ -43,7 +43,7 @@ export class Requests {
   readonly #congestion = new Congestion();
 
   // By address. Each round clears both, because some peers never answer.
-  readonly #waitingSince = new Map<string, number>();
+  readonly #lastAskedAt = new Map<string, number>();
   readonly #followUpCounts = new Map<string, number>();
 
   constructor(options: RequestsOptions) {
@@ -63,12 +63,14 @@ export class Requests {
 
   startRound(now: number): void {
     this.#followUpCounts.clear();
-    this.#waitingSince.clear();
+    this.#lastAskedAt.clear();
     this.#congestion.forgetIdlePeers(now);
   }
 
+  // The queue of a round, which asks its partners one after another.
+
   /** Asks the partners of a round, in order. Requests that remain from the round before are dropped. */
-  askInTurn(addresses: readonly string[], roundMs: number): void {
+  queueRound(addresses: readonly string[], roundMs: number): void {
     this.#queue.start(addresses, roundMs);
   }
 
@@ -78,7 +80,7 @@ export class Requests {
   }
 
   /** Goes on with the round. Call it once an answer has been handled, so that its follow-ups go first. */
-  askNext(): void {
+  continueRound(): void {
     this.#queue.sendNext();
   }
 
@@ -87,12 +89,14 @@ export class Requests {
     this.#queue.stop();
   }
 
+  // Single requests, which bypass the queue.
+
   /** Sends a request, unless the peer is congested. The queue waits for its answer. */
   ask(address: string): void {
     if (this.#isHeldBack(address)) return;
 
     this.#answers.expect(address);
-    this.startWaitingFor(address);
+    this.markJustAsked(address);
     this.#send(address);
   }
 
@@ -111,6 +115,8 @@ export class Requests {
     this.ask(address);
   }
 
+  // Answers.
+
   get isLargeAnswerInFlight(): boolean {
     return this.#answers.isLargeOneInFlight;
   }
@@ -128,15 +134,16 @@ export class Requests {
   recordAck(address: string, ack: { roundTripUs: number; bytes: number }, now: number): void {
     this.#answers.record(address, ack.bytes);
     this.#congestion.recordAnswer(address, ack, now);
-    this.#waitingSince.delete(address);
+    this.#lastAskedAt.delete(address);
   }
 
-  startWaitingFor(address: string): void {
-    this.#waitingSince.set(address, this.#options.steady());
+  /** Makes `isWaitingFor()` true until the peer answers, for at most ASK_AGAIN_US. */
+  markJustAsked(address: string): void {
+    this.#lastAskedAt.set(address, this.#options.steady());
   }
 
   isWaitingFor(address: string): boolean {
-    const since = this.#waitingSince.get(address);
+    const since = this.#lastAskedAt.get(address);
     return since !== undefined && this.#options.steady() - since < ASK_AGAIN_US;
   }
 

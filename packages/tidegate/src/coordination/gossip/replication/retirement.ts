@@ -1,8 +1,11 @@
 // Removes the record of a node that has ended, without losing its units. That takes two stages:
 //
 //   retired     All its registers, its running totals for each key, are compacted: their units are only in the stores.
-//               Our messages still list its version, from which a newcomer learns that it must copy a whole store.
-//   forgotten   Its record is removed. By then, our own compacted writes tell a newcomer the same.
+//   forgotten   Its record is removed.
+//
+// A node that joins later must learn that it has to copy a whole store to get those units. It learns that from any
+// compacted write in our messages. At first, the retired node's record shows such writes. So before we remove it, we
+// use up a version of our own, and wait until that is compacted too.
 
 import { MINUTE_US } from "../../../platform/time-units.ts";
 import type { NodeContext } from "../counts/node-context.ts";
@@ -11,6 +14,9 @@ import type { Replica } from "./replica.ts";
 
 /** How long a node is remembered after its last counts. */
 const KEEP_ENDED_US = 10 * MINUTE_US;
+
+/** Each peer records a slightly different time for the end of a node. This margin covers all of them. */
+const END_MARGIN_US = KEEP_ENDED_US / 2;
 
 /** A write of this node is compacted after one retention time. The rest is a margin for that news to spread. */
 const FORGET_AFTER_RETENTIONS = 3;
@@ -49,16 +55,15 @@ export class Retirement {
   /** Returns the time of the retirement. */
   #retire(node: NodeState, now: number): number {
     this.#retiredAt.set(node, now);
-    // Use up a version, so that this node has a write to compact even if it is idle. A node that we have forgotten
-    // before, and that a peer has sent again, has had its turn.
+    // `isForgotten` marks a node that we have removed before, and that a peer has sent again. Its first retirement has
+    // used up a version already.
     if (!node.isForgotten) this.#replica.own.bumpVersion();
     return now;
   }
 
   #forget(node: NodeState): void {
     if (!node.isForgotten) {
-      // Add a margin, because each peer records a slightly different time for the end of the node.
-      this.#replica.raiseForgottenAsOf(node.asOf + KEEP_ENDED_US / 2);
+      this.#replica.raiseForgottenAsOf(node.asOf + END_MARGIN_US);
     }
     this.#replica.remove(node);
   }

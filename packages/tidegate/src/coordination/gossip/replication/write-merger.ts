@@ -58,27 +58,38 @@ export class WriteMerger {
     return !isNew || !isFull || source === "file";
   }
 
-  /** Only the first write of a register has `names`, and creates it. Later writes find it by its id. */
+  /**
+   * Only the first write of a register has the `names` of its policy and key, and creates it. Later writes find it by
+   * its id. Returns undefined if we have compacted it: its writer will see our low watermark, and close it too.
+   */
+  #findOrAddRegister(
+    node: NodeState,
+    { id, names, levels }: ReceivedRegister,
+  ): Register | undefined {
+    if (names === undefined) return node.log.find(id);
+
+    const key = this.#keys.findOrAdd(names.policy, names.key);
+    return this.#keys.addRegister(node, id, key, levels.length);
+  }
+
   #mergeWrite(node: NodeState, received: ReceivedRegister, { source, now }: Origin): void {
-    const { id, names, version, levels } = received;
-    const keys = this.#keys;
-    const register =
-      names === undefined
-        ? node.log.find(id)
-        : keys.addRegister(node, id, keys.findOrAdd(names.policy, names.key), levels.length);
-    // We have compacted the register. Its writer will see our low watermark, and close it too.
+    const register = this.#findOrAddRegister(node, received);
     if (register === undefined) return;
 
+    const { id, version } = received;
+    const isFirstWrite = received.names !== undefined;
     const previous: PreviousCount = {
       id,
       version: register.version,
       units: register.units,
-      cleared: keys.resets.cutOf(register.key),
-      isInitial: names !== undefined && this.#catchUp.lacksCounts,
+      cleared: this.#keys.resets.cutOf(register.key),
+      isInitial: isFirstWrite && this.#catchUp.lacksCounts,
     };
     node.recordWrite(register, version);
-    // The first entry of a register carries its latest values, so we may have these already.
-    if (version <= previous.version) return;
+
+    // A register written at 10 and 90 sends the values of 90 with both entries. So the second brings nothing new.
+    const hasValuesAlready = version <= previous.version;
+    if (hasValuesAlready) return;
 
     this.#copyValues(register, received, now);
     // The saved states include the units of the saved registers, so loading charges nothing.
@@ -92,6 +103,7 @@ export class WriteMerger {
 
   #copyValues(register: Register, received: ReceivedRegister, now: number): void {
     const { names, levels, reset } = received;
+    // A first write tells the version of the values that it carries, which may be later than its own.
     register.version = names?.version ?? received.version;
     if (names !== undefined) {
       register.terms = termsOf(names.ids ?? NO_IDS, names.life);

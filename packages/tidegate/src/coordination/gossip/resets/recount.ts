@@ -15,6 +15,7 @@ import {
   chargeOfPresent,
   createRemoteUnits,
   type Moment,
+  type RemoteUnits,
 } from "../counts/remote-units.ts";
 import type { PreviousCount } from "../replication/write-merger.ts";
 
@@ -40,26 +41,15 @@ export function recountAfterReset(
   const { key } = register;
   keys.resets.markApplied(key, moment.steadyNow);
 
-  // Totals do not show how far a bucket has refilled: of 5 units after the cut, 3 may be back already. So each bucket
-  // is charged at most the units that it would have in use now, if there had been no refunds.
   const { charges, refunded } = listChargesAfterCut(context, write);
-  const state = store.stateOf(policy, key);
-  const maxChargeByLimit = policy.limits.map(
-    (_, index) => refunded + usedOfLimit(policy, state, index),
-  );
-
+  // Measure the buckets before the reset empties them.
+  const bucketCaps = findBucketCaps(context, write, refunded);
   store.run({ kind: "reset", part: { policy, key: key.name, cost: 0 } });
 
   const buffer = createRemoteUnits(policy.limits.length);
   for (const charge of charges.filter(({ units }) => units > 0)) {
     const units = assignToWindows(policy.limits, charge.source, charge.units, moment, buffer);
-    for (const [index, limit] of policy.limits.entries()) {
-      if (isWindow(limit)) continue;
-
-      const capped = Math.min(charge.units, maxChargeByLimit[index]!);
-      units.present[index] = capped;
-      maxChargeByLimit[index]! -= capped;
-    }
+    takeFromCaps(bucketCaps, charge.units, units);
     units.writers = countWriters(key, cluster.nodes);
     store.addRemoteUnits(policy, key, units, moment.now);
   }
@@ -67,7 +57,39 @@ export function recountAfterReset(
   return charges.filter(({ units }) => units < 0);
 }
 
-/** Returns the units of each node after the cut, and the sum of the net refunds after the new cut or the old one. */
+/** The most units that each token bucket may still be charged, by the index of its limit. Windows have no cap. */
+type BucketCaps = Map<number, number>;
+
+/**
+ * Totals do not show how far a bucket has refilled. If 5 units came after the cut, but the bucket has only 2 in use,
+ * the other 3 are back already. So the cap is the units in use now, plus those that refunds have taken off.
+ */
+function findBucketCaps(
+  { store }: NodeContext,
+  { register, policy }: ResettingWrite,
+  refunded: number,
+): BucketCaps {
+  const state = store.stateOf(policy, register.key);
+  const caps: BucketCaps = new Map();
+  for (const [index, limit] of policy.limits.entries()) {
+    if (!isWindow(limit)) caps.set(index, refunded + usedOfLimit(policy, state, index));
+  }
+  return caps;
+}
+
+/** Gives each bucket in `charge` as many of the units as its cap allows, and lowers the cap by them. */
+function takeFromCaps(caps: BucketCaps, units: number, charge: RemoteUnits): void {
+  for (const [index, cap] of caps) {
+    const taken = Math.min(units, cap);
+    charge.present[index] = taken;
+    caps.set(index, cap - taken);
+  }
+}
+
+/**
+ * Returns the units of each node after the cut, as `charges`. They are below 0 for a node that has refunded more than
+ * it has allowed since. `refunded` is the sum of such refunds, which may have lowered the present count.
+ */
 function listChargesAfterCut(
   context: NodeContext,
   { register: written, previous, policy }: ResettingWrite,
@@ -87,7 +109,10 @@ function listChargesAfterCut(
     const afterNewCut = unitsAfter(cut, register.node.instance, total);
     const afterOldCut = unitsAfter(previous.cleared, register.node.instance, total);
     charges.push({ source: register, units: afterNewCut });
-    refunded += Math.max(-afterNewCut, -afterOldCut, 0);
+
+    // The present count is based on the old cut, so a refund after either cut counts. We take the larger one.
+    const lowestUnits = Math.min(afterNewCut, afterOldCut);
+    if (lowestUnits < 0) refunded -= lowestUnits;
   }
   return { charges, refunded };
 }

@@ -2,10 +2,17 @@
 //
 // Each node reports its units of a key in a *register*, a running total that only it writes. So a reset cannot set the
 // totals to 0. It publishes a *cut* instead: the total of each register at that moment. Only the units after the cut
-// count. The cut travels in the resetting node's register of the key, and each node merges all cuts of a key into one.
+// count. The cut travels in the resetting node's register of the key, its *carrier*. Each node merges all cuts of a key
+// into one.
 //
-// A reset may race with other writes. One node then publishes a larger cut, so that all end with the same count.
-// reset-races.ts describes and detects these races, and counts/cut.ts has the arithmetic.
+// So a node publishes a cut by writing its carrier, and attaching the cut to that write. It does so in three cases:
+//
+// 1. It resets the key.
+// 2. Its reset has missed a peer's write, which arrives only now. It publishes a larger cut that clears that write.
+// 3. A peer's reset has cleared units that it has refunded since. It publishes a cut that clears the refund too.
+//
+// The last two repair races, so that all nodes end with the same count. reset-races.ts detects these, and counts/cut.ts
+// has the arithmetic.
 
 import type { Policy } from "../../../policy/policy.ts";
 import {
@@ -14,7 +21,14 @@ import {
   type Register,
   registersOf,
 } from "../counts/counted-key.ts";
-import { type Cut, type CutChange, extendCut, totalOf, type WriterCut } from "../counts/cut.ts";
+import {
+  type Cut,
+  type CutChange,
+  extendCut,
+  type Reset,
+  totalOf,
+  type WriterCut,
+} from "../counts/cut.ts";
 import { type NodeContext, sharesCount } from "../counts/node-context.ts";
 import { startWindows } from "../replication/own-windows.ts";
 import type { Replica } from "../replication/replica.ts";
@@ -34,7 +48,7 @@ export class Resets {
     this.#races = new ResetRaces(context, replica, retirement);
   }
 
-  /** Publishes a reset of all units that this node has of a key. Reset the key in the store first. */
+  /** Case 1: publishes a reset of all units that this node has of a key. Reset the key in the store first. */
   publish(key: ActiveKey, policy: Policy): void {
     const { keys, steady } = this.#context;
     const calledAt = steady();
@@ -59,39 +73,44 @@ export class Resets {
 
     const hasNewReset = reset !== undefined && reset.version > previous.version;
     if (hasNewReset) {
-      this.#acceptPeerReset(key, cut, policy);
+      this.#reconcilePeerReset(key, cut, policy);
     }
 
     const ourReset = this.#races.findResetThatMissed(register, policy);
     if (ourReset === undefined) return hasNewReset ? "grown" : "unchanged";
 
-    // Publish that reset again, with a cut that clears this write too.
-    const carrier = this.#activateAndWriteCarrier(key, policy);
-    this.#context.keys.setReset(carrier, {
-      ...ourReset,
-      version: carrier.version,
-      cut: extendCut(ourReset.cut, node.instance, register),
-    });
+    this.#republishToClear(register, ourReset, policy);
     return "grown";
   }
 
-  /** @param cut the key's merged cut, which already includes that reset. */
-  #acceptPeerReset(key: CountedKey, cut: Cut, policy: Policy): void {
+  /** Case 2: publishes a reset of this node again, with a cut that also clears the write that it has missed. */
+  #republishToClear(missed: Register, ourReset: Reset, policy: Policy): void {
+    const carrier = this.#activateAndWriteCarrier(missed.key, policy);
+    const cut = extendCut(ourReset.cut, missed.node.instance, missed);
+    this.#context.keys.setReset(carrier, { ...ourReset, version: carrier.version, cut });
+  }
+
+  /** Case 3: publishes the key's cut, extended to our present total. An earlier reset of this node keeps its time. */
+  #publishClearedRefund(key: CountedKey, keyCut: Cut, policy: Policy): void {
+    const carrier = this.#activateAndWriteCarrier(key, policy);
+    const cut = extendCut(keyCut, carrier.node.instance, carrier);
+    this.#context.keys.setReset(carrier, { ...carrier.reset, version: carrier.version, cut });
+  }
+
+  /**
+   * Records a peer's reset, and repairs its races: by a copy of a peer's store, or by a cut of our own.
+   * @param cut the key's merged cut, which already includes that reset.
+   */
+  #reconcilePeerReset(key: CountedKey, cut: Cut, policy: Policy): void {
     const { keys, steady } = this.#context;
     if (this.#races.wouldRecountLoseUnits(cut, policy)) {
-      // This makes the node copy the counts from a peer.
+      // A gap makes this node copy the counts from a peer.
       this.#replica.catchUp.recordGap();
     }
     keys.resets.markApplied(key, steady());
 
     if (hasRefundedClearedUnits(key, cut)) {
-      // Publish a cut that clears the refund too. If the register has a reset of this node, its time stays.
-      const carrier = this.#activateAndWriteCarrier(key, policy);
-      keys.setReset(carrier, {
-        ...carrier.reset,
-        version: carrier.version,
-        cut: extendCut(cut, carrier.node.instance, carrier),
-      });
+      this.#publishClearedRefund(key, cut, policy);
     }
   }
 

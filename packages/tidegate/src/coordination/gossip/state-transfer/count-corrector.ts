@@ -49,7 +49,10 @@ export class CountCorrector {
     this.#moment = moment;
   }
 
-  /** Returns the count that matches our registers of a key. That may be `theirCount` itself, modified. */
+  /**
+   * Returns the count that matches our registers of a key. Usually that is `theirCount`, corrected in place. If the
+   * sender has missed a reset, it is a new count, made from our registers alone.
+   */
   correct(state: KeyState, theirCount: KeyCount): KeyCount {
     const { keys } = this.#context;
     const record = keys.find(state.policy, state.key);
@@ -69,11 +72,15 @@ export class CountCorrector {
     }
 
     const differences = pairs.map((pair) => chargeOfDifference(pair, cut));
-    const outsideRegisters = ourUnpublished - this.#sumUnitsStillToCome(state, cut);
+    // Two kinds of units are in none of our registers. Ours are missing from their count. Theirs are in it, and would
+    // count twice when their registers arrive.
+    const theirsStillToCome = this.#sumUnitsStillToCome(state, cut);
+    const outsideRegisters = ourUnpublished - theirsStillToCome;
     this.#addCharges(theirCount, [...differences, chargeOfPresent(outsideRegisters)]);
     return theirCount;
   }
 
+  /** Returns how much of one of our registers a state includes: the total that it lists, all of ours, or nothing. */
   #findIncludedTotal(register: Register, state: KeyState): Total | undefined {
     const { digest, versions } = this.#options.sender;
     const { instance } = register.node;

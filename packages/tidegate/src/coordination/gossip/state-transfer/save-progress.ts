@@ -26,10 +26,11 @@ export class SaveProgress {
 
   /** Each snapshot begins a new file. */
   #fileNumber = 1;
+  /** By instance id: the writes up to this version are in the present file. */
   readonly #fileVersions = new Map<string, number>();
 
-  /** By instance id: the writes up to this version are in some file, or their miss is recorded already. */
-  #checkedVersions = new Map<string, number>();
+  /** By instance id: no write up to this version can cause a new miss. Unlike `#fileVersions`, it outlasts a file. */
+  #settledVersions = new Map<string, number>();
   /** The number of peers' pages that had been copied into the store at the last check. */
   #checkedPages = 0;
 
@@ -47,8 +48,8 @@ export class SaveProgress {
     return this.#fileVersions.get(instance) ?? 0;
   }
 
-  /** Looks for misses since the last update, and returns the health of the file. */
-  updateHealth(): FileHealth {
+  /** Marks the file as broken if there was a miss since the last call. Returns its health after that. */
+  checkForMisses(): FileHealth {
     const { pagesApplied } = this.#stateTransfer;
     const nodes = this.#replica.listed();
     const hasCopiedPage = pagesApplied !== this.#checkedPages;
@@ -58,8 +59,11 @@ export class SaveProgress {
 
     // Each miss counts only once. The map is a new one, so that removed nodes drop out.
     this.#checkedPages = pagesApplied;
-    this.#checkedVersions = new Map(
-      nodes.map((node) => [node.instance, Math.max(node.lowWatermark, this.#accountedFor(node))]),
+    this.#settledVersions = new Map(
+      nodes.map((node) => [
+        node.instance,
+        Math.max(node.lowWatermark, this.#savedOrMissedUpTo(node)),
+      ]),
     );
     return this.#health;
   }
@@ -67,7 +71,7 @@ export class SaveProgress {
   /** Records that all writes that this node has now were read from a file. */
   recordLoaded(): void {
     for (const { instance, version } of this.#replica.listed()) {
-      this.#checkedVersions.set(instance, version);
+      this.#settledVersions.set(instance, version);
     }
   }
 
@@ -96,7 +100,7 @@ export class SaveProgress {
   }
 
   beginSnapshot(): void {
-    if (this.updateHealth() === "broken") {
+    if (this.checkForMisses() === "broken") {
       this.#health = "repairing";
     }
     this.#fileVersions.clear();
@@ -111,11 +115,11 @@ export class SaveProgress {
 
   /** A node's registers are compacted up to its low watermark. Those of a forgotten node are skipped, not missed. */
   #hasCompactedUnsavedWrites(node: NodeState): boolean {
-    return node.lowWatermark > this.#accountedFor(node) && !node.isForgotten;
+    return node.lowWatermark > this.#savedOrMissedUpTo(node) && !node.isForgotten;
   }
 
   /** Returns the version up to which the writes of a node are saved, or were counted as a miss. */
-  #accountedFor(node: NodeState): number {
-    return Math.max(this.#checkedVersions.get(node.instance) ?? 0, this.versionOf(node));
+  #savedOrMissedUpTo(node: NodeState): number {
+    return Math.max(this.#settledVersions.get(node.instance) ?? 0, this.versionOf(node));
   }
 }

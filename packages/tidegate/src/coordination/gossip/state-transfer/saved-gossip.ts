@@ -2,7 +2,7 @@
 //
 // The file is treated as a peer. Each line is a gossip message with the registers (the nodes' running totals) that the
 // earlier lines lack, and with the exact states of their keys. So the lines up to any point are a consistent copy, with
-// versions from which the real peers can continue. saved-lines.ts loads them again. If the store changes
+// versions from which the real peers can continue. load-lines.ts loads them again. If the store changes
 // in a way that the registers do not show, a snapshot of all keys begins a new file; save-progress.ts detects that.
 //
 // Request ids and reservations are not part of gossip. `StoreSaver` saves them as JSON rows between these lines.
@@ -20,8 +20,8 @@ import { ByteWriter } from "../wire/bytes.ts";
 import { MessageWriter } from "../wire/message-writer.ts";
 import type { KeyStates, Listing } from "./key-states.ts";
 import { type LineMark, writeLine } from "./line-format.ts";
+import { loadLines, tryEach } from "./load-lines.ts";
 import { SaveProgress } from "./save-progress.ts";
-import { loadLines, tryEach } from "./saved-lines.ts";
 import type { StateTransfer } from "./state-transfer.ts";
 
 export interface SavedGossipOptions {
@@ -40,7 +40,7 @@ const KEYS_PER_SNAPSHOT_LINE = 1_000;
 /** A line must have the states of all its keys, however many bytes they take. */
 const NO_SIZE_LIMIT = Number.POSITIVE_INFINITY;
 
-/** A save must end although new writes keep coming. If 100 were pending at its start, it follows 200 later ones. */
+/** Ends a save although new writes keep coming. If 100 were unsaved at its start, it saves at most 200 more. */
 const LATER_WRITES_PER_PENDING = 2;
 
 /** The fields of a header that mean nothing in a file. */
@@ -118,7 +118,7 @@ export class SavedGossip implements SavedLines {
   }
 
   get needsSnapshot(): boolean {
-    const isBroken = this.#progress.updateHealth() === "broken";
+    const isBroken = this.#progress.checkForMisses() === "broken";
     // During a state transfer, the next page would outdate the snapshot at once.
     const canRepair = isBroken && !this.#options.stateTransfer.isRunning;
     return canRepair || this.#rowSaver.needsSnapshot;
@@ -128,17 +128,10 @@ export class SavedGossip implements SavedLines {
   *changes(): Generator<string, void> {
     yield* this.#rowSaver.changes();
 
-    // Each node has a log of its writes, in which a busy key keeps moving to the end. If the file stops short of that
-    // end, loading cannot remove the node's old registers. So save each log to its end, unless new writes arrive nearly
-    // as fast as they are saved.
-    let goals = this.#options.replica.listed().map((node): SaveGoal => {
-      const unsaved = node.version - Math.max(this.#progress.versionOf(node), node.lowWatermark);
-      return { node, maxVersion: node.version + LATER_WRITES_PER_PENDING * unsaved };
-    });
-
-    // The store is in use between two lines, so a goal that was reached is dropped before new writes can reopen it.
+    let goals = this.#options.replica.listed().map((node) => this.#goalFor(node));
     while (goals.some((goal) => this.#hasWritesToSave(goal))) {
       const line = this.#writeRegistersLine("next");
+      // Requests go on while we yield. So drop the finished nodes now, or their new writes would prolong this save.
       goals = goals.filter((goal) => this.#hasWritesToSave(goal));
       yield line;
     }
@@ -160,6 +153,15 @@ export class SavedGossip implements SavedLines {
 
     this.#progress.endSnapshot();
     yield this.#writeRegistersLine("last");
+  }
+
+  /**
+   * Each node has a log of its writes, in which a busy key keeps moving to the end. If the file stops short of that
+   * end, loading cannot remove the node's old registers. So a save follows the log as it grows, but only up to a bound.
+   */
+  #goalFor(node: NodeState): SaveGoal {
+    const pending = node.version - Math.max(this.#progress.versionOf(node), node.lowWatermark);
+    return { node, maxVersion: node.version + LATER_WRITES_PER_PENDING * pending };
   }
 
   #hasWritesToSave({ node, maxVersion }: SaveGoal): boolean {
@@ -191,7 +193,7 @@ export class SavedGossip implements SavedLines {
   #startMessage(): MessageWriter {
     const { replica } = this.#options;
     const { steady } = this.#context;
-    const isWhole = this.#progress.updateHealth() === "whole";
+    const isWhole = this.#progress.checkForMisses() === "whole";
     replica.own.markCurrent(steady());
 
     const hasAllCounts = replica.catchUp.hasAllCounts && isWhole;

@@ -45,7 +45,7 @@ export class StateTransfer {
   #lastListingId = 0;
   #pagesApplied = 0;
   #hasHadExactTransfer = false;
-  /** When a peer first answered while this node had a gap. Infinity until then. */
+  /** Starts both our waits: for a busy source, and for one in this region. Infinity until a peer answers in a gap. */
   #firstAnswerInGapAt = Number.POSITIVE_INFINITY;
 
   constructor(context: NodeContext, options: StateTransferOptions) {
@@ -73,23 +73,33 @@ export class StateTransfer {
 
   /** Call it in each round of gossip. Returns the addresses of possible sources. Send a request to one of them. */
   startRound(now: number): string[] {
-    const { replica, peers } = this.#options;
-    const { catchUp } = replica;
-
     if (this.#transfer?.hasTimedOut(now)) {
       this.#transfer = undefined;
     }
-    if (this.#transfer !== undefined) {
-      // Report that we are still catching up, so that the peers keep the writes of keys that the source has not listed.
-      catchUp.recordTruncation(now);
-      return this.#transfer.isPageDue(now) ? [this.#transfer.source.address] : [];
-    }
+    return this.#transfer === undefined
+      ? this.#findSources()
+      : this.#keepCopying(this.#transfer, now);
+  }
 
+  /** A round during a transfer. Returns the source, if it is time to ask it for a page. */
+  #keepCopying(transfer: PageClient, now: number): string[] {
+    // As after a truncated message, more counts are due. Our messages then tell the peers not to compact their writes,
+    // which we need for the keys that the source has not listed.
+    this.#options.replica.catchUp.recordTruncation(now);
+    return transfer.isPageDue(now) ? [transfer.source.address] : [];
+  }
+
+  /** A round without a transfer. If there is a gap, returns the unmerged peers. With none left, the merge ends. */
+  #findSources(): string[] {
+    const { replica, peers } = this.#options;
+    const { catchUp } = replica;
     catchUp.recheckUnknownPolicies((policy) => this.#context.basePolicyOf(policy) !== undefined);
     if (!catchUp.lacksCounts) return [];
 
     const unmerged = peers.addresses().filter((address) => !this.hasMerged(address));
-    if (unmerged.length === 0 && this.#merge.isCurrent(catchUp.gapCount)) {
+    const hasMergedAllSinceLastGap =
+      unmerged.length === 0 && this.#merge.isCurrent(catchUp.gapCount);
+    if (hasMergedAllSinceLastGap) {
       if (this.#merge.hasLostUnits) this.#options.warn(COUNTS_MERGED);
       this.#closeGaps();
     }
@@ -122,6 +132,7 @@ export class StateTransfer {
       return this.#continueTransfer(transfer, ack, now);
     }
 
+    // The peers that were merged before the latest gap must be merged again.
     this.#merge.restartIfOutdated(catchUp.gapCount);
     if (!this.#shouldCopyFrom(ack, now)) return false;
 

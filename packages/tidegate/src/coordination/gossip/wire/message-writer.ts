@@ -26,7 +26,14 @@ const MIN_SENT_AGE_US = 10_000_000;
 /** The head of a page, with a time that the writer converts to an age. */
 type NewPage = Omit<PageHead, "forgottenAgeMs"> & { readonly forgottenAsOf: number };
 
-/** The constructor writes the header. Then call `digest()`, `delta()` for each node, `end()`, and perhaps `page()`. */
+/**
+ * A message has these parts. Call their methods in this order:
+ *
+ *   header    the constructor
+ *   digest    `digest()`
+ *   deltas    `delta()` for each node, then `end()` to close the list
+ *   page      `page()`, only for a state transfer or a saved file
+ */
 export class MessageWriter {
   readonly #writer: ByteWriter;
   readonly #now: number;
@@ -141,7 +148,7 @@ export class MessageWriter {
   /** Writes the latest values of a register, as its log entry with this version. */
   #writeRegister(register: Register, version: number): void {
     const writer = this.#writer;
-    const { id, key, limitCount, terms, reset, windows } = register;
+    const { id, limitCount, terms, reset, windows } = register;
 
     const isFirstWrite = id === version;
     const hasAge = isFirstWrite || this.#now - register.updatedAt > MIN_SENT_AGE_US;
@@ -156,13 +163,7 @@ export class MessageWriter {
         (hasReset ? REGISTER_FLAGS.hasReset : 0),
     );
 
-    if (isFirstWrite) {
-      writer.repeatedString(key.policyName);
-      writer.string(key.name);
-      // Even a first entry carries the latest values. This tells their version.
-      writer.number(register.version - version);
-      writer.byte(terms.life);
-    }
+    if (isFirstWrite) writeIntroduction(writer, register);
     if (hasIds) writer.repeatedString(terms.ids.text);
     if (hasAge) writer.number(this.#ageMs(register.updatedAt));
 
@@ -233,6 +234,15 @@ function writeHeader(writer: ByteWriter, header: Header): void {
     writer.number(header.wanted.listing);
   }
   writer.emptyExtension();
+}
+
+/** Writes what only the first entry of a register has. That entry's version is the register's id. */
+function writeIntroduction(writer: ByteWriter, { id, key, version, terms }: Register): void {
+  writer.repeatedString(key.policyName);
+  writer.string(key.name);
+  // Even a first entry carries the latest values. This tells their version.
+  writer.number(version - id);
+  writer.byte(terms.life);
 }
 
 function writeReset(writer: ByteWriter, reset: Reset): void {

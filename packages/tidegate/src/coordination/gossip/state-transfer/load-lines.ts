@@ -2,6 +2,12 @@
 //
 // The file is read like a peer. Each line is a gossip message with registers, which are the nodes' running totals for
 // each key, and a page with the exact states of some keys. A snapshot is a run of lines that has all keys.
+//
+// A state may include the registers of later lines, and is corrected by them. So the order is:
+//
+// 1. Load the registers of all lines.
+// 2. Drop the registers that must not correct a state, or do not fit the memory.
+// 3. Load the states of all lines.
 
 import { messageOf } from "../../../platform/message-of.ts";
 import type { NodeContext } from "../counts/node-context.ts";
@@ -10,6 +16,7 @@ import { type Replica, versionsOf } from "../replication/replica.ts";
 import { applyStates } from "./apply-states.ts";
 import { findLastSnapshot, readLine, type SavedMessage } from "./line-format.ts";
 
+/** A node at this version counts as having sent all its writes, whichever of them a state names. */
 const EVERY_VERSION = Number.POSITIVE_INFINITY;
 
 /**
@@ -26,7 +33,6 @@ export function loadLines(
   const snapshot = findLastSnapshot(allLines);
   const lines = allLines.slice(snapshot.from);
 
-  // A state may include the registers of later lines. So there are two passes, and the first loads all registers.
   loadRegisters(lines, context, replica);
   const forgotten = closeForgottenNodes(context, replica);
 
