@@ -1,5 +1,8 @@
 // One token bucket of one Envoy, as the node sees it: the demand that Envoy has reported, and the bucket's share of the
 // limit of its key. Reports update the demand, and DividedLimit chooses the share.
+//
+// A share changes in two steps. `assign` sends it, and `acknowledge` records that Envoy has received it. In between,
+// Envoy may use the old or the new share, so the larger one stays reserved.
 
 import type { DividedLimit } from "./divided-limit.ts";
 import type { Assignment, Usage } from "./envoy-link.ts";
@@ -11,7 +14,7 @@ import { LIFETIME_MS, type Member, REPORT_MS, WHOLE } from "./shares.ts";
 const WITHIN_LIMIT = 1.02;
 /** The demand is rounded up to this many steps for each request per second, so that it is short in the log. */
 const DEMAND_STEPS = 16;
-/** A report may arrive a little early. */
+/** A bucket is idle at the earliest after one report without requests, which may arrive a second early. */
 const MIN_IDLE_MS = REPORT_MS - 1_000;
 /** A blocked bucket stays for longer, because the first request of a new bucket passes. */
 const BLOCKED_IDLE_MS = 600_000;
@@ -27,23 +30,31 @@ export class Bucket implements Member {
   /** Its name on the stream. */
   readonly name: string;
   readonly limit: DividedLimit;
-  readonly earlierRate: number;
+  readonly #outbox: Outbox<Bucket>;
+
+  // Its place in the division of the limit.
+  /** It starts as "new", or as "returned" from a lost stream. `settle` and `leave` move it on. */
   state: Member["state"];
+  /** The requests per second to which a lost stream had limited it. Infinity if it denied none. */
+  readonly rateOnLostStream: number;
+
+  // What Envoy has reported. `record` updates these.
+  reportedMs: number;
   /** Requests per second; undefined until a report covers some time. */
   demand: number | undefined;
-  /** The last share that was sent, in millionths of the limit. */
-  share = 0;
-  /** The largest share that Envoy may still be using. */
-  counted = 0;
-  changedMs: number;
-  /** Whether Envoy is owed an assignment, even if the share stays. */
-  isDue = true;
-  reportedMs: number;
   /** Whether its last report shows that the demand of the key is within the limit. */
   isWithinLimit = false;
-  readonly #outbox: Outbox<Bucket>;
   /** Time of the last report with requests. */
   #usedMs: number;
+
+  // What Envoy has been sent. `assign` updates these.
+  /** The last share that was sent, in millionths of the limit. */
+  share = 0;
+  shareChangedMs: number;
+  /** The largest share that Envoy may still be using. */
+  reservedShare = 0;
+  /** After a report or a change of the limit, Envoy needs an assignment even if the share stays. */
+  needsAssignment = true;
   /** Its largest share since the last report, which bounds the tokens that it can have gained. */
   #peakShare = 0;
 
@@ -53,8 +64,8 @@ export class Bucket implements Member {
     this.#outbox = outbox;
     // If its first report covers some time, Envoy already had the bucket on a stream that was lost.
     this.state = usage.seconds > 0 ? "returned" : "new";
-    this.earlierRate = usage.denied > 0 ? usage.allowed / seconds : Number.POSITIVE_INFINITY;
-    this.changedMs = nowMs;
+    this.rateOnLostStream = usage.denied > 0 ? usage.allowed / seconds : Number.POSITIVE_INFINITY;
+    this.shareChangedMs = nowMs;
     this.reportedMs = nowMs;
     this.#usedMs = nowMs;
   }
@@ -63,20 +74,20 @@ export class Bucket implements Member {
     const requests = usage.allowed + usage.denied;
     if (usage.seconds > 0) {
       this.demand = Math.ceil((DEMAND_STEPS * requests) / seconds) / DEMAND_STEPS;
-      this.isWithinLimit = requests <= WITHIN_LIMIT * this.#sustainable(usage, seconds);
+      this.isWithinLimit = requests <= WITHIN_LIMIT * this.#countSustainable(usage, seconds);
       this.#peakShare = this.share;
     }
 
     if (requests > 0) this.#usedMs = nowMs;
     this.reportedMs = nowMs;
-    this.isDue = true;
+    this.needsAssignment = true;
   }
 
   /**
    * Returns how many of the allowed requests the bucket's rate has paid for. The rest came from saved tokens: a full
    * bucket of 1,000 that refills 10 a second allows 500 requests in 5 seconds, but could keep up only 50.
    */
-  #sustainable({ allowed }: Usage, seconds: number): number {
+  #countSustainable({ allowed }: Usage, seconds: number): number {
     const refilled = (seconds * this.limit.quota.perSecond * this.#peakShare) / WHOLE;
     return Math.min(allowed, refilled);
   }
@@ -92,8 +103,8 @@ export class Bucket implements Member {
     return this.#outbox.mayPush(nowMs);
   }
 
-  markDue(): void {
-    this.isDue = true;
+  requireAssignment(): void {
+    this.needsAssignment = true;
   }
 
   settle(): void {
@@ -107,20 +118,23 @@ export class Bucket implements Member {
 
   /** Envoy has received the last share, and no longer uses a larger one. */
   acknowledge(): void {
-    this.counted = this.share;
+    this.reservedShare = this.share;
   }
 
   assign(share: number, nowMs: number): void {
-    if (share !== this.share) this.changedMs = nowMs;
+    if (share !== this.share) this.shareChangedMs = nowMs;
     this.share = share;
-    this.counted = Math.max(this.counted, share);
+    this.reservedShare = Math.max(this.reservedShare, share);
     this.#peakShare = Math.max(this.#peakShare, share);
 
     // Only a report extends the lifetime, so the share of an Envoy that has vanished ends in time.
     const lifetimeMs = this.reportedMs + LIFETIME_MS - nowMs;
     this.#outbox.add(this, buildAssignment(this.limit.quota, this.share, lifetimeMs));
-    if (!this.isDue) this.#outbox.recordPush(nowMs);
-    this.isDue = false;
+
+    // Assignments that Envoy is not waiting for are called pushes. The outbox limits how often they are sent.
+    const isPush = !this.needsAssignment;
+    if (isPush) this.#outbox.recordPush(nowMs);
+    this.needsAssignment = false;
   }
 
   /** Makes Envoy delete the bucket. Envoy then reports its next request at once. */

@@ -1,6 +1,11 @@
 // Keeps the claims of a node in step with the log that all nodes share. A claim states how much of a limit a node
-// wants. Each round appends the changed claims, reads those of the other nodes, and assigns shares. That may
-// change claims again, so the rounds go on until none has changed.
+// wants. An exchange is a series of rounds. Each round has three steps:
+//
+// 1. Append the changed claims to the log, and read those of the other nodes. Other jobs run while this waits.
+// 2. Grant the claims, and assign shares by the grants.
+// 3. Collect the claims that have changed since, whether by step 2 or by other jobs. If there are none, stop.
+//
+// So `schedule()` has nothing to do during an exchange. After `close()`, the current round ends, and no other begins.
 
 import type { Timer } from "tidegate/internal";
 import type { JobQueue, QuotaJob } from "./job-queue.ts";
@@ -14,6 +19,8 @@ type Claims = Map<string, Claim>;
 interface LogFailure {
   readonly cause: unknown;
 }
+
+type RoundOutcome = "appended" | LogFailure;
 
 interface ClaimExchangeOptions {
   readonly timer: Timer;
@@ -29,9 +36,10 @@ const GATHER_MS = 5;
 
 export class ClaimExchange {
   readonly #options: ClaimExchangeOptions;
-  /** An exchange with the log is scheduled or running in the state "exchanging". */
+  /** It is "exchanging" from `schedule()` until the end of the last round. */
   #state: "idle" | "exchanging" | "closed" = "idle";
-  #failure: LogFailure | undefined;
+  /** The latest failure, until a round succeeds. */
+  #outage: LogFailure | undefined;
 
   constructor(options: ClaimExchangeOptions) {
     this.#options = options;
@@ -39,7 +47,7 @@ export class ClaimExchange {
 
   /** Set while the log is unavailable. */
   get failure(): LogFailure | undefined {
-    return this.#failure;
+    return this.#outage;
   }
 
   get isClosed(): boolean {
@@ -50,7 +58,7 @@ export class ClaimExchange {
   schedule(): void {
     if (this.#state !== "idle") return;
     this.#state = "exchanging";
-    this.#options.timer.after(GATHER_MS, () => this.#exchange());
+    this.#options.timer.after(GATHER_MS, () => this.#runRounds());
   }
 
   close(): void {
@@ -58,36 +66,43 @@ export class ClaimExchange {
   }
 
   /** Exchanges claims with the log until this node has no new ones. Even without any, it reads the log once. */
-  async #exchange(): Promise<void> {
-    let claims = await this.#options.jobs.run(this.#takeClaims());
+  async #runRounds(): Promise<void> {
+    let claims = await this.#options.jobs.run(this.#collectClaims());
     while (this.#state === "exchanging") {
-      let failure: LogFailure | undefined;
+      let outcome: RoundOutcome = "appended";
       try {
-        await this.#options.others.exchange(claims);
+        await this.#options.others.appendAndRead(claims);
       } catch (cause) {
-        failure = { cause };
+        outcome = { cause };
       }
-      claims = await this.#options.jobs.run(this.#finishRound(claims, failure));
+      claims = await this.#options.jobs.run(this.#finishRound(claims, outcome));
       if (claims.size === 0) break;
     }
     if (this.#state === "exchanging") this.#state = "idle";
   }
 
-  /** Assigns shares after an exchange of these claims, and returns the next claims. */
-  *#finishRound(claims: Claims, failure: LogFailure | undefined): QuotaJob<Claims> {
-    if (failure === undefined) {
-      for (const [id, { share }] of claims) this.#options.limits.grant(id, share);
-    } else if (this.#failure === undefined) {
-      // The log has just gone down, and may come back empty.
-      this.#options.limits.forgetPublished();
-    }
-    this.#failure = failure;
+  /** Steps 2 and 3 of a round. Returns the claims for the next one. */
+  *#finishRound(claims: Claims, outcome: RoundOutcome): QuotaJob<Claims> {
+    if (outcome === "appended") this.#grantAll(claims);
+    else this.#recordOutage(outcome);
 
     yield* this.#options.assign();
-    return yield* this.#takeClaims();
+    return yield* this.#collectClaims();
   }
 
-  *#takeClaims(): QuotaJob<Claims> {
-    return yield* this.#options.limits.takeClaims({ isLogDown: this.#failure !== undefined });
+  #grantAll(claims: Claims): void {
+    for (const [id, { share }] of claims) this.#options.limits.grant(id, share);
+    this.#outage = undefined;
+  }
+
+  #recordOutage(failure: LogFailure): void {
+    // The log may come back empty, so all claims must be sent again then.
+    const hasJustBegun = this.#outage === undefined;
+    if (hasJustBegun) this.#options.limits.forgetPublished();
+    this.#outage = failure;
+  }
+
+  *#collectClaims(): QuotaJob<Claims> {
+    return yield* this.#options.limits.updateClaims({ isLogDown: this.#outage !== undefined });
   }
 }

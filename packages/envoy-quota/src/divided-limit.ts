@@ -2,8 +2,10 @@
 // shrink first and grow afterwards: a share grows only into room that other Envoys have acknowledged to be free, and
 // that this node has claimed before any other node. So the shares stay within the limit, except for newcomers.
 //
-// A member is the bucket of one Envoy. Its `share` is the last one sent, and its `counted` share is the largest that
+// A member is the bucket of one Envoy. Its `share` is the last one sent, and its `reservedShare` is the largest that
 // the Envoy may still be using. A claim tells the other nodes, through a shared log, how much this node wants.
+//
+// Each round calls `claim`, then `recordPublished` if the claim is new, `grant` once the log has it, and `assign`.
 
 import type { QuotaJob } from "./job-queue.ts";
 import type { QuotaLimit } from "./quota-limits.ts";
@@ -35,16 +37,20 @@ export class DividedLimit {
     this.quota = findQuota();
   }
 
-  /** Follows a change of the policy. Returns whether assignments or the claim wait to be sent. */
-  refresh(): boolean {
+  get granted(): number {
+    return this.#granted;
+  }
+
+  /** Follows a change of the policy. The limit needs a round if assignments or its claim wait to be sent. */
+  refresh(): { readonly needsRound: boolean } {
     const before = this.quota;
     this.quota = this.#findQuota();
     const isChanged =
       before.capacity !== this.quota.capacity || before.perSecond !== this.quota.perSecond;
     if (isChanged) {
-      for (const member of this.members) member.markDue();
+      for (const member of this.members) member.requireAssignment();
     }
-    return isChanged || this.#hasPostponedChange || this.#published === undefined;
+    return { needsRound: isChanged || this.#hasPostponedChange || this.#published === undefined };
   }
 
   /** Returns this node's claim: its shares, and as much room for their targets as the other nodes leave. */
@@ -52,7 +58,7 @@ export class DividedLimit {
     const local = sumMembers(this.members);
     let wanted = local.share;
     for (const { member, target } of this.#listTargets(local, others)) {
-      wanted += Math.max(0, target - member.counted);
+      wanted += Math.max(0, target - member.reservedShare);
     }
     const available = WHOLE - others.share;
     return { ...local, share: Math.max(local.share, Math.min(wanted, available)) };
@@ -74,11 +80,9 @@ export class DividedLimit {
     this.#published = undefined;
   }
 
-  /** Takes as much of a claimed share as the other nodes have left. Returns whether that has changed. */
-  grant(claimedShare: number, others: Claim): boolean {
-    const before = this.#granted;
+  /** Takes as much of a claimed share as the other nodes have left. */
+  grant(claimedShare: number, others: Claim): void {
     this.#granted = Math.min(claimedShare, WHOLE - others.share);
-    return this.#granted !== before;
   }
 
   /**
@@ -86,34 +90,37 @@ export class DividedLimit {
    * @param unclaimedFraction how much of the room that the others leave may be assigned even without a grant.
    */
   *assign(others: Claim, unclaimedFraction: number, nowMs: number): QuotaJob {
-    const unclaimed = Math.floor(unclaimedFraction * (WHOLE - others.share));
-    const allowance = Math.max(this.#granted, unclaimed);
+    const nodeBudget = Math.max(
+      this.#granted,
+      Math.floor(unclaimedFraction * (WHOLE - others.share)),
+    );
     const local = sumMembers(this.members);
     const { perSecond } = this.quota;
     const round: Round = {
       nowMs,
       perSecond,
-      hasWaitingNewcomer: local.waiting + others.waiting > 0,
+      hasWaitingNewcomer: local.waitingEnvoys + others.waitingEnvoys > 0,
       isOverdrawn: local.share + others.share > WHOLE,
     };
-    let used = local.share;
+    let reservedOnNode = local.share;
     this.#hasPostponedChange = false;
 
     for (const { member, target } of this.#listTargets(local, others)) {
       yield;
-      // A member that has returned from a lost stream does not grow before its next report.
-      const room = member.state === "returned" ? 0 : Math.max(0, allowance - used);
-      const affordable = Math.min(target, member.counted + room);
-      const usedByAll = used + others.share;
-      const share =
-        member.share === 0
-          ? Math.max(affordable, firstShare(member, { target, usedByAll, perSecond }))
-          : this.#changeOrKeep(member, affordable, round);
+      const nextShare = stepTowards(target, member, nodeBudget - reservedOnNode);
+      const isFirstShare = member.share === 0;
+      let share: number;
+      if (isFirstShare) {
+        const reservedOnAllNodes = reservedOnNode + others.share;
+        share = Math.max(nextShare, firstShare(member, { target, reservedOnAllNodes, perSecond }));
+      } else {
+        share = this.#changeOrKeep(member, nextShare, round);
+      }
 
       if (member.state === "new" && isNearTarget(share, target)) member.settle();
-      if (share === member.share && !member.isDue) continue;
+      if (share === member.share && !member.needsAssignment) continue;
 
-      used += Math.max(0, share - member.counted);
+      reservedOnNode += Math.max(0, share - member.reservedShare);
       member.assign(share, nowMs);
     }
   }
@@ -132,12 +139,19 @@ export class DividedLimit {
   }
 }
 
+/** Returns the share closest to the target that a member can have now, if it may grow by `room`. */
+function stepTowards(target: number, member: Member, room: number): number {
+  // A member that has returned from a lost stream does not grow before its next report.
+  const maxGrowth = member.state === "returned" ? 0 : Math.max(0, room);
+  return Math.min(target, member.reservedShare + maxGrowth);
+}
+
 function isEqual(a: Claim, b: Claim): boolean {
   return (
     a.share === b.share &&
     a.envoys === b.envoys &&
-    a.measured === b.measured &&
+    a.measuredEnvoys === b.measuredEnvoys &&
     a.demand === b.demand &&
-    a.waiting === b.waiting
+    a.waitingEnvoys === b.waitingEnvoys
   );
 }

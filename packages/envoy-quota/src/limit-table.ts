@@ -16,9 +16,9 @@ export class LimitTable {
   readonly #now: () => number;
   readonly #byId = new Map<string, DividedLimit>();
   /** The limits whose claims may have to change. */
-  readonly #toClaim = new Set<DividedLimit>();
-  /** The ids of the limits whose assignments may have to change. Some of them may have been deleted. */
-  readonly #toAssign = new Set<string>();
+  readonly #limitsToClaim = new Set<DividedLimit>();
+  /** The ids of the limits whose assignments may have to change. A limit may be deleted or replaced meanwhile. */
+  readonly #idsToAssign = new Set<string>();
 
   constructor(others: OtherNodes, now: () => number) {
     this.#others = others;
@@ -29,8 +29,9 @@ export class LimitTable {
     return this.#byId.values();
   }
 
-  getOrCreate({ id, limit: findQuota }: QuotaKey): DividedLimit {
-    const limit = this.#byId.get(id) ?? new DividedLimit(id, findQuota);
+  getOrCreate(key: QuotaKey): DividedLimit {
+    const { id } = key;
+    const limit = this.#byId.get(id) ?? new DividedLimit(id, key.limit);
     this.#byId.set(id, limit);
     return limit;
   }
@@ -39,21 +40,22 @@ export class LimitTable {
   markChanged(id: string): boolean {
     const limit = this.#byId.get(id);
     if (limit === undefined) return false;
-    this.#toClaim.add(limit);
-    this.#toAssign.add(id);
+    this.#limitsToClaim.add(limit);
+    this.#idsToAssign.add(id);
     return true;
   }
 
   /**
-   * Returns the claims that have changed, by id, and deletes the limits without members. While the log is down,
-   * it returns no claims, so that all grants stay.
+   * Computes the pending claims. Returns those that must be appended to the log, by id. A claim that the log already
+   * has is granted at once. While the log is down, nothing is claimed, so that all grants stay. A limit without members
+   * is deleted.
    */
-  *takeClaims({ isLogDown }: { isLogDown: boolean }): QuotaJob<Map<string, Claim>> {
+  *updateClaims({ isLogDown }: { isLogDown: boolean }): QuotaJob<Map<string, Claim>> {
     const claims = new Map<string, Claim>();
-    for (const limit of this.#toClaim) {
+    for (const limit of this.#limitsToClaim) {
       if (claims.size === MAX_CLAIMS) break;
       yield;
-      this.#toClaim.delete(limit);
+      this.#limitsToClaim.delete(limit);
       // Its last claim, of nothing, is still sent, so that the other nodes get the room.
       if (limit.members.size === 0) this.#byId.delete(limit.id);
       if (isLogDown) continue;
@@ -74,8 +76,9 @@ export class LimitTable {
     const limit = this.#byId.get(id);
     if (limit === undefined) return;
 
-    const isChanged = limit.grant(claimedShare, this.#others.claimOn(id));
-    if (isChanged) this.#toAssign.add(id);
+    const grantedBefore = limit.granted;
+    limit.grant(claimedShare, this.#others.claimOn(id));
+    if (limit.granted !== grantedBefore) this.#idsToAssign.add(id);
   }
 
   /** Makes all limits send their next claim, even if it is the same as the last. */
@@ -83,16 +86,19 @@ export class LimitTable {
     for (const limit of this.#byId.values()) limit.forgetPublished();
   }
 
-  /** @param unclaimedFraction how much of the room that the others leave may be assigned even without a grant. */
+  /**
+   * Assigns the shares of the changed limits, and marks them for a new claim.
+   * @param unclaimedFraction how much of the room that the others leave may be assigned even without a grant.
+   */
   *assign(unclaimedFraction: number): QuotaJob {
-    for (const id of this.#toAssign) {
+    for (const id of this.#idsToAssign) {
       const limit = this.#byId.get(id);
       if (limit === undefined) continue;
 
       yield* limit.assign(this.#others.claimOn(id), unclaimedFraction, this.#now());
-      this.#toClaim.add(limit);
+      this.#limitsToClaim.add(limit);
       yield;
     }
-    this.#toAssign.clear();
+    this.#idsToAssign.clear();
   }
 }

@@ -1,5 +1,8 @@
 // Sends this node's claims to the log that all nodes share, and keeps a copy of the claims of the others. A claim
 // states how much of a limit a node wants. The copy outlasts a log that loses its data.
+//
+// Claims age by the uptime of the log, a clock that stops during an outage. The other nodes go on renewing the shares
+// of their Envoys then, but cannot say so. By the real clock, their claims would expire while they are still in use.
 
 import { type ClaimLog, type ClaimPage, PAGE_ENTRIES } from "./claim-log.ts";
 import type { JobQueue, QuotaJob } from "./job-queue.ts";
@@ -11,15 +14,18 @@ export const SILENT_MS = 1_000;
 /** A longer gap between two reads of the log counts as only this long, so that an outage makes no node silent. */
 const MAX_READ_GAP_MS = SILENT_MS / 2;
 
+/** With this in place of a message, the log is only read. */
+const APPEND_NOTHING = "";
+
 /** An entry of the log, as JSON. It has arrays, to be short. */
 type ClaimMessage = [node: string, sequence: number, rows: ClaimRow[]];
 type ClaimRow = [
   id: string,
   share: number,
   envoys: number,
-  measured: number,
+  measuredEnvoys: number,
   demand: number,
-  waiting: number,
+  waitingEnvoys: number,
 ];
 
 interface OtherNodesOptions {
@@ -32,13 +38,12 @@ interface OtherNodesOptions {
   readonly changed: (id: string) => void;
 }
 
-/** Its times are those of `#logMs`. */
 interface OtherNode {
   /** The number and the time of its last message. */
   readonly sequence: number;
-  readonly seenMs: number;
+  readonly seenAtUptimeMs: number;
   /** By the id of the limit. */
-  readonly claims: Map<string, Claim & { readonly atMs: number }>;
+  readonly claims: Map<string, Claim & { readonly atUptimeMs: number }>;
 }
 
 export class OtherNodes {
@@ -46,11 +51,10 @@ export class OtherNodes {
   readonly #nodes = new Map<string, OtherNode>();
   /** The number of this node's last message. */
   #sequence = 0;
-  /** How far the log has been read, and when. */
+  /** How far the log has been read, and when by the real clock. */
   #position = 0;
-  #readAtMs = 0;
-  /** A clock that stops while the log is unavailable: the other nodes then renew shares without a message. */
-  #logMs = 0;
+  #lastReadMs = 0;
+  #uptimeMs = 0;
 
   constructor(options: OtherNodesOptions) {
     this.#options = options;
@@ -66,20 +70,20 @@ export class OtherNodes {
     const sum = emptyClaim();
     for (const node of this.#nodes.values()) {
       const claim = node.claims.get(id);
-      if (claim === undefined || this.#logMs - claim.atMs > COUNTED_MS) continue;
+      if (claim === undefined || this.#uptimeMs - claim.atUptimeMs > COUNTED_MS) continue;
 
       sum.share += claim.share;
       if (this.#isSilent(node)) continue;
       sum.envoys += claim.envoys;
-      sum.measured += claim.measured;
+      sum.measuredEnvoys += claim.measuredEnvoys;
       sum.demand += claim.demand;
-      sum.waiting += claim.waiting;
+      sum.waitingEnvoys += claim.waitingEnvoys;
     }
     return sum;
   }
 
   /** Appends this node's claims, and reads all earlier ones. */
-  async exchange(claims: ReadonlyMap<string, Claim>): Promise<void> {
+  async appendAndRead(claims: ReadonlyMap<string, Claim>): Promise<void> {
     const { name, log, jobs } = this.#options;
     this.#sequence += 1;
     const message: ClaimMessage = [name, this.#sequence, Array.from(claims, toRow)];
@@ -90,17 +94,16 @@ export class OtherNodes {
       this.#advanceClock();
       await jobs.run(this.#readPage(page));
       if (page.length < PAGE_ENTRIES) return;
-      // The further pages are only read.
-      toAppend = "";
+      toAppend = APPEND_NOTHING;
     }
   }
 
   *deleteExpired(): QuotaJob {
-    const oldestMs = this.#logMs - COUNTED_MS;
-    for (const [name, { seenMs, claims }] of this.#nodes) {
-      if (seenMs < oldestMs) this.#nodes.delete(name);
-      for (const [id, { atMs }] of claims) {
-        if (atMs >= oldestMs) continue;
+    const oldestUptimeMs = this.#uptimeMs - COUNTED_MS;
+    for (const [name, { seenAtUptimeMs, claims }] of this.#nodes) {
+      if (seenAtUptimeMs < oldestUptimeMs) this.#nodes.delete(name);
+      for (const [id, { atUptimeMs }] of claims) {
+        if (atUptimeMs >= oldestUptimeMs) continue;
         claims.delete(id);
         this.#options.changed(id);
       }
@@ -110,37 +113,40 @@ export class OtherNodes {
 
   #advanceClock(): void {
     const { now } = this.#options;
-    this.#logMs += Math.min(MAX_READ_GAP_MS, now() - this.#readAtMs);
-    this.#readAtMs = now();
+    this.#uptimeMs += Math.min(MAX_READ_GAP_MS, now() - this.#lastReadMs);
+    this.#lastReadMs = now();
   }
 
   *#readPage(page: ClaimPage): QuotaJob {
     for (const [position, ageMs, entry] of page) {
       this.#position = position;
-      this.#store(JSON.parse(entry), this.#logMs - ageMs);
+      this.#store(JSON.parse(entry), this.#uptimeMs - ageMs);
       yield;
     }
   }
 
-  #isSilent({ seenMs }: OtherNode): boolean {
-    return this.#logMs - seenMs >= SILENT_MS;
+  #isSilent({ seenAtUptimeMs }: OtherNode): boolean {
+    return this.#uptimeMs - seenAtUptimeMs >= SILENT_MS;
   }
 
-  #store([name, sequence, rows]: ClaimMessage, atMs: number): void {
+  #store([name, sequence, rows]: ClaimMessage, atUptimeMs: number): void {
     if (name === this.#options.name) return;
     const known = this.#nodes.get(name);
     // A message that timed out may reach the log after a newer one.
     if (sequence <= (known?.sequence ?? 0)) return;
 
     const claims: OtherNode["claims"] = known?.claims ?? new Map();
-    this.#nodes.set(name, { sequence, seenMs: atMs, claims });
-    for (const [id, share, envoys, measured, demand, waiting] of rows) {
-      claims.set(id, { share, envoys, measured, demand, waiting, atMs });
+    this.#nodes.set(name, { sequence, seenAtUptimeMs: atUptimeMs, claims });
+    for (const [id, share, envoys, measuredEnvoys, demand, waitingEnvoys] of rows) {
+      claims.set(id, { share, envoys, measuredEnvoys, demand, waitingEnvoys, atUptimeMs });
       this.#options.changed(id);
     }
   }
 }
 
-function toRow([id, { share, envoys, measured, demand, waiting }]: [string, Claim]): ClaimRow {
-  return [id, share, envoys, measured, demand, waiting];
+function toRow([id, { share, envoys, measuredEnvoys, demand, waitingEnvoys }]: [
+  string,
+  Claim,
+]): ClaimRow {
+  return [id, share, envoys, measuredEnvoys, demand, waitingEnvoys];
 }

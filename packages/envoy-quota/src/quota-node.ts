@@ -61,7 +61,7 @@ export class QuotaNode {
       log: options.log,
       jobs: this.#jobs,
       now,
-      changed: (id) => this.#changed(id),
+      changed: (id) => this.#scheduleRoundFor(id),
     });
     this.#limits = new LimitTable(this.#others, now);
     this.#exchange = new ClaimExchange({
@@ -71,16 +71,7 @@ export class QuotaNode {
       limits: this.#limits,
       assign: () => this.#assign(),
     });
-    this.#streamOwner = {
-      now,
-      join: (key, bytes) => this.#join(key, bytes),
-      free: (bytes) => {
-        this.#usedBytes -= bytes;
-      },
-      equalShare: () => WHOLE / this.#countNodes() / this.#openStreams,
-      changed: (id) => this.#changed(id),
-      run: (job) => this.#jobs.run(job),
-    };
+    this.#streamOwner = this.#createStreamOwner();
     this.#jobs.run(this.#tick(0));
   }
 
@@ -114,12 +105,32 @@ export class QuotaNode {
     this.#cancelTick?.();
   }
 
+  /** Returns the services of the node that its streams use. */
+  #createStreamOwner(): StreamOwner {
+    return {
+      now: () => this.#options.timer.now(),
+      admitBucket: (key, bytes) => this.#admitBucket(key, bytes),
+      free: (bytes) => {
+        this.#usedBytes -= bytes;
+      },
+      equalShare: () => this.#findEqualShare(),
+      markChanged: (id) => this.#scheduleRoundFor(id),
+      run: (job) => this.#jobs.run(job),
+    };
+  }
+
+  /** Returns the share of one Envoy if all had the same, and each node had as many Envoys as this one. */
+  #findEqualShare(): number {
+    return WHOLE / this.#countNodes() / this.#openStreams;
+  }
+
   *#report(stream: EnvoyStream, usages: Iterable<Usage | undefined>): QuotaJob {
     yield* stream.report(usages);
     this.#exchange.schedule();
   }
 
-  #join(key: QuotaKey, bytes: number): DividedLimit | undefined {
+  /** Reserves memory for a bucket, and returns the limit of its key; undefined if memory is full. */
+  #admitBucket(key: QuotaKey, bytes: number): DividedLimit | undefined {
     if (this.#usedBytes + bytes > (this.#options.maxBytes ?? MAX_BYTES)) {
       this.overflows += 1;
       return undefined;
@@ -128,7 +139,7 @@ export class QuotaNode {
     return this.#limits.getOrCreate(key);
   }
 
-  #changed(id: string): void {
+  #scheduleRoundFor(id: string): void {
     const isInUse = this.#limits.markChanged(id);
     if (isInUse) this.#exchange.schedule();
   }
@@ -155,15 +166,17 @@ export class QuotaNode {
       if (stream.isClosed && stream.size === 0) this.#streams.delete(stream);
     }
     for (const limit of this.#limits.values()) {
-      const needsWork = limit.refresh();
-      if (needsWork) this.#changed(limit.id);
+      const { needsRound } = limit.refresh();
+      if (needsRound) this.#scheduleRoundFor(limit.id);
       yield;
     }
   }
 
   *#assign(): QuotaJob {
     // Without the log, each node may use an equal fraction of the room that the others had left.
-    yield* this.#limits.assign(this.failure === undefined ? 0 : 1 / this.#countNodes());
+    const isLogDown = this.failure !== undefined;
+    const unclaimedFraction = isLogDown ? 1 / this.#countNodes() : 0;
+    yield* this.#limits.assign(unclaimedFraction);
     for (const stream of this.#streams) yield* stream.flush();
   }
 

@@ -1,8 +1,12 @@
-// The stream of one Envoy, and the life of its buckets:
-// 1. A bucket joins the limit of its key with its first report.
-// 2. It leaves if it is idle, gets another key, or the stream ends. It then asks for nothing, but its share still
-//    counts, because Envoy may still use it. Envoy is told to abandon an idle bucket.
-// 3. It is deleted, which frees its share, once Envoy has acknowledged that, or the assignment has expired.
+// The stream of one Envoy. It passes Envoy's reports to its buckets, and leads each bucket through three stages:
+//
+//   stage     begins when                                                       its share    it is in
+//   active    its first report arrives                                          is renewed   #buckets and #active
+//   left      it is idle, its key changes, or the stream closes                 is reserved  #buckets
+//   deleted   Envoy confirms that it has dropped it, or its assignment expires  is free      neither
+//
+// A bucket that has left asks for nothing, but Envoy may still use its share. Envoy drops a bucket when it is told to
+// "abandon" it, which the node does only for idle ones.
 
 import { Bucket, buildAssignment, type Report } from "./bucket.ts";
 import type { DividedLimit } from "./divided-limit.ts";
@@ -16,13 +20,13 @@ import { COUNTED_MS, LIFETIME_MS, REPORT_MS } from "./shares.ts";
 /** The node of a stream. */
 export interface StreamOwner {
   now(): number;
-  /** Returns the limit for a new bucket that needs `bytes` of memory; undefined if memory is full. */
-  join(key: QuotaKey, bytes: number): DividedLimit | undefined;
+  /** Reserves memory for a new bucket, and returns the limit of its key; undefined if memory is full. */
+  admitBucket(key: QuotaKey, bytes: number): DividedLimit | undefined;
   free(bytes: number): void;
   /** Returns the share for a bucket that could not join. */
   equalShare(): number;
   /** The shares of the limit with this id may have to change. */
-  changed(id: string): void;
+  markChanged(id: string): void;
   run(job: QuotaJob): void;
 }
 
@@ -39,6 +43,7 @@ export class EnvoyStream {
   readonly #active = new Map<string, Bucket>();
   /** It is "new" until the first report. */
   #state: "new" | "open" | "closed" = "new";
+  /** The first report after a reconnect, while it waits to be recorded. */
   #postponed: { readonly usages: readonly Usage[]; readonly untilMs: number } | undefined;
 
   constructor(owner: StreamOwner, link: EnvoyLink) {
@@ -54,13 +59,13 @@ export class EnvoyStream {
     return this.#state === "closed";
   }
 
-  /** See QuotaStream.close(). Reports and messages stop at once; the buckets leave in a job. */
+  /** Reports and messages stop at once; the buckets leave in a job. */
   close(): void {
     this.#state = "closed";
     this.#owner.run(this.#leaveAll());
   }
 
-  /** See QuotaStream.report(). */
+  /** Records a report of Envoy. The message is decoded step by step, and a step without a usage is undefined. */
   *report(message: Iterable<Usage | undefined>): QuotaJob {
     const isFirst = this.#state === "new";
     const usages: Usage[] = [];
@@ -71,7 +76,8 @@ export class EnvoyStream {
     }
     if (!this.isClosed) this.#state = "open";
 
-    // If Envoy has lost a stream because its node has died, its demand would count twice until that node is silent.
+    // If a first report covers some time, Envoy has come from another node, which may have died. That node's last claim
+    // still includes this Envoy's demand. So that it does not count twice, wait until the claim is ignored.
     const isReconnect = isFirst && usages.some(({ seconds }) => seconds > 0);
     if (isReconnect) this.#postponed = { usages, untilMs: this.#owner.now() + SILENT_MS };
     else yield* this.#recordAll(usages);
@@ -99,10 +105,11 @@ export class EnvoyStream {
 
   /** Envoy has received the smaller shares of these buckets, so the difference is free. */
   *#releaseShares(shrunk: readonly Bucket[]): QuotaJob {
-    for (const bucket of this.#outbox.endConfirmation(shrunk)) {
+    for (const bucket of this.#outbox.endAcknowledgement(shrunk)) {
       bucket.acknowledge();
-      if (bucket.share === 0) this.#delete(bucket);
-      else this.#owner.changed(bucket.limit.id);
+      const isAbandoned = bucket.share === 0;
+      if (isAbandoned) this.#delete(bucket);
+      else this.#owner.markChanged(bucket.limit.id);
       yield;
     }
     yield* this.flush();
@@ -116,26 +123,41 @@ export class EnvoyStream {
   }
 
   #record(usage: Usage, nowMs: number): void {
-    let known = this.#active.get(usage.bucket);
-    if (known !== undefined && known.limit.id !== usage.key?.id) {
-      // A new configuration has given the bucket another key.
-      this.#leave(known);
-      known = undefined;
-    }
+    this.#leaveIfKeyChanged(usage);
 
-    const elapsedMs = known === undefined ? REPORT_MS : nowMs - known.reportedMs;
-    const report = { usage, seconds: estimateSeconds(usage, elapsedMs), nowMs };
-    const bucket = known ?? this.#join(report);
+    const bucket = this.#active.get(usage.bucket);
+    if (bucket === undefined) this.#recordFirstReport(usage, nowMs);
+    else this.#recordLaterReport(bucket, usage, nowMs);
+  }
+
+  /** A new configuration can give a bucket another key. It then starts again as a new bucket. */
+  #leaveIfKeyChanged(usage: Usage): void {
+    const bucket = this.#active.get(usage.bucket);
+    if (bucket !== undefined && bucket.limit.id !== usage.key?.id) this.#leave(bucket);
+  }
+
+  #recordFirstReport(usage: Usage, nowMs: number): void {
+    const report = { usage, seconds: estimateSeconds(usage, REPORT_MS), nowMs };
+    const bucket = this.#join(report);
     if (bucket === undefined) {
       this.#assignUntracked(usage);
       return;
     }
-
     bucket.record(report);
-    if (known !== undefined && usage.seconds > 0) bucket.settle();
+    this.#renewOrAbandon(bucket, nowMs);
+  }
+
+  #recordLaterReport(bucket: Bucket, usage: Usage, nowMs: number): void {
+    bucket.record({ usage, seconds: estimateSeconds(usage, nowMs - bucket.reportedMs), nowMs });
+    // Once its demand has been measured on this stream, it is no longer a newcomer.
+    if (usage.seconds > 0) bucket.settle();
+    this.#renewOrAbandon(bucket, nowMs);
+  }
+
+  #renewOrAbandon(bucket: Bucket, nowMs: number): void {
     // Each report renews the assignment, so the claim must be renewed too, even if it stays the same.
     bucket.limit.forgetPublished();
-    this.#owner.changed(bucket.limit.id);
+    this.#owner.markChanged(bucket.limit.id);
 
     if (bucket.isIdle(nowMs)) {
       this.#leave(bucket);
@@ -147,7 +169,7 @@ export class EnvoyStream {
   #join(report: Report): Bucket | undefined {
     const { bucket: name, key } = report.usage;
     if (key === undefined) return undefined;
-    const limit = this.#owner.join(key, bytesOf(name));
+    const limit = this.#owner.admitBucket(key, bytesOf(name));
     if (limit === undefined) return undefined;
 
     const bucket = new Bucket(limit, this.#outbox, report);
@@ -181,7 +203,7 @@ export class EnvoyStream {
     // If it has left before, another bucket may have its name by now.
     if (bucket.state !== "left") this.#active.delete(bucket.name);
     bucket.leave();
-    this.#owner.changed(bucket.limit.id);
+    this.#owner.markChanged(bucket.limit.id);
   }
 
   #delete(bucket: Bucket): void {

@@ -1,5 +1,6 @@
 // The terms in which a limit is divided. A member is one token bucket of one Envoy, and its share is its part of the
-// limit. A claim tells the other nodes how much the members of one node have or want.
+// limit. A claim tells the other nodes how much of the limit one node reserves for its members, and what
+// their demand is.
 
 /** Shares are whole millionths of a limit, so that their sums are exact. */
 export const WHOLE = 1_000_000;
@@ -7,27 +8,29 @@ export const WHOLE = 1_000_000;
 export const REPORT_MS = 5_000;
 /** An assignment lasts for two reports and a reserve, from the last report. */
 export const LIFETIME_MS = 12_000;
-/** A share counts for this long after the last report. */
+/** A share stays reserved for this long after the last report: one more second covers rounding and transit. */
 export const COUNTED_MS = LIFETIME_MS + 1_000;
 
 /** A node's statement to the others about one limit, or the sum of several such statements. */
 export interface Claim {
-  /** The most that the node may have assigned. */
+  /** The shares of its members, plus the room into which it wants to let them grow. */
   share: number;
+  /** Number of members that have not left. */
   envoys: number;
-  /** Number of Envoys with a known demand, and its sum in requests per second. */
-  measured: number;
+  /** Number of those whose demand is known. */
+  measuredEnvoys: number;
+  /** The sum of their demands, in requests per second. */
   demand: number;
   /** Number of newcomers that wait for room. */
-  waiting: number;
+  waitingEnvoys: number;
 }
 
 export const emptyClaim = (): Claim => ({
   share: 0,
   envoys: 0,
-  measured: 0,
+  measuredEnvoys: 0,
   demand: 0,
-  waiting: 0,
+  waitingEnvoys: 0,
 });
 
 /** One bucket of one Envoy. Only its own methods change it. */
@@ -40,33 +43,33 @@ export interface Member {
   /** Requests per second; undefined until a report covers some time. */
   readonly demand: number | undefined;
   /** For "returned": the rate that it was limited to, per second. Infinity if it denied nothing. */
-  readonly earlierRate: number;
+  readonly rateOnLostStream: number;
   /** The last share that was sent; 0 before the first. */
   readonly share: number;
   /** The largest share that may be in force: a smaller one counts only after its acknowledgement. */
-  readonly counted: number;
+  readonly reservedShare: number;
   /** When its share last changed. */
-  readonly changedMs: number;
+  readonly shareChangedMs: number;
   /** Whether it gets a message even if its share stays: after a report, or a change of the limit. */
-  readonly isDue: boolean;
+  readonly needsAssignment: boolean;
   /** Returns whether its Envoy may get a message that it has not asked for. */
   mayPush(nowMs: number): boolean;
   /** Sends a share to its Envoy. */
   assign(share: number, nowMs: number): void;
   /** Ends the state "new" or "returned". */
   settle(): void;
-  markDue(): void;
+  requireAssignment(): void;
 }
 
 export function sumMembers(members: Iterable<Member>): Claim {
   const sum = emptyClaim();
-  for (const { state, counted, demand } of members) {
-    sum.share += counted;
+  for (const { state, reservedShare, demand } of members) {
+    sum.share += reservedShare;
     if (state === "left") continue;
     sum.envoys += 1;
-    if (state === "new") sum.waiting += 1;
+    if (state === "new") sum.waitingEnvoys += 1;
     if (demand !== undefined) {
-      sum.measured += 1;
+      sum.measuredEnvoys += 1;
       sum.demand += demand;
     }
   }
