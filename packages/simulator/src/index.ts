@@ -1,6 +1,6 @@
 // The entry point "tidegate-simulator".
 
-export { type ReadScenario, readScenario } from "./files/read-scenario.ts";
+export { type LoadedScenario, readScenario } from "./files/read-scenario.ts";
 export { type LoadLog, loadLog } from "./files/replayed-logs.ts";
 export { listScenarios, loadShippedScenario } from "./files/shipped-scenarios.ts";
 export type { LogFields } from "./logs/choose-fields.ts";

@@ -15,6 +15,11 @@ import { VirtualTime } from "./world/virtual-time.ts";
 /** Time after the end of the traffic for requests in flight. */
 const DRAIN_US = 5_000_000;
 
+/** The time for news to spread by gossip. */
+const MIN_SPREAD_MS = 2_000;
+const ROUNDS_IN_REGION = 5;
+const ROUNDS_BETWEEN_REGIONS = 3;
+
 export class NodeRun {
   readonly #setup: RunSetup;
   readonly #time: VirtualTime;
@@ -26,7 +31,8 @@ export class NodeRun {
   /** Events of the same time run in the order of their planning, so reordering these steps changes the reports. */
   constructor(setup: RunSetup, { hasChecks }: { readonly hasChecks: boolean }) {
     const { scenario, configuration, startUs } = setup;
-    const time = new VirtualTime(startUs - discoveryUs(configuration));
+    // The nodes start early, so that they know each other when the traffic begins.
+    const time = new VirtualTime(startUs - findSpreadTimeUs(configuration));
     const meter = new Meter(setup, time);
     const checkers = hasChecks ? new Checkers(setup, time, meter) : undefined;
     const cluster = new SimulatedCluster(setup, time, {
@@ -42,7 +48,7 @@ export class NodeRun {
 
     const { network, stores, nodes } = cluster;
     planFaults(scenario.faults, { time, network, stores, nodes }, startUs);
-    checkers?.watch(nodes);
+    checkers?.planChurnChecks(nodes);
     const readActivity = () => ({ ...network.messages, storeCalls: cluster.storeCalls });
 
     this.#setup = setup;
@@ -54,7 +60,9 @@ export class NodeRun {
   }
 
   async run(): Promise<ConfigurationReport> {
-    const messages = await this.#runTraffic();
+    await this.#letNodesDiscover();
+    await this.#sendTraffic();
+    const messages = this.#countMessages();
     const afterDrain = await this.#drain();
     await this.#waitForChecks();
 
@@ -64,12 +72,10 @@ export class NodeRun {
     return { ...measured, ...afterDrain, messages, verdicts };
   }
 
-  /** Returns the messages during the traffic, without those of the discovery before it. */
-  async #runTraffic(): Promise<MessageReport> {
+  /** The messages before the traffic are not reported. */
+  async #letNodesDiscover(): Promise<void> {
     await this.#time.runUntil(this.#setup.startUs);
     this.#cluster.network.resetMessageCounts();
-    await this.#sendTraffic();
-    return this.#countMessages();
   }
 
   /** Lets the requests in flight end, and returns the totals at that time. */
@@ -85,7 +91,7 @@ export class NodeRun {
   /** After churn, the last counts must reach all nodes. The checks may need more time still. */
   async #waitForChecks(): Promise<void> {
     const { scenario, configuration } = this.#setup;
-    const spreadUs = scenario.churnUs > 0 ? discoveryUs(configuration) : 0;
+    const spreadUs = scenario.churnUs > 0 ? findSpreadTimeUs(configuration) : 0;
     const waitUs = Math.max(this.#checkers?.idleUs ?? 0, DRAIN_US + spreadUs);
     await this.#time.runUntil(this.#trafficEndUs + waitUs);
   }
@@ -101,10 +107,12 @@ export class NodeRun {
 
     for (const request of createRequests(configuration.traffic, scenario.nodes, scenario.seed)) {
       const arrivalUs = startUs + request.atUs;
-      const isQuiet = !hasOpenPromises && this.#time.nextUs > arrivalUs;
-      if (this.#idle.isLong(arrivalUs)) {
-        await this.#idle.pass(arrivalUs);
-      } else if (isQuiet) {
+      const isNothingPending = !hasOpenPromises && this.#time.nextUs > arrivalUs;
+
+      // All three branches move the clock to the arrival. The first two are shortcuts.
+      if (this.#idle.isWorthSkipping(arrivalUs)) {
+        await this.#idle.advanceTo(arrivalUs);
+      } else if (isNothingPending) {
         // Nothing can happen before the request, and runUntil() would cost a tick of the real event loop.
         this.#time.nowUs = arrivalUs;
       } else {
@@ -117,7 +125,7 @@ export class NodeRun {
       else node.receive(request);
       hasOpenPromises = scenario.backend !== undefined || (node?.isDeciding(request) ?? false);
     }
-    await this.#idle.pass(this.#trafficEndUs);
+    await this.#idle.advanceTo(this.#trafficEndUs);
   }
 
   /** Includes the estimate for the skipped idle time. */
@@ -133,8 +141,10 @@ export class NodeRun {
   }
 }
 
-/** Returns the time that nodes with gossip need to discover each other. They start that long before the traffic. */
-function discoveryUs({ gossip }: CheckedConfiguration): number {
+/** Returns the time in which news reaches all nodes with gossip, be it of a new node or of a count. */
+function findSpreadTimeUs({ gossip }: CheckedConfiguration): number {
   if (gossip === undefined) return 0;
-  return 1_000 * Math.max(2_000, 5 * gossip.intervalMs, 3 * gossip.regionIntervalMs);
+  const inRegionMs = ROUNDS_IN_REGION * gossip.intervalMs;
+  const betweenRegionsMs = ROUNDS_BETWEEN_REGIONS * gossip.regionIntervalMs;
+  return 1_000 * Math.max(MIN_SPREAD_MS, inRegionMs, betweenRegionsMs);
 }

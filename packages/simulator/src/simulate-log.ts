@@ -2,13 +2,14 @@
 
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import { invalid } from "tidegate/internal/options";
-import { type FittedPolicy, fitPolicy, listCoordinations, optionsFor } from "./logs/fit-policy.ts";
+import { listCoordinations, optionsFor } from "./logs/coordination-policies.ts";
+import { type FittedPolicy, fitPolicy } from "./logs/fit-policy.ts";
 import type { Log } from "./logs/log-reader.ts";
-import { describeLog } from "./logs/log-warnings.ts";
 import { countDenials, replayExactly } from "./measure/replay-exactly.ts";
 import type { RunSetup } from "./measure/run-setup.ts";
+import { describeLog } from "./reports/describe-log.ts";
 import { formatCount } from "./reports/format-counts.ts";
-import type { Report } from "./reports/report.ts";
+import type { ConfigurationReport, Report } from "./reports/report.ts";
 import type { ConfigurationOptions } from "./scenario/configurations.ts";
 import { MAX_KEYS, MAX_REQUESTS, type ReplayedRequest } from "./scenario/replay.ts";
 import type { CheckedScenario } from "./scenario/scenario.ts";
@@ -82,23 +83,34 @@ async function replayOnExactLimiter(replay: LogReplay): Promise<Report & ReplayR
   const notes: string[] = [];
   const exact = await runScenario(scenario, options, async (setup) => {
     const { report, deniedKeys } = await replayExactly(setup, log.requests);
-    if (!log.hasWholeSeconds || report.denied.requests === 0) return report;
-
-    // The true times within each second are unknown. Replay the other extreme too, to see whether they matter.
-    const evenSetup: RunSetup = {
-      ...setup,
-      progress: (share) => options.onProgress?.("spread evenly", share),
-    };
-    const evenDenials = await countDenials(evenSetup, log.requestsOf(deniedKeys, "evenly"));
-    if (Math.abs(evenDenials / report.denied.requests - 1) > NOTABLE_SHARE) {
-      notes.push(
-        "The log has whole seconds, so a caller's requests in one second count as a burst. Spread evenly, " +
-          `${formatCount(evenDenials, "request")} of these callers would be denied.`,
-      );
-    }
+    const denials = { requests: report.denied.requests, keys: deniedKeys };
+    notes.push(...(await checkWholeSeconds(replay, setup, denials)));
     return report;
   });
   return { ...exact, notes };
+}
+
+/**
+ * If a log has whole seconds, the exact replay takes a caller's requests in one second for a burst. This replays the
+ * other extreme, an even spread, and returns a note if that changes the denials.
+ */
+async function checkWholeSeconds(
+  { log, options }: LogReplay,
+  setup: RunSetup,
+  denials: { readonly requests: number; readonly keys: ReadonlySet<string> },
+): Promise<string[]> {
+  if (!log.hasWholeSeconds || denials.requests === 0) return [];
+
+  const evenSetup: RunSetup = {
+    ...setup,
+    progress: (share) => options.onProgress?.("spread evenly", share),
+  };
+  const evenDenials = await countDenials(evenSetup, log.requestsOf(denials.keys, "evenly"));
+  if (Math.abs(evenDenials / denials.requests - 1) <= NOTABLE_SHARE) return [];
+  return [
+    "The log has whole seconds, so a caller's requests in one second count as a burst. Spread evenly, " +
+      `${formatCount(evenDenials, "request")} of these callers would be denied.`,
+  ];
 }
 
 async function replayOnNodes(replay: LogReplay, nodes: number): Promise<ReplayResult> {
@@ -113,12 +125,18 @@ async function replayOnNodes(replay: LogReplay, nodes: number): Promise<ReplayRe
 
   const routing = options.sticky ? "caller stays on one" : "request goes to a random one";
   notes.push(`On ${formatCount(nodes, "node")}, each ${routing}.`);
-  if (configurations.some(({ storeCalls, keyUpdates }) => storeCalls > 2 * keyUpdates)) {
+  if (configurations.some(hasMostlyHeartbeats)) {
     notes.push(
       "To be counted for an overshoot or a share, each node calls Redis once a second, also while it is idle.",
     );
   }
   return { configurations, notes };
+}
+
+/** Whether most calls to the store update no key. With those, nodes announce themselves to be counted. */
+function hasMostlyHeartbeats({ storeCalls, keyUpdates }: ConfigurationReport): boolean {
+  const heartbeats = storeCalls - keyUpdates;
+  return heartbeats > keyUpdates;
 }
 
 interface ScenarioContent {

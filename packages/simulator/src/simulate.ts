@@ -94,8 +94,8 @@ export function runNodes(
 function noteDroppedRequests({ name, replay }: CheckedTraffic): string[] {
   if (!replay?.dropped) return [];
 
-  const replayed = formatNumber(replay.keys.length);
-  const total = formatNumber(replay.keys.length + replay.dropped);
+  const replayed = formatNumber(replay.timesUs.length);
+  const total = formatNumber(replay.timesUs.length + replay.dropped);
   return [
     `Only ${replayed} of ${total} requests of "${name}" were replayed. To replay all, leave out duration and until.`,
   ];

@@ -138,7 +138,7 @@ class KeyBounds {
   /** @throws AssertionError if the key has got more than its bound. */
   addAllowed(request: AllowedRequest): void {
     this.#allowed.push(request);
-    const allowance = { maxOvershoot: this.#maxOvershoot, beyond: this.#maxDebt };
+    const allowance = { maxOvershoot: this.#maxOvershoot, oneTimeUnits: this.#maxDebt };
     for (const limit of this.#limits) {
       const { units } = findCreditExcess(limit, this.#allowed, allowance);
       assert.ok(units === 0, `${units} units beyond the bound of a ${limit.algorithm}`);

@@ -16,6 +16,14 @@ import {
 import { GossipBound } from "./gossip-bound.ts";
 import type { AllowedPart } from "./judge.ts";
 
+/** Who counts a request, and when. */
+interface Counting {
+  /** Requests count together if they have the same group. */
+  readonly group: string;
+  /** The time by the clock that the limits use, which on a node may be off. */
+  readonly atUs: number;
+}
+
 /** Records the allowed requests during a run, and checks them against the limits at its end. */
 export class BoundCheck {
   readonly #setup: RunSetup;
@@ -38,32 +46,49 @@ export class BoundCheck {
       .map(({ untilUs }) => startUs + untilUs);
   }
 
-  answered({ request, decision, node, generation, parts, endUs, decidedUs }: DecidedRequest): void {
-    const { allowed, source } = decision;
+  answered(decided: DecidedRequest): void {
+    const { allowed, source } = decided.decision;
     if (!allowed) return;
-    if (source === "fail-open" || source === "fallback") this.#degradedUnits += request.units;
-    if (source === "fail-open") return;
 
-    const { coordination } = this.#setup.configuration;
-    const isCountedByNode = coordination === "local" || source === "fallback";
-    // Requests count together if they have the same group. A node begins a new one when it restarts, and when its clock
-    // is set, which can end a window early.
-    const group = isCountedByNode
-      ? `node ${node.index}, generation ${generation}, clock step ${node.clockSteps}`
-      : `cluster, after ${this.#countDataLosses(decidedUs)} data losses`;
-    const details = {
-      node: node.index,
-      group,
-      atUs: isCountedByNode ? node.clockUs : decidedUs,
-      trueUs: decidedUs,
-      endUs,
-      origin:
-        coordination === "gossip" ? this.#gossipBound.recordOrigin(node, decidedUs) : undefined,
-      isOnCredit: source === "credit",
-    };
+    switch (source) {
+      case "fail-open":
+        this.#degradedUnits += decided.request.units;
+        break;
+      case "fallback":
+        this.#degradedUnits += decided.request.units;
+        this.#fallbacks.push(...this.#toAllowedParts(decided, countedByNode(decided)));
+        break;
+      default: {
+        const isLocal = this.#setup.configuration.coordination === "local";
+        const counting = isLocal ? countedByNode(decided) : this.#countedByCluster(decided);
+        this.#allowed.push(...this.#toAllowedParts(decided, counting));
+      }
+    }
+  }
 
-    const history = source === "fallback" ? this.#fallbacks : this.#allowed;
-    for (const part of parts) history.push({ ...part, ...details });
+  /** Returns one record for each counter that the request is charged to. */
+  #toAllowedParts(decided: DecidedRequest, counting: Counting): AllowedPart[] {
+    const { decision, node, parts, endUs, decidedUs } = decided;
+    const hasGossip = this.#setup.configuration.coordination === "gossip";
+    const origin = hasGossip ? this.#gossipBound.recordOrigin(node, decidedUs) : undefined;
+    const isOnCredit = decision.source === "credit";
+    return parts.map((part) => {
+      return {
+        ...part,
+        ...counting,
+        node: node.index,
+        trueUs: decidedUs,
+        endUs,
+        origin,
+        isOnCredit,
+      };
+    });
+  }
+
+  /** The cluster begins a new group when the store has lost its data. */
+  #countedByCluster({ decidedUs }: DecidedRequest): Counting {
+    const group = `cluster, after ${this.#countDataLosses(decidedUs)} data losses`;
+    return { group, atUs: decidedUs };
   }
 
   /** Returns how often the store has come back empty so far. Gossip has no store. */
@@ -79,8 +104,8 @@ export class BoundCheck {
 
   verdict(totals: Totals): CheckResult {
     const setup = this.#setup;
-    const fallback = judgeFallbacks(setup, this.#fallbacks);
-    if (!fallback.held) return fallback;
+    const withoutStore = judgeFallbacks(setup, this.#fallbacks);
+    if (!withoutStore.held) return withoutStore;
 
     const run = {
       ...totals,
@@ -99,4 +124,10 @@ export class BoundCheck {
         return judgeGossip(run, this.#gossipBound);
     }
   }
+}
+
+/** A node begins a new group when it restarts, and when its clock is set, which can end a window early. */
+function countedByNode({ node, generation }: DecidedRequest): Counting {
+  const group = `node ${node.index}, generation ${generation}, clock step ${node.clockSteps}`;
+  return { group, atUs: node.clockUs };
 }

@@ -1,5 +1,7 @@
 // Runs the checks of a simulation, which compare its results with the guarantees of the coordination. A run calls
-// `watch` before the traffic, `answered` or `lost` for each request, and `verdicts` at the end.
+// `planChurnChecks` before the traffic, `answered` or `lost` for each request, and `verdicts` at the end.
+//
+// A check that follows the run is a class. One that needs only its final state is a function.
 
 import type { Meter } from "../measure/meter.ts";
 import type { RunSetup } from "../measure/run-setup.ts";
@@ -13,7 +15,7 @@ import type { VirtualTime } from "../world/virtual-time.ts";
 import { BoundCheck } from "./bound-check.ts";
 import { ConvergenceCheck } from "./convergence-check.ts";
 import type { Totals } from "./coordination-bounds.ts";
-import { type Crash, checkCounts, hasLastingCounts, watchCrashes } from "./counts-check.ts";
+import { type Crash, checkCounts, countsOnlyGrow, watchCrashes } from "./counts-check.ts";
 import { DenialsCheck } from "./denials-check.ts";
 import { FairnessCheck } from "./fairness-check.ts";
 import { checkMemory, findEvictionWaitUs } from "./memory-check.ts";
@@ -29,20 +31,27 @@ export class Checkers {
   #operatedKeys: readonly string[] = [];
   #denialsWithoutWait = 0;
 
-  constructor(setup: RunSetup, time: VirtualTime, meter: Pick<Meter, "units" | "isWithin">) {
+  constructor(
+    setup: RunSetup,
+    time: VirtualTime,
+    meter: Pick<Meter, "units" | "isNeverDeniedByIdeal">,
+  ) {
     this.#setup = setup;
     this.#time = time;
     this.#convergence = new ConvergenceCheck(setup, time, () => meter.units());
     this.#bound = new BoundCheck(setup);
-    this.#denials = new DenialsCheck(setup, (key) => meter.isWithin(key));
+    this.#denials = new DenialsCheck(setup, (key) => meter.isNeverDeniedByIdeal(key));
     this.#fairness = new FairnessCheck(setup);
   }
 
-  /** Plans the checks of `churn`. Call it after planning the faults, so that each crash is recorded after it. */
-  watch(nodes: readonly SimulatedNode[]): void {
+  /**
+   * For the "counts" check, plans the recording of crashes, and an operator who resets keys and changes their limits.
+   * Plan the faults first: events of the same time run in order, and a crash must happen before it is recorded.
+   */
+  planChurnChecks(nodes: readonly SimulatedNode[]): void {
     if (!this.#setup.scenario.churnUs) return;
     watchCrashes(this.#setup, this.#time, nodes, (crash) => this.#crashes.push(crash));
-    if (hasLastingCounts(this.#setup)) {
+    if (countsOnlyGrow(this.#setup)) {
       this.#operatedKeys = planOperator(this.#setup, this.#time, nodes);
     }
   }
@@ -77,25 +86,9 @@ export class Checkers {
       }),
       this.#fairness.verdict(),
       checkMemory(this.#setup, up),
-      this.#checkAnswers(up),
+      checkAnswers(up, this.#denialsWithoutWait),
     ];
     return verdicts.filter((verdict) => verdict !== undefined);
-  }
-
-  /** Checks that every request was answered, every denial has a retry time, and every closed limiter has ended. */
-  #checkAnswers(up: readonly SimulatedNode[]): CheckResult {
-    const pending = sum(up.map((node) => node.pending));
-    const closing = sum(up.map((node) => node.closing));
-    const denials = this.#denialsWithoutWait;
-
-    const findings = [`${formatCount(pending, "request")} without an answer at the end`];
-    if (denials > 0) findings.push(`${formatCount(denials, "denial")} without a time to retry`);
-    if (closing > 0) findings.push(`${formatCount(closing, "limiter")} still closing`);
-    return {
-      check: "answers",
-      held: pending + denials + closing === 0,
-      detail: findings.join(", "),
-    };
   }
 
   /** Whether a node is neither down nor paused at the end of the traffic. */
@@ -106,4 +99,20 @@ export class Checkers {
     );
     return !lasting.some(({ fault }) => fault === "crash" || fault === "pause");
   }
+}
+
+/** Checks that every request was answered, every denial has a retry time, and every closed limiter has ended. */
+function checkAnswers(up: readonly SimulatedNode[], denialsWithoutWait: number): CheckResult {
+  const pending = sum(up.map((node) => node.pending));
+  const closing = sum(up.map((node) => node.closing));
+
+  const findings = [`${formatCount(pending, "request")} without an answer at the end`];
+  if (denialsWithoutWait > 0)
+    findings.push(`${formatCount(denialsWithoutWait, "denial")} without a time to retry`);
+  if (closing > 0) findings.push(`${formatCount(closing, "limiter")} still closing`);
+  return {
+    check: "answers",
+    held: pending + denialsWithoutWait + closing === 0,
+    detail: findings.join(", "),
+  };
 }

@@ -1,14 +1,18 @@
 // The "convergence" check: soon after a partition has healed, gossip with token buckets allows as much as the ideal
 // limiter, which is a single one that gets all requests.
+//
+// Recovery takes a while. During the partition each side has spent a bucket, and that debt is repaid first. Then the
+// nodes have a surplus: units that the ideal has handed out already. They hand it out gradually, by thinning: each
+// allows only a fraction of the key's requests. The measurement begins when that is over.
 
 import type { Units } from "../measure/meter.ts";
 import type { RunSetup } from "../measure/run-setup.ts";
 import type { CheckResult } from "../reports/report.ts";
 import type { CheckedFault } from "../scenario/faults.ts";
 import type { VirtualTime } from "../world/virtual-time.ts";
-import { overLimitUs, roundUs, spreadUs } from "./gossip-spans.ts";
+import { roundUs, spreadUs, thinningPeriodUs } from "./gossip-spans.ts";
 
-/** Each period of thinning leaves about a third of the surplus, so a twentieth is left after three. */
+/** Each period of thinning leaves about a third of the surplus, so little of it is left after three. */
 const DRAIN_PERIODS = 3;
 const MEASURED_ROUNDS = 10;
 const MIN_MEASURED_US = 2_000_000;
@@ -106,11 +110,11 @@ function findRecoveryUs(setup: RunSetup, healedUs: number): number {
   // First the counts reach all nodes. Then the refill repays the bucket that the other side has spent.
   const repaidUs = healedUs + spreadUs(setup) + Math.max(...fillTimesUs);
 
-  // Last, the nodes use up a surplus: one bucket, and the refill from the time in which the counts spread. They thin
-  // out the key, which means that they deny a fraction of its requests, and so hand out one capacity in each period.
-  const refilledCapacities = spreadUs(setup) / Math.min(...fillTimesUs);
-  const thinningPeriodUs = overLimitUs(setup);
-  return repaidUs + (refilledCapacities + DRAIN_PERIODS) * thinningPeriodUs;
+  // The buckets have refilled while the counts spread. The nodes hand out one such bucketful in each period of
+  // thinning, and then need some more periods for the last one.
+  const refilledBuckets = spreadUs(setup) / Math.min(...fillTimesUs);
+  const periods = refilledBuckets + DRAIN_PERIODS;
+  return repaidUs + periods * thinningPeriodUs(setup);
 }
 
 function formatSeconds(us: number): string {

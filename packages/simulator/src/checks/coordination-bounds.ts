@@ -1,5 +1,8 @@
 // How many units each coordination may allow, as docs/measurements/bounds.md states it. Each function describes one
 // bound, and lets `judge` compare the allowed requests of a finished run with it.
+//
+// If `regions` splits a limit, each region's share is at least 1, so the shares may add up to more than the limit.
+// Every bound on all nodes together tolerates that `regionSurplus`.
 
 import { type CompiledLimit, nameOfPart, partOfLimit } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
@@ -69,12 +72,12 @@ export function judgeFallbacks(setup: RunSetup, fallbacks: readonly AllowedPart[
 /** All nodes together stay within the limits, by the store's clock. Units that a failover lost may be used again. */
 export function judgeCentral({ setup, allowed, degradedUnits }: FinishedRun): CheckResult {
   const { onLastServer, onFailedServers } = splitAtFailovers(setup, allowed);
-  const lostUnits = sumCosts(allowed) - sumCosts(onLastServer);
+  const totalLost = sumCosts(allowed) - sumCosts(onLastServer);
 
   return judge(setup, {
     histories: [onLastServer, ...onFailedServers],
     excessOf: (limit, requests) => findExcess(limit, requests, regionSurplus(setup, limit)),
-    scope: `on all nodes together${describeExceptions(lostUnits, degradedUnits)}`,
+    scope: `on all nodes together${describeExceptions(totalLost, degradedUnits)}`,
   });
 }
 
@@ -89,31 +92,50 @@ function splitAtFailovers({ scenario, startUs }: RunSetup, allowed: readonly All
   return { onLastServer: kept, onFailedServers };
 }
 
-/** The store's decisions keep the bound of "central". Together with those on credit, they keep the bound of credit. */
+/**
+ * With credit, a node allows a request first and pays the store later. The store's own decisions keep the bound of
+ * "central". Together with those on credit, they keep the wider bound of credit.
+ */
 export function judgeHybrid(run: FinishedRun): CheckResult {
-  const { setup, allowed, lostUnits, degradedUnits, movedShares = 0 } = run;
+  const maxDebtOf = createDebtLookup(run);
+
+  // A policy that may have no debt must keep the bound of "central" even with the requests that it allowed on credit.
+  const underCentralBound = run.allowed.filter((part) => !part.isOnCredit || maxDebtOf(part) === 0);
+  const central = judgeCentral({ ...run, allowed: underCentralBound });
+  const hasUsedCredit = underCentralBound.length < run.allowed.length;
+  return central.held && hasUsedCredit ? judgeCredit(run, maxDebtOf) : central;
+}
+
+/** Returns the largest debt that the key of a request may have; 0 if its policy gets no credit. */
+type DebtLookup = (part: AllowedPart) => number;
+
+function createDebtLookup({ setup, allowed }: FinishedRun): DebtLookup {
   const policies = new Set(allowed.map(({ policy }) => policy));
   const debts = new Map(Array.from(policies, (policy) => [policy, maxTotalDebt(setup, policy)]));
-  const maxDebtOf = ({ policy }: AllowedPart) => debts.get(policy) ?? 0;
-  const mayGetCredit = (part: AllowedPart) => maxDebtOf(part) > 0;
+  return ({ policy }) => debts.get(policy) ?? 0;
+}
 
-  const withoutCredit = allowed.filter((part) => !(part.isOnCredit && mayGetCredit(part)));
-  const central = judgeCentral({ ...run, allowed: withoutCredit });
-  if (!central.held || withoutCredit.length === allowed.length) return central;
+function judgeCredit(run: FinishedRun, maxDebtOf: DebtLookup): CheckResult {
+  const { setup, allowed, lostUnits, movedShares = 0 } = run;
+  const { maxOvershoot } = setup.configuration.policy;
 
-  const { maxOvershoot, minCredit } = setup.configuration.policy;
   const excessOf = (limit: CompiledLimit, requests: readonly AllowedPart[]) => {
     const first = requests[0]!;
     const debt = (1 + movedShares) * maxDebtOf(first);
-    const lost = lostUnits.get(nameOfPart(first)) ?? 0;
-    const beyond = debt + regionSurplus(setup, limit) + lost;
-    return findCreditExcess(limit, requests, { maxOvershoot, beyond });
+    const lostInFailovers = lostUnits.get(nameOfPart(first)) ?? 0;
+    const oneTimeUnits = debt + regionSurplus(setup, limit) + lostInFailovers;
+    return findCreditExcess(limit, requests, { maxOvershoot, oneTimeUnits });
   };
 
+  const history = allowed.filter((part) => maxDebtOf(part) > 0);
+  return judge(setup, { histories: [history], excessOf, scope: describeCreditScope(run) });
+}
+
+function describeCreditScope({ setup, lostUnits, degradedUnits }: FinishedRun): string {
+  const { minCredit } = setup.configuration.policy;
   const options = minCredit > 0 ? "maxOvershoot and minCredit" : "maxOvershoot";
   const exceptions = describeExceptions(sum(lostUnits.values()), degradedUnits);
-  const scope = `on all nodes together, plus ${options}${exceptions}`;
-  return judge(setup, { histories: [allowed.filter(mayGetCredit)], excessOf, scope });
+  return `on all nodes together, plus ${options}${exceptions}`;
 }
 
 /** The bound of gossip depends on the traffic, so the verdict also has the excess over the limits themselves. */
@@ -145,8 +167,8 @@ function listExcessesOverLimits({ setup, allowed }: FinishedRun) {
   });
 }
 
-function describeExceptions(lostUnits: number, degradedUnits: number): string {
-  const lost = lostUnits === 0 ? "" : `, plus ${formatUnits(lostUnits)} lost in a failover`;
+function describeExceptions(totalLost: number, degradedUnits: number): string {
+  const lost = totalLost === 0 ? "" : `, plus ${formatUnits(totalLost)} lost in a failover`;
   if (degradedUnits === 0) return lost;
   return `${lost}; the failure policy allowed ${formatUnits(degradedUnits)} more`;
 }

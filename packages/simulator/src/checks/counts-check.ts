@@ -1,6 +1,7 @@
 // The "counts" check. After the stops, crashes and partitions of `churn`, all nodes must count exactly the allowed
 // units. Only those that a node allowed just before its crash may be missing. The nodes must also agree on the keys
-// that the simulated operator has reset, or whose limits it has changed node by node.
+// that the simulated operator has reset, or whose limits it has changed node by node. And an orderly
+// stop, in which a node hands over its counts, must be quick.
 
 import type { RunSetup } from "../measure/run-setup.ts";
 import type { CheckResult } from "../reports/report.ts";
@@ -14,12 +15,12 @@ import type { AllowedPart } from "./judge.ts";
 import { windowOf } from "./usage-counters.ts";
 
 /** The longest time that an orderly stop may take. */
-const STOP_US = 500_000;
+const MAX_STOP_US = 500_000;
 
 /** A crash. The units that its node allowed between the two times may be lost. */
 export interface Crash {
   readonly node: number;
-  readonly keptUs: number;
+  readonly lostFromUs: number;
   readonly atUs: number;
 }
 
@@ -28,17 +29,17 @@ interface ChurnRecord {
   readonly operatedKeys: readonly string[];
 }
 
-/** Returns undefined if units may have come back to a key, because its exact count is unknown then. */
+/** Returns undefined if a count may have fallen, as by a refill, because the right one is unknown then. */
 export function checkCounts(
   setup: RunSetup,
   allowed: readonly AllowedPart[],
   nodes: readonly SimulatedNode[],
   { crashes, operatedKeys }: ChurnRecord,
 ): CheckResult | undefined {
-  if (nodes.some(({ longestStopUs }) => longestStopUs > STOP_US)) {
+  if (nodes.some(({ longestStopUs }) => longestStopUs > MAX_STOP_US)) {
     return { check: "counts", held: false, detail: "a stop took more than half a second" };
   }
-  if (!nodes.every(({ clockUs }) => hasLastingCounts(setup, clockUs))) return undefined;
+  if (!nodes.every(({ clockUs }) => countsOnlyGrow(setup, clockUs))) return undefined;
 
   const problem =
     findWrongCount(setup, allowed, nodes, crashes) ?? findDisagreement(operatedKeys, nodes);
@@ -57,7 +58,9 @@ function findWrongCount(
   const leftAfter = (parts: AllowedPart[]) =>
     Math.max(limit - sum(parts.map(({ cost }) => cost)), 0);
   const mayBeLost = ({ node, trueUs }: AllowedPart) =>
-    crashes.some((crash) => crash.node === node && crash.keptUs <= trueUs && trueUs <= crash.atUs);
+    crashes.some(
+      (crash) => crash.node === node && crash.lostFromUs <= trueUs && trueUs <= crash.atUs,
+    );
 
   for (const [key, parts] of Map.groupBy(allowed, ({ key }) => key)) {
     const min = leftAfter(parts);
@@ -84,8 +87,11 @@ function findDisagreement(
   return undefined;
 }
 
-/** Whether each key has one counter, to which no unit comes back until a time; by default the end of the traffic. */
-export function hasLastingCounts(
+/**
+ * Whether the count of each key is simply the sum of its allowed units: no bucket refills, and no window ends.
+ * @param untilUs by default the end of the traffic.
+ */
+export function countsOnlyGrow(
   { scenario, configuration, startUs }: RunSetup,
   untilUs = startUs + scenario.durationUs,
 ): boolean {
@@ -97,7 +103,7 @@ export function hasLastingCounts(
   const hasOneCounter = !options.regions && limits.length <= 1;
   if (!countsAllowedUnits || !hasOneCounter) return false;
 
-  // Units come back with the first refill of a bucket, or when the window of the slowest clock ends.
+  // A count falls with the first refill of a bucket, or when the window of the slowest clock ends.
   const limit = limits[0]!;
   if (limit.algorithm === "token-bucket") return untilUs - startUs < limit.periodUs / limit.units;
   return windowOf(limit, startUs - 1_000 * scenario.clockSkewMs) === windowOf(limit, untilUs);
@@ -115,13 +121,16 @@ export function watchCrashes(
       time.at(setup.startUs + fault.atUs, () => {
         const roundMs = LONGEST_ROUND * setup.configuration.gossip!.intervalMs;
         const lostMs = ageOfFreshestCopyMs(nodes[node]!, nodes, fault) + roundMs;
-        onCrash({ node, keptUs: time.nowUs - 1_000 * lostMs, atUs: time.nowUs });
+        onCrash({ node, lostFromUs: time.nowUs - 1_000 * lostMs, atUs: time.nowUs });
       });
     }
   }
 }
 
-/** The counts of a crashed node survive in its running peers, and in its file if that is kept. */
+/**
+ * The counts of a crashed node survive in its running peers, and in its file if that is kept. Without any copy, the age
+ * is Infinity, so that all its units may be lost.
+ */
 function ageOfFreshestCopyMs(
   crashed: SimulatedNode,
   nodes: readonly SimulatedNode[],

@@ -28,15 +28,16 @@ export function maxDebt(setup: RunSetup, policy: Policy, node: number): number {
   const { limits, maxOvershoot, minCredit } = policy;
   if (!limits.every(takesCredit)) return 0;
 
-  const nodes = countSharing(setup, node);
+  // The nodes count each other in the store. A restarted node counts twice for a while, so their number has a range.
+  const { min: runningNodes, max: mostNodes } = countSharing(setup, node);
   const smallestLimit = Math.min(...limits.map((limit) => limitInRegion(setup, limit, node).limit));
   const overshoot = maxOvershoot * smallestLimit;
 
   // The nodes divide the overshoot among them. With less than a unit each, only `minCredit` gives them credit.
-  const fewestNodes = canIsolateNode(setup) ? 1 : nodes.min;
+  const fewestNodes = canIsolateNode(setup) ? 1 : runningNodes;
   if (minCredit === 0 && overshoot + ROUNDING < fewestNodes) return 0;
 
-  return Math.max(overshoot, Math.min(minCredit, smallestLimit) * nodes.max);
+  return Math.max(overshoot, Math.min(minCredit, smallestLimit) * mostNodes);
 }
 
 /** Like `maxDebt`, for all stores together. If `regions` splits the limits, each region has one. */
@@ -51,6 +52,7 @@ function canIsolateNode({ scenario: { faults, network } }: RunSetup): boolean {
   return faults.length > 0 || network.loss > 0 || network.betweenRegions.loss > 0;
 }
 
+/** Repeats the limiter's rule on purpose: if that gave credit to other limits, the check would fail. */
 function takesCredit(limit: CompiledLimit): boolean {
   if (limit.soft) return false;
   if (limit.algorithm === "fixed-window") return limit.start !== "first-request";
@@ -60,28 +62,31 @@ function takesCredit(limit: CompiledLimit): boolean {
 interface CreditAllowance {
   readonly maxOvershoot: number;
   /** The units beyond the limit that a key gets once: D, and any others that the caller tolerates. */
-  readonly beyond: number;
+  readonly oneTimeUnits: number;
 }
 
 /** Returns the largest excess of one key over the bound of credit. Requests must be in order of time. */
 export function findCreditExcess(
   limit: CompiledLimit,
   requests: readonly AllowedRequest[],
-  { maxOvershoot, beyond }: CreditAllowance,
+  { maxOvershoot, oneTimeUnits }: CreditAllowance,
 ): Excess {
   if (limit.algorithm === "token-bucket") {
     const fasterBucket = { ...limit, units: (1 + maxOvershoot) * limit.units };
-    return findExcess(fasterBucket, requests, beyond);
+    return findExcess(fasterBucket, requests, oneTimeUnits);
   }
 
   // With C = 100, m = 0.25 and D = 25, one window may have 150 units. A sliding window rounds its count up.
   const perWindow = (1 + maxOvershoot) * limit.limit;
-  const inOneWindow = findExcess({ ...limit, limit: Math.ceil(perWindow + beyond) }, requests);
+  const inOneWindow = findExcess(
+    { ...limit, limit: Math.ceil(perWindow + oneTimeUnits) },
+    requests,
+  );
   if (inOneWindow.units > 0) return inOneWindow;
 
   // Two windows in a row may have only 275, because they get D once.
   const count = createCarryOverCounter(limit, perWindow, requests[0]?.atUs ?? 0);
-  return findExcessOfCounter(count, requests, { capacity: perWindow, allowance: beyond });
+  return findExcessOfCounter(count, requests, { capacity: perWindow, allowance: oneTimeUnits });
 }
 
 /** Counts the units of the current window, plus those that earlier windows had beyond `perWindow` each. */
@@ -92,6 +97,7 @@ function createCarryOverCounter(
 ): UsageCounter {
   const firstWindow = windowOf(limit, startUs);
   const windowsPerUnit = 1 / perWindow;
+  // The usage is kept in windows, like the time, so that the two can be compared.
   // 2.5 means that the units so far use up the first two windows and half of the third.
   let usedWindows = 0;
 

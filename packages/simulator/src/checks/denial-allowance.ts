@@ -1,18 +1,24 @@
 // A node rarely knows the exact count of a key, so it may deny a request that would have fitted. An allowance says how
 // early it may do so. It depends on which count decided the denial: the store's, the node's own, or that of gossip.
 // The rules are those of "False denials" in docs/measurements/bounds.md.
+//
+//   exact        the store's count: the limit must be full. Each of the others changes some fields of this one.
+//   ├ credit     plus the debt that nodes have not paid yet
+//   ├ gossip     by the node's clock, plus the margins of gossip-margins.ts
+//   └ local      only the node's own requests, by its clock
+//     └ share    against the node's share of each limit
 
 import { type CompiledLimit, isBucket, partOfLimit } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
 import { type Attempt, isSameProcess, type Margin, sumUp } from "./attempts.ts";
 import { maxDebt } from "./credit-allowance.ts";
 import {
-  clockSkewMargin,
+  createClockSkewMargin,
+  createThinningMargin,
   partitionMargin,
   roundingMargin,
-  thinningMargin,
 } from "./gossip-margins.ts";
-import { overLimitUs, spreadUs } from "./gossip-spans.ts";
+import { spreadUs, thinningPeriodUs } from "./gossip-spans.ts";
 import { countSharing, limitInRegion } from "./node-limits.ts";
 
 /** A cached denial has its wait in whole milliseconds. */
@@ -39,7 +45,8 @@ interface DenialContext {
 }
 
 /**
- * Returns the allowance for the denials of one node and source, or "any" if those cannot be judged.
+ * Returns the allowance for the denials of one node and source. They are "not-judged", and so all excused, if the
+ * count behind them cannot be reconstructed.
  * @param denial one of these denials.
  * @param all the attempts on its counter, in order of time.
  */
@@ -47,8 +54,8 @@ export function findAllowance(
   setup: RunSetup,
   denial: Attempt,
   all: readonly Attempt[],
-): DenialAllowance | "any" {
-  if (!followsFromCount(denial, all)) return "any";
+): DenialAllowance | "not-judged" {
+  if (!dependsOnlyOnUsage(denial, all)) return "not-judged";
 
   const { scenario, configuration } = setup;
   const { coordination, options } = configuration;
@@ -61,14 +68,14 @@ export function findAllowance(
   if (!isFallback && coordination === "hybrid") return creditAllowance(context);
 
   // Without a store, the node's clock decides. Once that was set, the windows and refills are unknown.
-  if (skewUs === undefined) return "any";
+  if (skewUs === undefined) return "not-judged";
   if (configuration.gossip) return gossipAllowance(context, skewUs);
   if (isFallback && policy.onStoreFailure === "share") return shareAllowance(context, skewUs);
   return localAllowance(context, skewUs);
 }
 
 /** Whether a denial depends only on the key's requests under one set of limits. */
-function followsFromCount({ policy, source }: Attempt, attempts: readonly Attempt[]): boolean {
+function dependsOnlyOnUsage({ policy, source }: Attempt, attempts: readonly Attempt[]): boolean {
   const changesLimits = attempts.some((other) => other.policy.identity !== policy.identity);
   const isForOutage = source === "fail-closed" && policy.onStoreFailure === "deny";
   return !changesLimits && !isForOutage && !policy.hasPermits;
@@ -127,17 +134,22 @@ function shareAllowance(context: DenialContext, skewUs: number): DenialAllowance
   const shares = local.limits.map((limit) => partOfLimit(limit, 1, nodes));
   const largestCost = attempts.reduce((max, { cost }) => Math.max(max, cost), 0);
 
-  // An unused share must allow any cost. So a cost counts only up to the share, and this margin is negative.
-  const costAboveShare: Margin = ({ cost }, share) => -Math.max(cost - share.limit, 0);
+  // An unused share of 10 must allow even a cost of 30, so that cost is no excuse for a denial. A margin of -20 makes
+  // it count as 10.
+  const capCostAtShare: Margin = ({ cost }, share) => -Math.max(cost - share.limit, 0);
   return {
     ...local,
     limits: shares,
     ageUs: Math.max(...shares.map((share) => timeToRepayUs(share, largestCost))),
-    margins: [...local.margins, costAboveShare],
+    margins: [...local.margins, capCostAtShare],
   };
 }
 
-/** A cost of 30 takes three more windows from a share of 10. A bucket needs no such time: its count has the debt. */
+/**
+ * Returns how long an oversized cost may keep a share full. With a share of 10, a cost of 30 does so for up to four
+ * windows: the current one, and three to repay it. A bucket needs no extra time, as the cost stays in its usage until
+ * it is refilled.
+ */
 function timeToRepayUs(share: CompiledLimit, cost: number): number {
   if (isBucket(share) || share.limit === 0 || cost <= share.limit) return 0;
   return share.windowUs * (1 + cost / share.limit);
@@ -150,13 +162,13 @@ function timeToRepayUs(share: CompiledLimit, cost: number): number {
 function gossipAllowance(context: DenialContext, skewUs: number): DenialAllowance {
   const { setup, denial, attempts } = context;
   const exact = { ...exactAllowance(context), skewUs };
-  const margins = [...exact.margins, partitionMargin, clockSkewMargin(exact)];
+  const margins = [...exact.margins, partitionMargin, createClockSkewMargin(exact)];
   if (attempts.every((other) => isSameProcess(other, denial))) return { ...exact, margins };
 
   return {
     ...exact,
-    // The debt of a peer's bucket starts thinning too, once it has spread to this node.
-    ageUs: exact.limits.some(isBucket) ? spreadUs(setup) + overLimitUs(setup) : 0,
-    margins: [...margins, roundingMargin, thinningMargin(setup, denial, attempts)],
+    // Thinning also starts when this node learns that a peer has overdrawn the bucket, which may be long afterwards.
+    ageUs: exact.limits.some(isBucket) ? spreadUs(setup) + thinningPeriodUs(setup) : 0,
+    margins: [...margins, roundingMargin, createThinningMargin(setup, denial, attempts)],
   };
 }

@@ -12,8 +12,11 @@ import { type Attempt, byTime } from "./attempts.ts";
 import { findAllowance } from "./denial-allowance.ts";
 import { selectExcusedBy } from "./excused-denials.ts";
 
-/** With any other source, a call to the store has failed, and the store may have executed it all the same. */
-const NORMAL_SOURCES: readonly Attempt["source"][] = ["store", "cache", "credit", "local"];
+/** The sources of decisions for which no call to the store has failed. */
+const SOURCES_WITHOUT_FAILURE: readonly Attempt["source"][] = ["store", "cache", "credit", "local"];
+
+/** No limiter has answered a lost request, so it must match the generation of none. */
+const NO_GENERATION = -1;
 
 /** The outcome of a whole request. It becomes an attempt for each counter that the request is charged to. */
 type Outcome = Omit<Attempt, "policy" | "cost" | "lateUnits">;
@@ -54,7 +57,7 @@ export class DenialsCheck {
       allowed: false,
       source: "lost",
       node: request.node,
-      generation: -1,
+      generation: NO_GENERATION,
       skewUs: 0,
       atUs,
     });
@@ -110,28 +113,39 @@ export class DenialsCheck {
     );
     return [...byDecider.values()].flatMap((denials) => {
       const allowance = findAllowance(this.#setup, denials[0]!, attempts);
-      if (allowance === "any") return denials;
+      if (allowance === "not-judged") return denials;
       return allowance.limits.flatMap((limit) => selectExcusedBy(limit, denials, allowance));
     });
   }
 
   #toAttempts(outcome: Outcome): Attempt[] {
-    const { configuration, startUs } = this.#setup;
-    const { request, allowed, source, atUs } = outcome;
+    const { request, allowed, atUs } = outcome;
     const { key, plan, cost: estimate } = toCheckRequest(request);
+    const hasUnansweredCall = this.#mayHaveUnansweredCall(outcome);
 
-    // If the store is only slow, "hybrid" charges it in the background for the requests that it allows alone.
-    const hasWaited = atUs > startUs + request.atUs;
-    const mayBeSent = hasWaited || (allowed && configuration.coordination === "hybrid");
-    const mayBeChargedLate = mayBeSent && !NORMAL_SOURCES.includes(source);
-
-    const policies = configuration.limitsOf(key, plan, atUs)?.policies ?? [];
+    const policies = this.#setup.configuration.limitsOf(key, plan, atUs)?.policies ?? [];
     return policies.map((policy) => {
       const cost = costOf(policy, estimate);
-      const used = unitsOf(policy, request.traffic.used ?? estimate) ?? cost;
-      const settledUnits = allowed ? Math.max(used - cost, 0) : 0;
-      return { ...outcome, policy, cost, lateUnits: settledUnits + (mayBeChargedLate ? cost : 0) };
+      const trueCost = unitsOf(policy, request.traffic.used ?? estimate) ?? cost;
+
+      // Two things can charge units after the decision: the settlement of a true cost above the estimate, and a call
+      // that the store executes although the node has given up on it.
+      const bySettlement = allowed ? Math.max(trueCost - cost, 0) : 0;
+      const byUnansweredCall = hasUnansweredCall ? cost : 0;
+      return { ...outcome, policy, cost, lateUnits: bySettlement + byUnansweredCall };
     });
+  }
+
+  /** Whether the node may have sent the request to the store without getting an answer. */
+  #mayHaveUnansweredCall({ request, allowed, source, atUs }: Outcome): boolean {
+    const { configuration, startUs } = this.#setup;
+    if (SOURCES_WITHOUT_FAILURE.includes(source)) return false;
+
+    const hasWaitedForStore = atUs > startUs + request.atUs;
+    if (hasWaitedForStore) return true;
+
+    // If the store is only slow, "hybrid" allows a request at once, and charges the store in the background.
+    return allowed && configuration.coordination === "hybrid";
   }
 }
 

@@ -17,45 +17,55 @@ export function selectExcusedBy(
   denials: readonly Attempt[],
   allowance: DenialAllowance,
 ): Attempt[] {
-  const readings = readUsage(limit, denials, allowance);
+  const { readings, periods } = replayUsage(limit, denials, allowance);
 
-  const excused: Attempt[] = [];
-  for (const [index, { lookBackOf: denial }] of readings.entries()) {
-    if (denial === undefined) continue;
+  const excused = periods.filter(({ denial, firstReading }) => {
     const margin = sum(allowance.margins.map((marginOf) => marginOf(denial, limit)));
     const room = limit.limit - denial.cost - margin;
-    const lookBack = { fromIndex: index, untilUs: denial.atUs };
-    if (exceeds(readings, room + ROUNDING, lookBack)) excused.push(denial);
-  }
-  return excused;
+    return exceeds(readings, room + ROUNDING, { fromIndex: firstReading, untilUs: denial.atUs });
+  });
+  return excused.map(({ denial }) => denial);
 }
 
 /** The units of a limit that are in use at one time. */
 interface Reading {
   readonly atUs: number;
   readonly used: number;
-  /** The denial for which this is the earliest reading that counts. */
-  readonly lookBackOf: Attempt | undefined;
 }
 
-/** Reads the usage `ageUs` before each denial, and after each allowed request, which is where it peaks. */
-function readUsage(
+/** The `ageUs` before a denial. */
+interface Period {
+  readonly denial: Attempt;
+  /** The index of the reading at its start. */
+  readonly firstReading: number;
+}
+
+/** The usage in a period peaks at its start, or just after an allowed request. So it is read at those moments. */
+function replayUsage(
   limit: CompiledLimit,
   denials: readonly Attempt[],
   { counted, skewUs, ageUs }: DenialAllowance,
-): Reading[] {
-  const events = [
-    ...counted.map(({ atUs, cost }) => ({ atUs, cost, lookBackOf: undefined })),
-    ...denials.map((denial) => ({ atUs: denial.atUs - ageUs, cost: 0, lookBackOf: denial })),
-  ].sort(byTime);
+): { readings: Reading[]; periods: Period[] } {
+  const requests = counted.map(({ atUs, cost }) => ({ kind: "request" as const, atUs, cost }));
+  const starts = denials.map((denial) => ({
+    kind: "start" as const,
+    atUs: denial.atUs - ageUs,
+    denial,
+  }));
+  const moments = [...requests, ...starts].sort(byTime);
 
-  const count = createUsageCounter(limit, events[0]!.atUs + skewUs);
+  const count = createUsageCounter(limit, moments[0]!.atUs + skewUs);
   const readings: Reading[] = [];
-  for (const { atUs, cost, lookBackOf } of events) {
-    const used = count({ atUs: atUs + skewUs, trueUs: atUs, cost });
-    readings.push({ atUs, used, lookBackOf });
+  const periods: Period[] = [];
+  for (const moment of moments) {
+    if (moment.kind === "start")
+      periods.push({ denial: moment.denial, firstReading: readings.length });
+
+    const { atUs } = moment;
+    const cost = moment.kind === "request" ? moment.cost : 0;
+    readings.push({ atUs, used: count({ atUs: atUs + skewUs, trueUs: atUs, cost }) });
   }
-  return readings;
+  return { readings, periods };
 }
 
 /** Whether any reading in a range is above `units`. */

@@ -4,6 +4,9 @@
 // So when it allows a request, its side (the node and the peers that it reaches) may exceed the limit by the units that
 // those peers allowed within the lag. With a lag of 200 ms, in which they allowed 7 units, a limit of 100 becomes 107.
 // Units on credit come on top.
+//
+// A node gets a new side whenever its peers or its clock change. Each side is judged alone: the requests of all its
+// nodes add to the count, but only those that the node allowed while it had this side can violate the bound.
 
 import type { CompiledLimit, Policy } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
@@ -21,6 +24,8 @@ const ROUNDING_US = 1_000;
 
 /** A node with the peers that it reaches, at one setting of its clock. */
 interface Side {
+  /** Differs between all sides of a run, also between those that one node has had. */
+  readonly id: number;
   /** Identifies the limiter on the node. A restart changes it. */
   readonly instance: string;
   /** By instance, the time since which each peer has been reachable. */
@@ -37,19 +42,25 @@ export interface GossipOrigin {
   /** The node has received the units that its side allowed before this time. */
   readonly receivedUs: number;
   /** Whether the counts of some keys were waiting for room in a message. */
-  readonly isWaiting: boolean;
+  readonly hasUnsentCounts: boolean;
 }
 
-/** With gossip, every allowed request has an origin. */
-interface TracedRequest extends AllowedRequest {
+/** The record of a run has an origin only with gossip, but then for every request. */
+interface RecordedRequest extends AllowedRequest {
   readonly origin?: GossipOrigin | undefined;
+}
+
+interface TracedRequest extends GossipOrigin {
+  readonly trueUs: number;
+  readonly cost: number;
 }
 
 /** Records what each node knew when it allowed a request, and later judges the requests by that. */
 export class GossipBound {
   readonly #setup: RunSetup;
-  /** The latest side of each node. It stays one object until it changes, so that its requests are counted once. */
+  /** The latest side of each node, by instance. */
   readonly #sides = new Map<string, Side>();
+  #nextSideId = 0;
 
   constructor(setup: RunSetup) {
     this.#setup = setup;
@@ -63,7 +74,9 @@ export class GossipBound {
       return peer.state === "reachable" && (!options.regions || peer.region === region);
     });
 
+    this.#nextSideId += 1;
     const current: Side = {
+      id: this.#nextSideId,
       instance,
       peers: new Map(reached.map((peer) => [peer.instance, nowUs - 1_000 * peer.sinceMs])),
       region,
@@ -71,18 +84,20 @@ export class GossipBound {
       steppedUs: node.steppedUs,
     };
     const last = this.#sides.get(instance);
-    const side = last && isSameSide(last, current) ? last : current;
+    const side = last !== undefined && isUnchangedSince(last, current) ? last : current;
     this.#sides.set(instance, side);
 
     const lagMs =
       Math.max(0, ...reached.map((peer) => peer.lagMs!)) + LONGEST_ROUND * gossip!.intervalMs;
-    return { side, receivedUs: nowUs - 1_000 * lagMs, isWaiting: keysWaiting > 0 };
+    return { side, receivedUs: nowUs - 1_000 * lagMs, hasUnsentCounts: keysWaiting > 0 };
   }
 
   /** Returns the largest excess of one key over the bound. Requests must be in order of time. */
-  findExcess(limit: CompiledLimit, requests: readonly TracedRequest[], policy: Policy): Excess {
+  findExcess(limit: CompiledLimit, recorded: readonly RecordedRequest[], policy: Policy): Excess {
+    const requests = recorded.map(({ origin, trueUs, cost }) => ({ ...origin!, trueUs, cost }));
+
     let worst = { units: 0, trueUs: 0 };
-    for (const side of new Set(requests.map(({ origin }) => origin!.side))) {
+    for (const side of new Set(requests.map((request) => request.side))) {
       const excess = this.#findExcessOfSide(side, limit, requests, policy);
       if (excess.units > worst.units) worst = excess;
     }
@@ -98,19 +113,20 @@ export class GossipBound {
     const nodeInRegion = this.#setup.scenario.regions.indexOf(side.region);
     const limit = limitInRegion(this.#setup, wholeLimit, nodeInRegion);
     const counted = requests.filter((request) => isCounted(limit, side, request));
-    const tolerated = addTolerances(limit, side, counted);
+    const withTolerances = addTolerances(limit, side, counted);
 
     const credit = maxDebt(this.#setup, policy, nodeInRegion);
     const maxOvershoot = credit > 0 ? policy.maxOvershoot : 0;
     if (limit.algorithm === "token-bucket") {
-      return findCreditExcess(limit, tolerated, { maxOvershoot, beyond: credit });
+      return findCreditExcess(limit, withTolerances, { maxOvershoot, oneTimeUnits: credit });
     }
     // Unlike under "hybrid", each window stands alone, because gossip carries no excess into the next one.
-    return findExcess(limit, tolerated, Math.ceil(credit + maxOvershoot * limit.limit));
+    return findExcess(limit, withTolerances, Math.ceil(credit + maxOvershoot * limit.limit));
   }
 }
 
-function isSameSide(last: Side, { peers, skewUs, steppedUs }: Side): boolean {
+/** A peer that has become reachable later than `last` says was away in between, which is a change too. */
+function isUnchangedSince(last: Side, { peers, skewUs, steppedUs }: Side): boolean {
   if (last.skewUs !== skewUs || last.steppedUs !== steppedUs || last.peers.size !== peers.size) {
     return false;
   }
@@ -120,11 +136,14 @@ function isSameSide(last: Side, { peers, skewUs, steppedUs }: Side): boolean {
 }
 
 /** Whether the bound of a side includes an allowed request. */
-function isCounted(limit: CompiledLimit, side: Side, { origin, trueUs }: TracedRequest): boolean {
-  const { isWaiting, side: sender } = origin!;
+function isCounted(limit: CompiledLimit, side: Side, request: TracedRequest): boolean {
+  const { side: sender, hasUnsentCounts, trueUs } = request;
+  // A count that waits for room in a message can be older than the lag says, so the bound does not cover it.
+  if (hasUnsentCounts) return false;
+
   const isOwn = sender.instance === side.instance;
   const isOnSide = isOwn || side.peers.has(sender.instance);
-  if (!isOnSide || isWaiting || trueUs < side.steppedUs) return false;
+  if (!isOnSide || trueUs < side.steppedUs) return false;
 
   if (limit.algorithm !== "token-bucket") return isInSameWindow(limit, trueUs, sender, side);
   // A bucket need not repay what a peer allowed before it became reachable, such as during a partition.
@@ -144,20 +163,20 @@ function addTolerances(
   requests: readonly TracedRequest[],
 ): AllowedRequest[] {
   const lag = new LagTolerance(limit, side.instance);
-  const tolerated: AllowedRequest[] = [];
+  const withTolerances: AllowedRequest[] = [];
 
-  for (const { origin, trueUs, cost } of requests) {
-    const { side: sender, receivedUs } = origin!;
+  for (const { side: sender, receivedUs, trueUs, cost } of requests) {
     lag.add({ instance: sender.instance, trueUs, cost, receivedUs });
 
-    tolerated.push({
+    withTolerances.push({
       atUs: trueUs + side.skewUs,
       trueUs,
       cost,
       // The request of another side adds to the count here, but is judged with its own side.
-      toleratedUnits: sender === side ? lag.maxMissingUnits(receivedUs) : Number.POSITIVE_INFINITY,
+      toleratedUnits:
+        sender.id === side.id ? lag.maxMissingUnits(receivedUs) : Number.POSITIVE_INFINITY,
       forgivenAbove: lag.forgivenAbove,
     });
   }
-  return tolerated;
+  return withTolerances;
 }

@@ -16,7 +16,7 @@ export function spreadUs(setup: RunSetup): number {
   return 5 * roundUs(setup);
 }
 
-/** Returns how long a key counts as over its limit after a denial: eight intervals, and a second at least. */
-export function overLimitUs({ configuration }: RunSetup): number {
+/** Returns how long a node thins out the requests of a key after a denial: eight intervals, and a second at least. */
+export function thinningPeriodUs({ configuration }: RunSetup): number {
   return 1_000 * Math.max(8 * configuration.gossip!.intervalMs, 1_000);
 }

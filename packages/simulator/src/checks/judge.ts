@@ -1,4 +1,5 @@
-// Compares the allowed requests of a run with the limits, for the "bound" check.
+// Compares the allowed requests of a run with the limits, for the "bound" check. It sorts them into accounts,
+// each with the requests that count together, and looks for the account that exceeds a limit most.
 
 import { type CompiledLimit, isBucket, nameOfPart, type Policy } from "tidegate/internal";
 import type { RunSetup } from "../measure/run-setup.ts";
@@ -7,7 +8,7 @@ import type { CheckResult } from "../reports/report.ts";
 import type { GossipOrigin } from "./gossip-bound.ts";
 import type { AllowedRequest, Excess } from "./usage-counters.ts";
 
-/** The charge of an allowed request to one counter. A request has one for each unit that its limits count. */
+/** The charge of an allowed request to one counter. With limits on requests and on tokens, it has two. */
 export interface AllowedPart extends AllowedRequest {
   readonly policy: Policy;
   readonly key: string;
@@ -60,19 +61,13 @@ export function accountOf({ group, policy, key }: AllowedPart): string {
 
 function findWorstViolation({ histories, excessOf }: Bound): Violation | undefined {
   const accounts = histories.flatMap((history) => [...Map.groupBy(history, accountOf).values()]);
-  // The first request of an account stands for its key and policy.
-  const firstsByCounter = Map.groupBy(
-    accounts.map(([first]) => first!),
-    nameOfPart,
-  );
+  const mayShareBucket = createSharedBucketTest(accounts);
 
   let worst: Violation | undefined;
   for (const requests of accounts) {
-    const { key, policy } = requests[0]!;
-    const sharesBucket = hasBucketOfOtherPlan(
-      policy,
-      firstsByCounter.get(nameOfPart({ policy, key })) ?? [],
-    );
+    const first = requests[0]!;
+    const { key, policy } = first;
+    const sharesBucket = mayShareBucket(first);
 
     for (const [index, limit] of policy.limits.entries()) {
       if (limit.soft || (sharesBucket && isBucket(limit))) continue;
@@ -85,9 +80,22 @@ function findWorstViolation({ histories, excessOf }: Bound): Violation | undefin
   return worst;
 }
 
-/** If a key changes its plan, the buckets share their level, so a fast one refills a slow one. That has no bound. */
-function hasBucketOfOtherPlan({ choice }: Policy, requestsOfKey: readonly AllowedPart[]): boolean {
-  return requestsOfKey.some(
-    ({ policy }) => policy.choice !== choice && policy.limits.some(isBucket),
-  );
+/**
+ * If a key changes its plan, the buckets of both plans share their level, so a fast one refills a slow one. That has no
+ * bound. Returns a test for whether the key of a request has also had a bucket under another plan.
+ */
+function createSharedBucketTest(
+  accounts: readonly AllowedPart[][],
+): (part: AllowedPart) => boolean {
+  // All requests of an account have the same key and plan, so the first stands for the rest.
+  const withBuckets = accounts
+    .map(([first]) => first!)
+    .filter(({ policy }) => policy.limits.some(isBucket));
+  const byKey = Map.groupBy(withBuckets, nameOfPart);
+
+  return (part) => {
+    const plan = part.policy.choice;
+    const ofSameKey = byKey.get(nameOfPart(part)) ?? [];
+    return ofSameKey.some(({ policy }) => policy.choice !== plan);
+  };
 }

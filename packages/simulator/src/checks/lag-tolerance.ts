@@ -48,15 +48,20 @@ export class LagTolerance {
 
   /** Returns how many units of its peers the node may be missing, if it has received those before a time. */
   maxMissingUnits(receivedUs: number): number {
-    const inFlight = this.#peerUnits.since(receivedUs);
-    // A bucket pays for units that arrive late with its overflow: the refill that it lost meanwhile by being full.
-    const overflow = this.#refillPerUs * this.#longestLagUs;
-    const all = this.#peerUnits.since(Number.NEGATIVE_INFINITY);
-    return Math.min(inFlight + overflow, all);
+    const notReceived = this.#peerUnits.since(receivedUs);
+    // A full bucket drops its refill. Had the units of a peer arrived at once, that refill would have replaced them. So
+    // a node need not charge late units in full: at 100 units a second and a lag of 0.2 s, up to 20 are free.
+    const droppedRefill = this.#refillPerUs * this.#longestLagUs;
+    const allPeerUnits = this.#peerUnits.since(Number.NEGATIVE_INFINITY);
+    return Math.min(notReceived + droppedRefill, allPeerUnits);
   }
 
-  /** A bucket repays a debt of one capacity for each node that allowed the key within the lag, and forgives more. */
+  /**
+   * The usage above which a bucket no longer records a debt. Each node that allowed the key within the lag may have
+   * spent a whole bucket unseen. With a capacity of 100 and two such nodes, that is an empty bucket and a debt of 200.
+   */
   get forgivenAbove(): number {
-    return (1 + this.#recentSpenders.size) * this.#capacity;
+    const maxDebt = this.#recentSpenders.size * this.#capacity;
+    return this.#capacity + maxDebt;
   }
 }

@@ -2,7 +2,7 @@
 // quota node has assigned to it. The nodes agree on the shares through a log in the store.
 
 import { compileWithoutNode } from "tidegate/internal/options";
-import { type ClaimLog, memoryClaimLog, quotaLimits } from "tidegate-envoy-quota";
+import { type ClaimLog, memoryClaimLog, type QuotaLimit, quotaLimits } from "tidegate-envoy-quota";
 import { Meter } from "../measure/meter.ts";
 import type { RunSetup } from "../measure/run-setup.ts";
 import type { ConfigurationReport } from "../reports/report.ts";
@@ -33,18 +33,17 @@ export class EnvoyRun {
   #messages = 0;
 
   constructor(setup: RunSetup, { weights, stopsUs }: CheckedEnvoys) {
-    const { scenario, configuration, startUs } = setup;
+    const { scenario, startUs } = setup;
     const { seed, regions, faults } = scenario;
     const time = new VirtualTime(startUs - HEAD_START_US);
     const network = new SimulatedNetwork({ ...scenario.network, time, seed, regions });
     const failovers = listFailovers(faults, startUs);
     const store = new SimulatedStore({ time, network, seed, isRegional: false, failovers });
-    // With Envoys, a policy has no overrides, so any key and time give the same limit.
-    const limit = quotaLimits(compileWithoutNode(POLICY, configuration.options))("", 0);
     this.#setup = setup;
     this.#time = time;
     this.#store = store;
 
+    const limit = compileLimit(setup);
     const log = createClaimLog(store);
     const onMessage = () => {
       this.#messages += 1;
@@ -52,6 +51,7 @@ export class EnvoyRun {
     this.#nodes = regions.map(
       (_, index) => new QuotaProcess({ index, limit, store, log, onMessage }),
     );
+
     this.#envoys = weights.map((_, index) => new SimulatedEnvoy(time, () => this.#connect(index)));
     this.#check = new ShareCheck(setup, { time, limit, nodes: this.#nodes, envoys: this.#envoys });
     this.#drawEnvoyIndex = createWeighted(weights, createSeededRandom(seed, STREAMS.envoyChoice));
@@ -73,6 +73,7 @@ export class EnvoyRun {
 
       meter.arrived(request);
       const outcome = this.#drawRunningEnvoy().decide(request.key);
+      // Like a node with credit, an Envoy decides alone, within a share that it was given in advance.
       meter.answered(request, {
         allowed: outcome !== "denied",
         source: outcome === "unassigned" ? "fail-open" : "credit",
@@ -112,16 +113,27 @@ export class EnvoyRun {
   }
 }
 
+/** With Envoys, a policy has no overrides, so any key and time give the same limit. */
+function compileLimit({ configuration }: RunSetup): QuotaLimit {
+  const limitOf = quotaLimits(compileWithoutNode(POLICY, configuration.options));
+  const anyKey = "";
+  const anyTime = 0;
+  return limitOf(anyKey, anyTime);
+}
+
 /** Creates the log in the store, in which the quota nodes claim shares. It is lost if the server is replaced. */
 function createClaimLog(store: SimulatedStore): ClaimLog {
   const createEmptyLog = () => memoryClaimLog(() => store.time.nowUs / 1_000);
   let log = createEmptyLog();
 
   return (claims, after) => {
+    // In Redis the log is a script. A new server has neither that script nor the log, and the first call loads it.
     const isNewServer = !store.hasScripts;
     if (isNewServer) log = createEmptyLog();
     store.hasScripts = true;
-    if (claims !== "") store.keyUpdates += 1;
+
+    const isReadOnly = claims === "";
+    if (!isReadOnly) store.keyUpdates += 1;
     return log(claims, after);
   };
 }

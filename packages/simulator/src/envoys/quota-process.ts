@@ -16,7 +16,7 @@ const TIMEOUT_MS = 1_000;
 export interface QuotaProcessOptions {
   readonly index: number;
   readonly limit: QuotaLimit;
-  /** The log is available if this store is. */
+  /** The log is available if this store is. It also provides the time and the network of the simulation. */
   readonly store: SimulatedStore;
   readonly log: ClaimLog;
   /** Called for each message from or to an Envoy. */
@@ -65,7 +65,10 @@ export class QuotaProcess implements FaultyNode {
         onMessage();
         toEnvoy(() => receive(copy));
       },
-      confirm: (onReceived) => toEnvoy(() => toNode(onReceived)),
+      confirm(onAcknowledged) {
+        const acknowledge = () => toNode(onAcknowledged);
+        toEnvoy(acknowledge);
+      },
     });
 
     return {
@@ -128,26 +131,33 @@ export class QuotaProcess implements FaultyNode {
 
     return (claims, after) =>
       new Promise((resolve, reject) => {
+        // Each call is set to fail, and only a response cancels that.
         const failAfterMs = store.state === "store-refuses" ? REFUSAL_MS : TIMEOUT_MS;
         const cancelFailure = loop.after(failAfterMs, () =>
           reject(new Error("the store does not answer")),
         );
-        const execute = async () => {
+
+        this.#sendToStore(async () => {
           const page = await log(claims, after);
           this.#transmit("response", () => {
             cancelFailure();
             process.run(() => resolve(page));
           });
-        };
-
-        store.calls += 1;
-        this.#transmit("request", () => {
-          if (store.state === "up") execute();
-          if (store.state === "store-freezes") store.afterOutage(execute);
         });
       });
   }
 
+  /** Runs `execute` when the call arrives, or after the outage if the store is frozen. Any other outage drops it. */
+  #sendToStore(execute: () => void): void {
+    const { store } = this.#options;
+    store.calls += 1;
+    this.#transmit("request", () => {
+      if (store.state === "up") execute();
+      if (store.state === "store-freezes") store.afterOutage(execute);
+    });
+  }
+
+  /** Carries a message between this node and the store, unless the network loses it. */
   #transmit(direction: Direction, onArrival: () => void): void {
     const { time, network } = this.#options.store;
     const travelUs = network.travelUs(this.#options.index, direction);

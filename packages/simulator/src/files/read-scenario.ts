@@ -29,7 +29,7 @@ const MAX_VALUES = 400_000;
  * A valid scenario, and remarks about the logs that it replays.
  * @internal
  */
-export interface ReadScenario {
+export interface LoadedScenario {
   readonly scenario: Scenario;
   readonly notes: readonly string[];
 }
@@ -37,16 +37,22 @@ export interface ReadScenario {
 /** Returns the schema of a file, whose streams can name logs. */
 export function scenarioFile(load: LoadLog, note: (text: string) => void) {
   const traffic = trafficOf(streamWithLog(load, note));
-  const written = section({ ...scenarioEntries, traffic }, SCENARIO_EXAMPLE);
-  // In a file, a duration without its unit is wrong, and must not be compared with other values.
-  const withUnits = withRun<Schema<Scenario>>(written, (input, report) =>
-    parsePart(written, input, (problem) => report({ ...problem, isValidInCode: false })),
-  );
+  const written = requireUnits(section({ ...scenarioEntries, traffic }, SCENARIO_EXAMPLE));
 
   // The result stays as it is written. Completing it only finds the problems between its sections.
-  return refine(withUnits, (scenario, report, isWrong) => {
+  return refine(written, (scenario, report, isWrong) => {
     completeScenario(scenario, { report, isWrong });
   });
+}
+
+/**
+ * Code may write a duration as a bare number, so the schemas mark that problem with `isValidInCode`, and later checks
+ * go on using the value. A file must name the unit, as in "30s". This removes the mark, which makes the value invalid.
+ */
+function requireUnits(schema: Schema<Scenario>): Schema<Scenario> {
+  return withRun<Schema<Scenario>>(schema, (input, report) =>
+    parsePart(schema, input, (problem) => report({ ...problem, isValidInCode: false })),
+  );
 }
 
 /**
@@ -59,7 +65,7 @@ export function readScenario(
   name: string,
   bytes: Uint8Array,
   load: LoadLog = readFileSync,
-): ReadScenario | { readonly problems: readonly FileProblem[] } {
+): LoadedScenario | { readonly problems: readonly FileProblem[] } {
   const file = new YamlFile(name, bytes, {
     requiredContent: SCENARIO_EXAMPLE,
     maxValues: MAX_VALUES,

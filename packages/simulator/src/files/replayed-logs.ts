@@ -5,6 +5,7 @@ import {
   convert,
   list,
   optional,
+  type ReportProblem,
   type Schema,
   section,
   text,
@@ -23,6 +24,11 @@ import { STREAM_EXAMPLE, streamEntries, type TrafficOptions } from "../scenario/
  */
 export type LoadLog = (path: string) => Uint8Array;
 
+interface LogReference {
+  readonly path: string;
+  readonly fields: LogFields | undefined;
+}
+
 /** Replaces the requests of an invalid log, so that the other options of its stream are still checked. */
 const STAND_IN = [{ atMs: 0, key: "unknown" }];
 
@@ -40,42 +46,55 @@ const entries = {
  * Returns the schema of a stream in a file.
  * @param note receives the reasons to doubt a log.
  */
-export function streamWithLog(load: LoadLog, note: (text: string) => void): Schema<TrafficOptions> {
+export function streamWithLog(
+  loadBytes: LoadLog,
+  note: (text: string) => void,
+): Schema<TrafficOptions> {
+  /** Returns the stream with the requests of its log. */
+  const addRequests = (
+    stream: TrafficOptions,
+    { path, fields }: LogReference,
+    report: ReportProblem,
+  ): TrafficOptions => {
+    const log = loadLog(() => loadBytes(path), fields);
+    if ("wrong" in log) {
+      report({ path: ["log"], wrong: `${show(path)} ${log.wrong}` });
+      return { ...stream, requests: STAND_IN };
+    }
+    for (const remark of remarksOn(log, show(path))) note(remark);
+
+    // A `start` in the stream takes precedence over the date of the log.
+    const dated = log.start ? { start: log.start, ...stream } : stream;
+    return { ...dated, requests: log.requests };
+  };
+
   return convert(
     section(entries, STREAM_EXAMPLE),
-    ({ log, fields, ...stream }, report, isWrong) => {
+    ({ log: path, fields, ...stream }, report, isWrong) => {
       if (isWrong(["log"]) || isWrong(["fields"])) return { ...stream, requests: STAND_IN };
-      if (log === undefined) {
+      if (path === undefined) {
         if (fields !== undefined) report({ path: ["fields"], expected: "left out without a log" });
         return stream;
       }
+
       if ("requests" in stream) report({ path: ["requests"], expected: "left out with a log" });
-
-      const read = loadLog(() => load(log), fields);
-      if ("wrong" in read) {
-        report({ path: ["log"], wrong: `${show(log)} ${read.wrong}` });
-        return { ...stream, requests: STAND_IN };
-      }
-
-      for (const remark of remarksOn(read, show(log))) note(remark);
-      // A `start` in the stream takes precedence over the date of the log.
-      const dated = read.start ? { start: read.start, ...stream } : stream;
-      return { ...dated, requests: read.requests };
+      return addRequests(stream, { path, fields }, report);
     },
   );
 }
 
 /**
- * Loads and reads a log, plain or packed with gzip. If that fails, `wrong` is the reason.
+ * Loads and reads a log, plain or packed with gzip. If that fails, `wrong` says what is wrong with it, as in a
+ * problem of a schema: "cannot be read: …".
  * @internal
  */
 export function loadLog(
-  load: () => Uint8Array,
+  getBytes: () => Uint8Array,
   fields?: LogFields,
 ): Log | { readonly wrong: string } {
   let bytes: Uint8Array;
   try {
-    bytes = load();
+    bytes = getBytes();
   } catch (error) {
     return { wrong: `cannot be read: ${whyUnreadable(error)}` };
   }

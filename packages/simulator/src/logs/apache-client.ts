@@ -13,8 +13,12 @@ const UNKNOWN_PREFIX = `has unknown fields before its time, and no IP address am
 
 /** An IP address, no identity, and a user: "192.0.2.1 - jane". */
 const USUAL_CLIENT = /^([\d.]+|[\da-f:]+) - ([\w-]+)$/;
+/** What can stand around an address within a word, as in "[192.0.2.1]" or "client=192.0.2.1". */
+const AROUND_ADDRESS = /[^\w.:]+/;
 const PORT = /:\d+$/;
 
+/** Nearly all servers log this in place of the identity. */
+const NO_IDENTITY = "-";
 /** The identity and the user. */
 const WORDS_AFTER_ADDRESS = 2;
 
@@ -34,7 +38,8 @@ export function splitClient(text: string): ClientFields {
   const host = beginsWithHost(allWords) ? allWords[0] : undefined;
   const words = host === undefined ? allWords : allWords.slice(1);
 
-  const addresses = words.flatMap((word) => word.split(/[^\w.:]+/)).filter(isAddress);
+  const addresses = words.flatMap((word) => word.split(AROUND_ADDRESS)).filter(isAddress);
+  // A list of forwarded addresses may have only one valid entry: "unknown, 192.0.2.1 - jane".
   const beginsWithList = words[0]?.includes(",");
   if (new Set(addresses).size > 1 || beginsWithList) return { problem: SEVERAL_ADDRESSES };
 
@@ -49,19 +54,25 @@ function dropPrefix(
   words: readonly string[],
   addresses: readonly string[],
 ): readonly string[] | undefined {
-  const start = words.slice(0, -WORDS_AFTER_ADDRESS).findIndex((word) => addresses.includes(word));
+  // "web 7 192.0.2.1 - jane": the last two words are the identity and the user, even if they look like addresses.
+  const beforeIdentity = words.slice(0, -WORDS_AFTER_ADDRESS);
+  const start = beforeIdentity.findIndex((word) => addresses.includes(word));
   if (start >= 0) return words.slice(start);
 
-  // The client may have a name in place of an IP address. That is only recognised if it comes first.
-  const [, identity] = words;
-  const hasNoPrefix = words.length <= 1 + WORDS_AFTER_ADDRESS || identity === "-";
-  return hasNoPrefix ? words : undefined;
+  // The client may have a name in place of an IP address, which is only recognised as the first word. Then there are
+  // just three words, as in "pc.example.org id jane", or the identity follows it, as in "pc.example.org - Jane Doe".
+  const hasOnlyClientWords = words.length <= 1 + WORDS_AFTER_ADDRESS;
+  const isSecondIdentity = words[1] === NO_IDENTITY;
+  return hasOnlyClientWords || isSecondIdentity ? words : undefined;
 }
 
-/** A host is followed by an IP address, or it has a port and is not followed by the usual identity "-". */
 function beginsWithHost([first = "", second = ""]: readonly string[]): boolean {
   if (isIP(first) !== 0 || first.includes(",")) return false;
-  return isIP(second) !== 0 || (PORT.test(first) && second !== "-");
+
+  // "example.org 192.0.2.1 - jane"
+  if (isIP(second) !== 0) return true;
+  // "example.org:80 pc.example.org - jane", but not a client with its port, as in "192.0.2.1:2817 - jane"
+  return PORT.test(first) && second !== NO_IDENTITY;
 }
 
 function isAddress(word: string): boolean {

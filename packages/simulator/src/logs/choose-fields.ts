@@ -40,8 +40,8 @@ interface Guess<Choice> {
 
 export const NO_KEY = "none";
 // Standard names, which each format maps to its own fields. For example, "address" also finds "remote_addr".
-const STANDARD_ADDRESS = "address";
-const STANDARD_KEY = "key";
+export const ADDRESS_FIELD = "address";
+export const KEY_FIELD = "key";
 
 /** A path with any extension, or a name with a common one: "/a/b.xyz", "logo.png", "main.ts:12". */
 const FILE_NAME =
@@ -55,19 +55,19 @@ const LINES_WITHOUT_ADDRESS =
 /** @throws RejectedLog with the candidates, if a choice is ambiguous. */
 export function chooseFields(sample: Sample, given: LogFields): Guess<ChosenFields> {
   const key = given.key === undefined ? guessKey(sample, given) : certain(given.key);
-  const hasKey = key.choice !== NO_KEY;
-  const requests = sample.filter(({ fields }) => !hasKey || fields(key.choice) !== undefined);
+  const hasCallers = key.choice !== NO_KEY;
+  const requests = sample.filter(({ fields }) => !hasCallers || fields(key.choice) !== undefined);
   const time =
     given.time === undefined
       ? guessTime(requests, listNames(requests, [key.choice, given.cost]))
       : certain(given.time);
 
   const doubts = [...key.doubts, ...time.doubts];
-  const addressCount = valuesOf(requests, STANDARD_ADDRESS).length;
+  const addressCount = valuesOf(requests, ADDRESS_FIELD).length;
   const hasSomeAddresses = addressCount > 0 && addressCount < requests.length;
-  if (given.key && hasKey && hasSomeAddresses) doubts.push(LINES_WITHOUT_ADDRESS);
+  if (given.key && hasCallers && hasSomeAddresses) doubts.push(LINES_WITHOUT_ADDRESS);
 
-  const needsAddress = !hasKey && addressCount > 0;
+  const needsAddress = !hasCallers && addressCount > 0;
   return { choice: { ...given, key: key.choice, time: time.choice, needsAddress }, doubts };
 }
 
@@ -87,48 +87,77 @@ function guessTime(sample: Sample, names: readonly string[]): Guess<string> {
   return { choice: field, doubts: [doubt] };
 }
 
+/** A log names its callers in one of three ways: by the usual address field, by "key", or by other IP addresses. */
 function guessKey(sample: Sample, given: LogFields): Guess<string> {
   const names = listNames(sample, [given.time, given.cost]);
-  // Unless the user has named it, one of the names is that of the time.
-  const timeFields = given.time ? 0 : 1;
-
   const candidates = listKeyCandidates(sample, names);
   if (candidates.length > 1) throw askForKey(candidates, sample);
-  const [field = STANDARD_ADDRESS] = candidates;
 
-  if (field === STANDARD_ADDRESS) {
-    if (valuesOf(sample, field).length > 0) return certain(field);
-    if (names.length > timeFields) throw askForKey(names, sample);
-    return { choice: NO_KEY, doubts: [NO_CALLERS] };
-  }
-
-  // Any string can be a key, so the field "key" is only certain if the log has no other one that could be meant.
-  const possibleKeys = names.filter((name) => name !== "cost").length - timeFields;
-  if (field === STANDARD_KEY && possibleKeys > 1) throw askForKey(names, sample);
-  if (KEY_NAMES.includes(field)) return certain(STANDARD_KEY);
+  const [field = ADDRESS_FIELD] = candidates;
+  if (field === ADDRESS_FIELD) return guessAddressOrNone(sample, names, given);
+  if (field === KEY_FIELD) return confirmKeyField(sample, names, given);
+  if (isNamedLikeKey(field)) return certain(KEY_FIELD);
 
   const doubt = `has IP addresses in ${show(field)}; if those are not your callers, choose another key`;
   return { choice: field, doubts: [doubt] };
 }
 
-/** Returns the fields with IP addresses, and the field "key" unless it has the names of files. */
-function listKeyCandidates(sample: Sample, names: readonly string[]): string[] {
-  const withAddresses = listAddressFields(sample, names);
-  const includesKey = withAddresses.some((name) => KEY_NAMES.includes(name));
-
-  const keys = valuesOf(sample, STANDARD_KEY);
-  const hasKeys = keys.length > 0 && !isMostly(keys, (value) => FILE_NAME.test(String(value)));
-  return hasKeys && !includesKey ? [...withAddresses, STANDARD_KEY] : withAddresses;
+/** Without addresses, a log has no callers only if it has nothing but times. */
+function guessAddressOrNone(
+  sample: Sample,
+  names: readonly string[],
+  given: LogFields,
+): Guess<string> {
+  if (valuesOf(sample, ADDRESS_FIELD).length > 0) return certain(ADDRESS_FIELD);
+  if (countBesidesTime(names, given) > 0) throw askForKey(names, sample);
+  return { choice: NO_KEY, doubts: [NO_CALLERS] };
 }
 
-/** An IP address that never changes may be the server's own. So the standard field has rivals unless it varies. */
+/** Any string can be a key, so the field "key" is only certain if the log has no other one that could be meant. */
+function confirmKeyField(
+  sample: Sample,
+  names: readonly string[],
+  given: LogFields,
+): Guess<string> {
+  const withoutCost = names.filter((name) => name !== "cost");
+  if (countBesidesTime(withoutCost, given) > 1) throw askForKey(names, sample);
+  return certain(KEY_FIELD);
+}
+
+/** If the user has named the field with the time, it is not among `names`. Otherwise one of them must be it. */
+function countBesidesTime(names: readonly string[], given: LogFields): number {
+  return given.time ? names.length : names.length - 1;
+}
+
+/** Whether the standard name "key" finds this field. */
+function isNamedLikeKey(name: string): boolean {
+  return KEY_NAMES.includes(name);
+}
+
+/** Returns the fields with IP addresses, and the field "key" unless it is among those or has the names of files. */
+function listKeyCandidates(sample: Sample, names: readonly string[]): string[] {
+  const addressFields = listAddressFields(sample, names);
+  if (addressFields.some(isNamedLikeKey)) return addressFields;
+
+  const keys = valuesOf(sample, KEY_FIELD);
+  const looksLikeCallers =
+    keys.length > 0 && !isMostly(keys, (value) => FILE_NAME.test(String(value)));
+  return looksLikeCallers ? [...addressFields, KEY_FIELD] : addressFields;
+}
+
+/**
+ * If the usual field has various IP addresses, those are the callers. If it always has the same one, that may be a
+ * proxy's or the server's own, so every field with various addresses is a candidate too.
+ */
 function listAddressFields(sample: Sample, names: readonly string[]): string[] {
   const hasAddresses = (name: string) => isMostly(valuesOf(sample, name), toAddressKey);
   const varies = (name: string) => new Set(valuesOf(sample, name).map(toAddressKey)).size > 1;
 
-  const standard = [STANDARD_ADDRESS].filter(hasAddresses);
-  if (standard.some(varies)) return standard;
-  return [...standard, ...names.filter((name) => hasAddresses(name) && varies(name))];
+  const isUsualFieldFilled = hasAddresses(ADDRESS_FIELD);
+  if (isUsualFieldFilled && varies(ADDRESS_FIELD)) return [ADDRESS_FIELD];
+
+  const others = names.filter((name) => hasAddresses(name) && varies(name));
+  return isUsualFieldFilled ? [ADDRESS_FIELD, ...others] : others;
 }
 
 function certain(field: string): Guess<string> {

@@ -18,27 +18,38 @@ const RISES_PER_FALL = 3;
  * @throws RejectedLog with the candidates, if the choice is ambiguous.
  */
 export function chooseTime(sample: Sample, names: readonly string[]): string {
-  const timesIn = (name: string) => valuesOf(sample, name).map(parseInstant);
-  const hasDates = (name: string) => isMostly(timesIn(name), isDate);
-  const hasOffsets = (name: string) =>
-    !hasDates(name) && isMostly(timesIn(name), (ms) => ms !== undefined);
+  const hasDates = (name: string) => isMostly(timesIn(sample, name), isDate);
   if (hasDates(STANDARD_TIME)) return STANDARD_TIME;
 
-  const withOffsets = USUAL_TIME_FIELDS.filter(hasOffsets);
-  const candidates = [
-    ...names.filter(hasDates),
-    ...withOffsets.filter((name) => isRising(timesIn(name))),
-  ];
+  // Small numbers are either times since the start of the recording, which rise, or durations.
+  const numberFields = USUAL_TIME_FIELDS.filter(
+    (name) => !hasDates(name) && isMostly(timesIn(sample, name), (ms) => ms !== undefined),
+  );
+  const risingFields = numberFields.filter((name) => isRising(timesIn(sample, name)));
+
+  const candidates = [...names.filter(hasDates), ...risingFields];
   if (candidates.length > 1) throw askForTime(candidates, sample);
-  if (candidates[0] !== undefined) return candidates[0];
+  return candidates[0] ?? chooseWithoutCandidate(sample, names, numberFields[0]);
+}
 
+/** @param numberField a usual field for the time whose numbers do not rise, if there is one. */
+function chooseWithoutCandidate(
+  sample: Sample,
+  names: readonly string[],
+  numberField: string | undefined,
+): string {
   // If no field looks like a time, each line will report that it lacks one.
-  const [notRising] = withOffsets;
-  if (notRising === undefined) return STANDARD_TIME;
+  if (numberField === undefined) return STANDARD_TIME;
 
-  const isSingleBurst = names.length === 1 && new Set(timesIn(notRising)).size === 1;
-  if (isSingleBurst) return notRising;
+  // If it is the only field left and never changes, all requests simply came at the same moment.
+  const isConstant = new Set(timesIn(sample, numberField)).size === 1;
+  if (names.length === 1 && isConstant) return numberField;
   throw askForTime(names, sample);
+}
+
+/** Returns the values of a field in milliseconds; undefined for each that is not a time. */
+function timesIn(sample: Sample, name: string): (number | undefined)[] {
+  return valuesOf(sample, name).map(parseInstant);
 }
 
 function isDate(ms: number | undefined): boolean {

@@ -1,8 +1,7 @@
 // Adapts a policy to the replay of a log, which has only the time, the caller and perhaps the cost of each request.
 
-import type { CoordinationName, Limit, PolicyOptions } from "tidegate";
-import { COORDINATIONS, compilePolicy, invalid, POLICY_OPTIONS } from "tidegate/internal/options";
-import { messageOf } from "tidegate/internal/platform";
+import type { Limit, PolicyOptions } from "tidegate";
+import { invalid } from "tidegate/internal/options";
 
 const WHY_NO_PERMITS = "a replay lacks the duration of each request";
 
@@ -20,6 +19,8 @@ export interface FittedPolicy {
  * @throws TidegateError INVALID_OPTION if the policy cannot be replayed.
  */
 export function fitPolicy(written: PolicyOptions, costField: string | undefined): FittedPolicy {
+  // A replay shows what the policy would deny, so `shadow` and the warnings of `thresholds` play no part in it. A log
+  // does not tell the region of a request.
   const { shadow, thresholds, regions, ...replayable } = written;
   const policy = keepRateLimits(replayable);
   if (policy.limits.length === 0) {
@@ -93,32 +94,4 @@ function listDifferences(written: PolicyOptions, unitsWithoutCosts: readonly str
     );
   }
   return notes;
-}
-
-/** Returns the policy without the settings of other coordinations. */
-export function optionsFor(coordination: CoordinationName, policy: PolicyOptions): PolicyOptions {
-  const entries = Object.entries(policy).filter(
-    ([name]) =>
-      name === "blockFor" || POLICY_OPTIONS[name as keyof PolicyOptions].includes(coordination),
-  );
-  return { ...Object.fromEntries(entries), limits: policy.limits, coordination };
-}
-
-/** Returns the policy for each coordination that supports it, and a note on each of the others. */
-export function listCoordinations(
-  policy: PolicyOptions,
-  coordinations: readonly CoordinationName[] = COORDINATIONS,
-): { policies: Record<string, PolicyOptions>; notes: string[] } {
-  const notes: string[] = [];
-  const policies: Record<string, PolicyOptions> = {};
-  for (const coordination of coordinations) {
-    const options = optionsFor(coordination, policy);
-    try {
-      compilePolicy("log", options, { coordination, region: "" });
-      policies[coordination] = options;
-    } catch (error) {
-      notes.push(`"${coordination}" is left out: ${messageOf(error).replace("policies.log.", "")}`);
-    }
-  }
-  return { policies, notes };
 }

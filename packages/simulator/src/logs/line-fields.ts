@@ -101,3 +101,8 @@ export function isPresent(value: unknown): boolean {
 export function lastHop(value: unknown): unknown {
   return typeof value === "string" ? value.slice(value.lastIndexOf(",") + 1).trim() : value;
 }
+
+/** Tells a skipped line from the value that was to be read from it. */
+export function isSkipped(result: object | string | number): result is SkippedLine {
+  return typeof result === "object" && "problem" in result;
+}

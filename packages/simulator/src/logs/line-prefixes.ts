@@ -30,10 +30,15 @@ const PREFIXES = [
   definePrefix("--timestamps", String.raw`\d{4}-\d\d-\d\dT[\d:]+\.\d{9}(?:Z|[+-][\d:]+) `),
 ];
 
-/** Most lines have none, and one test is faster than seven. The groups lose their names, which would clash. */
+/** Most lines have none, and one test is faster than seven. */
 const ANY_PREFIX = new RegExp(
-  `^(?:${PREFIXES.map(({ prefix }) => prefix.source.replace(/\?<\w+>/g, "?:")).join("|")})`,
+  `^(?:${PREFIXES.map(({ prefix }) => withoutGroupNames(prefix)).join("|")})`,
 );
+
+/** Several prefixes have a group "source", and a name may occur only once in a pattern. */
+function withoutGroupNames({ source }: RegExp): string {
+  return source.replace(/\?<\w+>/g, "?:");
+}
 
 /** rsyslog's summary of equal lines. */
 const REPEATED = /^message repeated (?<times>\d{1,6}) times: \[ ?(?<line>.*)\]$/;
@@ -54,31 +59,35 @@ export class LinePrefixes {
   /** A container runtime divides a long line into fragments. These are the ones before the last. */
   #fragments = "";
 
-  /** Returns undefined for a fragment that a later line completes. */
-  remove(text: string): UnwrappedLine | undefined {
+  /** Returns undefined if there is no line yet: for a fragment that a later line completes, or for 0 repetitions. */
+  unwrap(text: string): UnwrappedLine | undefined {
     const colourless = text.includes("\x1b") ? stripVTControlCharacters(text) : text;
-    let line = this.#readDockerJson(colourless);
+    const { rest, source, isFragment } = this.#removePrefixes(this.#readDockerJson(colourless));
+    if (isFragment) {
+      this.#fragments += rest;
+      return undefined;
+    }
+
+    const line = this.#fragments + rest;
+    this.#fragments = "";
+    return readRepetitions(line, source);
+  }
+
+  #removePrefixes(line: string): { rest: string; source: string | undefined; isFragment: boolean } {
+    let rest = line;
     let source: string | undefined;
 
     const candidates = ANY_PREFIX.test(line) ? PREFIXES : [];
     for (const { kind, prefix } of candidates) {
-      const match = prefix.exec(line);
+      const match = prefix.exec(rest);
       if (match === null) continue;
 
       this.kinds.add(kind);
       source = match.groups?.source ?? source;
-      line = line.slice(match[0].length);
-      if (match.groups?.isPartial) {
-        this.#fragments += line;
-        return undefined;
-      }
+      rest = rest.slice(match[0].length);
+      if (match.groups?.isPartial) return { rest, source, isFragment: true };
     }
-    line = this.#fragments + line;
-    this.#fragments = "";
-
-    const repeated = REPEATED.exec(line)?.groups;
-    const times = Number(repeated?.times ?? 1);
-    return times === 0 ? undefined : { line: repeated?.line ?? line, times, source };
+    return { rest, source, isFragment: false };
   }
 
   /** Docker's own log file wraps each line in a JSON object. */
@@ -93,4 +102,10 @@ export class LinePrefixes {
       return text;
     }
   }
+}
+
+function readRepetitions(line: string, source: string | undefined): UnwrappedLine | undefined {
+  const repeated = REPEATED.exec(line)?.groups;
+  const times = Number(repeated?.times ?? 1);
+  return times === 0 ? undefined : { line: repeated?.line ?? line, times, source };
 }

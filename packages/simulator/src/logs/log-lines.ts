@@ -26,31 +26,32 @@ interface Table {
   readonly format: string;
   readonly columns: readonly string[];
   /** Returns undefined if the row is malformed. */
-  readonly split: (row: string) => string[] | undefined;
+  readonly splitValues: (row: string) => string[] | undefined;
 }
 
 /**
- * Creates a function that splits the lines of one file, in order. It returns undefined for a header or a comment.
+ * Creates a function that splits the lines of one file, in order. A header or a comment has no content.
  * @param timeColumn the name of the column with the time, if it is unusual.
  */
 export function createLineSplitter(
   timeColumn = "time",
-): (line: string) => SplitLine | SkippedLine | undefined {
+): (line: string) => SplitLine | SkippedLine | "no-content" {
   const timeColumns = [timeColumn.toLowerCase(), ...TIME_NAMES, ...MILLISECOND_NAMES];
   let table: Table | undefined;
 
   return (line) => {
     if (line.startsWith("#")) {
       table = readW3cHeader(line) ?? table;
-      return undefined;
+      return "no-content";
     }
     if (table !== undefined) return splitRow(line, table);
 
-    const split = line.startsWith("{") ? splitJson(line) : splitServerLine(line);
-    if (split !== undefined) return split;
+    const content = line.startsWith("{") ? splitJson(line) : splitServerLine(line);
+    if (content !== undefined) return content;
 
+    // A line in no known format may be the header of a table.
     table = readCsvHeader(line, timeColumns);
-    if (table !== undefined) return undefined;
+    if (table !== undefined) return "no-content";
     return { problem: UNKNOWN_FORMAT, isRequest: line.startsWith('{"') || REQUEST_LINE.test(line) };
   };
 }
@@ -59,20 +60,24 @@ export function createLineSplitter(
 function readW3cHeader(line: string): Table | undefined {
   const columns = W3C_HEADER.exec(line.toLowerCase())?.groups?.columns?.trim().split(/\s+/);
   if (columns === undefined) return undefined;
-  return { format: "W3C", columns, split: (row) => row.split(row.includes("\t") ? "\t" : " ") };
+  return {
+    format: "W3C",
+    columns,
+    splitValues: (row) => row.split(row.includes("\t") ? "\t" : " "),
+  };
 }
 
 /** A line counts as a header if one of its columns is named like a time. */
 function readCsvHeader(line: string, timeColumns: readonly string[]): Table | undefined {
   const separator = ["\t", ",", ";"].find((character) => line.includes(character)) ?? ",";
-  const split = (row: string) => splitCsv(row, separator);
-  const columns = split(line.toLowerCase())?.map((name) => name.trim());
+  const splitValues = (row: string) => splitCsv(row, separator);
+  const columns = splitValues(line.toLowerCase())?.map((name) => name.trim());
   if (!columns?.some((name) => timeColumns.includes(name))) return undefined;
-  return { format: separator === "\t" ? "tab-separated" : "CSV", columns, split };
+  return { format: separator === "\t" ? "tab-separated" : "CSV", columns, splitValues };
 }
 
-function splitRow(row: string, { format, columns, split }: Table): SplitLine | SkippedLine {
-  const values = split(row);
+function splitRow(row: string, { format, columns, splitValues }: Table): SplitLine | SkippedLine {
+  const values = splitValues(row);
   if (values?.length !== columns.length) {
     return {
       problem: `does not have the ${columns.length} columns of the header`,
@@ -88,7 +93,11 @@ function splitRow(row: string, { format, columns, split }: Table): SplitLine | S
 
 /** Splits a line as in RFC 4180, but without line breaks in quotes. Returns undefined if a quote is not closed. */
 function splitCsv(line: string, separator: string): string[] | undefined {
-  const cell = new RegExp(`(?:"((?:[^"]|"")*)"|(?!")([^${separator}]*))(${separator}|$)`, "y");
+  // A cell is in quotes, where "" stands for one quote, or else plain. The separator or the end of the line follows.
+  const quotedCell = '"((?:[^"]|"")*)"';
+  const plainCell = `(?!")([^${separator}]*)`;
+  const cell = new RegExp(`(?:${quotedCell}|${plainCell})(${separator}|$)`, "y");
+
   const values: string[] = [];
   for (;;) {
     const match = cell.exec(line);
@@ -132,10 +141,17 @@ function flattenInto(values: Map<string, unknown>, object: object, prefix: strin
 
 /** Whether a line only looks like a request, or repeats one that has its own line. */
 function isServerMessage(values: ReadonlyMap<string, unknown>): boolean {
-  if (values.has("ts") && OTHER_CADDY_LOGGER.test(String(values.get("logger")))) return true;
+  return isOtherCaddyLog(values) || isRepeatedByPino(values);
+}
+
+function isOtherCaddyLog(values: ReadonlyMap<string, unknown>): boolean {
+  return values.has("ts") && OTHER_CADDY_LOGGER.test(String(values.get("logger")));
+}
+
+/** Fastify repeats a request with its error, and pino-http with each message before the response. */
+function isRepeatedByPino(values: ReadonlyMap<string, unknown>): boolean {
   if (!values.has("req.remoteaddress")) return false;
 
-  // Fastify repeats a request with its error, and pino-http with each message before the response.
   const isFastify = values.has("reqid");
   if (isFastify) return values.has("res.statuscode") && !values.has("responsetime");
   return values.has("req.id") && !values.has("res.statuscode");

@@ -2,12 +2,12 @@
 // fields with the key and the time are chosen. Then it reads the sample and all further lines by those fields.
 
 import { type ChosenFields, chooseFields, type LogFields } from "./choose-fields.ts";
-import type { SkippedLine, SplitLine } from "./line-fields.ts";
+import { isSkipped, type SkippedLine, type SplitLine } from "./line-fields.ts";
 import { LinePrefixes } from "./line-prefixes.ts";
 import { type LineCounts, type LinePosition, LineTally } from "./line-tally.ts";
 import { splitLines } from "./log-bytes.ts";
 import { createLineSplitter } from "./log-lines.ts";
-import { LoggedRequests, type SortedRequests } from "./logged-requests.ts";
+import { RequestCollector, type SortedRequests } from "./logged-requests.ts";
 import { formatInstant, MIN_DATE_MS, readOffset } from "./parse-instant.ts";
 import { readRequest } from "./read-request.ts";
 
@@ -37,17 +37,19 @@ interface LogLine extends LinePosition {
 
 type ReaderPhase =
   | { readonly name: "sampling"; readonly sample: LogLine[] }
-  | { readonly name: "reading"; readonly fields: ChosenFields };
+  | { readonly name: "reading"; readonly chosen: ChosenFields };
 
 export class LogReader {
   readonly #given: LogFields;
-  readonly #requests = new LoggedRequests();
+  #phase: ReaderPhase = { name: "sampling", sample: [] };
+  readonly #requests = new RequestCollector();
   readonly #prefixes = new LinePrefixes();
+
+  // What the lines so far have shown, for the description of the log.
   readonly #formats = new Set<string>();
   readonly #sources = new Set<string>();
   readonly #doubts = new Set<string>();
   readonly #tally = new LineTally();
-  #phase: ReaderPhase = { name: "sampling", sample: [] };
   /** That of the first request. */
   #utcOffset: string | undefined;
 
@@ -62,12 +64,12 @@ export class LogReader {
   openFile(file?: string) {
     const split = createLineSplitter(this.#given.time);
     return splitLines((text, number) => {
-      const unwrapped = this.#prefixes.remove(text);
+      const unwrapped = this.#prefixes.unwrap(text);
       if (unwrapped === undefined) return;
 
       const { line, times, source } = unwrapped;
       const content = split(line);
-      if (content !== undefined) this.#accept({ content, times, source, file, number });
+      if (content !== "no-content") this.#accept({ content, times, source, file, number });
     });
   }
 
@@ -90,36 +92,38 @@ export class LogReader {
 
   #accept(line: LogLine): void {
     const phase = this.#phase;
+    if (phase.name === "reading") this.#read(line, phase.chosen);
+    else this.#addToSample(line, phase.sample);
+  }
+
+  #addToSample(line: LogLine, sample: LogLine[]): void {
     const { content } = line;
-    if (phase.name === "reading") {
-      this.#read(line, phase.fields);
-    } else if ("problem" in content && phase.sample.length === 0) {
+    // Other messages at the top of a log must not fill the sample.
+    if (isSkipped(content) && sample.length === 0) {
       this.#tally.addSkipped(line, content);
-    } else {
-      phase.sample.push(line);
-      if (phase.sample.length === SAMPLE_LINES || hasFixedFields(content)) {
-        this.#endSampling(phase.sample);
-      }
+      return;
     }
+    sample.push(line);
+    if (sample.length === SAMPLE_LINES || hasFixedFields(content)) this.#endSampling(sample);
   }
 
   #endSampling(sample: readonly LogLine[]): void {
     const lines = sample.map(({ content }) => content).filter((content) => "fields" in content);
-    const { choice: fields, doubts } = chooseFields(lines, this.#given);
+    const { choice: chosen, doubts } = chooseFields(lines, this.#given);
     for (const doubt of doubts) this.#doubts.add(doubt);
 
-    this.#phase = { name: "reading", fields };
-    for (const line of sample) this.#read(line, fields);
+    this.#phase = { name: "reading", chosen };
+    for (const line of sample) this.#read(line, chosen);
   }
 
-  #read(line: LogLine, fields: ChosenFields): void {
+  #read(line: LogLine, chosen: ChosenFields): void {
     const { content, times, source } = line;
-    if ("problem" in content) {
+    if (isSkipped(content)) {
       this.#tally.addSkipped(line, content);
       return;
     }
-    const request = readRequest(content.fields, fields, this.#doubts);
-    if ("problem" in request) {
+    const request = readRequest(content.fields, chosen, this.#doubts);
+    if (isSkipped(request)) {
       this.#tally.addSkipped(line, request);
       return;
     }
@@ -128,11 +132,13 @@ export class LogReader {
     for (let copy = 0; copy < times; copy += 1) this.#requests.add(request);
     this.#formats.add(content.format);
     if (source !== undefined) this.#sources.add(source);
-    this.#utcOffset ??= readOffset(content.fields(fields.time));
+    this.#utcOffset ??= readOffset(content.fields(chosen.time));
   }
 
   #listDoubts({ durationMs }: SortedRequests): string[] {
     const doubts = [...this.#doubts];
+
+    // Several services, or failing that several formats, suggest that a proxy and its backend have both logged here.
     const writers = this.#sources.size > 1 ? this.#sources : this.#formats;
     if (writers.size > 1) {
       const names = [...writers].slice(0, MAX_LISTED_WRITERS).join(" and ");

@@ -25,11 +25,11 @@ export interface SortedRequests {
 interface LoggedCaller {
   readonly key: string;
   readonly index: number;
-  requests: number;
+  requestCount: number;
   firstMs: number;
 }
 
-export class LoggedRequests {
+export class RequestCollector {
   #hasWholeSeconds = true;
   #hasWholeMinutes = true;
   #startMs = Number.POSITIVE_INFINITY;
@@ -49,7 +49,7 @@ export class LoggedRequests {
 
   add({ atMs, key, cost }: LoggedRequest): void {
     const caller = this.#callersByKey.get(key) ?? this.#addCaller(key, atMs);
-    caller.requests += 1;
+    caller.requestCount += 1;
     caller.firstMs = Math.min(caller.firstMs, atMs);
 
     const entry = { atMs, caller: caller.index, cost };
@@ -63,7 +63,10 @@ export class LoggedRequests {
     this.#hasWholeMinutes &&= atMs % (60 * SECOND_MS) === 0;
   }
 
-  /** Call it once, after the last request. There must be at least one. */
+  /**
+   * Call it once, after the last request. There must be at least one. A log may not fit in memory, so the result has no
+   * copy of the requests: each iteration reads them from this collector again.
+   */
   finish(): SortedRequests {
     this.#callersByKey.clear();
     // The order of the files must not change the result, so the callers are ranked by their first request.
@@ -72,17 +75,19 @@ export class LoggedRequests {
       startMs: this.#startMs,
       hasWholeSeconds: this.#hasWholeSeconds,
     });
+    // Requests with the same logged time get times of their own in a replay, so the last of those ends it.
+    const lastRequest = times.place(this.#latest, "burst").at(-1)!;
 
     return {
       startMs: this.#startMs,
-      durationMs: times.place(this.#latest, "burst").at(-1)!.atMs,
+      durationMs: lastRequest.atMs,
       hasWholeSeconds: this.#hasWholeSeconds,
       requests: { length: this.length, [Symbol.iterator]: () => this.#replay(times, "burst") },
       requestsOf: (keys, spread) => {
         const isChosen = this.#callers.map(({ key }) => keys.has(key));
         return this.#replay(times, spread ?? "burst", isChosen);
       },
-      callers: new Map(byArrival.map(({ key, requests }) => [key, requests])),
+      callers: new Map(byArrival.map(({ key, requestCount }) => [key, requestCount])),
     };
   }
 
@@ -91,7 +96,7 @@ export class LoggedRequests {
       // The key is a slice of its line, which it would keep in memory.
       key: ownCopy(key),
       index: this.#callers.length,
-      requests: 0,
+      requestCount: 0,
       firstMs,
     };
     this.#callers.push(caller);

@@ -1,8 +1,14 @@
 // Reads the caller, the time and the cost from the fields of a line.
 
 import { MAX_KEY_LENGTH, MAX_UNITS, show } from "tidegate/internal/options";
-import { type ChosenFields, NO_KEY, toAddressKey } from "./choose-fields.ts";
-import type { LineFields, SkippedLine } from "./line-fields.ts";
+import {
+  ADDRESS_FIELD,
+  type ChosenFields,
+  KEY_FIELD,
+  NO_KEY,
+  toAddressKey,
+} from "./choose-fields.ts";
+import { isSkipped, type LineFields, type SkippedLine } from "./line-fields.ts";
 import type { LoggedRequest } from "./logged-requests.ts";
 import { INSTANTS, MIN_DATE_MS, parseInstant } from "./parse-instant.ts";
 
@@ -11,13 +17,16 @@ const EVERYBODY = "all requests";
 
 const MILLISECONDS_FIELD = /(ms|millis)$/i;
 
-/** @param doubts receives the assumptions that may be wrong, each as the end of a sentence about the log. */
+/**
+ * Each step returns its value, or the reason to skip the line.
+ * @param doubts receives the assumptions that may be wrong, each as the end of a sentence about the log.
+ */
 export function readRequest(
   read: LineFields,
   fields: ChosenFields,
   doubts: Set<string>,
 ): LoggedRequest | SkippedLine {
-  if (fields.needsAddress && read("address") === undefined) {
+  if (fields.needsAddress && read(ADDRESS_FIELD) === undefined) {
     return { problem: "has no IP address, unlike the requests", isRequest: false };
   }
 
@@ -28,21 +37,23 @@ export function readRequest(
   }
 
   // The field "key" is taken as it is. In other fields, an IP address is normalised as by the middleware.
-  const address = fields.key === "key" ? undefined : toAddressKey(caller);
+  const address = fields.key === KEY_FIELD ? undefined : toAddressKey(caller);
   const key = readKey(address ?? caller, fields.key);
-  if (typeof key !== "string") return key;
+  if (isSkipped(key)) return key;
 
   const atMs = readTime(read(fields.time), fields.time, doubts);
-  if (typeof atMs !== "number") return atMs;
+  if (isSkipped(atMs)) return atMs;
 
-  if (fields.key === "address" && address === undefined) {
+  // Only a line with a valid time is surely a request, so only now does a missing address raise a doubt.
+  if (fields.key === ADDRESS_FIELD && address === undefined) {
     doubts.add(
       "has names in place of IP addresses; if those are not your callers, choose another key",
     );
   }
 
   const cost = readCost(read, fields.cost, doubts);
-  return typeof cost === "number" ? { atMs, key, cost } : cost;
+  if (isSkipped(cost)) return cost;
+  return { atMs, key, cost };
 }
 
 function readKey(value: unknown, field: string): string | SkippedLine {

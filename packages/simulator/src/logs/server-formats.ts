@@ -1,4 +1,7 @@
 // Splits the lines of access logs in the text formats of web servers, proxies and load balancers.
+//
+// Each format is a pattern whose named groups are the fields. Two kinds of fields have no group of their own: Apache's
+// "client" is split further by apache-client.ts, and `readField` derives some, such as "path" from "request".
 
 import { type ClientFields, splitClient } from "./apache-client.ts";
 import {
@@ -84,13 +87,18 @@ function toSplitLine(format: string, group: ReadGroup): SplitLine | SkippedLine 
   const client = clientText === undefined ? NO_CLIENT : splitClient(clientText);
   if ("problem" in client) return { problem: client.problem, isRequest: true };
 
-  const fields = (written: string) => {
-    const name = written.toLowerCase();
-    const value = Object.hasOwn(client.fields, name) ? client.fields[name] : readField(group, name);
-    if (!isPresent(value)) return undefined;
-    return name === "address" || name === "forwarded" ? lastHop(value) : value;
+  const fields = (name: string) => {
+    const lowerCase = name.toLowerCase();
+    const isOfClient = Object.hasOwn(client.fields, lowerCase);
+    return clean(lowerCase, isOfClient ? client.fields[lowerCase] : readField(group, lowerCase));
   };
   return { format, names: [], fields };
+}
+
+/** Drops a placeholder such as "-", and takes the last hop from a list of addresses. */
+function clean(name: string, value: string | undefined) {
+  if (!isPresent(value)) return undefined;
+  return name === "address" || name === "forwarded" ? lastHop(value) : value;
 }
 
 function readField(group: ReadGroup, name: string): string | undefined {

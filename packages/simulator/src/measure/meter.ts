@@ -23,6 +23,8 @@ export interface Units {
   idealUnits: number;
 }
 
+const NO_CLUSTER_ACTIVITY = { unansweredRequests: 0, storeCalls: 0, keyUpdates: 0 };
+
 export class Meter {
   readonly deniedKeys = new Set<string>();
   readonly #setup: RunSetup;
@@ -45,12 +47,18 @@ export class Meter {
       return { name, units: 0, allowedUnits: 0, idealUnits: 0 };
     });
     this.#progress = new ProgressReporter(setup, time);
-    // If the ideal is compared with itself, no second is worse than the first, and a long log has millions of them.
-    this.#seconds = new UnitsBySecond(setup.isIdeal ? 1 : Number.POSITIVE_INFINITY);
+
+    // The report names the second that differs most from the ideal. In a run of the ideal itself none differs, so one
+    // second is enough to keep. That saves much memory with a long log.
+    const secondsToKeep = setup.isIdeal ? 1 : Number.POSITIVE_INFINITY;
+    this.#seconds = new UnitsBySecond(secondsToKeep);
+
     this.#timeline = new TimelineRecorder(setup.scenario);
     this.#sendToIdeal = createIdeal(setup, time, (request, decision) =>
       this.#answeredByIdeal(request, decision),
     );
+
+    // A run can have long stretches of events without requests, and must show progress in those too.
     time.onEvent = () => this.#progress.countStep();
   }
 
@@ -100,11 +108,11 @@ export class Meter {
   }
 
   /** Whether the ideal has allowed all requests of a key so far. */
-  isWithin(key: string): boolean {
+  isNeverDeniedByIdeal(key: string): boolean {
     return this.#keys.isWithinLimit(key);
   }
 
-  /** The meter counts no calls, messages or unanswered requests. A run that has some replaces those zeros. */
+  /** Returns the report of a run without a cluster. A run with one replaces the cluster's activity and messages. */
   measured(): Omit<ConfigurationReport, "verdicts"> {
     const { name, coordination, options } = this.#setup.configuration;
     const { units, allowedUnits, idealUnits } = this.units();
@@ -130,9 +138,7 @@ export class Meter {
       sources: Object.fromEntries([...this.#sources].sort(([a], [b]) => (a < b ? -1 : 1))),
       traffic: this.#streams,
       timeline: this.#timeline.report(),
-      unansweredRequests: 0,
-      storeCalls: 0,
-      keyUpdates: 0,
+      ...NO_CLUSTER_ACTIVITY,
       messages: { ...NO_MESSAGES },
     };
   }

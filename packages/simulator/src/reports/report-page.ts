@@ -1,4 +1,9 @@
 // Writes a report as one self-contained HTML page, without scripts or external resources.
+//
+// A report is of a scenario or, if it has `log`, of a log alone. The latter has no checks, and its first configuration
+// is the ideal limiter itself. Both can replay recorded requests (`isReplay`), and then list the denied callers.
+//
+// Each `render…` function returns HTML. Any text from the user, such as a name or a key, must pass `escapeHtml`.
 
 import { classOfStream } from "./chart-series.ts";
 import { describeDenied, describePeak, listDenied } from "./denied-callers.ts";
@@ -25,10 +30,10 @@ export function writePage(report: Report): string {
   const { seed, configurations, log } = report;
   const first = configurations[0]!;
   const title = escapeHtml(report.scenario);
-  const summary = log ? describeDenied(first) : summarize(report);
+  const summary = isOfLog(report) ? describeDenied(first) : summarize(report);
   const maxRate = highestRate(report);
   const sections = configurations.map((configuration, index) =>
-    writeConfiguration(report, configuration, { index, maxRate }),
+    renderConfiguration(report, configuration, { index, maxRate }),
   );
 
   return `<!doctype html>
@@ -43,14 +48,14 @@ export function writePage(report: Report): string {
 <body>
 <h1>${title}</h1>
 <p class="summary">${escapeHtml(summary)}</p>
-${writeLines(log ?? [])}${writeLines(report.notes)}
+${renderLines(log ?? [])}${renderLines(report.notes)}
 <p class="soft">Simulated by tidegate with seed ${seed}.
-${writeFaults(report)}</p>
-<ul class="key">${writeLegend(report)}</ul>
+${renderFaults(report)}</p>
+<ul class="key">${renderLegend(report)}</ul>
 ${sections.join("\n")}
 <h2>Numbers</h2>
-<div class="scroll">${writeTable(report)}</div>
-${log ? "" : `<h2>Checks</h2>\n<ul class="verdicts">\n${writeVerdicts(report)}\n</ul>`}
+<div class="scroll">${renderTable(report)}</div>
+${isOfLog(report) ? "" : renderChecks(report)}
 <p class="soft foot">Units per second, in intervals of ${formatLength(first.timeline.intervalMs)}.
 All configurations receive the same requests.
 The same scenario and seed produce the same page. docs/simulation.md explains each row of the table.</p>
@@ -59,11 +64,15 @@ The same scenario and seed produce the same page. docs/simulation.md explains ea
 `;
 }
 
-function writeLines(lines: readonly string[]): string {
+function isOfLog({ log }: Report): boolean {
+  return log !== undefined;
+}
+
+function renderLines(lines: readonly string[]): string {
   return lines.length === 0 ? "" : `<p>${lines.map(escapeHtml).join("<br>")}</p>`;
 }
 
-function writeFaults({ faults }: Report): string {
+function renderFaults({ faults }: Report): string {
   if (faults.length === 0) return "No faults.";
   const described = faults.map(
     (fault) => `${escapeHtml(describeFault(fault))} (${describeWhen(fault)})`,
@@ -72,7 +81,7 @@ function writeFaults({ faults }: Report): string {
 }
 
 /** Explains the lines and areas that occur in the charts. */
-function writeLegend({ faults, isReplay, configurations }: Report): string {
+function renderLegend({ faults, isReplay, configurations }: Report): string {
   const item = (sample: string, label: string) =>
     `<li><svg viewBox="0 0 26 12" aria-hidden="true">${sample}</svg>${escapeHtml(label)}</li>`;
   const line = (style: string, label: string) =>
@@ -97,7 +106,7 @@ function writeLegend({ faults, isReplay, configurations }: Report): string {
   return items.join("");
 }
 
-function writeConfiguration(
+function renderConfiguration(
   report: Report,
   configuration: ConfigurationReport,
   { index, maxRate }: { readonly index: number; readonly maxRate: number },
@@ -105,21 +114,19 @@ function writeConfiguration(
   const charts = WIDTHS.map((width) =>
     drawChart(report, configuration, { id: `plot-${index}-${width}`, width, maxRate }),
   );
-  // For a log, the first configuration is the ideal itself, so there is nothing to compare.
-  const isIdeal = report.log !== undefined && index === 0;
-  const denials = report.isReplay
-    ? writeDenials(report, configuration, { isOpen: index === 0 })
-    : "";
+  const isFirst = index === 0;
+  const isIdeal = isOfLog(report) && isFirst;
+  const denials = report.isReplay ? renderDenials(report, configuration, { isOpen: isFirst }) : "";
 
   return [
     `<h2>${escapeHtml(configuration.name)}</h2>`,
-    writeLines(configuration.limits),
+    renderLines(configuration.limits),
     isIdeal ? "" : `<p class="soft">${summarizeConfiguration(configuration)}</p>`,
     `<figure>${charts.join("")}</figure>${denials}`,
   ].join("\n");
 }
 
-function writeDenials(
+function renderDenials(
   report: Report,
   configuration: ConfigurationReport,
   { isOpen }: { readonly isOpen: boolean },
@@ -137,7 +144,7 @@ function writeDenials(
   return `<details${isOpen ? " open" : ""}><summary>${title}</summary><div tabindex="0">${table}</div></details>`;
 }
 
-function writeVerdicts({ configurations }: Report): string {
+function renderChecks({ configurations }: Report): string {
   const lines = configurations.flatMap(({ name, verdicts }) => {
     return verdicts.map(({ check, held, detail }) => {
       const word = held ? "held" : "failed";
@@ -145,10 +152,10 @@ function writeVerdicts({ configurations }: Report): string {
       return `<li><span class="word ${word}">${word}</span> <span>${escapeHtml(finding)}</span></li>`;
     });
   });
-  return lines.join("\n");
+  return `<h2>Checks</h2>\n<ul class="verdicts">\n${lines.join("\n")}\n</ul>`;
 }
 
-function writeTable(report: Report): string {
+function renderTable(report: Report): string {
   const names = report.configurations.map(({ name }) => `<th scope="col">${escapeHtml(name)}</th>`);
   const rows = createRows(report).map(({ label, values }) => {
     const cells = values.map((value) => `<td>${escapeHtml(value)}</td>`);

@@ -37,7 +37,7 @@ const simulatorEntries = {
   envoys: optional(envoysSchema),
 };
 
-// The checks of a simulation cannot judge the first three options.
+// The checks of a simulation cannot judge `shadow`, `blockFor` and `thresholds`, so a scenario has no such options.
 const { shadow, blockFor, thresholds, ...simulatedPolicyEntries } = policyEntries;
 
 /** The policy to simulate. `coordination` defaults to "central". @interface */
@@ -91,12 +91,15 @@ export function completeConfiguration(
   const compiled = compileForAllRegions(options, report);
   if (compiled === undefined) return undefined;
 
-  const limits = listAllLimits(compiled);
-  const traffic = context.traffic.map((stream) => fitStream(stream, compiled.plans));
-  checkStreams(name, options, { ...context, traffic });
-  checkPlans(coordination, traffic, report);
-  checkRegions(options, context, report);
-  checkPermits(limits, context, report);
+  const allLimits = listAllLimits(compiled);
+  // Without plans, the streams choose none. So configurations with and without plans can share their traffic.
+  const traffic = compiled.plans.size > 0 ? context.traffic : context.traffic.map(withoutPlan);
+
+  const draft = { name, options, allLimits, traffic, report };
+  checkStreams(draft, context);
+  checkPlans(draft);
+  checkRegions(draft, context);
+  checkPermits(draft, context);
   if (envoys !== undefined) checkEnvoys(written, compiled.limits, context, report);
 
   return {
@@ -104,7 +107,7 @@ export function completeConfiguration(
     coordination,
     options,
     policy: compiled.limits.policies[0]!,
-    limits,
+    limits: allLimits,
     traffic,
     limitsOf: createLimitsLookup(compiled),
     gossip: coordination === "gossip" ? completeGossip(gossip ?? {}, report) : undefined,
@@ -113,6 +116,17 @@ export function completeConfiguration(
 }
 
 type CoordinatedPolicy = PolicyOptions & { readonly coordination: CoordinationName };
+
+/** A configuration whose policy is valid by itself, as the checks against the scenario see it. */
+interface Draft {
+  readonly name: string;
+  readonly options: CoordinatedPolicy;
+  /** Those of the policy, its plans and its overrides. */
+  readonly allLimits: readonly CompiledLimit[];
+  readonly traffic: readonly CheckedTraffic[];
+  /** Takes a problem whose path starts inside the configuration. */
+  readonly report: ReportProblem;
+}
 
 /** Compiles a policy as a node in this region does. The paths of its problems start inside the policy. */
 function compile(options: CoordinatedPolicy, region: string, report: ReportProblem) {
@@ -127,11 +141,8 @@ function compileForAllRegions({ regions, ...options }: CoordinatedPolicy, report
 }
 
 /** Stops at the first region with a problem, because the others would mostly repeat it. */
-function checkRegions(
-  { limits, coordination, regions }: CoordinatedPolicy,
-  context: ScenarioContext,
-  report: ReportProblem,
-): void {
+function checkRegions({ options, report }: Draft, context: ScenarioContext): void {
+  const { limits, coordination, regions } = options;
   if (!regions) return;
   for (const region of new Set(context.regions)) {
     const compiled = compile({ limits, coordination, regions }, region, report);
@@ -139,31 +150,23 @@ function checkRegions(
   }
 }
 
-function checkPlans(
-  coordination: CoordinationName,
-  traffic: readonly CheckedTraffic[],
-  report: ReportProblem,
-): void {
-  if (coordination === "gossip" && traffic.some(({ plan }) => plan !== undefined)) {
+function checkPlans({ options, traffic, report }: Draft): void {
+  if (options.coordination === "gossip" && traffic.some(({ plan }) => plan !== undefined)) {
     const remedy = "give keys their plan with overrides, not in the traffic";
     report({ path: ["plans"], wrong: "cannot be chosen by requests with gossip", remedy });
   }
 }
 
-function checkPermits(
-  limits: readonly CompiledLimit[],
-  { hasBackend }: ScenarioContext,
-  report: ReportProblem,
-): void {
-  if (hasTrait(limits, "holdsPermits") && !hasBackend) {
+function checkPermits({ allLimits, report }: Draft, { hasBackend }: ScenarioContext): void {
+  if (hasTrait(allLimits, "holdsPermits") && !hasBackend) {
     const wrong = "need a backend in the scenario, for the time that a permit is held";
     report({ path: ["limits"], wrong, remedy: "add backend: { latency: 20ms }" });
   }
 }
 
 /** Sends one request of each stream to a real limiter, so that the library's own rules for costs and plans apply. */
-function checkStreams(name: string, options: PolicyOptions, context: ConfigurationContext): void {
-  for (const [index, stream] of context.traffic.entries()) {
+function checkStreams({ name, options, traffic }: Draft, context: ScenarioContext): void {
+  for (const [index, stream] of traffic.entries()) {
     attempt(
       () => tryRequest(options, stream),
       ({ remedy = `see the configuration ${name}`, ...problem }) =>
@@ -186,22 +189,23 @@ function listAllLimits({ limits, plans, overrides }: CompiledPolicy): CompiledLi
   const ofOverrides = new Set(
     [...overrides.entries()].flatMap(({ effect }) => effect?.limits ?? []),
   );
-  return [limits, ...ofPlans, ...ofOverrides].flatMap((set) => set.limits);
+  return [limits, ...ofPlans, ...ofOverrides].flatMap((limitSet) => limitSet.limits);
 }
 
 /** Creates a function that returns the limits of a request; undefined if an override decides it. */
 function createLimitsLookup({ limits, plans, overrides }: CompiledPolicy) {
   return (key: string, plan: string | undefined, nowUs: number): LimitSet | undefined => {
-    const chosen = plan === undefined ? limits : plans.get(plan)!.chosen;
-    const found = overrides.find(key, nowUs);
-    if (found === undefined) return chosen;
-    return found.effect?.over(chosen);
+    const ofPlan = plan === undefined ? limits : plans.get(plan)!.chosen;
+    const override = overrides.find(key, nowUs);
+    if (override === undefined) return ofPlan;
+
+    // An override has no `effect` if it blocks its keys, or makes them unlimited.
+    return override.effect?.over(ofPlan);
   };
 }
 
-/** Configurations with and without plans can be compared on the same traffic. */
-function fitStream(stream: CheckedTraffic, plans: ReadonlyMap<string, unknown>): CheckedTraffic {
-  return plans.size > 0 ? stream : { ...stream, plan: undefined };
+function withoutPlan(stream: CheckedTraffic): CheckedTraffic {
+  return { ...stream, plan: undefined };
 }
 
 function completeGossip(options: SectionOf<typeof gossipEntries>, report: ReportProblem) {

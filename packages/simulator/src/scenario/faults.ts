@@ -1,5 +1,8 @@
 // Completes the faults of a scenario, which fault-options.ts declares: checks their times and nodes, and fills in their
 // defaults. Two faults of one kind must not overlap on a node, because only one could apply.
+//
+// Users count nodes from 1, and so do `sides` and `storeSide`, which reports show. `CheckedFault.nodes` has indexes,
+// which count from 0. The context has one entry in `regions` for each node, or no `regions` if the nodes are invalid.
 
 import { show, validateNumber } from "tidegate/internal/options";
 import { attempt, below, type OutputOf, type ReportProblem } from "tidegate-schema";
@@ -104,10 +107,14 @@ function completeOutage(
   return { losesMs: toUs(loses) / 1_000 };
 }
 
+function toIndex(nodeNumber: number): number {
+  return nodeNumber - 1;
+}
+
 /** Whether a list has only nodes of the scenario, counted from 1, and none of them twice. */
 function areValidNodes(nodes: readonly number[], { regions }: ScenarioContext): boolean {
-  const max = regions?.length ?? Number.POSITIVE_INFINITY;
-  const isNode = (node: number) => Number.isInteger(node) && node >= 1 && node <= max;
+  const nodeCount = regions?.length ?? Number.POSITIVE_INFINITY;
+  const isNode = (node: number) => Number.isInteger(node) && node >= 1 && node <= nodeCount;
   return nodes.every(isNode) && new Set(nodes).size === nodes.length;
 }
 
@@ -121,33 +128,40 @@ function completeNodes(
     const expected = `a list of nodes from 1 ${regions ? `to ${regions.length}` : "on"}`;
     report({ path: ["nodes"], expected, got: show(nodes) });
   }
-  return { nodes: nodes?.map((node) => node - 1) ?? [...(regions ?? []).keys()] };
+  return { nodes: nodes?.map(toIndex) ?? [...(regions ?? []).keys()] };
 }
 
 /** Returns the sides as lists of nodes, and all nodes that are on a side. */
 function completeSides(options: OutputOf<typeof betweenNodes>, context: ScenarioContext) {
   const { sides, store } = options;
-  const { regions = [], report } = context;
-  const nodesIn = (name: string) =>
-    regions.flatMap((region, node) => (region === name ? node + 1 : []));
-  const nodesBySide = sides.map((side) => (typeof side === "string" ? nodesIn(side) : side));
-  const allNodes = nodesBySide.flat();
-
-  // If the scenario's nodes are invalid, the size of a region is unknown.
-  const hasEmptySide = regions.length > 0 && nodesBySide.some((side) => side.length === 0);
-  if (sides.length < 2 || hasEmptySide || !areValidNodes(allNodes, context)) {
-    report({ path: ["sides"], expected: SIDES, got: show(sides) });
+  const nodesBySide = sides.map((side) =>
+    typeof side === "string" ? listNodesIn(side, context) : side,
+  );
+  if (!areValidSides(nodesBySide, context)) {
+    context.report({ path: ["sides"], expected: SIDES, got: show(sides) });
   }
 
   const partition = {
-    nodes: allNodes.map((node) => node - 1),
+    nodes: nodesBySide.flat().map(toIndex),
     sides: nodesBySide.map((side) => side.toSorted((a, b) => a - b)),
   };
   if (store === undefined) return partition;
 
   const bounds = { min: 1, max: Math.max(sides.length, 1), whole: true };
-  attempt(() => validateNumber("store", store, bounds), report);
+  attempt(() => validateNumber("store", store, bounds), context.report);
   return { ...partition, storeSide: store };
+}
+
+/** Returns the nodes of a region, counted from 1. */
+function listNodesIn(name: string, { regions = [] }: ScenarioContext): number[] {
+  return regions.flatMap((region, index) => (region === name ? index + 1 : []));
+}
+
+function areValidSides(sides: readonly (readonly number[])[], context: ScenarioContext): boolean {
+  // If the scenario's nodes are invalid, the size of a region is unknown.
+  const { regions = [] } = context;
+  const hasEmptySide = regions.length > 0 && sides.some((side) => side.length === 0);
+  return sides.length >= 2 && !hasEmptySide && areValidNodes(sides.flat(), context);
 }
 
 /** All outages of the store are of one kind. */
@@ -159,7 +173,8 @@ function doOverlap(a: CheckedFault, b: CheckedFault): boolean {
   // Several partitions between nodes can apply at once.
   if (a.sides || b.sides) return false;
 
-  const shareNodes = a.nodes.length === 0 || a.nodes.some((node) => b.nodes.includes(node));
+  const affectsAll = a.nodes.length === 0;
+  const shareNodes = affectsAll || a.nodes.some((node) => b.nodes.includes(node));
   const shareTime = a.atUs < b.untilUs && b.atUs < a.untilUs;
   return kindOf(a) === kindOf(b) && shareNodes && shareTime;
 }

@@ -26,6 +26,7 @@ function validateTime(atMs: unknown): void {
 
 export const requestKey = checkedText(asWritten<string>((_, key) => validateKey(key)));
 
+// `asWritten` keeps a value as it is if the function does not throw, and `checked` makes a schema of that.
 const entries = {
   /** Milliseconds since the first request of the recording. */
   atMs: checked(
@@ -47,12 +48,14 @@ export type ReplayedRequest = SectionOf<typeof entries>;
 
 export const replayedRequest = section(entries, "{ atMs: 0, key: a }");
 
-/** Recorded requests in order of time. Request i has time `timesUs[i]`, key `names[keys[i]]` and cost `costs[i]`. */
+/** Recorded requests in order of time. Each typed array has one entry for each request. */
 export interface Replay {
   /** Time since the start of the scenario. */
   readonly timesUs: Float64Array;
-  readonly keys: Uint32Array;
+  /** Indexes into `names`. */
+  readonly keyIndexes: Uint32Array;
   readonly costs: Float64Array;
+  /** Each distinct key once. */
   readonly names: readonly string[];
   /** Number of requests after the end of the stream. */
   readonly dropped: number;
@@ -69,10 +72,41 @@ interface ReplayOptions {
 /** Checks requests up to the first invalid one, and sorts them. Those after the end of the stream are dropped. */
 export function prepareReplay(
   requests: Iterable<ReplayedRequest>,
-  { fromUs, untilUs, costFactor }: ReplayOptions,
+  options: ReplayOptions,
   report: ReportProblem,
 ): Replay {
-  const kept: { readonly atUs: number; readonly keyIndex: number; readonly cost: number }[] = [];
+  const { kept, keyIndexes, count } = readRequests(requests, options, report);
+
+  const reject = (expected: string, got: string) =>
+    report({ path: [], wrong: `must have ${expected}`, got });
+  if (count === 0) reject("at least one request", "none");
+  if (count > MAX_REQUESTS) reject(`${MAX_REQUESTS} requests at most`, "more");
+  if (keyIndexes.size > MAX_KEYS) reject(`${MAX_KEYS} keys at most`, String(keyIndexes.size));
+
+  // Servers log a request when it ends, so logs are not exactly in order of arrival.
+  kept.sort((a, b) => a.atUs - b.atUs);
+  return {
+    timesUs: Float64Array.from(kept, ({ atUs }) => atUs),
+    keyIndexes: Uint32Array.from(kept, ({ keyIndex }) => keyIndex),
+    costs: Float64Array.from(kept, ({ cost }) => cost),
+    names: [...keyIndexes.keys()],
+    dropped: count - kept.length,
+  };
+}
+
+interface KeptRequest {
+  readonly atUs: number;
+  readonly keyIndex: number;
+  readonly cost: number;
+}
+
+/** Stops at the first request that is invalid or one too many. `count` includes that one, and the dropped ones. */
+function readRequests(
+  requests: Iterable<ReplayedRequest>,
+  { fromUs, untilUs, costFactor }: ReplayOptions,
+  report: ReportProblem,
+) {
+  const kept: KeptRequest[] = [];
   const keyIndexes = new Map<string, number>();
   let count = 0;
 
@@ -90,23 +124,9 @@ export function prepareReplay(
       kept.push({ atUs, keyIndex, cost: cost * costFactor });
     }
   };
-  attempt(readAll, (problem) => report(below([count - 1], problem)));
-
-  const reject = (expected: string, got: string) =>
-    report({ path: [], wrong: `must have ${expected}`, got });
-  if (count === 0) reject("at least one request", "none");
-  if (count > MAX_REQUESTS) reject(`${MAX_REQUESTS} requests at most`, "more");
-  if (keyIndexes.size > MAX_KEYS) reject(`${MAX_KEYS} keys at most`, String(keyIndexes.size));
-
-  // Servers log a request when it ends, so logs are not exactly in order of arrival.
-  kept.sort((a, b) => a.atUs - b.atUs);
-  return {
-    timesUs: Float64Array.from(kept, ({ atUs }) => atUs),
-    keys: Uint32Array.from(kept, ({ keyIndex }) => keyIndex),
-    costs: Float64Array.from(kept, ({ cost }) => cost),
-    names: [...keyIndexes.keys()],
-    dropped: count - kept.length,
-  };
+  const reportLastRequest: ReportProblem = (problem) => report(below([count - 1], problem));
+  attempt(readAll, reportLastRequest);
+  return { kept, keyIndexes, count };
 }
 
 /** There can be millions of requests, so this calls the checks without their schema, which is several times slower. */

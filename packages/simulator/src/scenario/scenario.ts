@@ -2,6 +2,9 @@
 //
 // Validation goes on after a problem, so that the user sees all of them at once. For that, `orElse` puts a stand-in in
 // the place of an invalid value, and `isWrong` tells later checks not to trust it. Such a scenario is never run.
+//
+// `scenarioEntries` checks each value alone, and gives a `Scenario`. `completeScenario` compares the values and fills
+// in the defaults, which gives a `CheckedScenario`. `validateScenario` does both, for a scenario in code.
 
 import {
   describeProblem,
@@ -174,7 +177,7 @@ function chooseDurationUs(
   if (isWrong(["duration"])) return longestUs;
   if (duration !== undefined) return toUs(duration);
 
-  const endUs = Math.max(0, ...traffic.map(findEndOfReplayUs));
+  const endUs = Math.max(0, ...traffic.flatMap((stream) => findEndOfReplayUs(stream) ?? []));
   if (endUs === 0) {
     report({
       path: ["duration"],
@@ -184,20 +187,26 @@ function chooseDurationUs(
   return endUs > 0 ? 1e6 * Math.ceil(endUs / 1e6) : longestUs;
 }
 
-/** Returns a stream's `until`, or else the time just after its last request; 0 if it has no recorded requests. */
-function findEndOfReplayUs({ requests = [], from = 0, until = 0 }: TrafficOptions): number {
+/** Returns a stream's `until`, or else the time just after its last request; undefined without recorded requests. */
+function findEndOfReplayUs({
+  requests = [],
+  from = 0,
+  until = 0,
+}: TrafficOptions): number | undefined {
   const fromUs = toUs(from);
   const untilUs = toUs(until);
-  let endUs = 0;
+
+  let lastMs: number | undefined;
   for (const request of requests) {
     // The requests are not validated yet.
-    const atUs = fromUs + 1_000 * (request?.atMs || 0);
-    endUs = Math.max(endUs, untilUs || atUs + 1);
+    const atMs = request?.atMs || 0;
+    lastMs = Math.max(lastMs ?? atMs, atMs);
   }
-  return endUs;
+  if (lastMs === undefined) return undefined;
+  return untilUs > 0 ? untilUs : fromUs + 1_000 * lastMs + 1;
 }
 
-const checkedScenario = convert(
+const completingSchema = convert(
   section(scenarioEntries, SCENARIO_EXAMPLE),
   (scenario, report, isWrong) => completeScenario(scenario, { report, isWrong }),
 );
@@ -220,7 +229,7 @@ export interface ScenarioProblem extends FieldProblem {
 export function validateScenario(
   scenario: Scenario,
 ): { readonly checked: CheckedScenario } | { readonly problems: readonly ScenarioProblem[] } {
-  const parsed = parse(checkedScenario, scenario);
+  const parsed = parse(completingSchema, scenario);
   // Unlike a file, code may write a duration as a number of milliseconds.
   const problems = parsed.problems.filter(({ isValidInCode }) => !isValidInCode);
   if (problems.length === 0) return { checked: parsed.value! };

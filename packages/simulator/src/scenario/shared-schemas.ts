@@ -36,19 +36,26 @@ export interface ScenarioContext extends ProblemSink {
 
 export const DAY_MS = 86_400_000;
 
+/** A valid duration causes no error, so it needs no path for one. */
+const NO_PATH = [] as const;
+
 /** Converts a valid `span` or `instant` to microseconds. */
 export function toUs(value: unknown): number {
-  return value === 0 || value === "0s" ? 0 : 1_000 * parseDuration([], value);
+  // parseDuration() rejects 0, which is no duration, but is the instant at which a scenario starts.
+  const isStart = value === 0 || value === "0s";
+  return isStart ? 0 : 1_000 * parseDuration(NO_PATH, value);
 }
 
 /** A duration. */
 export const span = withUnit(asWritten<string | number>(parseDuration));
 
-/** A time since the start of the scenario. It can be 0. */
+const instantWithUnit = withUnit(asWritten<string | number>((_, value) => toUs(value)));
+
+/** A time since the start of the scenario, such as "10s". Only 0 needs no unit. */
 export const instant: Schema<string | number> = either(
   (input) => input === 0,
   v.literal(0),
-  withUnit(asWritten<string | number>((_, value) => toUs(value))),
+  instantWithUnit,
 );
 
 export function createNameSchema(max: number): Schema<string> {

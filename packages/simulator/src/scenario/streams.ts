@@ -4,16 +4,43 @@ import type { Cost } from "tidegate";
 import { show } from "tidegate/internal/options";
 import { below, type ReportProblem } from "tidegate-schema";
 import { formatInstant, parseInstant, readOffset } from "../logs/parse-instant.ts";
-import { prepareReplay } from "./replay.ts";
+import { prepareReplay, type Replay } from "./replay.ts";
 import { type ScenarioContext, toUs } from "./shared-schemas.ts";
 import type { TrafficOptions } from "./stream-options.ts";
 import { checkCombination } from "./stream-rules.ts";
 
-/** A stream with its defaults. With `replay`, it has no `rate`, `burst`, `keys` and `cost` of its own. */
-export interface CheckedTraffic extends Readonly<ReturnType<typeof completeStream>> {}
+/** One stream of the traffic, with its defaults. `replay` takes the place of `rate`, `burst`, `keys` and `cost`. */
+export interface CheckedTraffic {
+  readonly name: string;
+  /** Requests per second; 0 if there are only bursts. */
+  readonly rate: number;
+  readonly arrivals: NonNullable<TrafficOptions["arrivals"]>;
+  readonly burst: { readonly everyUs: number; readonly requests: number } | undefined;
+  /** The keys, each with its relative frequency. */
+  readonly keys: { readonly names: readonly string[]; readonly weights: readonly number[] };
+  readonly spread: NonNullable<TrafficOptions["spread"]>;
+  /** Weight of each node. */
+  readonly weights: readonly number[];
+  /** The estimate with which a request is checked. */
+  readonly cost: Cost;
+  /** Its true cost, if that differs. */
+  readonly used: Cost | undefined;
+  /** The units of a request in the report. */
+  readonly units: number;
+  readonly plan: string | undefined;
+  /** The date at which the scenario begins, if the stream has a date: its own start, less `fromUs`. */
+  readonly start: string | undefined;
+  readonly replay: Replay | undefined;
+  readonly fromUs: number;
+  readonly untilUs: number;
+}
 
 /** Checks the stream with this index against the rest of the scenario, and fills in its defaults. */
-export function completeStream(options: TrafficOptions, index: number, context: ScenarioContext) {
+export function completeStream(
+  options: TrafficOptions,
+  index: number,
+  context: ScenarioContext,
+): CheckedTraffic {
   const { burst, requests, start, cost = 1, used, plan } = options;
   const fromUs = toUs(options.from ?? 0);
   const untilUs = options.until === undefined ? context.durationUs : toUs(options.until);
@@ -31,20 +58,16 @@ export function completeStream(options: TrafficOptions, index: number, context: 
     context.report(below([...path, "requests"], problem));
   return {
     name: options.name ?? `traffic ${index + 1}`,
-    /** Requests per second; 0 if there are only bursts. */
     rate: options.rate ?? 0,
     arrivals: options.arrivals ?? "poisson",
     burst: burst ? { everyUs: toUs(burst.every), requests: burst.requests } : undefined,
     keys: listKeys(options.keys),
     spread: options.spread ?? "random",
-    /** Weight of each node. */
     weights: options.weights ?? context.regions?.map(() => 1) ?? [],
     cost,
     used,
-    /** The units of a request in the report. */
     units: unitsOf(cost, used),
     plan,
-    /** The date at which the scenario begins, by this stream. */
     start: start ? moveBack(start, fromUs) : undefined,
     replay: requests
       ? prepareReplay(requests, { fromUs, untilUs, costFactor }, reportRequest)
@@ -59,7 +82,7 @@ function moveBack(date: string, us: number): string {
   return formatInstant(parseInstant(date)! - us / 1_000, readOffset(date));
 }
 
-/** Returns the true cost in the first unit of the estimate. */
+/** A report counts the true cost, and only its first unit: 300 for a cost of `{ tokens: 300, images: 2 }`. */
 function unitsOf(cost: Cost, used: Cost | undefined): number {
   if (typeof cost === "number") return typeof used === "number" ? used : cost;
 
@@ -67,7 +90,6 @@ function unitsOf(cost: Cost, used: Cost | undefined): number {
   return typeof used === "object" ? (used[unit] ?? estimate) : estimate;
 }
 
-/** Returns the keys of a stream, each with its relative frequency. */
 function listKeys(keys: TrafficOptions["keys"] = []) {
   if (!("count" in keys)) return { names: keys, weights: keys.map(() => 1) };
   const { count: length, prefix = "user:", distribution, exponent = 1 } = keys;

@@ -15,7 +15,7 @@ const MARGIN_ROUNDS = 5;
 /** The margin for nodes that count each other in the store. After a gap, they need a fresh response for that. */
 const NODE_COUNT_MARGIN_US = 5_000_000;
 /** No time is skipped this close to a fault, because the nodes recover and the checks measure. */
-const FAULT_MARGIN_US = 120_000_000;
+const FAULT_DISTANCE_US = 120_000_000;
 
 const ACTIVITIES = ["storeCalls", "sent", "sentBytes", "arrived", "arrivedBytes"] as const;
 
@@ -48,18 +48,18 @@ export class IdleTime {
   }
 
   /** Whether the time until then is longer than both margins. */
-  isLong(untilUs: number): boolean {
+  isWorthSkipping(untilUs: number): boolean {
     return untilUs - this.#cluster.time.nowUs > 2 * this.#marginUs;
   }
 
-  /** Lets the time from the last request to the next one pass. */
-  async pass(untilUs: number): Promise<void> {
+  /** Moves the clock from the last request to the next one, and skips what it can. */
+  async advanceTo(untilUs: number): Promise<void> {
     const { time } = this.#cluster;
     const lastRequestUs = time.nowUs;
 
-    while (this.isLong(untilUs)) {
+    while (this.isWorthSkipping(untilUs)) {
       await time.runUntil(time.nowUs + this.#marginUs);
-      const wakeUs = Math.min(untilUs, this.#nextFaultMarginUs()) - this.#marginUs;
+      const wakeUs = Math.min(untilUs, this.#skippableUntilUs()) - this.#marginUs;
       if (wakeUs > time.nowUs && this.#doNodesAgree(lastRequestUs)) await this.#skipTo(wakeUs);
     }
     await time.runUntil(untilUs);
@@ -79,20 +79,21 @@ export class IdleTime {
     }
   }
 
-  /** Returns the start of the margin around the current or next fault; Infinity if there is none. */
-  #nextFaultMarginUs(): number {
+  /** Returns the time from which the current or next fault is too close; Infinity if there is none. */
+  #skippableUntilUs(): number {
     const { startUs, scenario } = this.#setup;
     const { nowUs } = this.#cluster.time;
     const ahead = scenario.faults.filter(
-      ({ untilUs }) => startUs + untilUs + FAULT_MARGIN_US > nowUs,
+      ({ untilUs }) => startUs + untilUs + FAULT_DISTANCE_US > nowUs,
     );
-    return startUs + Math.min(...ahead.map(({ atUs }) => atUs)) - FAULT_MARGIN_US;
+    return startUs + Math.min(...ahead.map(({ atUs }) => atUs)) - FAULT_DISTANCE_US;
   }
 
   /** Whether each node has the counts that its peers had two rounds after the last request. */
   #doNodesAgree(lastRequestUs: number): boolean {
     const { time, nodes } = this.#cluster;
-    const maxLagUs = time.nowUs - lastRequestUs - (2 * this.#marginUs) / MARGIN_ROUNDS;
+    const roundUs = this.#marginUs / MARGIN_ROUNDS;
+    const maxLagUs = time.nowUs - lastRequestUs - 2 * roundUs;
     return nodes.every((node) => {
       const { lagMs = 0, keysWaiting = 0 } = node.gossip() ?? {};
       return node.pending === 0 && keysWaiting === 0 && 1_000 * lagMs <= maxLagUs;

@@ -1,5 +1,10 @@
 // One node of a simulation: a machine with its own clock, on which a process runs a real limiter. Faults can pause or
 // kill the process, replace the limiter, and set the clock.
+//
+// Three things nest, and each can outlive the next:
+// - The machine, with its clock and its files, lasts for the whole run.
+// - A process lasts until a crash or a stop.
+// - An instance of the limiter lasts until then, or until a redeployment starts another in the same process.
 
 import type { Decision, Limiter, Reservation } from "tidegate";
 import { costOf, type GossipStatus, type Part, unitsOf } from "tidegate/internal";
@@ -55,17 +60,20 @@ export class SimulatedNode {
   readonly index: number;
   readonly #options: NodeOptions;
   readonly #time: VirtualTime;
-  readonly #pending = new Set<SimulatedRequest>();
   #clock: NodeClock;
-  #longestStopUs = 0;
   #state: NodeState = "ready";
-  /** Number of crashes and redeployments so far. */
-  #generation = 0;
-  /** A crash replaces the process. A redeployment replaces only the instance of the limiter. */
+  #longestStopUs = 0;
+
   #process: SimulatedProcess;
+  /** The requests that the process has not answered yet. */
+  readonly #pending = new Set<SimulatedRequest>();
+
+  /** The instance that takes new requests. */
   #instance: LimiterInstance;
-  /** The current instance, and those that are still closing after a redeployment. */
-  readonly #running = new Set<LimiterInstance>();
+  /** Identifies that instance: the number of crashes and redeployments so far. */
+  #generation = 0;
+  /** That instance, and those that are still closing after a redeployment. */
+  readonly #openInstances = new Set<LimiterInstance>();
 
   constructor(options: NodeOptions) {
     this.index = options.index;
@@ -75,6 +83,8 @@ export class SimulatedNode {
     this.#process = new SimulatedProcess(this.#time);
     this.#instance = this.#startInstance();
   }
+
+  // What the checks and the reports read
 
   get state(): NodeState {
     return this.#state;
@@ -104,7 +114,7 @@ export class SimulatedNode {
 
   /** Number of replaced limiters that are still connected to the store. */
   get closing(): number {
-    const replaced = [...this.#running].filter((instance) => instance !== this.#instance);
+    const replaced = [...this.#openInstances].filter((instance) => instance !== this.#instance);
     return replaced.filter(({ connection }) => connection !== undefined).length;
   }
 
@@ -117,6 +127,8 @@ export class SimulatedNode {
   remaining(key: string): number {
     return this.#instance.limiter.checkNow({ policy: POLICY, key, cost: 0 })!.remaining;
   }
+
+  // Requests and calls
 
   /** Decides a request. A paused node does so when the pause ends. */
   receive(request: SimulatedRequest): void {
@@ -134,17 +146,11 @@ export class SimulatedNode {
     if (this.#state === "ready") call(this.#instance.limiter);
   }
 
-  /** Kills the process. Its memory and its pending requests are lost. */
-  crash(): void {
-    this.#state = "down";
-    this.#generation += 1;
-    this.#process.kill();
-    this.#process = new SimulatedProcess(this.#time);
-    this.#running.clear();
-    this.#instance.transport?.close();
+  // Faults
 
-    for (const request of this.#pending) this.#options.onLost(request);
-    this.#pending.clear();
+  /** Kills the process without warning. */
+  crash(): void {
+    this.#endProcess();
   }
 
   /** Shuts down gracefully: closes the limiter, saves its counts, and then ends the process. */
@@ -154,7 +160,7 @@ export class SimulatedNode {
     this.#instance.limiter.close().then(() => {
       this.#longestStopUs = Math.max(this.#longestStopUs, this.#time.nowUs - startUs);
       this.#options.file?.save();
-      this.crash();
+      this.#endProcess();
     });
   }
 
@@ -162,7 +168,8 @@ export class SimulatedNode {
   restart({ keepsFiles }: { readonly keepsFiles: boolean }): void {
     if (!keepsFiles) this.#options.file?.erase();
     this.#instance = this.#startInstance();
-    if (this.#instance.transport === undefined) {
+    const hasGossip = this.#instance.transport !== undefined;
+    if (!hasGossip) {
       this.#state = "ready";
       return;
     }
@@ -182,7 +189,7 @@ export class SimulatedNode {
       if (this.#state === "down") return;
 
       const replaced = this.#instance;
-      replaced.limiter.close().then(() => this.#running.delete(replaced));
+      replaced.limiter.close().then(() => this.#openInstances.delete(replaced));
       this.#generation += 1;
       this.restart({ keepsFiles: false });
     });
@@ -208,9 +215,24 @@ export class SimulatedNode {
     this.#clock = { skewUs: skewUs + stepUs, steps: steps + 1, steppedUs: this.#time.nowUs };
   }
 
+  // Internals
+
+  /** The memory of the process and its pending requests are lost. */
+  #endProcess(): void {
+    this.#state = "down";
+    this.#generation += 1;
+    this.#process.kill();
+    this.#process = new SimulatedProcess(this.#time);
+    this.#openInstances.clear();
+    this.#instance.transport?.close();
+
+    for (const request of this.#pending) this.#options.onLost(request);
+    this.#pending.clear();
+  }
+
   #startInstance(): LimiterInstance {
     const instance = new LimiterInstance(this.#options, this.#process, () => this.clockUs);
-    this.#running.add(instance);
+    this.#openInstances.add(instance);
     return instance;
   }
 
@@ -238,9 +260,7 @@ export class SimulatedNode {
       if (process.state === "killed") return;
 
       const endUs = this.#serve(request, decision, process);
-      const isFromMemory = decision.source === "fallback" || decision.source === "credit";
-      const storeUs = isFromMemory ? undefined : instance.connection?.executedUs();
-      answer(decision, storeUs ?? this.#time.nowUs, endUs);
+      answer(decision, findStoreTimeUs(decision, instance) ?? this.#time.nowUs, endUs);
     });
   }
 
@@ -258,6 +278,15 @@ export class SimulatedNode {
       process.run(() => settle(this.#instance.limiter)),
     );
   }
+}
+
+/** Returns when the store made a decision that has just arrived; undefined if the node made it alone. */
+function findStoreTimeUs(
+  { source }: Decision,
+  { connection }: LimiterInstance,
+): number | undefined {
+  const isFromMemory = source === "fallback" || source === "credit";
+  return isFromMemory ? undefined : connection?.lastResponseSentUs();
 }
 
 /** Returns the units that a request keeps on each counter: its estimate, or its true cost if that is less. */

@@ -1,5 +1,10 @@
 // A node's connection to the simulated store. Like the Redis store, it sends the operations of one instant as a batch.
 // If a response is lost on the way, the node gets a timeout although the store has executed the batch.
+//
+// A batch takes these steps:
+// 1. `#joinOrSendBatch` collects the operations, and `#transmit` carries them to the store.
+// 2. `#arriveAtStore` executes, refuses or ignores them, by the state of the store.
+// 3. `#respond` carries the results back, and the node's promises are settled.
 
 import { type Decision, TidegateError } from "tidegate";
 import type { Command, Outcome, Part, RemoteStore } from "tidegate/internal";
@@ -11,8 +16,8 @@ const MAX_BATCH = 128;
 const TIMEOUT_US = 1_000_000;
 
 export interface ConnectedStore extends RemoteStore {
-  /** Returns the time at which the store executed the batch whose response arrived last. */
-  executedUs(): number;
+  /** Returns when the store sent the latest response or refusal. Just after a decision arrives, that is its time. */
+  lastResponseSentUs(): number;
 }
 
 /**
@@ -31,13 +36,14 @@ export function connect(
   };
 
   return {
+    // It acts like a single Redis server that is always connected: it never sleeps, and has no locks to wait for.
     isServerless: false,
     isCluster: false,
     restsWhenIdle: false,
     busyAnswers: 0,
     connecting: () => undefined,
     nodeOf: () => "",
-    executedUs: () => connection.executedUs,
+    lastResponseSentUs: () => connection.lastResponseSentUs,
     check: (part) => callScript(() => executeCheck(store, part)),
     peek: (part) => callScript(() => fromStore(store.execute(({ memory }) => memory.peek(part)))),
     run: (command) => callScript(() => executeCommand(store, command)),
@@ -70,9 +76,12 @@ function fromStore(decision: Decision): Decision {
   return { ...decision, source: "store" };
 }
 
+/** Hands the result of an operation to its caller on the node. */
+type Delivery = () => void;
+
 interface BatchedOperation {
-  /** Runs in the store. Returns a callback that delivers the result on the node. */
-  readonly execute: () => () => void;
+  /** Runs in the store. */
+  readonly execute: () => Delivery;
   readonly fail: () => void;
 }
 
@@ -83,7 +92,7 @@ interface SentBatch {
 }
 
 class BatchingConnection {
-  executedUs = 0;
+  lastResponseSentUs = 0;
   readonly #store: SimulatedStore;
   readonly #node: number;
   readonly #run: (callback: () => void) => void;
@@ -166,9 +175,9 @@ class BatchingConnection {
   }
 
   #respond(batch: SentBatch, onResponse: () => void): void {
-    const executedUs = this.#store.time.nowUs;
+    const sentUs = this.#store.time.nowUs;
     const arriveAtNode = () => {
-      this.executedUs = executedUs;
+      this.lastResponseSentUs = sentUs;
       onResponse();
     };
     this.#transmit(batch, "response", () => this.#run(arriveAtNode));

@@ -94,7 +94,7 @@ function createRequestFactory(
   };
 
   return (atUs) => {
-    const keyIndex = replay ? replay.keys[position]! : drawKeyIndex();
+    const keyIndex = replay ? replay.keyIndexes[position]! : drawKeyIndex();
     const units = replay ? replay.costs[position]! : traffic.units;
     const node = chooseNode(keyIndex);
     position += 1;

@@ -68,7 +68,7 @@ function createSubject() {
 
 test("a crash excuses the last units of the crashed node, and no others", () => {
   const subject = createSubject();
-  const crashes = [{ node: 0, keptUs: 500, atUs: 1_000 }];
+  const crashes = [{ node: 0, lostFromUs: 500, atUs: 1_000 }];
   const unaware = { clockUs: 3_000, remaining: () => 1_000 } as unknown as SimulatedNode;
   const isExcused = ({ node, trueUs }: { node: number; trueUs: number }) => {
     const allowed = { node, key: "k", cost: 1, trueUs } as AllowedPart;

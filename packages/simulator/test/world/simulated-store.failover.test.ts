@@ -218,7 +218,7 @@ function judge(
   const subject = { scenario, configuration: scenario.configurations[0]!, startUs: START_US };
   const checkers = new Checkers(subject, new VirtualTime(START_US), {
     units: () => ({ units: 0, allowedUnits: 0, idealUnits: 0 }),
-    isWithin: () => false,
+    isNeverDeniedByIdeal: () => false,
   });
 
   for (const { atMs, units: cost } of allowed) {

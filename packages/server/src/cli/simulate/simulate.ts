@@ -11,7 +11,7 @@ import {
   listScenarios,
   loadLog,
   loadShippedScenario,
-  type ReadScenario as ParsedScenario,
+  type LoadedScenario as ParsedScenario,
   readScenario as parseScenario,
   type Report,
   simulate as runScenario,
