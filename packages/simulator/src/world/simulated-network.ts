@@ -23,7 +23,7 @@ export interface NetworkPartition {
   readonly sideOf: readonly (number | undefined)[];
   /** Side of the store, from 0; undefined if all nodes reach it. */
   readonly storeSide: number | undefined;
-  /** Direction of the loss: "forward" is from a side to a later one, "back" to an earlier one. */
+  /** Which crossings are lost: "forward" is from a side to a later one, "back" to an earlier one. */
   readonly lost: "both" | "forward" | "back";
 }
 
@@ -60,6 +60,12 @@ export const NO_MESSAGES: Readonly<MessageCounts> = {
   arrivedBytes: 0,
 };
 
+/** A store that all regions share is in the region of this node. */
+const NODE_BESIDE_STORE = 0;
+
+/** The quality of the connection between two places. */
+type Link = Pick<CheckedNetwork, "latencyMs" | "jitterMs" | "loss">;
+
 /** Handles a message that arrives at a node. */
 export type MessageReceiver = (message: Uint8Array) => void;
 
@@ -90,12 +96,14 @@ export class SimulatedNetwork {
     this.#peerRandom = createSeededRandom(seed, STREAMS.networkToPeers);
   }
 
+  // Between a node and the store
+
   /**
-   * Returns the travel time of a message between a node and its store in microseconds, or undefined if it is lost.
+   * Draws the travel time of a message between a node and its store in microseconds, or undefined if it is lost.
    * A regional store is in the node's region. Any other is in the region of the first node.
    */
   travelUs(node: number, direction: Direction, { isRegional = false } = {}): number | undefined {
-    const link = this.#linkOf(node, isRegional ? node : 0);
+    const link = this.#linkOf(node, isRegional ? node : NODE_BESIDE_STORE);
     const random = this.#storeRandom;
     // Draw both numbers even if the message is lost, so that a cut does not change the latency of later messages.
     const isLost = random.next() < link.loss;
@@ -111,6 +119,8 @@ export class SimulatedNetwork {
         : this.#isPartitioned("store", node);
     return isPartitioned ? undefined : travelUs;
   }
+
+  // Between nodes
 
   /** Registers the receiver for an address. Replaces the previous one. */
   join(address: string, node: number, receive: MessageReceiver): void {
@@ -173,9 +183,10 @@ export class SimulatedNetwork {
     return isDuplicated ? [duplicateUs, originalUs] : [originalUs];
   }
 
-  #linkOf(from: number, to: number) {
-    const { betweenRegions } = this.options;
-    return this.#regions[from] === this.#regions[to] ? this.options : betweenRegions;
+  #linkOf(from: number, to: number): Link {
+    // The latency, jitter and loss at the top level of the options are those within a region.
+    const withinRegion: Link = this.options;
+    return this.#regions[from] === this.#regions[to] ? withinRegion : this.options.betweenRegions;
   }
 
   /** Whether a partition drops the messages from the sender to the receiver. */
@@ -185,8 +196,8 @@ export class SimulatedNetwork {
       const to = receiver === "store" ? storeSide : sideOf[receiver];
       if (from === undefined || to === undefined || from === to) continue;
 
-      const direction = from < to ? "forward" : "back";
-      if (lost === "both" || lost === direction) return true;
+      const crossing = from < to ? "forward" : "back";
+      if (lost === "both" || lost === crossing) return true;
     }
     return false;
   }

@@ -160,7 +160,10 @@ function judge(
   const configuration = checked.configurations[0]!;
   const time = new VirtualTime(START_US);
   const subject = { scenario: checked, configuration, startUs: START_US };
-  const checkers = new Checkers(subject, time, { units: () => NOTHING, isNeverDeniedByIdeal: () => false });
+  const checkers = new Checkers(subject, time, {
+    units: () => NOTHING,
+    isNeverDeniedByIdeal: () => false,
+  });
 
   const nodes = [0, 1].map((index) => {
     const plain = {
