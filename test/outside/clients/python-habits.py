@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import multiprocessing
 import os
 import socket
 import threading
@@ -65,6 +66,20 @@ class Calls(unittest.TestCase):
                 self.client.settle(reservation, **wrong)
 
         self.assertTrue(self.client.check("jobs", "a"))
+
+    def test_a_decorator_that_is_built_before_a_fork_uses_the_core_of_the_child(self):
+        client = AsyncClient(URL, timeout=20)
+        client._async_core.decide = mock.Mock(side_effect=AssertionError("the core of the parent was used"))
+
+        @client.reserve("jobs", "forked")
+        async def work():
+            pass
+
+        child = multiprocessing.get_context("fork").Process(target=lambda: asyncio.run(work()))
+        child.start()
+        child.join()
+
+        self.assertEqual(child.exitcode, 0)
 
     def test_a_process_that_is_too_busy_denies_and_opens_no_circuit(self):
         queued.since = time.monotonic() - 5.1

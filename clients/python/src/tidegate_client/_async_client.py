@@ -66,7 +66,8 @@ class AsyncClient:
     ) -> AbstractAsyncContextManager[Decision]:
         """See Client.reserve()."""
         body = build_body(policy, key, fields) | without_none(ttl=format_duration(ttl))
-        return self._reserving(partial(self._async_core.decide, "reserve", body))
+        # The core is looked up on entry, because a decorator may be built before a fork.
+        return self._reserving(lambda: self._async_core.decide("reserve", body))
 
     def schedule(
         self,
