@@ -164,6 +164,24 @@ class Calls(unittest.TestCase):
 
         self.assertEqual([one.message for one in logs.records], [_keeper.RESERVATION_GONE, _keeper.SETTLEMENT_LOST])
 
+    def test_a_failed_extension_does_not_release_the_memory_of_a_later_settlement(self):
+        keeper = _keeper.Keeper(mock.Mock(), mock.Mock(), on_settled=mock.Mock())
+        keeper._run = mock.Mock()  # no background calls
+        hold = keeper.keep(URL, {"id": "a", "requests": [], "ttlMs": 60_000, "permitTtlMs": 0})
+        discard = keeper._timetable.discard_if_unchanged
+
+        def discard_just_before_a_settlement_fails(*arguments):
+            result = discard(*arguments)
+            keeper._queue_retry(hold, {})
+            return result
+
+        keeper._timetable.discard_if_unchanged = discard_just_before_a_settlement_fails
+        keeper._forget(hold, sent=None)
+        keeper._timetable.discard(hold)
+
+        self.assertGreater(hold.pending_bytes, 0)
+        self.assertEqual(keeper._retry_memory._used, hold.pending_bytes)
+
     def test_a_job_gets_its_turn_beside_the_backlog_of_another_client(self):
         other = Client(URL, timeout=20)
         done = threading.Event()

@@ -165,11 +165,11 @@ class Keeper:
 
     def _forget(self, hold: ServiceHold, *, sent: Json | None, warning: str | None = None) -> None:
         """Stop tracking a hold, unless a settlement other than `sent` has overtaken the last call."""
-        was_removed = self._timetable.discard_if_unchanged(hold, sent)
-        if not was_removed:
+        pending_bytes = self._timetable.discard_if_unchanged(hold, sent)
+        if pending_bytes is None:
             return
 
-        self._retry_memory.release(hold.pending_bytes)
+        self._retry_memory.release(pending_bytes)
         if warning:
             self._log.warn(warning)
 

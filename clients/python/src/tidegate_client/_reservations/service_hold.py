@@ -89,13 +89,18 @@ class Timetable:
         """Remove a hold, if it is there."""
         self._holds.discard(hold)
 
-    def discard_if_unchanged(self, hold: ServiceHold, settlement: Json | None) -> bool:
-        """Remove a hold unless another thread has removed it or replaced its settlement. Return whether it did."""
+    def discard_if_unchanged(self, hold: ServiceHold, settlement: Json | None) -> int | None:
+        """Remove a hold, and return the `pending_bytes` that it had then.
+
+        Return None if another thread has already removed it, or has replaced its settlement.
+        """
         with self._lock:
+            # A failed settle() writes the settlement and then its size, so they are read in the opposite order.
+            pending_bytes = hold.pending_bytes
             if hold not in self._holds or hold.settlement is not settlement:
-                return False
+                return None
             self._holds.discard(hold)
-            return True
+            return pending_bytes
 
     def wait_for_due_holds(self) -> Iterator[ServiceHold]:
         """Yield each hold whenever it is due, until none is left. This is the loop of the background thread."""
