@@ -106,7 +106,7 @@ class Batches(unittest.IsolatedAsyncioTestCase):
 
     async def test_a_new_call_goes_before_a_batch_of_distinct_keys(self):
         answers = threading.Semaphore(0)
-        queue = self.client._core.remote._quiet_queue
+        queue = self.client._core.remote._normal_queue
         self.before_answer = answers.acquire
 
         async def until_all_threads_wait(sent):

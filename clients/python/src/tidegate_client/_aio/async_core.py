@@ -16,7 +16,7 @@ from .._core import Core
 from .._errors import TidegateError
 from .._requests import Json
 from .._results import Decision
-from .._transport.busy_keys import keys_of
+from .._transport.hot_keys import keys_of
 from .._waiting.job import Steps, advance
 from .batches import Batcher
 from .call_pool import CallPools, estimate_unbatched_bytes
@@ -74,7 +74,7 @@ class AsyncCore:
     async def to_thread(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Like asyncio.to_thread(), for a function that calls the service and reserves nothing."""
         size = estimate_unbatched_bytes((args, kwargs))
-        return await asyncio.wrap_future(self._pools.quiet.submit_or_shed(partial(function, *args, **kwargs), size))
+        return await asyncio.wrap_future(self._pools.normal.submit_or_shed(partial(function, *args, **kwargs), size))
 
     async def close(self, timeout: float) -> None:  # noqa: ASYNC109 (it goes on after the timeout)
         """See Core.close()."""
@@ -94,8 +94,8 @@ class AsyncCore:
     def _submit(self, body: Json, call: Callable[[], T]) -> Future[T]:
         """Start `call` in the pool for the keys of `body`."""
         keys = keys_of(body)
-        is_busy = self._pools.enter(keys)
-        return self._pools.submit(call, estimate_unbatched_bytes(body), [keys], is_busy=is_busy)
+        is_hot = self._pools.enter(keys)
+        return self._pools.submit(call, estimate_unbatched_bytes(body), [keys], is_hot=is_hot)
 
     async def _result_or_abandon(self, future: Future[T] | asyncio.Future[T]) -> T:
         try:

@@ -13,7 +13,7 @@ from .._core import Core
 from .._errors import TidegateError, UnavailableError
 from .._requests import Json
 from .._results import Decision
-from .._transport.busy_keys import keys_of
+from .._transport.hot_keys import keys_of
 from .._transport.call_queue import MAX_IN_FLIGHT
 from .._transport.protocol import MAX_BYTES, encode_call, raise_for_problem
 from .call_pool import CallPools, estimate_bytes
@@ -60,30 +60,30 @@ class Batcher:
 
     def _flush(self, calls: list[_Call]) -> None:
         """Submit the calls. Their time in the queue begins here, so a blocked event loop does not use it up."""
-        quiet: list[_Call] = []
-        busy: list[_Call] = []
+        normal: list[_Call] = []
+        hot: list[_Call] = []
         for call in calls:
-            is_busy = self._pools.enter(call.keys)
-            if is_busy:
-                busy.append(call)
+            is_hot = self._pools.enter(call.keys)
+            if is_hot:
+                hot.append(call)
             else:
-                quiet.append(call)
+                normal.append(call)
 
-        self._submit_batches(quiet, is_busy=False)
-        self._submit_batches(busy, is_busy=True)
+        self._submit_batches(normal, is_hot=False)
+        self._submit_batches(hot, is_hot=True)
 
-    def _submit_batches(self, calls: list[_Call], *, is_busy: bool) -> None:
+    def _submit_batches(self, calls: list[_Call], *, is_hot: bool) -> None:
         for start in range(0, len(calls), MAX_CALLS):
             batch = calls[start : start + MAX_CALLS]
             size = sum(estimate_bytes(call.encoded) for call in batch)
-            send = partial(self._send, batch, is_busy=is_busy)
+            send = partial(self._send, batch, is_hot=is_hot)
             try:
-                self._pools.submit(send, size, [call.keys for call in batch], is_busy=is_busy)
+                self._pools.submit(send, size, [call.keys for call in batch], is_hot=is_hot)
             except RuntimeError as error:
                 # Python starts no thread while it exits.
                 self._deliver(batch, [error] * len(batch))
 
-    def _send(self, batch: list[_Call], *, is_busy: bool) -> None:
+    def _send(self, batch: list[_Call], *, is_hot: bool) -> None:
         """Send a batch from a thread of the pool, and pass the outcomes to the event loop."""
         # A task may have been cancelled while its batch was queued.
         calls = [call for call in batch if not call.future.done()]
@@ -92,7 +92,7 @@ class Batcher:
 
         try:
             encoded = [call.encoded for call in calls]
-            url, answers = self._core.remote.send(encoded, is_busy=is_busy, method=calls[0].method)
+            url, answers = self._core.remote.send(encoded, is_hot=is_hot, method=calls[0].method)
         except Exception as error:
             outcomes = [self._outcome_of_failure(call, error) for call in calls]
         else:

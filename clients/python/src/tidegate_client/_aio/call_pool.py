@@ -12,7 +12,7 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
-from .._transport.busy_keys import BusyKeys
+from .._transport.hot_keys import HotKeys
 from .._transport.call_queue import MAX_IN_FLIGHT, MAX_QUEUE_SECONDS, queued
 
 T = TypeVar("T")
@@ -34,24 +34,24 @@ def estimate_unbatched_bytes(arguments: object) -> int:
 
 
 class CallPools:
-    """Gives busy keys, which have many open calls, a separate pool. So a flood of one key delays no other key."""
+    """Gives hot keys, which have many open calls, a separate pool. So a flood of one key delays no other key."""
 
     def __init__(self) -> None:
-        self.quiet = CallPool()
-        self._busy = CallPool()
-        self._busy_keys = BusyKeys()
+        self.normal = CallPool()
+        self._hot = CallPool()
+        self._hot_keys = HotKeys()
 
     def enter(self, keys: Hashable) -> bool:
-        """Count a call as open, and return whether its keys are busy. Pass both on to submit()."""
-        return self._busy_keys.enter(keys)
+        """Count a call as open, and return whether its keys are hot. Pass both on to submit()."""
+        return self._hot_keys.enter(keys)
 
     def submit(
-        self, work: Callable[[], T], size: int, keys_of_calls: Sequence[Hashable], *, is_busy: bool
+        self, work: Callable[[], T], size: int, keys_of_calls: Sequence[Hashable], *, is_hot: bool
     ) -> Future[T]:
         """Queue the work that sends some open calls, and stop counting them when it ends."""
-        pool = self._busy if is_busy else self.quiet
+        pool = self._hot if is_hot else self.normal
         future = pool.submit_or_shed(work, size)
-        future.add_done_callback(lambda _: self._busy_keys.leave(*keys_of_calls))
+        future.add_done_callback(lambda _: self._hot_keys.leave(*keys_of_calls))
         return future
 
 

@@ -24,7 +24,7 @@ class Batch:
     data: str
     call_count: int
     timeout: float
-    is_busy: bool
+    is_hot: bool
     """Whether its keys have many open calls, and so may be the cause of a flood."""
     queued_at: float
     give_up_at: float
@@ -80,7 +80,7 @@ class LoadMonitor:
 
         # Neither a flood that has made the service fail, nor the rest of a burst during a stall, may fail open.
         is_stalled = monotonic() >= silent_since + batch.timeout
-        return Departure(timeout_start=silent_since, is_shed_in_burst=batch.is_busy or is_stalled)
+        return Departure(timeout_start=silent_since, is_shed_in_burst=batch.is_hot or is_stalled)
 
     def current_deadline(self, endpoint: Endpoint, batch: Batch, deadline: float) -> float:
         """Return the deadline of a batch in flight. It moves on while other calls of its burst are answered."""

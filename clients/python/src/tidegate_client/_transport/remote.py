@@ -15,7 +15,7 @@ from .._catalog import Catalog
 from .._errors import OverloadError, TidegateError, UnavailableError
 from .._log import log
 from .._requests import Json
-from .busy_keys import BusyKeys, keys_of
+from .hot_keys import HotKeys, keys_of
 from .call_queue import MAX_MIDDLEWARE_SECONDS, MAX_QUEUE_SECONDS, CallQueue, queued
 from .connections import Connections, NotSentError
 from .endpoint import Endpoint
@@ -58,10 +58,10 @@ class Remote:
         # The error message, once an endpoint has rejected the credentials before any catalog has arrived.
         self._rejection: str | None = None
 
-        # Keys with many open calls are busy. They have a separate queue, so that a flood delays no other key.
-        self._busy_keys = BusyKeys()
-        self._quiet_queue = CallQueue()
-        self._busy_queue = CallQueue()
+        # Keys with many open calls are hot. They have a separate queue, so that a flood delays no other key.
+        self._hot_keys = HotKeys()
+        self._normal_queue = CallQueue()
+        self._hot_queue = CallQueue()
         self._load = LoadMonitor()
 
     def call(self, method: str, body: Json, granted_by: str | None = None) -> tuple[str, Json]:
@@ -69,17 +69,17 @@ class Remote:
         calls = [encode_call(method, body)]
         # A settlement or an extension names no key, so these calls are counted together.
         keys = None if granted_by else keys_of(body)
-        is_busy = self._busy_keys.enter(keys)
+        is_hot = self._hot_keys.enter(keys)
         try:
-            url, (answer,) = self.send(calls, granted_by=granted_by, is_busy=is_busy, method=method)
+            url, (answer,) = self.send(calls, granted_by=granted_by, is_hot=is_hot, method=method)
         finally:
-            self._busy_keys.leave(keys)
+            self._hot_keys.leave(keys)
 
         raise_for_problem(answer)
         return url, answer
 
     def send(
-        self, calls: list[str], *, granted_by: str | None = None, is_busy: bool = False, method: str | None = None
+        self, calls: list[str], *, granted_by: str | None = None, is_hot: bool = False, method: str | None = None
     ) -> tuple[str, list[Json]]:
         """Send encoded calls in one request. Return the URL that answered, and an answer for each call.
 
@@ -92,11 +92,11 @@ class Remote:
             data=encode_batch(calls, self._timeout, self.catalog),
             call_count=len(calls),
             timeout=self._timeout,
-            is_busy=is_busy,
+            is_hot=is_hot,
             queued_at=queued_at,
             give_up_at=queued_at + max(max_wait, self._timeout),
         )
-        queue = self._busy_queue if is_busy else self._quiet_queue
+        queue = self._hot_queue if is_hot else self._normal_queue
 
         if granted_by:
             # It skips the queue, because a flood would otherwise keep permits from returning.
@@ -149,7 +149,7 @@ class Remote:
                 raise OverloadError from None
 
             self._load.record_failure()
-            if is_burst_timeout and batch.is_busy:
+            if is_burst_timeout and batch.is_hot:
                 # The flood of this key may have caused the failure, so it must not open the circuit.
                 raise OverloadError from None
             self._record_failure(endpoint, error, sent_at)

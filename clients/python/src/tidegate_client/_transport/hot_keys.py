@@ -5,15 +5,15 @@ from collections.abc import Hashable
 
 from .._requests import Json, requests_in
 
-MAX_QUIET_CALLS = 16
+MAX_NORMAL_CALLS = 16
 
 
 def keys_of(body: Json) -> Hashable:
-    """Identify the keys of a call. A list counts as one, so a key that all callers share does not make all busy."""
+    """Identify the keys of a call. A list counts as one, so a key that all callers share does not make all hot."""
     return tuple([(request["policy"], request["key"]) for request in requests_in(body)])
 
 
-class BusyKeys:
+class HotKeys:
     """Counts the open calls of each key."""
 
     def __init__(self) -> None:
@@ -21,11 +21,11 @@ class BusyKeys:
         self._lock = threading.RLock()
 
     def enter(self, keys: Hashable) -> bool:
-        """Count a call until leave(), and return whether its keys are busy."""
+        """Count a call until leave(), and return whether its keys are hot."""
         with self._lock:
             count = self._open_calls.get(keys, 0) + 1
             self._open_calls[keys] = count
-        return count > MAX_QUIET_CALLS
+        return count > MAX_NORMAL_CALLS
 
     def leave(self, *keys_of_calls: Hashable) -> None:
         """Stop counting some calls."""
