@@ -8,7 +8,8 @@ import (
 )
 
 const (
-	// Two full batches fit in flight. If one of them is slow, the reply to the other shows that the service is up.
+	// At least two batches must fit in flight. The timeout of one batch counts as an outage only if no other gets a
+	// reply meanwhile (see overload.go).
 	maxBatchCalls = callqueue.MaxInFlight / 2
 	// Without this bound, a check would wait for two round trips to a distant or slow service.
 	maxGatherTime = time.Millisecond
@@ -30,7 +31,7 @@ type batchKind struct {
 	class  trafficClass
 }
 
-// A batch is the calls of one HTTP request.
+// A batch is the calls of one HTTP request. It is open while it gathers further calls.
 type batch struct {
 	calls []outgoingCall
 	timer *time.Timer   // ends the gathering; nil if the batch was sent at once
@@ -63,14 +64,16 @@ func newBatch(first outgoingCall) *batch {
 	return &batch{calls: []outgoingCall{first}, done: make(chan struct{})}
 }
 
-// sendAlone sends a call in a request of its own, without blocking.
+func (b *batch) send(r *remote, class trafficClass) { b.reply, b.err = r.send(b.calls, class) }
+
+// sendAlone sends a call in a request of its own, without blocking. It may be slow, so no batch waits for its end.
 func (b *batcher) sendAlone(call outgoingCall, class trafficClass) ticket {
-	alone := newBatch(call)
+	single := newBatch(call)
 	go func() {
-		defer close(alone.done)
-		alone.reply, alone.err = b.remote.send(alone.calls, class)
+		defer close(single.done)
+		single.send(b.remote, class)
 	}()
-	return ticket{batch: alone}
+	return ticket{batch: single}
 }
 
 // add sends a call together with others of its kind, without blocking.
@@ -120,11 +123,12 @@ func (b *batcher) flushLocked(kind batchKind) {
 	b.sendLocked(open, kind.class)
 }
 
+// sendLocked sends a batch without blocking, and counts it as in flight.
 func (b *batcher) sendLocked(sent *batch, class trafficClass) {
 	b.inFlight++
 	go func() {
 		defer close(sent.done)
-		sent.reply, sent.err = b.remote.send(sent.calls, class)
+		sent.send(b.remote, class)
 		b.onBatchEnded()
 	}()
 }

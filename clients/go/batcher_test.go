@@ -1,7 +1,7 @@
 package tidegate
 
-// Concurrent checks with the real service, a second away. The fake clock makes the batches the same in each run. The
-// first call is always sent alone, because nothing is in flight yet.
+// Concurrent checks with the real service, over a network that delays each request by a second. The fake clock makes
+// the batches the same in each run. The first call is always sent alone, because nothing is in flight yet.
 
 import (
 	"context"
@@ -21,7 +21,7 @@ func TestEachCheckGetsItsOwnAnswerAndOnlyAnOpenBatchWaits(t *testing.T) {
 		// The first call goes alone, the next 32 fill a batch, and the last 7 wait a millisecond for more.
 		together(40, func(index int) {
 			request, start := requestWithNewKey(), time.Now()
-			decision := mustCheck(t, client, request)
+			decision := checkOK(t, client, request)
 
 			wantLatency := time.Second
 			if isInOpenBatch := index > maxBatchCalls; isInOpenBatch {
@@ -32,7 +32,7 @@ func TestEachCheckGetsItsOwnAnswerAndOnlyAnOpenBatchWaits(t *testing.T) {
 			assert.Equal(t, "latency", time.Since(start), wantLatency)
 		})
 
-		network.assertBatchSizes(t, 1, 7, 32)
+		network.assertSortedBatchSizes(t, 1, 7, 32)
 	})
 }
 
@@ -41,7 +41,7 @@ func TestAMistakeOrATimeoutAffectsOnlyItsCaller(t *testing.T) {
 		client, network := newSlowClient(t)
 
 		valid := func() {
-			decision := mustCheck(t, client, requestWithNewKey())
+			decision := checkOK(t, client, requestWithNewKey())
 			assert.Equal(t, "Source", decision.Source, sourceService)
 		}
 		impatient := func() {
@@ -66,7 +66,7 @@ func TestAMistakeOrATimeoutAffectsOnlyItsCaller(t *testing.T) {
 		together(len(callers), func(index int) { callers[index]() })
 
 		// The call that cannot be encoded is not sent.
-		network.assertBatchSizes(t, 1, 4)
+		network.assertSortedBatchSizes(t, 1, 4)
 	})
 }
 
@@ -79,19 +79,19 @@ func TestALostBatchIsNotSentAgain(t *testing.T) {
 
 		network.losesResponses = true
 		together(lostCalls, func(int) {
-			decision := mustCheck(t, client, request)
+			decision := checkOK(t, client, request)
 			assert.Equal(t, "Source", decision.Source, sourceOutage)
 		})
 
 		network.losesResponses = false
-		decision := mustCheck(t, client, request)
+		decision := checkOK(t, client, request)
 		assert.Equal(t, "Remaining", decision.Remaining, capacity-lostCalls-1)
 		// The lost calls went as 1 and 6, and the last check alone.
-		network.assertBatchSizes(t, 1, 1, 6)
+		network.assertSortedBatchSizes(t, 1, 1, 6)
 	})
 }
 
-func TestAMiddlewareSharesARequestWithinAPolicyWithoutPermits(t *testing.T) {
+func TestMiddlewareCallsAreBatchedByPolicyUnlessTheyNeedPermits(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, network := newSlowClient(t)
 		policies := []string{"jobs", "api", "queue"} // only "jobs" has permits
@@ -102,7 +102,7 @@ func TestAMiddlewareSharesARequestWithinAPolicyWithoutPermits(t *testing.T) {
 			assert.NoError(t, err)
 		})
 
-		// The three calls of "jobs" need permits, so they go alone, as does the first call of "api".
-		network.assertBatchSizes(t, 1, 1, 1, 1, 2, 3)
+		const eachJob, firstOfAPI, restOfAPI, allOfQueue = 1, 1, 2, 3
+		network.assertSortedBatchSizes(t, eachJob, eachJob, eachJob, firstOfAPI, restOfAPI, allOfQueue)
 	})
 }

@@ -8,6 +8,8 @@ import (
 
 // A catalog is the client's copy of the service's policies, without their overrides and grants. It arrives with a reply
 // whenever it has changed, and is never modified.
+//
+// Until the first reply, the catalog is nil. Only lacksPlan and mayAwaitPermit may be called then.
 type catalog struct {
 	Version       string
 	DefaultPolicy string // decides the requests that name an unknown policy
@@ -32,7 +34,7 @@ func (c *catalog) policyFor(request Request) string {
 	return request.Policy
 }
 
-// lacksPlan reports whether the catalog has the policy of a request, but not its plan. c may be nil.
+// lacksPlan reports whether the catalog has the policy of a request, but not its plan.
 func (c *catalog) lacksPlan(request Request) bool {
 	if c == nil || request.Plan == "" {
 		return false
@@ -43,7 +45,7 @@ func (c *catalog) lacksPlan(request Request) bool {
 }
 
 // mayAwaitPermit reports whether the service may delay its answer until a permit is free. It assumes so if the
-// limits are unknown. c may be nil.
+// limits are unknown.
 func (c *catalog) mayAwaitPermit(request Request) bool {
 	if c == nil || request.Limits != nil {
 		return true
@@ -52,9 +54,9 @@ func (c *catalog) mayAwaitPermit(request Request) bool {
 	return !isKnown || slices.ContainsFunc(limits, limit.Spec.HasPermits)
 }
 
-// hardLimits returns the limits of a request's plan that are not soft, or the error with which the service would reject
-// the request.
-func (c *catalog) hardLimits(request Request) ([]limit.Spec, error) {
+// validateAndGetLimits returns the error with which the service would reject the policy, plan or units of a request.
+// Otherwise it returns the limits that can deny it, which are those that are not soft.
+func (c *catalog) validateAndGetLimits(request Request) ([]limit.Spec, error) {
 	name := c.policyFor(request)
 	plans := c.Limits[name]
 	if plans == nil {
@@ -73,12 +75,12 @@ func (c *catalog) hardLimits(request Request) ([]limit.Spec, error) {
 	return slices.DeleteFunc(slices.Clone(limits), func(l limit.Spec) bool { return l.Soft }), nil
 }
 
-// validateUnits rejects a misspelt unit, which would count nothing. A unit is misspelt if the policy does not have it,
-// and the cost also lacks the unit of a limit. The first alone is valid, because a limit may have been removed.
+// validateUnits rejects a misspelt unit, such as "token" for "tokens", which would count nothing. An unknown unit is
+// harmless if the cost also names the units of all limits, because its limit may just have been removed.
 func validateUnits(cost ByUnit, limits []limit.Spec, plans limitsByPlan) error {
 	missing := slices.IndexFunc(limits, func(l limit.Spec) bool {
 		_, isGiven := cost[l.Unit]
-		return l.Unit != "" && !isGiven
+		return l.Unit != noUnit && !isGiven
 	})
 	if missing < 0 {
 		return nil

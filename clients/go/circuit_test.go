@@ -1,6 +1,9 @@
 package tidegate
 
 // The probes of an open circuit, mostly on the fake clock of synctest.
+//
+// A serverless process is frozen between requests. Its timers stand still then, while the wall clock goes on. A circuit
+// notices that by the wall clock, and lets a call take the place of the overdue probe.
 
 import (
 	"io"
@@ -20,7 +23,7 @@ import (
 type flakyNetwork struct {
 	isUp          atomic.Bool
 	calls, probes atomic.Int64
-	frozenHours   atomic.Int64 // by which the wall clock is ahead of the timers
+	frozenHours   atomic.Int64 // the total of all freezes; wallClock adds it to the fake clock
 }
 
 func (f *flakyNetwork) RoundTrip(request *http.Request) (*http.Response, error) {
@@ -58,7 +61,8 @@ func clientInOutage(t *testing.T, otherURLs ...string) (*Client, *flakyNetwork) 
 	return client, network
 }
 
-// freeze acts as if the process had been frozen for an hour, and the timer of the probe had then fired first.
+// freeze moves the wall clock on by an hour. It then lets a background probe run, which must not hide the freeze from
+// the next call.
 func (f *flakyNetwork) freeze() {
 	f.frozenHours.Add(1)
 	time.Sleep(time.Second)
@@ -104,7 +108,7 @@ func TestDroppingTheClientEndsTheProbes(t *testing.T) {
 	client, _ := clientInOutage(t)
 	breaker := client.remote.endpoints[0].circuit
 
-	// The client is unreachable from here on.
+	// The client is unreachable from here on. Its cleanup runs some time after a collection, so collect until it has.
 	deadline := time.Now().Add(time.Minute)
 	for breaker.NeedsProbes() {
 		if time.Now().After(deadline) {

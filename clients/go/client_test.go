@@ -1,7 +1,7 @@
 package tidegate_test
 
-// The behaviour that clients/cases.yaml cannot express. test/outside/clients/go.test.ts starts the service, whose
-// decisions have the source "local". Its policy "api" allows 3 requests, "llm" 1,000 tokens, and "jobs" has one permit.
+// The behaviour that clients/cases.yaml cannot express. test/outside/clients/go.test.ts starts the service.
+// Its policy "api" allows 3 requests, "llm" 1,000 tokens, and "jobs" has one permit.
 
 import (
 	"context"
@@ -18,7 +18,10 @@ import (
 	"tidegate/internal/testservice"
 )
 
-func TestPlainCalls(t *testing.T) {
+// The service names its store as the source of its decisions, and here that is its local memory.
+const sourceService = "local"
+
+func TestTheExampleOfScheduleChargesTheActualCost(t *testing.T) {
 	client, ctx := testservice.Start(t).Client, t.Context()
 	callModel := func() int64 { return 300 }
 
@@ -88,7 +91,7 @@ func TestBinaryKeysStayDifferent(t *testing.T) {
 			t.Fatal(err)
 		}
 		assert.True(t, fmt.Sprintf("%q allowed", key), reservation.Allowed)
-		assert.Equal(t, "Source", reservation.Source, "local")
+		assert.Equal(t, "Source", reservation.Source, sourceService)
 		reservations = append(reservations, reservation)
 	}
 
@@ -99,7 +102,7 @@ func TestBinaryKeysStayDifferent(t *testing.T) {
 }
 
 func TestACallerThatLeavesIsNoFailureAndKeepsNoPermit(t *testing.T) {
-	const callers = 7 // so many failures would open the circuit
+	const callers = 7 // enough to open the circuit, if they counted as failures
 	service := testservice.Start(t)
 	request := tidegate.Request{Policy: "jobs", Key: rand.Text()}
 
@@ -113,7 +116,7 @@ func TestACallerThatLeavesIsNoFailureAndKeepsNoPermit(t *testing.T) {
 
 	decision, _ := service.Client.Check(t.Context(), request)
 	assert.True(t, "Allowed", decision.Allowed)
-	assert.Equal(t, "Source", decision.Source, "local")
+	assert.Equal(t, "Source", decision.Source, sourceService)
 }
 
 func TestATimeoutInABusyProcessIsADenial(t *testing.T) {
@@ -155,11 +158,4 @@ func overloadProcess(t *testing.T) {
 			}
 		}()
 	}
-}
-
-// panicOf returns the value with which f panics, or nil.
-func panicOf(f func()) (recovered any) {
-	defer func() { recovered = recover() }()
-	f()
-	return nil
 }

@@ -2,9 +2,12 @@ package tidegate
 
 import "maps"
 
+// noUnit is the unit of a limit that has none, and thus counts requests.
+const noUnit = ""
+
 // A Cost is [Units] or [ByUnit].
 type Cost interface {
-	// amount returns the cost for a limit with this unit, and whether the cost specifies it.
+	// amount returns the cost for a limit with this unit. If the cost does not specify it, n is the default.
 	amount(unit string) (n int64, isSpecified bool)
 }
 
@@ -17,10 +20,10 @@ func (u Units) amount(string) (int64, bool) { return int64(u), true }
 type ByUnit map[string]int64
 
 func (b ByUnit) amount(unit string) (int64, bool) {
-	if unit == "" {
-		return 1, false
+	if unit == noUnit {
+		return 1, false // by default, a request counts once
 	}
-	n, ok := b[unit]
+	n, ok := b[unit] // by default, it takes nothing of a unit that it does not name
 	return n, ok
 }
 
@@ -60,26 +63,4 @@ func validateAmount(field string, amount int64) error {
 		return invalidf("%s must be from 0 to %d, got %d", field, int64(maxUnits), amount)
 	}
 	return nil
-}
-
-// relativeCost returns how many jobs of the measured cost a job counts as: 3,000 tokens count as 30 jobs of 100. A
-// smaller job counts as a whole one, because another limit may count requests.
-func relativeCost(cost, measured Cost) float64 {
-	largest := relativeCostIn("", cost, measured) // for a limit without a unit
-	for _, either := range []Cost{cost, measured} {
-		byUnit, _ := either.(ByUnit)
-		for unit := range byUnit {
-			largest = max(largest, relativeCostIn(unit, cost, measured))
-		}
-	}
-	return largest
-}
-
-// relativeCostIn is relativeCost for one unit. It is infinite if only the measured cost is 0.
-func relativeCostIn(unit string, cost, measured Cost) float64 {
-	amount, measuredAmount := amountOf(cost, unit), amountOf(measured, unit)
-	if amount <= measuredAmount {
-		return 1
-	}
-	return float64(amount) / float64(measuredAmount)
 }

@@ -24,25 +24,27 @@ type decisionCall struct {
 
 // decide makes a call, and returns its decision as a reservation, which may hold nothing. If ctx ends first, the call
 // goes on in the background, and its reservation is returned to the service.
-func (c *Client) decide(ctx context.Context, given decisionCall) (*Reservation, error) {
-	if err := cmp.Or(ctx.Err(), validateRequests(given.requests)); err != nil {
+func (c *Client) decide(ctx context.Context, call decisionCall) (*Reservation, error) {
+	if err := cmp.Or(ctx.Err(), validateRequests(call.requests)); err != nil {
 		return nil, err
 	}
 
 	// The caller may reuse its arguments while the call goes on.
-	call := decisionCall{method: given.method, requests: cloneRequests(given.requests), hint: given.hint}
+	call.requests = cloneRequests(call.requests)
 	encoded, err := encodeCall(call.method, call.body())
 	if err != nil {
 		return nil, err
 	}
 
+	// The call counts towards its keys until it ends. If they have many open calls, it goes to a separate queue.
 	class, leave := c.hotKeys.enter(call.requests)
-	sent := c.dispatch(call, outgoingCall{ctx: ctx, encoded: encoded}, class)
+	callTicket := c.dispatch(call, outgoingCall{ctx: ctx, encoded: encoded}, class)
 	finish := func() (*Reservation, error) {
 		leave()
-		return c.finishDecision(call, sent)
+		return c.finishDecision(call, callTicket)
 	}
-	return async.Await(ctx, sent.done(), finish, (*Reservation).abandon)
+	ifCallerHasLeft := (*Reservation).abandon
+	return async.Await(ctx, callTicket.done(), finish, ifCallerHasLeft)
 }
 
 // dispatch sends a call without blocking, in a batch if possible.
@@ -54,16 +56,16 @@ func (c *Client) dispatch(call decisionCall, outgoing outgoingCall, class traffi
 }
 
 // isBatchable reports whether a call is a plain check. A call that may wait for a permit would hold up its batch.
-func (call decisionCall) isBatchable(known *catalog) bool {
+func (call decisionCall) isBatchable(policies *catalog) bool {
 	if len(call.requests) > 1 {
 		return false
 	}
-	return call.method == methodCheck || (call.method == methodGuard && !known.mayAwaitPermit(call.requests[0]))
+	return call.method == methodCheck || (call.method == methodGuard && !policies.mayAwaitPermit(call.requests[0]))
 }
 
 // finishDecision returns the service's decision of a call that has ended, or else that of the fallback.
-func (c *Client) finishDecision(call decisionCall, sent ticket) (*Reservation, error) {
-	reservation, err := c.readReservation(sent)
+func (c *Client) finishDecision(call decisionCall, callTicket ticket) (*Reservation, error) {
+	reservation, err := c.readReservation(callTicket)
 	if errors.Is(err, errOverload) {
 		c.log.WarnThrottled(warnTooBusy)
 	}
@@ -74,23 +76,23 @@ func (c *Client) finishDecision(call decisionCall, sent ticket) (*Reservation, e
 		return nil, err
 	}
 
-	// Whichever has granted it, Close must wait for its work, and its settlement may make room for a waiting job.
+	// Close waits for the work of a reservation, and its settlement wakes the jobs that wait for the same keys.
 	reservation.runningJobs = &c.runningJobs
 	reservation.onSettled = func() { c.queues.wake(call.requests) }
 	return reservation, nil
 }
 
 // readReservation decodes the service's answer to a call that has ended.
-func (c *Client) readReservation(sent ticket) (*Reservation, error) {
+func (c *Client) readReservation(callTicket ticket) (*Reservation, error) {
 	var result decisionResult
-	answer, err := sent.read(&result)
+	answer, err := callTicket.read(&result)
 	if err != nil {
 		return nil, err
 	}
 
 	decision := result.decision()
 	decision.Headers, decision.Denial = answer.Headers, answer.Denial
-	reservation := &Reservation{Decision: decision, startAt: time.Now().Add(decision.Delay), pacing: result.pacing()}
+	reservation := &Reservation{Decision: decision, startAt: time.Now().Add(decision.Delay), advice: result.advice()}
 	if result.holdsAnything() {
 		reservation.extendInterval = result.extendInterval()
 		reservation.hold = &serviceHold{

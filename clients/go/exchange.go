@@ -14,17 +14,14 @@ import (
 const firstCallTimeout = time.Second
 
 // An exchange is the sending of one request that has left the queue. It tries endpoints in order, within one timeout.
-//
-// If no reply comes in time, it must tell an outage from an overload. In an outage, a policy may allow every request.
-// If a flood could cause the same, it would switch its own limit off. So a request that is late because of a burst, or
-// because this process is too busy, gets more time and finally ends with errOverload, which is a denial.
+// If no reply comes in time, the rules in overload.go decide whether that is an outage or an overload.
 type exchange struct {
 	remote    *remote
 	body      []byte
 	callCount int // 0 for a ping
 	class     trafficClass
 	queuedAt  time.Time
-	lag       lag.Measurement // since the start, or since the last deadline
+	lag       lag.Measurement // shows whether this process was too busy since the start, or the last deadline
 }
 
 // exchange posts encoded calls to the first of the endpoints that is available.
@@ -37,17 +34,18 @@ func (r *remote) exchange(
 
 	body := encodeBatch(calls, r.timeout, r.catalog.Load())
 	x := &exchange{remote: r, body: body, callCount: len(calls), class: class, queuedAt: queuedAt}
-	// This precedes the timeout, because in a flood the wait for the meter's mutex is long.
+	// In a flood, Start may wait long for a mutex. So it is called before the timeout begins.
 	x.lag = r.lag.Start(x.longestTimeout())
 	return x.tryEndpoints(endpoints)
 }
 
+// tryEndpoints fails over to the next endpoint as long as there is time, and no call can be charged twice.
 func (x *exchange) tryEndpoints(endpoints []*endpoint) (reply, error) {
 	r := x.remote
-	start, isBehindFailure := r.timeoutStart(x.queuedAt)
+	start, hasQueuedInOutage := r.timeoutStart(x.queuedAt)
 
 	for _, e := range endpoints {
-		if isBehindFailure && x.mustNotFailOpen(e, start) {
+		if hasQueuedInOutage && x.isShedUnsent(e, start) {
 			return reply{}, errOverload
 		}
 		if !r.claimCall(e) {
@@ -84,66 +82,29 @@ func (x *exchange) tryEndpoint(e *endpoint, deadline time.Time) (reply, error) {
 	timeoutCause := context.Cause(ctx)
 	stop()
 
-	switch {
-	case err == nil:
-	case errors.Is(timeoutCause, errOverload):
+	if err == nil {
+		r.recordResult(e, sentAt, nil)
+		return received, nil
+	}
+	if errors.Is(timeoutCause, errOverload) {
 		return reply{}, errOverload
-	case timeoutCause != nil && x.class == hotKeyTraffic && x.hasRepliedInBurst(e):
-		// The service has fallen silent during a flood, to which this request belongs.
+	}
+	if hasTimedOut := timeoutCause != nil; hasTimedOut && x.mayHaveCausedOutage(e) {
 		r.failedAt.setNow()
 		return reply{}, errOverload
-	case !replacesProbe:
+	}
+
+	// An open circuit is known to fail, so a call that replaces its probe says nothing new to the queued calls.
+	if !replacesProbe {
 		r.failedAt.setNow()
 	}
 	r.recordResult(e, sentAt, err)
-	return received, err
-}
-
-// extendDeadline is called at a deadline. It returns how much longer to wait, or the reason to give up.
-//
-// A request gets more time once if this process was too busy. In a burst, it gets more for as long as the process stays
-// busy, or other calls get replies.
-func (x *exchange) extendDeadline(e *endpoint, extensions int) (time.Duration, error) {
-	r := x.remote
-	isInBurst := x.isInBurst()
-	wasBusy := x.lag.WasBusy()
-	x.lag = r.lag.Start(x.longestTimeout())
-	untilSilent := r.timeout - time.Since(e.repliedAt.get())
-
-	var extra time.Duration
-	switch {
-	case wasBusy:
-		extra = r.timeout
-	case isInBurst && untilSilent > 0:
-		extra = untilSilent
-	default:
-		return 0, context.DeadlineExceeded
-	}
-
-	if r.hasQueuedTooLong(x.queuedAt) || (extensions > 0 && !isInBurst) {
-		return 0, errOverload
-	}
-	return extra, nil
-}
-
-// mustNotFailOpen reports whether a request that has queued behind a failure counts as overload. That applies to a
-// flood of one key, which may have caused the failure, and to the rest of a burst when the service stalls.
-func (x *exchange) mustNotFailOpen(e *endpoint, silentSince time.Time) bool {
-	isStalled := time.Since(silentSince) >= x.remote.timeout
-	return (x.class == hotKeyTraffic || isStalled) && x.hasRepliedInBurst(e)
+	return reply{}, err
 }
 
 // isSafeToResend reports whether a failed attempt has certainly charged nothing.
 func (x *exchange) isSafeToResend(err error) bool {
 	return x.callCount == 0 || errors.Is(err, transport.ErrNotSent) || errors.Is(err, errUnauthorized)
-}
-
-// isInBurst reports whether any call has had to wait for a slot since this request arrived.
-func (x *exchange) isInBurst() bool { return x.remote.congestedAt.get().After(x.queuedAt) }
-
-// hasRepliedInBurst reports whether the endpoint was still up when the burst of this request began.
-func (x *exchange) hasRepliedInBurst(e *endpoint) bool {
-	return x.isInBurst() && e.repliedAt.get().After(x.queuedAt)
 }
 
 func (x *exchange) timeoutFor(e *endpoint) time.Duration {

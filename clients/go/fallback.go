@@ -28,7 +28,7 @@ func newFallback(options Options) *fallback {
 
 // decide decides a call that has failed with cause. It charges the requests one by one, and rolls all charges back
 // unless all requests are allowed.
-func (f *fallback) decide(known *catalog, call decisionCall, cause error) (*Reservation, error) {
+func (f *fallback) decide(policies *catalog, call decisionCall, cause error) (*Reservation, error) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.buckets.MakeRoom()
@@ -36,7 +36,7 @@ func (f *fallback) decide(known *catalog, call decisionCall, cause error) (*Rese
 	var parts []*Decision
 	hold := &localHold{mu: &f.mu}
 	for _, request := range call.requests {
-		rules, err := f.findRules(known, request)
+		rules, err := f.findRules(policies, request)
 		if err != nil {
 			hold.rollBackLocked()
 			return nil, err
@@ -63,16 +63,17 @@ func (f *fallback) decide(known *catalog, call decisionCall, cause error) (*Rese
 	return reservation, nil
 }
 
-// replacesService reports whether, during an outage, a refund or a reset in this process is enough.
-func (f *fallback) replacesService(known *catalog, request Request) bool {
-	rules, ok := f.findCountedRules(known, request)
-	return ok && rules.mode == Local
+// localRules returns the rules of a request if it is counted in the mode Local. During an outage, a refund or a reset
+// in this process is then enough.
+func (f *fallback) localRules(policies *catalog, request Request) (_ rules, isLocal bool) {
+	found, ok := f.rulesWithLimits(policies, request)
+	return found, ok && found.mode == Local
 }
 
 // refund returns units in place of the service. It reports false unless the mode is Local.
-func (f *fallback) refund(known *catalog, request Request) (Decision, bool) {
-	rules, ok := f.findCountedRules(known, request)
-	if !ok || rules.mode != Local {
+func (f *fallback) refund(policies *catalog, request Request) (Decision, bool) {
+	rules, isLocal := f.localRules(policies, request)
+	if !isLocal {
 		return Decision{}, false
 	}
 
@@ -81,9 +82,9 @@ func (f *fallback) refund(known *catalog, request Request) (Decision, bool) {
 	return f.localRequest(request, rules).refund(f.buckets), true
 }
 
-// reset clears the counts of a key under all plans.
-func (f *fallback) reset(known *catalog, request Request) {
-	rules, ok := f.findCountedRules(known, request)
+// reset clears the counts of a key under all plans. Without a catalog there are no limits, and so nothing to clear.
+func (f *fallback) reset(policies *catalog, request Request) {
+	rules, ok := f.rulesWithLimits(policies, request)
 	if !ok {
 		return
 	}
@@ -91,18 +92,18 @@ func (f *fallback) reset(known *catalog, request Request) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	f.buckets.Remove(rules.policy, request.Key, rules.limits)
-	for _, limits := range known.Limits[rules.policy] {
+	for _, limits := range policies.Limits[rules.policy] {
 		f.buckets.Remove(rules.policy, request.Key, limits)
 	}
 }
 
 // findRules returns an error if the catalog shows that the service would reject the request.
-func (f *fallback) findRules(known *catalog, request Request) (rules, error) {
-	if known == nil {
+func (f *fallback) findRules(policies *catalog, request Request) (rules, error) {
+	if policies == nil {
 		return rules{policy: request.Policy, mode: cmp.Or(f.forcedMode, Allow)}, nil
 	}
 
-	limits, err := known.hardLimits(request)
+	limits, err := policies.validateAndGetLimits(request)
 	if err != nil {
 		return rules{}, err
 	}
@@ -110,18 +111,19 @@ func (f *fallback) findRules(known *catalog, request Request) (rules, error) {
 		limits = adHoc
 	}
 
-	name := known.policyFor(request)
-	settings := known.Policies[name]
+	name := policies.policyFor(request)
+	settings := policies.Policies[name]
 	mode := cmp.Or(f.forcedMode, settings.OnStoreFailure, Allow)
 	return rules{policy: name, mode: mode, isShadow: settings.Shadow, limits: limits}, nil
 }
 
-// findCountedRules reports false unless the request is valid, and has limits to count.
-func (f *fallback) findCountedRules(known *catalog, request Request) (rules, bool) {
+// rulesWithLimits is findRules for a refund or a reset. It reports false if the request cannot have any counts, because
+// it is invalid or has no limits.
+func (f *fallback) rulesWithLimits(policies *catalog, request Request) (rules, bool) {
 	if request.validate() != nil {
 		return rules{}, false
 	}
-	found, err := f.findRules(known, request)
+	found, err := f.findRules(policies, request)
 	return found, err == nil && len(found.limits) > 0
 }
 

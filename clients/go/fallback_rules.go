@@ -18,31 +18,34 @@ type rules struct {
 // decideWithoutCounting decides a request whose call has failed with cause. It reports false if the decision depends on
 // the counts in this process.
 func (r rules) decideWithoutCounting(request Request, cause error) (Decision, bool) {
-	failOpen := unlimited(r.policy, request.Key, "fail-open")
+	// Denials are derived from this decision, which has the policy and the key.
+	allowed := unlimited(r.policy, request.Key, "fail-open")
 
-	// Only the service can validate the limits that a request brings, so they serve for nothing but counting.
-	validated := r.limits
+	// Only the service can validate the limits that a request brings, so no conclusion is drawn from them here.
+	trusted := r.limits
 	if request.Limits != nil {
-		validated = nil
+		trusted = nil
 	}
-	exceeded, isTooLarge := findExceededLimit(request.Cost, validated)
+	exceeded, isTooLarge := findExceededLimit(request.Cost, trusted)
 
+	// The first case that applies decides.
 	switch {
-	case r.isShadow || isFree(request.Cost, validated):
-		return failOpen, true
+	case r.isShadow || isFree(request.Cost, trusted):
+		return allowed, true
 	case errors.Is(cause, errOverload):
-		return failOpen.deniedAsUnavailable("overload"), true
+		return allowed.deniedAsUnavailable("overload"), true
 	case r.mode == Allow:
 		// Any cost passes, since the key may have an override or a grant that the catalog lacks.
-		return failOpen, true
+		return allowed, true
 	case isTooLarge:
-		return failOpen.underLimit(exceeded.Name, exceeded.Limit, exceeded.Limit).deniedFor(Never), true
+		remaining := exceeded.Limit // nothing has been counted
+		return allowed.underLimit(exceeded.Name, exceeded.Limit, remaining).deniedFor(Never), true
 	case r.mode == Deny:
-		return failOpen.deniedAsUnavailable("fail-closed"), true
+		return allowed.deniedAsUnavailable("fail-closed"), true
 	case (r.mode == Local || r.mode == Share) && len(r.limits) > 0:
 		return Decision{}, false
 	default:
-		return failOpen, true
+		return allowed, true
 	}
 }
 

@@ -1,6 +1,9 @@
 package tidegate
 
 // The counts in the process during an outage, and the bounds on their memory.
+//
+// A key normally has a private bucket. Once there are bucket.MaxBuckets of those, new keys count in shared buckets.
+// The shared buckets of ad hoc limits, which requests bring with them, have the same bound. A sweep drops unused ones.
 
 import (
 	"strconv"
@@ -36,8 +39,8 @@ func (p localPolicy) check(key string, adHoc ...Limit) Decision {
 	return reservation.Decision
 }
 
-// use takes the only unit of a bucket, for the given time.
-func use(store *bucket.Store, key string, l limit.Spec, inUse time.Duration) {
+// occupy creates a bucket of another policy, which a sweep cannot drop for the given time.
+func occupy(store *bucket.Store, key string, l limit.Spec, inUse time.Duration) {
 	l.WindowMs = millis.Of(inUse)
 	b := store.GetOrCreate("other", key, l)
 	b.Refill(l, 1)
@@ -47,14 +50,14 @@ func use(store *bucket.Store, key string, l limit.Spec, inUse time.Duration) {
 // fillPrivate adds keys until no private bucket is left.
 func fillPrivate(store *bucket.Store, inUse time.Duration) {
 	for i := 0; privateCount(store) < bucket.MaxBuckets; i++ {
-		use(store, strconv.Itoa(i), limit.Spec{}, inUse)
+		occupy(store, strconv.Itoa(i), limit.Spec{}, inUse)
 	}
 }
 
 // fillSharedAdHoc adds ad hoc limits until no shared bucket is left for them. Call fillPrivate first.
 func fillSharedAdHoc(store *bucket.Store, inUse time.Duration) {
 	for i := 0; sharedAdHocCount(store) < bucket.MaxBuckets; i++ {
-		use(store, "key", limit.Spec{ID: strconv.Itoa(i), IsAdHoc: true}, inUse)
+		occupy(store, "key", limit.Spec{ID: strconv.Itoa(i), IsAdHoc: true}, inUse)
 	}
 }
 
@@ -104,7 +107,7 @@ func TestAFullFallbackKeepsItsCountsUntilTheyExpire(t *testing.T) {
 		// A new key counts in a shared bucket.
 		assert.True(t, "first check of a new key allowed", policy.check("new").Allowed)
 		assert.False(t, "second check of a new key allowed", policy.check("new").Allowed)
-		assert.Equal(t, "private buckets", privateCount(policy.buckets), 262_144)
+		assert.Equal(t, "private buckets", privateCount(policy.buckets), bucket.MaxBuckets)
 
 		// The sweep drops all buckets but that of "ada", which is in use for a minute.
 		time.Sleep(time.Second)
@@ -129,9 +132,10 @@ func TestASharedBucketFollowsTheIDOfItsLimit(t *testing.T) {
 	assert.True(t, "allowed a third time this second", isAllowed(ninePerSecond))
 }
 
-func TestEverNewLimitsOfRequestsTakeBoundedMemory(t *testing.T) {
+func TestAdHocLimitsTakeBoundedMemory(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		policy := newLocalPolicy(oncePerMinute)
+		// waitUnder checks under an ad hoc limit with two units. It returns 0 if that is allowed.
 		waitUnder := func(limitName string) time.Duration {
 			decision := policy.check("ada", Limit{"name": limitName, "capacity": 2, "refill": "1/h"})
 			return decision.RetryAfter.Round(time.Second)
@@ -144,8 +148,9 @@ func TestEverNewLimitsOfRequestsTakeBoundedMemory(t *testing.T) {
 		assert.Equal(t, "wait under a new limit", waitUnder("new"), time.Second)
 		assert.Equal(t, "wait under the old limit", waitUnder("old"), 0)
 		assert.True(t, "allowed under the catalog's limit", policy.check("ada").Allowed)
-		assert.Equal(t, "buckets", sharedAdHocCount(policy.buckets), 262_144)
+		assert.Equal(t, "buckets", sharedAdHocCount(policy.buckets), bucket.MaxBuckets)
 
+		// After a second, the sweep makes room. Only the buckets of "old" and "new" remain.
 		time.Sleep(time.Second)
 		assert.Equal(t, "wait under a new limit after the sweep", waitUnder("new"), 0)
 		assert.Equal(t, "wait under the exhausted old limit", waitUnder("old"), time.Hour-time.Second)

@@ -1,13 +1,10 @@
 package tidegate
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"net/netip"
 	"slices"
-
-	"tidegate/internal/clientip"
 )
 
 const (
@@ -15,13 +12,6 @@ const (
 	minIPv6Prefix     = 32
 	maxIPv6Prefix     = 128
 	defaultIPv6Prefix = 64
-
-	warnForwardedForIgnored = "A request has an X-Forwarded-For header, but did not come from a trusted proxy. " +
-		"If this application is behind a proxy, all clients share one limit until you trust it, " +
-		"with TrustProxy: 1 or with its IP range in TrustedProxies. Otherwise the header is forged and was ignored."
-	warnProxyDenied = "A trusted proxy was denied as a caller, so its clients may share one limit. " +
-		"Trust only proxies, and make each send X-Forwarded-For. " +
-		"In nginx: proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;"
 )
 
 // A Guard has the options of a middleware whose requests have the type R. Only Policy is required. Its methods are for
@@ -36,11 +26,11 @@ type Guard[R any] struct {
 	// TrustProxy is the number of proxies that append to X-Forwarded-For. Set it only if every request passes all
 	// of them.
 	TrustProxy int
-	// TrustedProxies are the IP ranges of those proxies, in place of their number.
+	// TrustedProxies are the IP ranges of those proxies. Set either this or TrustProxy.
 	TrustedProxies []netip.Prefix
 	IPv6Prefix     int // the length of the prefix that counts as one client; default 64
-	// Denied answers a denial of [Client.Middleware], in place of the default answer. The headers are set, and
-	// [FromContext] has the decision.
+	// Denied is only for [Client.Middleware]. It answers a denial in place of the default answer. The headers are
+	// set, and [FromContext] has the decision.
 	Denied http.HandlerFunc
 }
 
@@ -107,47 +97,6 @@ func (g Guard[R]) requestFor(r R) Request {
 		Plan:   callIfSet(g.Plan, r),
 		Limits: callIfSet(g.Limits, r),
 	}
-}
-
-// reserve uses the client's IP address if the request has no key. It then warns of signs of a misconfigured proxy.
-func (g Guard[R]) reserve(ctx context.Context, client *Client, request Request, peer Peer) (*Reservation, error) {
-	if request.Key != "" {
-		return reserveUnderKnownPlan(ctx, client, request)
-	}
-
-	origin := clientip.Peer(peer)
-	address, isProxy := origin.Client(clientip.Proxies{Count: g.TrustProxy, Ranges: g.TrustedProxies})
-	if address == peer.Address && !isProxy && origin.ForwardsForOthers() {
-		client.log.WarnOnce(warnForwardedForIgnored)
-	}
-	key, ok := clientip.Key(address, cmp.Or(g.IPv6Prefix, defaultIPv6Prefix))
-	if !ok {
-		return nil, invalidf("key must come from an IPv4 or IPv6 address, got %.60q; behind a proxy, set TrustProxy; "+
-			"without an IP address, set Key", address)
-	}
-
-	request.Key = key
-	reservation, err := reserveUnderKnownPlan(ctx, client, request)
-	if err == nil && isProxy && !reservation.Allowed {
-		client.log.WarnThrottled(warnProxyDenied)
-	}
-	return reservation, err
-}
-
-// reserveUnderKnownPlan replaces a plan that does not exist by the policy's default limits, so that its callers are
-// neither locked out nor unlimited.
-func reserveUnderKnownPlan(ctx context.Context, client *Client, request Request) (*Reservation, error) {
-	if !client.remote.catalog.Load().lacksPlan(request) {
-		reservation, err := client.decide(ctx, decisionCall{method: methodGuard, requests: []Request{request}})
-		// An error may have come with the first catalog, which shows that the plan was the cause.
-		if err == nil || !client.remote.catalog.Load().lacksPlan(request) {
-			return reservation, err
-		}
-	}
-
-	client.log.WarnThrottled("Using the default limits of policy " + request.Policy + " for an unknown plan.")
-	request.Plan = ""
-	return client.decide(ctx, decisionCall{method: methodGuard, requests: []Request{request}})
 }
 
 // callIfSet returns the zero value if option is nil.

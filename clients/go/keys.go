@@ -34,7 +34,7 @@ type LimitUsage struct {
 	Granted                int64     // the part of Limit that comes from grants
 	Used                   int64     // spent by checks and settlements
 	Held                   int64     // by open reservations, so it may come back
-	Previous               int64     // the total of the period before, with keepPrevious
+	Previous               int64     // the total of the period before, if the limit has the option keepPrevious
 	PeriodStart, PeriodEnd time.Time // of a fixed or calendar window
 	AvailableAt            time.Time // if Used has reached the limit: when it has room for one unit again
 	ResetAt                time.Time // if Used is above 0: when the whole limit is available again
@@ -42,8 +42,8 @@ type LimitUsage struct {
 
 // ResetOptions choose the counts that [Client.ResetWith] clears.
 type ResetOptions struct {
-	Limit    string `json:"limit,omitempty"`    // the id of the only limit to clear; a block then stays
-	Previous bool   `json:"previous,omitempty"` // also the total that keepPrevious keeps
+	Limit    string `json:"limit,omitempty"`    // the id of the only limit to clear; the key then stays blocked
+	Previous bool   `json:"previous,omitempty"` // also clear [LimitUsage.Previous]
 }
 
 // Usage returns the counts of each request's key. It ignores their costs.
@@ -64,8 +64,8 @@ func (c *Client) Usage(ctx context.Context, requests ...Request) ([]Usage, error
 	return all, nil
 }
 
-// Refund returns the cost of a request that was allowed. During an outage, Local changes the count in the client
-// instead, as it does for [Client.Reset].
+// Refund returns the cost of a request that was allowed. During an outage it fails, unless the failure mode is [Local].
+// In that mode, the client counts by itself, and corrects its own count.
 func (c *Client) Refund(ctx context.Context, request Request) (Decision, error) {
 	body := requestBody(request)
 	body.ID = losslessString(request.ID)
@@ -79,7 +79,8 @@ func (c *Client) Refund(ctx context.Context, request Request) (Decision, error) 
 	return result.decision(), err
 }
 
-// Reset clears the counts of a key, releases its permits and ends its block. It ignores the cost.
+// Reset clears the counts of a key, releases its permits and ends its block. It ignores the cost. During an
+// outage it behaves like [Client.Refund].
 func (c *Client) Reset(ctx context.Context, request Request) error {
 	return c.ResetWith(ctx, request, ResetOptions{})
 }
@@ -92,16 +93,18 @@ func (c *Client) ResetWith(ctx context.Context, request Request, options ResetOp
 
 	err := c.changeKey(ctx, methodReset, request.Key, body)
 	if options.Limit != "" {
-		return err
+		return err // the fallback cannot reset a single limit
 	}
 
-	known := c.remote.catalog.Load()
-	isResetLocally := isOutage(err) && c.fallback.replacesService(known, request)
-	if err != nil && !isResetLocally {
-		return err
+	policies := c.remote.catalog.Load()
+	if err != nil {
+		_, isLocal := c.fallback.localRules(policies, request)
+		if !isOutage(err) || !isLocal {
+			return err
+		}
 	}
 	// The fallback is reset even if the service is up. Otherwise the count of one outage would return in the next.
-	c.fallback.reset(known, request)
+	c.fallback.reset(policies, request)
 	return nil
 }
 

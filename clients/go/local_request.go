@@ -19,7 +19,8 @@ type localRequest struct {
 	clients int64 // each limit is divided by this number
 }
 
-// take charges the request to each limit that allows it. After a denial, the caller must roll the charges back.
+// take charges the request to each limit that allows it, and returns those charges even after a denial. The caller
+// keeps or rolls back the charges of a whole list together.
 func (r localRequest) take(store *bucket.Store, m method) (Decision, []charge) {
 	var decisions []*Decision
 	var charges []charge
@@ -33,8 +34,8 @@ func (r localRequest) take(store *bucket.Store, m method) (Decision, []charge) {
 		b := r.refilledBucket(store, l)
 		decision := r.decide(l, b, amount)
 		// A check needs a free permit, but does not take it, because it is never settled.
-		onlyTests := m == methodCheck && l.HasPermits()
-		if decision.Allowed && !onlyTests {
+		leavesPermit := m == methodCheck && l.HasPermits()
+		if decision.Allowed && !leavesPermit {
 			decision.Remaining -= min(amount, r.share(l))
 			charges = append(charges, charge{limit: l, bucket: b, amount: amount, share: r.share(l)})
 		}
@@ -71,23 +72,25 @@ func (r localRequest) decide(l limit.Spec, b *bucket.Bucket, amount int64) Decis
 	share := r.share(l)
 	remaining := max(0, share-int64(math.Ceil(b.Used)))
 	decision := r.allowed().underLimit(l.Name, share, remaining)
-	// A cost above the share passes when the share is unused, and leaves a debt.
-	needed := min(amount, share)
+
+	// With a limit of 100 and 10 clients, a cost of 30 would never fit the share. So it passes when the share is
+	// unused, and leaves a debt.
+	mustBeFree := min(amount, share)
 
 	switch {
 	case amount > l.Limit:
 		return decision.deniedFor(Never)
-	case needed > 0 && b.Kind == bucket.Unstored:
+	case mustBeFree > 0 && b.Kind == bucket.Unstored:
 		decision.Remaining = 0
 		return decision.deniedFor(defaultRetryAfter)
-	case needed <= remaining:
+	case mustBeFree <= remaining:
 		return decision
 	case l.HasPermits():
 		decision.OnlyHeld = true
 		return decision.deniedFor(defaultRetryAfter)
 	default:
-		missing := b.Used + float64(needed-share)
-		wait := time.Until(b.RefilledAt(missing))
+		shortfall := b.Used + float64(mustBeFree-share)
+		wait := time.Until(b.RefilledAt(shortfall))
 		return decision.deniedFor(max(wait, time.Millisecond))
 	}
 }
@@ -107,6 +110,7 @@ func (r localRequest) share(l limit.Spec) int64 { return max(1, l.Limit/r.client
 
 func (r localRequest) refilledBucket(store *bucket.Store, l limit.Spec) *bucket.Bucket {
 	b := store.GetOrCreate(r.policy, r.key, l)
+	// Unlike the share, the rate is not rounded. So all clients together get exactly the rate of the limit.
 	b.Refill(l, float64(l.Limit)/float64(r.clients))
 	return b
 }

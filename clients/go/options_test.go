@@ -85,3 +85,10 @@ func TestWrongMiddlewareOptionsAreNamed(t *testing.T) {
 		})
 	}
 }
+
+// panicOf returns the value with which f panics, or nil.
+func panicOf(f func()) (recovered any) {
+	defer func() { recovered = recover() }()
+	f()
+	return nil
+}

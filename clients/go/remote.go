@@ -14,9 +14,6 @@ import (
 )
 
 const (
-	// A call that has queued for longer than this, and than its timeout, ends with errOverload.
-	maxQueueTime = 5 * time.Second
-
 	// Estimates of the memory that waiting in a call queue takes.
 	bytesPerCall    = 768     // its objects
 	bytesPerRequest = 4 << 10 // its goroutine
@@ -35,7 +32,7 @@ type remote struct {
 	catalog   atomic.Pointer[catalog] // nil until an endpoint has replied
 	rejection atomic.Pointer[Problem] // of the last response with status 401
 
-	// With these, an exchange tells an outage from an overload.
+	// With these, the rules in overload.go tell an outage from an overload.
 	failedAt    timestamp // when a call last failed; probes do not count
 	congestedAt timestamp // when a call last got its slots only after waiting
 	lag         lag.Meter
@@ -54,8 +51,8 @@ func newRemote(options Options, log *logging.Logger) *remote {
 		MaxIdleConns: 2 * callqueue.MaxInFlight, // for both queues
 	}
 	r := &remote{timeout: options.Timeout, log: log, transport: transport.New(config)}
-	r.normalQueue = callqueue.New(r.hasExpired)
-	r.hotKeyQueue = callqueue.New(r.hasExpired)
+	r.normalQueue = callqueue.New(r.isUrgent)
+	r.hotKeyQueue = callqueue.New(r.isUrgent)
 	for _, url := range options.URLs {
 		r.endpoints = append(r.endpoints, r.newEndpoint(strings.TrimRight(url, "/")))
 	}
@@ -80,7 +77,7 @@ func (r *remote) send(calls []outgoingCall, class trafficClass) (reply, error) {
 		return reply{}, err
 	}
 
-	// Callers find their answers by index, so each dropped call gets an empty one.
+	// Each caller knows only the index of its call in the batch. Fill the gaps, so that these indexes stay valid.
 	for _, i := range dropped {
 		received.Answers = slices.Insert(received.Answers, i, answer{})
 	}
@@ -111,8 +108,7 @@ func (r *remote) call(m method, body, result any) error {
 	if err != nil {
 		return err
 	}
-	_, err = received.read(0, result)
-	return err
+	return received.readSingle(result)
 }
 
 // callGranter is like call, for a settlement or an extension. It tries the endpoint that granted the reservation
@@ -122,14 +118,14 @@ func (r *remote) callGranter(granter *endpoint, m method, body, result any) erro
 	if err != nil {
 		return err
 	}
+
 	i := slices.Index(r.endpoints, granter)
 	granterFirst := slices.Concat([]*endpoint{granter}, r.endpoints[:i], r.endpoints[i+1:])
 	received, err := r.exchange(granterFirst, [][]byte{encoded}, normalTraffic, time.Now())
 	if err != nil {
 		return err
 	}
-	_, err = received.read(0, result)
-	return err
+	return received.readSingle(result)
 }
 
 func (r *remote) close() {
@@ -162,31 +158,4 @@ func queuedBytes(calls []outgoingCall) int64 {
 		size += bytesPerCall + 2*len(call.encoded)
 	}
 	return int64(size)
-}
-
-// hasExpired reports whether a queued call should leave its queue first, because its time is up or running out.
-func (r *remote) hasExpired(queuedAt time.Time) bool {
-	_, isBehindFailure := r.timeoutStart(queuedAt)
-	return isBehindFailure || r.hasQueuedTooLong(queuedAt)
-}
-
-func (r *remote) hasQueuedTooLong(queuedAt time.Time) bool {
-	return time.Since(queuedAt) > max(maxQueueTime, r.timeout)
-}
-
-// timeoutStart returns when the timeout of a call begins. Normally that is now, because the timeout bounds only the
-// silence of the service. But a call is behind a failure if another has failed while it queued, and no reply has come
-// since. Its timeout has then begun with that silence.
-func (r *remote) timeoutStart(queuedAt time.Time) (start time.Time, isBehindFailure bool) {
-	silentSince := queuedAt
-	for _, e := range r.endpoints {
-		if repliedAt := e.repliedAt.get(); repliedAt.After(silentSince) {
-			silentSince = repliedAt
-		}
-	}
-
-	if r.failedAt.get().Before(silentSince) {
-		return time.Now(), false
-	}
-	return silentSince, true
 }

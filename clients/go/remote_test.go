@@ -1,6 +1,7 @@
 package tidegate
 
-// Calls that queue for a slot, on the fake clock of synctest.
+// Calls that queue for a slot, on the fake clock of synctest. A call that fails because of an outage is allowed, and
+// one that fails because of overload is denied. overload.go has the rules.
 
 import (
 	"context"
@@ -35,6 +36,14 @@ func newNearlyTimedOutClient(t *testing.T) *Client {
 	return client
 }
 
+// These record what other calls would have done at this instant: got a reply, failed, or waited for a slot.
+func simulateReply(client *Client)   { client.remote.endpoints[0].repliedAt.setNow() }
+func simulateFailure(client *Client) { client.remote.failedAt.setNow() }
+func simulateBurst(client *Client)   { client.remote.congestedAt.setNow() }
+
+// simulateEarlierCall keeps the next call from getting the longer timeout of a first call.
+func simulateEarlierCall(client *Client) { client.remote.endpoints[0].lastAttempt.Store(&attempt{}) }
+
 // takeSlots waits for slots of the queue for normal traffic.
 func takeSlots(client *Client, count int) (release func()) {
 	release, _ = client.remote.acquireSlots(make([]outgoingCall, count), normalTraffic)
@@ -53,7 +62,7 @@ func fillQueue(client *Client) {
 	synctest.Wait()
 }
 
-func TestACallIsShedUnsent(t *testing.T) {
+func TestAnOverloadedQueueDeniesACallWithoutSendingIt(t *testing.T) {
 	tests := []struct {
 		name     string
 		overload func(*Client)
@@ -85,7 +94,7 @@ func TestACallerWhoHasLeftTheQueueIsNotCharged(t *testing.T) {
 
 		patient := func() {
 			request := requestWithNewKey()
-			decision := mustCheck(t, client, request)
+			decision := checkOK(t, client, request)
 			assert.Equal(t, "Key", decision.Key, request.Key)
 		}
 		impatient := func() {
@@ -98,11 +107,11 @@ func TestACallerWhoHasLeftTheQueueIsNotCharged(t *testing.T) {
 		together(len(callers), func(index int) { callers[index]() })
 
 		// Only the two patient calls are sent.
-		network.assertBatchSizes(t, 2)
+		network.assertSortedBatchSizes(t, 2)
 	})
 }
 
-// backlogSize is a number of calls that takes several round trips.
+// backlogSize is almost four times the calls that may be in flight, so they take several round trips.
 const backlogSize = 249
 
 func TestAFloodOfOneKeyIsServedAndDelaysNoOtherKey(t *testing.T) {
@@ -112,12 +121,12 @@ func TestAFloodOfOneKeyIsServedAndDelaysNoOtherKey(t *testing.T) {
 		var flood sync.WaitGroup
 		for range backlogSize {
 			flood.Go(func() {
-				assert.Equal(t, "Source for the hot key", mustCheck(t, client, hotRequest).Source, sourceService)
+				assert.Equal(t, "Source for the hot key", checkOK(t, client, hotRequest).Source, sourceService)
 			})
 			synctest.Wait()
 		}
 
-		decision := mustCheck(t, client, requestWithNewKey())
+		decision := checkOK(t, client, requestWithNewKey())
 
 		assert.True(t, "other key allowed", decision.Allowed)
 		// It waits for its batch to gather, and for one round trip.
@@ -130,7 +139,7 @@ func TestANewCallGoesBeforeABacklogOfDistinctKeys(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		client, start := newNearlyTimedOutClient(t), time.Now()
 		check := func() {
-			decision := mustCheck(t, client, requestWithNewKey())
+			decision := checkOK(t, client, requestWithNewKey())
 			assert.Equal(t, "Source", decision.Source, sourceService)
 		}
 
@@ -152,7 +161,7 @@ func TestTheOldestCallGoesFirst(t *testing.T) {
 		blockedFor time.Duration
 		hasFailed  bool // another call fails just before the queue moves
 	}{
-		{name: "behind a failure", blockedFor: time.Second, hasFailed: true},
+		{name: "if another call has failed meanwhile", blockedFor: time.Second, hasFailed: true},
 		{name: "if it has queued for over five seconds", blockedFor: 6 * time.Second},
 	}
 	for _, test := range tests {
@@ -162,7 +171,7 @@ func TestTheOldestCallGoesFirst(t *testing.T) {
 				unblock := takeSlots(client, callqueue.MaxInFlight)
 				time.AfterFunc(test.blockedFor, func() {
 					if test.hasFailed {
-						client.remote.failedAt.setNow()
+						simulateFailure(client)
 					}
 					unblock()
 				})
@@ -207,29 +216,29 @@ func TestInABurstTheTimeoutBeginsWithTheLastAnswer(t *testing.T) {
 	for _, test := range tests {
 		t.Run(test.name, func(t *testing.T) {
 			synctest.Test(t, func(t *testing.T) {
-				r, start := newSilentClient(t).remote, time.Now()
-				r.endpoints[0].lastAttempt.Store(&attempt{}) // a first call would get more time
+				client, start := newSilentClient(t), time.Now()
+				simulateEarlierCall(client)
 				time.AfterFunc(lastAnswer, func() {
-					r.congestedAt.setNow()
-					r.endpoints[0].repliedAt.setNow()
+					simulateBurst(client)
+					simulateReply(client)
 				})
 
-				_, err := r.send(nil, test.class)
+				_, err := client.remote.send(nil, test.class)
 
 				assert.Equal(t, "is overload", err == errOverload, test.wantOverload)
-				assert.Equal(t, "latency", time.Since(start), lastAnswer+250*time.Millisecond)
+				assert.Equal(t, "latency", time.Since(start), lastAnswer+defaultTimeout)
 			})
 		})
 	}
 }
 
-func TestAStallDoesNotLetTheRestOfABurstPass(t *testing.T) {
+func TestTheBacklogOfABurstIsDeniedWhenTheServiceStalls(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		const lastAnswer = 100 * time.Millisecond
 		const failure = lastAnswer + defaultTimeout
 		client := newSilentClient(t)
-		time.AfterFunc(lastAnswer, client.remote.endpoints[0].repliedAt.setNow)
-		time.AfterFunc(failure, client.remote.failedAt.setNow)
+		time.AfterFunc(lastAnswer, func() { simulateReply(client) })
+		time.AfterFunc(failure, func() { simulateFailure(client) })
 		blockQueueFor(client, failure+time.Millisecond)
 
 		// The first check has queued since before the last answer. The second arrives during the outage.

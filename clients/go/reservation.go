@@ -36,9 +36,9 @@ type Reservation struct {
 	Decision
 	startAt        time.Time     // the end of its Delay
 	extendInterval time.Duration // 0 if it needs no extensions
-	pacing         pacing        // only for Schedule
+	advice         advice        // only for Schedule
 
-	// The links to its client. A denial that the client has predicted for a waiting job has none.
+	// The links to its client. They are always set if it has a hold.
 	runningJobs *syncset.Set[*Reservation] // Run registers it there, so that Client.Close can wait
 	onSettled   func()
 
@@ -57,7 +57,9 @@ func (r *Reservation) Run(ctx context.Context, work func() error) error {
 		r.runningJobs.Add(r)
 		defer r.runningJobs.Delete(r)
 	}
-	return r.holdDuring(ctx, work, func(error) {})
+	// The result is that of the work. If the last settlement is rejected, the ttl releases the permits.
+	ignoreSettleError := func(error) {}
+	return r.holdDuring(ctx, work, ignoreSettleError)
 }
 
 // Settle corrects the cost and releases the permits. A second call is harmless. It has no context, because the work of
@@ -136,7 +138,8 @@ func (r *Reservation) keepExtending() (stop func()) {
 	return stop
 }
 
-// awaitStart waits for the turn in a leaky bucket. If ctx ends before, it abandons the reservation.
+// awaitStart waits for the turn in a leaky bucket. If ctx ends before, it abandons the reservation. The wait may be
+// longer than the ttl, so it needs extensions just as the work does.
 func (r *Reservation) awaitStart(ctx context.Context) error {
 	if r.Delay == 0 {
 		return nil

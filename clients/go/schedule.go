@@ -11,11 +11,13 @@ import (
 )
 
 // A job is one call of Schedule. It repeats "reserve" until it is allowed, or until no wait within maxWait helps.
+//
+// Its methods take the context of its waits, which ends with that of the caller and also with Close.
 type job struct {
-	client *Client
-	queues *waitQueues
-	waiter *waiter // its entry in the wait queues
-	hints  *waiterHints
+	client  *Client
+	queues  *waitQueues
+	waiter  *waiter // its entry in the wait queues
+	history *waitHistory
 	// callCtx is the context of the caller. Close does not end it, because the permits of a call that is in flight
 	// must still be returned.
 	callCtx context.Context
@@ -41,7 +43,7 @@ func (c *Client) Schedule(ctx context.Context, maxWait time.Duration, requests .
 
 	w := newWaiter(requests, maxWait, c.queues.arrivals.Add(1))
 	defer c.queues.leave(w)
-	j := &job{client: c, queues: c.queues, waiter: w, hints: newWaiterHints(c.id, w), callCtx: ctx}
+	j := &job{client: c, queues: c.queues, waiter: w, history: newWaitHistory(c.id, w), callCtx: ctx}
 
 	// Unlike its calls, the pauses of a job also end with Close.
 	waitCtx, cancel := context.WithCancel(ctx)
@@ -71,7 +73,7 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 		}
 
 		timeLeft := j.waiter.timeLeft()
-		hint, maxPause := j.hints.forNextCall(timeLeft)
+		hint, maxPause := j.history.forNextCall(timeLeft)
 		result, err := j.reserve(ctx, hint, timeLeft)
 		if err != nil {
 			return nil, err
@@ -96,11 +98,11 @@ func (j *job) findTurn(ctx context.Context) (*Reservation, error) {
 
 // backOff records a denial, and pauses until the next call. maxPause is the pause that the job's hint has promised.
 func (j *job) backOff(ctx context.Context, denied outcome, maxPause time.Duration) error {
-	j.queues.waitFor(j.waiter, denied)
-	j.hints.recordDenial(denied.Decision)
+	j.queues.recordDenial(j.waiter, denied)
+	j.history.recordDenial(denied.Decision)
 
 	untilNextCall := j.queues.planNextCall(j.waiter, denied)
-	pause := max(min(untilNextCall, maxPause), denied.pacing.minPause, time.Millisecond)
+	pause := max(min(untilNextCall, maxPause), denied.advice.minPause, time.Millisecond)
 	return async.Sleep(ctx, min(pause, j.waiter.timeLeft()), j.waiter.wake)
 }
 
@@ -123,29 +125,14 @@ func (j *job) waitInQueue(ctx context.Context) (*Decision, error) {
 	}
 }
 
-// reserve calls the service, and returns the job's outcome. That may be the outcome of an equal job's call.
+// reserve calls the service, together with the other jobs in the send window of its queue.
 func (j *job) reserve(ctx context.Context, hint *waiterHint, timeLeft time.Duration) (outcome, error) {
 	if timeLeft == 0 {
 		// The job may be anywhere in its queue, so its last call stays out of the send window.
 		return j.call(hint)
 	}
 
-	s := j.queues.beginCall(j.waiter)
-	result, err := j.call(hint)
-	if err != nil {
-		abandonSpare(j.queues.withdraw(s))
-		return outcome{}, err
-	}
-
-	// Equal jobs pool their outcomes, and take them in the order of their arrival.
-	abandonSpare(j.queues.deliver(s, result))
-	select {
-	case <-s.ready:
-		return j.queues.take(s), nil
-	case <-ctx.Done():
-		abandonSpare(j.queues.withdraw(s))
-		return outcome{}, ctx.Err()
-	}
+	return j.queues.callPooled(ctx, j.waiter, func() (outcome, error) { return j.call(hint) })
 }
 
 func (j *job) call(hint *waiterHint) (outcome, error) {
@@ -155,23 +142,19 @@ func (j *job) call(hint *waiterHint) (outcome, error) {
 	return outcome{Reservation: reservation, sentAt: sentAt}, err
 }
 
-// giveUp ends a job that is behind others. The service has not seen its denial, so the job reports it.
+// giveUp ends a job with the denial of an older job in its queue.
+//
+// The service has not seen that this job was denied. The protocol reports that as a "reserve" with a special hint, and
+// the answer does not matter.
 func (j *job) giveUp(denial Decision) *Reservation {
 	request := j.waiter.requestIn(j.waiter.queue)
 	j.queues.leave(j.waiter)
 
-	report := decisionCall{method: methodReserve, requests: []Request{request}, hint: j.hints.forReport(denial)}
+	report := decisionCall{method: methodReserve, requests: []Request{request}, hint: j.history.forReport(denial)}
 	if reservation, err := j.client.decide(j.callCtx, report); err == nil {
 		reservation.abandon() // in an outage, the fallback may have taken units
 	}
 	return &Reservation{Decision: denial}
-}
-
-// abandonSpare abandons a reservation that is left over because a job was cancelled. spare may be nil.
-func abandonSpare(spare *Reservation) {
-	if spare != nil {
-		spare.abandon()
-	}
 }
 
 // canOutwait reports whether a denial may end within the time that a job has left.

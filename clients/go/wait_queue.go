@@ -11,35 +11,46 @@ import (
 // A forecast visits every job, so a long queue gets a new one less often.
 const forecastTimePerJob = 100 * time.Microsecond
 
-// A waitQueue has the jobs of Schedule that wait for one key. It keeps them in order, and ends a job early if its turn
-// would come after its maxWait. The mutex of waitQueues guards it.
+// A waitQueue has the jobs of Schedule that wait for one key, in order. The mutex of waitQueues guards it.
+//
+// A queue is in one of two states:
+//   - Calling: denial is nil. The first job calls the service, and the window may let the next ones call beside it.
+//   - Denied: recordDenial has set denial, and all jobs wait until resume. The denial may give a forecast of their
+//     turns. A job whose turn would come after its maxWait then gives up at once.
 type waitQueue struct {
 	name    queueName
 	waiters []*waiter // the oldest first
-	denial  *Decision // the reason why the first job waits; nil while it calls the service
+	denial  *Decision
 	window  sendWindow
 	planner callPlanner
 
-	forecast       *forecast // follows from denial, and is valid only with it
-	nextForecastAt time.Time
+	forecast       *forecast // nil if there is none; used only while the queue is denied
+	nextForecastAt time.Time // before this, a new forecast is not worth its cost
 }
 
-// add inserts a job by its arrival. At the end of the queue, the job also joins the forecast.
+// add inserts a job by its arrival. The forecast counts jobs in order, so only a job at the end can join it.
 func (q *waitQueue) add(w *waiter) {
 	position := q.position(w)
 	q.waiters = slices.Insert(q.waiters, position, w)
-	if isLast := position == len(q.waiters)-1; !isLast || !q.canForecast(w) {
+
+	if isLast := position == len(q.waiters)-1; isLast && q.canForecast(w) {
+		q.forecastNewcomer(w)
+	}
+}
+
+// forecastNewcomer is like applyForecast, for a job that arrives later. The forecast may be outdated by then, because
+// of a reset, a refund or a raised limit. So before it ends the job, it gets a new one if there is time.
+func (q *waitQueue) forecastNewcomer(w *waiter) {
+	denial, isLate := q.predictDenial(w)
+	if !isLate {
+		q.forecast.add(w, w.unitsIn(q))
 		return
 	}
 
-	denial, isLate := q.predictDenial(w)
-	switch {
-	case !isLate:
-		q.forecast.add(w, w.unitsIn(q))
-	case time.Now().After(q.nextForecastAt) && w.timeLeft() > q.planner.lastRoundTrip:
-		// A reset, a refund or a raised limit may have come since the forecast, and there is time to get a new one.
-		q.waiters[0].wakeUp()
-	default:
+	canAskAgain := time.Now().After(q.nextForecastAt) && w.timeLeft() > q.planner.lastRoundTrip
+	if canAskAgain {
+		q.waiters[0].wakeUp() // its next denial brings the new forecast
+	} else {
 		w.endWith(denial)
 	}
 }
@@ -48,8 +59,9 @@ func (q *waitQueue) add(w *waiter) {
 func (q *waitQueue) remove(w *waiter) {
 	position := q.position(w)
 	q.waiters = slices.Delete(q.waiters, position, position+1)
+	// The forecast has counted the units of this job, unless it was told to give up.
 	if w.finalDenial == nil {
-		q.forecast = nil // it has counted the units of this job
+		q.forecast = nil
 	}
 
 	if next := q.nextToSend(); next != nil && w.isOlderThan(next) {
@@ -67,14 +79,22 @@ func (q *waitQueue) recordDenial(first *waiter, denied outcome) {
 	q.planner.recordPace(denied)
 
 	// Held units may return at any moment, so their denial predicts nothing.
-	firstTurn := denied.sentAt.Add(denial.RetryAfter)
-	if denial.OnlyHeld || firstTurn.Before(q.nextForecastAt) {
+	if denial.OnlyHeld {
 		return
 	}
-	q.forecast = newForecast(first, first.unitsIn(q), firstTurn, denied.pacing.pace)
+	// If the queue moves on before a new forecast is due, leave that to a later denial.
+	firstTurn := denied.sentAt.Add(denial.RetryAfter)
+	if firstTurn.Before(q.nextForecastAt) {
+		return
+	}
+
+	q.forecast = newForecast(first, first.unitsIn(q), firstTurn, denied.advice.pace)
 	q.nextForecastAt = denied.sentAt.Add(forecastTimePerJob * time.Duration(len(q.waiters)))
 	q.applyForecast(q.behind(first))
 }
+
+// resume ends the denied state, because a job is about to call the service.
+func (q *waitQueue) resume() { q.denial = nil }
 
 // applyForecast ends the jobs whose turn would come too late, and adds the others to the forecast.
 func (q *waitQueue) applyForecast(jobs []*waiter) {

@@ -10,8 +10,11 @@ import (
 // waitQueues has all jobs of Schedule that wait, under one mutex. A job with several keys is in one queue at a time:
 // that of the key that holds it up. A queue exists only while it has jobs.
 //
-// A job calls lineUp until it may call the service. It brackets that call with beginCall and take, and reports a denial
-// with waitFor. Finally it calls leave.
+// A job goes through these steps:
+//  1. lineUp, and a pause, until it may call the service.
+//  2. That call, in the send window of its queue. See pooled_call.go.
+//  3. After a denial: recordDenial and back to step 1, or shareDenial if it cannot wait.
+//  4. leave.
 type waitQueues struct {
 	arrivals atomic.Int64 // numbers the jobs
 
@@ -34,22 +37,36 @@ func (qs *waitQueues) lineUp(w *waiter) (wait time.Duration, denial *Decision) {
 	}
 
 	if blocking, wait := qs.findBlockingLocked(w); blocking != nil {
-		qs.moveLocked(w, blocking.name) // its forecast may end the job
-		if w.finalDenial == nil && w.timeLeft() == 0 {
-			return wait, blocking.denial
-		}
-		return wait, w.finalDenial
+		qs.moveLocked(w, blocking.name)
+		return wait, reasonToGiveUp(w)
 	}
+	return qs.admitLocked(w), nil
+}
 
-	// Nothing holds it up. It still needs a queue, so that later jobs line up behind it.
+// reasonToGiveUp returns the denial of a job that is held up in its queue, or nil if it goes on waiting.
+func reasonToGiveUp(w *waiter) *Decision {
+	switch {
+	case w.finalDenial != nil: // the forecast has ended it when it joined
+		return w.finalDenial
+	case w.timeLeft() == 0:
+		return w.queue.denial
+	default:
+		return nil
+	}
+}
+
+// admitLocked prepares the call of a job that no other holds up, and returns the time until that call.
+func (qs *waitQueues) admitLocked(w *waiter) time.Duration {
+	// It still needs a queue, so that later jobs line up behind it.
 	if w.queue == nil {
 		qs.moveLocked(w, qs.chooseQueueLocked(w))
 	}
-	w.queue.denial = nil
-	if w.queue.waiters[0] == w {
-		return w.queue.planner.delayBeforeCall(), nil
+	w.queue.resume()
+
+	if isFirst := w.queue.waiters[0] == w; isFirst {
+		return w.queue.planner.delayBeforeCall()
 	}
-	return 0, nil
+	return 0
 }
 
 // findBlockingLocked returns the first queue in which older jobs keep a job from calling, and for how long, or nil.
@@ -81,8 +98,8 @@ func (qs *waitQueues) hasOlderJobLocked(name queueName, w *waiter) bool {
 	return q != nil && q.waiters[0].isOlderThan(w)
 }
 
-// waitFor moves a job to the queue of the key that has denied it, so that it holds up none of its other keys.
-func (qs *waitQueues) waitFor(w *waiter, denied outcome) {
+// recordDenial moves a job to the queue of the key that has denied it, so that it holds up none of its other keys.
+func (qs *waitQueues) recordDenial(w *waiter, denied outcome) {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	qs.moveLocked(w, w.queueNames[deniedIndex(denied.Decision)])
@@ -111,49 +128,6 @@ func (qs *waitQueues) planNextCall(w *waiter, result outcome) time.Duration {
 	qs.mu.Lock()
 	defer qs.mu.Unlock()
 	return w.queue.planner.planNextCall(result, w.unitsIn(w.queue))
-}
-
-// beginCall adds a job to the send window of its queue, and lets the next job follow if there is room. The job must
-// end its call with take or withdraw.
-func (qs *waitQueues) beginCall(w *waiter) *sender {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-
-	q := w.queue
-	s := &sender{waiter: w, requestIndex: w.indexIn(q), ready: make(chan struct{}, 1)}
-	q.window.add(s)
-	if next := q.nextToSend(); next != nil && q.timeUntilSend(next) != Never {
-		next.wakeUp()
-	}
-	return s
-}
-
-// deliver passes the outcome of a call on to the job that is due. It returns the reservation if no job needs it.
-func (qs *waitQueues) deliver(s *sender, result outcome) (spare *Reservation) {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	s.queue.window.resize(s, result)
-	return s.queue.window.handOver(s, result)
-}
-
-// take removes a job that is ready from the send window, and returns its outcome.
-func (qs *waitQueues) take(s *sender) outcome {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	s.queue.window.remove(s)
-	return *s.result
-}
-
-// withdraw removes a job that ends without taking its outcome. It returns the reservation if no other job needs it.
-func (qs *waitQueues) withdraw(s *sender) (spare *Reservation) {
-	qs.mu.Lock()
-	defer qs.mu.Unlock()
-	s.queue.window.remove(s)
-	if s.result == nil {
-		return nil
-	}
-	// If this job's call was cancelled, an equal job would otherwise wait for it for ever.
-	return s.queue.window.handOver(s, *s.result)
 }
 
 // wake lets the first job of each key call again. A settlement of these requests may have made room for it.

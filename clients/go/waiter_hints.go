@@ -7,30 +7,32 @@ import (
 	"tidegate/internal/millis"
 )
 
-// "Waiting for a turn" in clients/README.md specifies these numbers and their formulas.
 const (
-	basePauseMs      = 10
-	maxPauseMs       = 1_000
+	// The bounds of the longest pause between two calls of a job.
+	basePauseMs = 10
+	maxPauseMs  = 1_000
+	// A list keeps its position at a key for this long after that key has denied it.
 	keepPositionTime = 2 * time.Second
 )
 
 // A waiterHint is the "waiter" field of a job's call. With it, the service lets the jobs of all processes take turns
-// by age.
+// by age: it keeps the position of a denied job at a key until the job is due to call again. "Waiting for a turn" in
+// clients/README.md specifies it.
 type waiterHint struct {
 	ID       string    `json:"id"`                 // of the client
 	WaitedMs float64   `json:"waitedMs"`           // since the job's arrival
 	DeniedMs float64   `json:"deniedMs,omitempty"` // since its first denial
 	WaitsFor string    `json:"waitsFor,omitempty"` // the limit of its last denial
-	LeftMs   float64   `json:"leftMs"`             // of its maxWait
-	KeepMs   []float64 `json:"keepMs"`             // by request: how long to keep its position at that key
+	LeftMs   float64   `json:"leftMs"`             // the time until it gives up
+	KeepMs   []float64 `json:"keepMs"`             // for each request: how long the service keeps its position
 
-	// Only in the report of a job that has given up: the limit, and the wait that was too long.
-	DeniedBy *string `json:"deniedBy,omitempty"`
-	TurnMs   float64 `json:"turnMs,omitempty"`
+	// Only in the report of a job that has given up.
+	DeniedBy *string `json:"deniedBy,omitempty"` // the limit that it was waiting for
+	TurnMs   float64 `json:"turnMs,omitempty"`   // the time until its turn, which was too long
 }
 
-// waiterHints remembers the denials of one job, and builds its hints from them.
-type waiterHints struct {
+// waitHistory remembers the denials of one job, and builds its hints from them.
+type waitHistory struct {
 	clientID      string
 	arrivedAt     time.Time
 	firstDeniedAt time.Time   // zero before the first denial
@@ -39,12 +41,13 @@ type waiterHints struct {
 	awaitsPermit  bool        // whether that denial ends with a settlement
 }
 
-func newWaiterHints(clientID string, w *waiter) *waiterHints {
-	return &waiterHints{clientID: clientID, arrivedAt: w.arrivedAt, lastDeniedAt: make([]time.Time, len(w.requests))}
+func newWaitHistory(clientID string, w *waiter) *waitHistory {
+	return &waitHistory{clientID: clientID, arrivedAt: w.arrivedAt, lastDeniedAt: make([]time.Time, len(w.requests))}
 }
 
-// forNextCall returns the hint of a call, and the longest pause after which it promises that the job calls again.
-func (h *waiterHints) forNextCall(timeLeft time.Duration) (hint *waiterHint, maxPause time.Duration) {
+// forNextCall returns the hint of a call. If that call is denied, the job must call again within maxPause to keep its
+// position.
+func (h *waitHistory) forNextCall(timeLeft time.Duration) (hint *waiterHint, maxPause time.Duration) {
 	hint = &waiterHint{
 		ID:       h.clientID,
 		WaitedMs: millis.Of(time.Since(h.arrivedAt)),
@@ -69,7 +72,7 @@ func (h *waiterHints) forNextCall(timeLeft time.Duration) (hint *waiterHint, max
 }
 
 // forReport returns the hint of a job that gives up with a denial that the service has not seen.
-func (h *waiterHints) forReport(denial Decision) *waiterHint {
+func (h *waitHistory) forReport(denial Decision) *waiterHint {
 	return &waiterHint{
 		ID:       h.clientID,
 		KeepMs:   []float64{},
@@ -79,7 +82,7 @@ func (h *waiterHints) forReport(denial Decision) *waiterHint {
 }
 
 // recordDenial records a denial after which the job goes on waiting.
-func (h *waiterHints) recordDenial(denial Decision) {
+func (h *waitHistory) recordDenial(denial Decision) {
 	h.waitsFor = denial.LimitName
 	h.awaitsPermit = denial.OnlyHeld
 	if h.firstDeniedAt.IsZero() {
@@ -93,8 +96,9 @@ func (h *waiterHints) recordDenial(denial Decision) {
 	}
 }
 
-// backoffMs returns the longest pause between two calls. It grows with the time that the job has waited.
-func (h *waiterHints) backoffMs(waitedMs float64) float64 {
+// backoffMs returns the longest pause between two calls. It grows with the time that the job has waited: after one
+// second it is 260 ms, or 26 ms for a job that awaits a permit.
+func (h *waitHistory) backoffMs(waitedMs float64) float64 {
 	growthMs := waitedMs / 4
 	if h.awaitsPermit {
 		// A permit may be released at any moment, so the job backs off more slowly.

@@ -32,7 +32,10 @@ const (
 	doNotRetry       = "-1" // as a pushback
 )
 
-// An echoServer sends the key of the decision as a trailer or a header. Check ends with the status code in its request.
+// An echoServer sends the key of the decision as a trailer or a header.
+//
+// It borrows the health service, so that the tests need no generated code. The only field of that request is Service,
+// so a test puts there the status code with which Check should end.
 type echoServer struct {
 	health.UnimplementedHealthServer
 }

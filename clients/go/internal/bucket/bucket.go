@@ -15,13 +15,13 @@ type Bucket struct {
 	Kind Kind
 	Used float64 // up to date after Refill
 
-	updatedAt      time.Time // for a fixed window: the start of the current window
+	refilledUntil  time.Time // Used reflects all refills up to this time
 	unitsPerWindow float64
 	windowMs       float64
 	isFixedWindow  bool
 }
 
-// A Kind says how many keys a bucket counts.
+// A Kind says how the Store keeps a bucket. That depends on how full it was when the key arrived.
 type Kind uint8
 
 const (
@@ -38,23 +38,30 @@ func (b *Bucket) Refill(l limit.Spec, unitsPerWindow float64) {
 	b.isFixedWindow = l.IsFixedWindow()
 
 	now := time.Now()
-	windows := millis.Of(now.Sub(b.updatedAt)) / b.windowMs
+	windows := millis.Of(now.Sub(b.refilledUntil)) / b.windowMs
 	if b.isFixedWindow {
 		windows = math.Floor(windows)
 	}
 	b.Used = max(0, b.Used-windows*unitsPerWindow)
 
+	if b.isFixedWindow {
+		b.refilledUntil = b.currentWindowStart(l, now, windows)
+	} else {
+		b.refilledUntil = now
+	}
+}
+
+// currentWindowStart returns the start of the fixed window that contains now. Its units have returned all at once then.
+func (b *Bucket) currentWindowStart(l limit.Spec, now time.Time, windowsPassed float64) time.Time {
 	switch {
-	case !b.isFixedWindow:
-		b.updatedAt = now
 	case b.Used > 0:
 		// A window that is in use keeps its alignment.
-		b.updatedAt = b.updatedAt.Add(millis.Duration(windows * b.windowMs))
+		return b.refilledUntil.Add(millis.Duration(windowsPassed * b.windowMs))
 	case l.StartsAtFirstRequest():
-		b.updatedAt = now
+		return now
 	default:
 		sinceBoundary := millis.Duration(math.Mod(float64(now.UnixMilli()), b.windowMs))
-		b.updatedAt = now.Add(-sinceBoundary)
+		return now.Add(-sinceBoundary)
 	}
 }
 
@@ -64,5 +71,5 @@ func (b *Bucket) RefilledAt(units float64) time.Time {
 	if b.isFixedWindow {
 		windows = math.Ceil(windows)
 	}
-	return b.updatedAt.Add(millis.Duration(windows * b.windowMs))
+	return b.refilledUntil.Add(millis.Duration(windows * b.windowMs))
 }

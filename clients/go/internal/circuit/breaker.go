@@ -13,14 +13,19 @@ const (
 	probePause  = time.Second
 )
 
-// A Breaker opens after [MaxFailures], and closes with the next success. It is safe for concurrent use.
+// A Breaker opens after [MaxFailures], or at the first failure if the endpoint has never responded. It closes with the
+// next success. It is safe for concurrent use.
+//
+// While it is open, a timer alternates between a pause and a probe. Timers stand still in a frozen process, so each of
+// these steps tells a watchdog how long it should take by the wall clock. If a step overruns, the probes are overdue,
+// and a call may take the place of one.
 type Breaker struct {
 	// WallClock may be replaced before the first use, to simulate a frozen process.
 	WallClock func() time.Time
 
 	timeout  time.Duration
 	probe    func()
-	watchdog watchdog
+	watchdog watchdog // has its own mutex
 
 	mu           sync.Mutex
 	failures     int // in a row
@@ -77,7 +82,7 @@ func (b *Breaker) RecordFailure(sentAt time.Time) (hasOpened bool) {
 		return false
 	}
 
-	b.watchdog.reset(b.WallClock(), probePause)
+	b.watchdog.start(b.WallClock(), probePause)
 	if !b.isProbing {
 		b.isProbing = true
 		time.AfterFunc(probePause, b.runProbe)
@@ -88,7 +93,7 @@ func (b *Breaker) RecordFailure(sentAt time.Time) (hasOpened bool) {
 // ClaimOverdueProbe lets one caller send its call through the open circuit if the probes are overdue. A serverless
 // process is frozen between requests, so it may never have the time to finish a probe in the background.
 func (b *Breaker) ClaimOverdueProbe() bool {
-	return b.watchdog.resetIfExpired(b.WallClock(), b.timeout)
+	return b.watchdog.claimIfExpired(b.WallClock(), b.timeout)
 }
 
 // NeedsProbes reports whether the circuit is open and has not been stopped.
@@ -108,7 +113,7 @@ func (b *Breaker) Stop() {
 // runProbe sends one probe, and schedules the next if the circuit is still open.
 func (b *Breaker) runProbe() {
 	if b.NeedsProbes() {
-		b.watchdog.resetUnlessExpired(b.WallClock(), b.timeout)
+		b.watchdog.reportProgress(b.WallClock(), b.timeout)
 		b.probe()
 	}
 
@@ -116,7 +121,7 @@ func (b *Breaker) runProbe() {
 	defer b.mu.Unlock()
 	b.isProbing = b.needsProbesLocked()
 	if b.isProbing {
-		b.watchdog.resetUnlessExpired(b.WallClock(), probePause)
+		b.watchdog.reportProgress(b.WallClock(), probePause)
 		time.AfterFunc(probePause, b.runProbe)
 	}
 }

@@ -15,15 +15,15 @@ type watchdog struct {
 	expiresAt time.Time
 }
 
-func (w *watchdog) reset(now time.Time, step time.Duration) {
+func (w *watchdog) start(now time.Time, step time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	w.resetLocked(now, step)
 }
 
-// resetUnlessExpired is for the steps of the background probes. After a freeze, their timer may fire just before the
+// reportProgress is for the steps of the background probes. After a freeze, their timer may fire just before the
 // call that should replace them, and must not hide the stall from that call.
-func (w *watchdog) resetUnlessExpired(now time.Time, step time.Duration) {
+func (w *watchdog) reportProgress(now time.Time, step time.Duration) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if now.Before(w.expiresAt) {
@@ -31,8 +31,9 @@ func (w *watchdog) resetUnlessExpired(now time.Time, step time.Duration) {
 	}
 }
 
-// resetIfExpired reports whether it has reset the watchdog. Of several concurrent callers, only one gets true.
-func (w *watchdog) resetIfExpired(now time.Time, step time.Duration) bool {
+// claimIfExpired reports whether the watchdog has expired, and restarts it if so.
+// Of several concurrent callers, only one gets true.
+func (w *watchdog) claimIfExpired(now time.Time, step time.Duration) bool {
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	if now.Before(w.expiresAt) {

@@ -32,7 +32,7 @@ func routes(release <-chan struct{}) http.Handler {
 		w.WriteHeader(http.StatusInternalServerError)
 	})
 	mux.HandleFunc("/hold", func(w http.ResponseWriter, _ *http.Request) {
-		check(http.NewResponseController(w).Flush())
+		panicOnError(http.NewResponseController(w).Flush())
 		<-release
 	})
 	return mux
@@ -47,7 +47,7 @@ func middlewareOptions(s step) tidegate.MiddlewareOptions {
 	}
 	if s.TrustProxy != nil {
 		if isNumber := json.Unmarshal(s.TrustProxy, &options.TrustProxy) == nil; !isNumber {
-			check(json.Unmarshal(s.TrustProxy, &options.TrustedProxies))
+			panicOnError(json.Unmarshal(s.TrustProxy, &options.TrustedProxies))
 		}
 	}
 	return options

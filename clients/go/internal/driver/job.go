@@ -25,7 +25,7 @@ func startJob(ctx context.Context, client *tidegate.Client, s step) *job {
 			j.setResult(errorResult(err))
 			return
 		}
-		j.setResult(toJSON(turn.Decision))
+		j.setResult(toWireValue(turn.Decision))
 		_ = turn.Run(ctx, func() error {
 			<-j.finish
 			return nil

@@ -21,8 +21,8 @@ type driver struct {
 	warnings    *warningCounter
 	reservation *tidegate.Reservation           // the last one, for settle and extend
 	jobs        map[string]*job                 // by name
-	lastClosed  atomic.Pointer[tidegate.Client] // the last client whose Close has returned
-	release     chan struct{}                   // ends a response of /hold
+	lastClosed  atomic.Pointer[tidegate.Client] // lets the step "closed" see whether the step "close" has ended
+	release     chan struct{}                   // lets the served application finish a response that it is holding open
 }
 
 func main() {
@@ -31,12 +31,12 @@ func main() {
 
 	for input.More() {
 		var s step
-		check(input.Decode(&s))
+		panicOnError(input.Decode(&s))
 		result, err := d.run(context.Background(), s)
 		if err != nil {
 			result = errorResult(err)
 		}
-		check(output.Encode(result))
+		panicOnError(output.Encode(result))
 	}
 }
 
@@ -79,7 +79,7 @@ func (d *driver) run(ctx context.Context, s step) (any, error) {
 		return d.reserve(ctx, requests)
 	case "settle":
 		receipt, err := d.reservation.Settle(s.settlement())
-		return toJSON(receipt), err
+		return toWireValue(receipt), err
 	case "extend":
 		extended, err := d.reservation.Extend(ctx)
 		return object{"extended": extended}, err
@@ -108,7 +108,7 @@ func (d *driver) run(ctx context.Context, s step) (any, error) {
 func (d *driver) open(s step) (err error) {
 	d.warnings = &warningCounter{}
 	d.client, err = tidegate.New(tidegate.Options{
-		URLs:             s.URL,
+		URLs:             s.URLs,
 		Token:            s.Token,
 		TLS:              s.tlsConfig(),
 		Timeout:          s.TimeoutMs.duration(),
@@ -132,9 +132,9 @@ func (d *driver) usage(ctx context.Context, s step) (any, error) {
 		return nil, err
 	}
 	if s.Requests == nil {
-		return toJSON(usages[0]), nil
+		return toWireValue(usages[0]), nil
 	}
-	return toJSON(usages), nil
+	return toWireValue(usages), nil
 }
 
 func (d *driver) reserve(ctx context.Context, requests []tidegate.Request) (_ any, err error) {
@@ -142,7 +142,7 @@ func (d *driver) reserve(ctx context.Context, requests []tidegate.Request) (_ an
 	if err != nil {
 		return nil, err
 	}
-	return toJSON(d.reservation.Decision), nil
+	return toWireValue(d.reservation.Decision), nil
 }
 
 // burst makes s.Count checks at once, and returns how many were allowed. s.Others of them each get a key of their own.
@@ -153,7 +153,7 @@ func (d *driver) burst(ctx context.Context, s step) int64 {
 
 	for i := range s.Count {
 		request := common
-		if hasOtherKey := s.Others > 0 && (i+1)%(s.Count/s.Others) == 0; hasOtherKey {
+		if s.hasOwnKey(i) {
 			request.Key += fmt.Sprint(i)
 		}
 		group.Go(func() {
@@ -166,14 +166,14 @@ func (d *driver) burst(ctx context.Context, s step) int64 {
 	return allowed.Load()
 }
 
-// check panics on an error that no case expects.
-func check(err error) {
+// panicOnError is for errors that no case expects.
+func panicOnError(err error) {
 	if err != nil {
 		panic(err)
 	}
 }
 
 func must[T any](value T, err error) T {
-	check(err)
+	panicOnError(err)
 	return value
 }

@@ -16,11 +16,14 @@ type object map[string]any
 
 func errorResult(err error) object { return object{"error": err.Error()} }
 
-func decisionResult(decision tidegate.Decision, err error) (any, error) { return toJSON(decision), err }
+// decisionResult turns the two results of a call into those of a step.
+func decisionResult(decision tidegate.Decision, err error) (any, error) {
+	return toWireValue(decision), err
+}
 
-// toJSON gives a result of the client the names and units of the service. For example, the field RetryAfter becomes
-// "retryAfterMs", in whole milliseconds, and null for Never.
-func toJSON(value any) any {
+// toWireValue gives a result of the client the names and units of the service. For example, the field RetryAfter
+// becomes "retryAfterMs", in whole milliseconds, and null for Never. All fields of a struct must be exported.
+func toWireValue(value any) any {
 	switch value := value.(type) {
 	case time.Duration:
 		if value == tidegate.Never {
@@ -38,17 +41,17 @@ func toJSON(value any) any {
 
 	switch v.Kind() {
 	case reflect.Pointer:
-		return toJSON(v.Elem().Interface())
+		return toWireValue(v.Elem().Interface())
 	case reflect.Slice:
 		items := make([]any, v.Len())
 		for i := range items {
-			items[i] = toJSON(v.Index(i).Interface())
+			items[i] = toWireValue(v.Index(i).Interface())
 		}
 		return items
 	case reflect.Struct:
 		fields := object{}
 		for i := range v.NumField() {
-			fields[jsonName(v.Type().Field(i))] = toJSON(v.Field(i).Interface())
+			fields[jsonName(v.Type().Field(i))] = toWireValue(v.Field(i).Interface())
 		}
 		return fields
 	default:

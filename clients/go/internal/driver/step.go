@@ -15,7 +15,7 @@ type step struct {
 	Do string
 
 	// For open. CA and Cert are files, and Key is then the file of the private key.
-	URL              []string
+	URLs             []string `json:"url"`
 	Token, CA, Cert  string
 	TimeoutMs        milliseconds // also for close
 	OnServiceFailure tidegate.FailureMode
@@ -83,10 +83,20 @@ func (s step) maxWait() time.Duration {
 	return s.MaxWaitMs.duration()
 }
 
+// hasOwnKey reports whether a check of a burst is one of the Others. They are spread evenly: with 2 of 100, they are
+// the 50th and the 100th.
+func (s step) hasOwnKey(index int) bool {
+	if s.Others <= 0 {
+		return false
+	}
+	spacing := s.Count / s.Others
+	return (index+1)%spacing == 0
+}
+
 // settlement parses Used, which is a cost or a list of costs.
 func (s step) settlement() tidegate.Settlement {
 	var list []json.RawMessage
-	if json.Unmarshal(s.Used, &list) != nil {
+	if isList := json.Unmarshal(s.Used, &list) == nil; !isList {
 		return tidegate.Settlement{Used: parseCost(s.Used)}
 	}
 

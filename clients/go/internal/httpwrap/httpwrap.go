@@ -17,30 +17,33 @@ import (
 	"github.com/felixge/httpsnoop"
 )
 
-// Serve passes a copy of r with ctx to the handler. It copies the handler's changes back to r before the final response
-// begins, and again at the end. keep lists headers that the caller has set on w, and that the final response must have.
-func Serve(ctx context.Context, w http.ResponseWriter, r *http.Request, handler http.Handler, keep map[string]string) {
+// Serve passes a copy of r with ctx to the handler, and copies the handler's changes back to r. requiredHeaders are
+// headers that the caller has set on w, and that the final response must have.
+func Serve(
+	ctx context.Context, w http.ResponseWriter, r *http.Request, handler http.Handler, requiredHeaders map[string]string,
+) {
 	inner := r.WithContext(ctx)
-	defer copyBack(r, inner)
+	defer copyBack(r, inner) // also after a panic
 
+	// Outer middlewares may read the request as soon as the final response begins, so prepare both before that.
 	hadInterimResponse := false
-	beforeFinalResponse := sync.OnceFunc(func() {
+	prepareResponse := sync.OnceFunc(func() {
 		copyBack(r, inner)
 		// A ReverseProxy clears all headers after an interim response, such as 100 Continue.
 		if hadInterimResponse {
-			addMissingHeaders(w.Header(), keep)
+			addMissingHeaders(w.Header(), requiredHeaders)
 		}
 	})
 
-	watched := beforeWriting(w, func(status int) {
+	watched := withWriteHook(w, func(status int) {
 		if isInterim(status) {
 			hadInterimResponse = true
 			return
 		}
-		beforeFinalResponse()
+		prepareResponse()
 	})
 	handler.ServeHTTP(watched, inner)
-	beforeFinalResponse() // in case the handler has written nothing
+	prepareResponse() // in case the handler has written nothing
 }
 
 func isInterim(status int) bool {
@@ -55,23 +58,38 @@ func addMissingHeaders(header http.Header, wanted map[string]string) {
 	}
 }
 
-// beforeWriting returns a writer that calls hook before anything is written. It has the same optional interfaces as w.
-func beforeWriting(w http.ResponseWriter, hook func(status int)) http.ResponseWriter {
+// withWriteHook returns a writer that calls hook before anything is written. It has the same optional interfaces as w.
+func withWriteHook(w http.ResponseWriter, hook func(status int)) http.ResponseWriter {
 	return httpsnoop.Wrap(w, httpsnoop.Hooks{
 		WriteHeader: func(next httpsnoop.WriteHeaderFunc) httpsnoop.WriteHeaderFunc {
-			return func(status int) { hook(status); next(status) }
+			return func(status int) {
+				hook(status)
+				next(status)
+			}
 		},
 		Write: func(next httpsnoop.WriteFunc) httpsnoop.WriteFunc {
-			return func(p []byte) (int, error) { hook(http.StatusOK); return next(p) }
+			return func(p []byte) (int, error) {
+				hook(http.StatusOK)
+				return next(p)
+			}
 		},
 		ReadFrom: func(next httpsnoop.ReadFromFunc) httpsnoop.ReadFromFunc {
-			return func(body io.Reader) (int64, error) { hook(http.StatusOK); return next(body) }
+			return func(body io.Reader) (int64, error) {
+				hook(http.StatusOK)
+				return next(body)
+			}
 		},
 		Flush: func(next httpsnoop.FlushFunc) httpsnoop.FlushFunc {
-			return func() { hook(http.StatusOK); next() }
+			return func() {
+				hook(http.StatusOK)
+				next()
+			}
 		},
 		Hijack: func(next httpsnoop.HijackFunc) httpsnoop.HijackFunc {
-			return func() (net.Conn, *bufio.ReadWriter, error) { hook(http.StatusOK); return next() }
+			return func() (net.Conn, *bufio.ReadWriter, error) {
+				hook(http.StatusOK)
+				return next()
+			}
 		},
 	})
 }

@@ -17,19 +17,21 @@ import (
 const dayMs = 86_400_000
 
 var (
-	// A unit is recognised by its first letters. Months and years have their shortest length.
+	// A unit is recognised by its first letters: "mil" is milliseconds, "mo" months, and any other "m" minutes. Months
+	// and years have their shortest length.
 	msByUnit = map[string]float64{
 		"ms": 1, "mil": 1, "s": 1000, "m": 60_000, "h": 3_600_000,
 		"d": dayMs, "w": 7 * dayMs, "mo": 28 * dayMs, "y": 365 * dayMs,
 	}
 	// durationTerm matches "1h" and "30min" in "1h30min". The count is optional, as in "10/s".
 	durationTerm = regexp.MustCompile(`(?P<count>[\d.]*)(?P<unit>ms|mil|mo|[smhdwy])[a-z]*`)
-	normalizer   = strings.NewReplacer(" ", "", ",", "", "_", "", "per", "/")
+	// normalizer turns "1,000 per second" into "1000/second".
+	normalizer = strings.NewReplacer(" ", "", ",", "", "_", "", "per", "/")
 )
 
 // A writtenLimit has the fields of a limit in tidegate.yaml. Each algorithm uses only some of them.
 type writtenLimit struct {
-	Spec
+	Spec             // for the fields that need no conversion, such as the name and the unit
 	Capacity, Queue  int64
 	Refill, Rate     string // such as "10/s"
 	Window, TTL, Per any    // a string such as "1h30m", or a number of milliseconds
@@ -65,12 +67,12 @@ func (w writtenLimit) parse() (Spec, bool) {
 	spec.IsAdHoc = true
 	spec.Limit = w.size()
 
-	// A valid limit has only one of the fields that give its period. The others are empty, and add nothing.
-	units, periodMs := parseRate(w.Refill + w.Rate)
+	// A bucket's window is the time in which its rate refills it. Other limits state their window.
+	units, periodMs := w.rate()
 	if units > 0 {
 		spec.WindowMs = periodMs * float64(spec.Limit) / units
 	} else {
-		spec.WindowMs = parseDurationMs(w.Window) + parseDurationMs(w.TTL) + parseDurationMs(w.Per)
+		spec.WindowMs = w.statedWindowMs()
 	}
 
 	// The client cannot count the algorithm "burst".
@@ -79,9 +81,21 @@ func (w writtenLimit) parse() (Spec, bool) {
 	}
 
 	if spec.Name == "" {
-		spec.Name = spec.Unit + "/" + w.formatPeriod(cmp.Or(periodMs, spec.WindowMs))
+		// The default name has the period as it was written: that of the rate if there is one.
+		writtenPeriodMs := cmp.Or(periodMs, spec.WindowMs)
+		spec.Name = spec.Unit + "/" + w.formatPeriod(writtenPeriodMs)
 	}
 	return spec, true
+}
+
+// rate returns the refill of a token bucket or the rate of a leaky bucket, and zeros for other limits.
+func (w writtenLimit) rate() (units, periodMs float64) {
+	return parseRate(w.Refill + w.Rate) // at most one of them is set
+}
+
+// statedWindowMs returns whichever of the three durations the limit has. The others count as 0.
+func (w writtenLimit) statedWindowMs() float64 {
+	return parseDurationMs(w.Window) + parseDurationMs(w.TTL) + parseDurationMs(w.Per)
 }
 
 func (w writtenLimit) size() int64 {

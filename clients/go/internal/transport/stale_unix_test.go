@@ -14,7 +14,9 @@ import (
 	"tidegate/internal/assert"
 )
 
-// A frozenConnection reports its end only after the next write, as in a process that has just been thawed.
+// A frozenConnection acts as in a process that was frozen while the server closed the connection. net/http notices a
+// closed connection through a pending Read. Here that Read stays blocked until the next request has been written, so
+// net/http believes that it can reuse the connection.
 type frozenConnection struct {
 	*net.TCPConn
 	ended  chan struct{} // closed when the other end has closed the connection
@@ -33,7 +35,7 @@ func (c frozenConnection) Read(buffer []byte) (int, error) {
 func (c frozenConnection) Write(part []byte) (int, error) {
 	select {
 	case <-c.ended:
-		defer close(c.thawed)
+		defer close(c.thawed) // unblocks Read once this write is done
 	default:
 	}
 	return c.TCPConn.Write(part)
@@ -71,10 +73,13 @@ func TestACallAvoidsAConnectionThatWasClosedWhileTheProcessWasFrozen(t *testing.
 	}
 
 	assertPost(t, transport, server.URL)
+
+	// The freeze: the server closes the idle connection, and net/http does not learn of it.
 	first := <-opened
 	server.CloseClientConnections()
 	<-first.ended
 
+	// The second call must succeed, and reach the server exactly once.
 	assertPost(t, transport, server.URL)
 	assert.Equal(t, "calls", calls.Load(), 2)
 }

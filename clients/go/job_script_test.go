@@ -1,6 +1,6 @@
 package tidegate
 
-// A fake service for the tests of the send window. It runs on the fake clock of synctest.
+// The fixture for the tests of the send window. It runs on the fake clock of synctest.
 
 import (
 	"context"
@@ -18,11 +18,12 @@ const (
 	longDenial      = `{"allowed":false,"retryAfterMs":60000}`
 )
 
-// A scriptedService delays each call of "reserve" until the test answers it.
-type scriptedService struct {
-	client *Client
-	ctx    context.Context
-	cancel []context.CancelFunc // by job
+// A jobScript starts jobs on a client, plays the service for them, and counts what becomes of them. Each call of
+// "reserve" stays in flight until the test answers it.
+type jobScript struct {
+	client  *Client
+	ctx     context.Context
+	cancels []context.CancelFunc // by job
 
 	mu       sync.Mutex
 	inFlight []delayedCall // in the order of the jobs
@@ -37,10 +38,10 @@ type delayedCall struct {
 }
 
 // withJobs runs a test with equal jobs, which are numbered from 0 in the order of their arrival.
-func withJobs(t *testing.T, count int, test func(*testing.T, *scriptedService)) {
+func withJobs(t *testing.T, count int, test func(*testing.T, *jobScript)) {
 	synctest.Test(t, func(t *testing.T) {
 		client := newTestClient(t, time.Minute, "http://a")
-		s := &scriptedService{client: client, ctx: t.Context()}
+		s := &jobScript{client: client, ctx: t.Context()}
 		serveOverPipes(client, s.serve)
 		for range count {
 			s.schedule(Units(1))
@@ -49,7 +50,7 @@ func withJobs(t *testing.T, count int, test func(*testing.T, *scriptedService)) 
 		test(t, s)
 
 		// synctest requires that all goroutines end.
-		for _, cancel := range s.cancel {
+		for _, cancel := range s.cancels {
 			cancel()
 		}
 		synctest.Wait()
@@ -58,7 +59,7 @@ func withJobs(t *testing.T, count int, test func(*testing.T, *scriptedService)) 
 }
 
 // serve returns the result of a request's only call. For a reserve, it blocks until the test has given one.
-func (s *scriptedService) serve(body []byte) string {
+func (s *jobScript) serve(body []byte) string {
 	var batch struct {
 		Calls []struct {
 			Method method
@@ -78,7 +79,8 @@ func (s *scriptedService) serve(body []byte) string {
 }
 
 // delay adds a call to those in flight, and returns the channel of its result.
-func (s *scriptedService) delay(hint waiterHint) <-chan string {
+func (s *jobScript) delay(hint waiterHint) <-chan string {
+	// A call does not name its job, but its hint has the job's age, and no two jobs are equally old.
 	waited := time.Duration(hint.WaitedMs * float64(time.Millisecond))
 	call := delayedCall{jobArrival: time.Now().Add(-waited), result: make(chan string, 1)}
 
@@ -91,10 +93,10 @@ func (s *scriptedService) delay(hint waiterHint) <-chan string {
 }
 
 // schedule starts the next job.
-func (s *scriptedService) schedule(cost Cost) {
+func (s *jobScript) schedule(cost Cost) {
 	ctx, cancel := context.WithCancel(s.ctx)
-	number := len(s.cancel)
-	s.cancel = append(s.cancel, cancel)
+	number := len(s.cancels)
+	s.cancels = append(s.cancels, cancel)
 	go func() {
 		turn, err := s.client.Schedule(ctx, Never, Request{Policy: "mail", Key: "smtp", Cost: cost})
 		s.mu.Lock()
@@ -108,8 +110,8 @@ func (s *scriptedService) schedule(cost Cost) {
 }
 
 // cancelJob ends the context of a job, and waits for the effects.
-func (s *scriptedService) cancelJob(number int) {
-	s.cancel[number]()
+func (s *jobScript) cancelJob(number int) {
+	s.cancels[number]()
 	synctest.Wait()
 }
 
@@ -120,7 +122,7 @@ const (
 )
 
 // answer ends a call in flight. The calls are indexed by the age of their jobs.
-func (s *scriptedService) answer(index int, result string) {
+func (s *jobScript) answer(index int, result string) {
 	s.mu.Lock()
 	s.inFlight[index].result <- result
 	s.inFlight = slices.Delete(s.inFlight, index, index+1)
@@ -128,8 +130,8 @@ func (s *scriptedService) answer(index int, result string) {
 	synctest.Wait()
 }
 
-// answerAll is one round trip. It returns the number of its calls.
-func (s *scriptedService) answerAll(result string) int {
+// answerAll answers the calls that are in flight now, but not those that follow from them. It returns their number.
+func (s *jobScript) answerAll(result string) int {
 	count := s.callsInFlight()
 	for range count {
 		s.answer(oldestCall, result)
@@ -137,14 +139,15 @@ func (s *scriptedService) answerAll(result string) int {
 	return count
 }
 
-func (s *scriptedService) callsInFlight() int {
+func (s *jobScript) callsInFlight() int {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	return len(s.inFlight)
 }
 
-// openWindow starts jobs 0 and 1. The calls of jobs 2 and 3 are then in flight.
-func (s *scriptedService) openWindow() {
-	s.answerAll(allowedWithRoom)
-	s.answerAll(allowedWithRoom)
+// openWindow brings the calls of two jobs in flight at once. It needs at least four jobs. The window begins with a size
+// of 0, at which only the first job calls, and each allowed job widens it by one.
+func (s *jobScript) openWindow() {
+	s.answerAll(allowedWithRoom) // job 0 starts, and job 1 calls alone
+	s.answerAll(allowedWithRoom) // job 1 starts, and jobs 2 and 3 call together
 }

@@ -1,0 +1,68 @@
+package tidegate
+
+// This file makes the call of a middleware. It supplies a key if the request has none, and copes with unknown plans.
+
+import (
+	"cmp"
+	"context"
+
+	"tidegate/internal/clientip"
+)
+
+const (
+	warnForwardedForIgnored = "A request has an X-Forwarded-For header, but did not come from a trusted proxy. " +
+		"If this application is behind a proxy, all clients share one limit until you trust it, " +
+		"with TrustProxy: 1 or with its IP range in TrustedProxies. Otherwise the header is forged and was ignored."
+	warnProxyDenied = "A trusted proxy was denied as a caller, so its clients may share one limit. " +
+		"Trust only proxies, and make each send X-Forwarded-For. " +
+		"In nginx: proxy_set_header X-Forwarded-For $proxy_add_x_forwarded_for;"
+)
+
+func (g Guard[R]) reserve(ctx context.Context, client *Client, request Request, peer Peer) (*Reservation, error) {
+	if request.Key != "" {
+		return reserveUnderKnownPlan(ctx, client, request)
+	}
+	return g.reserveByAddress(ctx, client, request, peer)
+}
+
+// reserveByAddress uses the caller's IP address as the key, and warns of signs of a misconfigured proxy.
+func (g Guard[R]) reserveByAddress(
+	ctx context.Context, client *Client, request Request, peer Peer,
+) (*Reservation, error) {
+	origin := clientip.Peer(peer)
+	address, isProxy := origin.Client(clientip.Proxies{Count: g.TrustProxy, Ranges: g.TrustedProxies})
+	if address == peer.Address && !isProxy && origin.ForwardsForOthers() {
+		client.log.WarnOnce(warnForwardedForIgnored)
+	}
+
+	key, ok := clientip.Key(address, cmp.Or(g.IPv6Prefix, defaultIPv6Prefix))
+	if !ok {
+		return nil, invalidf("key must come from an IPv4 or IPv6 address, got %.60q; behind a proxy, set TrustProxy; "+
+			"without an IP address, set Key", address)
+	}
+
+	request.Key = key
+	reservation, err := reserveUnderKnownPlan(ctx, client, request)
+	if err == nil && isProxy && !reservation.Allowed {
+		client.log.WarnThrottled(warnProxyDenied)
+	}
+	return reservation, err
+}
+
+// reserveUnderKnownPlan replaces a plan that does not exist by the policy's default limits, so that its callers are
+// neither locked out nor unlimited.
+func reserveUnderKnownPlan(ctx context.Context, client *Client, request Request) (*Reservation, error) {
+	mayHavePlan := func() bool { return !client.remote.catalog.Load().lacksPlan(request) }
+
+	if mayHavePlan() {
+		reservation, err := client.decide(ctx, decisionCall{method: methodGuard, requests: []Request{request}})
+		// An error may have come with the first catalog, which shows that the plan was the cause.
+		if err == nil || mayHavePlan() {
+			return reservation, err
+		}
+	}
+
+	client.log.WarnThrottled("Using the default limits of policy " + request.Policy + " for an unknown plan.")
+	request.Plan = ""
+	return client.decide(ctx, decisionCall{method: methodGuard, requests: []Request{request}})
+}
