@@ -16,8 +16,8 @@ from tidegate_client import AsyncClient, Client, TidegateError, asgi, wsgi
 from tidegate_client import _core
 from tidegate_client._reservations import keeper as _keeper
 from tidegate_client._errors import OverloadError
-from tidegate_client._transport.call_queue import queued
 from tidegate_client._transport.connections import NotSentError
+from tidegate_client._transport.queue_time import queued
 from tidegate_client._transport.response import Reader
 from tidegate_client.fastapi import DeniedError, rate_limit, send_denial
 from tidegate_client.flask import limit_requests

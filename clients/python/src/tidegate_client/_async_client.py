@@ -120,7 +120,7 @@ class AsyncClient:
         """See Client.ping()."""
         await self._async_core.to_thread(self._sync.ping)
 
-    async def close(self, timeout: float = 5) -> None:  # noqa: ASYNC109 (it goes on after the timeout)
+    async def close(self, timeout: float = 5) -> None:  # noqa: ASYNC109 (the timeout does not cancel it)
         """See Client.close()."""
         await self._async_core.close(timeout)
 

@@ -62,7 +62,11 @@ class Client:
     def check(
         self, policy: Requests, key: Key | None = None, *, id: str | None = None, **fields: Unpack[Fields]
     ) -> Decision:
-        """Take the cost if the request is allowed. A repetition with the same id is charged once."""
+        """Take the cost if the request is allowed. A repetition with the same id is charged once.
+
+        `fields` are cost, plan and limits. In place of a policy and a key, this method, reserve() and schedule() also
+        take a list of requests, which are allowed or denied together.
+        """
         return self._core.decide("check", build_body(policy, key, fields) | without_none(id=id))
 
     def peek(self, policy: str, key: Key, **fields: Unpack[Fields]) -> Decision:
@@ -114,13 +118,17 @@ class Client:
         return usages
 
     def refund(self, policy: str, key: Key, *, id: str | None = None, **fields: Unpack[Fields]) -> Decision:
-        """Return the units that were taken last. In an outage, "local" changes the count in the client."""
+        """Return the units that were taken last.
+
+        In an outage it raises UnavailableError, unless the failure mode is "local". In that mode, the client counts by
+        itself, and corrects its own count.
+        """
         return self._core.refund(build_body(policy, key, fields) | without_none(id=id))
 
     def reset(
         self, policy: str, key: Key, *, limit: str | None = None, previous: bool = False, **choice: Unpack[Choice]
     ) -> None:
-        """Clear the counts of a key, release its permits and end its block. In an outage, see refund().
+        """Clear the counts of a key, release its permits and end its block. In an outage, it acts like refund().
 
         With the id of a `limit`, it clears nothing else, and fails in an outage. `previous` also clears the total
         that keepPrevious keeps.
@@ -144,7 +152,7 @@ class Client:
         self._core.remote.send([])
 
     def close(self, timeout: float = 5) -> None:
-        """End the jobs that wait with a TidegateError, and give those that run `timeout` seconds to end.
+        """Close the client. Waiting jobs raise TidegateError, and running jobs get `timeout` seconds to end.
 
         Then it releases the permits of the rest, sends pending settlements a last time, and closes the connections.
         """

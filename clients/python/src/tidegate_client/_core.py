@@ -56,9 +56,9 @@ class Core:
             url, answer = self.remote.call(method, body)
         except UnavailableError as error:
             return self.fall_back(method, body, error)
-        return self.accept(url, answer)
+        return self.read_answer(url, answer)
 
-    def accept(self, url: str, answer: Json) -> Decision:
+    def read_answer(self, url: str, answer: Json) -> Decision:
         """Return the decision in an endpoint's answer. If it holds units or permits, keep them from expiring."""
         decision = parse_decision(answer)
         if answer["result"].get("ttlMs"):
@@ -78,7 +78,7 @@ class Core:
             try:
                 return self.decide("guard", body)
             except TidegateError:
-                # The response may have brought the first catalog.
+                # The error may have come with the first catalog, which shows that the plan was the cause.
                 if not lacks_plan(self.remote.catalog, body):
                     raise
 
@@ -91,6 +91,7 @@ class Core:
         for cost in costs:
             validate_cost("used", cost or 0)
 
+        # Taking the hold out of its slot makes sure that only one caller settles it.
         slot = slot_of(reservation)
         hold = slot.take()
         if hold is None:
@@ -130,7 +131,7 @@ class Core:
         try:
             _, answer = self.remote.call("refund", body)
         except OverloadError:
-            raise
+            raise  # the service is up, so a change in the fallback would be lost
         except UnavailableError:
             decision = self._fallback.refund(self.remote.catalog, body)
             if decision is None:
@@ -143,7 +144,7 @@ class Core:
         try:
             self.change_key("reset", body)
         except OverloadError:
-            raise
+            raise  # as in refund()
         except UnavailableError:
             if not self._fallback.replaces_service(self.remote.catalog, body):
                 raise
@@ -192,4 +193,4 @@ class Core:
             url, answer = self.remote.call("reserve", body)
         except UnavailableError as error:
             return Reply(self.fall_back("reserve", body, error), sent_at)
-        return parse_reply(self.accept(url, answer), sent_at, answer["result"])
+        return parse_reply(self.read_answer(url, answer), sent_at, answer["result"])

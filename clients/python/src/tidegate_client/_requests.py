@@ -50,13 +50,18 @@ Requests = str | Sequence[CheckRequest]
 
 
 def build_body(policy: Requests, key: Key | None, fields: Mapping[str, Any]) -> Json:
-    """Return the body for a single request, or {"requests": [...]} for a list."""
+    """Return the body for the arguments of a call, whose first is either a policy or a list of requests.
+
+    A list becomes {"requests": [...]}.
+    """
     if isinstance(policy, str):
         return _build_request(policy, key, fields)
 
-    if not 0 < len(policy) <= MAX_LIST_LENGTH or key is not None or fields:
+    requests = policy
+    has_arguments_outside_list = key is not None or bool(fields)
+    if not 0 < len(requests) <= MAX_LIST_LENGTH or has_arguments_outside_list:
         raise TidegateError(f"requests must be 1 to {MAX_LIST_LENGTH}, each with its own key and fields")
-    return {"requests": [build_body(request["policy"], request["key"], _fields_of(request)) for request in policy]}
+    return {"requests": [build_body(request["policy"], request["key"], _fields_of(request)) for request in requests]}
 
 
 def requests_in(body: Json) -> list[Json]:

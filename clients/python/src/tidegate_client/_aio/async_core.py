@@ -62,7 +62,7 @@ class AsyncCore:
         next(steps)
 
         while True:
-            step = await self._advance(body, steps)
+            step = await self._run_step(body, steps)
             if isinstance(step, Decision):
                 return step
             try:
@@ -74,20 +74,23 @@ class AsyncCore:
     async def to_thread(self, function: Callable[P, T], /, *args: P.args, **kwargs: P.kwargs) -> T:
         """Like asyncio.to_thread(), for a function that calls the service and reserves nothing."""
         size = estimate_unbatched_bytes((args, kwargs))
-        return await asyncio.wrap_future(self._pools.normal.submit_or_shed(partial(function, *args, **kwargs), size))
+        # Such calls are not counted by key, so they never go to the pool for hot keys.
+        future = self._pools.normal.submit_or_shed(partial(function, *args, **kwargs), size)
+        return await asyncio.wrap_future(future)
 
-    async def close(self, timeout: float) -> None:  # noqa: ASYNC109 (it goes on after the timeout)
+    async def close(self, timeout: float) -> None:  # noqa: ASYNC109 (the timeout does not cancel it)
         """See Core.close()."""
         # No further job may start while this waits for a thread.
         self._core.queues.close()
         await asyncio.to_thread(self._core.close, timeout, caller=asyncio.current_task())
 
-    async def _advance(self, body: Json, steps: Steps) -> float | Decision:
+    async def _run_step(self, body: Json, steps: Steps) -> float | Decision:
+        """Run the next step of a job in a thread. Return the pause after it, or the final decision."""
         future = self._submit(body, partial(advance, steps))
         try:
             return await self._result_or_abandon(future)
         except asyncio.CancelledError:
-            # A generator cannot be closed while a thread runs it.
+            # Closing the steps takes the job out of its queue. That is impossible while a thread runs them.
             future.add_done_callback(lambda _: steps.close())
             raise
 
@@ -98,10 +101,12 @@ class AsyncCore:
         return self._pools.submit(call, estimate_unbatched_bytes(body), [keys], is_hot=is_hot)
 
     async def _result_or_abandon(self, future: Future[T] | asyncio.Future[T]) -> T:
+        """Await a call. If the task is cancelled, abandon the reservation that the call returns, now or later."""
         try:
             return await asyncio.wrap_future(future)
         except asyncio.CancelledError:
-            # An asyncio future is done by now, and would delay a callback until the next tick.
+            # The future of a batched call is always done here, because it is cancelled with its task. A callback on it
+            # would run only in the next tick. The future of a thread may still be running.
             if future.done():
                 self._abandon_result(future)
             else:

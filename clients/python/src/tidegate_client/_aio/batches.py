@@ -2,6 +2,8 @@
 
 The loop collects the calls, a thread sends them, and the loop then completes their futures. So a batch also shares the
 cost of crossing to a thread and back.
+
+The calls of hot keys, which have many open calls, form separate batches. So a flood of one key delays no other key.
 """
 
 import asyncio
@@ -13,8 +15,8 @@ from .._core import Core
 from .._errors import TidegateError, UnavailableError
 from .._requests import Json
 from .._results import Decision
-from .._transport.hot_keys import keys_of
 from .._transport.call_queue import MAX_IN_FLIGHT
+from .._transport.hot_keys import keys_of
 from .._transport.protocol import MAX_BYTES, encode_call, raise_for_problem
 from .call_pool import CallPools, estimate_bytes
 
@@ -23,6 +25,7 @@ MAX_CALLS = MAX_IN_FLIGHT // 2
 MAX_BATCHED_CALL_BYTES = MAX_BYTES // MAX_CALLS
 
 Outcome = Decision | Exception
+"""The result of one call. An error is a value here, because it must not affect the other calls of its batch."""
 
 
 @dataclass(slots=True)
@@ -63,7 +66,7 @@ class Batcher:
         normal: list[_Call] = []
         hot: list[_Call] = []
         for call in calls:
-            is_hot = self._pools.enter(call.keys)
+            is_hot = self._pools.enter(call.keys)  # the pool stops counting the call when its batch ends
             if is_hot:
                 hot.append(call)
             else:
@@ -108,7 +111,7 @@ class Batcher:
     def _outcome_of_answer(self, call: _Call, url: str, answer: Json) -> Outcome:
         try:
             raise_for_problem(answer)
-            return self._core.accept(url, answer)
+            return self._core.read_answer(url, answer)
         except Exception as error:
             return self._outcome_of_failure(call, error)
 
@@ -119,7 +122,7 @@ class Batcher:
             except Exception as fallback_error:
                 return fallback_error
 
-        # Each task gets a copy, because it adds its traceback to the error.
+        # Raising an error changes its traceback, so the tasks of a batch must not share one.
         return type(error)(*error.args) if isinstance(error, TidegateError) else error
 
     def _deliver(self, calls: list[_Call], outcomes: Sequence[Outcome]) -> None:
@@ -132,6 +135,9 @@ class Batcher:
                 call.future.set_exception(outcome)
 
     def _abandon(self, outcome: Outcome) -> None:
-        """Release the permits of a cancelled task. A batched call has some only if the catalog did not show them."""
+        """Release the permits of a cancelled task.
+
+        Calls that need permits are normally sent alone, but the client's copy of the policies may be outdated.
+        """
         if isinstance(outcome, Decision):
             self._core.abandon(outcome)

@@ -12,8 +12,9 @@ from concurrent.futures import Future, ThreadPoolExecutor
 from dataclasses import dataclass
 from typing import Any, Generic, TypeVar
 
+from .._transport.call_queue import MAX_IN_FLIGHT
 from .._transport.hot_keys import HotKeys
-from .._transport.call_queue import MAX_IN_FLIGHT, MAX_QUEUE_SECONDS, queued
+from .._transport.queue_time import MAX_QUEUE_SECONDS, queued
 
 T = TypeVar("T")
 
@@ -21,6 +22,9 @@ MAX_QUEUED_BYTES = 128 * 2**20
 CALL_OVERHEAD_BYTES = 768
 UNBATCHED_CALL_BYTES = 4_500
 """The additional memory of a call that is not part of a batch, mostly for its futures."""
+
+LONG_AGO = -math.inf
+"""As the time at which a call was queued, this makes the transport deny it at once, without sending it."""
 
 
 def estimate_bytes(encoded_call: str) -> int:
@@ -34,7 +38,11 @@ def estimate_unbatched_bytes(arguments: object) -> int:
 
 
 class CallPools:
-    """Gives hot keys, which have many open calls, a separate pool. So a flood of one key delays no other key."""
+    """Gives hot keys, which have many open calls, a separate pool. So a flood of one key delays no other key.
+
+    Submitting takes two steps, because the caller forms its batches in between: enter() for each call, and then
+    submit() for the calls that have turned out hot, or normal.
+    """
 
     def __init__(self) -> None:
         self.normal = CallPool()
@@ -42,12 +50,10 @@ class CallPools:
         self._hot_keys = HotKeys()
 
     def enter(self, keys: Hashable) -> bool:
-        """Count a call as open, and return whether its keys are hot. Pass both on to submit()."""
+        """Count a call as open, and return whether its keys are hot."""
         return self._hot_keys.enter(keys)
 
-    def submit(
-        self, work: Callable[[], T], size: int, keys_of_calls: Sequence[Hashable], *, is_hot: bool
-    ) -> Future[T]:
+    def submit(self, work: Callable[[], T], size: int, keys_of_calls: Sequence[Hashable], *, is_hot: bool) -> Future[T]:
         """Queue the work that sends some open calls, and stop counting them when it ends."""
         pool = self._hot if is_hot else self.normal
         future = pool.submit_or_shed(work, size)
@@ -87,8 +93,8 @@ class CallPool:
         """Queue work that takes `size` bytes of memory. If there is no room, its call ends at once as overload."""
         future: Future[T] = Future()
         if self._bytes + size > MAX_QUEUED_BYTES:
-            # The work must still run to produce its denial. A call that has waited for ever is not sent.
-            _WorkItem(work, future, queued_at=-math.inf).run()
+            # Only the work itself knows how to turn overload into a denial. So run it, which will not block.
+            _WorkItem(work, future, queued_at=LONG_AGO).run()
             return future
 
         with self._lock:

@@ -11,7 +11,8 @@ from .._catalog import Limit
 from .._requests import Json
 
 DAY_MS = 86_400_000
-# A unit is recognised by its first letters, so "ms", "mil" and "mo" must come before "m".
+# A unit is recognised by its first letters: "mil" is milliseconds, "mo" months, and any other "m" minutes. Months and
+# years have their shortest length.
 MS_BY_UNIT = {
     "ms": 1,
     "mil": 1,
@@ -23,7 +24,11 @@ MS_BY_UNIT = {
     "w": 7 * DAY_MS,
     "y": 365 * DAY_MS,
 }
-DURATION_TERM = re.compile(rf"(?P<count>[\d.]*)(?P<unit>{'|'.join(MS_BY_UNIT)})[a-z]*")
+UNITS_LONGEST_FIRST = sorted(MS_BY_UNIT, key=len, reverse=True)
+DURATION_TERM = re.compile(rf"(?P<count>[\d.]*)(?P<unit>{'|'.join(UNITS_LONGEST_FIRST)})[a-z]*")
+
+# Nothing has validated the limits, so any field may be missing or have the wrong type.
+MALFORMED_LIMIT_ERRORS = (ArithmeticError, AttributeError, KeyError, TypeError, ValueError)
 
 
 def parse_ad_hoc_limits(request: Json) -> list[Limit] | None:
@@ -32,11 +37,12 @@ def parse_ad_hoc_limits(request: Json) -> list[Limit] | None:
         return None
     try:
         return [_parse_limit(written) for written in request["limits"] if not written.get("soft")]
-    except (ArithmeticError, AttributeError, KeyError, TypeError, ValueError):
+    except MALFORMED_LIMIT_ERRORS:
         return None
 
 
 def _parse_limit(written: Json) -> Limit:
+    # The period is the duration as it was written. The window is the time in which the whole limit returns.
     size = _size_of(written)
     if rate := written.get("refill") or written.get("rate"):
         units, period = re.split("/|per", _normalize(rate))

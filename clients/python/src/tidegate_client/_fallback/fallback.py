@@ -9,9 +9,9 @@ from contextlib import suppress
 from dataclasses import replace
 from itertools import chain
 
-from .._catalog import Catalog
+from .._catalog import Catalog, Limit
 from .._errors import TidegateError
-from .._requests import Json, OnFailure, cost_of, requests_in
+from .._requests import Cost, Json, OnFailure, cost_of, requests_in
 from .._reservations.hold_slot import with_hold
 from .._results import Decision
 from .decisions import deny_too_large, deny_unavailable, strictest, unlimited
@@ -53,6 +53,7 @@ class Fallback:
 
         if "requests" in body:
             decision = replace(decision, parts=list(parts))
+        # Decisions that need no count have other sources, such as "fail-open", and leave nothing to settle.
         is_counted = any(part.source == "fallback" for part in parts)
         return with_hold(decision, hold) if keeps_charges and is_counted else decision
 
@@ -101,28 +102,35 @@ class Fallback:
 
 
 def _decide_uncounted(request: Json, rules: Rules, *, is_overload: bool) -> Decision | None:
-    """Return the decision if it needs no count."""
+    """Return the decision if it needs no count. The first rule that applies decides."""
     cost = cost_of(request)
-    fail_open = unlimited(rules.policy, request["key"], "fail-open")
-    # Only the service can validate the limits that a request brings, so they serve for nothing but counting.
+    # Denials are derived from this decision, which has the policy and the key.
+    allowed = unlimited(rules.policy, request["key"], "fail-open")
+    # Only the service can validate the limits that a request brings, so no conclusion is drawn from them here.
     trusted_limits = [] if "limits" in request else rules.limits
 
-    is_free = cost == 0 or (trusted_limits and not any(amount_for(cost, limit) for limit in trusted_limits))
-    if rules.is_shadow or is_free:
-        return fail_open
+    if rules.is_shadow or _is_free(cost, trusted_limits):
+        return allowed
     if is_overload:
-        return deny_unavailable(fail_open, "overload")
+        return deny_unavailable(allowed, "overload")
     if rules.mode == "allow":
         # Any cost passes, since the key may have an override or a grant that the catalog lacks.
-        return fail_open
+        return allowed
 
     for limit in trusted_limits:
         size = limit["limit"]
         if amount_for(cost, limit) > size:
-            return deny_too_large(replace(fail_open, limit_name=limit["name"], limit=size, remaining=size))
+            return deny_too_large(replace(allowed, limit_name=limit["name"], limit=size, remaining=size))
 
     if rules.mode == "deny":
-        return deny_unavailable(fail_open, "fail-closed")
+        return deny_unavailable(allowed, "fail-closed")
     if rules.mode in ("local", "share") and rules.limits:
         return None
-    return fail_open
+    return allowed
+
+
+def _is_free(cost: Cost, limits: list[Limit]) -> bool:
+    """Return whether a cost is known to take nothing from any limit."""
+    if cost == 0:
+        return True
+    return len(limits) > 0 and not any(amount_for(cost, limit) for limit in limits)

@@ -49,7 +49,8 @@ class LocalCounts:
 
             bucket = self._refilled_bucket(request, limit)
             decision = _decide(request, limit, bucket, amount)
-            if decision.allowed and (takes_permits or not has_permits(limit)):
+            leaves_permit = has_permits(limit) and not takes_permits
+            if decision.allowed and not leaves_permit:
                 share = request.share_of(limit)
                 charges.append(Charge(limit, bucket, amount, share))
                 decision = replace(decision, remaining=decision.remaining - min(amount, share))
@@ -87,6 +88,7 @@ class LocalCounts:
 
     def _refilled_bucket(self, request: LocalRequest, limit: Limit) -> Bucket:
         bucket = self._buckets.get_or_create(request.policy, request.key, limit)
+        # Unlike the share, the rate is not rounded. So all clients together get exactly the rate of the limit.
         bucket.refill(limit, units_per_window=limit["limit"] / request.clients)
         return bucket
 
@@ -102,29 +104,31 @@ def _decide(request: LocalRequest, limit: Limit, bucket: Bucket, amount: int) ->
     """Decide under one limit, without taking anything."""
     share = request.share_of(limit)
     remaining = max(0, math.floor(share - bucket.used))
-    decision = _allowed(request, limit, size=share, remaining=remaining)
+    decision = _base_decision(request, limit, size=share, remaining=remaining)
     if amount > limit["limit"]:
         return deny_too_large(decision)
 
-    # A cost above the share passes when the share is unused, and leaves a debt.
-    needed = min(amount, share)
-    if needed > 0 and bucket.kind == "unstored":
+    # With a limit of 100 and 10 clients, a cost of 30 would never fit the share. So it passes when the share is unused,
+    # and leaves a debt.
+    must_be_free = min(amount, share)
+    if must_be_free > 0 and bucket.kind == "unstored":
         return deny_for(replace(decision, remaining=0), RETRY_SECONDS)
-    if needed <= remaining:
+    if must_be_free <= remaining:
         return decision
     if has_permits(limit):
         return deny_for(replace(decision, only_held=True), RETRY_SECONDS)
 
-    wait = bucket.refilled_at(bucket.used + needed - share) - time.monotonic()
+    wait = bucket.refilled_at(bucket.used + must_be_free - share) - time.monotonic()
     return deny_for(decision, max(wait, MIN_WAIT_SECONDS))
 
 
 def _decide_zero_limit(request: LocalRequest, limit: Limit, amount: int) -> Decision:
     if amount == 0:
         return unlimited(request.policy, request.key, "fallback")
-    return deny_too_large(_allowed(request, limit, size=0, remaining=0))
+    return deny_too_large(_base_decision(request, limit, size=0, remaining=0))
 
 
-def _allowed(request: LocalRequest, limit: Limit, *, size: int, remaining: int) -> Decision:
+def _base_decision(request: LocalRequest, limit: Limit, *, size: int, remaining: int) -> Decision:
+    """Return an allowed decision that describes a limit. Denials are derived from it."""
     decision = unlimited(request.policy, request.key, "fallback")
     return replace(decision, limit_name=limit["name"], limit=size, remaining=remaining)

@@ -21,13 +21,16 @@ class Charge:
     def settle(self, used: Cost | None) -> None:
         """Replace the amount by the actual cost. A key can go into debt by one full limit at most."""
         corrected = self.bucket.used + self._actual_amount(used) - self.amount
-        self.bucket.used = min(max(0, corrected), self.share + self.limit["limit"])
+        max_debt = self.limit["limit"]
+        self.bucket.used = min(max(0, corrected), self.share + max_debt)
 
     def _actual_amount(self, used: Cost | None) -> int:
         if has_permits(self.limit):
-            return 0
+            return 0  # a permit is released, whatever the work has cost
         if isinstance(used, dict):
-            return used.get(self.limit.get("unit", ""), self.amount)
+            # The estimate stays for a limit that has no unit, or whose unit is not named.
+            unit = self.limit.get("unit", "")
+            return used.get(unit, self.amount)
         return self.amount if used is None else used
 
 

@@ -5,24 +5,13 @@ from ipaddress import IPv4Address, IPv4Network, IPv6Address, IPv6Network, ip_add
 from typing import NamedTuple
 
 from .._errors import TidegateError
+from .embedded_ipv4 import embedded_ipv4
 from .origin import Origin
 
 MAX_PROXIES = 16
 
 BRACKETED_IPV6 = re.compile(r"\[(?P<address>[^\]]*)\](?::\d{1,5})?")
 IPV4_WITH_PORT = re.compile(r"(?P<address>\d+\.\d+\.\d+\.\d+):\d{1,5}")
-
-# The addresses in these ranges end with an IPv4 address.
-IPV4_MAPPED = IPv6Network("::ffff:0:0/96")
-IPV4_TRANSLATED = IPv6Network("::ffff:0:0:0/96")
-NAT64 = IPv6Network("64:ff9b::/96")
-IPV4_COMPATIBLE = IPv6Network("::/96")
-# These are the exception: ::1 is the loopback address, and not 0.0.0.1.
-NOT_IPV4_COMPATIBLE = IPv6Network("::/112")
-# In this range, the position of the IPv4 address varies.
-LOCAL_NAT64 = IPv6Network("64:ff9b:1::/48")
-RESERVED_OCTET = 8
-IPV4_OCTETS = 4
 
 Proxies = int | list[IPv4Network | IPv6Network]
 """The trusted proxies: their number, or their IP ranges."""
@@ -69,10 +58,12 @@ def is_untrusted_proxy(origin: Origin, proxies: Proxies) -> bool:
     if not origin.forwarded_for:
         return False
     client = find_client(origin, proxies)
-    if client.address != origin.peer or client.is_trusted_proxy:
+    peer_counts_as_client = client.address == origin.peer and not client.is_trusted_proxy
+    if not peer_counts_as_client:
         return False
 
-    # uvicorn and Werkzeug's ProxyFix replace the peer by an entry of the header, and leave the header in place.
+    # uvicorn and Werkzeug's ProxyFix replace the peer by an entry of the header, and leave the header in place. So a
+    # peer that appears in the header is the real client, and no proxy.
     return _strip(origin.peer) not in map(_strip, origin.forwarded_for.split(","))
 
 
@@ -82,7 +73,7 @@ def address_key(hop: str, ipv6_prefix: int) -> str:
     if isinstance(address, IPv4Address):
         return str(address)
     # By their prefix, all clients of a translator or a tunnel would share one limit.
-    if embedded := _embedded_ipv4(address):
+    if embedded := embedded_ipv4(address):
         return str(embedded)
     return str(IPv6Network((address, ipv6_prefix), strict=False)).removesuffix("/128")
 
@@ -120,30 +111,3 @@ def _strip(hop: str) -> str:
     if match := BRACKETED_IPV6.fullmatch(address) or IPV4_WITH_PORT.fullmatch(address):
         address = match["address"]
     return address.partition("%")[0]
-
-
-def _embedded_ipv4(address: IPv6Address) -> IPv4Address | None:
-    if address in LOCAL_NAT64:
-        return _ipv4_in_local_nat64(address)
-
-    is_compatible = address in IPV4_COMPATIBLE and address not in NOT_IPV4_COMPATIBLE
-    if is_compatible or address in IPV4_MAPPED or address in IPV4_TRANSLATED or address in NAT64:
-        return IPv4Address(address.packed[-IPV4_OCTETS:])
-    if address.teredo:
-        _server, client = address.teredo
-        return client
-    return address.sixtofour
-
-
-def _ipv4_in_local_nat64(address: IPv6Address) -> IPv4Address:
-    """See RFC 8215, and section 2.2 of RFC 6052.
-
-    The IPv4 address follows a prefix of 48, 56, 64 or 96 bits, and skips the reserved octet. Only zeros come after it.
-    """
-    octets = address.packed[:RESERVED_OCTET] + address.packed[RESERVED_OCTET + 1 :]
-    for prefix_bits in 48, 56, 64:
-        start = prefix_bits // 8
-        end = start + IPV4_OCTETS
-        if not any(octets[end:]):
-            return IPv4Address(octets[start:end])
-    return IPv4Address(address.packed[-IPV4_OCTETS:])

@@ -41,7 +41,7 @@ class Guard(Generic[R]):
         trust_proxy: int | Sequence[str] = 0,
         ipv6_prefix: int = 64,
     ) -> None:
-        """See Options."""
+        """Validate the options of a middleware. The class Options, in options.py, describes them."""
         if not isinstance(policy, str):
             raise TypeError(f"policy must be one name, got {policy!r}; add a middleware for each policy")
 
@@ -54,14 +54,14 @@ class Guard(Generic[R]):
         )
 
     def build_call(self, request: R, origin: Origin, environ: Environ) -> Json | None:
-        """Return the body of the call, or None if the request is skipped."""
+        """Return the JSON of the call to the service, or None if the request is skipped."""
         fields = self._functions.evaluate(request)
-        return None if fields is None else self._build_body(fields, origin, environ)
+        return None if fields is None else self._build_and_record_call(fields, origin, environ)
 
     async def build_call_async(self, request: R, origin: Origin, environ: Environ) -> Json | None:
         """Like build_call(), but await the results of async options."""
         fields = await self._functions.evaluate_async(request)
-        return None if fields is None else self._build_body(fields, origin, environ)
+        return None if fields is None else self._build_and_record_call(fields, origin, environ)
 
     def decide(self, call: Json) -> Decision:
         """Send a call. If the request is allowed, the middleware must settle the decision after its response."""
@@ -75,17 +75,18 @@ class Guard(Generic[R]):
         self._address_keys.warn_if_proxy_denied(decision)
         return decision
 
-    def _build_body(self, fields: Json, origin: Origin, environ: Environ) -> Json:
+    def _build_and_record_call(self, fields: Json, origin: Origin, environ: Environ) -> Json:
+        """`fields` are the key, cost, plan and limits that the options have chosen for the request."""
         key = fields.pop("key")
         if key is None or key == "":
             key = self._address_keys.resolve(origin)
         elif type(key) is int:  # isinstance() would accept True
             key = str(key)
 
-        body = build_body(self._policy, key, fields)
-        if body.get("cost") != 0:
-            self._mark_as_counted(environ, body["key"])
-        return body
+        call = build_body(self._policy, key, fields)
+        if call.get("cost") != 0:
+            self._mark_as_counted(environ, call["key"])
+        return call
 
     def _mark_as_counted(self, environ: Environ, key: str) -> None:
         """Note in the request which counter it is charged to. Warn if another middleware has charged the same."""

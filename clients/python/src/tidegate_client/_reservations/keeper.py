@@ -1,7 +1,11 @@
 """Extends and settles the reservations that the service has granted.
 
 A background thread extends each open reservation before it expires, and retries settlements that got no answer. The
-client's record of such a reservation is called a hold.
+client's record of such a reservation is called a hold. It is in one of three states:
+
+- Open: it is in the timetable without a `settlement`. The thread extends it whenever it is due.
+- Settling: settle() has taken it out of the timetable, and its caller sends the settlement.
+- Pending: it is in the timetable with a `settlement`, which the thread sends until it is answered or has expired.
 """
 
 import threading
@@ -16,7 +20,8 @@ from .._requests import Json
 from .._results import Settlement
 from .._transport.remote import Remote
 from .exit_hooks import close_at_exit, hook_into_multiprocessing
-from .service_hold import ServiceHold, Timetable
+from .service_hold import ServiceHold
+from .timetable import Timetable
 
 RETRY_SECONDS = 0.5
 
@@ -61,7 +66,7 @@ class Keeper:
         return True
 
     def settle(self, hold: ServiceHold, fields: Json) -> Settlement:
-        """Send a settlement now, and retry it in the background if it gets no answer."""
+        """Send a settlement now. The hold becomes pending if there is no answer, and open again if it is rejected."""
         self._timetable.discard(hold)
         try:
             return self._send_settlement(hold, fields)
@@ -73,11 +78,7 @@ class Keeper:
             self._schedule(hold, 0)
             raise
         except BaseException as error:
-            # A timeout of gevent or a signal has interrupted the call. After SystemExit, retry at once, because a
-            # forked worker that is terminated neither waits for the thread nor runs atexit.
-            is_pending = self._queue_retry(hold, fields)
-            if is_pending and isinstance(error, SystemExit):
-                self._make_due_call(hold)
+            self._retry_interrupted(hold, fields, error)
             raise
 
     def settle_later(self, hold: ServiceHold, fields: Json) -> None:
@@ -89,7 +90,7 @@ class Keeper:
         """Send the pending settlements a last time."""
         for hold in self._timetable:
             if hold.settlement is not None:
-                hold.expires_at = 0  # prevents a further retry
+                hold.stop_retries()
                 self._make_due_call(hold)
 
     def _send_settlement(self, hold: ServiceHold, fields: Json) -> Settlement:
@@ -99,10 +100,17 @@ class Keeper:
 
         is_pending = bool(result.get("pending"))
         # If an earlier attempt has released the permits, the service has forgotten them, and nothing is lost.
-        is_repeated_release = hold.pending_bytes > 0 and "used" not in fields
+        is_repeated_release = hold.has_failed_settlement and "used" not in fields
         if not (result["settled"] or is_pending or is_repeated_release):
             self._log.warn(RESERVATION_GONE)
         return Settlement(settled=result["settled"], pending=is_pending, crossed=parse_crossings(result))
+
+    def _retry_interrupted(self, hold: ServiceHold, fields: Json, interruption: BaseException) -> None:
+        """Repeat a settlement that a signal or a timeout of gevent has interrupted."""
+        is_pending = self._queue_retry(hold, fields)
+        # A forked worker that is terminated neither waits for the thread nor runs atexit, so it must retry at once.
+        if is_pending and isinstance(interruption, SystemExit):
+            self._make_due_call(hold)
 
     def _queue_retry(self, hold: ServiceHold, fields: Json) -> bool:
         """Let the thread repeat a settlement. Return False if too many are pending already."""
@@ -131,7 +139,8 @@ class Keeper:
             if hold not in self._timetable:
                 return
 
-            # In this order, because settle_later() may run between the two statements.
+            # settle_later() takes no lock. It sets the settlement, and then makes the hold due. If the due time were
+            # written after the settlement is read, it could overwrite that, and delay the settlement.
             hold.due_at = time.monotonic() + hold.extend_interval
             if (fields := hold.settlement) is None:
                 self._extend_in_background(hold)
@@ -143,8 +152,8 @@ class Keeper:
             if self.extend(hold):
                 return
         except TidegateError as error:
-            if _can_retry(hold, error):
-                _retry_soon(hold)
+            if hold.can_retry(error):
+                hold.make_due_within(RETRY_SECONDS)
                 return
         self._forget(hold, sent=None, warning=RESERVATION_GONE)
 
@@ -152,8 +161,8 @@ class Keeper:
         try:
             self._send_settlement(hold, fields)
         except TidegateError as error:
-            if _can_retry(hold, error):
-                _retry_soon(hold)
+            if hold.can_retry(error):
+                hold.make_due_within(RETRY_SECONDS)
                 return
             if fields and not isinstance(error, UnavailableError):
                 # Nobody can correct the mistake any more, so at least release the permits.
@@ -164,7 +173,10 @@ class Keeper:
             self._forget(hold, sent=fields)
 
     def _forget(self, hold: ServiceHold, *, sent: Json | None, warning: str | None = None) -> None:
-        """Stop tracking a hold, unless a settlement other than `sent` has overtaken the last call."""
+        """Stop tracking a hold after its last call, which has sent the settlement `sent`, or None for an extension.
+
+        If another thread has given the hold a new settlement meanwhile, it stays pending.
+        """
         pending_bytes = self._timetable.discard_if_unchanged(hold, sent)
         if pending_bytes is None:
             return
@@ -191,11 +203,3 @@ class _MemoryBudget:
     def release(self, size: int) -> None:
         with self._lock:
             self._used -= size
-
-
-def _can_retry(hold: ServiceHold, error: TidegateError) -> bool:
-    return isinstance(error, UnavailableError) and time.monotonic() < hold.expires_at
-
-
-def _retry_soon(hold: ServiceHold) -> None:
-    hold.due_at = min(hold.due_at, time.monotonic() + RETRY_SECONDS)

@@ -1,20 +1,16 @@
-"""The reservations that the service has granted, and the times at which a background thread must look after them.
+"""The client's record of a reservation that the service has granted.
 
 All instants are readings of the monotonic clock, in seconds.
 """
 
-import queue
-import threading
 import time
-from collections.abc import Iterator
-from contextlib import suppress
 from dataclasses import dataclass
 from typing import Self
 
+from .._errors import TidegateError, UnavailableError
 from .._requests import Json
 
 EXTENSIONS_PER_TTL = 3
-MIN_SLEEP_SECONDS = 0.05
 
 
 @dataclass(eq=False, kw_only=True)
@@ -39,6 +35,7 @@ class ServiceHold:
     def from_result(cls, url: str, result: Json) -> Self:
         """Read the result of an allowed call."""
         ttl = result["ttlMs"] / 1000
+        # Permits may expire sooner than the reservation. Their ttl is 0 if it has none.
         permit_ttl = result["permitTtlMs"] / 1000 or ttl
         return cls(
             url=url,
@@ -48,72 +45,19 @@ class ServiceHold:
             expires_at=time.monotonic() + ttl,
         )
 
+    @property
+    def has_failed_settlement(self) -> bool:
+        """Whether an earlier attempt to settle got no answer. The service may still have carried it out."""
+        return self.pending_bytes > 0
 
-class Timetable:
-    """A set of holds. Any thread may change it, and one background thread sleeps until the next hold is due."""
+    def can_retry(self, error: TidegateError) -> bool:
+        """Return whether a failed call is worth repeating."""
+        return isinstance(error, UnavailableError) and time.monotonic() < self.expires_at
 
-    def __init__(self) -> None:
-        self._wakeups: queue.SimpleQueue[None] = queue.SimpleQueue()
+    def stop_retries(self) -> None:
+        """Treat the hold as expired, so that its next call is the last."""
+        self.expires_at = 0
 
-        # Guards the fields below. Single operations on the set are atomic without it.
-        self._lock = threading.RLock()
-        self._holds: set[ServiceHold] = set()
-        self._has_thread = False
-        self._wake_at = 0.0
-
-    def __contains__(self, hold: ServiceHold) -> bool:
-        return hold in self._holds
-
-    def __iter__(self) -> Iterator[ServiceHold]:
-        return iter(self._holds.copy())
-
-    def add(self, hold: ServiceHold, delay: float) -> bool:
-        """Make a hold due after `delay`. Return True if the caller must start the background thread."""
-        hold.due_at = time.monotonic() + delay
-        with self._lock:
-            self._holds.add(hold)
-            had_thread = self._has_thread
-            self._has_thread = True
-            would_oversleep = hold.due_at < self._wake_at
-
-        if had_thread and would_oversleep:
-            self._wakeups.put(None)
-        return not had_thread
-
-    def make_due(self, hold: ServiceHold) -> None:
-        """Make a hold of this set due at once. This takes no lock."""
-        hold.due_at = 0
-        self._wakeups.put(None)
-
-    def discard(self, hold: ServiceHold) -> None:
-        """Remove a hold, if it is there."""
-        self._holds.discard(hold)
-
-    def discard_if_unchanged(self, hold: ServiceHold, settlement: Json | None) -> int | None:
-        """Remove a hold, and return the `pending_bytes` that it had then.
-
-        Return None if another thread has already removed it, or has replaced its settlement.
-        """
-        with self._lock:
-            # A failed settle() writes the settlement and then its size, so they are read in the opposite order.
-            pending_bytes = hold.pending_bytes
-            if hold not in self._holds or hold.settlement is not settlement:
-                return None
-            self._holds.discard(hold)
-            return pending_bytes
-
-    def wait_for_due_holds(self) -> Iterator[ServiceHold]:
-        """Yield each hold whenever it is due, until none is left. This is the loop of the background thread."""
-        while True:
-            with self._lock:
-                if not self._holds:
-                    self._has_thread = False
-                    return
-                self._wake_at = min((hold.due_at for hold in self), default=0)
-
-            with suppress(queue.Empty):
-                self._wakeups.get(timeout=max(self._wake_at - time.monotonic(), MIN_SLEEP_SECONDS))
-
-            for hold in self:
-                if hold.due_at <= time.monotonic():
-                    yield hold
+    def make_due_within(self, seconds: float) -> None:
+        """Bring the next call forward, unless it is due sooner anyway."""
+        self.due_at = min(self.due_at, time.monotonic() + seconds)

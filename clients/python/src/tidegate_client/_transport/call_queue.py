@@ -13,30 +13,15 @@ from time import monotonic
 from .._errors import OverloadError
 
 MAX_IN_FLIGHT = 64
-MAX_QUEUE_SECONDS = 5
-MAX_MIDDLEWARE_SECONDS = 0.5
 
 # Indexes into the list of waiters.
 OLDEST = 0
 NEWEST = -1
 
 
-class _QueuedSince(threading.local):
-    """Lets a thread pool report that the next call of its thread has already waited."""
-
-    since: float | None = None
-
-    def take(self) -> float | None:
-        since, self.since = self.since, None
-        return since
-
-
-queued = _QueuedSince()
-
-
 @dataclass(eq=False, slots=True)
 class _Waiter:
-    slots: int
+    slot_count: int
     queued_at: float
     wake: Callable[[], None]
     has_slots: bool = False
@@ -47,6 +32,8 @@ class CallQueue:
 
     The newest waiter goes first, so that a user's request does not wait for a backlog. While the service is failing,
     the oldest goes first, because its timeout ends first.
+
+    The queue refers to nothing of its owner, because a reference cycle would keep a dropped client's sockets open.
     """
 
     def __init__(self) -> None:
@@ -55,10 +42,12 @@ class CallQueue:
         self._waiting: list[_Waiter] = []
 
     @contextmanager
-    def slots(self, count: int, queued_at: float, deadline: float, is_failing: Callable[[], bool]) -> Iterator[None]:
+    def hold_slots(
+        self, count: int, queued_at: float, deadline: float, is_failing: Callable[[], bool]
+    ) -> Iterator[None]:
         """Hold `count` slots during the block. Raise OverloadError if they are not free by the deadline.
 
-        The queue does not keep `is_failing`, because a reference cycle would keep a dropped client's sockets open.
+        `is_failing` is asked at the end of the block, to choose the waiter that goes next.
         """
         if monotonic() >= deadline:
             raise OverloadError
@@ -75,7 +64,7 @@ class CallQueue:
         finally:
             self._leave(waiter, next_index=OLDEST if is_failing() else NEWEST)
 
-    def is_crowded(self) -> bool:
+    def is_congested(self) -> bool:
         """Return whether a further call would have to wait."""
         return self._free_slots <= 0 or bool(self._waiting)
 
@@ -89,14 +78,14 @@ class CallQueue:
     def _leave(self, waiter: _Waiter, *, next_index: int) -> None:
         with self._lock:
             if waiter.has_slots:
-                self._free_slots += waiter.slots
+                self._free_slots += waiter.slot_count
             elif waiter in self._waiting:
                 self._waiting.remove(waiter)
             self._grant_slots(next_index)
 
     def _grant_slots(self, index: int) -> None:
-        while self._waiting and self._waiting[index].slots <= self._free_slots:
+        while self._waiting and self._waiting[index].slot_count <= self._free_slots:
             waiter = self._waiting.pop(index)
-            self._free_slots -= waiter.slots
+            self._free_slots -= waiter.slot_count
             waiter.has_slots = True
             waiter.wake()

@@ -65,7 +65,9 @@ class Circuit:
     def claim_overdue_probe(self) -> bool:
         """Return whether the caller should send its call although it has found the circuit open."""
         outage = self._outage
-        return outage is None or outage.claim_overdue_probe(next_in=self._timeout + PROBE_PAUSE_SECONDS)
+        if outage is None:
+            return True  # the circuit has closed meanwhile
+        return outage.claim_if_overdue(next_in=self._timeout + PROBE_PAUSE_SECONDS)
 
     def stop(self) -> None:
         """End the probes for good. It takes no lock, so a signal handler or the garbage collector may call it."""
@@ -98,11 +100,12 @@ class _Outage:
     def expect_progress_within(self, seconds: float) -> None:
         """Announce the duration of the thread's next step."""
         with self._lock:
-            # An overdue probe stays overdue. After a freeze, this may run just before the call that should replace it.
+            # After a freeze, the thread may wake before the next call arrives. It must not hide the freeze from that
+            # call, so it leaves a deadline alone that has already passed.
             if time.time() < self._overdue_at:
                 self._overdue_at = time.time() + seconds + MAX_LATENESS_SECONDS
 
-    def claim_overdue_probe(self, *, next_in: float) -> bool:
+    def claim_if_overdue(self, *, next_in: float) -> bool:
         """Return whether the thread is overdue. If so, no other call gets True for `next_in` seconds."""
         with self._lock:
             if time.time() < self._overdue_at:

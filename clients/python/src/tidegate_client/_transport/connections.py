@@ -1,6 +1,7 @@
 """A pool of HTTP connections with one deadline for a whole request.
 
-The usual HTTP libraries do not fit: they time each read separately, and do not time the DNS lookup at all.
+The usual HTTP libraries do not fit: they time each read separately, and do not time the DNS lookup at all. So this
+module writes its requests itself, and uses http.client only to open a socket, with or without TLS.
 """
 
 import socket
@@ -42,18 +43,18 @@ class Connections:
         self._request_head = _encode_head(self._url, headers)
         self._idle: deque[_Idle] = deque()
 
-    def post(self, data: bytes, deadline: Deadline, min_wait: float) -> tuple[int, bytes]:
+    def post(self, data: bytes, deadline: Deadline, grace: float) -> tuple[int, bytes]:
         """Post a batch, and return the status and the body of the response.
 
-        Once it is sent, the service gets `min_wait` seconds even beyond the deadline, since this process may be late.
+        Once it is sent, the service gets `grace` seconds even beyond the deadline, since this process may be late.
         """
-        connection = self._take_idle() or self._open(deadline, min_wait)
+        connection = self._take_idle() or self._open(deadline, grace)
         sock = connection.sock
         try:
-            sock.settimeout(max(deadline() - time.monotonic(), min_wait))
+            sock.settimeout(max(deadline() - time.monotonic(), grace))
             sock.sendall(b"%bContent-Length: %d\r\n\r\n%b" % (self._request_head, len(data), data))
-            min_deadline = time.monotonic() + min_wait
-            response = read_response(sock, lambda: max(deadline(), min_deadline))
+            grace_ends_at = time.monotonic() + grace
+            response = read_response(sock, lambda: max(deadline(), grace_ends_at))
         except BaseException:
             _reset_on_close(sock)
             connection.close()
@@ -91,7 +92,7 @@ class Connections:
         else:
             connection.close()
 
-    def _open(self, deadline: Deadline, min_wait: float) -> HTTPConnection:
+    def _open(self, deadline: Deadline, grace: float) -> HTTPConnection:
         """Connect in a thread, because a DNS lookup has no timeout."""
         opened: Future[HTTPConnection] = Future()
         try:
@@ -100,14 +101,12 @@ class Connections:
             # Python starts no thread while it exits.
             self._connect(opened)
 
-        while not opened.done() and (remaining := deadline() - time.monotonic()) > 0:
-            with suppress(TimeoutError):
-                opened.exception(timeout=remaining)
+        _wait_until_done(opened, deadline)
 
-        # If this process has woken late, the thread has had no time either.
-        has_overslept = time.monotonic() > deadline() + min_wait / 2
+        # A wait that ends well after its deadline shows that the process was stalled, and so was the thread.
+        has_overslept = time.monotonic() > deadline() + grace / 2
         try:
-            return opened.result(timeout=min_wait if has_overslept else 0)
+            return opened.result(timeout=grace if has_overslept else 0)
         except Exception as error:
             opened.add_done_callback(self._keep_late_connection)
             raise NotSentError(str(error) or "no connection within the timeout") from error
@@ -127,6 +126,13 @@ class Connections:
     def _keep_late_connection(self, opened: Future[HTTPConnection]) -> None:
         if not opened.exception():
             self._put_idle(opened.result())
+
+
+def _wait_until_done(future: Future[HTTPConnection], deadline: Deadline) -> None:
+    """Wait for a result or an error, without raising either. It loops because the deadline may move."""
+    while not future.done() and (remaining := deadline() - time.monotonic()) > 0:
+        with suppress(TimeoutError):
+            future.exception(timeout=remaining)
 
 
 def _encode_head(url: SplitResult, headers: dict[str, str]) -> bytes:

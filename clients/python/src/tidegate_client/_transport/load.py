@@ -3,6 +3,13 @@
 The difference matters. In an outage (UnavailableError) a policy may allow every request. If a flood of calls could
 cause the same, it would switch its own limit off. So a call that is late because of a burst is denied (OverloadError).
 
+A batch is in a burst if, since it was queued, some call has had to wait for a slot and the endpoint has still answered.
+There is a rule for each stage of a batch:
+
+- when it leaves the queue: start_timeout();
+- in flight: current_deadline();
+- after a timeout: is_still_answering() and may_have_caused_outage().
+
 All instants are readings of the monotonic clock, in seconds.
 """
 
@@ -13,7 +20,7 @@ from typing import NamedTuple
 from .call_queue import CallQueue
 from .endpoint import Endpoint
 
-CROWDED_WAIT_SHARE = 0.1
+CONGESTED_WAIT_SHARE = 0.1
 """A call that has queued for this share of the timeout shows that there is a burst."""
 
 
@@ -28,23 +35,24 @@ class Batch:
     """Whether its keys have many open calls, and so may be the cause of a flood."""
     queued_at: float
     give_up_at: float
+    """From then on it neither waits in the queue, nor has its deadline moved any further."""
 
 
-class Departure(NamedTuple):
-    """The terms on which a batch leaves the queue."""
+class TimeoutStart(NamedTuple):
+    """When the timeout of a batch has begun, and what follows from that."""
 
-    timeout_start: float
-    is_shed_in_burst: bool
-    """Whether it is denied unsent if it turns out to be part of a burst."""
+    at: float
+    must_not_fail_open: bool
+    """If so, and if the batch is in a burst, it is denied without being sent."""
 
 
 class LoadMonitor:
-    """Remembers when a call was last answered, last failed, and last found its queue crowded."""
+    """Remembers when a call was last answered, last failed, and last had to wait for a slot."""
 
     def __init__(self) -> None:
         self._answered_at = 0.0
         self._failed_at = 0.0
-        self._crowded_at = 0.0
+        self._congested_at = 0.0
 
     def record_answer(self) -> None:
         """Record that an endpoint has answered."""
@@ -56,8 +64,8 @@ class LoadMonitor:
 
     def record_wait(self, queue: CallQueue, batch: Batch, waited: float) -> None:
         """Record how long a batch has queued."""
-        if waited > batch.timeout * CROWDED_WAIT_SHARE or queue.is_crowded():
-            self._crowded_at = monotonic()
+        if waited > batch.timeout * CONGESTED_WAIT_SHARE or queue.is_congested():
+            self._congested_at = monotonic()
 
     def is_failing(self) -> bool:
         """Return whether a call has failed since the last answer."""
@@ -68,22 +76,32 @@ class LoadMonitor:
         return self._failed_at > instant
 
     def is_in_burst(self, endpoint: Endpoint, batch: Batch) -> bool:
-        """Return whether a queue was crowded, and the endpoint has answered, since the batch was queued."""
-        return min(self._crowded_at, endpoint.answered_at) > batch.queued_at
+        """Return whether a call has waited for a slot, and the endpoint has answered, since the batch was queued."""
+        return min(self._congested_at, endpoint.answered_at) > batch.queued_at
 
-    def departure_of(self, batch: Batch) -> Departure:
-        """Return the terms for a batch that leaves the queue now."""
-        # The wait in the queue counts towards the timeout only if a call ahead has failed since the last answer.
+    def start_timeout(self, batch: Batch) -> TimeoutStart:
+        """Return the start of the timeout for a batch that leaves the queue now."""
+        # Normally, the timeout bounds only the silence of the service, and not the wait in the queue.
         silent_since = max(batch.queued_at, self._answered_at)
         if not self.has_failed_since(silent_since):
-            return Departure(timeout_start=monotonic(), is_shed_in_burst=False)
+            return TimeoutStart(monotonic(), must_not_fail_open=False)
 
-        # Neither a flood that has made the service fail, nor the rest of a burst during a stall, may fail open.
-        is_stalled = monotonic() >= silent_since + batch.timeout
-        return Departure(timeout_start=silent_since, is_shed_in_burst=batch.is_hot or is_stalled)
+        # A call ahead has failed. The wait then counts, so that the queued calls do not time out one after another.
+        # But that must not let the whole backlog of a burst fail open, nor a hot key, which may be the cause.
+        is_time_up = monotonic() >= silent_since + batch.timeout
+        return TimeoutStart(silent_since, must_not_fail_open=batch.is_hot or is_time_up)
 
     def current_deadline(self, endpoint: Endpoint, batch: Batch, deadline: float) -> float:
-        """Return the deadline of a batch in flight. It moves on while other calls of its burst are answered."""
+        """Return the deadline of a batch in flight. In a burst, each answer to another call restarts its timeout."""
         if not self.is_in_burst(endpoint, batch):
             return deadline
-        return max(deadline, min(endpoint.answered_at, batch.give_up_at) + batch.timeout)
+        last_restart = min(endpoint.answered_at, batch.give_up_at)
+        return max(deadline, last_restart + batch.timeout)
+
+    def is_still_answering(self, endpoint: Endpoint, batch: Batch) -> bool:
+        """Return whether other calls of a batch's burst have been answered within the last timeout."""
+        return self.is_in_burst(endpoint, batch) and monotonic() < endpoint.answered_at + batch.timeout
+
+    def may_have_caused_outage(self, endpoint: Endpoint, batch: Batch) -> bool:
+        """Return whether a batch belongs to a flood of one key that began while the endpoint was up."""
+        return batch.is_hot and self.is_in_burst(endpoint, batch)

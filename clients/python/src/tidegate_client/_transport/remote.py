@@ -1,5 +1,11 @@
 """Sends calls to the first endpoint that is available.
 
+A batch of calls goes through these steps:
+
+1. send() waits for slots in a queue, which bounds the calls in flight.
+2. _try_endpoints() fails over from one endpoint to the next, as long as no call can be charged twice.
+3. _try_endpoint() posts the batch, and records the result in the circuit breaker of that endpoint.
+
 A call that gets no answer raises UnavailableError, or OverloadError if a burst of calls is the cause. LoadMonitor tells
 the two apart. All instants are readings of the monotonic clock, in seconds.
 """
@@ -15,12 +21,13 @@ from .._catalog import Catalog
 from .._errors import OverloadError, TidegateError, UnavailableError
 from .._log import log
 from .._requests import Json
-from .hot_keys import HotKeys, keys_of
-from .call_queue import MAX_MIDDLEWARE_SECONDS, MAX_QUEUE_SECONDS, CallQueue, queued
+from .call_queue import CallQueue
 from .connections import Connections, NotSentError
 from .endpoint import Endpoint
+from .hot_keys import HotKeys, keys_of
 from .load import Batch, LoadMonitor
 from .protocol import encode_batch, encode_call, raise_for_problem
+from .queue_time import MAX_MIDDLEWARE_SECONDS, MAX_QUEUE_SECONDS, queued
 from .response import Deadline
 
 FIRST_CALL_SECONDS = 1
@@ -85,9 +92,10 @@ class Remote:
 
         `granted_by` is for a settlement or an extension: the URL that granted the reservation. It is tried first.
         """
+        # An asynchronous call has already waited for its thread, and that time counts too.
         queued_at = queued.take() or monotonic()
-        # "guard" is the call of a middleware, whose user is waiting for an HTTP response.
-        max_wait = MAX_MIDDLEWARE_SECONDS if method == "guard" else MAX_QUEUE_SECONDS
+        is_middleware_call = method == "guard"
+        max_wait = MAX_MIDDLEWARE_SECONDS if is_middleware_call else MAX_QUEUE_SECONDS
         batch = Batch(
             data=encode_batch(calls, self._timeout, self.catalog),
             call_count=len(calls),
@@ -104,7 +112,7 @@ class Remote:
             return self._try_endpoints(sorted(self._endpoints, key=lambda endpoint: endpoint.url != granted_by), batch)
 
         slot_count = max(len(calls), 1)  # a ping has no calls
-        with queue.slots(slot_count, queued_at, batch.give_up_at, self._load.is_failing):
+        with queue.hold_slots(slot_count, queued_at, batch.give_up_at, self._load.is_failing):
             self._load.record_wait(queue, batch, waited=monotonic() - queued_at)
             return self._try_endpoints(self._endpoints, batch)
 
@@ -114,15 +122,16 @@ class Remote:
             endpoint.close()
 
     def _try_endpoints(self, endpoints: list[Endpoint], batch: Batch) -> tuple[str, list[Json]]:
-        timeout_start, is_shed_in_burst = self._load.departure_of(batch)
+        timeout_start, must_not_fail_open = self._load.start_timeout(batch)
         for endpoint in endpoints:
-            if is_shed_in_burst and self._load.is_in_burst(endpoint, batch):
+            if must_not_fail_open and self._load.is_in_burst(endpoint, batch):
                 raise OverloadError
             if not self._claim_call(endpoint):
                 continue
 
             timeout = max(self._timeout, FIRST_CALL_SECONDS) if endpoint.is_new else self._timeout
             deadline = timeout_start + timeout
+            # If the time is up and a call has failed meanwhile, a further attempt is pointless.
             if deadline <= monotonic() and self._load.has_failed_since(timeout_start):
                 break
 
@@ -142,28 +151,30 @@ class Remote:
         try:
             answers = self._post(endpoint, batch.data, batch.call_count, moving_deadline)
         except CALL_FAILURES as error:
-            is_timeout = isinstance(error.__cause__ or error, TimeoutError)
-            is_burst_timeout = is_timeout and self._load.is_in_burst(endpoint, batch)
-            if is_burst_timeout and monotonic() < endpoint.answered_at + self._timeout:
-                # Other calls are still being answered, so the service has not failed.
-                raise OverloadError from None
-
-            self._load.record_failure()
-            if is_burst_timeout and batch.is_hot:
-                # The flood of this key may have caused the failure, so it must not open the circuit.
-                raise OverloadError from None
-            self._record_failure(endpoint, error, sent_at)
+            self._handle_failure(endpoint, batch, error, sent_at)
             raise
 
         self._record_answer(endpoint)
         return answers
+
+    def _handle_failure(self, endpoint: Endpoint, batch: Batch, error: Exception, sent_at: float) -> None:
+        """Record a failed attempt. Raise OverloadError if a burst is the cause, which must not open the circuit."""
+        is_timeout = isinstance(error.__cause__ or error, TimeoutError)
+        if is_timeout and self._load.is_still_answering(endpoint, batch):
+            raise OverloadError from None
+
+        # The service is silent. The queued calls must know that, whatever the cause is.
+        self._load.record_failure()
+        if is_timeout and self._load.may_have_caused_outage(endpoint, batch):
+            raise OverloadError from None
+        self._record_endpoint_failure(endpoint, error, sent_at)
 
     def _claim_call(self, endpoint: Endpoint) -> bool:
         """Return whether a call may go to the endpoint now. If its circuit is open, the call replaces a probe."""
         if not endpoint.circuit.is_open:
             return True
 
-        # A call is never risked as a probe if another endpoint can decide it.
+        # This endpoint is probably still down, and a call that fails is not sent again. So prefer any healthy one.
         if any(not other.circuit.is_open for other in self._endpoints if other is not endpoint):
             return False
         return endpoint.circuit.claim_overdue_probe()
@@ -174,7 +185,7 @@ class Remote:
         try:
             self._post(endpoint, encode_batch([], self._timeout, self.catalog), 0, lambda: sent_at + self._timeout)
         except CALL_FAILURES as error:
-            self._record_failure(endpoint, error, sent_at)
+            self._record_endpoint_failure(endpoint, error, sent_at)
         else:
             self._record_answer(endpoint)
 
@@ -196,7 +207,7 @@ class Remote:
         endpoint.succeeded()
         self._load.record_answer()
 
-    def _record_failure(self, endpoint: Endpoint, error: Exception, sent_at: float) -> None:
+    def _record_endpoint_failure(self, endpoint: Endpoint, error: Exception, sent_at: float) -> None:
         is_misconfigured = isinstance(error, UnauthorizedError) and self.catalog is None
         if is_misconfigured:
             self._rejection = REJECTED % (endpoint.url, error)

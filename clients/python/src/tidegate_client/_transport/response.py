@@ -32,15 +32,23 @@ def read_response(sock: socket.socket, deadline: Deadline) -> Response:
 
     # http.client would double the processor time of a check, so the usual response skips it.
     head, _, body = received.partition(b"\r\n\r\n")
-    if _is_plain_and_complete(head, body):
+    if _is_complete_ok_response(head, body):
         return Response(HTTPStatus.OK, body, will_close=False)
     return _parse_with_http_client(Reader(sock, deadline, received))
 
 
-def _is_plain_and_complete(head: bytes, body: bytes) -> bool:
+def _is_complete_ok_response(head: bytes, body: bytes) -> bool:
+    """Return whether this is a whole response with status 200, on a connection that stays open.
+
+    The test is crude, but errs only towards False, and http.client then parses the response properly.
+    """
     head = head.lower() + b"\r\n"
-    is_plain = head.startswith(b"http/1.1 200 ") and b"transfer-encoding" not in head and b"close" not in head
-    return is_plain and len(body) > 0 and b"\r\ncontent-length: %d\r\n" % len(body) in head
+    if not head.startswith(b"http/1.1 200 "):
+        return False
+
+    may_be_chunked_or_close = b"transfer-encoding" in head or b"close" in head
+    has_whole_body = len(body) > 0 and b"\r\ncontent-length: %d\r\n" % len(body) in head
+    return has_whole_body and not may_be_chunked_or_close
 
 
 def _parse_with_http_client(reader: "Reader") -> Response:
@@ -56,6 +64,7 @@ def _parse_with_http_client(reader: "Reader") -> Response:
 
 
 def _receive(sock: socket.socket, deadline: Deadline, size: int) -> bytes:
+    # The deadline may have moved during a wait, so a timeout of the socket is not final.
     while (remaining := deadline() - time.monotonic()) > 0:
         with suppress(TimeoutError):
             sock.settimeout(remaining)

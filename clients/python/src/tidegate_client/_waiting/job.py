@@ -1,20 +1,24 @@
 """One call of schedule(): a job repeats `reserve` until it is allowed, or until no wait within `max_wait` helps.
 
 A job never sleeps itself. It is a generator that yields its pauses, so the same code serves threads and asyncio tasks.
+Each round of its loop has these steps:
+
+1. Wait in a queue while older jobs hold it up. If its time runs out there, it ends with the denial of the queue.
+2. Call the service, perhaps beside other jobs of its queue.
+3. End if it is allowed, or if it cannot wait out the denial. Otherwise record the denial, and pause.
+
 "Waiting for a turn" in clients/README.md specifies the protocol.
 """
 
 import time
 from collections.abc import Callable, Generator
-from dataclasses import replace
 
 from .._errors import TidegateError
 from .._requests import Json, requests_in
-from .._results import Decision, denied_index
+from .._results import Decision
 from .queues import WaitQueues
 from .reply import Reply
 from .send_window import Sender
-from .wait_queue import WaitQueue
 from .waiter import Waiter
 from .waiter_hints import WaiterHints
 
@@ -66,48 +70,58 @@ class Job:
         """Return a reservation, or a denial."""
         try:
             self._queues.line_up(self._waiter)
-            yield 0
-            return (yield from self._poll())
+            yield 0  # so that the caller can move the remaining steps to other threads
+            return (yield from self._call_until_decided())
         finally:
             self._queues.leave(self._waiter)
 
-    def _poll(self) -> Steps:
+    def _call_until_decided(self) -> Steps:
         while True:
             denial = yield from self._wait_in_queue()
             if denial is not None:
                 return denial
+            yield from self._wait_for_planned_call()
 
             time_left = self._time_left()
-            hint, max_pause = self._hints.for_next_call(time_left)
+            hint, promised_pause = self._hints.for_next_call(time_left)
             reply = yield from self._call_service(hint)
-            decision = reply.decision
 
-            if decision.allowed:
+            if reply.decision.allowed:
                 self._queues.plan_next_call(self._waiter, reply)
-                return decision
-            if not _can_outwait(decision, time_left):
+                return reply.decision
+            if not _can_outwait(reply.decision, time_left):
                 self._queues.share_denial(self._waiter, reply)
-                return decision
-
-            self._move_to_denying_key(reply)
-            self._hints.record_denial(decision)
-            pause = min(max_pause, self._queues.plan_next_call(self._waiter, reply))
-            yield min(max(pause, reply.min_pause, MIN_PAUSE_SECONDS), self._time_left())
+                return reply.decision
+            yield self._back_off(reply, promised_pause)
 
     def _wait_in_queue(self) -> Generator[float, None, Decision | None]:
-        """Wait until the job may call the service, or return the denial with which it gives up."""
+        """Wait while older jobs hold this one up. Return the denial with which it gives up, or None if it may call."""
         waiter = self._waiter
         while True:
             wait = self._queues.line_up(waiter)
-            if wait == 0 or waiter.queue is None:
-                break
+            queue = waiter.queue
+            if wait == 0 or queue is None:
+                return None
+
             self._raise_if_closed()
-            if waiter.final_denial is not None or self._time_left() == 0:
-                return self._give_up(waiter.queue)
+            is_too_late = waiter.final_denial is not None or self._time_left() == 0
+            if is_too_late:
+                break
             yield min(wait, self._time_left(), UNTIL_WOKEN_SECONDS)
 
-        yield from self._wait_for_planned_call()
-        return None
+        # The queue has no denial while its first job awaits an answer. The limits may then have room for this job too,
+        # so it makes one last call from outside the queue.
+        denial = queue.denial if waiter.final_denial is None else waiter.final_denial
+        self._queues.leave(waiter)
+        if denial is not None:
+            self._report_denial(waiter.request_in(queue), denial)
+        return denial
+
+    def _report_denial(self, request: Json, denial: Decision) -> None:
+        """Tell the service of a denial that it has not seen. The protocol sends that as a `reserve` with a hint."""
+        reply = self._reserve(request | {"waiter": self._hints.for_report(denial)})
+        # In an outage, the fallback answers instead, and may take units as for any other call.
+        self._abandon(reply.decision)
 
     def _wait_for_planned_call(self) -> Generator[float, None, None]:
         """Hold back an early call to a distant service, because it would only be denied."""
@@ -117,35 +131,20 @@ class Job:
                 return
             yield delay
 
-    def _give_up(self, queue: WaitQueue) -> Decision | None:
-        """Leave the queue from behind other jobs. Return None if the job should still make one call."""
-        denial = queue.denial if self._waiter.final_denial is None else self._waiter.final_denial
-        self._queues.leave(self._waiter)
-        if denial is None:
-            # The queue waits only for an answer, so the limits may have room for this job too.
-            return None
-
-        # The service has not seen this denial, so report it. In an outage, the fallback may take units for the report.
-        report = self._waiter.request_in(queue) | {"waiter": self._hints.for_report(denial)}
-        self._abandon(self._reserve(report).decision)
-        return denial
-
     def _call_service(self, hint: Json) -> Generator[float, None, Reply]:
         """Return the job's next reply. Jobs with equal bodies pool their replies, so it may be from another's call."""
         self._raise_if_closed()
-        waiter = self._waiter
-        window = self._queues.window_of(waiter)
-        index = waiter.index_in(waiter.queue) if waiter.queue else 0
-        sender = Sender(arrival=waiter.arrival, body=self._body, request_index=index, wake=waiter.wake)
+        window = self._queues.window_of(self._waiter)
+        sender = Sender.for_job(self._waiter, self._body)
 
         try:
-            self._queues.begin_call(waiter, window, sender)
-            received = self._reserve(self._body | {"waiter": hint})
-            self._abandon_spare(window.deliver(sender, received))
+            self._queues.begin_call(self._waiter, window, sender)
+            own_reply = self._reserve(self._body | {"waiter": hint})
+            self._abandon_spare(window.deliver(sender, own_reply))
 
             while True:
                 self._raise_if_closed()
-                if reply := window.take(sender):
+                if reply := window.take_or_await(sender):
                     return reply
                 yield UNTIL_WOKEN_SECONDS
         finally:
@@ -156,11 +155,16 @@ class Job:
         if reply is not None:
             self._abandon(reply.decision)
 
-    def _move_to_denying_key(self, reply: Reply) -> None:
-        """Wait in the queue of the key that has denied a list, so that the job holds up none of its other keys."""
-        name = self._waiter.queue_names[denied_index(reply.decision)]
-        denial_of_key = replace(reply.decision, parts=[], crossed=[])
-        self._queues.wait_for(self._waiter, name, replace(reply, decision=denial_of_key))
+    def _back_off(self, denied: Reply, promised_pause: float) -> float:
+        """Record a denial, and return the pause until the next call."""
+        self._queues.record_denial(self._waiter, denied)
+        self._hints.record_denial(denied.decision)
+
+        # Call when the limit should have room, but early enough to keep the job's position at the service.
+        pause = min(self._queues.plan_next_call(self._waiter, denied), promised_pause)
+        # The service may ask for a longer pause, to give an older job of another process its turn.
+        pause = max(pause, denied.min_pause, MIN_PAUSE_SECONDS)
+        return min(pause, self._time_left())
 
     def _time_left(self) -> float:
         return max(self._waiter.deadline - time.monotonic(), 0)

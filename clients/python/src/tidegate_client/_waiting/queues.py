@@ -1,12 +1,16 @@
 """All wait queues of a process, in which the jobs of schedule() wait until a limit allows them.
 
 There is a queue for each key. A job with several keys is in one queue at a time: that of the key that holds it up.
+
+A job calls line_up() until it may call the service, and begin_call() when it does. After a denial, it calls
+record_denial() and lines up again, or share_denial() if it cannot wait. Finally it calls leave().
 """
 
 import math
 import threading
 from dataclasses import replace
 
+from .._results import denied_index
 from .reply import Reply
 from .send_window import Sender, SendWindow
 from .wait_queue import WaitQueue
@@ -19,7 +23,8 @@ class WaitQueues:
     def __init__(self) -> None:
         self.is_closed = False
         self._queues: dict[QueueName, WaitQueue] = {}
-        # Reentrant: the garbage collector may end a generator, whose block then settles, while its thread has the lock.
+        # It must be reentrant. The garbage collector may run while a thread has the lock, and settle the reservation of
+        # a dropped job. That settlement calls wake().
         self._lock = threading.RLock()
 
     def line_up(self, waiter: Waiter) -> float:
@@ -39,14 +44,11 @@ class WaitQueues:
                     self._move(waiter, queue.name)
                     return wait
 
-            # Nothing holds it up. It still needs a queue, so that later jobs line up behind it.
-            name = with_older_jobs[0].name if with_older_jobs else waiter.queue_names[0]
-            queue = waiter.queue or self._move(waiter, name)
-            queue.clear_denial()
+            self._admit(waiter, with_older_jobs)
             return 0
 
     def window_of(self, waiter: Waiter) -> SendWindow:
-        """Return the calls in flight that a job's call joins. A job that has left its queue calls alone."""
+        """Return the send window of a job's queue. A job that has left its queue calls alone, in an empty window."""
         return waiter.queue.window if waiter.queue else SendWindow(self._lock)
 
     def begin_call(self, waiter: Waiter, window: SendWindow, sender: Sender) -> None:
@@ -58,13 +60,16 @@ class WaitQueues:
                 if follower and queue.time_until_send(follower) < math.inf:
                     follower.wake()
 
-    def wait_for(self, waiter: Waiter, name: QueueName, denial: Reply) -> None:
-        """Move a job to the queue of the key that has denied it, and hold up that queue."""
+    def record_denial(self, waiter: Waiter, reply: Reply) -> None:
+        """Move a job to the queue of the key that has denied it, so that it holds up that key and no other."""
+        name = waiter.queue_names[denied_index(reply.decision)]
+        # Other jobs may end with this denial, so drop the fields that belong to this job.
+        shared = replace(reply, decision=replace(reply.decision, parts=[], crossed=[]))
         with self._lock:
-            self._move(waiter, name).record_denial(waiter, denial)
+            self._move(waiter, name).record_denial(waiter, shared)
 
     def share_denial(self, first: Waiter, reply: Reply) -> None:
-        """Pass a denial that ends a job on to the equal jobs right behind it. They would get it one by one."""
+        """Also end the equal jobs right behind a job that gives up. Otherwise each would call only to be denied."""
         denial = reply.decision
         if not first.queue or denial.only_held or denial.retry_after is None or denial.parts:
             return
@@ -102,6 +107,12 @@ class WaitQueues:
         """End all waiting jobs. Each job that ends wakes the next."""
         self.is_closed = True
         self.wake()
+
+    def _admit(self, waiter: Waiter, with_older_jobs: list[WaitQueue]) -> None:
+        """Prepare the call of a job that nothing holds up. It needs a queue, so that later jobs line up behind it."""
+        name = with_older_jobs[0].name if with_older_jobs else waiter.queue_names[0]
+        queue = waiter.queue or self._move(waiter, name)
+        queue.resume()
 
     def _move(self, waiter: Waiter, name: QueueName) -> WaitQueue:
         if waiter.queue and waiter.queue.name == name:

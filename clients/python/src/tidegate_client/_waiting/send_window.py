@@ -3,10 +3,12 @@
 import threading
 from collections.abc import Callable
 from dataclasses import dataclass
+from typing import Self
 
 from .._requests import Cost, Json, cost_of, requests_in
 from .._results import denied_index
 from .reply import Reply
+from .waiter import Waiter
 from .window_size import WindowSize
 
 
@@ -23,6 +25,11 @@ class Sender:
     """Whether its own call has ended, and it sleeps until it can take a reply."""
     reply: Reply | None = None
 
+    @classmethod
+    def for_job(cls, waiter: Waiter, body: Json) -> Self:
+        index = waiter.index_in(waiter.queue) if waiter.queue else 0
+        return cls(arrival=waiter.arrival, body=body, request_index=index, wake=waiter.wake)
+
     @property
     def cost(self) -> Cost:
         return cost_of(requests_in(self.body)[self.request_index])
@@ -36,6 +43,9 @@ class SendWindow:
     The service may deny one call and allow the next. So that no job loses its turn to a younger one, jobs with equal
     bodies pool their replies: the oldest gets an allowed one, and the youngest gets a denial. Jobs take their replies
     in the order of their arrival.
+
+    A job calls enter(), then deliver() with the reply to its call, and then take_or_await() until it gets a reply. It
+    calls withdraw() however it ends. If a job ends early, one reply is spare, and whoever gets it must abandon it.
     """
 
     def __init__(self, lock: threading.RLock) -> None:
@@ -53,21 +63,21 @@ class SendWindow:
             return self._size.time_until_send([cost, *(sender.cost for sender in self._in_order())])
 
     def enter(self, sender: Sender) -> None:
-        """Count the call that a job is about to make. The job must end with take() or withdraw()."""
+        """Count the call that a job is about to make."""
         with self._lock:
             self._size.record_call(sender.cost, is_alone=not self._senders)
             self._senders[sender.arrival] = sender
 
     def deliver(self, sender: Sender, reply: Reply) -> Reply | None:
-        """Pass a reply on to the equal job that is due. Return it if all of them have one already."""
+        """Put the reply to a job's call into the pool. Return it if it is spare."""
         with self._lock:
             self._resize(sender, reply)
             spare = self._hand_over(reply, sender.body)
             self._wake_oldest()
             return spare
 
-    def take(self, sender: Sender) -> Reply | None:
-        """Return the reply for a job, or None while it must wait for the call of another."""
+    def take_or_await(self, sender: Sender) -> Reply | None:
+        """Remove a job and return its reply. If that is not ready, return None, and wake the job when it is."""
         with self._lock:
             if sender.reply is None or sender.arrival != min(self._senders):
                 sender.is_waiting = True
@@ -77,7 +87,7 @@ class SendWindow:
             return sender.reply
 
     def withdraw(self, sender: Sender) -> Reply | None:
-        """Remove a job that has not taken its reply. Return that reply if no equal job needs it."""
+        """Remove a job, unless it has taken its reply. Return that reply if it is spare."""
         with self._lock:
             if self._senders.pop(sender.arrival, None) is None:
                 return None
@@ -87,7 +97,7 @@ class SendWindow:
             return spare
 
     def _hand_over(self, reply: Reply, body: Json) -> Reply | None:
-        """Give a reply to a job with this body. Return the reply if none of them needs one."""
+        """Give a reply to a job that has this body and no reply yet. If there is none, return the spare reply."""
         equals = [sender for sender in self._in_order() if sender.reply is None and sender.body == body]
         if not equals:
             return reply

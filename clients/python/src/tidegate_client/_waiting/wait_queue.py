@@ -8,12 +8,13 @@ import math
 import time
 from bisect import bisect_left, insort
 from collections.abc import Iterator
-from dataclasses import dataclass, replace
+from dataclasses import replace
 
 from .._requests import cost_of
 from .._results import Decision
 from .call_timer import CallTimer
-from .reply import Pace, Reply
+from .forecast import Forecast
+from .reply import Reply
 from .send_window import SendWindow
 from .waiter import QueueName, Waiter
 
@@ -22,39 +23,22 @@ FORECAST_SECONDS_PER_JOB = 0.0001
 MIN_RETRY_SECONDS = 0.001
 
 
-@dataclass
-class _Forecast:
-    """Predicts the turns of the later jobs from the denial of the first one."""
-
-    first_turn: float
-    first_units: float
-    pace: Pace
-    units_ahead: dict[tuple[QueueName, ...], float]
-    """The units of the jobs counted so far, by all their keys. A job with other keys may be held up elsewhere."""
-
-    def turn_of(self, waiter: Waiter, units: float) -> float:
-        """Return the earliest start of a job that follows those counted so far."""
-        # A job that is cheaper than the first needs that much less to be refilled.
-        saving = max(self.first_units - units, 0)
-        missing = max(self.units_ahead.get(waiter.queue_names, 0) - saving, 0)
-        return self.first_turn + self.pace.seconds * (missing // max(self.pace.units, 1))
-
-    def add(self, waiter: Waiter, units: float) -> None:
-        self.units_ahead[waiter.queue_names] = self.units_ahead.get(waiter.queue_names, 0) + units
-
-
 class WaitQueue:
-    """Orders its jobs, and ends those early whose turn would come after their deadline."""
+    """Orders its jobs. It is in one of two states:
+
+    - Calling: `denial` is None. The first job calls the service, and the window may let the next ones call beside it.
+    - Denied: record_denial() has set `denial`, and all jobs wait until resume(). The denial may give a forecast of
+      their turns. A job whose turn would come after its deadline then gives up at once.
+    """
 
     def __init__(self, name: QueueName, window: SendWindow) -> None:
         self.name = name
         self.window = window
         self.waiters: list[Waiter] = []
-        # The reason why the first job waits; None while it calls the service.
         self.denial: Decision | None = None
 
-        # The forecast follows from the denial, and is valid only with it.
-        self._forecast: _Forecast | None = None
+        # The forecast is used only while the queue is denied.
+        self._forecast: Forecast | None = None
         self._next_forecast_at = 0.0
 
         self._timer = CallTimer()
@@ -65,16 +49,16 @@ class WaitQueue:
         return self.denial is not None and not self.denial.only_held
 
     def add(self, waiter: Waiter) -> None:
-        """Insert a job by its arrival."""
+        """Insert a job by its arrival. The forecast counts jobs in order, so only a job at the end can join it."""
         insort(self.waiters, waiter)
         if self.waiters[-1] is not waiter:
             return
 
-        denial = self._count_or_deny(waiter)
+        denial = self._predict_denial(waiter)
         if denial is None:
-            return
-        # A reset, a refund or a raised limit may have come since the forecast. If there is time, get a new one.
-        if self._next_forecast_at <= time.monotonic() < waiter.deadline - self._timer.last_round_trip:
+            self._add_to_forecast(waiter)
+        elif self._can_renew_forecast(waiter):
+            # A reset, a refund or a raised limit may have come since. The first job's next denial will show that.
             self.waiters[0].wake()
         else:
             waiter.end_with(denial)
@@ -82,8 +66,9 @@ class WaitQueue:
     def remove(self, waiter: Waiter) -> None:
         """Remove a job, and wake the next one if this job was holding it up."""
         del self.waiters[bisect_left(self.waiters, waiter)]
+        # The forecast has counted the units of this job, unless it was told to give up.
         if waiter.final_denial is None:
-            self._forecast = None  # it has counted the units of this job
+            self._forecast = None
 
         follower = self.next_to_send()
         if follower and waiter < follower:
@@ -96,20 +81,26 @@ class WaitQueue:
         self._forecast = None
         self._timer.record_denial(reply)
 
+        # Held units may return at any moment, so their denial predicts nothing.
+        if denial.only_held:
+            return
+        # If the queue moves on before a new forecast is due, leave that to a later denial.
         first_turn = reply.sent_at + (denial.retry_after or 0)
-        if denial.only_held or first_turn < self._next_forecast_at:
+        if first_turn < self._next_forecast_at:
             return
 
         units = self._units_of(first)
-        self._forecast = _Forecast(first_turn, units, reply.pace, units_ahead={first.queue_names: units})
+        self._forecast = Forecast(first_turn, units, reply.pace, units_ahead={first.queue_names: units})
         self._next_forecast_at = reply.sent_at + FORECAST_SECONDS_PER_JOB * len(self.waiters)
         for waiter in list(self.behind(first)):
-            late_denial = self._count_or_deny(waiter)
-            if late_denial is not None:
+            late_denial = self._predict_denial(waiter)
+            if late_denial is None:
+                self._add_to_forecast(waiter)
+            else:
                 waiter.end_with(late_denial)
 
-    def clear_denial(self) -> None:
-        """Stop holding up the queue, because a job is about to call the service."""
+    def resume(self) -> None:
+        """End the denied state, because a job is about to call the service."""
         self.denial = None
 
     def behind(self, waiter: Waiter) -> Iterator[Waiter]:
@@ -135,17 +126,24 @@ class WaitQueue:
         """Return the time for which a job should hold back its call. Only the first job follows the plan."""
         return self._timer.delay_before_call() if self.waiters[0] is waiter else 0
 
-    def _count_or_deny(self, waiter: Waiter) -> Decision | None:
-        """Add a job to the forecast, or return its denial if its turn would come after its deadline."""
+    def _predict_denial(self, waiter: Waiter) -> Decision | None:
+        """Return the denial of a job if there is a forecast, and its turn would come after its deadline."""
         if self.denial is None or self._forecast is None or waiter.final_denial is not None:
             return None
 
-        units = self._units_of(waiter)
-        turn = self._forecast.turn_of(waiter, units)
+        turn = self._forecast.turn_of(waiter, self._units_of(waiter))
         if turn > waiter.deadline:
             return replace(self.denial, retry_after=max(turn - time.monotonic(), MIN_RETRY_SECONDS))
-        self._forecast.add(waiter, units)
         return None
+
+    def _add_to_forecast(self, waiter: Waiter) -> None:
+        if self.denial is not None and self._forecast is not None and waiter.final_denial is None:
+            self._forecast.add(waiter, self._units_of(waiter))
+
+    def _can_renew_forecast(self, waiter: Waiter) -> bool:
+        """Return whether a new forecast is due, and a job can wait for the round trip that brings it."""
+        now = time.monotonic()
+        return self._next_forecast_at <= now < waiter.deadline - self._timer.last_round_trip
 
     def _units_of(self, waiter: Waiter) -> int:
         """Return the cost of a job at this key. A cost by unit counts as 1."""

@@ -1,8 +1,11 @@
 """Decides how many jobs of a wait queue may have a call in flight.
 
-A further job may call if the last allowed answer reported room for all of them, and if the window is large enough. As
-in TCP, each allowed answer widens the window by one, and each denial halves it. Once it has overshot, it grows only by
-one in each round trip. So processes that compete for a few units do not all ask for the same ones.
+A further job may call beside the others if three conditions hold:
+
+- There are fewer calls in flight than the window allows. As in TCP, each allowed answer widens the window by one, and
+  each denial halves it. So processes that compete for a few units do not all ask for the same ones.
+- The last allowed answer has reported room, which is unused capacity of the limits, for all of them.
+- Under a leaky bucket, its gap has passed since the previous call.
 """
 
 import math
@@ -22,13 +25,14 @@ class WindowSize:
     def __init__(self) -> None:
         self._max_calls = 0.0
         # Whether jobs that called together were denied, as happens if other processes take the same room.
+        # From then on, the window grows only by one in each round trip.
         self._has_overshot = False
         # The capacity that the last allowed answer has reported. A denial ends it.
         self._room: Room | None = None
         # The room counts jobs of this cost.
         self._room_cost: Cost = 1
         # Under a leaky bucket, the earliest monotonic time of the next call.
-        self._next_slot = 0.0
+        self._gap_ends_at = 0.0
 
     def time_until_send(self, costs: list[Cost]) -> float:
         """Return the seconds until calls with these costs may all be in flight; infinity if they do not fit."""
@@ -36,17 +40,17 @@ class WindowSize:
             return math.inf
         if sum(_relative_cost(cost, self._room_cost) for cost in costs) > self._room.jobs:
             return math.inf
-        return max(self._next_slot - time.monotonic(), 0)
+        return max(self._gap_ends_at - time.monotonic(), 0)
 
     def record_call(self, cost: Cost, *, is_alone: bool) -> None:
         """Keep the gap of a leaky bucket after a call that is about to be sent."""
         now = time.monotonic()
-        self._next_slot = now if is_alone else max(self._next_slot, now - CATCH_UP_SECONDS)
+        self._gap_ends_at = now if is_alone else max(self._gap_ends_at, now - CATCH_UP_SECONDS)
         if self._room and self._room.gap:
-            self._next_slot += self._room.gap * _relative_cost(cost, self._room_cost)
+            self._gap_ends_at += self._room.gap * _relative_cost(cost, self._room_cost)
 
     def grow(self, room: Room | None, cost: Cost) -> None:
-        """Record that a job with this cost was allowed, and has left this room."""
+        """Record that a job with this cost was allowed, and the room that its answer has reported."""
         self._room = room
         self._room_cost = cost
         growth = 1 / max(self._max_calls, 1) if self._has_overshot else 1
@@ -61,18 +65,22 @@ class WindowSize:
             self._has_overshot = True
 
 
-def _relative_cost(cost: Cost, measured: Cost) -> float:
-    """Return how many jobs of the cost `measured` a job counts as: 3,000 tokens count as 30 jobs of 100.
+def _relative_cost(cost: Cost, reference: Cost) -> float:
+    """Return how many jobs of the cost `reference` a job counts as: 3,000 tokens count as 30 jobs of 100.
 
     A smaller job counts as a whole one, because another limit may count requests.
     """
-    if isinstance(cost, int) and isinstance(measured, int):
-        if cost <= measured:
-            return 1
-        return cost / measured if measured else math.inf
+    if isinstance(cost, int) and isinstance(reference, int):
+        return _ratio(cost, reference)
 
-    units = [*_units_in(cost), *_units_in(measured)]
-    return max((_relative_cost(_amount_in(cost, unit), _amount_in(measured, unit)) for unit in units), default=1)
+    units = [*_units_in(cost), *_units_in(reference)]
+    return max((_ratio(_amount_in(cost, unit), _amount_in(reference, unit)) for unit in units), default=1)
+
+
+def _ratio(amount: int, reference: int) -> float:
+    if amount <= reference:
+        return 1
+    return amount / reference if reference else math.inf
 
 
 def _units_in(cost: Cost) -> list[str]:
