@@ -1,6 +1,6 @@
 // Writes the OpenAPI document of the service's HTTP port from its routes.
 
-import { readiness } from "../../packages/server/src/node/resources.ts";
+import { readiness } from "../../packages/server/src/node/reports/status-resources.ts";
 import {
   Components,
   type Json,

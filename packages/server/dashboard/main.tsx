@@ -2,7 +2,8 @@
 
 import { type FunctionComponent, render } from "preact";
 import { useLayoutEffect, useState } from "preact/hooks";
-import type { ChangeEntry, PolicyList, ServiceStatus } from "../src/node/resources.ts";
+import type { ServiceStatus } from "../src/node/reports/status-resources.ts";
+import type { ChangeEntry, PolicyList } from "../src/node/resources.ts";
 import { isAccessProblem } from "./api.ts";
 import { FormButton } from "./components/form-button.tsx";
 import { Loading, PageHead } from "./components/layout.tsx";

@@ -2,7 +2,8 @@
 
 import { createContext, type VNode } from "preact";
 import { useContext } from "preact/hooks";
-import type { PolicyList, ServiceStatus } from "../src/node/resources.ts";
+import type { ServiceStatus } from "../src/node/reports/status-resources.ts";
+import type { PolicyList } from "../src/node/resources.ts";
 
 /** Describes a form that changes the service. It is a snapshot, so polling does not alter an open form. */
 export interface ChangeForm {

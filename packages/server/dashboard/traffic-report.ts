@@ -1,7 +1,7 @@
 // Loads the traffic and the history for the time range of the page.
 
 import type { History, PolicyHistory } from "../src/node/history-resources.ts";
-import type { PolicyTraffic } from "../src/node/resources.ts";
+import type { PolicyTraffic } from "../src/node/reports/status-resources.ts";
 import type { Problem } from "./api.ts";
 import { formatDuration, formatTime, MINUTE_MS } from "./format.ts";
 import { useService } from "./service.ts";

@@ -1,7 +1,7 @@
 // The banners above every page: a lost connection, a degraded service, and the problems of single nodes.
 
 import type { ComponentChildren } from "preact";
-import type { NodeStatus } from "../src/node/resources.ts";
+import type { NodeStatus } from "../src/node/reports/status-resources.ts";
 import type { Problem } from "./api.ts";
 import type { Tone } from "./components/layout.tsx";
 import { findTime, LinkedSentence } from "./components/linked-sentence.tsx";

@@ -116,12 +116,13 @@ class MissingPaths {
 
     for (const old of before) {
       const next = byKey.get(old.key);
-      if (next === undefined || (next === after.at(-1) && isPlanCut(old, next))) {
+      if (next === undefined || endsInPlanName(old, next, after)) {
         this.paths.push(`${path}[${show(old.key)}]`);
-      } else if (!hasGainedField(old, next) && !isDeepStrictEqual(old, next)) {
+      } else if (mayHaveLostField(old, next)) {
         yield* this.compare(`${path}[${show(old.key)}]`, old, next);
       }
 
+      // A message has no room for further paths, and the list may be very long.
       if (this.paths.length >= MAX_PATHS) return;
       yield;
     }
@@ -138,12 +139,18 @@ function isPolicyOverrides(path: string, list: readonly Partial<OverrideOptions>
   return path.endsWith(".overrides") && Boolean(list[0]?.key);
 }
 
-/** The last row may end inside the name of its plan, as in "pro" for "pro-plus". */
-function isPlanCut({ plan: old }: OverrideOptions, { plan: next }: OverrideOptions): boolean {
-  return old !== undefined && next !== undefined && next !== old && old.startsWith(next);
+/** Whether the file may end inside the plan of its last row, as in "ann,pro" where it had "ann,pro-plus". */
+function endsInPlanName(
+  old: OverrideOptions,
+  next: OverrideOptions,
+  rows: readonly OverrideOptions[],
+): boolean {
+  if (next !== rows.at(-1) || old.plan === undefined || next.plan === undefined) return false;
+  return next.plan !== old.plan && old.plan.startsWith(next.plan);
 }
 
-/** Such an override was edited, and not cut. */
-function hasGainedField(old: OverrideOptions, next: OverrideOptions): boolean {
-  return Object.keys(next).some((field) => !(field in old));
+/** A cut adds nothing. So an override that has gained a field was edited on purpose, even if it has lost another. */
+function mayHaveLostField(old: OverrideOptions, next: OverrideOptions): boolean {
+  const hasGainedField = Object.keys(next).some((field) => !(field in old));
+  return !hasGainedField && !isDeepStrictEqual(old, next);
 }

@@ -26,15 +26,20 @@ const MAX_LOGGED_NAMES = 100;
 /** Calls of reload() and amend() must not overlap. */
 export class Reloader {
   readonly #node: ServiceNode;
+  /** Each reload is compared with it, to find the changes that need a restart. */
   readonly #atStart: Configuration;
   /** The settings that a reload cannot change. */
   readonly #fixedSettings: readonly string[];
 
-  #file: Configuration;
+  /** The configuration from the last file that was accepted. */
+  #lastGood: Configuration;
   #amendment: Amendment<Configuration> = () => ({});
-  /** `#file` with the amendment. */
+  /** `#lastGood` with the amendment. */
   #inForce: Configuration;
-  /** Lets us skip a repeated reload of `#file`. After a rejection we must not, because it clears the problems. */
+  /**
+   * Reloading the same configuration twice is skipped. But if a wrong file came in between, the second reload must run,
+   * to clear the problem that the wrong file has caused.
+   */
   #wasLastReloadApplied = false;
 
   /** @param openFrontends the names of those that have opened at the start. The others need a restart. */
@@ -42,7 +47,7 @@ export class Reloader {
     this.#node = node;
     this.#atStart = configuration;
     this.#fixedSettings = listFixedSettings(openFrontends);
-    this.#file = configuration;
+    this.#lastGood = configuration;
     this.#inForce = configuration;
   }
 
@@ -57,10 +62,10 @@ export class Reloader {
     }
 
     const { configuration: next, warnings, mayBeCut } = loaded;
-    if (this.#wasLastReloadApplied && next === this.#file) return undefined;
+    if (this.#wasLastReloadApplied && next === this.#lastGood) return undefined;
 
     const rejections = await inSlices(
-      findRejections(this.#file, next, mayBeCut),
+      findRejections(this.#lastGood, next, mayBeCut),
       this.#node.timers,
     );
     if (rejections.length > 0) {
@@ -76,9 +81,12 @@ export class Reloader {
       return undefined;
     }
 
-    this.#file = next;
+    this.#lastGood = next;
     this.#wasLastReloadApplied = true;
-    if (loaded.file !== undefined) this.#node.servesExamples = false;
+
+    // A service that has started without a file serves example policies, until a file appears.
+    const hasFile = loaded.file !== undefined;
+    if (hasFile) this.#node.servesExamples = false;
 
     const { problems } = this.#node.control;
     problems.set("file", []);
@@ -88,7 +96,7 @@ export class Reloader {
 
   /** Replaces the amendment, and returns the configuration in force. If it rejects, nothing has changed. */
   async amend(amendment: Amendment<Configuration>): Promise<Configuration> {
-    const amended = { ...this.#file, ...amendment(this.#file) };
+    const amended = { ...this.#lastGood, ...amendment(this.#lastGood) };
     await this.#putInForce(amended);
     this.#amendment = amendment;
     return amended;

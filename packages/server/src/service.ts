@@ -43,7 +43,10 @@ export interface Service {
   drain(): Promise<void>;
 }
 
-/** Replacements for parts of the service, for tests and for programs that embed it. */
+/**
+ * Replacements for parts of the service, for tests and for programs that embed it. These are "ports" as in "ports and
+ * adapters", and have nothing to do with the network.
+ */
 export interface ServicePorts {
   readonly logger?: Logger;
   readonly timers?: Timers;
@@ -62,9 +65,9 @@ export interface ServicePorts {
  */
 export function startService(
   configuration: Configuration,
-  ports: ServicePorts = {},
+  replacements: ServicePorts = {},
 ): Promise<Service> {
-  return startWithFrontends(configuration, NAMED_FRONTENDS, ports);
+  return startWithFrontends(configuration, NAMED_FRONTENDS, replacements);
 }
 
 /** Frontends by name, in the order in which they open. */
@@ -79,11 +82,12 @@ type OpenFrontends = Map<string, OpenFrontend<Configuration>>;
 export async function startWithFrontends(
   configuration: Configuration,
   frontendList: FrontendList = NAMED_FRONTENDS,
-  { servesExamples = false, ...ports }: ServicePorts & { servesExamples?: boolean } = {},
+  { servesExamples = false, ...replacements }: ServicePorts & { servesExamples?: boolean } = {},
 ): Promise<Service> {
-  const { logger = createLogger(configuration.log.level), timers = systemTimers } = ports;
+  const { logger = createLogger(configuration.log.level), timers = systemTimers } = replacements;
   const budget = new ConnectionBudget(timers);
   const infrastructure = { logger, timers, budget, metrics: new MetricRegistry() };
+  // `tidegate dashboard` has only the admin frontend, so it decides no requests.
   const onlyWatches = frontendList.every(([name]) => name === "admin");
 
   const resources = new OpenResources();
@@ -93,7 +97,7 @@ export async function startWithFrontends(
   try {
     context = await openContext(
       configuration,
-      { ...ports, onlyWatches },
+      { ...replacements, onlyWatches },
       infrastructure,
       resources,
     );
@@ -202,13 +206,17 @@ async function openFrontends(
   const releaseReadiness = node.readiness.hold();
   await open(frontendList.filter(([name]) => !sharesPort(name)));
 
-  // Every list has the admin frontend, and both of these have a port.
-  const { port } = (frontends.get("http") ?? frontends.get("admin"))!.address!;
-  await node.join(port);
+  await node.join(findOwnPort(frontends));
 
   if (reusePort) await node.ready();
   await open(frontendList.filter(([name]) => sharesPort(name)));
   releaseReadiness();
+}
+
+/** Returns the port that names the node: that of HTTP if it is open by now, or else the admin port, which always is. */
+function findOwnPort(frontends: OpenFrontends): number {
+  const frontend = frontends.get("http") ?? frontends.get("admin");
+  return frontend!.address!.port;
 }
 
 /**

@@ -4,7 +4,8 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "vitest";
 import { DEFAULT_OVERSHOOT } from "../../tidegate/src/policy/policy-options.ts";
-import { EXAMPLE_POLICIES, loadConfiguration, VARIABLES } from "../src/configuration.ts";
+import { EXAMPLE_POLICIES } from "../src/config/read-data.ts";
+import { loadConfiguration, VARIABLES } from "../src/configuration.ts";
 import { accepted, inDirectory, load, POLICIES } from "./config/support.ts";
 
 const documentation = readFileSync(

@@ -6,8 +6,9 @@ import { join } from "node:path";
 import { test } from "vitest";
 import { numbersOf } from "../../tidegate/test/support/numbers-of.ts";
 import type { Environment } from "../src/config/environment.ts";
+import { EXAMPLE_POLICIES } from "../src/config/read-data.ts";
 import type { Configuration } from "../src/configuration.ts";
-import { EXAMPLE_POLICIES, loadConfiguration } from "../src/configuration.ts";
+import { loadConfiguration } from "../src/configuration.ts";
 import { accepted, inDirectory, load, POLICIES, rejected } from "./config/support.ts";
 
 const FULL = `

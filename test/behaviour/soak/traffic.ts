@@ -3,7 +3,7 @@
 import { randomUUID } from "node:crypto";
 import { isCounted, type Source } from "tidegate";
 import type { SeededRandom } from "tidegate-test-support/seeded-random";
-import type { ReadinessAnswer } from "../../../packages/server/src/node/resources.ts";
+import type { ReadinessAnswer } from "../../../packages/server/src/node/reports/status-resources.ts";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import type { Request } from "../combinations/draw-history.ts";
 import type { Frontend } from "../combinations/world.ts";

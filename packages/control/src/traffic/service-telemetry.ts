@@ -16,7 +16,7 @@ export interface NodeListeners {
   readonly circuits?: StoreCircuits;
   /** Undefined if no policy gossips. */
   readonly gossip?:
-    | { readonly counts: GossipCounts; changed(change: PeerChange): void }
+    | { readonly statistics: GossipCounts; changed(change: PeerChange): void }
     | undefined;
   readonly overload?: { shed(): void };
   readonly logger?: Logger;
@@ -82,7 +82,7 @@ export class ServiceTelemetry extends RequestCounters implements InternalTelemet
   // The hooks about gossip
 
   gossiped(event: GossipMessage): void {
-    this.#listeners.gossip?.counts.gossiped(event);
+    this.#listeners.gossip?.statistics.gossiped(event);
   }
 
   peerChanged(change: PeerChange): void {
@@ -91,7 +91,7 @@ export class ServiceTelemetry extends RequestCounters implements InternalTelemet
 
   /** Receives the function by which the metrics read the current state of gossip. */
   gossipWatched(status: () => GossipStatus): void {
-    if (this.#listeners.gossip !== undefined) this.#listeners.gossip.counts.status = status;
+    if (this.#listeners.gossip !== undefined) this.#listeners.gossip.statistics.status = status;
   }
 
   /** The node logs an outage itself. The library's warning about the same outage quotes the same cause. */

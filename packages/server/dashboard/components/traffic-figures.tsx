@@ -1,6 +1,6 @@
 // The totals of some traffic, as large figures.
 
-import type { PolicyTraffic } from "../../src/node/resources.ts";
+import type { PolicyTraffic } from "../../src/node/reports/status-resources.ts";
 import { formatPercent, formatShort } from "../format.ts";
 import { Facts } from "./layout.tsx";
 

@@ -1,6 +1,6 @@
 // The form that grants a key extra units. Only calendar windows accept grants.
 
-import type { Explanation } from "../../src/node/resources.ts";
+import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
 import { readText } from "../components/form-events.ts";
 import { type ChangeForm, useService } from "../service.ts";
 import { TargetFacts } from "./target.tsx";

@@ -1,6 +1,7 @@
 // The short forms that change a key: block, unblock, reset, and remove its override.
 
-import type { Explanation, OverrideEntry } from "../../src/node/resources.ts";
+import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
+import type { OverrideEntry } from "../../src/node/resources.ts";
 import type { ChangeForm } from "../service.ts";
 import {
   ExpiryField,

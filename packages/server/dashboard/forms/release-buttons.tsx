@@ -1,6 +1,6 @@
 // The buttons that end a denial: Unblock and Reset. Neither is highlighted, because the key may be an attacker's.
 
-import type { Explanation } from "../../src/node/resources.ts";
+import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
 import { FormButton } from "../components/form-button.tsx";
 import { useService } from "../service.ts";
 import { resetForm, unblockForm } from "./key-forms.tsx";

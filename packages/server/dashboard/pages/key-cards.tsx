@@ -1,7 +1,7 @@
 // The cards on the page of a key. Each shows one section of the service's explanation of that key.
 
 import { DENIAL_WORDS } from "../../src/base/words.ts";
-import type { Denial, Explanation } from "../../src/node/resources.ts";
+import type { Denial, Explanation } from "../../src/node/reports/explanation-resources.ts";
 import { FormButton } from "../components/form-button.tsx";
 import { withFields } from "../components/form-events.ts";
 import { Bar, Card, Facts } from "../components/layout.tsx";

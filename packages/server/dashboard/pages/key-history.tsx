@@ -1,6 +1,6 @@
 // The charts on the page of a key: its requests, and the units that it took beside its tightest limit.
 
-import type { Explanation } from "../../src/node/resources.ts";
+import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
 import { Chart } from "../chart/chart.tsx";
 import { type LimitLine, type Line, outcomeLines } from "../chart/lines.ts";
 import { EventsCard, HistoryRange } from "../components/history.tsx";

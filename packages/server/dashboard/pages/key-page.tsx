@@ -1,7 +1,7 @@
 // The page of a key. It shows the service's explanation of the key, which has its next decision and the reasons, and
 // offers the buttons that change the key.
 
-import type { Explanation } from "../../src/node/resources.ts";
+import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
 import { FormButton } from "../components/form-button.tsx";
 import { Loading, PageHead, ProblemNotice, type Tone } from "../components/layout.tsx";
 import { Key, PolicyLink } from "../components/links.tsx";

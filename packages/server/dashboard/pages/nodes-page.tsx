@@ -1,6 +1,6 @@
 // The nodes, in a table for each application: their versions, store and gossip.
 
-import type { NodeStatus } from "../../src/node/resources.ts";
+import type { NodeStatus } from "../../src/node/reports/status-resources.ts";
 import { EventsCard, HistoryRange } from "../components/history.tsx";
 import { Card, PageHead, withCode } from "../components/layout.tsx";
 import { formatDuration, formatExact, formatTime, plural } from "../format.ts";

@@ -1,7 +1,8 @@
 // The overview: the traffic of all policies, and the keys with the most denials.
 
 import { useState } from "preact/hooks";
-import type { PolicyEntry, ServiceStatus } from "../../src/node/resources.ts";
+import type { ServiceStatus } from "../../src/node/reports/status-resources.ts";
+import type { PolicyEntry } from "../../src/node/resources.ts";
 import type { Problem } from "../api.ts";
 import { Chart } from "../chart/chart.tsx";
 import { outcomeLines } from "../chart/lines.ts";

@@ -2,7 +2,8 @@
 
 import { DENIAL_WORDS } from "../../src/base/words.ts";
 import type { RankedKey } from "../../src/node/history-resources.ts";
-import type { PolicyEntry, ServiceStatus } from "../../src/node/resources.ts";
+import type { ServiceStatus } from "../../src/node/reports/status-resources.ts";
+import type { PolicyEntry } from "../../src/node/resources.ts";
 import { Chart } from "../chart/chart.tsx";
 import { type Line, outcomeLines } from "../chart/lines.ts";
 import { FormButton } from "../components/form-button.tsx";

@@ -1,6 +1,6 @@
 // Searches all policies for a key. It lists the recorded keys that contain the text, and then the exact key.
 
-import type { Explanation } from "../../src/node/resources.ts";
+import type { Explanation } from "../../src/node/reports/explanation-resources.ts";
 import { HistoryRange } from "../components/history.tsx";
 import { Card, Loading, PageHead } from "../components/layout.tsx";
 import { Key, KeyLink } from "../components/links.tsx";

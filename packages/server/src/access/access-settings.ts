@@ -18,19 +18,20 @@ import {
 import type { Feature, Loading } from "../config/loading.ts";
 import {
   ANONYMOUS,
-  createCaller,
   type Grant,
   LOCAL,
+  matchesPattern,
   PERMISSIONS,
   type Permission,
 } from "./caller.ts";
 import { addVariableTokens, readAdminToken } from "./environment-tokens.ts";
 
-/**
- * The permissions of anonymous callers if the file has no `access`. The others could lift a limit or lock a key out.
- */
+// If the file has no `access`, the load gives anonymous callers one of the next two grants. Never copy them:
+// hasOwnAccess() tells them from an equal grant in the file by their identity.
+
+/** It lacks the permissions by which a stranger could lift a limit or lock a key out. */
 export const OPEN_GRANT: Grant = { permissions: ["check", "hold"] };
-/** Their permissions under `tidegate ratelimit`. Like envoyproxy/ratelimit, it is open, but cannot lift a limit. */
+/** For `tidegate ratelimit`. Like envoyproxy/ratelimit, that command is open to all, but takes no refunds. */
 const CHECK_GRANT: Grant = { permissions: ["check"] };
 
 const ANONYMOUS_PERMISSIONS = PERMISSIONS.filter(
@@ -112,7 +113,6 @@ type Callers = SectionOf<typeof entries>["callers"];
 /** Whether the file has the section `access`. TIDEGATE_ADMIN_TOKEN alone does not count. */
 export function hasOwnAccess({ access }: AccessSettings): boolean {
   if (access === undefined) return false;
-  // completeAccess fills a missing section with one of these very objects, so their identity tells it apart.
   return access.anonymous !== OPEN_GRANT && access.anonymous !== CHECK_GRANT;
 }
 
@@ -132,11 +132,14 @@ export const accessFeature = {
 function completeAccess({ access }: AccessSettings, loading: Loading): Partial<AccessSettings> {
   const callers = addVariableTokens(access?.callers ?? {}, loading);
   const admin = readAdminToken(callers, loading);
-  const anonymous = loading.sources.translated ? CHECK_GRANT : OPEN_GRANT;
+  const allCallers = { ...callers, ...admin };
 
-  const isDefault = access === undefined && admin === undefined && anonymous === OPEN_GRANT;
-  if (isDefault) return {};
-  return { access: { ...(access ?? { anonymous }), callers: { ...callers, ...admin } } };
+  if (access !== undefined) return { access: { ...access, callers: allCallers } };
+
+  const isRatelimitCommand = loading.sources.translated !== undefined;
+  if (isRatelimitCommand) return { access: { anonymous: CHECK_GRANT, callers: allCallers } };
+  if (admin !== undefined) return { access: { anonymous: OPEN_GRANT, callers: allCallers } };
+  return {};
 }
 
 function checkCertificateCallers(callers: Callers, loading: Loading): void {
@@ -145,8 +148,8 @@ function checkCertificateCallers(callers: Callers, loading: Loading): void {
   const wrong =
     "needs tls.clientCa: set it to the certificate file of the CA that signs client certificates";
   for (const [name, { certificate }] of Object.entries(callers)) {
-    if (certificate !== undefined)
-      loading.report(["access", "callers", name, "certificate"], { wrong });
+    if (certificate === undefined) continue;
+    loading.report(["access", "callers", name, "certificate"], { wrong });
   }
 }
 
@@ -165,9 +168,4 @@ function warnOfUnmatchedPatterns(
       loading.unused.push(describeProblem({ path: [], sentence, remedy }));
     }
   }
-}
-
-function matchesPattern(pattern: string, policy: string): boolean {
-  const caller = createCaller(ANONYMOUS, [{ permissions: ["check"], policies: [pattern] }]);
-  return caller.may("check", policy);
 }

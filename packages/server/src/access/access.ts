@@ -15,16 +15,10 @@ import type { ListenSettings } from "../net/listen-settings.ts";
 import { by } from "../telemetry/exposition.ts";
 import type { Infrastructure } from "../telemetry/infrastructure.ts";
 import type { AccessSettings } from "./access-settings.ts";
-import {
-  ANONYMOUS,
-  type Caller,
-  createCaller,
-  LOCAL,
-  PERMISSIONS,
-  type Permission,
-} from "./caller.ts";
+import { type Caller, createCaller, LOCAL, PERMISSIONS, type Permission } from "./caller.ts";
 import { CallerIndex } from "./caller-index.ts";
 import { certificateNames } from "./certificate-names.ts";
+import { Rejections } from "./rejections.ts";
 import { isCrossOrigin, isLoopback, whyNotLocal } from "./request-origin.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 import { isSameSecret } from "./token.ts";
@@ -32,35 +26,20 @@ import { isSameSecret } from "./token.ts";
 type Headers = { readonly authorization?: string | undefined };
 type StartSettings = AccessSettings & TlsSettings & Pick<ListenSettings, "host">;
 
-type Rejection = "unauthenticated" | "forbidden";
-
 /** The latest successful identification on a connection. */
 interface Identified {
   headers: Headers;
   readonly caller: Caller;
 }
 
+const NO_POLICY = "";
+const ANY_KEY = "";
+
 const LOCAL_ADMIN = createCaller(LOCAL, [{ permissions: PERMISSIONS }]);
-
-/** Rejects a call that lacks a token. */
-export class TokenNeeded extends ProblemError {
-  readonly #reason: string;
-
-  constructor(reason: string, prefix = "Authorization: Bearer") {
-    super("unauthenticated", `${reason} Send a token as "${prefix} TOKEN".`);
-    this.#reason = reason;
-  }
-
-  /** Returns the error for a frontend that takes tokens in another way, such as "AUTH". */
-  sentAs(prefix: string): TokenNeeded {
-    return new TokenNeeded(this.#reason, prefix);
-  }
-}
 
 /** The methods throw a ProblemError, "unauthenticated" or "forbidden", to reject a call. */
 export class Access {
-  /** Numbers of rejected calls. */
-  readonly rejected = { unauthenticated: 0, forbidden: 0 };
+  readonly #rejections = new Rejections();
   readonly #limiter: Pick<Limiter, "describe">;
   readonly #logger: Logger;
   /** When connections run short, the budget prefers those whose callers we have accepted. */
@@ -89,7 +68,7 @@ export class Access {
       {
         name: "rate_limiter_access_rejected_total",
         help: "Calls without valid credentials, or without the permission. They took nothing from any limit.",
-        samples: by("reason", this.rejected),
+        samples: by("reason", this.#rejections.counts),
       },
     ]);
   }
@@ -143,15 +122,12 @@ export class Access {
 
   /** Requires the permission for the policy that would decide a request, which may be the default policy. */
   require(caller: Caller, permission: Permission, requested: string | undefined): void {
-    if (caller.may(permission)) return;
+    const hasAllPolicies = caller.may(permission);
+    if (hasAllPolicies) return;
 
     const deciding = this.#findDecidingPolicy(requested);
     if (!caller.may(permission, deciding ?? requested)) {
-      const isDefault = requested === undefined || caller.may(permission, requested);
-      const policy = isDefault
-        ? "the default policy, which decides requests without a known policy"
-        : `the policy ${show(requested)}`;
-      throw this.#rejectForPermission(caller, `"${permission}" for ${policy}`);
+      throw this.#rejections.lacksPolicy(this.#callers, caller, permission, requested);
     }
 
     // The limiter would reject it too, but its error would list the policies of other callers.
@@ -168,19 +144,22 @@ export class Access {
     // A page of another origin does not have the token, but the browser lends it its address and its certificate.
     const usedToken = !isOpen && readBearerToken(request.headers.authorization ?? "") !== undefined;
     if (!usedToken && isCrossOrigin(request)) {
-      throw this.#reject("forbidden", "Cross-origin requests to the admin API are not allowed.");
+      throw this.#rejections.reject(
+        "forbidden",
+        "Cross-origin requests to the admin API are not allowed.",
+      );
     }
 
     if (readers.has(caller)) return caller;
     if (isOpen) return this.#requireLocalAdmin(request);
-    throw this.#rejectNonAdmin(caller, request);
+    throw this.#rejections.notAdmin(this.#callers, caller, request);
   }
 
   #requireLocalAdmin(request: IncomingMessage): Caller {
     const reason = whyNotLocal(request);
     if (reason === undefined) return LOCAL_ADMIN;
 
-    throw this.#reject(
+    throw this.#rejections.reject(
       "forbidden",
       `Until access is configured, admin calls must come from the service's own machine, but this one ${reason}. ` +
         "Start the service with a token in TIDEGATE_ADMIN_TOKEN, and send that token.",
@@ -195,13 +174,16 @@ export class Access {
     if (names === undefined && this.#needsCertificate) {
       const detail =
         "The connection needs a valid client certificate signed by the CA in tls.clientCa.";
-      throw this.#reject("unauthenticated", detail);
+      throw this.#rejections.reject("unauthenticated", detail);
     }
 
     if (token !== undefined) {
       const caller = this.#callers.findByToken(token);
       if (caller !== undefined) return caller;
-      throw this.#reject("unauthenticated", "The token is unknown; it may have been revoked.");
+      throw this.#rejections.reject(
+        "unauthenticated",
+        "The token is unknown; it may have been revoked.",
+      );
     }
 
     const caller = names === undefined ? undefined : this.#callers.findByCertificate(names);
@@ -211,58 +193,17 @@ export class Access {
     const aboutCertificate = names
       ? `, and no caller has the certificate ${show(names.join(", "))}`
       : "";
-    throw this.#rejectForToken(`The request has no token${aboutCertificate}.`);
+    throw this.#rejections.lacksToken(`The request has no token${aboutCertificate}.`);
   }
 
   /** Returns undefined if the policy is unknown and there is no default. */
   #findDecidingPolicy(requested: string | undefined): string | undefined {
     try {
-      // With a key, describe() falls back to the default policy as a check does.
-      return this.#limiter.describe(requested ?? "", "").name;
+      // Only if it gets a key does describe() fall back to the default policy, as a check does.
+      return this.#limiter.describe(requested ?? NO_POLICY, ANY_KEY).name;
     } catch {
       return undefined;
     }
-  }
-
-  // These methods count a rejection, and return the error to throw.
-
-  #rejectNonAdmin(caller: Caller, request: IncomingMessage): ProblemError {
-    if (this.#callers.readers.size === 0 && caller.name === ANONYMOUS) {
-      return this.#rejectForToken(
-        "The access section of the configuration defines no admin. Start the service with TIDEGATE_ADMIN_TOKEN.",
-      );
-    }
-
-    const isOpenToReaders =
-      request.method === "GET" || /\/(reset|unblock)$/.test(request.url ?? "");
-    return this.#rejectForPermission(caller, isOpenToReaders ? '"read" or "admin"' : '"admin"');
-  }
-
-  #rejectForPermission(caller: Caller, permission: string): ProblemError {
-    const need = `This call needs the permission ${permission}.`;
-
-    // An open service reads no token, so sending one is no remedy.
-    if (this.#callers.isOpen) {
-      const remedy =
-        "Grant it under access in the configuration file. The dashboard and tidegate top will then need a token, " +
-        "so set TIDEGATE_ADMIN_TOKEN too. See docs/access.md.";
-      return this.#reject("unauthenticated", `${need} ${remedy}`);
-    }
-    if (caller.name === ANONYMOUS) return this.#rejectForToken(need);
-    return this.#reject(
-      "forbidden",
-      `The caller "${caller.name}" lacks the permission ${permission}.`,
-    );
-  }
-
-  #rejectForToken(reason: string): ProblemError {
-    this.rejected.unauthenticated += 1;
-    return new TokenNeeded(reason);
-  }
-
-  #reject(rejection: Rejection, detail: string): ProblemError {
-    this.rejected[rejection] += 1;
-    return new ProblemError(rejection, detail);
   }
 
   #warnIfOpen(): void {

@@ -56,6 +56,11 @@ export function createCaller(name: string, grants: readonly Grant[]): Caller {
   };
 }
 
+/** Whether an entry of a grant's `policies` covers a policy. */
+export function matchesPattern(pattern: string, policy: string): boolean {
+  return pattern.endsWith("*") ? policy.startsWith(pattern.slice(0, -1)) : policy === pattern;
+}
+
 /** Returns the policies for which the grants give a permission. */
 function findScope(permission: Permission, grants: readonly Grant[]) {
   const patterns = grants

@@ -12,35 +12,41 @@ import type { Secure } from "../net/tcp-server.ts";
 import type { Infrastructure } from "../telemetry/infrastructure.ts";
 import type { TlsSettings } from "./tls-settings.ts";
 
-/** A certificate with its chain, its key, and the authority of the clients: paths, or PEM strings. */
+/** The paths of a certificate with its chain, of its key, and of the authority of the clients. */
 interface TlsFiles {
   readonly cert?: string | undefined;
   readonly key?: string | undefined;
   readonly ca?: string | undefined;
 }
 
-type TlsPems = TlsFiles & { readonly cert: string; readonly key: string };
+/** The contents of those files. */
+interface TlsPems {
+  readonly cert: string;
+  readonly key: string;
+  readonly ca?: string | undefined;
+}
 
 export interface Certificates {
-  /** Undefined if HTTP, gRPC and the admin port use clear text. */
+  /** Creates a server that gets each renewed certificate. Undefined if HTTP, gRPC and the admin port use clear text. */
   readonly secure: Secure | undefined;
   stop(): void;
 }
 
 export function watchCertificates(
-  { tls, peers: peerSettings }: TlsSettings & { readonly peers?: { readonly tls: TlsFiles } },
-  peers: Pick<HttpTransport, "setTls"> | undefined,
+  { tls, peers }: TlsSettings & { readonly peers?: { readonly tls: TlsFiles } },
+  peerTransport: Pick<HttpTransport, "setTls"> | undefined,
   infrastructure: Infrastructure,
 ): Certificates {
   const servers: Server[] = [];
-  const service = followFiles("tls", { ...tls, ca: tls.clientCa }, infrastructure, (pems) => {
+  const serverFiles = followFiles("tls", { ...tls, ca: tls.clientCa }, infrastructure, (pems) => {
     for (const server of servers) server.setSecureContext(toServerOptions(pems));
   });
-  const gossip = followFiles("peers.tls", peerSettings?.tls ?? {}, infrastructure, (pems) => {
-    peers?.setTls(pems as PeerTls);
+  const peerFiles = followFiles("peers.tls", peers?.tls ?? {}, infrastructure, (pems) => {
+    // The configuration requires `ca` for peers.
+    peerTransport?.setTls(pems as PeerTls);
   });
 
-  const byPort = { http: service, grpc: service, admin: service, peers: gossip };
+  const byPort = { http: serverFiles, grpc: serverFiles, admin: serverFiles, peers: peerFiles };
   infrastructure.metrics.add(() => [
     {
       name: "rate_limiter_certificate_expiry_timestamp_seconds",
@@ -52,13 +58,13 @@ export function watchCertificates(
   ]);
 
   function stop(): void {
-    service?.stop();
-    gossip?.stop();
+    serverFiles?.stop();
+    peerFiles?.stop();
   }
-  if (service === undefined) return { secure: undefined, stop };
+  if (serverFiles === undefined) return { secure: undefined, stop };
 
   const secure: Secure = (create) => {
-    const server = create(toServerOptions(service.current()));
+    const server = create(toServerOptions(serverFiles.current()));
     servers.push(server);
     return server;
   };

@@ -73,18 +73,20 @@ export function readAdminToken(callers: Callers, loading: Loading): Callers | un
 
   const problem = findTokenProblem(token);
   if (problem !== undefined) loading.report(ADMIN_TOKEN_VARIABLE, { wrong: problem });
-  // After a problem, the configuration is never used. The empty hash only matches no other caller.
-  const adminHash = problem === undefined ? hashToken(token) : "";
 
-  for (const [name, { tokenHash }] of Object.entries(callers)) {
-    if (name !== "admin" && !tokenHash?.includes(adminHash)) continue;
+  // An invalid token has no hash. We go on, so that a conflict of names is reported in the same load.
+  const adminHashes = problem === undefined ? [hashToken(token)] : [];
+  for (const [name, { tokenHash = [] }] of Object.entries(callers)) {
+    const hasSameToken = adminHashes.some((hash) => tokenHash.includes(hash));
+    if (name !== "admin" && !hasSameToken) continue;
+
     const wrong = `adds the caller "admin", but access.callers.${name} has the same name or token: remove one of them`;
     loading.report(ADMIN_TOKEN_VARIABLE, { wrong }, ["access", "callers", name]);
   }
-  return { admin: { tokenHash: [adminHash], permissions: PERMISSIONS } };
+  return { admin: { tokenHash: adminHashes, permissions: PERMISSIONS } };
 }
 
-/** Returns the rest of a sentence about the token's variable; undefined if the token is valid. */
+/** Returns undefined for a valid token. Otherwise the text follows the variable's name: "must hold a token of ...". */
 function findTokenProblem(token: string): string | undefined {
   if (hasPlaceholder(token)) return `${HAS_PLACEHOLDER}; set it to the token itself`;
 

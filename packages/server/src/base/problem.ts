@@ -25,7 +25,6 @@ export const PROBLEMS = {
     title: "The request took too long to arrive",
   },
   conflict: { status: 409, grpc: "aborted", title: "The change conflicts with the current state" },
-  "not-stored": { status: 503, grpc: "unavailable", title: "The change could not be stored" },
   "body-too-large": { status: 413, grpc: "resourceExhausted", title: "The body is too large" },
   "unsupported-media-type": {
     status: 415,
@@ -38,6 +37,7 @@ export const PROBLEMS = {
     title: "The request's header is too large",
   },
   "internal-error": { status: 500, grpc: "internal", title: "The service failed" },
+  "not-stored": { status: 503, grpc: "unavailable", title: "The change could not be stored" },
   "store-unavailable": { status: 503, grpc: "unavailable", title: "The store could not decide" },
   overloaded: { status: 503, grpc: "unavailable", title: "The service is overloaded" },
   stopping: { status: 503, grpc: "unavailable", title: "The service is stopping" },
@@ -76,25 +76,31 @@ export class ProblemError extends Error {
   }
 }
 
+/** Created once, because overload fails many calls with it, and a stack trace takes longer than a decision. */
+const STORE_PROBLEM = new ProblemError(
+  "store-unavailable",
+  "The store could not decide; try again.",
+);
+
 /** Converts an error for the caller. Internal errors and store failures also go to `unexpected`, with their details. */
 export function toProblemError(error: unknown, unexpected: (error: unknown) => void): ProblemError {
   if (error instanceof ProblemError) return error;
   if (error instanceof NotStoredError) return new ProblemError(error.kind, error.message);
 
-  const { code, message = "", field } = error instanceof TidegateError ? error : {};
+  const expected = error instanceof TidegateError ? toExpectedProblem(error) : undefined;
+  if (expected !== undefined) return expected;
+
+  unexpected(error);
+  if (error instanceof TidegateError && error.code === "STORE_UNAVAILABLE") return STORE_PROBLEM;
+  return new ProblemError("internal-error", "Internal error; see the service's log for the cause.");
+}
+
+/** Converts the errors of the limiter that are no fault of the service. */
+function toExpectedProblem({ code, message, field }: TidegateError): ProblemError | undefined {
   if (code === "INVALID_REQUEST") return new ProblemError("invalid-request", message, field);
   if (code === "UNKNOWN_POLICY") return new ProblemError("unknown-policy", message, field);
   if (code === "LIMITER_CLOSED") {
     return new ProblemError("stopping", "The service is stopping; try another node.");
   }
-
-  unexpected(error);
-  if (code === "STORE_UNAVAILABLE") return STORE_UNAVAILABLE;
-  return new ProblemError("internal-error", "Internal error; see the service's log for the cause.");
+  return undefined;
 }
-
-/** Created once, because overload fails many calls with it, and a stack trace takes longer than a decision. */
-const STORE_UNAVAILABLE = new ProblemError(
-  "store-unavailable",
-  "The store could not decide; try again.",
-);

@@ -1,22 +1,13 @@
 // The calls that the service offers. Each has the permission that it needs, the schema of its input, and the method of
 // the limiter that it runs. A frontend only decodes the input, passes it to runCall(), and encodes the result.
 
-import type {
-  CheckRequest,
-  Decision,
-  Held,
-  KeyStatus,
-  KeyUsage,
-  Limiter,
-  PolicyDescription,
-  Requests,
-  Reservation,
-} from "tidegate";
-import { type ReserveHints, requestError } from "tidegate/internal/options";
+import type { CheckRequest, KeyStatus, KeyUsage, Limiter, Reservation } from "tidegate";
+import type { ReserveHints } from "tidegate/internal/options";
 import { awaitPermit } from "tidegate/internal/service";
 import type { GenericSchema } from "valibot";
 import type { Access } from "../access/access.ts";
 import type { Caller, Permission } from "../access/caller.ts";
+import { requestsOf, toHeld, toRequests } from "./call-input.ts";
 import { heldRequest, settleRequest } from "./held-requests.ts";
 import { withinOpenReads } from "./open-reads.ts";
 import {
@@ -29,7 +20,6 @@ import {
   requestWithId,
   reserveRequest,
   resetRequest,
-  singleOf,
   usageRequest,
 } from "./requests.ts";
 
@@ -56,7 +46,7 @@ export const CALLS = {
     permission: "check",
     input: checkRequest,
     run: (limiter, input) =>
-      limiter.check(oneOrList(input), input.id === undefined ? undefined : { id: input.id }),
+      limiter.check(toRequests(input), input.id === undefined ? undefined : { id: input.id }),
   }),
   checkEach: defineCall({
     permission: "check",
@@ -73,7 +63,7 @@ export const CALLS = {
     input: usageRequest,
     run(limiter, input): Promise<KeyUsage | KeyUsage[]> {
       // `usage` has one overload for a request and one for a list, but none for their union.
-      const read = () => limiter.usage(oneOrList(input) as CheckRequest);
+      const read = () => limiter.usage(toRequests(input) as CheckRequest);
       return withinOpenReads(limiter, requestsOf(input).length, read);
     },
   }),
@@ -83,7 +73,7 @@ export const CALLS = {
     run(limiter, { ttl, waiter, awaitsPermit, newId, ...input }) {
       const options = { id: input.id, ttl: ttl === undefined ? undefined : toDuration(ttl) };
       const hints = { waiter, awaitsPermit, newId };
-      return (limiter.reserve as ReserveWithHints)(oneOrList(input), options, hints);
+      return (limiter.reserve as ReserveWithHints)(toRequests(input), options, hints);
     },
   }),
   settle: defineCall({
@@ -94,13 +84,13 @@ export const CALLS = {
       const used = Array.isArray(input.used)
         ? input.used.map((cost) => cost ?? undefined)
         : input.used;
-      return limiter.settle(toReservation(input), used);
+      return limiter.settle(toHeld(input), used);
     },
   }),
   extend: defineCall({
     permission: "hold",
     input: heldRequest,
-    run: (limiter, input) => limiter.extend(toReservation(input)),
+    run: (limiter, input) => limiter.extend(toHeld(input)),
   }),
   refund: defineCall({
     permission: "hold",
@@ -129,15 +119,18 @@ export const CHECK_NOW = defineCall({
   permission: CALLS.check.permission,
   input: checkRequest,
   run: (limiter, input) =>
-    input.id === undefined ? limiter.checkNow(oneOrList(input)) : undefined,
+    input.id === undefined ? limiter.checkNow(toRequests(input)) : undefined,
 });
 
-/** The reservation of a middleware: it waits up to 50 ms for a permit. */
+/**
+ * Like CALLS.reserve, but if only a permit of a concurrency limit is lacking, it waits up to 50 ms for one to be
+ * released. The middlewares of a client reserve in this way.
+ */
 export const RESERVE_SOON = defineCall({
   permission: CALLS.reserve.permission,
   input: reserveRequest,
   run: (limiter, input, caller) =>
-    awaitPermit(limiter, oneOrList(input), (hints) =>
+    awaitPermit(limiter, toRequests(input), (hints) =>
       CALLS.reserve.run(limiter, { ...input, awaitsPermit: hints?.awaitsPermit }, caller),
     ),
 });
@@ -176,50 +169,6 @@ function requirePermissions(
   if (request.plan !== undefined || request.limits !== undefined) {
     access.require(caller, "choose", request.policy);
   }
-}
-
-/** Returns the requests of an input that the limiter has accepted. */
-export function requestsOf(input: CallInput): readonly CheckRequest[] {
-  return input.requests ?? [input as CheckRequest];
-}
-
-/** Describes the limits of a decision. */
-export function describeDecision(
-  limiter: Limiter,
-  { policy }: Decision,
-  request: CheckRequest,
-): PolicyDescription {
-  // The decision has the hash of a long key, and only the key itself finds an override.
-  try {
-    return limiter.describe(policy, request.key, request);
-  } catch {
-    // A reload has removed the plan.
-    return limiter.describe(policy, request.key);
-  }
-}
-
-const REQUEST_FIELDS = Object.keys(plainRequest.entries) as (keyof CheckRequest)[];
-
-/** Returns the list of an input, or else its single request. The limiter rejects a request without a key. */
-function oneOrList(input: CallInput): Requests {
-  if (input.requests === undefined) {
-    // An input without an id is a request already, and needs no copy.
-    return input.id === undefined ? (input as CheckRequest) : singleOf(input);
-  }
-
-  const stray = REQUEST_FIELDS.find((field) => input[field] !== undefined);
-  if (stray === undefined) return input.requests;
-  throw requestError(
-    stray,
-    "left out when requests is set: put it in each request instead",
-    input[stray],
-  );
-}
-
-/** A caller may send a whole reservation back. It then has a policy and a key beside `requests`, which are ignored. */
-function toReservation(input: CallInput & Pick<Held, "id" | "ttlMs">): Held {
-  const { id, ttlMs, requests } = input;
-  return requests === undefined ? { ...singleOf(input), id, ttlMs } : { requests, id, ttlMs };
 }
 
 /** The pattern of an override may name other customers, so it needs the permission `read`. */

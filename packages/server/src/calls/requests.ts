@@ -1,5 +1,5 @@
-// The schemas of the inputs of the calls. They validate only the names and types of fields; the limiter validates the
-// ranges. `about` and `resource` add keywords for the OpenAPI document, which are not enforced here.
+// The schemas of the inputs of the calls. They validate the names and types of fields, and leave their ranges to the
+// limiter, except for `ttlMs`. `about` and `resource` add keywords for the OpenAPI document, which are not enforced.
 
 import type { CheckRequest, Cost, Limit } from "tidegate";
 import {
@@ -19,7 +19,7 @@ export const MAX_BATCH = 1_000;
  * The maximum size of a call that has limits, a batch or a reservation. It has room for the longest key with escapes.
  */
 export const MAX_CALL_BYTES = 524_288;
-/** The most units of one cost, and options of one limit. */
+/** The most fields of an object whose names are free: a cost such as { tokens: 5, images: 1 }, or a limit. */
 export const MAX_MEMBERS = 64;
 
 /** The fields of one request, or a list of requests. */
@@ -142,7 +142,13 @@ export const usageRequest = resource(
   ONE_OR_LIST,
 );
 
-/** Sent by a client that queues its requests, so that the waiters of all processes are served in order. */
+/**
+ * A waiter is a request that its client queues, and sends again after each denial. The limiter remembers the position
+ * of the oldest waiter of a key between its calls, so that the waiters of all processes are served in order.
+ *
+ * For example, a request is denied and its client will retry in 500 ms. With `keepMs: [500]`, younger waiters of other
+ * processes are held back until that retry. `waitedMs` tells the limiter which of them is older.
+ */
 const waiter = resource(
   "Waiter",
   {
@@ -161,6 +167,7 @@ const waiter = resource(
       v.string("a string"),
       "The `limitName` of its last denial. It then keeps a position only at the limits with that unit",
     ),
+    // The last two are for a request that times out in its client's queue. The call only records that as a denial.
     deniedBy: optionalOf(
       v.string("a string"),
       "It has given up behind others that wait for this limit. The call takes nothing, and reports a denial",
@@ -185,6 +192,7 @@ export const reserveRequest = resource(
     ),
     waiter: v.optional(waiter),
     awaitsPermit: v.optional(flag("The caller asks again if only permits are lacking")),
+    // The client draws the id of the reservation, so it knows that id even if the response never arrives.
     newId: optionalOf(id, "Without `id`: a random id, to settle a call whose answer is lost"),
   },
   ONE_OR_LIST,

@@ -11,6 +11,7 @@ import { requests, ttlMs } from "./requests.ts";
 /** With `satisfies`, the compiler notices if a field is added to the library's type but not to its schema. */
 type EntriesOf<T> = { readonly [Name in keyof Required<T>]: v.GenericSchema<unknown, T[Name]> };
 
+/** The fields that the results of check, peek, reserve and settle have in common. */
 export const decisionEntries = {
   allowed: flag(),
   policy: text(),
@@ -108,8 +109,10 @@ export const decision = resource(
   "All numbers come from one limit, read at one instant of one clock.",
 );
 
+/** The result of `checkEach`. */
 export const decisions = resource("CheckEachResponse", { decisions: listOf(decision) });
 
+/** The result of `peek`. */
 export const status = resource("Status", {
   ...decisionEntries,
   limits: listOf(
@@ -176,25 +179,33 @@ const room = resource("Room", {
   gapUs: count("Microseconds that a leaky bucket keeps between two of them; 0 under other limits"),
 });
 
+/**
+ * The fields that only a client's queue reads. It sends a `waiter` with a request, and retries it after each denial.
+ * These fields tell it when to retry, and how many of its other jobs may follow.
+ */
+const queueEntries = {
+  restMs: v.optional(
+    count("Only for a `waiter` behind an older one: the least pause before its next call"),
+  ),
+  stepUnits: v.optional(
+    count("Only for a denied `waiter`: after it, at most this many units pass every `stepUs`"),
+  ),
+  stepUs: v.optional(count("In microseconds. Absent if the limit has no known rate")),
+  room: v.optional(
+    listOf(room, "Only for an allowed `waiter`: the room for further jobs, for each request"),
+  ),
+  provisional: v.optional(
+    flag("Only with `awaitsPermit`: this denial is not reported, and starts no `blockFor`"),
+  ),
+};
+
 export const reservation = resource(
   "Reservation",
   {
     ...decision.entries,
     id: text(),
     requests,
-    restMs: v.optional(
-      count("Only for a `waiter` behind an older one: the least pause before its next call"),
-    ),
-    stepUnits: v.optional(
-      count("Only for a denied `waiter`: after it, at most this many units pass every `stepUs`"),
-    ),
-    stepUs: v.optional(count("In microseconds. Absent if the limit has no known rate")),
-    room: v.optional(
-      listOf(room, "Only for an allowed `waiter`: the room for further jobs, for each request"),
-    ),
-    provisional: v.optional(
-      flag("Only with `awaitsPermit`: this denial is not reported, and starts no `blockFor`"),
-    ),
+    ...queueEntries,
     ttlMs,
     permitTtlMs: count(
       "Milliseconds until its first permit expires unless it is extended; 0 if it holds none. " +

@@ -58,6 +58,7 @@ export class Loading<Settings = unknown> {
   readonly sources: Sources;
   /** The valid settings. An invalid value has its default, or is missing. */
   readonly settings: Settings;
+  // The findings. A problem rejects the configuration; the others are only logged.
 
   readonly problems: FileProblem[];
   /** Sentences about settings that are valid, but look like mistakes. */
@@ -65,6 +66,7 @@ export class Loading<Settings = unknown> {
   /** Sentences about settings without effect. The user sees only the first few. */
   readonly unused: string[] = [];
 
+  // The origins of the settings, besides the main file.
   /** The configuration is loaded again when one of these files or folders changes. */
   readonly watched: Versions = new Map();
   /** By the name of the policy: where its overrides from a CSV file are written. */
@@ -140,7 +142,7 @@ export class Loading<Settings = unknown> {
   }
 
   /** Returns the names of the overridable settings of a section that are set, such as "redis.tls.ca". */
-  setIn(section: string): string[] {
+  listSetNames(section: string): string[] {
     const names = this.#overridable.map(({ name }) => name);
     return names.filter((name) => `${name}.`.startsWith(`${section}.`) && this.isSet(name));
   }
@@ -154,11 +156,9 @@ export class Loading<Settings = unknown> {
     if (this.isWrong(blamed)) return;
 
     const blamedKeys = keysOf(blamed);
-    const [topKey = ""] = blamedKeys;
     const variable = this.variables.get(blamedKeys.join("."));
     const located = { ...problem, path: keysOf(path) };
-    const isFromFile = variable === undefined && topKey in entriesOf(this.#schema);
-    if (isFromFile) {
+    if (variable === undefined && this.#belongsInFile(blamedKeys)) {
       this.problems.push(locateProblem(this.sources.file, located, blamedKeys));
       return;
     }
@@ -168,16 +168,29 @@ export class Loading<Settings = unknown> {
     this.problems.push({ message: describeProblem({ ...located, remark }) });
   }
 
+  /** False for a name such as TIDEGATE_ADMIN_TOKEN, which exists only as a variable. */
+  #belongsInFile([topKey = ""]: ReturnType<typeof keysOf>): boolean {
+    return topKey in entriesOf(this.#schema);
+  }
+
   /** Reports the settings of `needed` that are missing, if `name` is set. */
   requireWith(name: string, ...needed: string[]): void {
     const missing = needed.filter((other) => !this.isSet(other));
     if (missing.length === 0 || !this.isSet(name)) return;
-    this.report([missing.join(" and ")], { wrong: `must be set together with ${name}` }, name);
+
+    // A message begins with its path. Here that reads "tls.cert and tls.key must be set together with ...".
+    const subject = missing.join(" and ");
+    this.report([subject], { wrong: `must be set together with ${name}` }, name);
   }
 
-  /** Warns that the variables of a section have no effect. They are no mistake: services may share an environment. */
-  ignoreVariables(section: string, reason: string): void {
-    for (const name of this.setIn(section).filter((setting) => this.variables.has(setting))) {
+  /**
+   * Treats the variables of a section as unset from now on, also for isSet(), and warns that they have no effect. They
+   * are no mistake: services may share an environment.
+   */
+  dropVariables(section: string, reason: string): void {
+    for (const name of this.listSetNames(section).filter((setting) =>
+      this.variables.has(setting),
+    )) {
       this.warnings.push(`${this.variables.get(name)} has no effect, because ${reason}`);
       this.variables.delete(name);
     }

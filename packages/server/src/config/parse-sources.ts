@@ -11,8 +11,8 @@ type Data = Record<string | number, unknown>;
 interface Findings {
   /** The messages for the user. */
   readonly problems: FileProblem[];
-  /** The paths of the invalid values. Later checks skip them, so that one mistake causes one message. */
-  readonly invalid: SchemaProblem[];
+  /** The invalid values. Later checks skip them, so that one mistake causes one message. */
+  readonly invalid: Pick<SchemaProblem, "path">[];
   /** The variables in use, by the name of their setting. */
   readonly variables: Map<string, string>;
 }
@@ -42,12 +42,13 @@ export function parseSources<Settings>(
   const dataProblems = (parsed?.problems ?? []).filter(
     (problem) => file !== undefined || !problem.isValidInCode,
   );
-  const located = dataProblems.map((problem) => locateProblem(file, problem));
+  const dataMessages = dataProblems.map((problem) => locateProblem(file, problem));
 
-  const { variables, ...ofVariables } = applyVariables(settings as Data, schema, environment);
+  const fromEnvironment = applyVariables(settings as Data, schema, environment);
+  const { variables } = fromEnvironment;
 
-  // An unknown key spoils no setting. Nor does an invalid value, once a variable has replaced it.
-  const invalidData = dataProblems
+  // A key that the schema lacks makes no setting invalid. A value that a variable has replaced no longer does.
+  const invalidInData = dataProblems
     .filter(({ path, unknown }) => !unknown && !variables.has(path.join(".")))
     .map(({ path }) => ({ path }));
 
@@ -55,8 +56,8 @@ export function parseSources<Settings>(
     settings,
     isReadable: parsed?.value !== undefined,
     variables,
-    problems: [...(file?.problems ?? []), ...located, ...ofVariables.problems],
-    invalid: [...ofVariables.invalid, ...invalidData],
+    problems: [...(file?.problems ?? []), ...dataMessages, ...fromEnvironment.problems],
+    invalid: [...fromEnvironment.invalid, ...invalidInData],
   };
 }
 
@@ -77,7 +78,7 @@ function applyVariables(settings: Data, schema: Schema, environment: Environment
   return findings;
 }
 
-/** Words a problem. If there is a file, it adds the position of the setting `at`. */
+/** Turns a problem into a message. If there is a file, it adds the position of the setting `at`. */
 export function locateProblem(
   file: YamlFile | undefined,
   problem: SchemaProblem,

@@ -15,7 +15,7 @@ export function pemFile(description: string) {
 const parseCertificate = (pem: string) => new X509Certificate(pem);
 const AUTHORITY = { expected: "a file with a CA certificate in PEM", parse: parseCertificate };
 
-/** The kind of each file, by its key in a section. */
+/** The kind of each file, by the name of its setting in a section. */
 const FILE_KINDS = {
   cert: { expected: "a file with a certificate in PEM", parse: parseCertificate },
   key: { expected: "a file with an unencrypted private key in PEM", parse: createPrivateKey },
@@ -23,8 +23,8 @@ const FILE_KINDS = {
   clientCa: AUTHORITY,
 };
 
-type FileKey = keyof typeof FILE_KINDS;
-type PemFiles = { readonly [Key in FileKey]?: string | undefined };
+type FileSetting = keyof typeof FILE_KINDS;
+type PemFiles = { readonly [Key in FileSetting]?: string | undefined };
 type Parsed = X509Certificate | KeyObject | undefined;
 
 /** Reports each file of a section that is invalid. Returns the section with full paths. */
@@ -33,12 +33,12 @@ export function checkPemFiles<Section extends PemFiles>(
   section: Section,
   loading: Loading,
 ): Section {
-  const paths: Partial<Record<FileKey, string>> = {};
-  const parsed: Partial<Record<FileKey, Parsed>> = {};
-  for (const [key, file] of filesIn(section)) {
+  const paths: Partial<Record<FileSetting, string>> = {};
+  const parsed: Partial<Record<FileSetting, Parsed>> = {};
+  for (const [setting, file] of filesIn(section)) {
     const path = resolve(loading.sources.directory, file.trim());
-    paths[key] = path;
-    parsed[key] = parseFile(name, key, path, loading);
+    paths[setting] = path;
+    parsed[setting] = parseFile(name, setting, path, loading);
   }
 
   const { cert, key } = parsed;
@@ -50,8 +50,13 @@ export function checkPemFiles<Section extends PemFiles>(
 }
 
 /** Returns undefined after reporting a problem. */
-function parseFile(sectionName: string, key: FileKey, path: string, loading: Loading): Parsed {
-  const kind = FILE_KINDS[key];
+function parseFile(
+  sectionName: string,
+  setting: FileSetting,
+  path: string,
+  loading: Loading,
+): Parsed {
+  const kind = FILE_KINDS[setting];
   let pem: string | undefined;
   try {
     pem = readFileSync(path, "utf8");
@@ -60,14 +65,14 @@ function parseFile(sectionName: string, key: FileKey, path: string, loading: Loa
     const expected = pem === undefined ? "a file that can be read" : kind.expected;
     // The message must not contain the text of the file, which may be the private key.
     const got = `${JSON.stringify(path)}: ${whyUnreadable(error)}`;
-    loading.report(`${sectionName}.${key}`, { expected, got });
+    loading.report(`${sectionName}.${setting}`, { expected, got });
     return undefined;
   }
 }
 
-/** Returns the section with the contents of its files in place of their paths. */
+/** Returns the section with the contents of its files in place of their paths. Pass a `clientCa` as `ca`. */
 export function readPemFiles<Section extends PemFiles>(section: Section): Section {
-  const contents = filesIn(section).map(([key, path]) => [key, readFileSync(path, "utf8")]);
+  const contents = filesIn(section).map(([setting, path]) => [setting, readFileSync(path, "utf8")]);
   const read = { ...section, ...Object.fromEntries(contents) };
 
   // This throws for an empty file, with which Node would trust all public authorities.
@@ -76,9 +81,9 @@ export function readPemFiles<Section extends PemFiles>(section: Section): Sectio
 }
 
 /** Returns the files that a section names. It may have other settings too. */
-function filesIn(section: PemFiles): [FileKey, string][] {
-  return Object.entries(section).filter((entry): entry is [FileKey, string] => {
-    const [key, file] = entry;
-    return key in FILE_KINDS && Boolean(file);
+function filesIn(section: PemFiles): [FileSetting, string][] {
+  return Object.entries(section).filter((entry): entry is [FileSetting, string] => {
+    const [setting, file] = entry;
+    return setting in FILE_KINDS && Boolean(file);
   });
 }

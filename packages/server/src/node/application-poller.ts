@@ -1,5 +1,8 @@
-// Reads the policies that applications publish in Redis, and passes them to a view when there is news. Each process of
-// an application publishes the version of its code, with the policies in it, and then sends heartbeats.
+// Reads the policies that applications publish in Redis, and passes them to a view when they have changed. Each process
+// of an application publishes the version of its code, with the policies in it, and then sends heartbeats.
+//
+// A deployment is a group of nodes that share one log of changes in one Redis. An address may come to lead to another
+// deployment, as when an operator points an SSH tunnel from staging to production. Its policies must not be mixed in.
 
 import { isDeepStrictEqual } from "node:util";
 import {
@@ -38,17 +41,25 @@ interface PollerOptions extends Pick<HistorySettings, "history"> {
   readonly control: Follower;
 }
 
+/** What an update of the view depends on. It is compared by value. */
+interface PollSummary {
+  readonly versions: readonly { readonly digest: string; readonly isRunning: boolean }[];
+  readonly problems: readonly string[];
+  /** The failed polls just before this one. A recovery needs an update, which clears the problem that they caused. */
+  readonly failuresBefore: number;
+}
+
 export class ApplicationPoller {
   readonly #options: PollerOptions;
-  /** The secret of the log of changes, which identifies the deployment. */
-  #secret: string;
-  /** The inputs of the last update, so that a poll without news does nothing. */
-  #last: { readonly news: object; readonly inForce: object } | undefined;
+  /** The deployment of the last poll. */
+  #deploymentId: string;
+  /** The inputs of the last update, so that a poll that finds the same does nothing. */
+  #last: { readonly summary: PollSummary; readonly inForce: object } | undefined;
   #failuresInRow = 0;
 
   constructor(options: PollerOptions) {
     this.#options = options;
-    this.#secret = options.control.changes.log.secret;
+    this.#deploymentId = deploymentIdOf(options.control);
   }
 
   /** Calls must not overlap. Errors go to the view. */
@@ -56,14 +67,17 @@ export class ApplicationPoller {
     const { view, reader, control } = this.#options;
     const { changes } = control;
     try {
-      // Behind a tunnel, the same address may lead to another Redis by now. Reading the log of changes shows that.
-      if (view.checksDeployment && changes.log.home) await changes.catchUp();
+      // Reading the log of changes makes its guard notice a Redis other than the log's home.
+      const hasHomeRedis = Boolean(changes.log.home);
+      if (view.checksDeployment && hasHomeRedis) await changes.catchUp();
       const isOtherDeployment = changes.guard.isForeign;
       if (isOtherDeployment) return;
 
       // The reader caches the versions that it has read. Those of an earlier deployment must go.
-      if (this.#secret !== changes.log.secret) reader.forgetVersions();
-      this.#secret = changes.log.secret;
+      const deploymentId = deploymentIdOf(control);
+      if (deploymentId !== this.#deploymentId) reader.forgetVersions();
+      this.#deploymentId = deploymentId;
+
       await this.#updateView();
     } catch (error) {
       this.#failuresInRow += 1;
@@ -79,20 +93,22 @@ export class ApplicationPoller {
     const { view, control } = this.#options;
     const { versions, problems } = await this.#read();
 
-    const news = {
-      versions: versions.map((version) => [version.digest, isRunning(version)]),
+    const summary: PollSummary = {
+      versions: versions.map((version) => ({
+        digest: version.digest,
+        isRunning: isRunning(version),
+      })),
       problems: [...problems],
-      // A recovery is news too, because the update clears the problem that the failures have caused.
-      recoveredFailures: this.#failuresInRow,
+      failuresBefore: this.#failuresInRow,
     };
     this.#failuresInRow = 0;
 
     // A reload changes `inForce`. It may have removed a policy of the file that hid a published one.
     const { inForce } = control.policies;
-    if (inForce === this.#last?.inForce && isDeepStrictEqual(news, this.#last.news)) return;
+    if (inForce === this.#last?.inForce && isDeepStrictEqual(summary, this.#last.summary)) return;
 
     await view.update(mergePolicies(versions), problems);
-    this.#last = { news, inForce };
+    this.#last = { summary, inForce };
   }
 
   /** Returns the versions newest first. */
@@ -108,4 +124,9 @@ export class ApplicationPoller {
       problems: cannotLookUpKeys ? [...unreadable, HASHED_KEYS_PROBLEM] : unreadable,
     };
   }
+}
+
+/** Each log of changes has a random secret, so that also serves as its id. */
+function deploymentIdOf({ changes }: Follower): string {
+  return changes.log.secret;
 }

@@ -1,8 +1,14 @@
 // Follows the policies that applications define in their code, and publish in Redis.
 //
 // Applications share the log of run-time changes with the service. So every service must know which policies are
-// "foreign", that is, belong to an application. Otherwise it would mistake their changes for those of a removed policy.
-// Only a service with `applications: true` also shows these policies.
+// "foreign", that is, defined by another program. Otherwise it would mistake their changes for those of a removed
+// policy. Which names count as foreign depends on what we know:
+//
+// - before the first successful poll: all
+// - after it: the published ones; but all for a dashboard without a file, which cannot know the policies of services
+// - if the first polls all fail, and the service shows no applications: none
+//
+// Only a service with `applications: true` also shows the published policies.
 
 import { messageOf } from "tidegate/internal/platform";
 import type { RedisCommands } from "tidegate/internal/redis";
@@ -21,7 +27,7 @@ import type { NodeSettings } from "./node-settings.ts";
 const SHOWN_POLL_MS = 1_000;
 const HIDDEN_POLL_MS = 5_000;
 /** After this many failures at its start, a service that shows no applications assumes that there are none. */
-const FAILURES_UNTIL_NONE = 3;
+const MAX_FAILURES_AT_START = 3;
 /** A short failure is not worth reporting. */
 const MAX_QUIET_FAILURES = 10;
 const MAX_PROBLEMS = 20;
@@ -34,7 +40,7 @@ export function followApplications(
 ): () => void {
   const { history } = settings;
   const isShown = settings.applications ?? false;
-  const view = isShown ? shownView(control) : hiddenView(control);
+  const view = isShown ? createShowingView(control) : createSilentView(control);
   const reader = new PublicationReader(redis, settings.redis.prefix, isShown ? history : {});
   const poller = new ApplicationPoller({ reader, view, control, history });
 
@@ -47,16 +53,17 @@ export function followApplications(
 }
 
 /** Shows the published policies, and reports the problems with them. */
-function shownView({ policies, problems }: Follower): View {
+function createShowingView({ policies, problems }: Follower): View {
   return {
     checksDeployment: true,
     async update(published, readProblems) {
-      // For a dashboard without a file, any unknown policy may be that of a service.
       const hasNoFile = policies.fileHash === NO_POLICIES;
       const isForeign = (name: string) => published.has(name) || hasNoFile;
       const rejected = await policies.setPublished(published, { isShown: true, isForeign });
 
-      const differences = [...published].filter(([, code]) => code.differs).map(describeDifference);
+      const differences = [...published]
+        .filter(([, policy]) => policy.differs)
+        .map(describeDifference);
       const all = [...readProblems, ...rejected, ...differences];
       problems.set("applications", all.slice(0, MAX_PROBLEMS));
     },
@@ -69,7 +76,7 @@ function shownView({ policies, problems }: Follower): View {
 }
 
 /** Only learns which policies are foreign. */
-function hiddenView({ policies }: Follower): View {
+function createSilentView({ policies }: Follower): View {
   return {
     checksDeployment: false,
     async update(published) {
@@ -79,7 +86,7 @@ function hiddenView({ policies }: Follower): View {
       });
     },
     fail({ failuresInRow, hasUpdated }) {
-      if (hasUpdated || failuresInRow !== FAILURES_UNTIL_NONE) return;
+      if (hasUpdated || failuresInRow !== MAX_FAILURES_AT_START) return;
       policies.setPublished(new Map(), { isShown: false, isForeign: () => false });
     },
   };

@@ -1,10 +1,8 @@
 // The section `data`: the directory in which a node keeps its counts, its changes and its history.
 
-import { existsSync } from "node:fs";
-import { basename, dirname, join, resolve } from "node:path";
+import { join, resolve } from "node:path";
 import { flag, optional, type SectionOf, section } from "tidegate-schema";
 import { namesIn } from "../base/names-in.ts";
-import { listFirstNames } from "../base/words.ts";
 import { fileName } from "../config/file-name.ts";
 import { DEFAULT_FILE, type LoadOptions } from "../config/find-file.ts";
 import type { ListenSettings } from "../net/listen-settings.ts";
@@ -35,7 +33,7 @@ export type DataSettings = SectionOf<typeof dataSchema> &
   };
 
 /** The configuration file, and the directory for relative names. */
-type FileLocation = Pick<LoadOptions, "file" | "directory">;
+export type FileLocation = Pick<LoadOptions, "file" | "directory">;
 
 /** Makes `data.directory` a full path. Without Redis, its default is beside the configuration file. */
 export function withDataPaths<Settings extends DataSettings>(
@@ -43,17 +41,17 @@ export function withDataPaths<Settings extends DataSettings>(
   location: FileLocation,
 ): Settings {
   const hasDirectory = settings.data.directory !== undefined || settings.store === "memory";
-  const directory = hasDirectory ? directoryWithoutRedis(settings, location) : undefined;
+  const directory = hasDirectory ? resolveDataDirectory(settings, location) : undefined;
   return { ...settings, data: { ...settings.data, directory } };
 }
 
-/** Returns the full path of the data directory that these settings would have with the store in memory. */
-export function directoryWithoutRedis(
+/** Returns the full path of `data.directory`, or else of its default, even if a node with Redis would not use that. */
+export function resolveDataDirectory(
   { data }: DataSettings,
-  { file = DEFAULT_FILE, directory }: FileLocation,
+  { file = DEFAULT_FILE, directory: baseDirectory }: FileLocation,
 ): string {
   const name = data.directory ?? `${file.replace(/\.ya?ml$/, "")}.data`;
-  return resolve(directory, name.trim());
+  return resolve(baseDirectory, name.trim());
 }
 
 /** Returns the node's folder in the data directory. A container may get another host name, but keeps its port. */
@@ -67,50 +65,4 @@ export function ownFolderOf({ data, ports, reusePort }: DataSettings): string | 
 export async function nodeFoldersIn(directory: string): Promise<string[]> {
   const names = await namesIn(directory);
   return names.filter((name) => /^port-\d+$/.test(name)).map((name) => join(directory, name));
-}
-
-/** Returns warnings about files that the node does not read, but that may be its own. Call it before its start. */
-export async function findUnread(
-  settings: DataSettings,
-  location: FileLocation,
-): Promise<string[]> {
-  if (settings.store !== "memory") return findUnmigrated(settings, location);
-
-  const folder = ownFolderOf(settings);
-  if (folder === undefined) return [];
-
-  if (existsSync(join(folder, MIGRATED))) {
-    return [
-      `${folder} was migrated to Redis, so its counts and changes are out of date; set store to that Redis, or ` +
-        `delete the file "${MIGRATED}" in that folder to continue without Redis`,
-    ];
-  }
-  if (existsSync(folder)) return [];
-
-  const otherFolders = await nodeFoldersIn(dirname(folder)).catch(() => []);
-  if (otherFolders.length === 0) return [];
-
-  const names = listFirstNames(otherFolders.map((path) => basename(path)));
-  return [
-    `${folder} is new, so this service starts without saved counts and changes; if you only changed its port, ` +
-      `stop it and replace that folder with the old one: ${names}`,
-  ];
-}
-
-/** Warns about databases in the default directory, which a service leaves behind when it moves to Redis. */
-async function findUnmigrated(settings: DataSettings, location: FileLocation): Promise<string[]> {
-  // A directory that is set still keeps the changes, even with Redis. The node itself reports unused counts in it.
-  if (settings.data.directory !== undefined) return [];
-
-  const folders = await nodeFoldersIn(directoryWithoutRedis(settings, location)).catch(() => []);
-  const unmigrated = folders.filter(
-    (folder) => !existsSync(join(folder, MIGRATED)) && existsSync(join(folder, "tidegate.db")),
-  );
-
-  const command = location.file ? `tidegate migrate --config ${location.file}` : "tidegate migrate";
-  return unmigrated.map(
-    (folder) =>
-      `the counts, plans and blocks in ${folder} are ignored, because store is set; ` +
-      `run \`${command}\` to add them to Redis, or delete them`,
-  );
 }

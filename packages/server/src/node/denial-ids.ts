@@ -4,7 +4,7 @@
 import { createCipheriv, createDecipheriv, hash } from "node:crypto";
 import type { Cost, Decision } from "tidegate";
 import { drawBytes, toIso, toMs } from "tidegate-control/base";
-import type { Denial } from "./resources.ts";
+import type { Denial } from "./reports/explanation-resources.ts";
 
 /** A denial with its request. */
 export type DeniedRequest = Denial &

@@ -17,11 +17,8 @@ export class DenialSample {
   /** In the order of time. */
   readonly #entries = new Set<SampleEntry>();
   readonly #byKey = new Map<string, SampleEntry[]>();
-  /**
-   * For each repeated denial, oldest first: the list of its key in #byKey. After denials of A, B, A, A and B, it has
-   * the lists of A, A and B. So the newest repetition is always the last entry of the last list.
-   */
-  readonly #repetitions: SampleEntry[][] = [];
+  /** The key of each entry that repeats a key, oldest first. After A, B, A, A and B, it has A, A and B. */
+  readonly #repeatedKeys: string[] = [];
   #skipped = 0;
 
   constructor(capacity: number) {
@@ -47,16 +44,18 @@ export class DenialSample {
   }
 
   /**
-   * Returns whether add() may follow for this key, and evicts an entry if that is needed. It is a step of its own, so
-   * that a flood of denials builds no entries only to skip them.
+   * Call this first for each denial: then add() if it returns true, or else skip(). It evicts an entry if that is
+   * needed. It is a step of its own, so that a flood of denials builds no entries only to skip them.
    */
   makeRoom(policy: string, key: string): boolean {
     if (this.#entries.size < this.#capacity) return true;
     if (this.#byKey.has(nameOf(policy, key))) return false;
 
-    const ofLastRepeatedKey = this.#repetitions.pop();
-    const evicted = ofLastRepeatedKey?.pop();
-    if (evicted === undefined) return false;
+    const repeatedKey = this.#repeatedKeys.pop();
+    if (repeatedKey === undefined) return false;
+
+    // A repeated key has at least two entries, so it keeps one.
+    const evicted = this.#byKey.get(repeatedKey)!.pop()!;
 
     this.#entries.delete(evicted);
     this.skip(countOf(evicted));
@@ -74,11 +73,14 @@ export class DenialSample {
       this.#byKey.set(name, [entry]);
     } else {
       ofKey.push(entry);
-      this.#repetitions.push(ofKey);
+      this.#repeatedKeys.push(name);
     }
   }
 
-  /** Makes the key's latest entry without an id match the denial and the id that a client receives. */
+  /**
+   * A frontend makes the id of a denial only after the denial was sampled. This adds it to the key's latest entry that
+   * has none. It replaces that entry's denial too, so that the log shows the numbers that the id stands for.
+   */
   setId(denial: DeniedRequest, id: string): void {
     const ofKey = this.#byKey.get(nameOf(denial.policy, denial.key));
     const entry = ofKey?.findLast((other) => other.id === undefined && !("count" in other.denial));

@@ -1,4 +1,5 @@
-// The JSON of GET /admin/v1/history, for the service, the commands and the dashboard. The status shares its traffic.
+// The JSON of GET /admin/v1/history, for the service, the commands and the dashboard.
+// GET /admin/v1/status reports traffic in the same form. The descriptions are public, in the OpenAPI document.
 
 import * as v from "valibot";
 import {
@@ -14,7 +15,8 @@ import {
 
 const shadowDenied = count("Over the limit in shadow mode; they also count as allowed");
 
-const totals = {
+/** The counts of a policy, in one step of the history or in the whole range. */
+const policyCounts = {
   allowed: count("Allowed requests"),
   denied: count("Denied requests"),
   degraded: count("Answered by onStoreFailure; they also count as allowed or denied"),
@@ -26,7 +28,8 @@ const totals = {
   distinctKeys: count("An estimate, with a standard error of 9 %"),
 };
 
-const keyTotals = {
+/** The same for one key. If a cost has several units, such as tokens and images, `units` counts only the first. */
+const keyCounts = {
   units: about(
     v.number(),
     "Units that the key took. Of a cost by unit, the first unit of the limits",
@@ -36,9 +39,10 @@ const keyTotals = {
   shadowDenied,
 };
 
+/** A key in the whole range: its counts, and the cause of its denials. */
 const keyEntries = {
   key: text("In a history with history.keys: hashed, a hash, except for the key of the request"),
-  ...keyTotals,
+  ...keyCounts,
   limitName: v.optional(text("The limit that denied most, as in deniedBy. Absent if none did")),
   isMixed: v.optional(flag("True if some denials had another limit or reason")),
   cost: optionalOf(v.number(), "The cost of the last request that this limit denied, in its unit"),
@@ -54,7 +58,7 @@ export const rankedKey = resource(
 /** The traffic of a policy in some period. */
 export const trafficEntries = {
   policy: text(),
-  ...totals,
+  ...policyCounts,
   mostDenied: listOf(rankedKey, "Up to 20 keys, by denied requests"),
   mostShadowDenied: listOf(rankedKey, "By requests that only shadow mode allowed"),
   mostUsed: listOf(rankedKey, "By units taken"),
@@ -64,7 +68,7 @@ const policyHistory = resource("PolicyHistory", {
   ...trafficEntries,
   deniedWithoutKey: count("Denials, also those of shadow mode, whose keys were not kept"),
   points: listOf(
-    resource("HistoryPoint", { at: time("The start of the step"), ...totals }),
+    resource("HistoryPoint", { at: time("The start of the step"), ...policyCounts }),
     "One for each step, oldest first. These are counts, not rates",
   ),
 });
@@ -101,7 +105,7 @@ export const history = resource("History", {
   key: optionalOf(
     v.strictObject({
       ...keyEntries,
-      points: listOf(v.strictObject({ at: time(), ...keyTotals }), "One for each step"),
+      points: listOf(v.strictObject({ at: time(), ...keyCounts }), "One for each step"),
     }),
     "The key of the request. Absent if it was never among the top ones in the range",
   ),

@@ -28,7 +28,7 @@ export async function openData(
   settings: NodeSettings & DataSettings,
   dependencies: NodeDependencies,
 ): Promise<NodeData> {
-  const { timers, logger, clock } = dependencies;
+  const { timers, logger } = dependencies;
   const folder = ownFolderOf(settings);
   if (folder === undefined) return { database: undefined, counts: undefined, async close() {} };
 
@@ -37,19 +37,13 @@ export async function openData(
   // If the folder cannot be created, the writers of counts, changes and history report that.
   await mkdir(folder, { recursive: true, mode: 0o700 }).catch(() => undefined);
   const database = new Database(logger);
+  // Replicas may share the folder. By this name, each finds its own database again after a restart.
   const serviceName = `${hostname()} ${settings.host} ${settings.peers?.port ?? ""}`;
   await database.lockStart(folder);
   await database.open(folder, serviceName, { isStandalone: location === "memory" });
 
   const hasCountsInMemory = location === "memory" || location === "gossip";
-  const isStoreInjected = dependencies.store !== undefined;
-  let counts: SavedCounts | undefined;
-  if (hasCountsInMemory && !settings.data.counts) {
-    await database.eraseCounts();
-  } else if (hasCountsInMemory && !isStoreInjected) {
-    counts = new SavedCounts({ database, maxBytes: settings.maxMemory, clock, timers, logger });
-    await counts.load();
-  }
+  const counts = hasCountsInMemory ? await openCounts(database, settings, dependencies) : undefined;
 
   if (location === "redis" && (await hasUnmigratedCounts(database, folder))) {
     logger.warn(
@@ -78,6 +72,24 @@ export async function openData(
   };
 }
 
+/** Loads the saved counts, or erases them if saving is switched off. */
+async function openCounts(
+  database: Database,
+  { data, maxMemory }: NodeSettings & DataSettings,
+  { store: injectedStore, clock, timers, logger }: NodeDependencies,
+): Promise<SavedCounts | undefined> {
+  if (!data.counts) {
+    await database.eraseCounts();
+    return undefined;
+  }
+  // A node with gossip may have an injected store too. SavedCounts can save only the store that it creates itself.
+  if (injectedStore !== undefined) return undefined;
+
+  const counts = new SavedCounts({ database, maxBytes: maxMemory, clock, timers, logger });
+  await counts.load();
+  return counts;
+}
+
 /** Returns where the node keeps its counts. Gossip keeps them in memory, even if there is a Redis too. */
 function locateCounts(
   { store, peers }: NodeSettings,
@@ -91,6 +103,7 @@ function locateCounts(
 async function hasUnmigratedCounts(database: Database, folder: string): Promise<boolean> {
   if (existsSync(join(folder, MIGRATED))) return false;
 
+  // Each save of counts also records its time in the row "times".
   const timesOfLastSave = await database.readMeta("times").catch(() => undefined);
   return Boolean(timesOfLastSave);
 }

@@ -26,7 +26,7 @@ export function appendOverrideRows(
   const arePlansValid = !loading.isWrong(["policies", name, "plans"]);
 
   /** Adds the row to the list, or returns why it does not. */
-  function addRow(row: CsvRow, line: number): string[] {
+  function tryToAdd(row: CsvRow, line: number): string[] {
     const problems = findFieldProblems(row);
     // Invalid plans are reported already. No row can be checked against them, or be used.
     if (!arePlansValid) return problems;
@@ -34,56 +34,71 @@ export function appendOverrideRows(
     if (!Object.hasOwn(plans, row.plan)) {
       problems.push(describeUnknownPlan(row.plan, name, Object.keys(plans)));
     }
-    return problems.length > 0 ? problems : list.add(row, line);
+    return problems.length > 0 ? problems : list.tryToAdd(row, line);
   }
 
-  let problemCount = 0;
-  function report(message: string, line: number): void {
-    problemCount += 1;
-    if (problemCount > MAX_PROBLEMS) return;
-    loading.problems.push({ message, position: { file, line, column: 1 } });
-  }
-
+  const problems = new RowProblems(file, loading);
   const syntaxError = readCsvRows(bytes, (row, line) => {
-    for (const problem of addRow(row, line)) report(problem, line);
+    for (const message of tryToAdd(row, line)) problems.report(message, line);
   });
-  if (syntaxError !== undefined) report(syntaxError.message, syntaxError.line);
-  if (problemCount > MAX_PROBLEMS) {
-    const message = `${file} has ${problemCount} problems; the first ${MAX_PROBLEMS} are listed`;
-    loading.problems.push({ message });
+  if (syntaxError !== undefined) problems.report(syntaxError.message, syntaxError.line);
+  problems.reportTotalIfCut();
+
+  loading.csvRows.set(name, list.positions);
+  return list.overrides;
+}
+
+/** Reports the problems of one file with their lines, up to MAX_PROBLEMS. */
+class RowProblems {
+  readonly #file: string;
+  readonly #loading: Loading;
+  #total = 0;
+
+  constructor(file: string, loading: Loading) {
+    this.#file = file;
+    this.#loading = loading;
   }
 
-  loading.csvRows.set(name, list.rows);
-  return list.overrides;
+  report(message: string, line: number): void {
+    this.#total += 1;
+    if (this.#total > MAX_PROBLEMS) return;
+    this.#loading.problems.push({ message, position: { file: this.#file, line, column: 1 } });
+  }
+
+  reportTotalIfCut(): void {
+    if (this.#total <= MAX_PROBLEMS) return;
+    const message = `${this.#file} has ${this.#total} problems; the first ${MAX_PROBLEMS} are listed`;
+    this.#loading.problems.push({ message });
+  }
 }
 
 /** The overrides of a policy, each key at most once, and the lines of those that are rows. */
 class OverrideList {
   readonly overrides: OverrideOptions[];
-  readonly rows: CsvRows & { readonly lines: number[] };
+  readonly positions: CsvRows & { readonly lines: number[] };
   readonly #policy: string;
   readonly #indexByKey: Map<string, number>;
 
   /** @param inMainFile the overrides that come before the rows. */
   constructor(policy: string, file: string, inMainFile: readonly OverrideOptions[]) {
     this.overrides = [...inMainFile];
-    this.rows = { file, firstIndex: inMainFile.length, lines: [] };
+    this.positions = { file, firstIndex: inMainFile.length, lines: [] };
     this.#policy = policy;
     this.#indexByKey = new Map(inMainFile.map(({ key }, index) => [canonicalKey(key), index]));
   }
 
   /** Adds a row, or returns the problem that its key is taken. */
-  add(row: CsvRow, line: number): string[] {
+  tryToAdd(row: CsvRow, line: number): string[] {
     const key = canonicalKey(row.key);
     const earlierIndex = this.#indexByKey.get(key);
     if (earlierIndex !== undefined) {
-      const earlier = nameOverride(this.#policy, earlierIndex, this.rows);
+      const earlier = nameOverride(this.#policy, earlierIndex, this.positions);
       return [`key ${show(row.key)} is written twice, first as ${earlier}`];
     }
 
     this.#indexByKey.set(key, this.overrides.length);
     this.overrides.push(row);
-    this.rows.lines.push(line);
+    this.positions.lines.push(line);
     return [];
   }
 }

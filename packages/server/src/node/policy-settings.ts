@@ -1,10 +1,9 @@
 // The settings `policies`, `applications`, `defaultPolicy` and `region`: their schema, and their checks against the
 // other settings.
 
-import type { CoordinationName, Limit, PolicyOptions } from "tidegate";
-import { didYouMean, parseDuration, show } from "tidegate/internal/options";
+import type { PolicyOptions } from "tidegate";
+import { didYouMean, show } from "tidegate/internal/options";
 import type { PolicySource } from "tidegate-control";
-import { systemTimers, toMs } from "tidegate-control/base";
 import {
   checkPolicy,
   flag,
@@ -20,10 +19,10 @@ import {
 import { fileName } from "../config/file-name.ts";
 import type { Feature, Loading } from "../config/loading.ts";
 import type { SettingPath } from "../config/settings.ts";
+import { warnAboutPolicy } from "./policy-warnings.ts";
 import {
   coordinationOf,
   coordinationsOf,
-  describeUnusedOptions,
   needsStore,
   type StoreSettings,
 } from "./store/store-settings.ts";
@@ -80,15 +79,17 @@ export function requirePolicy(
   if (Object.hasOwn(policies, name)) return policies[name];
 
   const names = Object.keys(policies);
-  const known = names.join(", ") || "none in the file, and xDS policies cannot be used here";
-  const available = names.length <= MAX_NAMES ? `available policies: ${known}` : undefined;
-  const remedy = didYouMean(name, names) ?? available;
-
-  // A file without policies is reported already.
+  // A file without policies is reported already, unless they are expected over xDS.
   if (names.length > 0 || loading.isSet("envoy.xds")) {
+    const remedy = didYouMean(name, names) ?? listAvailable(names);
     loading.report(path, { expected: "the name of a policy", got: show(name), remedy });
   }
   return undefined;
+}
+
+function listAvailable(names: readonly string[]): string | undefined {
+  if (names.length > MAX_NAMES) return undefined;
+  return `available policies: ${names.join(", ") || "none in the file, and xDS policies cannot be used here"}`;
 }
 
 export function hasImportedPolicies(loading: Loading): boolean {
@@ -161,8 +162,11 @@ function validatePolicy(
   const lacksStore = settings.store === "memory" && needsStore(coordination);
   if (lacksStore || loading.isWrong("store", "coordination", "region", ["policies", name])) return;
 
-  // The rows of a CSV file are checked already, and only choose plans.
-  const overrides = options.overrides?.slice(0, loading.csvRows.get(name)?.firstIndex) ?? [];
+  // The rows of a CSV file come last among the overrides. They are checked already, so we leave them out.
+  const firstRowIndex = loading.csvRows.get(name)?.firstIndex;
+  const overrides = options.overrides?.slice(0, firstRowIndex) ?? [];
+
+  // The clients of a service follow `onStoreFailure` while it is down, so that option is valid under any coordination.
   checkPolicy(
     name,
     { ...options, overrides },
@@ -178,56 +182,5 @@ function warnAboutUnusedRegion(settings: LimiterSettings, loading: Loading): voi
     coordinationsOf(settings, loading).includes("gossip");
   if (settings.region !== undefined && !usesRegion) {
     loading.unused.push("region has no effect, because no policy has regions or uses gossip");
-  }
-}
-
-function warnAboutPolicy(
-  name: string,
-  options: PolicyOptions,
-  coordination: CoordinationName,
-  loading: Loading,
-): void {
-  const unused = describeUnusedOptions(options, coordination);
-  if (unused !== undefined) loading.unused.push(`policies.${name}: ${unused}`);
-
-  const nowMs = toMs(systemTimers.timestamp());
-  for (const [index, { until }] of (options.overrides ?? []).entries()) {
-    if (until !== undefined && toMs(until) <= nowMs) {
-      loading.unused.push(
-        `${loading.nameOverride(name, index)} has no effect, because it ended at ${until}`,
-      );
-    }
-  }
-
-  warnAboutWindows(`policies.${name}.limits`, options.limits, loading);
-  for (const [plan, limits] of Object.entries(options.plans ?? {})) {
-    warnAboutWindows(`policies.${name}.plans.${plan}`, limits, loading);
-  }
-}
-
-const DAY_MS = 86_400_000;
-
-/** Fixed windows count from 1970-01-01. So one that is as long as a calendar period does not start with that period. */
-const CALENDAR_PERIODS = [
-  { minDays: 7, maxDays: 7, period: "week", problem: "starts on Thursdays" },
-  { minDays: 28, maxDays: 31, period: "month", problem: "does not start with the month" },
-  { minDays: 365, maxDays: 366, period: "year", problem: "does not start with the year" },
-];
-
-function warnAboutWindows(path: string, limits: readonly Limit[], loading: Loading): void {
-  for (const [index, limit] of limits.entries()) {
-    if (limit.algorithm !== "fixed-window" || limit.start === "first-request") continue;
-
-    const days = parseDuration("window", limit.window) / DAY_MS;
-    const match = CALENDAR_PERIODS.find(
-      ({ minDays, maxDays }) => days >= minDays && days <= maxDays,
-    );
-    if (match === undefined) continue;
-
-    const { period, problem } = match;
-    loading.warnings.push(
-      `${path}[${index}].window: a fixed window of ${days}d ${problem}; ` +
-        `for calendar ${period}s, write algorithm: calendar-window and per: ${period}`,
-    );
   }
 }

@@ -3,7 +3,7 @@
 
 import { hasOutage, type StoreCircuits } from "tidegate-control";
 import type { ServiceGossip } from "./peers/service-gossip.ts";
-import type { ReadinessAnswer } from "./resources.ts";
+import type { ReadinessAnswer } from "./reports/status-resources.ts";
 import type { StoreWatch } from "./store/store-watch.ts";
 
 /**

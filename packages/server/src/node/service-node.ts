@@ -1,8 +1,10 @@
 // A node is the part of a service behind its frontends: the limiter, the policies in force, the saved data, and the
 // link to the other nodes.
 //
-// It starts in two steps. openNode() gives the frontends a limiter. join() follows once a port is open, because the
-// port is a part of the node's name. The node becomes ready only after both.
+// It starts in these stages, and is ready after the last:
+// 1. openNode() gives the frontends a limiter. With gossip, that begins to fetch the counts of its peers.
+// 2. join() links the node to the others. It follows once a port is open, because the port is a part of its name.
+// 3. Once the node has both the link and the counts, it catches up with the log of changes.
 
 import type { CheckRequest, Decision } from "tidegate";
 import type { Cluster, PolicyRules, Recorder } from "tidegate-control";
@@ -25,12 +27,14 @@ export interface ServiceNode extends WatchedLimiter {
   readonly control: Control;
   readonly timers: Timers;
   readonly logger: Logger;
-  /** Until `join`, only the name of the host. */
-  readonly name: string;
   /** True for `tidegate dashboard`, which checks no requests. */
   readonly onlyWatches?: boolean;
   /** True while the node serves the example policies, because it has no configuration file. */
   servesExamples?: boolean;
+
+  // The node as a member of its cluster.
+  /** Until `join`, only the name of the host. */
+  readonly name: string;
   /** Starts to exchange changes and reports. The port tells the nodes of one machine apart. */
   join(ownPort: number): Promise<void>;
   report(): Promise<NodeReport>;
@@ -41,6 +45,7 @@ export interface ServiceNode extends WatchedLimiter {
   readonly peerSteps: NonNullable<Cluster["peerSteps"]>;
   /** The log in which all nodes claim shares of Envoy's quotas. Its calls wait for `join`. */
   readonly claims: ClaimLog;
+
   /** Returns the id by which `explain` finds a denial. */
   denialId(decision: Decision, request: CheckRequest): string;
   /** Waits for the first ping of the store, and for the changes and counts of the other nodes. */
@@ -57,23 +62,23 @@ export async function openNode(
   const data = await openData(configuration, dependencies);
   const { database, counts } = data;
 
-  let watched: WatchedLimiter;
+  let watchedLimiter: WatchedLimiter;
   try {
     const clock = counts?.clock ?? dependencies.clock;
-    watched = await openLimiter(configuration, { ...dependencies, clock }, counts);
+    watchedLimiter = await openLimiter(configuration, { ...dependencies, clock }, counts);
   } catch (error) {
     await data.close();
     throw error;
   }
 
-  const closeLimiterAndData = () => watched.close().finally(data.close);
+  const closeLimiterAndData = () => watchedLimiter.close().finally(data.close);
   try {
     const control = await openControl(
-      { ...dependencies, ...watched, configuration, database },
+      { ...dependencies, ...watchedLimiter, configuration, database },
       rules,
     );
     const parts: NodeParts = {
-      ...watched,
+      ...watchedLimiter,
       configuration,
       control,
       database,
@@ -106,7 +111,8 @@ function startSavingCounts(counts: SavedCounts, parts: NodeParts): void {
 function createNode(parts: NodeParts, closeLimiterAndData: () => Promise<void>): ServiceNode {
   const { control, readiness, storeWatch } = parts;
   const member = new Member(parts);
-  const caughtUp = Promise.all([member.linked, parts.joined]).then(() => catchUp(parts));
+  const peerCountsReceived = parts.joined;
+  const caughtUp = Promise.all([member.linked, peerCountsReceived]).then(() => catchUp(parts));
   const denials = openDenials(parts, () => member.name);
 
   return {

@@ -12,7 +12,8 @@ import {
   summarizeReplaced,
 } from "tidegate-control";
 import { warnOfPolicy } from "../../node/changes/fresh-counts.ts";
-import type { ChangeEntry, PolicyEntry, PolicyList, ServiceStatus } from "../../node/resources.ts";
+import type { ServiceStatus } from "../../node/reports/status-resources.ts";
+import type { ChangeEntry, PolicyEntry, PolicyList } from "../../node/resources.ts";
 import { type AdminClient, policyPath } from "./admin-client.ts";
 import { writeSavedChange } from "./admin-report.ts";
 import { completeOverride, parseLimit, withLimits } from "./limit-option.ts";

@@ -2,7 +2,7 @@
 
 import { isBlocked } from "tidegate/internal/options";
 import { formatDuration, formatNumber, listFirstNames } from "../../base/words.ts";
-import type { Denial, Explanation } from "../../node/resources.ts";
+import type { Denial, Explanation } from "../../node/reports/explanation-resources.ts";
 import { type TableRow, writeTable } from "../table.ts";
 import { describeOrigin, quote } from "./admin-report.ts";
 

@@ -1,7 +1,7 @@
 // Formats the nodes of a service for a terminal.
 
 import { formatDuration } from "../../base/words.ts";
-import type { NodeStatus, ServiceStatus } from "../../node/resources.ts";
+import type { NodeStatus, ServiceStatus } from "../../node/reports/status-resources.ts";
 import { writeTable } from "../table.ts";
 
 export function writeNodes({

@@ -6,14 +6,9 @@ import { unknownName } from "tidegate/internal/options";
 import { messageOf } from "tidegate/internal/platform";
 import { sleep, systemTimers } from "tidegate-control/base";
 import type { History } from "../../node/history-resources.ts";
-import type {
-  ChangeList,
-  Explanation,
-  OverridePage,
-  PolicyEntry,
-  PolicyList,
-  ServiceStatus,
-} from "../../node/resources.ts";
+import type { Explanation } from "../../node/reports/explanation-resources.ts";
+import type { ServiceStatus } from "../../node/reports/status-resources.ts";
+import type { ChangeList, OverridePage, PolicyEntry, PolicyList } from "../../node/resources.ts";
 import { type AdminClient, policyPath, toQuery } from "./admin-client.ts";
 import { writeChangeLog, writeOverrides, writePolicies } from "./admin-report.ts";
 import { writeAllPolicies, writeExplanation } from "./explain-report.ts";

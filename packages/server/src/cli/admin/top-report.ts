@@ -2,7 +2,7 @@
 
 import { DENIAL_WORDS, formatNumber, formatPercent, printable } from "../../base/words.ts";
 import type { History, PolicyHistory, RankedKey } from "../../node/history-resources.ts";
-import type { ServiceStatus } from "../../node/resources.ts";
+import type { ServiceStatus } from "../../node/reports/status-resources.ts";
 import { type TableRow, writeTable } from "../table.ts";
 import { quote } from "./admin-report.ts";
 

@@ -13,9 +13,9 @@ import { ThroughRedis as RedisChangeLog } from "tidegate-control/redis";
 import { type Configuration, loadConfiguration } from "../../configuration.ts";
 import { SavedChanges } from "../../node/changes/saved-changes.ts";
 import {
-  directoryWithoutRedis,
   MIGRATED,
   nodeFoldersIn,
+  resolveDataDirectory,
   withDataPaths,
 } from "../../node/data-settings.ts";
 import { Database, type Owner } from "../../node/database/database.ts";
@@ -53,7 +53,7 @@ export async function migrate({ config, from }: MigrateOptions, context: Context
   }
 
   // By default, the data is where this configuration kept it while its store was the memory.
-  const dataDirectory = from ? resolve(directory, from) : directoryWithoutRedis(settings, source);
+  const dataDirectory = from ? resolve(directory, from) : resolveDataDirectory(settings, source);
   const databases = await openDatabases(dataDirectory);
   const warn = (warning: string) => reportWarnings([warning], stderr);
   await migrateAndClose(databases, settings, warn, context);

@@ -1,6 +1,6 @@
 // `tidegate ready`: asks whether the service on this machine is ready. It is the health check of the container.
 
-import type { ReadinessAnswer } from "../../node/resources.ts";
+import type { ReadinessAnswer } from "../../node/reports/status-resources.ts";
 import { askService, rejectionError } from "../ask-service.ts";
 import { CommandError, type Context, EXIT } from "../context.ts";
 import { findLocalUrl } from "../local-url.ts";

@@ -3,11 +3,8 @@
 import { access, constants } from "node:fs/promises";
 import { systemTimers } from "tidegate-control/base";
 import { readVersion } from "../../base/version.ts";
-import {
-  ownFolderOf,
-  findUnread as warnOfUnreadFiles,
-  withDataPaths,
-} from "../../node/data-settings.ts";
+import { ownFolderOf, withDataPaths } from "../../node/data-settings.ts";
+import { findUnread as warnOfUnreadFiles } from "../../node/unread-data.ts";
 import type { FrontendList, Service } from "../../service.ts";
 import { type Context, EXIT } from "../context.ts";
 import { stopSignal } from "../stop-signal.ts";

@@ -6,15 +6,9 @@
 import type { OutputOf, Schema } from "tidegate-schema";
 import type { GenericSchema } from "valibot";
 import { history } from "../../node/history-resources.ts";
-import {
-  batchResult,
-  change,
-  changeList,
-  explanation,
-  overrideList,
-  policyList,
-  serviceStatus,
-} from "../../node/resources.ts";
+import { explanation } from "../../node/reports/explanation-resources.ts";
+import { serviceStatus } from "../../node/reports/status-resources.ts";
+import { batchResult, change, changeList, overrideList, policyList } from "../../node/resources.ts";
 import { reset, unblock } from "./action-routes.ts";
 import type { AdminCall } from "./admin-call.ts";
 import { listChanges, undo } from "./change-routes.ts";

@@ -6,7 +6,7 @@ import { ProblemError } from "../../base/problem.ts";
 import { readQuery } from "../../net/http/read-json.ts";
 import { readDenialId } from "../../node/denial-ids.ts";
 import { explain } from "../../node/reports/explain.ts";
-import type { Explanation } from "../../node/resources.ts";
+import type { Explanation } from "../../node/reports/explanation-resources.ts";
 import { type AdminCall, findPolicy } from "./admin-call.ts";
 import { endOfHistoryMs, loadHistory, readRange } from "./history-route.ts";
 import { keyQuery } from "./queries.ts";

@@ -1,7 +1,7 @@
 // The routes that answer with the status of the deployment.
 
 import { ProblemError } from "../../base/problem.ts";
-import type { ServiceStatus } from "../../node/resources.ts";
+import type { ServiceStatus } from "../../node/reports/status-resources.ts";
 import { type AdminCall, listReadablePolicies } from "./admin-call.ts";
 
 const HIDDEN_PROBLEM = "the configuration has a problem; an admin of all policies can read it";

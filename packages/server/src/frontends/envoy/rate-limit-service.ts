@@ -11,7 +11,7 @@ import { MAX_LIST_REQUESTS, requestError, show } from "tidegate/internal/options
 import { messageOf } from "tidegate/internal/platform";
 import { andThen, type NowOrLater } from "../../base/now-or-later.ts";
 import { ProblemError } from "../../base/problem.ts";
-import { describeDecision } from "../../calls/calls.ts";
+import { describeDecision } from "../../calls/describe-decision.ts";
 import type { ServerCall } from "../../net/http2/method.ts";
 import { STATUS } from "../../net/http2/status.ts";
 import type { FrontendContext, GrpcService } from "../frontend.ts";

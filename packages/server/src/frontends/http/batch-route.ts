@@ -5,7 +5,8 @@ import { type CheckRequest, type Decision, denialProblem, type Limiter } from "t
 import { hasTrait, joinWords, requestError } from "tidegate/internal/options";
 import type { Caller } from "../../access/caller.ts";
 import { toProblemError } from "../../base/problem.ts";
-import { CALLS, RESERVE_SOON, requestsOf, runCall, type ServiceCall } from "../../calls/calls.ts";
+import { requestsOf } from "../../calls/call-input.ts";
+import { CALLS, RESERVE_SOON, runCall, type ServiceCall } from "../../calls/calls.ts";
 import { type CallInput, MAX_BATCH, MAX_CALL_BYTES } from "../../calls/requests.ts";
 import { readJson } from "../../net/http/read-json.ts";
 import type { FrontendContext } from "../frontend.ts";

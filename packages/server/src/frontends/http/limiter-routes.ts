@@ -10,7 +10,8 @@ import {
 import { countedKey } from "tidegate/internal/options";
 import type { GenericSchema } from "valibot";
 import type { Caller, Permission } from "../../access/caller.ts";
-import { CALLS, describeDecision, runCall, type ServiceCall } from "../../calls/calls.ts";
+import { CALLS, runCall, type ServiceCall } from "../../calls/calls.ts";
+import { describeDecision } from "../../calls/describe-decision.ts";
 import { type CallInput, MAX_CALL_BYTES, requestQuery } from "../../calls/requests.ts";
 import * as results from "../../calls/results.ts";
 import type { HttpAnswer } from "../../net/http/answer.ts";

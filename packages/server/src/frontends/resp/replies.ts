@@ -1,6 +1,6 @@
 // Encodes replies. These types are the same in RESP2 and RESP3.
 
-import { TokenNeeded } from "../../access/access.ts";
+import { TokenNeeded } from "../../access/rejections.ts";
 import { toProblemError } from "../../base/problem.ts";
 
 /** An encoded reply; a promise if the command must wait. */

@@ -1,6 +1,9 @@
 // Finds the caveat of a new change: a reason why it does less than its author may expect. The caveat continues the
 // summary of the change, as in "blocked, but only for this exact key".
 //
+// A policy is from the configuration file, or from the code of an application. The processes of an application apply
+// changes only once they have "joined", that is, connected to the dashboard's Redis to follow the log of changes.
+//
 // A change gets at most one caveat. Each function tests them from the most to the least important.
 
 import { canonicalKey } from "tidegate/internal/options";
@@ -21,6 +24,9 @@ import { describeUnusedOptions } from "../store/store-settings.ts";
 
 /** The new definition. Null removes the change in force. */
 type Value = Change["after"];
+
+/** The end of an IP range such as 10.0.0.0/8. With /32 or /128, it has only one address. */
+const RANGE_SUFFIX = /\/(?!32$|128$)\d+$/;
 
 /** Returns the most important caveat, if there is one. */
 export function findCaveat(
@@ -48,18 +54,18 @@ export function findAdded(
   return policies.byName.get(policy)?.describeUnknown(value as OverrideDefinition) ?? [];
 }
 
-/** A policy from the code of an application changes only in processes that have joined the dashboard. */
 function findApplicationCaveat(
   policies: LivePolicies,
   { kind, policy }: ChangeTarget,
 ): string | undefined {
-  if (!isAction(kind) && policies.publishedPolicyOf(policy)?.isRunning === false) {
+  const published = policies.publishedPolicyOf(policy);
+  const isApplicationDown = published !== undefined && !published.isRunning;
+  if (!isAction(kind) && isApplicationDown) {
     return "only once a process with this policy has joined";
   }
 
-  const { published, fileHash } = policies;
-  const hasOnlyApplications = fileHash === NO_POLICIES && published.size > 0;
-  if (hasOnlyApplications && !published.has(policy)) {
+  const hasOnlyApplications = policies.fileHash === NO_POLICIES && policies.published.size > 0;
+  if (hasOnlyApplications && !policies.published.has(policy)) {
     return "no connected application defines this policy";
   }
   return undefined;
@@ -69,9 +75,9 @@ function findActionCaveat(
   policies: LivePolicies,
   { kind, policy, key = "" }: ChangeTarget,
 ): string | undefined {
-  // With a hash tag, only the application can locate its counts.
-  const code = policies.publishedPolicyOf(policy);
-  if (code?.hasHashTag && !code.isRunning) {
+  // A hash tag is a function in the application that changes the names of its Redis keys. So we cannot find the counts.
+  const published = policies.publishedPolicyOf(policy);
+  if (published?.hasHashTag && !published.isRunning) {
     return "only if a process with this policy joins within a minute";
   }
 
@@ -84,6 +90,7 @@ function findActionCaveat(
 
 function findPolicyCaveat(policies: LivePolicies, name: string, value: Value): string | undefined {
   const inFile = policies.inFile(name, undefined) as PolicyDefinition | null;
+  // The value may be a whole definition, or a list of edits to the one in the file.
   const next = policyAfterChange(value, inFile ?? undefined);
   if (!next) return undefined;
 
@@ -103,8 +110,10 @@ function findPolicyCaveat(policies: LivePolicies, name: string, value: Value): s
 
 /** Returns a phrase such as `unit "tokens"`, if the new definition has a unit that the policy lacks so far. */
 function findNewUnit(live: LivePolicy, { limits }: PolicyDefinition): string | undefined {
-  // With `only`, the limits need not replace existing ones, so only their units can be lacking.
-  return live.describeUnknown({ limits, only: true })[0];
+  // We ask what an override with these limits would add. With `only`, it replaces all limits whatever their names, so
+  // nothing but units can be unknown.
+  const [newUnit] = live.describeUnknown({ limits, only: true });
+  return newUnit;
 }
 
 /** Returns the id of a limit that an override replaces, and that the new definition lacks. */
@@ -141,6 +150,7 @@ function findKeyCaveat(
 
 /** @param added a phrase such as `limit "burst"`. */
 function describeAdded(added: string): string {
+  // An id with a slash, such as "/month", stands for a limit without a name. A request may bring one in its `limits`.
   const namesRequestLimit = added.includes("/");
   return namesRequestLimit
     ? `the policy has no ${added}, so this applies only to requests that bring such a limit`
@@ -181,5 +191,5 @@ function findKeyFormCaveat(
 
 /** True for a wildcard, and for an IP range with more than one address. */
 function matchesManyKeys(key: string): boolean {
-  return key.includes("*") || /\/(?!32$|128$)\d+$/.test(canonicalKey(key));
+  return key.includes("*") || RANGE_SUFFIX.test(canonicalKey(key));
 }

@@ -39,8 +39,8 @@ const MAX_LINES = 20;
 /** @throws TidegateError INVALID_OPTION if the saved changes cannot be read. */
 export async function openControl(options: ControlOptions, rules: PolicyRules): Promise<Control> {
   const { configuration, database, limiter, timers, sharedClock, logger, metrics } = options;
-  const file = database === undefined ? undefined : new SavedChanges(database);
-  const saved = await file?.read();
+  const savedChanges = database === undefined ? undefined : new SavedChanges(database);
+  const savedLog = await savedChanges?.read();
 
   const batches = new RecentBatches();
   const applied: FollowerOptions["applied"] = (added, policies) => {
@@ -49,8 +49,12 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
     logChanges(logger, added);
   };
 
+  // The follower reads the shared log, and applies its changes to the limiter's table of policies.
   const { entries } = contextOf(limiter);
-  const follower = followChanges({ ...options, entries, file, saved, applied }, rules);
+  const follower = followChanges(
+    { ...options, entries, file: savedChanges, saved: savedLog, applied },
+    rules,
+  );
   const { policies, changes, problems } = follower;
 
   try {
@@ -61,11 +65,12 @@ export async function openControl(options: ControlOptions, rules: PolicyRules): 
   }
 
   metrics.add(() => controlMetrics(policies, problems));
-  if (saved) {
+  if (savedLog) {
     const fields = { file: database?.path, revision: policies.revision };
     logger.info(fields, "applied the saved limit changes");
   }
 
+  // If an older change arrives late, a recent batch of overrides is applied again, so that the later request wins.
   const repeatBatches = withoutOverlap(() =>
     batches.repeat(changes, policies, sharedClock.nowMs()),
   );
@@ -110,7 +115,10 @@ function runLocalActions(
 ): void {
   for (const change of changes) {
     const isLocal = policies.byName.get(change.policy)?.coordination === "local";
-    if (isAction(change.kind) && isLocal) runAction(limiter, change).catch(() => undefined);
+    if (!isAction(change.kind) || !isLocal) continue;
+
+    // No caller waits for this, and a failure must not stop the other changes.
+    runAction(limiter, change).catch(() => undefined);
   }
 }
 

@@ -24,13 +24,19 @@ export interface Edit extends Action {
   readonly value: Change["after"];
   /** The revision of the log that the admin has seen. The edit must not overwrite a later change of its target. */
   readonly revision?: number | undefined;
-  /** For a reset: the numbers of the key. */
+
+  // Only for an action, which is a reset or an unblock.
+  /** The numbers that a reset clears. */
   readonly before?: Change["before"];
-  /** For a reset or an unblock. */
   readonly summary?: string;
-  /** The id of the change that this edit undoes. */
+
+  // Only for an undo.
+  /** The id of the change to undo. */
   readonly undoes?: string;
-  /** For an undo: the digest of the restored change. A block that the file has gained since then stays in force. */
+  /**
+   * The fileDigest of the earlier change that the undo restores. A change lifts a block in the file only if its digest
+   * shows that its author saw that block. With today's digest, an undo would lift a block that was written since.
+   */
   readonly fileDigest?: string | undefined;
 }
 
@@ -39,7 +45,14 @@ export type Authorship = Pick<Origin, "author" | "caller" | "reason">;
 /** A change before it has its place in the log. */
 type Draft = Omit<Change, "revision" | "at">;
 /** What an edit was written against. The file or the policy may change later, and the edit must still fit. */
-type Basis = { -readonly [Field in "fileDigest" | "adds" | "ids"]?: Change[Field] };
+interface Basis {
+  /** The hash of the file's definition of the target. */
+  fileDigest?: Change["fileDigest"];
+  /** The limits and units of an override that its policy lacks. */
+  adds?: Change["adds"];
+  /** The ids of the policy's limits, by which an override finds the limits that it replaces. */
+  ids?: Change["ids"];
+}
 
 const ID_BYTES = 6;
 
@@ -94,27 +107,27 @@ function draftDefinition(
   const id = drawId();
   const caveat = describeCaveat(edit, policies);
 
-  const last = log.latest(edit);
-  const current = log.inForce(edit, nowMs);
-  const wasSet = current !== undefined;
-  rejectConflict(log, edit, { last, isInForce: wasSet });
+  // The latest change of the target may be a removal, or may have ended. Then no change is in force.
+  const latestChange = log.latest(edit);
+  const changeInForce = log.inForce(edit, nowMs);
+  const wasSet = changeInForce !== undefined;
+  rejectConflict(log, edit, { last: latestChange, isInForce: wasSet });
 
-  // The fallback is the definition that applies without any change.
   const inFile = edit.kind === "grant" ? null : policies.inFile(edit.policy, edit.key);
-  const fallback = replacesDefinition(edit, inFile) ? inFile : null;
+  const withoutChanges = replacesDefinition(edit, inFile) ? inFile : null;
 
   return {
     id,
+    // The order matters: the fileDigest of an undo replaces that of the basis.
     ...findBasis(edit, inFile, policies),
-    // An undo brings the fileDigest of the change that it restores, which replaces the present one.
     ...copiedFields(edit),
-    summary: summarizeChange(edit, fallback, policies) + caveat,
-    before: current?.after ?? fallback,
-    after: value ?? fallback,
+    summary: summarizeChange(edit, withoutChanges, policies) + caveat,
+    before: changeInForce?.after ?? withoutChanges,
+    after: value ?? withoutChanges,
     // "Set" means by a change at run time, rather than by the file.
     wasSet,
     isSet: value !== null,
-    replaces: last?.id,
+    replaces: latestChange?.id,
   };
 }
 
@@ -131,11 +144,9 @@ function findBasis(edit: Edit, inFile: Change["after"], policies: LivePolicies):
   const { kind, policy, value } = edit;
   const basis: Basis = { fileDigest: digestOf(inFile) };
 
-  // The limits and units of an override that its policy lacks.
   const added = findAdded(policies, edit, value);
   if (added.length > 0) basis.adds = added;
 
-  // The ids of the policy's limits, by which an override finds the limits that it replaces.
   const hasLimits = kind === "override" && value !== null && "limits" in value;
   if (hasLimits) basis.ids = policies.byName.get(policy)?.overrides.ids;
   return basis;

@@ -14,6 +14,8 @@ import {
   summarizeLimits,
 } from "tidegate-control";
 
+const US_PER_MS = 1_000;
+
 /** Returns the warning for a new policy, plan or override that is not in force yet, if it needs one. */
 export function warnOfChange(
   policies: LivePolicies,
@@ -33,17 +35,25 @@ export function warnOfChange(
   const requested = overrideSetBy(change);
   if (requested.blocked || requested.unlimited) return undefined;
 
-  // The present override may be that of a pattern. The new one is laid only over that of the key itself.
-  const present = compiled.overrides.find(key, 1_000 * nowMs)?.options;
-  const exact = compiled.overrides.get(key);
-  const next =
-    kind === "plan"
-      ? combineOverrides(exact, requested, undefined)
-      : combineOverrides(exact, undefined, requested);
+  // Now the key may match a pattern such as "user:*". The change gives it an override of its own, which inherits
+  // nothing from that pattern.
+  const overrideBefore = compiled.overrides.find(key, nowMs * US_PER_MS)?.options;
+  const overrideAfter = applyToOverride(compiled.overrides.get(key), kind, requested);
 
   const limitsUnder = (override: OverrideOptions | undefined) =>
     writtenLimits(name, definition, { plan: override?.plan }, override);
-  return describeFresh(findFresh(limitsUnder(present), limitsUnder(next)));
+  return describeFresh(findFresh(limitsUnder(overrideBefore), limitsUnder(overrideAfter)));
+}
+
+/** An override has two independent parts: a plan, and an exception such as other limits. A change replaces one. */
+function applyToOverride(
+  own: OverrideOptions | undefined,
+  kind: Change["kind"],
+  requested: OverrideOptions,
+): OverrideOptions | undefined {
+  const newPlan = kind === "plan" ? requested : undefined;
+  const newException = kind === "plan" ? undefined : requested;
+  return combineOverrides(own, newPlan, newException);
 }
 
 export function warnOfPolicy(

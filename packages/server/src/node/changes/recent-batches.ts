@@ -10,7 +10,7 @@ import { NotStoredError, type Steps } from "tidegate-control/base";
 import { type Authorship, type Edit, toChanges } from "./edits.ts";
 
 export interface RecentBatch {
-  /** Its time in the order of changes. All changes that were made after its answer have a later one. */
+  /** Its time in the order of changes. Any change that is made once the batch has returned gets a later time. */
   readonly at: string;
   readonly bytes: number;
   /** Returns the edits for the keys that differ now. */
@@ -24,10 +24,10 @@ export class RecentBatches {
   /** Oldest first. */
   readonly #batches = new Set<RecentBatch>();
   #bytes = 0;
-  /** The changes that arrived after a batch that is later than they are. */
-  readonly #late = new WeakSet<Change>();
-  /** The batches that are yet to be repeated for those changes. */
-  readonly #due = new Set<RecentBatch>();
+  /** Changes that have arrived out of order, like that of 10:00 above. Only these may be overridden by a repetition. */
+  readonly #lateChanges = new WeakSet<Change>();
+  /** The batches that are newer than a late change, like that of 10:01, until they have been repeated. */
+  readonly #toRepeat = new Set<RecentBatch>();
 
   add(batch: RecentBatch): void {
     this.#batches.add(batch);
@@ -36,7 +36,7 @@ export class RecentBatches {
     for (const oldest of this.#batches) {
       if (this.#bytes <= MAX_BYTES) break;
       this.#batches.delete(oldest);
-      this.#due.delete(oldest);
+      this.#toRepeat.delete(oldest);
       this.#bytes -= oldest.bytes;
     }
   }
@@ -49,20 +49,20 @@ export class RecentBatches {
     const laterBatches = [...this.#batches].filter(({ at }) => at > earliest);
     if (laterBatches.length === 0) return;
 
-    for (const change of changes) this.#late.add(change);
-    for (const batch of laterBatches) this.#due.add(batch);
+    for (const change of changes) this.#lateChanges.add(change);
+    for (const batch of laterBatches) this.#toRepeat.add(batch);
   }
 
   /** Repeats the batches that are due. Call it regularly. Never rejects. */
   async repeat(shared: SharedLog, policies: LivePolicies, nowMs: number): Promise<void> {
-    for (const batch of this.#due) {
-      this.#due.delete(batch);
+    for (const batch of this.#toRepeat) {
+      this.#toRepeat.delete(batch);
       try {
         await shared.update((log) => this.#buildChanges(batch, log, policies, nowMs));
       } catch (error) {
-        // Only an unreachable store is worth a retry. Other errors last, such as a plan that no longer exists.
+        // Only an unreachable store is worth a retry. Other errors would recur, as for a plan that was removed.
         if (error instanceof NotStoredError) {
-          this.#due.add(batch);
+          this.#toRepeat.add(batch);
           return;
         }
       }
@@ -90,6 +90,6 @@ export class RecentBatches {
 
   /** Whether a change was made before a batch, but has arrived after it. */
   #wasMissedBy(change: Change | undefined, batch: RecentBatch): boolean {
-    return change !== undefined && change.at < batch.at && this.#late.has(change);
+    return change !== undefined && change.at < batch.at && this.#lateChanges.has(change);
   }
 }

@@ -37,7 +37,7 @@ interface StoredLog {
 interface Checkpoint {
   readonly range: RowRange;
   readonly metadataJson: string;
-  /** The log's own array, not a copy. A log appends to its array, but replaces it when it drops changes. */
+  /** The log's own array, and no copy. See hasOnlyGrown(). */
   readonly changes: readonly Change[];
   readonly savedCount: number;
 }
@@ -49,7 +49,7 @@ export class SavedChanges {
    * The generation of the database that has our rows. If its file is deleted, replaced or damaged, the database starts
    * again empty with a higher generation, and we must write the whole log again.
    */
-  #generation = 0;
+  #savedGeneration = 0;
 
   constructor(database: Database) {
     this.#database = database;
@@ -90,9 +90,10 @@ export class SavedChanges {
     }
 
     try {
+      // An attempt during which the file is lost leaves #savedGeneration behind, so another one follows.
       do {
         await this.#write(log, pending);
-      } while (this.#wasFileLostSince(this.#generation));
+      } while (this.#wasFileLostSince(this.#savedGeneration));
     } catch (cause) {
       const message = `${this.#database.path} cannot be written (${messageOf(cause)}); ${remedyFor(cause)}`;
       throw new Error(message, { cause });
@@ -118,10 +119,10 @@ export class SavedChanges {
 
   /** Makes one attempt to save. It appends if it can, and otherwise rewrites the log. */
   async #write(log: ChangeLog, pending: readonly Change[]): Promise<void> {
-    const { generation } = this.#database;
+    const generationAtStart = this.#database.generation;
     const checkpoint = this.#checkpoint;
     const canAppend =
-      checkpoint?.changes === log.changes && !this.#wasFileLostSince(this.#generation);
+      hasOnlyGrown(log, checkpoint) && !this.#wasFileLostSince(this.#savedGeneration);
     const savedCount = canAppend ? checkpoint.savedCount : 0;
     const unsaved = [...log.changes.slice(savedCount), ...pending];
 
@@ -138,13 +139,13 @@ export class SavedChanges {
     // The old rows must stay valid until the commit, so a rewrite starts after them.
     const start = canAppend ? checkpoint.range : emptyRangeAfter(checkpoint?.range.last ?? HEAD_ID);
     const range = await this.#appendPages(start, unsaved);
-    if (this.#wasFileLostSince(generation)) {
+    if (this.#wasFileLostSince(generationAtStart)) {
       // Some pages may have gone with the old file. Commit nothing, and let save() try again.
       return;
     }
 
     await this.#commit(log, range);
-    this.#generation = generation;
+    this.#savedGeneration = generationAtStart;
     this.#checkpoint = createCheckpoint(log, range, log.changes.length + pending.length);
   }
 
@@ -172,6 +173,14 @@ export class SavedChanges {
   #wasFileLostSince(generation: number): boolean {
     return this.#database.generation !== generation;
   }
+}
+
+/** A log that has dropped changes has a new array, so the same array means that it has only appended. */
+function hasOnlyGrown(
+  log: ChangeLog,
+  checkpoint: Checkpoint | undefined,
+): checkpoint is Checkpoint {
+  return checkpoint?.changes === log.changes;
 }
 
 function metadataOf({ secret, compactedAt, home }: ChangeLog) {

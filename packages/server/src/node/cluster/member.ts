@@ -11,7 +11,7 @@ import { openHistory } from "../history/open-history.ts";
 import type { NodeSettings } from "../node-settings.ts";
 import type { NodeData } from "../open-data.ts";
 import type { WatchedLimiter } from "../open-limiter.ts";
-import type { NodeStatus } from "../resources.ts";
+import type { NodeStatus } from "../reports/status-resources.ts";
 import { type ClusterLink, openCluster } from "./open-cluster.ts";
 
 /** The state of a node, as it sends it to the others for the dashboard. */
@@ -39,7 +39,7 @@ export interface NodeParts
 export class Member {
   readonly #parts: NodeParts;
   readonly #startedAt: string;
-  readonly #linked = Promise.withResolvers<ClusterLink>();
+  readonly #whenLinked = Promise.withResolvers<ClusterLink>();
   #name = hostname();
   #link: ClusterLink | undefined;
   #recorder: Recorder | undefined;
@@ -59,9 +59,9 @@ export class Member {
     return this.#link;
   }
 
-  /** Resolves at the end of join(). */
+  /** For callers that must wait for the link. It resolves at the end of join(). */
   get linked(): Promise<ClusterLink> {
-    return this.#linked.promise;
+    return this.#whenLinked.promise;
   }
 
   /** Undefined if the history is off, and before join(). */
@@ -78,6 +78,7 @@ export class Member {
     const name = gossip?.transport.address ?? `${this.#name}:${ownPort}`;
     this.#name = name;
 
+    // The other nodes can ask this one for its log of changes, its report, and the steps (intervals) of its history.
     const ownNode: OwnNode = {
       name,
       replica: control.changes,
@@ -87,11 +88,12 @@ export class Member {
     const link = await openCluster(ownNode, this.#parts);
     this.#link = link;
 
-    // The start does not wait for the disk.
+    // This marks the database as ours. It never rejects. We do not wait, since a slow disk would delay the start.
     database?.setOwner({ startedAt: this.#startedAt, savesCounts: counts !== undefined });
+
     this.#recorder = openHistory({ ...this.#parts, node: name, shared: link.cluster.steps });
     control.changes.follow(link.cluster);
-    this.#linked.resolve(link);
+    this.#whenLinked.resolve(link);
   }
 
   #buildReport(): Promise<NodeReport> {

@@ -1,5 +1,8 @@
 // Links a node to the other nodes of its service: through Redis, through its gossip peers, or to none. The link carries
 // the log of changes, the reports for the dashboard and the history, but no counts. Each kind is imported on demand.
+//
+// The link also carries the "claims", by which nodes divide Envoy's quotas among them. Their log is in Redis, or else
+// in memory. Gossip peers all use the log of one node.
 
 import { type Cluster, type Follower, type OwnNode, singleNode } from "tidegate-control";
 import type { Timers } from "tidegate-control/base";
@@ -29,17 +32,17 @@ export async function openCluster(node: OwnNode, options: ClusterOptions): Promi
   const { configuration, gossip, timers } = options;
   if (configuration.store !== "memory") return openThroughRedis(node, options);
 
-  const claims = createMemoryClaims(timers);
-  if (gossip === undefined) return { cluster: singleNode(node), claims };
+  const ownClaims = createMemoryClaims(timers);
+  if (gossip === undefined) return { cluster: singleNode(node), claims: ownClaims };
 
   const { throughPeers } = await import("./through-peers.ts");
   const peerOptions = {
     transport: gossip.transport,
-    peers: () => gossip.counts.status()?.peers ?? [],
+    peers: () => gossip.statistics.status()?.peers ?? [],
     secrets: configuration.peers?.secret,
     timers,
   };
-  const cluster = throughPeers({ ...node, claims }, peerOptions);
+  const cluster = throughPeers({ ...node, claims: ownClaims }, peerOptions);
   return { cluster, claims: cluster.claims };
 }
 
@@ -52,11 +55,15 @@ async function openThroughRedis(node: OwnNode, options: ClusterOptions): Promise
   const { configuration, readiness, timers, storeName, storeWatch, onlyWatches } = options;
   const { store, redis } = configuration;
   const connection = connectRedis(store, toRedisOptions(redis));
+
+  // Applications publish their policies in the same Redis, so that reader shares the connection.
   const stopFollowing = followApplications(connection, configuration, options);
 
   const urlWithoutUser = storeName.replace(/\/\/.*@/, "//");
   const member = { ...node, store: urlWithoutUser, onlyWatches };
   const cluster = new ThroughRedis(connection, redis.prefix, member, timers, readiness.hasOutage);
+
+  // The cluster polls Redis anyway. While those polls are answered, the health check needs fewer pings.
   storeWatch.relyOn(cluster);
   return { cluster, claims: redisClaims(cluster), stopFollowing };
 }

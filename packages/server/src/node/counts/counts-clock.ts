@@ -1,6 +1,8 @@
-// The clock of a store whose counts are saved. It is the wall clock, plus an offset that lets the store see a step of
-// the wall clock that happened while the service was down. restart-plan.ts computes the offset from the times that
-// this clock has stamped on the last save.
+// The clock of a store whose counts are saved: the wall clock, plus an offset during the load.
+//
+// A "step" is a jump of the wall clock, as when somebody sets it. A store that sees a step moves its counts along, but
+// it cannot see one while the service is down. So we replay it. Say the last save was at 12:00, and the clock now shows
+// 9:00. From beginLoad() on, this clock shows 12:00. At endLoad(), it steps to 9:00.
 
 import type { Clock } from "tidegate";
 import { createSystemClock, withSteady } from "tidegate/internal/service";
@@ -12,7 +14,7 @@ import {
   type SaveTimes,
 } from "./restart-plan.ts";
 
-const NO_OFFSET: ClockOffset = { timeUs: 0, stepsUs: 0 };
+const NO_OFFSET: ClockOffset = { addedToNowUs: 0, addedToSteppedUs: 0 };
 
 export class CountsClock {
   readonly #wall: ReturnType<typeof withSteady>;
@@ -28,7 +30,7 @@ export class CountsClock {
 
   /** The time in microseconds. */
   now(): number {
-    return this.#wall.now() + this.#offset.timeUs;
+    return this.#wall.now() + this.#offset.addedToNowUs;
   }
 
   /** Like now(), but it does not step if somebody sets the clock. */
@@ -38,7 +40,7 @@ export class CountsClock {
 
   /** The sum of all steps of now(). When it changes, the store moves its counts along with the clock. */
   get steppedUs(): number {
-    return this.#wall.steppedUs + this.#offset.stepsUs;
+    return this.#wall.steppedUs + this.#offset.addedToSteppedUs;
   }
 
   /** The warning about a clock that was behind at the start, for as long as it is still behind. */
@@ -47,7 +49,7 @@ export class CountsClock {
     return isStillBehind ? this.#restart?.warning : undefined;
   }
 
-  /** Shows the time at which the counts of the last save are to be loaded, until endLoad(). */
+  /** Sets the clock to the time at which the saved counts must be loaded. It keeps that offset until endLoad(). */
   beginLoad(lastSave: SaveTimes): RestartPlan {
     this.#restart = planRestart(lastSave, this.#wallMs());
     this.#offset = this.#restart.whileLoading;

@@ -1,5 +1,11 @@
 // Decides which counts to save. A later row overrides an earlier one, so each save appends only the changed keys. Once
 // these rows take more room than all keys would, a snapshot of all is appended, and the rows before it are deleted.
+//
+// A snapshot may take many seconds. The changes take turns with it, so that a crash still loses only the last second:
+//
+//   changes, 250 ms of the snapshot, changes, 250 ms of the snapshot, ..., its end, changes, delete the older rows
+//
+// Rows are called pages. They are made in short slices of time, and requests run while each slice is written.
 
 import type { SavedLines, SavedStore } from "tidegate/internal/service";
 import { type AppenderOptions, PageAppender, type Pages, type Slice } from "./page-appender.ts";
@@ -9,8 +15,9 @@ import { GOSSIP } from "./read-counts.ts";
 export const SAVE_EVERY_MS = 500;
 /** A snapshot gives way to the changes after this time. */
 const SNAPSHOT_TURN_MS = SAVE_EVERY_MS / 2;
-/** If unsaved changes may be this old, saving is urgent, and its slices of time get longer by this factor. */
+/** Saving is late once the oldest unsaved change may be this old. */
 const LATE_MS = 700;
+/** A late save catches up with slices that are this many times longer. */
 const LATE_FACTOR = 6;
 /** Spares small stores a snapshot every few seconds. */
 const MIN_GROWTH_BYTES = 8 * 2 ** 20;
@@ -37,9 +44,9 @@ export class CountsWriter {
   /** The snapshot that began last. */
   #snapshot: Snapshot | undefined;
   /** The size of the changes since that snapshot began. */
-  #changedBytes = 0;
+  #bytesSinceSnapshot = 0;
   /** All changes before this time are saved. */
-  #savedMs = 0;
+  #savedUntilMs = 0;
 
   constructor(store: SavedStore, options: AppenderOptions) {
     this.#store = store;
@@ -62,7 +69,6 @@ export class CountsWriter {
     // If the last write has failed, repeat it before making new pages. Those would pile up while the disk is full.
     if (this.#appender.hasUnwritten) await this.#appender.flush();
 
-    // A snapshot may take many seconds. The changes take turns with it, so a crash still loses only the last second.
     let snapshot: Snapshot;
     do {
       snapshot = this.#beginSnapshotIfDue();
@@ -76,7 +82,7 @@ export class CountsWriter {
     const last = this.#snapshot;
     if (last !== undefined && !this.#isLost(last) && !this.#isOutdated(last)) return last;
 
-    this.#changedBytes = 0;
+    this.#bytesSinceSnapshot = 0;
     this.#snapshot = {
       generation: this.#options.database.generation,
       afterId: this.#appender.lastId,
@@ -95,10 +101,11 @@ export class CountsWriter {
   #isOutdated({ isComplete, bytes }: Snapshot): boolean {
     if (!isComplete) return false;
 
-    const hasDoubled = this.#changedBytes > bytes + MIN_GROWTH_BYTES;
+    const hasDoubled = this.#bytesSinceSnapshot > bytes + MIN_GROWTH_BYTES;
     return hasDoubled || this.#store.needsSnapshot || this.#gossip?.needsSnapshot === true;
   }
 
+  /** Writes the keys that have changed since the last call. If that call failed, it only finishes its pages. */
   async #writeChanges(): Promise<void> {
     const { timers } = this.#options;
     const startMs = timers.now();
@@ -106,14 +113,14 @@ export class CountsWriter {
 
     let slice: Slice;
     do {
-      const isLate = timers.now() - this.#savedMs >= LATE_MS;
+      const isLate = timers.now() - this.#savedUntilMs >= LATE_MS;
       slice = this.#appender.addSlice(pages, isLate ? LATE_FACTOR : 1);
-      this.#changedBytes += slice.bytes;
+      this.#bytesSinceSnapshot += slice.bytes;
       this.#unfinishedChanges = slice.isDone ? undefined : pages;
       await this.#appender.flush();
     } while (!slice.isDone);
 
-    this.#savedMs = startMs;
+    this.#savedUntilMs = startMs;
   }
 
   /** Writes the snapshot for one turn, or until it is complete. */
@@ -126,7 +133,8 @@ export class CountsWriter {
       snapshot.bytes += bytes;
 
       if (isDone) {
-        // A snapshot leaves some changed keys to the changes. Save those before the older rows are deleted.
+        // The snapshot may have skipped keys that were due to be saved as changes. Their only rows are still the older
+        // ones, so save them before those are deleted.
         await this.#writeChanges();
         this.#appender.add(["DELETE FROM counts WHERE id <= ?", snapshot.afterId]);
         snapshot.isComplete = true;

@@ -35,11 +35,12 @@ export class PageAppender {
   /** These statements stay if a write fails, so the next one repeats them. */
   #unwritten: Statement[] = [];
   readonly #options: AppenderOptions;
+  /** It measures the load of the event loop during each write, and sets the length of the next slice by that. */
   readonly #budget: SliceBudget;
   /** The time that was saved with the last write. */
   #stampedMs = 0;
-  /** When the next write must be durable. Infinite while all writes are. */
-  #syncAtMs = Infinity;
+  /** When a durable write is due. Undefined if nothing has been written since the last one. */
+  #syncAtMs: number | undefined;
 
   constructor(options: AppenderOptions) {
     this.#options = options;
@@ -66,11 +67,11 @@ export class PageAppender {
 
   /**
    * Adds pages to the next flush() for one slice of time, and at least one.
-   * @param shares a slice normally takes one share of a tick of the event loop. Urgent pages get more.
+   * @param lengthFactor makes the slice longer than usual, for urgent pages.
    */
-  addSlice(pages: Pages, shares = 1): Slice {
+  addSlice(pages: Pages, lengthFactor = 1): Slice {
     const { timers } = this.#options;
-    const endMs = timers.now() + this.#budget.sliceMs(shares);
+    const endMs = timers.now() + this.#budget.sliceMs(lengthFactor);
 
     let bytes = 0;
     do {
@@ -88,7 +89,8 @@ export class PageAppender {
   async flush(): Promise<void> {
     const { timers, database, clock } = this.#options;
     const times = clock.stamp();
-    const isSyncDue = timers.now() >= this.#syncAtMs;
+    const nowMs = timers.now();
+    const isSyncDue = this.#syncAtMs !== undefined && nowMs >= this.#syncAtMs;
     const isStampRecent = Math.abs(times.savedMs - this.#stampedMs) < IDLE_MS;
 
     if (!this.hasUnwritten && !isSyncDue && isStampRecent) {
@@ -104,6 +106,12 @@ export class PageAppender {
 
     this.#unwritten = [];
     this.#stampedMs = times.savedMs;
-    this.#syncAtMs = isSyncDue ? Infinity : Math.min(this.#syncAtMs, timers.now() + SYNC_EVERY_MS);
+    this.#syncAtMs = isSyncDue ? undefined : this.#nextSyncMs();
+  }
+
+  /** The oldest write that is not durable yet decides. */
+  #nextSyncMs(): number {
+    const latestMs = this.#options.timers.now() + SYNC_EVERY_MS;
+    return Math.min(this.#syncAtMs ?? latestMs, latestMs);
   }
 }

@@ -13,12 +13,11 @@ export interface SaveTimes {
   readonly latestMs: number;
 }
 
-/** What the store's clock adds to the two readings of the wall clock. */
+/** How the store's clock differs from the wall clock. */
 export interface ClockOffset {
-  /** Added to the time. */
-  readonly timeUs: number;
-  /** Added to the sum of the steps so far, in which a step back is negative. */
-  readonly stepsUs: number;
+  readonly addedToNowUs: number;
+  /** A clock also reports the sum of its steps so far, in which a step back is negative. */
+  readonly addedToSteppedUs: number;
 }
 
 export interface RestartPlan {
@@ -43,21 +42,26 @@ export function planRestart(times: SaveTimes, nowMs: number): RestartPlan {
 
   // If the last run had seen the clock step back, the new store must know that too, to recognise a correction.
   const earlierStepMs = isBehind(loadMs, latestMs) ? loadMs - latestMs : 0;
+  // The store sees this step at the end of the load. It is 0 if the clock has simply run on.
   const replayedStepMs = nowMs - loadMs;
 
   return {
-    whileLoading: { timeUs: toUs(loadMs - nowMs), stepsUs: toUs(earlierStepMs) },
-    afterLoading: { timeUs: 0, stepsUs: toUs(earlierStepMs + replayedStepMs) },
+    whileLoading: { addedToNowUs: toUs(loadMs - nowMs), addedToSteppedUs: toUs(earlierStepMs) },
+    afterLoading: { addedToNowUs: 0, addedToSteppedUs: toUs(earlierStepMs + replayedStepMs) },
     downtime: { fromMs: stoppedMs, toMs: nowMs },
     warning: isBehind(nowMs, latestMs) ? describeSlowClock(nowMs, latestMs) : undefined,
   };
 }
 
-/** Returns the time at which to load the counts, and the time at which the last run has ended. */
-function interpretRestart(
-  { savedMs, latestMs }: SaveTimes,
-  nowMs: number,
-): { loadMs: number; stoppedMs: number } {
+interface Restart {
+  /** The time that the store must see while it loads the counts. */
+  readonly loadMs: number;
+  /** The time at which the last run has ended. */
+  readonly stoppedMs: number;
+}
+
+/** Finds out what has happened to the clock. */
+function interpretRestart({ savedMs, latestMs }: SaveTimes, nowMs: number): Restart {
   // The clock was set back while the service was down: it saved at 12:00, and now it is 9:00.
   if (isBehind(nowMs, savedMs)) return { loadMs: savedMs, stoppedMs: savedMs };
 

@@ -32,13 +32,14 @@ interface CountsWatcher {
 const DAMAGE_SHOWN_MS = 3_600_000;
 /** If the service seems to have been down for longer, the clock may be ahead. */
 const LONG_STOP_MS = 86_400_000;
+const SAVES_AT_CLOSE = 3;
 
 export class SavedCounts {
   readonly store: SavedStore;
   readonly clock: CountsClock;
   readonly #options: CountsOptions;
   readonly #writer: CountsWriter;
-  /** The first damage that the load has found. */
+  /** Why a row of counts could not be read. The database reports other kinds of loss, such as a restored backup. */
   #damage: string | undefined;
   /** The saved lines of gossip, until it opens. */
   #gossipLines: string[] = [];
@@ -100,7 +101,7 @@ export class SavedCounts {
     logger.warn({}, `${longStop}, so some may have expired; if the clock is wrong, ${remedy}`);
   }
 
-  /** Saves the counts of gossip too. Returns those that were loaded. */
+  /** Gossip calls this as it opens. It hands over the source of its future lines, and takes those that were loaded. */
   addGossip(lines: SavedLines): string[] {
     this.#writer.addGossip(lines);
     return this.#gossipLines;
@@ -139,12 +140,9 @@ export class SavedCounts {
   async close(): Promise<void> {
     if (this.#running === undefined) return;
 
-    // Join the save in flight, which may have begun before the last request.
-    await this.save();
-    // If that has failed midway, the next save only finishes its pages.
-    await this.save();
-    // So only this one is sure to include the last request.
-    await this.save();
+    // A call of save() may only join one that began before the last request, or only finish the pages of one that has
+    // failed midway. Both can happen in a row, so only the third call is sure to include the last request.
+    for (let call = 0; call < SAVES_AT_CLOSE; call += 1) await this.save();
     this.#running.stopTimer();
   }
 

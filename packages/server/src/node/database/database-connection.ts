@@ -1,11 +1,17 @@
 // Reads and writes the SQLite file of a node, in the database's thread.
 //
-// If the file is deleted, replaced or damaged while the service runs, we continue with an empty one and raise
-// `generation`. That tells the users of the database to write everything again from memory.
+// The connection begins by only reading. The first write reopens it for writing, and creates the file and its tables.
+//
+// If the file is lost while the service runs, we continue with an empty one and raise `generation`. That tells the
+// users of the database to write everything again from memory. There are three cases:
+//
+// - The file was deleted or replaced. write() checks that before and after its transaction.
+// - SQLite reports damage. The file is set aside with the suffix ".damaged".
+// - Our lock was lost, and another service has taken the path. We move to a new path.
 
 import { existsSync, mkdirSync, renameSync, rmSync } from "node:fs";
 import { dirname } from "node:path";
-import { type LockedFile, lockNew, tryLock } from "./database-files.ts";
+import { type LockedFile, lockNew, tryLock, withoutLock } from "./database-files.ts";
 import { pathsIn } from "./database-paths.ts";
 import { FileWatch } from "./file-watch.ts";
 import {
@@ -49,6 +55,10 @@ export class DatabaseConnection {
     return this.#generation;
   }
 
+  get #isWriting(): boolean {
+    return this.#handle.writer !== undefined;
+  }
+
   /**
    * Opens and checks the file, if it exists. Otherwise the first write creates it.
    * @throws Error if it is damaged, or has a newer format.
@@ -59,6 +69,7 @@ export class DatabaseConnection {
     if (!existsSync(path)) return { others, isInUse, isNew: true, loss: undefined };
 
     // A backup has no write-ahead log. If one lies beside it, a crash has left it, and it would damage the backup.
+    // But we must leave the log of a running service alone.
     const usesLog = isInUse || FileWatch.usesLog(path);
     if (!usesLog) removeLog(path);
 
@@ -74,15 +85,15 @@ export class DatabaseConnection {
       const statement = this.#handle.connect(this.path, openToRead).prepare(sql);
       return statement.all(...parameters);
     } catch (error) {
-      // The history reads before it writes, so no write would find this damage.
-      if (this.#handle.writer !== undefined && isDamage(error)) this.#startAnew(".damaged");
+      // We cannot leave this to write(): a user that reads a row in order to update it would never get that far.
+      if (this.#isWriting && isDamage(error)) this.#startAnew(".damaged");
       throw error;
     }
   }
 
   /** Runs a transaction. Without statements, it only checks that the file is still ours. */
   write(statements: readonly Statement[], { isDurable }: { isDurable: boolean }): void {
-    if (this.#wasReplaced()) this.#startAnew(".replaced");
+    this.#startAnewIfReplaced();
     if (statements.length === 0) return;
 
     try {
@@ -96,7 +107,7 @@ export class DatabaseConnection {
     if (isDurable) this.#handle.execIgnoringErrors("PRAGMA wal_checkpoint");
 
     // If the file was replaced meanwhile, the caller must learn that its write is lost.
-    if (this.#wasReplaced()) this.#startAnew(".replaced");
+    this.#startAnewIfReplaced();
   }
 
   eraseCounts(): void {
@@ -120,7 +131,7 @@ export class DatabaseConnection {
   }
 
   close({ deletesFile }: { deletesFile: boolean }): void {
-    if (this.#handle.writer !== undefined) this.#handle.execIgnoringErrors(RECORD_CLEAN_STOP);
+    if (this.#isWriting) this.#handle.execIgnoringErrors(RECORD_CLEAN_STOP);
     this.#handle.close();
 
     const { path, lock } = this.#file;
@@ -145,24 +156,25 @@ export class DatabaseConnection {
 
     if (isDamage(error)) {
       this.#startAnew(".damaged");
-    } else if (this.#handle.writer === undefined) {
+    } else if (!this.#isWriting) {
       // The setup for writing has failed. The next call begins with a new connection.
       this.#handle.close();
     }
   }
 
-  /** Whether the file was deleted or overwritten. Before the first write, we notice only a deletion. */
-  #wasReplaced(): boolean {
+  #startAnewIfReplaced(): void {
     const { writer } = this.#handle;
-    if (writer !== undefined) return !writer.watch.isIntact();
-    return this.#hasTables && !existsSync(this.path);
+    // Only a writer watches for a file that is overwritten. Before the first write, we notice just a deletion.
+    const wasReplaced =
+      writer === undefined ? this.#hasTables && !existsSync(this.path) : !writer.watch.isIntact();
+    if (wasReplaced) this.#startAnew(".replaced");
   }
 
   /** Continues with an empty database. If there is a file in its place, that is kept with the suffix. */
   #startAnew(suffix: ".damaged" | ".replaced"): void {
     this.#handle.close();
     this.#file.lock?.close();
-    this.#file = { path: this.path, lock: undefined };
+    this.#file = withoutLock(this.path);
     this.#hasTables = false;
     this.#generation += 1;
 
@@ -176,6 +188,8 @@ export class DatabaseConnection {
     const { path } = this;
     mkdirSync(dirname(path), { recursive: true, mode: 0o700 });
     this.#file = tryLock(path) ?? lockNew(dirname(path));
-    if (this.path !== path) this.#generation += 1;
+
+    const hasMoved = this.path !== path;
+    if (hasMoved) this.#generation += 1;
   }
 }

@@ -1,5 +1,10 @@
 // Chooses and locks a database in the folder of a node. Replicas may share that folder, and a new service may start
 // while the old one is still stopping. These functions block, so they run only in the database's thread.
+//
+// If a database is locked, a new service waits in two stages:
+// 1. A short wait, in which the owner may record in the database that it is stopping: NOTICE_MS, or HANDOVER_MS if no
+//    other database will do.
+// 2. Only if the owner has recorded that: up to STOP_MS for its last save.
 
 import { existsSync } from "node:fs";
 import { DatabaseSync, type SQLOutputValue } from "node:sqlite";
@@ -17,7 +22,7 @@ export interface Owner {
 
 export interface LockedFile {
   readonly path: string;
-  /** Undefined if the folder cannot be written. */
+  /** Undefined if we use the file without a lock, as in a folder that cannot be written. */
   readonly lock: DatabaseSync | undefined;
 }
 
@@ -44,10 +49,13 @@ export function lockFree(folder: string, serviceName: string): LockedFile {
     ...databases.filter(({ owner }) => owner.name !== serviceName),
   ];
 
-  for (const [index, { path }] of candidates.entries()) {
-    // After one wait, all owners have had their time to record that they are stopping.
-    const locked = waitForLock(path, index === 0 ? NOTICE_MS : 0);
+  let noticeMs = NOTICE_MS;
+  for (const { path } of candidates) {
+    const locked = waitForLock(path, noticeMs);
     if (locked) return locked;
+
+    // During that wait, the other owners have had their time to record that they are stopping too.
+    noticeMs = 0;
   }
   return lockNew(folder);
 }
@@ -74,8 +82,15 @@ export function tryLock(path: string, timeoutMs = 0): LockedFile | undefined {
     return { path, lock };
   } catch (error) {
     lock?.close();
-    return sqliteCodeOf(error) === SQLITE_BUSY ? undefined : { path, lock: undefined };
+    if (sqliteCodeOf(error) === SQLITE_BUSY) return undefined;
+
+    // The disk is full or read-only. The service can still load its data, and its writes will report the failure.
+    return withoutLock(path);
   }
+}
+
+export function withoutLock(path: string): LockedFile {
+  return { path, lock: undefined };
 }
 
 /**
@@ -101,7 +116,11 @@ export function sqliteCodeOf(error: unknown): number {
 
 /** Waits for `timeoutMs`, and then for up to STOP_MS more if the owner is stopping. */
 function waitForLock(path: string, timeoutMs: number): LockedFile | undefined {
-  return tryLock(path, timeoutMs) ?? tryLock(path, readOwner(path).isStopping ? STOP_MS : 0);
+  const locked = tryLock(path, timeoutMs);
+  if (locked !== undefined) return locked;
+
+  const { isStopping } = readOwner(path);
+  return tryLock(path, isStopping ? STOP_MS : 0);
 }
 
 function listNewestFirst(folder: string): { path: string; owner: Owner }[] {

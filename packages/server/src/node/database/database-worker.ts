@@ -1,15 +1,29 @@
 // The entry point of the database's thread. node:sqlite is synchronous, and no request may wait for the disk.
 // database.ts sends each call as a message, and gets the replies in the same order.
+//
+// A service calls lockStart, open, and unlockStart once it has its ports. A command calls only openFile. After that,
+// both may read and write until they call close.
 
 import { join } from "node:path";
 import { parentPort } from "node:worker_threads";
 import { DatabaseConnection } from "./database-connection.ts";
-import { type LockedFile, lockFree, lockLatest, peek, STOP_MS, tryLock } from "./database-files.ts";
+import {
+  type LockedFile,
+  lockFree,
+  lockLatest,
+  peek,
+  STOP_MS,
+  tryLock,
+  withoutLock,
+} from "./database-files.ts";
 import type { Statement } from "./sqlite-handle.ts";
 
 export type Calls = typeof CALLS;
 
-/** Each reply repeats the generation and the path of the database, because any call may change them. */
+/**
+ * Each reply repeats the path of the database and its generation, because any call may change them. The generation
+ * rises whenever the file is lost, and an empty one takes its place.
+ */
 export interface Reply {
   readonly result?: unknown;
   /** The message, if the call has thrown. */
@@ -18,11 +32,13 @@ export interface Reply {
   readonly path: string | undefined;
 }
 
+/** Held from lockStart until unlockStart. */
 let startLock: LockedFile | undefined;
+/** Set by open or openFile. */
 let connection: DatabaseConnection | undefined;
 
-/** The methods of `Database` describe these calls. */
 const CALLS = {
+  /** Lets only one service start in a folder at a time. */
   lockStart(folder: string): void {
     startLock = tryLock(join(folder, "start"), STOP_MS);
   },
@@ -32,7 +48,10 @@ const CALLS = {
     startLock = undefined;
   },
 
-  /** Returns undefined if the node is standalone, and another service keeps its database locked. */
+  /**
+   * Chooses a database in the folder, and locks it. A standalone node has no other source of counts, so it needs the
+   * latest database, and gets undefined if another service keeps that. Any other node takes one that is free.
+   */
   open(folder: string, serviceName: string, { isStandalone }: { isStandalone: boolean }) {
     const file = isStandalone ? lockLatest(folder) : lockFree(folder, serviceName);
     if (file === undefined) return undefined;
@@ -41,10 +60,12 @@ const CALLS = {
     return connection.open({ isInUse: false });
   },
 
+  /** Opens a certain file. If a running service has its lock, it is opened without one, and may only be read. */
   openFile(path: string) {
-    const file = tryLock(path);
-    connection = new DatabaseConnection(file ?? { path, lock: undefined });
-    return connection.open({ isInUse: file === undefined });
+    const locked = tryLock(path);
+    const isInUse = locked === undefined;
+    connection = new DatabaseConnection(locked ?? withoutLock(path));
+    return connection.open({ isInUse });
   },
 
   peek,

@@ -72,6 +72,7 @@ export class Database {
    * @throws TidegateError INVALID_OPTION if it cannot be read: without it, a node would lift blocks and overrides.
    */
   async open(folder: string, serviceName: string, { isStandalone = false } = {}): Promise<this> {
+    // An error message names the folder, until the thread's reply brings the path of the chosen file.
     this.#path = folder;
     this.#serviceName = serviceName;
     const inspection = await this.#thread
@@ -112,7 +113,7 @@ export class Database {
   async setOwner(state: Owner): Promise<void> {
     this.#owner = { name: this.#serviceName, ...this.#owner, ...state };
 
-    // The writers of counts, changes and history report a failing disk.
+    // A durable write always includes the owner. We ignore a failing disk: the writers of counts and changes report it.
     await this.writeDurably().catch(() => undefined);
     await this.#thread.call("unlockStart").catch(() => undefined);
   }
@@ -131,7 +132,7 @@ export class Database {
     return this.#thread.call("peek", path, sql) as Promise<Row[]>;
   }
 
-  /** Runs a transaction that survives a kill. Without statements, it only updates `generation`. */
+  /** Runs a transaction that survives a kill. Without statements, it only checks whether the file was lost. */
   write(...statements: Statement[]): Promise<void> {
     return this.#thread.call("write", statements, { isDurable: false });
   }
@@ -168,6 +169,7 @@ export class Database {
     return this.#thread.call("copy", suffix);
   }
 
+  /** A spare file is deleted, so that failed starts leave no empty databases behind. */
   close(): Promise<void> {
     return this.#thread.close({ deletesFile: this.#isSpare() });
   }
@@ -191,6 +193,7 @@ export class Database {
     return this.#atStart.isNew && this.others.length > 0 && this.#owner === undefined;
   }
 
+  /** Each reply of the thread says which file it now uses. */
   #followFile({ generation, path = this.#path }: Reply): void {
     if (generation !== this.#generation) {
       this.#logger?.warn(

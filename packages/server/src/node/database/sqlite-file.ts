@@ -8,10 +8,18 @@ import { sqliteCodeOf } from "./database-files.ts";
 
 const FORMAT = 1;
 
+const PAGE_BYTES = 16_384;
+/** SQLite appends each write to its write-ahead log, "the log". At this length, it moves it into the main file. */
+const LOG_PAGES = 500;
+/** A log that has grown larger is cut back to this size afterwards. */
+const MAX_LOG_BYTES = 16 * 2 ** 20;
+
+/** With `synchronous = NORMAL`, a write survives a kill of the process, but does not wait for the disk. */
+const PRAGMAS = `PRAGMA page_size = ${PAGE_BYTES}; PRAGMA journal_mode = WAL;
+  PRAGMA journal_size_limit = ${MAX_LOG_BYTES}; PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = ${LOG_PAGES}`;
+
 /** A clean stop deletes the row "open". So a file that has it was left by a crash, or copied from a running service. */
-const SETUP = `PRAGMA page_size = 16384; PRAGMA journal_mode = WAL; PRAGMA journal_size_limit = 16777216;
-  PRAGMA synchronous = NORMAL; PRAGMA wal_autocheckpoint = 500;
-  BEGIN;
+const CREATE_TABLES = `BEGIN;
   CREATE TABLE IF NOT EXISTS meta (name TEXT PRIMARY KEY, value TEXT);
   CREATE TABLE IF NOT EXISTS counts (id INTEGER PRIMARY KEY, checksum INTEGER, page TEXT);
   CREATE TABLE IF NOT EXISTS changes (id INTEGER PRIMARY KEY, page TEXT);
@@ -57,12 +65,13 @@ export function openToRead(path: string): DatabaseSync {
   } catch (error) {
     sqlite?.close();
     if (!DISK_ERRORS.includes(sqliteCodeOf(error))) throw error;
-    return openReadOnly(path);
+    return openWithoutWriting(path);
   }
 }
 
 /** On a full or read-only disk, SQLite cannot create the index of its log. These options keep it in memory. */
-function openReadOnly(path: string): DatabaseSync {
+function openWithoutWriting(path: string): DatabaseSync {
+  // "unix-none" reads the log without locks. Without a log, "immutable" reads only the main file.
   const option = existsSync(`${path}-wal`) ? "vfs=unix-none" : "immutable=1";
   const sqlite = openFile(path, `${pathToFileURL(path)}?mode=ro&${option}`);
   sqlite.exec("PRAGMA locking_mode = EXCLUSIVE");
@@ -89,14 +98,15 @@ export function checkContents(
   // If the index of `meta` had lost a row, the file would seem to have no changes.
   if (readPragma(sqlite, "integrity_check(meta)") !== "ok") throw new Error("it is damaged");
 
-  // A clean stop deletes the row "open", and a crash leaves the log on. Only a backup has the row without the log.
+  // After a clean stop, the row "open" is gone. After a crash, the file is still in the mode with a log. Only a backup
+  // of a running service has the row, but not that mode.
   const isBackup = !usesLog && sqlite.prepare(SELECT_OPEN_ROW).all().length > 0;
   return { hasTables, loss: isBackup ? "the database was restored from a backup" : undefined };
 }
 
 /** Turns on the write-ahead log, and creates the tables that are missing. */
 export function setUpForWriting(sqlite: DatabaseSync): void {
-  sqlite.exec(SETUP);
+  sqlite.exec(`${PRAGMAS}; ${CREATE_TABLES}`);
 }
 
 /** Deletes the write-ahead log and its index. */

@@ -4,16 +4,20 @@
 import type { GossipStatus } from "tidegate/internal";
 import type { GossipCounts } from "tidegate-control";
 import type { Infrastructure } from "../../telemetry/infrastructure.ts";
-import type { GossipReadiness } from "../resources.ts";
+import type { GossipReadiness } from "../reports/status-resources.ts";
 
 interface JoinOptions extends Pick<Infrastructure, "logger" | "timers"> {
-  readonly counters: GossipCounts;
+  /** The numbers of messages. Its `status()` reads the present state of the limiter's gossip. */
+  readonly statistics: GossipCounts;
   /** Returns a status as /readyz shows it. */
   readonly describe: (status: GossipStatus) => GossipReadiness;
 }
 
 /** Interval at which the node checks whether it has joined. `limiter.ping()` is not enough: it also needs the store. */
 const CHECK_EVERY_MS = 1_000;
+
+/** The `instance` of a peer is the id of its latest start. It has this value while that is unknown. */
+const NEVER_HEARD_OF = "";
 
 export class JoinWatch {
   readonly #options: JoinOptions;
@@ -51,7 +55,7 @@ export class JoinWatch {
   }
 
   #checkJoin(): void {
-    const status = this.#options.counters.status();
+    const status = this.#options.statistics.status();
     if (this.hasJoined || status === undefined) return;
 
     const { joined, slowPeers } = status;
@@ -67,16 +71,13 @@ export class JoinWatch {
 
   #logJoin(status: GossipStatus): void {
     const { logger } = this.#options;
-    const { slowPeers, joinTimedOut, lacksCounts, peers } = status;
+    const { slowPeers, joinTimedOut, lacksCounts } = status;
     const { address, region, reachable, nodes } = this.#options.describe(status);
     const fields = { address, region: region || undefined, reachable, nodes };
 
-    // A peer's instance may also be known from the saved counts, so a message must have arrived too.
-    const hasMetPeer =
-      this.#options.counters.messages.received > 0 && peers.some(({ instance }) => instance !== "");
-
     const hasPeers = reachable > 1;
-    const isComplete = !joinTimedOut || hasPeers || nodes === 1;
+    // A timeout alone is no failure: some peers may be down, or this node may be the only one that is listed.
+    const gaveUpAlone = joinTimedOut && !hasPeers && nodes !== 1;
 
     if (slowPeers.length > 0) {
       logger.warn(
@@ -88,12 +89,18 @@ export class JoinWatch {
         fields,
         "joined with incomplete counts; the rest will be copied when a peer has them",
       );
-    } else if (isComplete) {
+    } else if (!gaveUpAlone) {
       logger.info(fields, "joined: received the counts of the other nodes");
-    } else if (hasMetPeer) {
+    } else if (this.#hasMetPeer(status)) {
       logger.warn(fields, "lost the peers before all their counts had arrived");
     } else {
       logger.warn(fields, "found no peers: counting alone until one connects");
     }
+  }
+
+  /** A peer that we have heard of may be known only from the saved counts, so a message must have arrived too. */
+  #hasMetPeer({ peers }: GossipStatus): boolean {
+    const hasMessages = this.#options.statistics.messages.received > 0;
+    return hasMessages && peers.some(({ instance }) => instance !== NEVER_HEARD_OF);
   }
 }

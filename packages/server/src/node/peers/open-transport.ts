@@ -15,6 +15,9 @@ import type { PeersSettings } from "./peers-settings.ts";
 
 export type Peers = NonNullable<PeersSettings["peers"]>;
 
+/** The options of the transport that only the service uses. */
+type Hooks = Required<NonNullable<Parameters<typeof httpTransport>[0]["internal"]>>;
+
 /** @throws ListenError if the port is not available. */
 export async function openTransport(
   { host, port, members, dns, advertise, tls: pemFiles }: Peers & { readonly host: string },
@@ -24,6 +27,18 @@ export async function openTransport(
 ): Promise<HttpTransport> {
   const tls = pemFiles.cert === undefined ? undefined : (readPemFiles(pemFiles) as PeerTls);
 
+  // The transport's connections count against the same budget as those of clients.
+  const connections: Hooks["connections"] = {
+    watch: (server, extraBytes) =>
+      watchHttp(server, budget, {
+        // With TLS, only peers complete the handshake, so a connection needs no further proof.
+        needsNoToken: () => tls !== undefined,
+        extraBytes,
+        keepsConnections: true,
+      }),
+    trust: (socket) => budget.trust(socket, RANK.named),
+  };
+
   try {
     return await httpTransport({
       listen: formatPeerAddress({ host, port }),
@@ -31,30 +46,10 @@ export async function openTransport(
       members: members ?? { dns: dns! },
       advertise,
       tls,
-      internal: {
-        timer: timers,
-        connections: {
-          // With TLS, only peers complete the handshake.
-          watch: (server, extraBytes) =>
-            watchHttp(server, budget, {
-              needsNoToken: () => tls !== undefined,
-              extraBytes,
-              keepsConnections: true,
-            }),
-          trust: (socket) => budget.trust(socket, RANK.named),
-        },
-        telemetry: {
-          lost: (reason, peer) => {
-            counters.lost[reason] += 1;
-            if (reason === "unlisted") log.unlistedBy(peer);
-          },
-          rejected: (reason, bytes, peer) =>
-            counters.gossiped({ direction: "rejected", bytes, reason }, peer),
-          resolved: log.resolved,
-        },
-      },
+      internal: { timer: timers, connections, telemetry: createTelemetry(counters, log) },
     });
   } catch (error) {
+    // The library blames its option `listen` for a port that is not available. We name our own settings instead.
     const { field, cause } = error as TidegateError;
     if (field !== "listen") throw error;
 
@@ -67,4 +62,17 @@ export async function openTransport(
     };
     throw new ListenError(listener, cause);
   }
+}
+
+/** Counts the messages that the transport loses or rejects, and logs the results of its DNS lookups. */
+function createTelemetry(counters: GossipCounts, log: PeersLog): Hooks["telemetry"] {
+  return {
+    lost(reason, peer) {
+      counters.lost[reason] += 1;
+      if (reason === "unlisted") log.unlistedBy(peer);
+    },
+    rejected: (reason, bytes, peer) =>
+      counters.gossiped({ direction: "rejected", bytes, reason }, peer),
+    resolved: log.resolved,
+  };
 }

@@ -36,15 +36,17 @@ function validateAddress(field: string, value: unknown): string {
 const address = checked(validateAddress, { type: "string" });
 const interval = duration({ range: "from 10ms to 1m", minMs: 10, maxMs: 60_000 });
 
-/** At least 16 characters, without the spaces around them. */
-const SECRET = /\s*[^\s,][^,]{14,}[^\s,]\s*/.source;
-const secretLine = text(
+/** A first character, 14 or more in the middle, and a last one. None is a comma. Outer spaces do not count. */
+const ONE_SECRET = /\s*[^\s,][^,]{14,}[^\s,]\s*/.source;
+const commaSeparatedSecrets = text(
   "a string of at least 16 characters, or several separated by commas",
-  new RegExp(`^${SECRET}(,${SECRET})*$`),
+  new RegExp(`^${ONE_SECRET}(,${ONE_SECRET})*$`),
 );
-/** A variable can hold several secrets only with commas. They separate in the file too, so that both read the same. */
+/** A variable cannot hold a list, so "a,b" means two secrets. The same text in the file must mean the same. */
 const secrets = convert(
-  oneOrMany(secret(secretLine, "remove it, and put the secret in TIDEGATE_PEERS_SECRET")),
+  oneOrMany(
+    secret(commaSeparatedSecrets, "remove it, and put the secret in TIDEGATE_PEERS_SECRET"),
+  ),
   (lines): readonly string[] => lines.flatMap((line) => line.split(",")).map((part) => part.trim()),
 );
 
@@ -67,7 +69,7 @@ const peersEntries = {
     default: 8083,
     description: "the port for peers; `0` is any free one",
   }),
-  // Its default port is the one that the node listens on.
+  // It is validated, but kept as written: a missing port must become the one that the node listens on, and not 8083.
   advertise: optional(checked(asWritten<string>(validateAddress), { type: "string" }), {
     description: "the address at which the others reach this node, with or without a port",
     otherwise: "see below",
@@ -130,9 +132,9 @@ export const peersFeature = {
   schema,
 
   complete(settings, loading) {
-    if (findGossipSetting(settings, loading) === undefined) {
-      loading.ignoreVariables("peers", "no policy uses gossip");
-      loading.ignoreVariables("gossip", "no policy uses gossip");
+    if (findPathThatEnablesGossip(settings, loading) === undefined) {
+      loading.dropVariables("peers", "no policy uses gossip");
+      loading.dropVariables("gossip", "no policy uses gossip");
       return { peers: undefined, gossip: undefined };
     }
 
@@ -152,13 +154,13 @@ export const peersFeature = {
   },
 
   check(settings, loading) {
-    const gossipSetting = findGossipSetting(settings, loading);
-    if (gossipSetting === undefined) {
+    const blamedPath = findPathThatEnablesGossip(settings, loading);
+    if (blamedPath === undefined) {
       rejectUnusedSections(loading);
     } else {
-      requireMembers(gossipSetting, loading);
+      requireMembers(blamedPath, loading);
       warnIfOnlyLoopback(settings, loading);
-      requireTrust(gossipSetting, loading);
+      requireTrust(blamedPath, loading);
     }
 
     const { interval, regionInterval } = settings.gossip;
@@ -169,8 +171,14 @@ export const peersFeature = {
   },
 } satisfies Feature<PeersSettings & LimiterSettings>;
 
-/** Returns the first setting that makes a policy use gossip. Problems of missing settings point to its position. */
-function findGossipSetting(settings: LimiterSettings, loading: Loading): SettingPath | undefined {
+/**
+ * Returns the path of the first setting that makes a policy use gossip; undefined if none does. A missing setting has
+ * no line in the file, so its problem is blamed on this path.
+ */
+function findPathThatEnablesGossip(
+  settings: LimiterSettings,
+  loading: Loading,
+): SettingPath | undefined {
   for (const [name, policy] of Object.entries(settings.policies)) {
     if (coordinationOf(settings, policy) !== "gossip") continue;
     return policy.coordination ? ["policies", name, "coordination"] : "coordination";
@@ -190,14 +198,14 @@ function findPodAddress(listenHost: string, loading: Loading): string | undefine
 }
 
 function rejectUnusedSections(loading: Loading): void {
-  const [first] = [...loading.setIn("peers"), ...loading.setIn("gossip")];
+  const [first] = [...loading.listSetNames("peers"), ...loading.listSetNames("gossip")];
   if (first === undefined || loading.isWrong("policies", "coordination")) return;
 
   const remedy = "set coordination: gossip, for all policies or for one";
   loading.report(first, { expected: "left out if no policy uses gossip", remedy });
 }
 
-function requireMembers(gossipSetting: SettingPath, loading: Loading): void {
+function requireMembers(blamedPath: SettingPath, loading: Loading): void {
   const hasList = loading.isSet("peers.members");
   const hasDns = loading.isSet("peers.dns");
 
@@ -207,7 +215,7 @@ function requireMembers(gossipSetting: SettingPath, loading: Loading): void {
     const wrong =
       `must list the nodes that gossip: write peers.members: ${MEMBERS} ` +
       "or peers.dns: name:8083 (or TIDEGATE_PEERS_MEMBERS or TIDEGATE_PEERS_DNS)";
-    loading.report("peers", { wrong }, gossipSetting);
+    loading.report("peers", { wrong }, blamedPath);
   }
 }
 
@@ -226,7 +234,7 @@ function warnIfOnlyLoopback(settings: PeersSettings, loading: Loading): void {
 }
 
 /** Requires a secret or TLS: without either, strangers could change the counts of the node. */
-function requireTrust(gossipSetting: SettingPath, loading: Loading): void {
+function requireTrust(blamedPath: SettingPath, loading: Loading): void {
   const files = ["peers.tls.cert", "peers.tls.key", "peers.tls.ca"];
   const first = files.find((name) => loading.isSet(name));
 
@@ -237,6 +245,6 @@ function requireTrust(gossipSetting: SettingPath, loading: Loading): void {
     const remedy =
       "set TIDEGATE_PEERS_SECRET on all nodes to the same string of 16 characters or more, such as the output of " +
       "`openssl rand -hex 24`, or set peers.tls";
-    loading.report("peers.secret", { wrong, remedy }, gossipSetting);
+    loading.report("peers.secret", { wrong, remedy }, blamedPath);
   }
 }

@@ -3,62 +3,71 @@
 
 import type { PublishedPolicy } from "tidegate-control";
 import { listFirstNames } from "../../base/words.ts";
-import type { Explanation } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
+import type { Explanation } from "./explanation-resources.ts";
+
+const DECISION_FIELDS = [
+  "allowed",
+  "limitName",
+  "retryAfterMs",
+  "allowedAt",
+  "onlyHeld",
+  "isUnused",
+  "estimated",
+  "source",
+] as const;
 
 /** Removes the decision and the numbers, unless the application would have the same. */
-export function explainCode(node: ServiceNode, explanation: Explanation): Explanation {
+export function qualifyForApplication(node: ServiceNode, explanation: Explanation): Explanation {
   const { policies } = node.control;
   const published = policies.published.get(explanation.policy);
   if (published === undefined) return explanation;
 
   const names = listFirstNames(published.applications);
+  // If our configuration file has a policy of the same name, that one is in force here, and not the published one.
   const code = policies.publishedPolicyOf(explanation.policy);
-  if (code === undefined) {
+  const isReplacedByFile = code === undefined;
+  if (isReplacedByFile) {
     const note = `This policy is from the configuration file. The one in the code of ${names} may differ.`;
     return { ...explanation, freshness: `${explanation.freshness} ${note}` };
   }
 
-  const reach = code.isRunning
+  const aboutChanges = code.isRunning
     ? `Blocks and other changes apply only to the processes of ${names} that have joined.`
     : `No process of ${names} is connected, but blocks and other changes apply as soon as one joins.`;
-  const doubt = findDoubt(node, code, explanation);
-  if (doubt === undefined) {
-    return { ...explanation, freshness: `${explanation.freshness} ${reach}` };
+  const reason = whyDecisionIsUnknown(node, code, explanation);
+  if (reason === undefined) {
+    return { ...explanation, freshness: `${explanation.freshness} ${aboutChanges}` };
   }
 
-  // All fields of the decision are left out.
-  const {
-    allowed,
-    limitName,
-    retryAfterMs,
-    allowedAt,
-    onlyHeld,
-    isUnused,
-    estimated,
-    source,
-    ...known
-  } = explanation;
+  const known = withoutDecision(explanation);
   return {
     ...known,
-    summary: `Unknown: ${doubt}.`,
+    summary: `Unknown: ${reason}.`,
     limits: [],
     // The key may have a limit that this node lacks.
     recent: known.recent && { ...known.recent, remedy: undefined },
-    freshness: `For the numbers, call limiter.peek() in the application. ${reach}`,
+    freshness: `For the numbers, call limiter.peek() in the application. ${aboutChanges}`,
   };
 }
 
+function withoutDecision(explanation: Explanation): Explanation {
+  const rest = { ...explanation };
+  for (const field of DECISION_FIELDS) delete rest[field];
+  return rest;
+}
+
 /** Returns why this node cannot tell the application's decision; undefined if it can. */
-function findDoubt(
+function whyDecisionIsUnknown(
   { control, configuration }: ServiceNode,
   code: PublishedPolicy,
   { policy, override, source }: Explanation,
 ): string | undefined {
   const { coordination, definition } = control.policies.byName.get(policy)!;
 
-  // Code cannot lift the block of an operator.
-  if (override?.blocked && override.origin) return undefined;
+  // Only an override from a change at run time has an origin. Code cannot lift such a block.
+  const isBlockedByOperator = override?.blocked && override.origin !== undefined;
+  if (isBlockedByOperator) return undefined;
   if (code.differs) return "the nodes have different versions of this policy";
   if (code.setsOverrides) {
     return "the code calls setOverride() or addGrant(), and may give this key other limits";

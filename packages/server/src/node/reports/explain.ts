@@ -1,22 +1,22 @@
 // Explains why a key is allowed or denied: the decision that a request would get now, the limits, override and grants
 // behind it, and the key's recent denials. It only peeks, so it changes no count.
 
-import type { Decision, KeyStatus } from "tidegate";
-import { findMisfit, type LivePolicy } from "tidegate-control";
+import type { Decision } from "tidegate";
+import { findMisfit } from "tidegate-control";
 import { toIso } from "tidegate-control/base";
 import type { History } from "../history-resources.ts";
-import type { Explanation, Outlook } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { describeFreshness, describeHiddenBlock, summarizeDecision } from "./decision-words.ts";
-import { explainCode } from "./explain-code.ts";
+import { qualifyForApplication } from "./explain-code.ts";
+import type { Explanation, Outlook } from "./explanation-resources.ts";
 import { listGrants } from "./key-grants.ts";
 import { type AppliedLimit, buildOutlook, type PolicyRequest, readLimits } from "./key-limits.ts";
 import { completeRequest, type ExplainQuery, peekAllLimits, peekHiddenBlock } from "./peek-key.ts";
 import { showCode, showOverride } from "./policy-list.ts";
 import { describeMissingDenials, recentDenials } from "./recent-denials.ts";
 
-/** The facts about a key that its decision alone does not tell. */
-interface Findings {
+/** The facts about a key that its decision alone does not tell. Each adds a sentence to the summary. */
+interface Remarks {
   readonly isUnused: boolean;
   /** The remaining time of a block that the decision does not name. */
   readonly hiddenBlockMs: number | undefined;
@@ -34,71 +34,70 @@ export async function explain(
   history?: History,
 ): Promise<Explanation> {
   const request = await completeRequest(node, query, history);
-  const { policy, key, cost } = request;
+  const { policy, cost } = request;
   const { policies } = node.control;
   const { revision, fileHash } = policies;
   const livePolicy = policies.byName.get(policy)!;
 
   const decision = await peekAllLimits(node, request);
-  const { plan, retryAfterMs, source, estimated, onlyHeld } = decision;
-  const basis = findBasis(node, livePolicy, request, decision);
-  const { override, overrideBlocks, overrideDecides, freshness, limits } = basis;
+  const override =
+    decision.override === undefined ? undefined : livePolicy.overrides.get(decision.override);
+  const overrideDecides = Boolean(override?.blocked || override?.unlimited);
+  const shownOverride = override ? showOverride(policies, policy, override) : undefined;
+  const freshness = overrideDecides
+    ? "The override decides; no count is needed."
+    : describeFreshness(node, decision, livePolicy.coordination);
+
+  const limits = readLimits(node, { ...request, plan: decision.plan }, override);
   const outlook = buildOutlook(decision, limits.applied);
 
-  const findings: Findings = {
-    isUnused: !estimated && hasNoCounts(decision, outlook),
-    misfit: findMisfit(policies.keyFormsOf(policy), key, false),
+  const remarks: Remarks = {
+    isUnused: !decision.estimated && hasNoCounts(decision, outlook),
+    misfit: findKeyMisfit(node, request),
     hiddenBlockMs: overrideDecides ? undefined : await peekHiddenBlock(node, request, decision),
   };
-  const summary = [summarizeDecision(decision, cost, override), ...describeFindings(findings)];
-  const blocked = decision.limitName === "blocked" || findings.hiddenBlockMs !== undefined;
+  const summary = [summarizeDecision(decision, cost, shownOverride), ...describeRemarks(remarks)];
+  const blocked = decision.limitName === "blocked" || remarks.hiddenBlockMs !== undefined;
 
   // The API leaves out flags that are false.
   const explanation: Explanation = {
     ...request,
     code: showCode(policies, policy),
-    plan,
-    ...describePast(history, overrideBlocks ? [] : limits.applied),
+    plan: decision.plan,
+    ...describePast(history, override?.blocked ? [] : limits.applied),
     summary: summary.join(" "),
     ...outlook,
-    allowedAt: retryAfterMs === null ? null : toIso(node.sharedClock.nowMs() + retryAfterMs),
-    onlyHeld,
+    allowedAt: findAllowedAt(node, decision),
+    onlyHeld: decision.onlyHeld,
     definitions: limits.withOverride,
     baseLimits: limits.withoutOverride,
-    isUnused: findings.isUnused || undefined,
-    estimated,
+    isUnused: remarks.isUnused || undefined,
+    estimated: decision.estimated,
     blocked: blocked || undefined,
-    override,
+    override: shownOverride,
     grants: listGrants(node, request),
     revision,
     fileHash,
     node: node.name,
-    source,
+    source: decision.source,
     freshness,
   };
   // If the policy is from the code of an application, this node may not know the true numbers.
-  return explainCode(node, explanation);
+  return qualifyForApplication(node, explanation);
 }
 
-/** Returns what a decision rests on: the key's override, the resulting limits, and the origin of the counts. */
-function findBasis(
-  node: ServiceNode,
-  { overrides, coordination }: LivePolicy,
-  request: PolicyRequest,
-  decision: KeyStatus,
-) {
-  const options = decision.override === undefined ? undefined : overrides.get(decision.override);
-  const overrideBlocks = Boolean(options?.blocked);
-  const overrideDecides = overrideBlocks || Boolean(options?.unlimited);
-  return {
-    override: options ? showOverride(node.control.policies, request.policy, options) : undefined,
-    overrideBlocks,
-    overrideDecides,
-    freshness: overrideDecides
-      ? "The override decides; no count is needed."
-      : describeFreshness(node, decision, coordination),
-    limits: readLimits(node, { ...request, plan: decision.plan }, options),
-  };
+/** Returns null if no wait helps. */
+function findAllowedAt({ sharedClock }: ServiceNode, { retryAfterMs }: Decision): string | null {
+  return retryAfterMs === null ? null : toIso(sharedClock.nowMs() + retryAfterMs);
+}
+
+/** Describes a frontend of the policy, if the key fits the form of none. */
+function findKeyMisfit(
+  { control }: ServiceNode,
+  { policy, key }: PolicyRequest,
+): string | undefined {
+  const allowsPatterns = false;
+  return findMisfit(control.policies.keyFormsOf(policy), key, allowsPatterns);
 }
 
 function describePast(
@@ -112,7 +111,7 @@ function describePast(
   };
 }
 
-function describeFindings({ isUnused, hiddenBlockMs, misfit }: Findings): string[] {
+function describeRemarks({ isUnused, hiddenBlockMs, misfit }: Remarks): string[] {
   const sentences: string[] = [];
   if (isUnused) sentences.push("This key has no counts.");
   if (hiddenBlockMs !== undefined) sentences.push(describeHiddenBlock(hiddenBlockMs));

@@ -12,7 +12,7 @@ import {
   startOf,
   TIERS,
 } from "tidegate-control";
-import { inSlices, toMs as parseTime, toIso } from "tidegate-control/base";
+import { inSlices, toIso, toMs } from "tidegate-control/base";
 import { listFirstNames } from "../../base/words.ts";
 import { changesIn, MAX_CHANGES } from "../history/change-events.ts";
 import { findEvents } from "../history/events.ts";
@@ -22,8 +22,8 @@ import { readSteps } from "./read-steps.ts";
 import { showSteps } from "./show-steps.ts";
 
 const MAX_STEPS = 180;
-/** As `knownMs`: there is no time up to which the spans are known to be complete. */
-const NEVER_KNOWN = 0;
+/** A time before all spans. If they are complete only up to here, no node can be said to have gone silent. */
+const NEVER_COMPLETE_MS = 0;
 
 type Range = Pick<History, "from" | "to">;
 
@@ -41,11 +41,11 @@ export interface HistoryQuery {
 export async function readHistory(node: ServiceNode, query: HistoryQuery): Promise<History> {
   const { timers, recorder } = node;
   const { keep: keepMs, keys } = { ...HISTORY_DEFAULTS, ...node.configuration.history };
-  const nowMs = parseTime(timers.timestamp());
+  const nowMs = toMs(timers.timestamp());
 
   const { stepMs, firstMs, endMs, starts } = chooseSteps(query, nowMs, keepMs);
   const range = { from: toIso(firstMs), to: toIso(endMs) };
-  const head = {
+  const frame = {
     ...range,
     stepMs,
     keptFrom: toIso(nowMs - keepMs),
@@ -55,26 +55,31 @@ export async function readHistory(node: ServiceNode, query: HistoryQuery): Promi
     isUnfinished: endMs > nowMs,
   };
   if (recorder === undefined || starts.length === 0) {
-    return { ...head, policies: [], events: [], gaps: [] };
+    return { ...frame, policies: [], events: [], gaps: [] };
   }
 
-  // An event of the first ten seconds may be recorded in the step before the range. So we read that one for its spans.
-  const page = { stepMs, starts: [firstMs - stepMs, ...starts] };
-  const read = await readSteps(node, recorder, page, query.isShown);
-  const spans = collectSpans(read.steps, node);
-  const steps = read.steps.slice(1);
+  // An event just after the start of the range may be recorded in the step before it. We read that one for its spans.
+  const startsWithEarlier = [firstMs - stepMs, ...starts];
+  const stored = await readSteps(
+    node,
+    recorder,
+    { stepMs, starts: startsWithEarlier },
+    query.isShown,
+  );
+  const spans = collectSpans(stored.steps, node);
+  const [_earlierStep, ...steps] = stored.steps;
 
   const filter = { isShown: query.isShown, showsKeys: keys === "plain" };
   const changes = await inSlices(changesIn(node.control.changes.log, range, filter), timers);
 
   // A step that is cut may have lost spans. Then we cannot tell that a node went silent.
-  const knownMs = steps.some((step) => step.isCut) ? NEVER_KNOWN : Math.min(endMs, nowMs);
+  const knownMs = steps.some((step) => step.isCut) ? NEVER_COMPLETE_MS : Math.min(endMs, nowMs);
   const { events: nodeEvents, silent } = findEvents(spans, { fromMs: firstMs, knownMs, nowMs });
   const events = sortedWithin(range, [...nodeEvents, ...changes]);
 
   const traffic = await inSlices(showSteps(steps, starts.map(toIso), query, recorder), timers);
-  const gaps = new Set([...read.gaps, ...describeGaps(steps, changes, silent)]);
-  return { ...head, ...traffic, firstStartAt: findFirstStart(spans), events, gaps: [...gaps] };
+  const gaps = new Set([...stored.gaps, ...describeGaps(steps, changes, silent)]);
+  return { ...frame, ...traffic, firstStartAt: findFirstStart(spans), events, gaps: [...gaps] };
 }
 
 /** The range of a query, widened to whole steps. */
@@ -91,7 +96,8 @@ function chooseSteps(query: HistoryQuery, nowMs: number, keepMs: number): StepGr
   const fromMs = Math.max(query.fromMs, nowMs - keepMs);
   // The end is exclusive, so it takes one more millisecond to include the present.
   const untilMs = Math.min(query.toMs, nowMs + 1);
-  const durationMs = untilMs - 1 - fromMs;
+  const lastIncludedMs = untilMs - 1;
+  const durationMs = lastIncludedMs - fromMs;
 
   // The longest steps cover all that can be kept, so there is always a tier.
   const tiers = TIERS.filter((tier) => query.isFine || tier !== FINE_TIER);
@@ -118,9 +124,7 @@ function findFirstStart(spans: readonly Span[]): string | undefined {
 }
 
 function sortedWithin(range: Range, events: readonly HistoryEvent[]): HistoryEvent[] {
-  return events
-    .filter((event) => overlaps(event, range))
-    .sort((a, b) => parseTime(a.at) - parseTime(b.at));
+  return events.filter((event) => overlaps(event, range)).sort((a, b) => toMs(a.at) - toMs(b.at));
 }
 
 function overlaps({ at, until, kind }: HistoryEvent, { from, to }: Range): boolean {

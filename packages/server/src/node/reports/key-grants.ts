@@ -3,8 +3,8 @@
 import { countedKey } from "tidegate/internal/options";
 import { contextOf, findRaised } from "tidegate/internal/service";
 import { showChange } from "../changes/past-changes.ts";
-import type { Explanation } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
+import type { Explanation } from "./explanation-resources.ts";
 import type { PolicyRequest } from "./key-limits.ts";
 
 /** Returns the changes that made the grants in force; undefined if there are none. */

@@ -8,8 +8,8 @@ import {
   type OverrideOptions,
 } from "tidegate";
 import { describeLimit, hasTrait, writtenLimits } from "tidegate/internal/options";
-import type { Outlook } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
+import type { Outlook } from "./explanation-resources.ts";
 
 export type PolicyRequest = CheckRequest & { readonly policy: string };
 
@@ -19,7 +19,7 @@ export interface AppliedLimit {
   readonly unit?: string | undefined;
   readonly windowMs?: number;
   /** The same limit as it is written in the configuration. */
-  readonly definition: Limit;
+  readonly written: Limit;
 }
 
 interface KeyLimits {
@@ -37,20 +37,34 @@ export function readLimits(
   { policy, key, plan, limits: requestLimits }: PolicyRequest,
   override: OverrideOptions | undefined,
 ): KeyLimits {
-  const { definition } = control.policies.byName.get(policy)!;
-  const choice = plan === undefined ? { limits: requestLimits } : { plan };
-  const withOverride = writtenLimits(policy, definition, choice, override);
+  const policyDefinition = control.policies.byName.get(policy)!.definition;
+  const planOrLimits = plan === undefined ? { limits: requestLimits } : { plan };
+  const withOverride = writtenLimits(policy, policyDefinition, planOrLimits, override);
 
-  // The limiter finds the override by itself. If that has a plan, it replaces the choice of the request.
-  const requestChoice = override?.plan === undefined ? { plan, limits: requestLimits } : {};
-  const described = limiter.describe(policy, key, requestChoice).limits;
+  // Only the limiter knows the names and windows. It finds the override by itself, and with it the override's plan.
+  const isPlanFromOverride = override?.plan !== undefined;
+  const description = limiter.describe(
+    policy,
+    key,
+    isPlanFromOverride ? {} : { plan, limits: requestLimits },
+  );
 
-  // Both lists have the same order. An entry without a written limit is left out.
-  const applied = described.flatMap((limit, index) => {
-    const written = withOverride[index];
-    return written === undefined ? [] : { ...limit, definition: written };
+  return {
+    withoutOverride: writtenLimits(policy, policyDefinition, planOrLimits),
+    withOverride,
+    applied: pairWithWritten(description.limits, withOverride),
+  };
+}
+
+/** Both lists have the same order. A limit that is not written anywhere is left out. */
+function pairWithWritten(
+  limits: readonly Omit<AppliedLimit, "written">[],
+  writtenList: readonly Limit[],
+): AppliedLimit[] {
+  return limits.flatMap((limit, index) => {
+    const written = writtenList[index];
+    return written === undefined ? [] : { ...limit, written };
   });
-  return { withoutOverride: writtenLimits(policy, definition, choice), withOverride, applied };
 }
 
 /** Returns the decision with the state of each limit, if the decision has the numbers of all, in the same order. */
@@ -61,12 +75,13 @@ export function buildOutlook(decision: KeyStatus, appliedLimits: readonly Applie
 
   const firstUnit = decision.limits.find(({ unit }) => unit)?.unit;
   const states = decision.limits.map((state, index) => {
-    const { definition, windowMs } = appliedLimits[index]!;
-    // The window is shown only for limits of the first unit. Those with permits allow no fixed number in a window.
-    const showsWindow = state.unit === firstUnit && !hasTrait([definition], "holdsPermits");
+    const { written, windowMs } = appliedLimits[index]!;
+    // Windows serve to compare a limit with the key's history, which counts only the first unit. A limit with permits
+    // allows no fixed number in a window.
+    const showsWindow = state.unit === firstUnit && !hasTrait([written], "holdsPermits");
     return {
       ...state,
-      summary: describeLimit(definition),
+      summary: describeLimit(written),
       windowMs: showsWindow ? windowMs : undefined,
     };
   });

@@ -3,9 +3,9 @@
 
 import { hasOutage } from "tidegate-control";
 import { listFirstNames } from "../../base/words.ts";
-import type { NodeStatus, PolicyTraffic } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
 import { needsStore } from "../store/store-settings.ts";
+import type { NodeStatus, PolicyTraffic } from "./status-resources.ts";
 
 /** Whether the caller may see a policy. */
 export type IsShown = (policy: string) => boolean;

@@ -5,8 +5,8 @@ import type { CheckRequest, Cost, Decision, KeyStatus } from "tidegate";
 import { isBlocked } from "tidegate/internal/options";
 import { rememberedChoice } from "tidegate/internal/service";
 import type { History } from "../history-resources.ts";
-import type { Explanation } from "../resources.ts";
 import type { ServiceNode } from "../service-node.ts";
+import type { Explanation } from "./explanation-resources.ts";
 import type { PolicyRequest } from "./key-limits.ts";
 import { deniedCost } from "./recent-denials.ts";
 
@@ -14,25 +14,33 @@ export type ExplainQuery = Pick<Explanation, "policy" | "key" | "plan"> & {
   readonly cost?: Cost | undefined;
 };
 
+type CompleteRequest = ExplainQuery & Pick<CheckRequest, "limits"> & { readonly cost: Cost };
+
 /** Adds the plan or limits that the key's requests last chose, and a cost: by default that of the key's denials. */
 export async function completeRequest(
   node: ServiceNode,
   query: ExplainQuery,
   history: History | undefined,
-) {
-  // If the store is down, the decision will show that.
-  const choice = await rememberedChoice(node.limiter, query).catch(() => ({ limits: undefined }));
-  const chosen = { ...query, ...choice };
-  if (query.cost !== undefined) return { ...chosen, cost: query.cost };
+): Promise<CompleteRequest> {
+  // If the store is down, we go on with the query's plan. The decision will show the outage.
+  const lastChoice = await rememberedChoice(node.limiter, query).catch(() => ({
+    limits: undefined,
+  }));
+  const request = { ...query, ...lastChoice };
+  if (query.cost !== undefined) return { ...request, cost: query.cost };
 
-  const request = { ...chosen, cost: usualCost(node, chosen) };
-  if (!history?.key?.denied) return request;
+  const usualRequest = { ...request, cost: usualCost(node, request) };
+  if (!history?.key?.denied) return usualRequest;
 
-  const { limits } = await node.limiter.peek(request);
+  // The history has the denied cost without its unit, which the limits of the key tell.
+  const { limits } = await node.limiter.peek(usualRequest);
   return { ...request, cost: deniedCost(history.key, limits) };
 }
 
-/** Returns 1, but 0 for units with a limit of 0. Otherwise, every key of a plan without images would seem denied. */
+/**
+ * Returns 1, unless the key may not use some unit at all. A free plan may allow 1,000 tokens and 0 images. A cost of 1
+ * would count as an image too, and always be denied. So its usual cost is { tokens: 1, images: 0 }.
+ */
 function usualCost({ limiter }: ServiceNode, request: PolicyRequest): Cost {
   const { limits } = limiter.describe(request.policy, request.key, request);
 
@@ -58,7 +66,8 @@ export async function peekAllLimits(
   if (status.source !== "credit") return status;
 
   const stored = await limiter.peek({ ...request, cost: 0 });
-  if (stored.limits.length <= status.limits.length) return status;
+  const hasFurtherLimits = stored.limits.length > status.limits.length;
+  if (!hasFurtherLimits) return status;
 
   const limits = stored.limits.map(
     (limit) => status.limits.find(({ name }) => name === limit.name) ?? limit,

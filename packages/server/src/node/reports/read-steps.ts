@@ -26,24 +26,24 @@ export async function readSteps(
   const gaps: string[] = [];
 
   // After a failure, we do not ask the store or that peer again: each further page would wait for a timeout.
-  let usesStore = true;
+  let isStoreAnswering = true;
   const silentPeers = new Set<string>();
 
   for (let first = 0; first < starts.length; first += PAGE_STEPS) {
     const page = { stepMs, starts: starts.slice(first, first + PAGE_STEPS) };
     const [local, peers] = await Promise.all([
-      recorder.read(page, usesStore),
+      recorder.read(page, isStoreAnswering),
       peerSteps(page, silentPeers),
     ]);
 
     if (local.failure !== undefined) {
-      usesStore = false;
+      isStoreAnswering = false;
       gaps.push(
         `The history shows only the last few minutes on this node, because ${local.failure}.`,
       );
     }
-    for (const [name, packedSteps] of peers) {
-      if (packedSteps === undefined) silentPeers.add(name);
+    for (const [name, stepsOfPeer] of peers) {
+      if (stepsOfPeer === undefined) silentPeers.add(name);
     }
 
     steps.push(...(await sumPage(local.steps, peers, isShown, timers)));
@@ -52,7 +52,7 @@ export async function readSteps(
   for (const name of silentPeers) {
     gaps.push(`Node ${name} does not answer; its history is missing here.`);
   }
-  if (usesStore) gaps.push(...(await describeFailedWrites(recorder)));
+  if (isStoreAnswering) gaps.push(...(await describeFailedWrites(recorder)));
   return { steps, gaps };
 }
 
@@ -65,23 +65,29 @@ async function sumPage(
 ): Promise<Step[]> {
   const sums: Step[] = [];
   for (const [index, localStep] of localSteps.entries()) {
-    const packed = Array.from(peers.values(), (packedSteps) => packedSteps?.[index] ?? null);
-    const distinct = await withPeerSteps(localStep, packed);
+    const stepOfEachPeer = Array.from(
+      peers.values(),
+      (stepsOfPeer) => stepsOfPeer?.[index] ?? null,
+    );
+    const distinct = await withPeerSteps(localStep, stepOfEachPeer);
     const shown = distinct.map((step) => keepPolicies(step, isShown));
     sums.push(await inSlices(addSteps(shown), timers));
   }
   return sums;
 }
 
-/** Peers that share a directory have the same steps. So a step is left out if we have one of its writers already. */
+/**
+ * A step lists its writers: the runs of nodes whose traffic it includes. Peers that share a directory return the same
+ * step, so one is left out if we have any of its writers already.
+ */
 async function withPeerSteps(
   local: Step,
-  packedSteps: readonly (string | null)[],
+  stepOfEachPeer: readonly (string | null)[],
 ): Promise<Step[]> {
   const steps = [local];
-  for (const packed of packedSteps) {
+  for (const packed of stepOfEachPeer) {
     const step = await unpack(packed);
-    const knownWriters = new Map(steps.flatMap(({ writers }) => writers));
+    const knownWriters = new Set(steps.flatMap(({ writers }) => writers.map(([writer]) => writer)));
     if (!step.writers.some(([writer]) => knownWriters.has(writer))) steps.push(step);
   }
   return steps;
@@ -92,6 +98,7 @@ function keepPolicies(step: Step, isShown: (policy: string) => boolean): Step {
 }
 
 async function describeFailedWrites(recorder: Recorder): Promise<string[]> {
+  // If the store has no room, no node can write. That says more than a failure of this node alone.
   const shortage = await recorder.findShortage();
   if (shortage !== undefined) {
     return [`Recent requests and denials may be missing, because ${shortage}.`];

@@ -1,9 +1,10 @@
 // Sums up the denials that a key has had in the history, in numbers and in words, for `explain`.
+// The history is that of one key, so it has at most one policy. If it has the key, it has at least one point of it.
 
 import type { Cost } from "tidegate";
 import { formatCost, formatNumber } from "../../base/words.ts";
 import type { History, RankedKey } from "../history-resources.ts";
-import type { RecentDenials } from "../resources.ts";
+import type { RecentDenials } from "./explanation-resources.ts";
 
 /** A limit of the key as it is now. */
 interface PresentLimit {
@@ -49,19 +50,23 @@ export function recentDenials(
   const special = SPECIAL_CAUSES.get(limitName);
 
   const isExact = policies[0]?.deniedWithoutKey === 0 && gaps.length === 0;
-  const number = isExact ? formatNumber(denied) : `At least ${formatNumber(denied)}`;
-  const requests = denied === 1 ? "request was" : "requests were";
   const mostly = key.isMixed ? ", mostly" : "";
   const reason = special ? `because ${special.reason}` : `by the limit "${limitName}"`;
   const atCost = cost === 1 ? "" : `, at a cost of ${formatCost(deniedCost(key, limits))}`;
-  const summary = `${number} ${requests} denied${mostly} ${reason}${atCost}.`;
+  // Such as: At least 12 requests were denied, mostly by the limit "burst", at a cost of 5.
+  const summary = `${describeDenied(denied, { isExact })}${mostly} ${reason}${atCost}.`;
 
   const facts = { denied, allowed, limitName, cost, since, summary };
   if (special) return { ...facts, remedy: special.remedy };
 
-  // A block hides the limits of a key only while it lasts.
+  // While a block leaves the key without limits, we cannot tell whether this one will return.
   const isLimitGone = limits.length > 0 && !limits.some(({ name }) => name === limitName);
   return isLimitGone ? { ...facts, remedy: "This limit no longer applies to the key." } : facts;
+}
+
+function describeDenied(denied: number, { isExact }: { isExact: boolean }): string {
+  const number = isExact ? formatNumber(denied) : `At least ${formatNumber(denied)}`;
+  return denied === 1 ? `${number} request was denied` : `${number} requests were denied`;
 }
 
 /** The history keeps a cost as a bare number. Its unit is that of the denying limit, or else the first one. */

@@ -13,16 +13,13 @@ import {
   sumOf,
   totalsOf,
 } from "tidegate-control";
-import { mapSteps, type Steps } from "tidegate-control/base";
+import { mapSteps, type Steps as Pausable } from "tidegate-control/base";
 import type { History, PolicyHistory } from "../history-resources.ts";
+import { findMatches } from "./search-keys.ts";
 import { showKey, showTraffic } from "./show-traffic.ts";
 
 /** The tallies of one policy, by step. Undefined for a step without requests. */
 type Series = readonly (PolicyTally | undefined)[];
-
-const MAX_MATCHES = 20;
-const HASHED_KEY = /^hash:[\da-f]{16}$/;
-const WORD_SEPARATORS = /[^\p{L}\p{N}._+-]/gu;
 
 /**
  * @param steps if a key is given, they must have at most one policy.
@@ -33,7 +30,7 @@ export function* showSteps(
   times: readonly string[],
   { key, search }: { readonly key: string | undefined; readonly search?: string | undefined },
   recorder: Recorder,
-): Steps<Pick<History, "policies" | "key" | "matches">> {
+): Pausable<Pick<History, "policies" | "key" | "matches">> {
   const byStep = steps.map(({ tallies }) => new Map(tallies.map((tally) => [tally.policy, tally])));
   const policies = [...new Set(byStep.flatMap((tallies) => [...tallies.keys()]))].sort();
   const seriesOf = (policy: string): Series => byStep.map((tallies) => tallies.get(policy));
@@ -44,10 +41,10 @@ export function* showSteps(
   }
 
   let keyHistory: History["key"];
-  const [policyOfKey] = policies;
-  if (key !== undefined && policyOfKey !== undefined) {
+  const [onlyPolicy] = policies;
+  if (key !== undefined && onlyPolicy !== undefined) {
     // The history may keep only a hash of the key. The caller gets its own key back.
-    const found = showKeyHistory(seriesOf(policyOfKey), times, recorder.keyOf(key));
+    const found = showKeyHistory(seriesOf(onlyPolicy), times, recorder.keyOf(key));
     if (found !== undefined) keyHistory = { ...found, key };
   }
 
@@ -59,7 +56,7 @@ export function* showSteps(
 }
 
 /** Like addTallies(), but it yields after the keys of each step. */
-function* sumSeries(series: Series): Steps<PolicyTally> {
+function* sumSeries(series: Series): Pausable<PolicyTally> {
   const tallies = series.filter((tally) => tally !== undefined);
 
   const keys = new Map<string, KeyTally>();
@@ -97,41 +94,4 @@ function showKeyHistory(series: Series, times: readonly string[], key: string): 
     return { at, units, allowed, denied, shadowDenied };
   });
   return { ...showKey(found.reduce(addKeys)), points };
-}
-
-interface Match {
-  readonly policy: string;
-  readonly tally: KeyTally;
-  readonly hasWholeWords: boolean;
-}
-
-/** Finds the keys that contain all words of the search, in any case. */
-function* findMatches(totals: readonly PolicyTally[], search: string): Steps<History["matches"]> {
-  const words = search.toLowerCase().trim().split(/\s+/);
-  const spaced = (text: string) => ` ${text.replace(WORD_SEPARATORS, " ")} `;
-
-  const matches: Match[] = [];
-  for (const { policy, keys } of totals) {
-    for (const tally of keys) {
-      yield;
-      const key = tally.key.toLowerCase();
-      if (HASHED_KEY.test(key) || !words.every((word) => key.includes(word))) continue;
-
-      const hasWholeWords = words.every((word) => spaced(key).includes(spaced(word)));
-      matches.push({ policy, tally, hasWholeWords });
-    }
-  }
-
-  const best = matches.sort(compareMatches).slice(0, MAX_MATCHES);
-  return best.map(({ policy, tally }) => ({ policy, ...showKey(tally) }));
-}
-
-/** Denied keys come first. Among them, "ann@example.com" finds Ann before Joann, however often each was denied. */
-function compareMatches(a: Match, b: Match): number {
-  return (
-    Number(b.tally.denied > 0) - Number(a.tally.denied > 0) ||
-    Number(b.hasWholeWords) - Number(a.hasWholeWords) ||
-    b.tally.denied - a.tally.denied ||
-    b.tally.units - a.tally.units
-  );
 }

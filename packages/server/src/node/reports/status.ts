@@ -6,15 +6,18 @@ import { addTallies, digestOf, emptyTally, NO_POLICIES, REPORT_FORMAT } from "ti
 import { createSlicer, inSlices, mapSteps } from "tidegate-control/base";
 import { listFirstNames } from "../../base/words.ts";
 import type { NodeReport } from "../cluster/member.ts";
+import type { ServiceNode } from "../service-node.ts";
+import { describeOutage, type IsShown } from "./outage-words.ts";
+import { showTraffic } from "./show-traffic.ts";
 import {
   type ClusterStatus,
   type NodeStatus,
   nodeStatus,
   type PolicyTraffic,
-} from "../resources.ts";
-import type { ServiceNode } from "../service-node.ts";
-import { describeOutage, type IsShown } from "./outage-words.ts";
-import { showTraffic } from "./show-traffic.ts";
+} from "./status-resources.ts";
+
+/** The home of a log is a URL and a key prefix: "redis://host:6379 tidegate". These parts tell the reader nothing. */
+const SCHEME_OR_DEFAULT_PREFIX = /^.*?:\/\/| tidegate$/g;
 
 /** Returns the status as a caller may see it. */
 export type StatusView = (isShown: IsShown) => ClusterStatus;
@@ -35,10 +38,13 @@ export async function collectStatus(node: ServiceNode): Promise<StatusView> {
   const traffic = await sumTraffic(node, collected.reports);
   const nodeProblems = describeNodeProblems(collected, nodes);
 
+  // `traffic` has an entry for each policy, even for one without requests.
+  const hasPolicies = traffic.length > 0;
+
   const common = {
     node: node.name,
     deployment: nameDeployment(node),
-    awaitsApplications: node.configuration.applications && traffic.length === 0,
+    awaitsApplications: node.configuration.applications && !hasPolicies,
     servesExamples: node.servesExamples,
     nodes,
     unknownNodes: collected.unknownNodes,
@@ -118,16 +124,19 @@ function keepKnownFields(status: NodeStatus): NodeStatus {
   ) as NodeStatus;
 }
 
-/** Tunnels give two deployments the same address, so the name ends with an id. */
+/**
+ * Names a deployment, which is all nodes that share a log of changes, as in "shop · 127.0.0.1:6379 · ID". Through SSH
+ * tunnels, staging and production may have the same address. So the name ends with an id of the log.
+ */
 function nameDeployment({ control: { policies, changes } }: ServiceNode): string {
   const { home, secret } = changes.log;
-  if (changes.guard.isForeign) return "unknown deployment";
+  const hasReachedOtherRedis = changes.guard.isForeign;
+  if (hasReachedOtherRedis) return "unknown deployment";
 
   const applications = new Set(
     [...policies.published.values()].flatMap((code) => code.applications),
   );
-  // `home` is the URL of Redis and the key prefix. The scheme and the default prefix tell the reader nothing.
-  const redis = home?.replace(/^.*?:\/\/| tidegate$/g, "");
+  const redis = home?.replace(SCHEME_OR_DEFAULT_PREFIX, "");
   return [listFirstNames([...applications].sort()), redis, digestOf(secret)]
     .filter(Boolean)
     .join(" · ");

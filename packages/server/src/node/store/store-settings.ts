@@ -1,15 +1,11 @@
 // The settings of the store, which is memory or a Redis, and of the coordination: the way in which nodes share a count.
 
-import { readFileSync } from "node:fs";
-import { resolve } from "node:path";
 import type { CoordinationName, PolicyOptions } from "tidegate";
 import {
   COORDINATIONS,
   DEFAULT_KEY_PREFIX,
   dependsOnNodes,
   didYouMean,
-  HAS_PLACEHOLDER,
-  hasPlaceholder,
   invalid,
   parseRedisUrl,
   show,
@@ -23,13 +19,13 @@ import {
   section,
   size,
   whole,
-  whyUnreadable,
   word,
 } from "tidegate-schema";
 import { fileName } from "../../config/file-name.ts";
 import type { Feature, Loading } from "../../config/loading.ts";
 import { checkPemFiles, pemFile, readPemFiles } from "../../config/pem-files.ts";
 import { host } from "../../net/listen-settings.ts";
+import { checkPasswordFile, readPassword } from "./password-file.ts";
 
 const STORES =
   "memory, redis://host:6379, rediss://user:password@host:6379/0 (TLS), unix:///run/redis.sock, " +
@@ -107,8 +103,8 @@ const schema = {
 };
 
 /**
- * After the load, `redis.tls` has the contents of its files. The store does not follow them, so a reload must report
- * new contents as a changed setting.
+ * After the load, `redis.tls` has the contents of its files in place of their paths. The connection to Redis reads them
+ * only once. So a renewed certificate must look like a changed setting, for which a reload asks for a restart.
  */
 export type StoreSettings = SectionOf<typeof schema>;
 type WithPolicies = StoreSettings & { readonly policies: Readonly<Record<string, PolicyOptions>> };
@@ -135,8 +131,11 @@ export const storeFeature = {
 
   complete({ store, redis }, loading) {
     if (store === "memory") {
-      loading.ignoreVariables("expectedNodes", "the store is in memory");
-      return loading.isSet("expectedNodes") ? {} : { expectedNodes: undefined };
+      loading.dropVariables("expectedNodes", "the store is in memory");
+
+      // A value from the variable is removed. If the file has the setting, it stays, and check() rejects it.
+      const isInFile = loading.isSet("expectedNodes");
+      return isInFile ? {} : { expectedNodes: undefined };
     }
 
     const pemFiles = redis.tls ? checkPemFiles("redis.tls", redis.tls, loading) : undefined;
@@ -157,26 +156,6 @@ export const storeFeature = {
     else checkRedis(settings, loading);
   },
 } satisfies Feature<WithPolicies>;
-
-const readPassword = (path: string) => readFileSync(path, "utf8").replace(/\r?\n$/, "");
-
-/** Reports a file without a usable password. Returns its full path. */
-function checkPasswordFile(file: string, loading: Loading): string {
-  const path = resolve(loading.sources.directory, file.trim());
-  const report = (reason: string) =>
-    loading.report("redis.passwordFile", {
-      expected: "a file with the password",
-      got: `${show(path)}: ${reason}`,
-    });
-  try {
-    const password = readPassword(path);
-    if (password === "") report("it is empty");
-    if (hasPlaceholder(password)) report(`it ${HAS_PLACEHOLDER}`);
-  } catch (error) {
-    report(whyUnreadable(error));
-  }
-  return path;
-}
 
 /** Converts the section `redis` to the options of a connection. */
 export function toRedisOptions({ passwordFile, ...options }: StoreSettings["redis"]) {
@@ -208,7 +187,7 @@ function checkMemory({ coordination, policies, expectedNodes }: WithPolicies, lo
   }
 
   // Only a warning, so that a file can be tried with TIDEGATE_STORE=memory.
-  const [unused] = loading.setIn("redis");
+  const [unused] = loading.listSetNames("redis");
   if (unused) {
     loading.warnings.push(
       `${unused} has no effect with the store in memory; set store to the URL of a Redis`,
@@ -256,7 +235,7 @@ function warnAboutExpectedNodes(settings: WithPolicies, loading: Loading): void 
 
 /** Checks that the section `redis` fits the URL. */
 function checkConnection({ store, redis }: StoreSettings, loading: Loading): void {
-  const [tlsSetting] = loading.setIn("redis.tls");
+  const [tlsSetting] = loading.listSetNames("redis.tls");
   if (tlsSetting && !parseRedisUrl(store).tls) {
     loading.report(tlsSetting, { expected: "left out unless store starts with rediss://" });
   }

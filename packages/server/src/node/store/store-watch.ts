@@ -8,8 +8,10 @@ export const PING_EVERY_MS = 1_000;
 /** The interval while Redis answers a poller. Polls only read, so they would miss a Redis that is full. */
 const POLLED_PING_EVERY_MS = 10_000;
 
-/** Matches codes such as WRONGPASS, OOM or TLS, but not those of the network, such as ECONNRESET. */
+/** Finds a code such as WRONGPASS, OOM or TLS in the text of an error, but none of the network, such as ECONNRESET. */
 const REPLY_CODE = /\b(?!E[A-Z]{3})[A-Z]{3,}\b/;
+/** Stands for a success, and for all failures without such a code. */
+const NO_CODE = "none";
 
 /** "unknown" until the first ping succeeds, fails or times out. */
 export type StoreState = "unknown" | "reachable" | "unavailable";
@@ -38,8 +40,8 @@ export class StoreWatch {
   #state: StoreState = "unknown";
   #since = "";
   #reason: string | undefined;
-  /** The reply codes that were reported since the last change of state. Undefined stands for all without a code. */
-  readonly #reportedCodes = new Set<string | undefined>();
+  /** The reply codes that were reported since the last change of state. */
+  readonly #reportedCodes = new Set<string>();
 
   constructor(timers: Timers) {
     this.#timers = timers;
@@ -97,15 +99,18 @@ export class StoreWatch {
     if (this.#running === undefined) return;
 
     this.#reason = state === "reachable" ? undefined : reasonOf(cause);
-    if (state !== this.#state) {
+    const isNewState = state !== this.#state;
+    if (isNewState) {
       this.#state = state;
       this.#since = this.#timers.timestamp();
       this.#reportedCodes.clear();
     }
 
-    const code = REPLY_CODE.exec(this.#reason ?? "")?.[0];
-    if (this.#reportedCodes.has(code)) return;
-    this.#reportedCodes.add(code);
-    this.#running.changed(state, cause);
+    // An outage may change its cause, as from a refused connection to a wrong password. Each cause is reported once.
+    const code = REPLY_CODE.exec(this.#reason ?? "")?.[0] ?? NO_CODE;
+    if (isNewState || !this.#reportedCodes.has(code)) {
+      this.#reportedCodes.add(code);
+      this.#running.changed(state, cause);
+    }
   }
 }

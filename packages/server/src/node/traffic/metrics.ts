@@ -1,4 +1,8 @@
 // The metrics of the limiter, read from its counters when they are scraped.
+//
+// If a counter appears only with its first event, Prometheus misses that event in rates. So a series is shown with 0 if
+// its policy can have such events, and otherwise only once one was counted. The `facts` of a policy say what it can
+// have: its usual source of decisions, its features, and its fallback for an outage.
 
 import {
   type CountedFeature,
@@ -20,11 +24,11 @@ export function* trafficMetrics(
   telemetry: ServiceTelemetry,
   { onlyWatches }: { onlyWatches?: boolean } = {},
 ): Generator<Metric> {
-  const series = new Map(onlyWatches ? [] : [...telemetry.series()].filter(isCountedHere));
+  const policies = new Map(onlyWatches ? [] : [...telemetry.series()].filter(isCountedHere));
 
-  if (!onlyWatches) yield* requestMetrics(telemetry, series);
-  yield* counterMetrics(series);
-  yield* failureMetrics(telemetry, series);
+  if (!onlyWatches) yield* requestMetrics(telemetry, policies);
+  yield* counterMetrics(policies);
+  yield* failureMetrics(telemetry, policies);
   yield {
     name: "rate_limiter_data_loss_timestamp_seconds",
     help: "When this node last noticed that Redis or its database had lost counts; 0 if it never did.",
@@ -61,10 +65,7 @@ function* requestMetrics(telemetry: ServiceTelemetry, policies: CountsByLabel): 
   };
 }
 
-/**
- * If a counter appears with its first event, Prometheus misses that event in rates. So a policy that uses the store
- * has the series of all sources from the start.
- */
+/** A policy that uses the store can have decisions from every source. */
 function requestSamples([policy, counts]: [string, PolicyCounts]): Sample[] {
   const { facts } = counts;
   return listBySource(counts).flatMap(({ source, allowed, denied }) => {

@@ -6,7 +6,7 @@ import { type TestContext, test } from "vitest";
 import { at, createClock, startRecording } from "../../../../control/test/history/support.ts";
 import { parseTime } from "../../../src/cli/admin/time-range.ts";
 import type { Configuration } from "../../../src/configuration.ts";
-import type { Explanation } from "../../../src/node/resources.ts";
+import type { Explanation } from "../../../src/node/reports/explanation-resources.ts";
 import { runHere } from "../support.ts";
 
 process.env.TZ = "UTC";

@@ -4,14 +4,14 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { Ajv2020 } from "ajv/dist/2020.js";
 import type { Decision } from "tidegate";
+import type { Explanation } from "../../../src/node/reports/explanation-resources.ts";
+import type { ServiceStatus } from "../../../src/node/reports/status-resources.ts";
 import type {
   BatchResult,
   ChangeEntry,
   ChangeList,
-  Explanation,
   OverridePage,
   PolicyList,
-  ServiceStatus,
 } from "../../../src/node/resources.ts";
 import { createHttpClient, startTestService } from "../../service-support.ts";
 

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import type { Scope } from "tidegate-test-support/suite-scope";
-import type { GossipReadiness, PeerReadiness } from "../../../src/node/resources.ts";
+import type { GossipReadiness, PeerReadiness } from "../../../src/node/reports/status-resources.ts";
 import { type Running, start } from "../../cli/support.ts";
 import { inDirectory } from "../../config/support.ts";
 import { createHttpClient, type HttpAnswer, type HttpClient } from "../../service-support.ts";

@@ -10,7 +10,7 @@ import { freePort } from "tidegate-test-support/free-port";
 import { startNode, tlsFixture } from "tidegate-test-support/gossip-node";
 import { test } from "vitest";
 import { createPeersLog } from "../../../src/node/peers/peers-log.ts";
-import type { GossipReadiness } from "../../../src/node/resources.ts";
+import type { GossipReadiness } from "../../../src/node/reports/status-resources.ts";
 import {
   createLogLines,
   createManualStore,

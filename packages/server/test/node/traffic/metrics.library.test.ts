@@ -102,12 +102,12 @@ function sendEvents(telemetry: InternalTelemetry): void {
 async function scrapeService(): Promise<string> {
   const metrics = new MetricRegistry();
   const facts = collectPolicyFacts({ limits: [] }, "local");
-  const gossip = { counts: new GossipCounts(), changed() {} };
+  const gossip = { statistics: new GossipCounts(), changed() {} };
   const overload = new Overload(createLogLines(), metrics);
   const service = new ServiceTelemetry({ api: facts, trial: facts }, { gossip, overload });
 
   metrics.add(() => trafficMetrics(service));
-  metrics.add(() => gossipMetrics(gossip.counts, systemTimers));
+  metrics.add(() => gossipMetrics(gossip.statistics, systemTimers));
 
   sendEvents(service);
   return await metrics.write(systemTimers);
