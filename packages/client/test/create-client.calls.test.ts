@@ -1,4 +1,7 @@
-// The client while the service answers.
+// The client while the service answers. It has the interface of the library's limiter, and sends the calls of one tick
+// to the service as a batch. Most tests start a real service with the POLICIES of support.ts: "api" allows a key 4
+// units ("vip-*" 9, and "mallory" none), "ai" 100 tokens, and "jobs" one job at a time. Nothing refills during a test.
+// API, AI and JOB are requests of the key "ada" for these policies.
 
 import assert from "node:assert/strict";
 import {
@@ -35,12 +38,15 @@ import {
   upTo,
 } from "./support.ts";
 
+/** The token of each caller is its name. */
 const access: Configuration["access"] = {
   callers: {
     root: { permissions: PERMISSIONS, tokenHash: [hashToken("root")] },
     shop: { permissions: ["check"], policies: ["api"], tokenHash: [hashToken("shop")] },
   },
 };
+
+const TWO_DAYS_IN_SECONDS = 172_800;
 
 /** A request with the longest key, in a character that takes six bytes in JSON. */
 const LONGEST = { policy: "api", key: "vip-".padEnd(65_536, "\0") };
@@ -89,13 +95,15 @@ const STEPS: readonly ((limiter: Limiter) => unknown)[] = [
   (limiter) => limiter.reserve(API, { ttl: 3_600 as never }).catch(String),
   (limiter) => limiter.block(API, new Date(0).toUTCString()),
   (limiter) => limiter.peek(API),
+  // In floating point, this product is slightly above 2,007.
   (limiter) => limiter.block(API, `${1_000 * 2.007}ms`),
   (limiter) => limiter.check(API),
   (limiter) => limiter.block(API, "4s"),
   (limiter) => limiter.check(API),
+  // A Retry-After header that was sent twice.
   (limiter) => limiter.block(API, "5, 5"),
   (limiter) => limiter.check(API),
-  (limiter) => limiter.block(API, "172800"),
+  (limiter) => limiter.block(API, `${TWO_DAYS_IN_SECONDS}`),
   (limiter) => limiter.check(API),
   (limiter) => limiter.block(API, "30d"),
   (limiter) => limiter.check(API),
@@ -127,7 +135,9 @@ test("the client warns once if it shortens a block", async (t) => {
     telemetry: { onWarning: ({ code }) => void codes.push(code) },
   });
 
-  for (const seconds of ["172800", "172801"]) await client.block(API, seconds);
+  for (const seconds of [TWO_DAYS_IN_SECONDS, TWO_DAYS_IN_SECONDS + 1]) {
+    await client.block(API, `${seconds}`);
+  }
 
   assert.deepEqual(codes, ["TIDEGATE_BLOCK_SHORTENED"]);
 });
@@ -170,24 +180,29 @@ for (const transport of ["node:http", "fetch", "a Unix socket"]) {
 }
 
 test("the calls of a tick share a request, and a wrong one fails alone", async (t) => {
-  const spy = vi.fn(fetch);
-  const client = connect(t, { url: (await serve(t)).url, fetch: spy });
+  const fetchSpy = vi.fn(fetch);
+  const client = connect(t, { url: (await serve(t)).url, fetch: fetchSpy });
 
-  const all = await Promise.allSettled([
+  const outcomes = await Promise.allSettled([
     client.check(API),
     client.check({ policy: "apo", key: "a" }),
     client.reserve(JOB),
   ]);
 
   assert.deepEqual(
-    all.map(({ status }) => status),
+    outcomes.map(({ status }) => status),
     ["fulfilled", "rejected", "fulfilled"],
   );
-  assert.equal(spy.mock.calls.length, 1);
+  assert.equal(fetchSpy.mock.calls.length, 1);
 
-  const many = await Promise.all(Array.from({ length: 250 }, () => client.check(API)));
-  assert.equal(many.filter(({ allowed }) => allowed).length, 3);
-  assert.equal(spy.mock.calls.length, 1 + 3, "250 calls need three more batches of at most 100");
+  // The first check has left 3 of the 4 units.
+  const decisions = await Promise.all(Array.from({ length: 250 }, () => client.check(API)));
+  assert.equal(decisions.filter(({ allowed }) => allowed).length, 3);
+  assert.equal(
+    fetchSpy.mock.calls.length,
+    1 + 3,
+    "250 calls need three more batches of at most 100",
+  );
 });
 
 test("the lists of a tick are split into requests that the service accepts", async (t) => {
@@ -208,7 +223,9 @@ test("the lists of a tick are split into requests that the service accepts", asy
 
 test("a call that is too large is rejected, and not allowed by the fallback", async (t) => {
   const client = connect(t, { url: (await serve(t)).url });
+  // The source "local" means that the service has decided, in its own memory.
   assert.equal((await client.checkEach(Array(1_000).fill(API)))[0]!.source, "local");
+
   await assert.rejects(client.checkEach(Array(1_001).fill(API)), /at most 1000/);
   await assert.rejects(client.checkEach([LONGEST, LONGEST]), /at most 500000 bytes/);
 });
@@ -229,8 +246,10 @@ test("the client describes every algorithm as the service does", async (t) => {
   };
   const client = connect(t, { url: (await serve(t, options)).url });
 
+  // `connecting` returns a promise until the client has the policies of the service.
   await client.connecting!();
   assert.equal(client.connecting!(), undefined);
+  // An unknown name stands for the default policy.
   assert.deepEqual(client.describe("other", "ada"), createLimiter(options).describe("all"));
 });
 
@@ -280,18 +299,18 @@ test("trap 20: each call of a batch needs its own permission", async (t) => {
 });
 
 test("close() waits for the calls in flight, and telemetry receives their decisions", async (t) => {
-  const decided = vi.fn();
-  const client = connect(t, { url: (await serve(t)).url, telemetry: { onDecision: decided } });
+  const onDecision = vi.fn();
+  const client = connect(t, { url: (await serve(t)).url, telemetry: { onDecision } });
 
   const [decision] = await Promise.all([client.check({ ...API, cost: 2 }), client.close()]);
 
   assert.equal(decision.source, "local");
-  assert.deepEqual(decided.mock.calls[0]!, [decision, 2]);
+  assert.deepEqual(onDecision.mock.calls[0]!, [decision, 2]);
 });
 
 test("trap 11: the client rejects wrong options and calls that it cannot make", async () => {
   const url = "http://127.0.0.1:8080";
-  const wrong = [
+  const wrongOptions = [
     { url: undefined },
     { url: [] },
     { url: "localhost:8080" },
@@ -306,10 +325,11 @@ test("trap 11: the client rejects wrong options and calls that it cannot make", 
     { deadline: 1 },
   ];
 
-  for (const options of wrong) {
+  for (const options of wrongOptions) {
     const expected = {
       code: "INVALID_OPTION",
       field: Object.keys(options)[0],
+      // The message must not repeat a password or a token.
       message: /^(?!.*secret)/,
     };
     assert.throws(() => createClient({ url, ...options } as never), expected);
@@ -340,7 +360,7 @@ test("schedule() takes no slot that is later than maxWait in a queue that the cl
   const policies = { api: { limits: upTo(4) }, mail: { limits } };
   const { url } = await serve(t, { access, policies });
   // With a local fallback, a client describes the limits of a request by itself.
-  const open = () => {
+  const connectWithoutFallback = () => {
     const client = createClient({
       url,
       token: "root",
@@ -351,32 +371,34 @@ test("schedule() takes no slot that is later than maxWait in a queue that the cl
     return client;
   };
 
-  const other = open();
+  const observer = connectWithoutFallback();
   for (const request of [
     { ...API, limits },
     { ...API, policy: "mail" },
   ]) {
-    const { remaining } = await other.check(request);
-    const client = open();
+    const { remaining } = await observer.check(request);
+    const client = connectWithoutFallback();
     // Without a ping, the client has no policies yet.
     if ("limits" in request) await client.ping();
 
     const scheduled = await client.schedule(request, undefined, { maxWait: "1m" });
 
     assert.equal(scheduled.allowed, false);
-    assert.equal((await other.check(request)).remaining, remaining - 1, request.policy);
+    // Only this check has taken a slot since the first one.
+    assert.equal((await observer.check(request)).remaining, remaining - 1, request.policy);
   }
 });
 
 test("a list is extended although one of its requests was allowed without a count", async (t) => {
   const client = connect(t, { url: (await serve(t)).url });
-  const held = await client.reserve([JOB]);
-  const withPart = (source: string) => ({
-    ...held,
+  const reservation = await client.reserve([JOB]);
+  // Adds a part for "bob", which the service never granted. That matters only if the part claims to be counted.
+  const withSecondPartFrom = (source: string) => ({
+    ...reservation,
     requests: [JOB, { ...JOB, key: "bob" }],
-    parts: [held, { ...held, source }],
+    parts: [reservation, { ...reservation, source }],
   });
 
-  assert.equal(await client.extend(withPart("local")), false);
-  assert.equal(await client.extend(withPart("fail-open")), true);
+  assert.equal(await client.extend(withSecondPartFrom("local")), false);
+  assert.equal(await client.extend(withSecondPartFrom("fail-open")), true);
 });

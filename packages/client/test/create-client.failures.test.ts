@@ -1,4 +1,9 @@
-// The client while the service does not answer.
+// The client while the service does not answer. A call that surely was not carried out goes to the next endpoint;
+// otherwise the policy's onStoreFailure decides. `decide` returns the source of a decision with its outcome: "local" is
+// the service itself, "fail-open" and "fail-closed" count nothing, and "fallback" counts in the client.
+//
+// The policies are those of support.ts. API and SHARED have 4 units, and the key "mallory" is blocked. AI takes 60 of
+// 100 tokens and the only permit of the limit "calls". JOB takes the only permit of its policy.
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
@@ -46,6 +51,7 @@ test("onStoreFailure of each policy decides, with this client's share of the lim
 
   assert.equal(await decide(client), "fail-open allows");
   assert.equal(await decide(client, { ...API, policy: "strict" }), "fail-closed denies");
+  // Each of two clients has 2 of the 4 units.
   assert.equal(await decide(client, { ...SHARED, cost: 2 }), "fallback allows");
   assert.equal(await decide(client, SHARED), "fallback denies");
   assert.equal((await client.check([API, SHARED])).allowed, false);
@@ -113,15 +119,15 @@ test("five failures stop the calls, until a probe succeeds", async (t) => {
 test("a permit returns to the side that granted it", async (t) => {
   const network = createNetwork();
   const client = connect(t, { url: (await serve(t)).url, fetch: network.fetch });
-  const remote = await client.reserve(JOB);
+  const grantedByService = await client.reserve(JOB);
 
   network.isDown = true;
-  const local = await client.reserve(JOB);
-  assert.partialDeepStrictEqual(local, { source: "fallback", allowed: true });
+  const grantedByFallback = await client.reserve(JOB);
+  assert.partialDeepStrictEqual(grantedByFallback, { source: "fallback", allowed: true });
 
   network.isDown = false;
-  assert.equal((await client.settle(local)).settled, true);
-  assert.equal((await client.settle(remote)).settled, true);
+  assert.equal((await client.settle(grantedByFallback)).settled, true);
+  assert.equal((await client.settle(grantedByService)).settled, true);
 });
 
 test("the fallback counts plans and units, and settles its own reservations", async (t) => {
@@ -138,6 +144,7 @@ test("the fallback counts plans and units, and settles its own reservations", as
 
   assert.equal((await client.settle(reservation, [{ tokens: 90 }, undefined])).settled, true);
   assert.equal(await decide(client, AI), "fallback denies");
+  // The plan has 1,000 tokens, of which 90 were settled and 60 are taken now.
   assert.equal((await client.check({ ...AI, plan: "pro" })).remaining, 850);
 });
 
@@ -159,33 +166,34 @@ test("a settlement is sent again until the service answers, and only the first o
   await eventually(async () => {
     timer.advance(1_000);
     const { limits } = await direct.peek({ ...AI, cost: 0 });
+    // The first settlement has used 10 of the 100 tokens, and returned the permit.
     assert.deepEqual(remainingByName(limits), [{ tokens: 90 }, { calls: 1 }]);
   });
 });
 
 test("a burst of which the service answers only a part is overload, also with a long timeout", async (t) => {
   const { url } = await serve(t);
-  const rest = Promise.withResolvers<Response>();
+  const unanswered = Promise.withResolvers<Response>();
   let batches = 0;
-  let isOver = false;
+  let isBurstOver = false;
   const client = connect(t, {
     url,
     fetch(to, init) {
       batches += 1;
       // The ping and the first batch arrive.
-      return batches <= 2 || isOver ? fetch(to, init) : rest.promise;
+      return batches <= 2 || isBurstOver ? fetch(to, init) : unanswered.promise;
     },
   });
   await client.ping();
 
   const burst = Array.from({ length: 2_000 }, () => decide(client));
   await burst[0];
-  rest.reject(new Error("too late"));
+  unanswered.reject(new Error("too late"));
 
   const answers = new Set(await Promise.all(burst));
   assert.deepEqual([...answers], ["local allows", "local denies", "overload denies"]);
 
-  isOver = true;
+  isBurstOver = true;
   assert.equal(await decide(client), "local denies", "the circuit is closed");
 });
 
@@ -212,8 +220,8 @@ test("a call that was not carried out goes to the next endpoint", async (t) => {
   const stopped = await serve(t);
   await stopped.service.drain();
 
-  const pastDeadOnes = connect(t, { url: [`unix:${socketPath()}`, stopped.url, url] });
-  assert.equal(await decide(pastDeadOnes), "local allows");
+  const clientWithDeadEndpoints = connect(t, { url: [`unix:${socketPath()}`, stopped.url, url] });
+  assert.equal(await decide(clientWithDeadEndpoints), "local allows");
 
   const overloaded = Response.json(
     { type: "urn:problem-type:tidegate:overloaded" },
@@ -243,7 +251,7 @@ test("after a lost answer, the next endpoint still denies blocked and exhausted 
   const { url, port } = await serve(t);
   const lossyUrl = await startLossyProxy(t, port);
   // The circuit of a new client opens with its first failure.
-  const client = () => connect(t, { url: [lossyUrl, url] });
+  const newClient = () => connect(t, { url: [lossyUrl, url] });
   const direct = connect(t, { url });
   await Promise.all([direct.check({ ...API, cost: 4 }), direct.reserve(JOB)]);
   const blocked = { ...API, key: "mallory" };
@@ -251,15 +259,15 @@ test("after a lost answer, the next endpoint still denies blocked and exhausted 
 
   for (const request of [blocked, API]) {
     for (const method of ["check", "peek", "reserve"] as const) {
-      assert.equal((await client()[method](request)).allowed, false, method);
+      assert.equal((await newClient()[method](request)).allowed, false, method);
     }
-    assert.equal((await client().check([fresh, request])).allowed, false);
+    assert.equal((await newClient().check([fresh, request])).allowed, false);
   }
-  assert.equal((await client().reserve(JOB)).allowed, false);
+  assert.equal((await newClient().reserve(JOB)).allowed, false);
 
-  const all = await client().checkEach([fresh, blocked]);
+  const decisions = await newClient().checkEach([fresh, blocked]);
   assert.deepEqual(
-    all.map(({ allowed, source }) => `${source} ${allowed}`),
+    decisions.map(({ allowed, source }) => `${source} ${allowed}`),
     ["fail-open true", "local false"],
   );
   assert.equal((await direct.peek(fresh)).remaining, 3, "charged once, by the lost call");
@@ -271,13 +279,13 @@ for (const { onServiceFailure, source } of [
 ] as const) {
   test(`trap 14: a call ends within its timeout, and a later reservation is ended: ${source}`, async (t) => {
     const { promise: answer, resolve } = Promise.withResolvers<Response>();
-    const sent: string[] = [];
+    const sentBodies: string[] = [];
     const client = connect(t, {
       url: "http://slow",
       timeout: "10ms",
       onServiceFailure,
       async fetch(_url, { body }) {
-        sent.push(String(body));
+        sentBodies.push(String(body));
         return String(body).includes("reserve") ? answer : Response.json({ answers: [] });
       },
     });
@@ -285,16 +293,19 @@ for (const { onServiceFailure, source } of [
 
     assert.equal((await client.reserve(JOB)).source, source);
 
+    // The service grants the permit after the client has decided without it.
     resolve(
       Response.json({
         answers: [{ result: { ...JOB, allowed: true, id: "late", requests: [JOB], ttlMs: 1_000 } }],
       }),
     );
-    await eventually(() => assert.match(sent.join(), /"settle".*"late"/));
-    assert.equal(sent.join().includes('"used":0'), onServiceFailure === "deny");
+    await eventually(() => assert.match(sentBodies.join(), /"settle".*"late"/));
+    // Only a request that the client denied has used nothing.
+    assert.equal(sentBodies.join().includes('"used":0'), onServiceFailure === "deny");
   });
 }
 
+// If the client allowed the request, its 60 tokens stay spent. If it denied it, they are returned.
 for (const { onServiceFailure, tokens } of [
   { onServiceFailure: "allow", tokens: 40 },
   { onServiceFailure: "deny", tokens: 100 },
@@ -317,16 +328,16 @@ for (const { onServiceFailure, tokens } of [
       },
     });
     const direct = connect(t, { url });
-    const left = async () => remainingByName((await direct.peek(AI)).limits);
+    const remainingAtService = async () => remainingByName((await direct.peek(AI)).limits);
     await client.ping();
 
     await client.reserve(AI);
-    assert.deepEqual(await left(), [{ tokens: 40 }, { calls: 0 }]);
+    assert.deepEqual(await remainingAtService(), [{ tokens: 40 }, { calls: 0 }]);
 
     isDown = false;
     await eventually(async () => {
       timer.advance(1_000);
-      assert.deepEqual(await left(), [{ tokens }, { calls: 1 }]);
+      assert.deepEqual(await remainingAtService(), [{ tokens }, { calls: 1 }]);
     });
   });
 }
@@ -371,6 +382,7 @@ test("each endpoint has its own warning, so the loss of the last one is reported
 
 test("any failure to connect sends the call to the next endpoint", async (t) => {
   const { url } = await serve(t);
+  // /dev/null is no folder, so this fails with another error than a missing socket does.
   const pastWrongSocket = connect(t, { url: ["unix:/dev/null/http.sock", url] });
   assert.equal(await decide(pastWrongSocket), "local allows");
 

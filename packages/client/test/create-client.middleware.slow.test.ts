@@ -1,4 +1,6 @@
-// The middleware contract, with the HTTP port of the service and a new client between Express and each limiter.
+// Middleware on top of a client. The first part runs the contract that every middleware must meet, with a client and
+// the HTTP port of a service between Express and each limiter of the contract. The tests after it cover what only a
+// client has: policies that it has not loaded yet, a queue of calls, and an unreachable service.
 
 import assert from "node:assert/strict";
 import { type Limiter, leakyBucket, manualClock, memoryStore } from "tidegate";
@@ -14,15 +16,15 @@ import { EXPRESS } from "../../tidegate/test/middleware/express-adapter.ts";
 import { testMiddleware } from "../../tidegate/test/middleware/middleware-contract.ts";
 import { connect, serve, socketPath, upTo } from "./support.ts";
 
-const clients = new Map<Limiter, Limiter>();
+const clientsByLimiter = new Map<Limiter, Limiter>();
 afterAll(async () => {
-  for (const client of clients.values()) await client.close();
+  for (const client of clientsByLimiter.values()) await client.close();
 });
 const scope = suiteScope();
 
 /** Serves a limiter over HTTP, once, and returns a client of that service. */
 async function clientOf(limiter: Limiter): Promise<Limiter> {
-  const existing = clients.get(limiter);
+  const existing = clientsByLimiter.get(limiter);
   if (existing) return existing;
 
   const options = optionsOf.get(limiter)!;
@@ -31,7 +33,7 @@ async function clientOf(limiter: Limiter): Promise<Limiter> {
 
   const internal = { timer: options.internal!.timer!, clock: options.clock };
   const client = createClient({ url, timeout: "1m", internal });
-  clients.set(limiter, client);
+  clientsByLimiter.set(limiter, client);
   return client;
 }
 
@@ -40,56 +42,63 @@ testMiddleware({
   name: "Express with tidegate-client",
   async serve(options) {
     const guards = [];
-    for (const guard of options.guards)
+    for (const guard of options.guards) {
       guards.push({ ...guard, limiter: await clientOf(guard.limiter) });
+    }
     return EXPRESS.serve({ ...options, guards });
   },
 });
 
-function request(limiter: Limiter, policy = "api"): Promise<Response> {
+/** Sends a request of the key "ada" through the middleware for `fetch` handlers. */
+function sendThroughMiddleware(limiter: Limiter, policy = "api"): Promise<Response> {
   const handle = withRateLimit(() => new Response(), { limiter, policy, key: () => "ada" });
   return handle(new Request("http://shop"));
 }
 
 test("the first request of a key waits in the queue of its override", async (t) => {
-  const overrides = [{ key: "ada", limits: [leakyBucket({ rate: "1/37ms", queue: 1 })] }];
+  // An odd interval tells the wait in the queue from all other timers.
+  const intervalMs = 37;
+  const overrides = [
+    { key: "ada", limits: [leakyBucket({ rate: `1/${intervalMs}ms`, queue: 1 })] },
+  ];
   const policies = { api: { limits: upTo(9), overrides } };
   const { url } = await serve(
     t,
     { policies },
     { store: unwrapStore(memoryStore({ clock: manualClock() })) },
   );
-  await request(connect(t, { url }));
-  const timers = vi.spyOn(systemTimer, "after");
+  // Another client takes the first slot. The clock of the service stands still, so the next is a whole interval away.
+  await sendThroughMiddleware(connect(t, { url }));
+  const startTimer = vi.spyOn(systemTimer, "after");
 
-  const response = await request(connect(t, { url }));
+  const response = await sendThroughMiddleware(connect(t, { url }));
 
   assert.equal(response.status, 200);
-  const waitsOfOverride = timers.mock.calls.filter(([delayMs]) => delayMs === 37);
+  const waitsOfOverride = startTimer.mock.calls.filter(([delayMs]) => delayMs === intervalMs);
   assert.equal(waitsOfOverride.length, 1);
 });
 
 test("a request queues for half a second in the client, but the release of its permit for longer", async (t) => {
   const limiter = connect(t, { url: (await serve(t)).url });
-  const add = vi.spyOn(CallQueue.prototype, "add");
+  const addToQueue = vi.spyOn(CallQueue.prototype, "add");
 
-  await request(limiter);
-  await request(limiter, "jobs");
+  await sendThroughMiddleware(limiter);
+  await sendThroughMiddleware(limiter, "jobs");
   await limiter.close();
 
   // The last argument of add() is maxQueueMs. The calls are a check, a reservation and its release.
-  const maxQueueTimes = add.mock.calls.map((call) => call[4]);
+  const maxQueueTimes = addToQueue.mock.calls.map((call) => call[4]);
   assert.deepEqual(maxQueueTimes, [500, 500, undefined]);
 });
 
 test("a middleware answers although the client has never reached the service", async (t) => {
   const url = `unix:${socketPath()}`;
 
-  const allowed = await request(connect(t, { url }));
+  const allowed = await sendThroughMiddleware(connect(t, { url }));
   assert.equal(allowed.status, 200);
   assert.equal(allowed.headers.get("ratelimit"), null);
 
-  const denied = await request(connect(t, { url, onServiceFailure: "deny" }));
+  const denied = await sendThroughMiddleware(connect(t, { url, onServiceFailure: "deny" }));
   assert.equal(denied.status, 503);
   assert.equal(denied.headers.get("retry-after"), "1");
 });

@@ -1,4 +1,6 @@
-// check, reserve and schedule reject a misspelt or misplaced option, in the library and in the client.
+// A call takes a request (what to count) and options (how to do it). A misspelt or misplaced field must not be ignored:
+// the library and the client reject it with the same message. `as never` gets each mistake past the compiler, as if it
+// came from JavaScript.
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow, type Limiter } from "tidegate";
@@ -8,10 +10,11 @@ import { test } from "vitest";
 const request = { policy: "api", key: "a" };
 const work = () => assert.fail("the work ran");
 
-const NO_POINTS =
+const UNKNOWN_POINTS_MESSAGE =
   'unknown field "points" of the request; expected one of policy, key, cost, plan, limits';
 
 const MISTAKES: { call: (limiter: Limiter) => Promise<unknown>; message: string }[] = [
+  // Wrong options of the calls that take units.
   {
     call: (limiter) => limiter.checkEach([request], { id: "a" } as never),
     message: 'unknown option "id" of checkEach; expected signal',
@@ -32,6 +35,8 @@ const MISTAKES: { call: (limiter: Limiter) => Promise<unknown>; message: string 
     call: (limiter) => limiter.reserve(request, "5m" as never),
     message: 'options must be an object with id, ttl, signal, got "5m"',
   },
+
+  // Options that were put into the request.
   {
     call: (limiter) => limiter.reserve({ ...request, ttl: "5m" } as never),
     message: 'ttl must be an option of the call, not of its request, got "5m"',
@@ -40,6 +45,8 @@ const MISTAKES: { call: (limiter: Limiter) => Promise<unknown>; message: string 
     call: (limiter) => limiter.schedule([{ ...request, maxWait: 0 }] as never, work),
     message: "requests[0].maxWait must be an option of the call, not of its request, got 0",
   },
+
+  // Unknown fields of the request.
   {
     call: (limiter) => limiter.reserve({ ...request, costs: 5 } as never),
     message: 'unknown field "costs" of the request; did you mean "cost"?',
@@ -56,11 +63,16 @@ const MISTAKES: { call: (limiter: Limiter) => Promise<unknown>; message: string 
     call: (limiter) => limiter.reset({ ...request, limit: [] } as never),
     message: 'unknown field "limit" of the request; did you mean "limits"?',
   },
-  { call: (limiter) => limiter.check({ ...request, points: 5 } as never), message: NO_POINTS },
+  {
+    call: (limiter) => limiter.check({ ...request, points: 5 } as never),
+    message: UNKNOWN_POINTS_MESSAGE,
+  },
   {
     call: async (limiter) => limiter.checkNow({ ...request, points: 5 } as never),
-    message: NO_POINTS,
+    message: UNKNOWN_POINTS_MESSAGE,
   },
+
+  // Wrong options of the other calls.
   {
     call: (limiter) => limiter.refund(request, 5 as never),
     message: "options must be an object with id, signal, got 5",
@@ -90,7 +102,7 @@ const MISTAKES: { call: (limiter: Limiter) => Promise<unknown>; message: string 
 const LIMITERS: Record<string, () => Limiter> = {
   library: () =>
     createLimiter({ policies: { api: { limits: [fixedWindow({ limit: 9, window: "1h" })] } } }),
-  // It rejects the calls before it connects.
+  // Nothing listens at this port: the client must reject the calls before it connects.
   client: () => createClient({ url: "http://127.0.0.1:1" }),
 };
 
@@ -111,8 +123,8 @@ test("a check with an unknown field takes nothing, with or without an override",
   const limiter = createLimiter<string>({ policies: { api } });
 
   for (const key of [request.key, "b"]) {
-    const wider = { ...request, key, points: 5 };
-    await assert.rejects(limiter.check(wider), { message: NO_POINTS });
+    const withUnknownField = { ...request, key, points: 5 };
+    await assert.rejects(limiter.check(withUnknownField), { message: UNKNOWN_POINTS_MESSAGE });
   }
 
   assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 9);

@@ -1,4 +1,8 @@
-// A batch of checks while the service stalls.
+// Many checks at once, while the service stalls. The client sends a window of them and queues the rest. If those in
+// flight time out, its circuit opens, and later becomes half-open to send a probe. The queued checks wait for that.
+//
+// The client's timers are manual. A decision of the service has the source "local"; one that the client had to make
+// without it has "fail-open".
 // Needs its own process: it replaces the system timer.
 
 import assert from "node:assert/strict";
@@ -9,8 +13,15 @@ import { createManualTimers } from "../../server/test/service-support.ts";
 import { connect, decide, serve } from "./support.ts";
 
 /** The number of calls that a client has in flight at once. */
-const WINDOW = 500;
+const CALLS_IN_FLIGHT = 500;
 const STEP_MS = 10;
+
+function waitUnlessAborted(end: Promise<void> | undefined, signal: AbortSignal): Promise<void> {
+  return new Promise((resolve, reject) => {
+    signal.addEventListener("abort", reject);
+    Promise.resolve(end).then(resolve);
+  });
+}
 
 /** Checks three windows of keys at once. The first endpoint stalls until `recover()`. */
 async function startBatch(t: TestContext, { hasStandby = false } = {}) {
@@ -19,23 +30,20 @@ async function startBatch(t: TestContext, { hasStandby = false } = {}) {
   vi.spyOn(systemTimer, "after").mockImplementation(timers.after);
 
   let stall: PromiseWithResolvers<void> | undefined;
-  let state: string | undefined;
+  let circuitState: string | undefined;
   const client = connect(t, {
     url: hasStandby ? ["http://first", url] : "http://first",
     timeout: "250ms",
     telemetry: {
       onWarning() {},
       onCircuitChange(change) {
-        state = change.state;
+        circuitState = change.state;
       },
     },
     async fetch(to, init) {
       const isFirstEndpoint = !to.startsWith(url);
       if (isFirstEndpoint) {
-        await new Promise((resolve, reject) => {
-          init.signal!.addEventListener("abort", reject);
-          Promise.resolve(stall?.promise).then(resolve);
-        });
+        await waitUnlessAborted(stall?.promise, init.signal!);
       }
       return fetch(to.replace("http://first", url), init);
     },
@@ -44,11 +52,12 @@ async function startBatch(t: TestContext, { hasStandby = false } = {}) {
 
   stall = Promise.withResolvers();
   const counts: Record<string, number> = {};
-  const all = Array.from({ length: 3 * WINDOW }, async (_, key) => {
+  const checks = Array.from({ length: 3 * CALLS_IN_FLIGHT }, async (_, key) => {
     const { source } = await client.check({ policy: "api", key: `${key}` });
     counts[source] = (counts[source] ?? 0) + 1;
   });
 
+  /** Advances the timers in small steps, and lets the client react after each. */
   async function advance(ms: number) {
     for (let passed = 0; passed < ms; passed += STEP_MS) {
       await new Promise(setImmediate);
@@ -56,14 +65,15 @@ async function startBatch(t: TestContext, { hasStandby = false } = {}) {
     }
   }
 
+  /** Ends the stall as soon as the client sends a probe, and waits until the circuit has closed. */
   async function recover() {
-    while (state !== "half-open") await advance(STEP_MS);
+    while (circuitState !== "half-open") await advance(STEP_MS);
     stall!.resolve();
-    await eventually(() => assert.equal(state, "closed"));
+    await eventually(() => assert.equal(circuitState, "closed"));
   }
 
   /** Resolves to the number of decisions from each source. */
-  const sources = Promise.all(all).then(() => counts);
+  const sources = Promise.all(checks).then(() => counts);
   return { client, advance, recover, sources };
 }
 
@@ -72,13 +82,14 @@ test("a batch waits through a stall, and a single check does not", async (t) => 
 
   await advance(100);
   const single = decide(client);
+  // This is longer than the timeout of 250 ms.
   await advance(300);
 
   assert.equal(await single, "fail-open allows");
   assert.equal(await decide(client), "fail-open allows");
 
   await recover();
-  assert.deepEqual(await sources, { local: 3 * WINDOW });
+  assert.deepEqual(await sources, { local: 3 * CALLS_IN_FLIGHT });
 });
 
 test("a long stall loses only the calls in flight: the others wait for the circuit", async (t) => {
@@ -87,7 +98,7 @@ test("a long stall loses only the calls in flight: the others wait for the circu
   await advance(2_000);
   await recover();
 
-  assert.deepEqual(await sources, { "fail-open": WINDOW, local: 2 * WINDOW });
+  assert.deepEqual(await sources, { "fail-open": CALLS_IN_FLIGHT, local: 2 * CALLS_IN_FLIGHT });
 });
 
 test("the rest of a batch goes to the next endpoint", async (t) => {
@@ -95,7 +106,7 @@ test("the rest of a batch goes to the next endpoint", async (t) => {
 
   await advance(1_350);
 
-  assert.deepEqual(await sources, { "fail-open": WINDOW, local: 2 * WINDOW });
+  assert.deepEqual(await sources, { "fail-open": CALLS_IN_FLIGHT, local: 2 * CALLS_IN_FLIGHT });
 });
 
 test("in a lasting outage, onStoreFailure decides a batch at its deadline", async (t) => {
@@ -103,5 +114,5 @@ test("in a lasting outage, onStoreFailure decides a batch at its deadline", asyn
 
   await advance(5_200);
 
-  assert.deepEqual(await sources, { "fail-open": 3 * WINDOW });
+  assert.deepEqual(await sources, { "fail-open": 3 * CALLS_IN_FLIGHT });
 });

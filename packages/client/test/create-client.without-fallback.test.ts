@@ -1,4 +1,6 @@
-// A client without `localFallback`: it has no limiter, and decides by the descriptions of the catalog.
+// A client without the option `localFallback` contains no limiter, which keeps its bundle small. In an outage it cannot
+// count, so it only allows or denies, by the catalog: the descriptions of the policies that it got from the service.
+// The tests compare such a client with one that has the fallback, and look into real bundles.
 
 import assert from "node:assert/strict";
 import type { CheckRequest, Warning } from "tidegate";
@@ -8,11 +10,14 @@ import { type TestContext, test } from "vitest";
 import { ALL_PERMISSIONS } from "../../server/test/frontend-support.ts";
 import { AI, API, connect, POLICIES, serve, upTo } from "./support.ts";
 
-/** Returns a `small` client without the fallback, and a `full` one with it. Both have the catalog. */
+/** Starts a service, and connects a client of each kind. Both have the catalog, and share a `network`. */
 async function connectBoth(t: TestContext) {
   const ai = { ...POLICIES.ai, onStoreFailure: "deny" } as const;
-  const trial = { ...POLICIES.strict, shadow: true };
-  const { url } = await serve(t, { ...ALL_PERMISSIONS, policies: { ...POLICIES, ai, trial } });
+  const inShadowMode = { ...POLICIES.strict, shadow: true };
+  const { url } = await serve(t, {
+    ...ALL_PERMISSIONS,
+    policies: { ...POLICIES, ai, trial: inShadowMode },
+  });
 
   const network = { isUp: true };
   const send = (to: string, init: RequestInit) =>
@@ -20,42 +25,55 @@ async function connectBoth(t: TestContext) {
   const warnings: Warning[] = [];
   const telemetry = { onWarning: (warning: Warning) => void warnings.push(warning) };
 
-  const small = createClient({ url, timeout: "1m", fetch: send, telemetry });
-  t.onTestFinished(() => small.close());
-  const full = connect(t, { url, fetch: send });
-  await Promise.all([small.ping(), full.ping()]);
-  return { small, full, network, warnings };
+  const withoutFallback = createClient({ url, timeout: "1m", fetch: send, telemetry });
+  t.onTestFinished(() => withoutFallback.close());
+  const withFallback = connect(t, { url, fetch: send });
+  await Promise.all([withoutFallback.ping(), withFallback.ping()]);
+  return { withoutFallback, withFallback, network, warnings };
 }
 
 test("the client warns of local policies with the catalog, and allows their requests in an outage", async (t) => {
-  const { small, network, warnings } = await connectBoth(t);
+  const { withoutFallback, network, warnings } = await connectBoth(t);
   assert.partialDeepStrictEqual(warnings, [{ code: "TIDEGATE_NO_LOCAL_FALLBACK" }]);
+  // These are the policies that would count in the client during an outage.
   assert.match(warnings[0]!.message, /: jobs, shared\./);
 
   network.isUp = false;
-  const decision = await small.check({ policy: "shared", key: "ada" });
+  const decision = await withoutFallback.check({ policy: "shared", key: "ada" });
   assert.partialDeepStrictEqual(decision, { allowed: true, source: "fail-open", limit: 4 });
 });
 
 test("descriptions, allow and deny are the same as with a limiter", async (t) => {
-  const { small, full, network } = await connectBoth(t);
-  const own = { ...API, limits: upTo(7) };
-  await small.check(own);
-  assert.deepEqual(small.describe("api", "ada", own), full.describe("api", "ada", own));
+  const { withoutFallback, withFallback, network } = await connectBoth(t);
+  const withOwnLimits = { ...API, limits: upTo(7) };
+  await withoutFallback.check(withOwnLimits);
+  assert.deepEqual(
+    withoutFallback.describe("api", "ada", withOwnLimits),
+    withFallback.describe("api", "ada", withOwnLimits),
+  );
 
   network.isUp = false;
   const requests: CheckRequest[] = [AI, { ...AI, plan: "pro" }];
   for (const policy of ["api", "strict", "trial"]) {
     for (const cost of [0, 1, 5]) requests.push({ policy, key: "ada", cost });
   }
-  for (const one of requests) {
-    const { policy, key } = one;
-    assert.deepEqual(small.describe(policy!, key, one), full.describe(policy!, key, one));
-    assert.deepEqual(await small.check(one), await full.check(one), JSON.stringify(one));
+  for (const request of requests) {
+    const { policy, key } = request;
+    assert.deepEqual(
+      withoutFallback.describe(policy!, key, request),
+      withFallback.describe(policy!, key, request),
+    );
+    assert.deepEqual(
+      await withoutFallback.check(request),
+      await withFallback.check(request),
+      JSON.stringify(request),
+    );
   }
 
-  await assert.rejects(small.check({ ...API, policy: "apo" }), { code: "UNKNOWN_POLICY" });
-  await assert.rejects(small.check({ ...AI, plan: "gold" }), { field: "plan" });
+  await assert.rejects(withoutFallback.check({ ...API, policy: "apo" }), {
+    code: "UNKNOWN_POLICY",
+  });
+  await assert.rejects(withoutFallback.check({ ...AI, plan: "gold" }), { field: "plan" });
 });
 
 test("options of the fallback are rejected without it", () => {
@@ -83,6 +101,7 @@ test("a bundle of the client has no limiter and no memory store", async () => {
 });
 
 test("a bundle of a middleware has a limiter only if it imports limitRequests", async () => {
+  /** Bundles an application that only imports `name`. The plugin supplies its file, which is not on the disk. */
   async function hasLimiter(framework: string, name: string): Promise<boolean> {
     const input = `${import.meta.dirname}/application.js`;
     const code = `export { ${name} } from "tidegate/${framework}";`;
@@ -112,11 +131,11 @@ test("a bundle of a middleware has a limiter only if it imports limitRequests", 
 });
 
 test("failing open allows a cost above the limit, since the key may have an override", async (t) => {
-  const { small, full, network } = await connectBoth(t);
+  const { withoutFallback, withFallback, network } = await connectBoth(t);
   network.isUp = false;
   const large = { ...API, cost: 1_000_000 };
 
-  for (const client of [small, full]) {
+  for (const client of [withoutFallback, withFallback]) {
     const answers = [client.check(large), client.check([large, API]), client.peek(large)];
     for (const decision of await Promise.all([...answers, client.schedule(large)])) {
       assert.partialDeepStrictEqual(decision, { allowed: true, source: "fail-open" });

@@ -1,4 +1,6 @@
-// The fallbacks "local" and "share" in a client.
+// While the service is unreachable, a client with `localFallback` counts in its own memory. With the onStoreFailure
+// "local" it has the whole limit, and with "share" the limit divided by `expectedClients`. Both policies here allow 4
+// units. Such a decision has the source "fallback", whereas the source "local" means that the service has decided.
 
 import assert from "node:assert/strict";
 import type { Warning } from "tidegate";
@@ -19,12 +21,13 @@ test("local has the whole limit, refunds and resets, and its block ends when the
   const api = { limits: POLICIES.api.limits, onStoreFailure: "local", blockFor: "365d" } as const;
   const { url } = await serve(t, { policies: { api } });
   const network = createNetwork();
-  const codes: string[] = [];
-  const telemetry = { onWarning: ({ code }: Warning) => void codes.push(code) };
+  const warningCodes: string[] = [];
+  const telemetry = { onWarning: ({ code }: Warning) => void warningCodes.push(code) };
   const client = connect(t, { url, fetch: network.fetch, expectedClients: 4, telemetry });
 
   await client.ping();
-  assert.deepEqual(codes, ["TIDEGATE_NOTHING_TO_DIVIDE"]);
+  // No policy has "share", so `expectedClients` has no effect.
+  assert.deepEqual(warningCodes, ["TIDEGATE_NOTHING_TO_DIVIDE"]);
 
   network.isDown = true;
   assert.equal((await client.check(API)).remaining, 3);
@@ -34,6 +37,7 @@ test("local has the whole limit, refunds and resets, and its block ends when the
   await client.reset(API);
   assert.equal(await decide(client, { ...API, cost: 4 }), "fallback allows");
 
+  // The limit is used up, so this denial starts the block of `blockFor`.
   await client.check(API);
   assert.equal((await client.check(API)).limitName, "blocked");
 
@@ -51,6 +55,7 @@ test("share allows a large cost, starts no block, and leaves resets to the servi
   const initialPolicies = { shared: { ...POLICIES.shared, blockFor: "365d" } };
   const client = connect(t, { url: `unix:${socketPath()}`, initialPolicies, expectedClients: 2 });
 
+  // The share is 2 of the 4 units, but a cost that fits the whole limit must be able to pass.
   assert.equal(await decide(client, { ...SHARED, cost: 3 }), "fallback allows");
   await assert.rejects(client.reset(SHARED), { code: "STORE_UNAVAILABLE" });
 

@@ -1,4 +1,5 @@
-// A service with known policies, and clients for it.
+// The set-up of the client's tests: `serve` starts a real service with known policies, and `connect` creates a client
+// for it. Both are stopped when the test ends.
 
 import { join } from "node:path";
 import {
@@ -42,6 +43,7 @@ export const POLICIES = {
   jobs: { limits: [concurrency({ limit: 1, ttl: "1h" })], onStoreFailure: "local" },
 } satisfies Record<string, PolicyOptions>;
 
+// A request of the same key for each of the policies.
 export const API = { policy: "api", key: "ada" };
 export const AI = { policy: "ai", key: "ada", cost: { tokens: 60 } };
 export const JOB = { policy: "jobs", key: "ada" };
@@ -58,7 +60,7 @@ export async function serve(
   return { ...started, port, url: `http://127.0.0.1:${port}` };
 }
 
-/** Creates a silent client with a timeout that a busy machine meets. */
+/** Creates a silent client with a local fallback. Its timeout is so long that even a busy machine meets it. */
 export function connect(t: Scope, options: ClientOptions): Limiter {
   const client = createClient({
     timeout: "1m",
@@ -82,11 +84,11 @@ export async function decide(client: Limiter, request: CheckRequest = API): Prom
   return `${source} ${allowed ? "allows" : "denies"}`;
 }
 
-/** A fetch that fails while `isDown`. */
+/** Returns a `fetch` for a client, which fails while the test sets `isDown`. */
 export function createNetwork() {
   const network = {
     isDown: false,
-    /** Requests that were not probes. */
+    /** The number of requests that carried calls. Each call names a "method", and a probe has none. */
     batches: 0,
     fetch(url: string, init: RequestInit) {
       if (String(init.body).includes("method")) network.batches += 1;

@@ -1,4 +1,6 @@
-// The life of a process that has joined.
+// `joinDashboard` makes an application with an embedded limiter visible to the dashboard: through the limiter's Redis,
+// the process sends heartbeats, records its traffic and follows the operators' changes. These tests show that it
+// otherwise behaves as before: its hooks run, its code can edit policies, and it ends by itself.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -33,11 +35,12 @@ describe("a process", { skip: withoutRedis }, () => {
     await limiter.check({ policy: "jobs", key: "ada" });
     assert.equal(onDecision.mock.calls.length, 1);
 
-    const keys = ["tidegate:{admin}:heartbeats", "tidegate:{admin}:nodes"];
+    // Both keys are deleted after each round, so that only a new heartbeat can bring them back.
+    const heartbeatKeys = ["tidegate:{admin}:heartbeats", "tidegate:{admin}:nodes"];
     for (const timeMs of [0, 10_000]) {
       nowMs = timeMs;
-      await eventually(async () => assert.equal(await redis.client.exists(keys), 2));
-      await redis.client.del(keys);
+      await eventually(async () => assert.equal(await redis.client.exists(heartbeatKeys), 2));
+      await redis.client.del(heartbeatKeys);
     }
   });
 
@@ -49,6 +52,7 @@ describe("a process", { skip: withoutRedis }, () => {
     const request = { policy: "paid", key: "ada" };
     const yearly = (limit: number) => ({ limits: [calendarWindow({ limit, per: "year" })] });
 
+    // Each edit builds on those before it. A grant adds its 5 units to whichever limit applies.
     for (const { edit, limit } of [
       {
         edit: () => limiter.setPolicy("paid", { ...yearly(10), coordination: "local" }),
@@ -81,7 +85,9 @@ describe("a process", { skip: withoutRedis }, () => {
 
     const { stdout } = await promisify(execFile)(process.execPath, args);
 
+    // The script has printed the events that it listens for.
     assert.doesNotMatch(stdout, /SIG/);
+    // The steps of the history that last 60 seconds.
     const minutes = await client.mget(await client.keys("*:history:60-*"));
     const steps = await Promise.all(minutes.map(unpack));
     const tallies = steps.flatMap((step) => step.tallies);

@@ -1,4 +1,8 @@
-// Limiters that have joined, on a real Redis. A service with the same policies makes the operator's changes.
+// After `joinDashboard`, an application's limiter follows the changes that operators store in its Redis, and records
+// its traffic there. An operator's change wins over the application's code. Each test starts a real Redis, and a
+// service with the same policies through which it makes such changes.
+//
+// The policy "api" allows a key 5 units, and 50 with the plan "pro". Nothing refills during a test.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -80,11 +84,13 @@ async function setUp(t: TestContext) {
     warnings,
     create,
     join,
-    set: (key: string, fields: object, policy = "api") =>
+    setOverride: (key: string, fields: object, policy = "api") =>
       admin.call("PUT", `/policies/${policy}/overrides`, { key, ...fields }),
     undo: ({ id }: { id: string }) => admin.call("POST", `/changes/${id}/undo`, {}),
-    warns: (pattern: RegExp) => eventually(() => assert.match(warnings.join("\n"), pattern)),
-    async history() {
+    waitForWarning: (pattern: RegExp) =>
+      eventually(() => assert.match(warnings.join("\n"), pattern)),
+    // Reads the tallies of all steps of 60 seconds from the history in Redis.
+    async recordedTallies() {
       const names = await redis.client.keys("*:history:60-*");
       const steps = await Promise.all((await redis.client.mget(names)).map(unpack));
       return steps.flatMap(({ tallies }) => tallies);
@@ -92,56 +98,60 @@ async function setUp(t: TestContext) {
   };
 }
 
-const together = { skip: withoutRedis, concurrent: true };
+const CONCURRENTLY_WITH_REDIS = { skip: withoutRedis, concurrent: true };
+// Each test starts servers, so only three run at a time.
 runAtMost(3);
 
-describe("changes of an operator", together, () => {
+describe("changes of an operator", CONCURRENTLY_WITH_REDIS, () => {
   test("blocks, plans and their undo arrive, and those of other policies are ignored", async (t) => {
-    const { join, set, undo, redis, warnings } = await setUp(t);
-    const both = [await join(), await join({}, { client: redis.client })];
+    const { join, setOverride, undo, redis, warnings } = await setUp(t);
+    const limiters = [await join(), await join({}, { client: redis.client })];
 
-    await set("eve", { blocked: true }, "other");
-    await set("ada", { plan: "pro" });
-    const block = await set("eve", { blocked: true });
-    for (const limiter of both) await waitForLimit(limiter, "eve", 0);
+    await setOverride("eve", { blocked: true }, "other");
+    await setOverride("ada", { plan: "pro" });
+    const block = await setOverride("eve", { blocked: true });
+    for (const limiter of limiters) await waitForLimit(limiter, "eve", 0);
 
     await undo(block);
-    for (const limiter of both) await waitForLimit(limiter, "eve", 5);
+    for (const limiter of limiters) await waitForLimit(limiter, "eve", 5);
     assert.deepEqual(
-      both.map((limiter) => limitOf(limiter, "ada")),
+      limiters.map((limiter) => limitOf(limiter, "ada")),
       [50, 50],
     );
     assert.doesNotMatch(warnings.join(), /policy other/);
   });
 
   test("an operator's override and that of the code follow their limit, and no other", async (t) => {
-    const { join, set, warns } = await setUp(t);
+    const { join, setOverride, waitForWarning } = await setUp(t);
     const limiter = await join();
     const hourly = (capacity: number) => tokenBucket({ capacity, refill: "1/h" });
     limiter.setOverride("api", "bob", { limits: [hourly(30)] });
-    await set("ada", { limits: [hourly(40)] });
+    await setOverride("ada", { limits: [hourly(40)] });
     await waitForLimit(limiter, "ada", 40);
-    const sizes = () =>
+    const limitsOfAdaAndBob = () =>
       ["ada", "bob"].flatMap((key) =>
         limiter.describe("api", key).limits.map(({ limit }) => limit),
       );
 
+    // The overrides replace the only limit of the policy, whatever it is.
     limiter.setPolicy("api", { limits: [hourly(2)] });
-    assert.deepEqual(sizes(), [40, 30]);
+    assert.deepEqual(limitsOfAdaAndBob(), [40, 30]);
 
     limiter.setPolicy("api", { limits: upTo(5) });
     limiter.setPolicy("api", { limits: [hourly(2), ...upTo(5)] });
-    assert.deepEqual(sizes(), [2, 40, 2, 30]);
+    // Of two limits, they replace the daily one, which they were written for.
+    assert.deepEqual(limitsOfAdaAndBob(), [2, 40, 2, 30]);
 
     limiter.setPolicy("api", { limits: [hourly(2), tokenBucket({ capacity: 3, refill: "1/s" })] });
-    assert.deepEqual(sizes(), [2, 3, 2, 3]);
-    await warns(/change #1 overrides the limit "\/1d"/);
-    await warns(/Policy api no longer has the limit "\/1d"/);
+    // Once that limit is gone, they replace none.
+    assert.deepEqual(limitsOfAdaAndBob(), [2, 3, 2, 3]);
+    await waitForWarning(/change #1 overrides the limit "\/1d"/);
+    await waitForWarning(/Policy api no longer has the limit "\/1d"/);
   });
 
   test("without a dashboard, a new process denies at its first check, also after Redis has lost the log", async (t) => {
-    const { join, set, admin, redis } = await setUp(t);
-    await set("eve", { blocked: true });
+    const { join, setOverride, admin, redis } = await setUp(t);
+    await setOverride("eve", { blocked: true });
     await admin.service.drain();
 
     assert.equal(await allows(await join(), "eve"), false);
@@ -165,8 +175,8 @@ describe("changes of an operator", together, () => {
 
     await redis.stop();
     await assert.rejects(limiter.ping());
-    const empty = await startRedis({ port: redis.port });
-    t.onTestFinished(() => empty.stop());
+    const emptyRedis = await startRedis({ port: redis.port });
+    t.onTestFinished(() => emptyRedis.stop());
     // If a busy machine makes one inspection time out, the next comes a minute later.
     await eventually(async () => {
       await limiter.ping();
@@ -174,21 +184,22 @@ describe("changes of an operator", together, () => {
     }, 150_000);
 
     await limiter.close();
-    const steps = await empty.client.mget(await empty.client.keys("*:history:60-*"));
+    const steps = await emptyRedis.client.mget(await emptyRedis.client.keys("*:history:60-*"));
     assert.match(JSON.stringify(await Promise.all(steps.map(unpack))), /"kind":"loss"/);
   });
 
   test("if Redis hangs at the start, the application starts, warns and catches up", async (t) => {
-    const { join, set, redis, warns } = await setUp(t);
-    await set("eve", { blocked: true });
+    const { join, setOverride, redis, waitForWarning } = await setUp(t);
+    await setOverride("eve", { blocked: true });
 
+    // Freeze Redis until both limiters have joined.
     process.kill(redis.pid, "SIGSTOP");
-    const both = await Promise.all([join(), join({}, { client: redis.client })]).finally(() =>
+    const limiters = await Promise.all([join(), join({}, { client: redis.client })]).finally(() =>
       process.kill(redis.pid, "SIGCONT"),
     );
 
-    await warns(/do not apply until Redis is reachable/);
-    for (const limiter of both) await waitForLimit(limiter, "eve", 0);
+    await waitForWarning(/do not apply until Redis is reachable/);
+    for (const limiter of limiters) await waitForLimit(limiter, "eve", 0);
   });
 
   test("a reset reaches counts in memory and under a hashTag, and a new process does not repeat it", async (t) => {
@@ -208,20 +219,20 @@ describe("changes of an operator", together, () => {
   });
 });
 
-describe("code below the changes", together, () => {
+describe("code below the changes", CONCURRENTLY_WITH_REDIS, () => {
   for (const { blocked, key } of [
     { blocked: "eve", key: "eve" },
     { blocked: "org:*", key: "org:eve" },
     { blocked: "192.0.2.0/24", key: "192.0.2.7" },
   ])
     test(`code cannot lift the block of ${blocked}, and its override applies afterwards`, async (t) => {
-      const { create, set, undo } = await setUp(t);
+      const { create, setOverride, undo } = await setUp(t);
       const limiter = create();
       limiter.setOverride("api", key, { limits: upTo(7) });
       await joinDashboard(limiter);
       assert.equal(limitOf(limiter, key), 7);
 
-      const block = await set(blocked, { blocked: true });
+      const block = await setOverride(blocked, { blocked: true });
       await waitForLimit(limiter, key, 0);
 
       for (const override of [{ unlimited: true }, undefined, { plan: "pro" }]) {
@@ -245,12 +256,12 @@ describe("code below the changes", together, () => {
     });
 
   test("a pattern of the code yields to a block only for the keys that both match", async (t) => {
-    const { join, set } = await setUp(t);
+    const { join, setOverride } = await setUp(t);
     const limiter = await join();
     limiter.setOverride("api", "*:admin", { plan: "pro" });
 
-    await set("b:ada:admin", { limits: upTo(7) });
-    await set("b:*", { blocked: true });
+    await setOverride("b:ada:admin", { limits: upTo(7) });
+    await setOverride("b:*", { blocked: true });
 
     await waitForLimit(limiter, "b:eve", 0);
     assert.equal(limitOf(limiter, "a:admin"), 50);
@@ -259,10 +270,10 @@ describe("code below the changes", together, () => {
   });
 
   test("a changed policy outlives a hot reload, until it is reverted", async (t) => {
-    const { join, admin, set, warns } = await setUp(t);
+    const { join, admin, setOverride, waitForWarning } = await setUp(t);
     asDevServer(t);
     const limiter = await join({ singleton: "app" });
-    await set("eve", { blocked: true });
+    await setOverride("eve", { blocked: true });
 
     await admin.call("PUT", "/policies/api", { definition: { ...api, limits: upTo(30) } });
     await waitForLimit(limiter, "bob", 30);
@@ -271,14 +282,14 @@ describe("code below the changes", together, () => {
     assert.equal(limitOf(limiter, "bob"), 30);
     assert.equal(limitOf(limiter, "eve"), 0);
     assert.throws(() => limiter.describe("search"), { code: "UNKNOWN_POLICY" });
-    await warns(/policy api was edited in the code, but a change/);
+    await waitForWarning(/policy api was edited in the code, but a change/);
 
     await admin.call("DELETE", "/policies/api", {});
     await waitForLimit(limiter, "bob", 8);
   });
 
   test("a change that does not fit the code is reported, and fails no call", async (t) => {
-    const { join, admin, warns } = await setUp(t);
+    const { join, admin, waitForWarning } = await setUp(t);
     const limiter = await join();
     await admin.call("PUT", "/policies/api", { definition: { limits: upTo(30) } });
     await waitForLimit(limiter, "bob", 30);
@@ -287,18 +298,20 @@ describe("code below the changes", together, () => {
       code: "INVALID_OPTION",
     });
 
+    // The operator's definition lacks this plan, so that of the code applies again.
     limiter.setOverride("api", "ada", { plan: "pro" });
     assert.equal(limitOf(limiter, "ada"), 50);
     assert.equal(limitOf(limiter, "bob"), 5);
-    await warns(/change #1 could not be applied/);
+    await waitForWarning(/change #1 could not be applied/);
   });
 });
 
-describe("traffic of an application", together, () => {
+describe("traffic of an application", CONCURRENTLY_WITH_REDIS, () => {
   test("the status has the node and its denials, until it closes", async (t) => {
     const { join, admin } = await setUp(t);
     const limiter = await join();
 
+    // Five are allowed, and two denied.
     for (let count = 0; count < 7; count += 1) await allows(limiter, "eve");
 
     await eventually(async () => {
@@ -308,21 +321,22 @@ describe("traffic of an application", together, () => {
     });
 
     await limiter.close();
+    // Only the service is left.
     await eventually(async () => assert.equal((await admin.status()).nodes.length, 1));
   });
 
   test("limiters that close together all reach the history", async (t) => {
-    const { join, history } = await setUp(t);
-    const all = await Promise.all(Array.from({ length: 12 }, () => join()));
+    const { join, recordedTallies } = await setUp(t);
+    const limiters = await Promise.all(Array.from({ length: 12 }, () => join()));
 
-    await Promise.all(all.map((limiter) => allows(limiter, "ada", "search")));
-    await Promise.all(all.map((limiter) => limiter.close()));
+    await Promise.all(limiters.map((limiter) => allows(limiter, "ada", "search")));
+    await Promise.all(limiters.map((limiter) => limiter.close()));
 
-    assert.equal(sumAllowed(await history()), 12);
+    assert.equal(sumAllowed(await recordedTallies()), 12);
   });
 
   test("a process without the secret records no keys if the dashboard wants them hashed", async (t) => {
-    const { join, history, redis, warns } = await setUp(t);
+    const { join, recordedTallies, redis, waitForWarning } = await setUp(t);
     await redis.client.set(
       "tidegate:{admin}:history-settings",
       '{"enabled":true,"keep":604800000,"keys":"hashed"}',
@@ -333,10 +347,10 @@ describe("traffic of an application", together, () => {
     await limiter.close();
 
     assert.deepEqual(
-      (await history()).map(({ allowed, keys }) => ({ allowed, keys })),
+      (await recordedTallies()).map(({ allowed, keys }) => ({ allowed, keys })),
       [{ allowed: 1, keys: [] }],
     );
-    await warns(/set TIDEGATE_HISTORY_SECRET/);
+    await waitForWarning(/set TIDEGATE_HISTORY_SECRET/);
   });
 
   test("a script ends without close(), with Redis and without, and fails in a serverless runtime", async (t) => {
@@ -348,19 +362,19 @@ describe("traffic of an application", together, () => {
       await joinDashboard(createLimiter({ store, policies: ${JSON.stringify(policies)} }));
       console.log("joined");`;
     const args = ["--conditions=@tidegate/source", "--input-type=module", "-e", script];
-    const run = (url: string, env = {}) =>
+    const runScript = (url: string, env = {}) =>
       promisify(execFile)(process.execPath, [...args, url], { env, timeout: 60_000 });
 
     for (const url of [redis.url, "redis://127.0.0.1:1"])
-      assert.equal((await run(url)).stdout, "joined\n");
+      assert.equal((await runScript(url)).stdout, "joined\n");
     await assert.rejects(
-      run(redis.url, { AWS_LAMBDA_FUNCTION_NAME: "f" }),
+      runScript(redis.url, { AWS_LAMBDA_FUNCTION_NAME: "f" }),
       /indicates a serverless runtime/,
     );
   });
 });
 
-describe("other clients and copies", together, () => {
+describe("other clients and copies", CONCURRENTLY_WITH_REDIS, () => {
   const STORES: Record<string, (client: Redis) => RedisStoreOptions> = {
     "a client with stringNumbers": (client) => ({ client }),
     "a send that takes only scripts": (client) => ({
@@ -372,10 +386,10 @@ describe("other clients and copies", together, () => {
   };
   for (const [name, storeOf] of Object.entries(STORES))
     test(`${name} publishes, obeys, and records a request once`, async (t) => {
-      const { join, set, redis, history } = await setUp(t);
+      const { join, setOverride, redis, recordedTallies } = await setUp(t);
       const client = new Redis(redis.url, { stringNumbers: true });
       t.onTestFinished(() => client.disconnect());
-      await set("eve", { blocked: true });
+      await setOverride("eve", { blocked: true });
 
       const limiter = await join({}, storeOf(client));
       await waitForLimit(limiter, "eve", 0);
@@ -383,17 +397,18 @@ describe("other clients and copies", together, () => {
       await limiter.close();
 
       assert.deepEqual(
-        (await history()).map(({ allowed }) => allowed),
+        (await recordedTallies()).map(({ allowed }) => allowed),
         [1],
       );
       assert.equal(await redis.client.hlen("tidegate:{admin}:publications"), 1);
     });
 
   test("the warning explains that the Redis user lacks a permission", async (t) => {
-    const { join, redis, warns } = await setUp(t);
+    const { join, redis, waitForWarning } = await setUp(t);
+    // A user with all commands but ZCARD.
     await redis.client.call("ACL", "SETUSER", "app", "on", ">secret", "~*", "+@all", "-zcard");
     await join({}, { url: redis.url.replace("//", "//app:secret@") });
-    await warns(/Dashboard: .*the Redis user lacks a permission/);
+    await waitForWarning(/Dashboard: .*the Redis user lacks a permission/);
   });
 
   test("a CommonJS bundle with its own copy of the library joins the limiter, once", async (t) => {
@@ -403,17 +418,19 @@ describe("other clients and copies", together, () => {
       resolve: { conditionNames: ["@tidegate/source", "node", "import", "default"] },
     });
     const [{ code, moduleIds }] = (await bundle.generate({ format: "cjs" })).output;
+    // This file of the library shows that the bundle has its own copy.
     assert.match(moduleIds.join(), /override-table\.ts/);
     const copy = {} as { joinDashboard: typeof joinDashboard };
+    // Run the bundle as Node.js runs a CommonJS module, with `copy` as its exports.
     compileFunction(code, ["exports", "require", "__filename"])(
       copy,
       createRequire(import.meta.url),
       import.meta.filename,
     );
 
-    const { create, set, admin, history } = await setUp(t);
+    const { create, setOverride, admin, recordedTallies } = await setUp(t);
     const limiter = create();
-    await set("eve", { blocked: true });
+    await setOverride("eve", { blocked: true });
 
     await Promise.all([copy.joinDashboard(limiter), joinDashboard(limiter)]);
     limiter.setOverride("api", "ada", { plan: "pro" });
@@ -423,7 +440,7 @@ describe("other clients and copies", together, () => {
     assert.equal(await allows(limiter, "ada", "api", 50), true);
 
     await limiter.close();
-    assert.equal(sumAllowed(await history()), 1);
+    assert.equal(sumAllowed(await recordedTallies()), 1);
   });
 });
 

@@ -1,4 +1,6 @@
-// The building blocks: all problems as data, and the valid part of a value.
+// The building blocks from which the schemas of the configuration are made. `parse` does not stop at the first mistake:
+// it returns all problems as data, together with the valid part of the value, in which defaults are filled in. Most
+// tests use a small made-up schema, `pool`. The last two use the real schema of a policy.
 
 import assert from "node:assert/strict";
 import { describeProblem } from "tidegate/internal/options";
@@ -31,6 +33,7 @@ const pool = section(
     wait: optional(duration(), { default: "1s" }),
     tags: optional(oneOrMany(text())),
   },
+  // The example that a message shows if the value is no map.
   "{ name: a }",
 );
 
@@ -58,11 +61,13 @@ test("a problem is data", () => {
 });
 
 test("keeps the valid part, also under names of Object's members", () => {
+  // In an object literal, "__proto__" would set the prototype instead of making a key.
   const data = JSON.parse('{ "constructor": { "name": "a", "min": 0 }, "__proto__": 7, "b": {} }');
 
   const { value, problems } = parse(named(text(), pool, "{}"), data);
 
   assert.deepEqual(value, { constructor: { name: "a", min: 1, wait: 1_000 } });
+  // "min" is too small, 7 is no map, and "b" has no name.
   assert.equal(problems.length, 3);
 });
 
@@ -114,6 +119,7 @@ test("a policy stays as it is written", () => {
 
 test("a burst becomes two token buckets", () => {
   const burst = { algorithm: "burst", rate: "100/s", upTo: "150/s", for: "5s" };
+  // The capacity is a second at 100/s, and the 50/s above that for 5 s: 100 + 250.
   assert.deepEqual(parse(policy, { limits: [burst] }).value?.limits, [
     { algorithm: "token-bucket", capacity: 350, refill: "100/s" },
     { algorithm: "token-bucket", capacity: 150, refill: "150/s", name: "peak" },

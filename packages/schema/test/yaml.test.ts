@@ -1,4 +1,8 @@
-// YAML as plain data with positions. The tests of the service's configuration cover syntax errors and hostile files.
+// YamlFile reads YAML as plain data, and finds the line and column of each problem that a schema reports. In YAML, `&a`
+// names a value, the alias `*a` repeats it, and the merge key `<<` copies its entries into a map. Only a "lenient" map
+// may have merge keys. Since aliases can make a small file huge, the number of values is bounded.
+//
+// The tests of the service's configuration cover syntax errors and hostile files.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -13,8 +17,8 @@ function read(yaml: string, { isLenient = false, maxValues = 100 } = {}) {
   const options = { requiredContent: "an item", maxValues, isLenient: () => isLenient };
   const file = new YamlFile("f.yaml", Buffer.from(yaml), options);
   const { value, problems = [] } = file.data === undefined ? {} : parse(schema, file.data);
-  const all = [...file.problems, ...problems.map((problem) => file.locate(problem))];
-  return { value, problems: all.map(formatProblem) };
+  const located = [...file.problems, ...problems.map((problem) => file.locate(problem))];
+  return { value, problems: located.map(formatProblem) };
 }
 
 test("a string keeps its spelling, and a number its value", () => {
@@ -22,7 +26,14 @@ test("a string keeps its spelling, and a number its value", () => {
 });
 
 test("a problem points at its value, at its key, or at the key of its parent", () => {
-  assert.deepEqual(read("a: &a { id: x, count: 0 }\nb:\n  cuont: 1\nc: *a\nd: { id }").problems, [
+  const yaml = `\
+a: &a { id: x, count: 0 }
+b:
+  cuont: 1
+c: *a
+d: { id }`;
+
+  assert.deepEqual(read(yaml).problems, [
     "f.yaml:1:23: a.count must be a whole number from 1 to 99, got 0",
     'f.yaml:3:3: unknown key "cuont" of b; did you mean "count"?',
     "f.yaml:2:1: b.id is missing: write a string",
@@ -32,8 +43,12 @@ test("a problem points at its value, at its key, or at the key of its parent", (
 });
 
 test("a lenient map has merge keys, and no keys without a value", () => {
-  const yaml =
-    "a: &a { id: x, count: 1 }\nb: &b { id: y }\nc: { <<: [*b, *a] }\nd: { <<: *a, count: }";
+  const yaml = `\
+a: &a { id: x, count: 1 }
+b: &b { id: y }
+c: { <<: [*b, *a] }
+d: { <<: *a, count: }`;
+
   assert.partialDeepStrictEqual(read(yaml, { isLenient: true }), { problems: [] });
   const { c, d } = read(yaml, { isLenient: true }).value!;
   assert.deepEqual(c, { id: "y", count: 1 });
@@ -42,9 +57,11 @@ test("a lenient map has merge keys, and no keys without a value", () => {
 });
 
 test("aliases cannot exceed the bounds", () => {
+  // 20 aliases of 20 values each.
   const wide = `a: &a [${"1, ".repeat(20)}]\nb: [${"*a, ".repeat(20)}]`;
   for (const { yaml, maxValues } of [
     { yaml: wide, maxValues: 100 },
+    // These two contain themselves, and so are endlessly deep.
     { yaml: "&a [*a]", maxValues: 1e6 },
     { yaml: "&a { <<: *a }", maxValues: 1e6 },
   ] as const) {
@@ -55,14 +72,18 @@ test("aliases cannot exceed the bounds", () => {
 });
 
 test("aliases are counted, but not written out", () => {
-  // Six levels, each with nine aliases of the level below.
-  const levelsOf = (write: (aliases: string) => string) =>
+  // Six levels, each with nine aliases of the level below: written out, the last has 9^5 = 59,049 items.
+  const nestAliases = (write: (aliases: string) => string) =>
     Array.from({ length: 6 }, (_, level) => {
       const inner = level === 0 ? "{ id: a }" : write(`*a${level - 1}, `.repeat(9));
       return `a${level}: &a${level} ${inner}`;
     }).join("\n");
 
-  for (const yaml of [levelsOf((all) => `[${all}]`), levelsOf((all) => `{ <<: [${all}] }`)]) {
+  for (const yaml of [
+    nestAliases((aliases) => `[${aliases}]`),
+    nestAliases((aliases) => `{ <<: [${aliases}] }`),
+  ]) {
+    // The reader asks `isLenient` about what it visits, so its calls measure the work.
     let visits = 0;
     const isLenient = () => {
       visits += 1;

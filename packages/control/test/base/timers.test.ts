@@ -1,3 +1,6 @@
+// Long calculations run in slices, so that requests are served between them. After each slice the calculation waits for
+// a tick of the event loop. `timersWithTicksOf` gives each tick a fixed length on a virtual clock, and counts the
+// ticks. The last test is about timers that are aligned to the wall clock.
 // Needs its own process: it replaces the timers, which a limiter of an earlier file may still use.
 
 import assert from "node:assert/strict";
@@ -7,9 +10,9 @@ import { timersWithTicksOf } from "../../../server/test/long-ticks.ts";
 import { inSlices, type Steps } from "../../src/base/slices.ts";
 import { systemTimers } from "../../src/base/timers.ts";
 
-/** A calculation that takes `ms` on the clock of `timers`, and may pause after each millisecond. */
-function* work(timers: { nowMs: number }, ms: number): Steps {
-  for (let step = 0; step < ms; step += 1) {
+/** A calculation that takes `durationMs` on the clock of `timers`, and may pause after each millisecond. */
+function* work(timers: { nowMs: number }, durationMs: number): Steps {
+  for (let step = 0; step < durationMs; step += 1) {
     timers.nowMs += 1;
     yield;
   }
@@ -17,7 +20,9 @@ function* work(timers: { nowMs: number }, ms: number): Steps {
 
 // A slice lasts 2 ms, or a quarter of a tick if that is longer. It grows once two ticks in a row were long.
 for (const { tickMs, ticks } of [
+  // 1,000 ms in slices of 2 ms.
   { tickMs: 1, ticks: 500 },
+  // About 1,000 ms in slices of 50 ms, after the short first ones.
   { tickMs: 200, ticks: 21 },
 ] as const) {
   test(`a second of work takes ${ticks} ticks of ${tickMs} ms`, async () => {
@@ -33,6 +38,7 @@ test("one long tick does not lengthen a slice", async () => {
   const timers = timersWithTicksOf(1);
 
   const done = inSlices(work(timers, 1_000), timers);
+  // Something else holds up the event loop, once.
   timers.nowMs += 700;
   await done;
 
@@ -51,6 +57,7 @@ test("many calculations do not lengthen each other's slices", async () => {
 test("a scrape under overload does not take a tick for each metric", async () => {
   const timers = timersWithTicksOf(200);
   const metrics = new MetricRegistry();
+  // 100 metrics, each of which takes a millisecond to collect.
   metrics.add(function* () {
     let count = 0;
     for (const _ of work(timers, 100)) yield { name: `m${count++}`, help: "", samples: 1 };
@@ -64,8 +71,9 @@ test("an aligned timer runs once at each multiple of the wall clock, also if it 
   vi.useFakeTimers({ toFake: ["setTimeout", "clearTimeout"] });
   let wallMs = 47_000;
   vi.spyOn(Date, "now").mockImplementation(() => wallMs);
-  const runs: number[] = [];
-  const stop = systemTimers.every(10_000, () => runs.push(wallMs), { isAligned: true });
+  const firedAtMs: number[] = [];
+  const stop = systemTimers.every(10_000, () => firedAtMs.push(wallMs), { isAligned: true });
+  // Advances the timers and the wall clock separately, since the two drift apart on a real machine.
   const pass = ({ timerMs, newWallMs }: { timerMs: number; newWallMs: number }) => {
     wallMs = newWallMs;
     vi.advanceTimersByTime(timerMs);
@@ -78,5 +86,5 @@ test("an aligned timer runs once at each multiple of the wall clock, also if it 
   stop();
   pass({ timerMs: 10_000, newWallMs: 70_000 });
 
-  assert.deepEqual(runs, [50_200, 60_000]);
+  assert.deepEqual(firedAtMs, [50_200, 60_000]);
 });

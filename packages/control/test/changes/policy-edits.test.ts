@@ -1,4 +1,6 @@
-// Changes of a policy as edits, which are applied again to each later version of the file.
+// An operator's change of a policy is stored as edits, such as "set the capacity of this limit to 50", and not as a
+// copy of the policy. After a deployment brings a new version of the policy, the edits are applied to that. The result
+// has the new `definition`, the edits whose limit is `missing`, and whether an edit `hides` a deployed value.
 
 import assert from "node:assert/strict";
 import { calendarWindow, type Limit, tokenBucket } from "tidegate";
@@ -8,12 +10,13 @@ import { test } from "vitest";
 import { applyEdits } from "../../src/changes/apply-edits.ts";
 import { editsBetween } from "../../src/changes/diff-policies.ts";
 
-const burst = (capacity: number, more = {}) => tokenBucket({ capacity, refill: "1/s", ...more });
-const month = (limit: number) => calendarWindow({ limit, per: "month" });
+const bucket = (capacity: number, options = {}) =>
+  tokenBucket({ capacity, refill: "1/s", ...options });
+const monthly = (limit: number) => calendarWindow({ limit, per: "month" });
 /** The edit that raises the capacity from 10 to 50. */
 const raise = editsBetween(
-  { limits: [burst(10), month(100)] },
-  { limits: [burst(50), month(100)] },
+  { limits: [bucket(10), monthly(100)] },
+  { limits: [bucket(50), monthly(100)] },
 );
 
 interface Deployment {
@@ -24,18 +27,19 @@ interface Deployment {
   readonly hides?: boolean;
 }
 
+/** Later versions of the policy, to each of which `raise` is applied. */
 const DEPLOYMENTS: Record<string, Deployment> = {
   "changes and moves the other limit": {
-    limits: [month(900), burst(10)],
-    inForce: [month(900), burst(50)],
+    limits: [monthly(900), bucket(10)],
+    inForce: [monthly(900), bucket(50)],
   },
-  "changes the edited limit": { limits: [burst(20)], inForce: [burst(50)], hides: true },
-  "takes the edit over": { limits: [burst(50)], inForce: [burst(50)] },
-  "removes the edited limit": { limits: [month(100), burst(10, { refill: "1/d" })] },
-  "gives it a unit": { limits: [burst(10, { unit: "tokens" })] },
+  "changes the edited limit": { limits: [bucket(20)], inForce: [bucket(50)], hides: true },
+  "takes the edit over": { limits: [bucket(50)], inForce: [bucket(50)] },
+  "removes the edited limit": { limits: [monthly(100), bucket(10, { refill: "1/d" })] },
+  "gives it a unit": { limits: [bucket(10, { unit: "tokens" })] },
   "writes its period differently": {
-    limits: [burst(10, { refill: "1/1000ms" })],
-    inForce: [burst(50)],
+    limits: [bucket(10, { refill: "1/1000ms" })],
+    inForce: [bucket(50)],
     hides: true,
   },
 };
@@ -51,8 +55,16 @@ for (const [name, { limits, inForce, hides = false }] of Object.entries(DEPLOYME
 }
 
 test("the edits between two policies turn one into the other", async () => {
-  const all = [burst(1), burst(2), burst(3), burst(1, { name: "a" }), month(1), month(2)];
-  const limits = fc.shuffledSubarray<Limit>(all, { minLength: 1 }).map(nameTwins);
+  const candidates = [
+    bucket(1),
+    bucket(2),
+    bucket(3),
+    bucket(1, { name: "a" }),
+    monthly(1),
+    monthly(2),
+  ];
+  // `nameTwins` gives names to limits that could not be told apart without.
+  const limits = fc.shuffledSubarray<Limit>(candidates, { minLength: 1 }).map(nameTwins);
   const policy = fc.record(
     { limits, shadow: fc.boolean(), plans: fc.record({ pro: limits }) },
     { requiredKeys: ["limits"] },
@@ -70,10 +82,10 @@ test("the edits between two policies turn one into the other", async () => {
 });
 
 test("a limit that was added to a plan does not bring that plan back", () => {
-  const limits = [month(1)];
+  const limits = [monthly(1)];
   const added = editsBetween(
-    { limits, plans: { trial: [month(9)] } },
-    { limits, plans: { trial: [month(9), burst(5)] } },
+    { limits, plans: { trial: [monthly(9)] } },
+    { limits, plans: { trial: [monthly(9), bucket(5)] } },
   );
 
   const { definition, missing } = applyEdits({ limits }, added);
@@ -82,18 +94,21 @@ test("a limit that was added to a plan does not bring that plan back", () => {
   assert.deepEqual(missing, added.edits);
 });
 
-const named = (name: string, capacity = 5) => ({ limits: [month(1), burst(capacity, { name })] });
+/** Returns a policy with a monthly limit, and a bucket of this name. */
+const policyWithBucket = (name: string, capacity = 5) => ({
+  limits: [monthly(1), bucket(capacity, { name })],
+});
 
 test("an added limit replaces a later one of its name", () => {
-  const added = editsBetween({ limits: [month(1)] }, named("a"));
+  const added = editsBetween({ limits: [monthly(1)] }, policyWithBucket("a"));
 
-  const { definition, hides } = applyEdits(named("a", 9), added);
+  const { definition, hides } = applyEdits(policyWithBucket("a", 9), added);
 
-  assert.deepEqual(definition, named("a"));
+  assert.deepEqual(definition, policyWithBucket("a"));
   assert.equal(hides, true);
 });
 
 test("a removed limit that returns under another name is reported", () => {
-  const removed = editsBetween(named("a"), { limits: [month(1)] });
-  assert.deepEqual(applyEdits(named("b"), removed).missing, removed.edits);
+  const removed = editsBetween(policyWithBucket("a"), { limits: [monthly(1)] });
+  assert.deepEqual(applyEdits(policyWithBucket("b"), removed).missing, removed.edits);
 });

@@ -1,4 +1,8 @@
-// Copies of the log: peers on a network that the test cuts, nodes on a Redis that loses its data, and files.
+// Each node has a replica of the log of operators' changes. A new change is first stored in the primary (Redis, or one
+// of the peers), and the other replicas get it when they `catchUp`. Old history is cut off, but changes in force stay.
+// The tests cover peers on a network that they cut, nodes on a Redis that loses data, and logs in files.
+//
+// Every change here blocks or unblocks a key. Most keys are single letters, so "aba" stands for three changes.
 
 import assert from "node:assert/strict";
 import { rm } from "node:fs/promises";
@@ -25,11 +29,15 @@ import { ThroughRedis } from "../../src/cluster/through-redis.ts";
 const HEAD = "t:{admin}:head";
 const LOG = "t:{admin}:log";
 
+/** Room for about ten changes, so that the tests soon reach a cut. */
+const HISTORY_BYTES = 4_000;
+
 let lastId = 0;
 let lastMs = 1_000;
 
-/** Returns an update that blocks keys, or removes their blocks. */
-function edit(keys: Iterable<string>, isSet = true) {
+/** Returns an update with one change for each key, which sets or removes its block. */
+function changeBlocks(kind: "set" | "remove", keys: Iterable<string>) {
+  const isSet = kind === "set";
   return function* (log: ChangeLog) {
     yield;
     lastMs += 10;
@@ -50,6 +58,8 @@ function edit(keys: Iterable<string>, isSet = true) {
   };
 }
 
+const block = (keys: Iterable<string>) => changeBlocks("set", keys);
+
 /** Returns a replica with a short history, and the keys that it has `blocked`. */
 function createLog(file?: SavedChanges, saved?: ChangeLog) {
   const timers = createManualTimers();
@@ -69,7 +79,7 @@ function createLog(file?: SavedChanges, saved?: ChangeLog) {
       sharedClock: new SharedClock(timers),
       problems,
       changed,
-      historyBytes: 4_000,
+      historyBytes: HISTORY_BYTES,
       gracePolls: 1,
     },
     saved,
@@ -89,19 +99,19 @@ function createPeers(secrets = ["s", "s", "s"]) {
   const timers = createManualTimers();
   const handlers: ((bytes: Uint8Array) => Promise<Uint8Array>)[] = [];
   const network = { isCut: (_a: number, _b: number) => false };
-  const logs = secrets.map((secret, own) => {
+  const logs = secrets.map((secret, ownIndex) => {
     const replica = createLog();
     const transport = {
-      address: String(own),
+      address: String(ownIndex),
       serve: (handler: (typeof handlers)[number]) => void handlers.push(handler),
       async request(to: string, bytes: Uint8Array) {
-        if (network.isCut(own, Number(to))) throw new Error("cut");
+        if (network.isCut(ownIndex, Number(to))) throw new Error("cut");
         return handlers[Number(to)]!(bytes);
       },
     };
     const peers = () =>
       secrets.flatMap((_, index) =>
-        index === own ? [] : { address: String(index), state: "reachable" as const },
+        index === ownIndex ? [] : { address: String(index), state: "reachable" as const },
       );
     replica.follow(
       throughPeers(
@@ -119,10 +129,13 @@ function createPeers(secrets = ["s", "s", "s"]) {
   return { logs, network, exchange };
 }
 
+/** Cuts every link of one peer. */
+const isolate = (peer: number) => (a: number, b: number) => a === peer || b === peer;
+
 test("changes through different peers at once get different revisions", async () => {
   const { logs, exchange } = createPeers();
 
-  await Promise.all(logs.map((log) => log.update(edit("a"))));
+  await Promise.all(logs.map((log) => log.update(block("a"))));
   await exchange();
   for (const { log } of logs) {
     assert.deepEqual(
@@ -135,23 +148,23 @@ test("changes through different peers at once get different revisions", async ()
 test("both sides of a partition accept changes, and a replaced one is marked", async () => {
   const { logs, network, exchange } = createPeers();
 
-  network.isCut = (a, b) => a === 0 || b === 0;
-  await logs[0]!.update(edit("ab"));
-  await logs[2]!.update(edit("a"));
+  network.isCut = isolate(0);
+  await logs[0]!.update(block("ab"));
+  await logs[2]!.update(block("a"));
   assert.deepEqual(await exchange(), ["ab", "a", "a"]);
 
   // The nodes 0 and 1 still reach each other only through node 2.
   network.isCut = (a, b) => a + b === 1;
   assert.deepEqual(await exchange(), ["aba", "aba", "aba"]);
   const { log } = logs[1]!;
-  const conflicts = log.changes.toSorted(inOrder).map((one) => showChange(log, one).conflict);
+  const conflicts = log.changes.toSorted(inOrder).map((change) => showChange(log, change).conflict);
   assert.deepEqual(conflicts, [true, false, false]);
 });
 
 test("a peer with another secret can neither read nor write changes", async () => {
   const { logs, exchange } = createPeers(["s", "other"]);
-  await logs[0]!.update(edit("a"));
-  await logs[1]!.update(edit("b"));
+  await logs[0]!.update(block("a"));
+  await logs[1]!.update(block("b"));
   assert.deepEqual(await exchange(), ["a", "b"]);
 });
 
@@ -162,30 +175,37 @@ test("peers exchange changes in each step of a change of the secret", async () =
     ["new,old", "new"],
   ]) {
     const { logs, exchange } = createPeers(secrets);
-    await logs[0]!.update(edit("a"));
-    await logs[1]!.update(edit("b"));
+    await logs[0]!.update(block("a"));
+    await logs[1]!.update(block("b"));
     assert.deepEqual(await exchange(), ["ab", "ab"]);
   }
 });
 
 test("old history is dropped, changes in force stay, and an old copy brings back no removed one", async () => {
   const { logs, network, exchange } = createPeers();
-  await logs[1]!.update(edit("kr"));
+  await logs[1]!.update(block("kr"));
   await exchange();
 
-  network.isCut = (a, b) => a === 0 || b === 0;
-  await logs[1]!.update(edit("r", false));
-  for (let count = 0; count < 40; count += 1) await logs[1]!.update(edit("b"));
+  network.isCut = isolate(0);
+  await logs[1]!.update(changeBlocks("remove", "r"));
+  for (let count = 0; count < 40; count += 1) await logs[1]!.update(block("b"));
+  // The isolated peer still has "r". The others have cut off its block, its removal, and most of the 40 "b".
   assert.match((await exchange()).join(), /^kr,kb{5,15},kb{5,15}$/);
 
   network.isCut = () => false;
+  // All three have the same log again.
   assert.match((await exchange()).join(), /^(kb+),\1,\1$/);
   for (const { blocked } of logs) assert.deepEqual([...blocked].sort(), ["b", "k"]);
 });
 
-type Steps = { kind: "set" | "remove" | "read" | "fault"; node: number; keys: string[] }[];
+/** A step of a random run on three nodes. Each test gives "fault" its own meaning. */
+interface Step {
+  kind: "set" | "remove" | "read" | "fault";
+  node: number;
+  keys: string[];
+}
 
-const steps: fc.Arbitrary<Steps> = fc.array(
+const anySteps: fc.Arbitrary<Step[]> = fc.array(
   fc.record({
     kind: fc.constantFrom("set", "set", "remove", "remove", "read", "fault"),
     node: fc.nat(2),
@@ -194,16 +214,27 @@ const steps: fc.Arbitrary<Steps> = fc.array(
   { maxLength: 40, size: "max" },
 );
 
-test("after any partitions, peers have the same changes in force", async () => {
-  const converges = fc.property(steps, async (all) => {
-    const { logs, network, exchange } = createPeers();
+async function applyToPeers(
+  { logs, network }: ReturnType<typeof createPeers>,
+  { kind, node, keys }: Step,
+) {
+  if (kind === "fault") {
+    // The number of keys serves as a die: a short list isolates the node, and a long one heals the network.
+    network.isCut = keys.length < 4 ? isolate(node) : () => false;
+  } else if (kind === "read") {
+    await logs[node]!.catchUp();
+  } else {
+    // It fails if both other peers are cut off, and this one has not noticed yet.
+    await logs[node]!.update(changeBlocks(kind, keys)).catch(() => undefined);
+  }
+}
 
-    for (const { kind, node, keys } of all) {
-      if (kind === "fault") network.isCut = (a, b) => keys.length < 4 && (a === node || b === node);
-      else if (kind === "read") await logs[node]!.catchUp();
-      // It fails if both other peers are cut off, and this one has not noticed yet.
-      else await logs[node]!.update(edit(keys, kind === "set")).catch(() => undefined);
-    }
+test("after any partitions, peers have the same changes in force", async () => {
+  const converges = fc.property(anySteps, async (steps) => {
+    const peers = createPeers();
+    const { logs, network, exchange } = peers;
+
+    for (const step of steps) await applyToPeers(peers, step);
 
     network.isCut = () => false;
     for (let round = 0; round < 3; round += 1) await exchange();
@@ -242,31 +273,38 @@ async function createNodes(context: TestContext) {
   return { send, open, reads };
 }
 
+/** The model: the keys that the steps leave blocked, whatever Redis has lost. */
+function blockedAfter(steps: readonly Step[]): Set<string> {
+  const blocked = new Set<string>();
+  for (const { kind, keys } of steps) {
+    for (const key of keys) {
+      if (kind === "set") blocked.add(key);
+      if (kind === "remove") blocked.delete(key);
+    }
+  }
+  return blocked;
+}
+
 test("nodes lose no change if Redis loses its head, its changes or both", async (context) => {
   const { send, open } = await createNodes(context);
-  const keeps = fc.property(steps, async (all) => {
+  const losesNoChange = fc.property(anySteps, async (steps) => {
     await send("FLUSHALL");
     const logs = [open(), open(), open()];
-    const expected = new Set<string>();
     const exchange = async () => {
       for (const log of [...logs, ...logs]) await log.catchUp();
     };
 
-    for (const { kind, node, keys } of all) {
+    for (const { kind, node, keys } of steps) {
       if (kind === "read") {
         await logs[node]!.catchUp();
       } else if (kind === "fault") {
         // Here, `node` picks the key that survives: the head, the log, or neither.
         await send("DEL", ...[HEAD, LOG].toSpliced(node, 1));
       } else {
-        await logs[node]!.update(edit(keys, kind === "set"));
-        for (const key of keys) {
-          if (kind === "set") expected.add(key);
-          else expected.delete(key);
-        }
+        await logs[node]!.update(changeBlocks(kind, keys));
       }
       // Only a partition makes a node miss a whole half of the history.
-      if (logs.some(({ log }) => log.bytes > 3_000)) await exchange();
+      if (logs.some(({ log }) => log.bytes > 0.75 * HISTORY_BYTES)) await exchange();
     }
 
     await exchange();
@@ -274,28 +312,28 @@ test("nodes lose no change if Redis loses its head, its changes or both", async 
     // The new node may compact: it takes one poll each to choose the cut, to make it, and to delete in Redis.
     await exchange();
     await exchange();
-    for (const { blocked } of logs) assert.deepEqual(blocked, expected);
+    for (const { blocked } of logs) assert.deepEqual(blocked, blockedAfter(steps));
     assert.equal(await send("ZCARD", LOG), logs[3]!.log.changes.length);
   });
 
   // Only node 1 has "a" when Redis loses it. Node 0 fills the history before node 1 polls again.
-  const compactsAtOnce: Steps = [
+  const compactsAtOnce: Step[] = [
     { kind: "set", node: 0, keys: [..."cjd"] },
     { kind: "set", node: 1, keys: ["a"] },
     { kind: "fault", node: 0, keys: [] },
     { kind: "set", node: 0, keys: [..."kcedlbf"] },
     { kind: "remove", node: 0, keys: [..."lkfdecbj"] },
   ];
-  await fc.assert(keeps, { numRuns: sized(100, 2) + 1, examples: [[compactsAtOnce]] });
+  await fc.assert(losesNoChange, { numRuns: sized(100, 2) + 1, examples: [[compactsAtOnce]] });
 });
 
-/** Replaces the second change. */
-const entry = (text: string, score = "2") => [
+/** Returns the commands that put `text` in the place of the second change. */
+const replaceSecondChange = (text: string, score = "2") => [
   ["ZREMRANGEBYSCORE", LOG, "2", "2"],
   ["ZADD", LOG, score, text],
 ];
 
-/** The commands that cause a damage, and the keys that Redis alone still knows as blocked after it. */
+/** The commands that cause a damage, and the keys of "abc" that Redis alone still knows as blocked after it. */
 const DAMAGES: Record<string, { commands: string[][]; left: string }> = {
   "a string as the log": { commands: [["SET", LOG, "text"]], left: "" },
   "a string as the head": { commands: [["SET", HEAD, "text"]], left: "abc" },
@@ -309,9 +347,9 @@ const DAMAGES: Record<string, { commands: string[][]; left: string }> = {
     left: "abc",
   },
   "no head": { commands: [["DEL", HEAD]], left: "abc" },
-  "a string as a change": { commands: entry("text"), left: "ac" },
-  "JSON as a change": { commands: entry("null"), left: "ac" },
-  "a change at no position": { commands: entry("text", "inf"), left: "ac" },
+  "a string as a change": { commands: replaceSecondChange("text"), left: "ac" },
+  "JSON as a change": { commands: replaceSecondChange("null"), left: "ac" },
+  "a change at no position": { commands: replaceSecondChange("text", "inf"), left: "ac" },
   "a missing change": { commands: [["ZREMRANGEBYSCORE", LOG, "2", "2"]], left: "ac" },
   "a further entry": { commands: [["ZADD", LOG, "-1.5", "text"]], left: "abc" },
 };
@@ -323,7 +361,7 @@ test("a damaged log counts as lost, and keeps the changes that can be read", asy
     for (const firstReader of ["the new node", "the old node"]) {
       await send("FLUSHALL");
       const [old, fresh] = [open(), open()];
-      await old.update(edit("abc"));
+      await old.update(block("abc"));
 
       for (const command of commands) await send(...command);
       if (firstReader === "the new node") {
@@ -331,8 +369,8 @@ test("a damaged log counts as lost, and keeps the changes that can be read", asy
         assert.equal(blockedOn(fresh), left, name);
       }
 
-      await old.update(edit("d"));
-      await fresh.update(edit("e"));
+      await old.update(block("d"));
+      await fresh.update(block("e"));
       const all = [old, fresh, open()];
       for (const log of [...all, ...all]) await log.catchUp();
       assert.deepEqual(all.map(blockedOn), ["abcde", "abcde", "abcde"], `${name}, ${firstReader}`);
@@ -344,12 +382,12 @@ test("a damaged log counts as lost, and keeps the changes that can be read", asy
 test("among thousands of changes, a node reads only the new one", async (context) => {
   const { open, reads } = await createNodes(context);
   const [writer, reader] = [open(), open()];
-  await writer.update(edit(Array.from({ length: 3_000 }, (_, index) => `${index}`)));
+  await writer.update(block(Array.from({ length: 3_000 }, (_, index) => `${index}`)));
   for (const log of [writer, reader]) await log.catchUp();
   assert.equal(reader.blocked.size, 3_000);
 
   reads.changes = 0;
-  await writer.update(edit("a"));
+  await writer.update(block("a"));
   for (const log of [writer, reader]) await log.catchUp();
 
   assert.equal(reads.changes, 1);
@@ -367,17 +405,18 @@ async function openLog(folder: string) {
 
 test("the database gets a row for a change, ignores an unfinished one, and survives its deletion", async () => {
   const folder = temporaryFolder("admin");
-  const first = await openLog(folder);
-  for (const keys of ["ab", "c"]) await first.update(edit(keys));
-  await first.database.write(["INSERT INTO changes VALUES (3, 'unfinished')"]);
-  await first.database.close();
+  const earlier = await openLog(folder);
+  for (const keys of ["ab", "c"]) await earlier.update(block(keys));
+  await earlier.database.write(["INSERT INTO changes VALUES (3, 'unfinished')"]);
+  await earlier.database.close();
 
-  const second = await openLog(folder);
-  await rm(second.database.path);
-  for (const key of "d".padEnd(42, "e")) await second.update(edit(key));
+  const later = await openLog(folder);
+  await rm(later.database.path);
+  // One "d", and then enough changes of "e" to overfill the history.
+  for (const key of "d".padEnd(42, "e")) await later.update(block(key));
   // The first poll chooses the cut, and the second makes it.
-  for (let poll = 0; poll < 2; poll += 1) await second.catchUp();
-  await second.database.close();
+  for (let poll = 0; poll < 2; poll += 1) await later.catchUp();
+  await later.database.close();
 
   assert.match(keysOf((await openLog(folder)).log), /^abcde{5,15}$/);
 });
@@ -389,7 +428,7 @@ for (const [fault, sql] of Object.entries({
   test(`a database is damaged if a confirmed change is ${fault}`, async () => {
     const folder = temporaryFolder("admin");
     const log = await openLog(folder);
-    for (const keys of ["ab", "c"]) await log.update(edit(keys));
+    for (const keys of ["ab", "c"]) await log.update(block(keys));
 
     await log.database.write([sql]);
     await log.database.close();
@@ -400,15 +439,15 @@ for (const [fault, sql] of Object.entries({
 
 test("writers that share a folder lose no change, and bring no dropped one back", async () => {
   const folder = temporaryFolder("admin");
-  const first = await openLog(folder);
-  await first.update(edit("e"));
-  const second = await openLog(folder);
+  const earlier = await openLog(folder);
+  await earlier.update(block("e"));
+  const later = await openLog(folder);
 
-  for (let count = 0; count < 40; count += 1) await first.update(edit("e"));
-  for (let poll = 0; poll < 2; poll += 1) await first.catchUp();
-  await second.update(edit("z"));
+  for (let count = 0; count < 40; count += 1) await earlier.update(block("e"));
+  for (let poll = 0; poll < 2; poll += 1) await earlier.catchUp();
+  await later.update(block("z"));
 
-  assert.equal(keysOf((await openLog(folder)).log), `${keysOf(first.log)}z`);
+  assert.equal(keysOf((await openLog(folder)).log), `${keysOf(earlier.log)}z`);
 });
 
 test("a node that stops saves the changes that it has just received", async () => {
@@ -422,8 +461,9 @@ test("a node that stops saves the changes that it has just received", async () =
   });
   for (const log of [primary, follower]) log.follow(cluster);
 
-  await primary.update(edit("a"));
-  await follower.update(edit(""));
+  await primary.update(block("a"));
+  // An update without changes only makes the follower catch up.
+  await follower.update(block(""));
   await follower.stop();
 
   const saved = await new SavedChanges(await new Database().open(path, "")).read();

@@ -1,4 +1,6 @@
-// Many keys, and many nodes.
+// The recorder of the history with many keys and many nodes. The history keeps the traffic in steps. Each request is
+// counted in one step of each tier: 10 seconds, a minute, 10 minutes and an hour. All nodes write to the same steps,
+// with `swap`. The clock is manual, and the traffic is at 03:00.
 
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
@@ -17,8 +19,12 @@ import { collectPolicyFacts } from "../../src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
 import { at, createClock, startRecording } from "./support.ts";
 
+/** The bucket of the policy "api" holds 100 units, so a request of this cost is always denied. */
+const TOO_COSTLY = 999;
+const neverExpires = () => false;
+
 /** The names of the steps that contain 03:00, one for each tier. */
-const NAMES = TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at("03:00"))));
+const STEPS_AT_THREE = TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at("03:00"))));
 
 type Redis = Awaited<ReturnType<typeof startRedis>>;
 
@@ -29,7 +35,7 @@ function stepsInRedis(redis: Redis, prefix: string, timers: Timers): StepStore {
 }
 
 /** Returns a function that records ten seconds with these denials. */
-function recordIn(store: StepStore, node = "a") {
+function createRecorder(store: StepStore, node = "a") {
   const { timers, jump } = createClock(at("03:00"));
   const telemetry = new ServiceTelemetry({ api: collectPolicyFacts({ limits: [] }, "local") });
   const readiness = { check: () => ({ store: "reachable" as const, circuits: [] }) };
@@ -51,16 +57,17 @@ function recordIn(store: StepStore, node = "a") {
   };
 }
 
-const KEYS = {
+/** Ways to make a key from random bytes, so that the keys hardly compress. */
+const KEY_SHAPES = {
   "an IP and a mail address": (bytes: Buffer) =>
     `${bytes.subarray(0, 4).join(".")} ${bytes.toString("hex", 4, 10)}@example.com`,
   "32 random digits": (bytes: Buffer) => bytes.toString("hex", 0, 16),
 };
 
-for (const [name, keyOf] of Object.entries(KEYS))
+for (const [name, keyOf] of Object.entries(KEY_SHAPES))
   test(`500 denied keys with ${name} keep their true counts`, async (t) => {
-    const store = stepsInMemory(() => false);
-    const record = recordIn(store);
+    const store = stepsInMemory(neverExpires);
+    const recordDenials = createRecorder(store);
     const seeds = Array.from({ length: 500 }, (_, index) => hash("sha256", `${index}`, "buffer"));
     const counts = new Map<string, number>();
 
@@ -68,7 +75,7 @@ for (const [name, keyOf] of Object.entries(KEYS))
       // A byte of its hash gives each key 0 to 11 denials in this round.
       const keys = seeds.flatMap((seed) => Array<string>(seed[20 + round]! % 12).fill(keyOf(seed)));
       for (const key of keys) counts.set(key, (counts.get(key) ?? 0) + 1);
-      await record(keys);
+      await recordDenials(keys);
     }
 
     const [text] = await store.get([nameOf(60_000, Date.parse(at("03:00")))]);
@@ -87,15 +94,18 @@ test("80 nodes that write at once lose nothing, and hardly retry", {
   const steps = stepsInRedis(redis, "t", timers);
   const swap = vi.spyOn(steps, "swap");
 
-  await Promise.all(Array.from({ length: 80 }, (_, node) => recordIn(steps, `${node}`)(["eve"])));
+  await Promise.all(
+    Array.from({ length: 80 }, (_, node) => createRecorder(steps, `${node}`)(["eve"])),
+  );
 
   t.annotate(`${swap.mock.calls.length} swaps`);
+  // On average, at most two attempts for each node and tier.
   assert.ok(swap.mock.calls.length <= 2 * 80 * TIERS.length);
-  assert.doesNotMatch((await steps.get(NAMES)).join(), /\n/, "all lines are merged");
+  assert.doesNotMatch((await steps.get(STEPS_AT_THREE)).join(), /\n/, "all lines are merged");
 
   // A write that had timed out arrives after all.
   await steps.swap(...swap.mock.calls[0]!);
-  for (const text of await steps.get(NAMES))
+  for (const text of await steps.get(STEPS_AT_THREE))
     assert.equal((await unpack(text)).tallies[0]!.denied, 80);
 });
 
@@ -105,13 +115,13 @@ test("a node that stops writing leaves a visible gap", { skip: withoutRedis }, a
   const { timers, jump } = createClock(at("03:00"));
   const node = await startRecording(t, { store: redis.url }, timers);
   const steps = stepsInRedis(redis, "tidegate", timers);
-  await recordIn(steps, "starved")(["eve", "eve"]);
-  const ask = () => node.explain({ policy: "api", key: "eve", to: "now" });
+  await createRecorder(steps, "starved")(["eve", "eve"]);
+  const explainEve = () => node.explain({ policy: "api", key: "eve", to: "now" });
 
-  assert.match((await ask()).recent!.summary, /^2 requests were denied/);
+  assert.match((await explainEve()).recent!.summary, /^2 requests were denied/);
 
   jump(at("03:05"));
-  const { gaps, recent } = await ask();
+  const { gaps, recent } = await explainEve();
   assert.match(gaps!.join(), /Requests may be missing: starved crashed/);
   assert.match(recent!.summary, /^At least 2 requests/);
 });
@@ -119,23 +129,25 @@ test("a node that stops writing leaves a visible gap", { skip: withoutRedis }, a
 test("a search puts the whole word first, and a count beyond the bound is a minimum", async (t) => {
   const { check, history, explain } = await startRecording(t, {}, createClock(at("03:00")).timers);
   const [ann, joann] = ["192.0.2.1 ann@example.com", "192.0.2.2 joann@example.com"];
-  for (const key of [ann, ann, joann, joann, joann]) await check(key, 999);
+  for (const key of [ann, ann, joann, joann, joann]) await check(key, TOO_COSTLY);
   await check("ann@example.com");
 
   const find = async (search: string) => (await history({ search })).matches!.map(({ key }) => key);
   assert.deepEqual(await find("Ann@example.com"), [ann, joann, "ann@example.com"]);
   assert.deepEqual(await find("ann 192.0.2.2"), [joann]);
 
-  for (let key = 0; key < 600; key += 1) await check(`${key}`, 999);
+  // A tally keeps 600 denied keys, so these overfill it.
+  for (let key = 0; key < 600; key += 1) await check(`${key}`, TOO_COSTLY);
   const { recent } = await explain({ policy: "api", key: ann, to: "now" });
   assert.match(recent!.summary, /^At least 2 /);
 });
 
 test("a node that sees an outage still waits for its last write if the store answers", async () => {
   const timers = createManualTimers();
-  const steps = stepsInMemory(() => false);
+  const steps = stepsInMemory(neverExpires);
   let writes = 0;
   const swap: StepStore["swap"] = async (name, change) => {
+    // Each write is slow, but succeeds.
     timers.advance(300);
     writes += 1;
     return steps.swap(name, change);
@@ -157,7 +169,7 @@ test("a node that sees an outage still waits for its last write if the store ans
 });
 
 test("210 short jobs in an hour leave no gap, and displace no other process", async () => {
-  const store = stepsInMemory(() => false);
+  const store = stepsInMemory(neverExpires);
   const { timers, jump } = createClock(at("02:59"));
   const readiness = { check: () => ({ store: "reachable" as const, circuits: [] }) };
   const shared = { settings: HISTORY_DEFAULTS, store, readiness, timers, logger: console };
@@ -167,6 +179,7 @@ test("210 short jobs in an hour leave no gap, and displace no other process", as
     return { telemetry, recorder: new Recorder({ ...shared, node, telemetry }) };
   };
 
+  // This process records a denial before 03:00, and stays alive while the jobs come and go.
   const earlier = start("earlier");
   jump(at("03:00"));
   earlier.telemetry.rotate();
@@ -175,9 +188,10 @@ test("210 short jobs in an hour leave no gap, and displace no other process", as
     jump(15_000);
   }
   await earlier.recorder.close();
-  await recordIn(store, "running")([]);
+  await createRecorder(store, "running")([]);
 
-  const { isCut, tallies, spans } = await unpack((await store.get(NAMES)).at(-1)!);
+  // The last tier is that of an hour. Its spans are the lifetimes of the processes.
+  const { isCut, tallies, spans } = await unpack((await store.get(STEPS_AT_THREE)).at(-1)!);
   assert.equal(isCut, false);
   assert.equal(tallies[0]!.denied, 210);
   const others = spans.map(({ node }) => node).filter((node) => !node.startsWith("job@"));

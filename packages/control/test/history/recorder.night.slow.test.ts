@@ -1,4 +1,8 @@
-// Three nodes record a night with an incident and an outage, and are then all replaced.
+// The history of traffic must outlast the nodes that recorded it. In the main test, three nodes record a night with a
+// greedy key and an outage of Redis; then they stop, and a new node must tell the whole story. The clock is manual:
+// `at("03:00")` is a time of that night, and `at("22:00", 1)` one of the evening before.
+//
+// Nothing refills. The policy "api" allows a key 100 units, and "login" two requests, by its limit "short".
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -43,27 +47,29 @@ test("a night in Redis outlasts an outage and all nodes", {
   // Redis is away from 04:00 to 04:10, while each node denies a login every ten seconds.
   jump(at("04:00"));
   await proxy.turn({ kind: "refuse" });
-  const outageOf = async (node: (typeof nodes)[0]) =>
+  const outagesOf = async (node: (typeof nodes)[0]) =>
     (await node.history()).events.filter(({ kind }) => kind === "outage");
-  await eventually(() => onAll(async (node) => assert.equal((await outageOf(node)).length, 1)));
+  await eventually(() => onAll(async (node) => assert.equal((await outagesOf(node)).length, 1)));
   for (let round = 0; round < 60; round += 1) {
     await onAll((node) => node.check("ann", 1, "login"));
     jump(10_000);
   }
 
-  const during = await nodes[0]!.history({ policy: "login" });
-  assert.equal(during.policies[0]!.denied, 60);
+  const duringOutage = await nodes[0]!.history({ policy: "login" });
+  // Without Redis, the node knows only its own 60 denials.
+  assert.equal(duringOutage.policies[0]!.denied, 60);
   assert.match(
-    during.gaps.join(),
+    duringOutage.gaps.join(),
     /^The history shows only the last few minutes on this node, because/,
   );
 
   await proxy.turn({ kind: "pass" });
+  // A check lets each node notice that Redis is back, and `jump(0)` makes it record that.
   await eventually(() =>
     onAll(async (node) => {
       await node.check("calm", 0, "login");
       jump(0);
-      assert.equal((await outageOf(node))[0]?.until, at("04:10"));
+      assert.equal((await outagesOf(node))[0]?.until, at("04:10"));
     }),
   );
 
@@ -74,19 +80,29 @@ test("a night in Redis outlasts an outage and all nodes", {
   jump(at("09:05"));
   const { history, service } = await start();
   await assertNight(history);
+  // Every key of the history expires.
   for (const key of await redis.client.keys("*history*"))
     assert.ok((await redis.client.pttl(key)) > 0);
   // Without its Redis, the node would wait for its extended timeouts.
   await service.drain();
 });
 
-async function assertNight(history: (query: Record<string, string>) => Promise<History>) {
-  const day = await history({ from: at("12:00", 1) });
-  assert.equal(day.stepMs, 600_000);
-  assert.deepEqual(day.gaps, []);
+type AskHistory = (query: Record<string, string>) => Promise<History>;
 
-  const { allowed, denied, deniedBy, distinctKeys, mostDenied } = day.policies[0]!;
-  // Nine calm checks were allowed, and 20 of the 30 greedy ones.
+async function assertNight(history: AskHistory) {
+  const wholeDay = await history({ from: at("12:00", 1) });
+  assert.equal(wholeDay.stepMs, 600_000);
+  assert.deepEqual(wholeDay.gaps, []);
+
+  assertTraffic(wholeDay);
+  assertEvents(wholeDay);
+  await assertOutage(history);
+  assert.equal((await history({ policy: "api", key: "nobody", from: at("00:00") })).key, undefined);
+}
+
+function assertTraffic(wholeDay: History) {
+  const { allowed, denied, deniedBy, distinctKeys, mostDenied } = wholeDay.policies[0]!;
+  // Three nodes allowed three calm checks each. Of the 30 greedy ones, 100 / 5 = 20 fitted.
   assert.deepEqual(
     { allowed, denied, deniedBy, distinctKeys },
     { allowed: 29, denied: 10, deniedBy: { api: 10 }, distinctKeys: 2 },
@@ -101,12 +117,16 @@ async function assertNight(history: (query: Record<string, string>) => Promise<H
     cost: 5,
   };
   assert.deepEqual(mostDenied, [{ ...greedy, count: 10, since: at("03:00") }]);
+}
 
+function assertEvents(wholeDay: History) {
   // A slow first connection is an outage that takes no time on this clock.
-  const events = day.events.filter((event) => event.until !== event.at);
+  const events = wholeDay.events.filter((event) => event.until !== event.at);
+  const timeOfDay = (iso: string) => iso.slice(11, 16);
+  // Removes "Node NAME ", and all from a colon on, unless that is the colon of "Nodes:".
   const withoutNodeOrDetails = (text: string) => text.replace(/Node \S+ |(?<!Nodes):.*/, "");
   assert.deepEqual(
-    events.map((event) => `${event.at.slice(11, 16)} ${withoutNodeOrDetails(event.text)}`),
+    events.map((event) => `${timeOfDay(event.at)} ${withoutNodeOrDetails(event.text)}`),
     [
       "22:00 Nodes: 3 started.",
       "03:00 User local changed other in api",
@@ -115,24 +135,29 @@ async function assertNight(history: (query: Record<string, string>) => Promise<H
       "09:05 started.",
     ],
   );
+}
 
+async function assertOutage(history: AskHistory) {
   // Two minutes of the outage. In each, three nodes have denied six logins.
-  const inside = await history({ policy: "login", key: "ann", from: at("04:03"), to: at("04:05") });
-  assert.deepEqual(inside.policies[0]!.deniedBy, { "(fail-closed)": 36 });
+  const inOutage = await history({
+    policy: "login",
+    key: "ann",
+    from: at("04:03"),
+    to: at("04:05"),
+  });
+  assert.deepEqual(inOutage.policies[0]!.deniedBy, { "(fail-closed)": 36 });
   assert.deepEqual(
-    inside.policies[0]!.points.map((one) => one.degraded),
+    inOutage.policies[0]!.points.map((point) => point.degraded),
     [18, 18],
   );
   assert.deepEqual(
-    inside.key!.points.map((one) => one.denied),
+    inOutage.key!.points.map((point) => point.denied),
     [18, 18],
   );
   assert.deepEqual(
-    inside.events.map((event) => ({ at: event.at, until: event.until })),
+    inOutage.events.map((event) => ({ at: event.at, until: event.until })),
     [{ at: at("04:00"), until: at("04:10") }],
   );
-
-  assert.equal((await history({ policy: "api", key: "nobody", from: at("00:00") })).key, undefined);
 }
 
 for (const kind of ["files of peers", "Redis Cluster"]) {
@@ -162,15 +187,15 @@ for (const kind of ["files of peers", "Redis Cluster"]) {
         );
       };
 
-      // The second pair of nodes adds its two denials to those of the first.
+      // Each of two nodes gets three logins, and denies one. Their successors add two more denials.
       for (const denied of [2, 4]) {
-        const first = await start("a", 0);
-        const nodes = [first, await start("b", 1)];
+        const askedNode = await start("a", 0);
+        const nodes = [askedNode, await start("b", 1)];
         for (const node of [...nodes, ...nodes, ...nodes]) await node.check("ann", 1, "login");
         if (redis) jump(10_000);
 
         await eventually(async () => {
-          const { key, gaps } = await first.history({ policy: "login", key: "ann" });
+          const { key, gaps } = await askedNode.history({ policy: "login", key: "ann" });
           assert.deepEqual(
             { denied: key?.denied, limitName: key?.limitName, since: key?.since, gaps },
             { denied, limitName: "short", since: at("03:00"), gaps: [] },

@@ -1,4 +1,7 @@
-// The history and the log of denials, together with frontends, permissions, reloads and damaged steps.
+// The history of traffic in combination with other features: frontends, the log of denials, permissions, reloads, peers
+// and damaged data. The history keeps the traffic in steps. Each request is counted in one step of each tier: 10
+// seconds, a minute, 10 minutes and an hour. What it could not record or read is listed under `gaps`. Each test starts
+// real nodes.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -27,10 +30,10 @@ import { at, createClock, startRecording } from "./support.ts";
 
 const ports = { http: 0, grpc: 0, admin: 0 };
 
-test("a denial at each frontend is once in the log, and once in a hashed history", async (context) => {
-  const file = join(temporaryFolder("admin"), "denials.jsonl");
+/** Every frontend leads to the policy "web", which holds 2 units. Denials are logged to `file`. */
+function configureAllFrontends(file: string) {
   const rule = { key: "rule", value: "own", descriptors: [{ key: "key", policy: "web" }] };
-  const configuration = await createConfiguration({
+  return createConfiguration({
     ports,
     resp: { port: 0 },
     access: ACCESS,
@@ -40,28 +43,44 @@ test("a denial at each frontend is once in the log, and once in a hashed history
     history: { keys: "hashed", secret: "sixteen characters" },
     log: { denials: { file } },
   });
+}
+
+/** Returns the text of a file as soon as it has `count` complete lines. */
+function waitForLines(file: string, count: number) {
+  return eventually(() => {
+    const text = readFileSync(file, "utf8");
+    assert.equal(text.split("\n").length, count + 1);
+    return text;
+  });
+}
+
+test("a denial at each frontend is once in the log, and once in a hashed history", async (context) => {
+  const file = join(temporaryFolder("admin"), "denials.jsonl");
+  const configuration = await configureAllFrontends(file);
   const { service, http } = await startNode(context, configuration);
   const { frontends, close } = openFrontends(service, TOKEN);
   context.onTestFinished(close);
 
-  const keys: string[] = [];
+  const deniedKeys: string[] = [];
   /** Returns a request with a new key. It costs more than the bucket holds, so it is denied. */
   const nextDenied = (prefix: string) => {
-    const key = `${prefix}${keys.length}`;
-    keys.push(key);
+    const key = `${prefix}${deniedKeys.length}`;
+    deniedKeys.push(key);
     return { policy: "web", key, cost: 3 };
   };
-  const long = "k".repeat(300);
-  const tested = frontends.filter(({ name }) =>
+  const longPrefix = "k".repeat(300);
+  const testedFrontends = frontends.filter(({ name }) =>
     /^(HTTP|gRPC|Redis.*|forward auth|Envoy)$/.test(name),
   );
 
-  for (const frontend of tested) {
+  for (const frontend of testedFrontends) {
+    // A proxy has only single checks. The other frontends also get control characters, a list and long keys.
     const isProxy = frontend.peek === undefined;
     await frontend.check!(nextDenied(isProxy ? "k" : "k\u009b\u2028\n"), {});
     if (!isProxy)
-      await frontend.check!([{ policy: "web", key: "fits", cost: 1 }, nextDenied(long)], {});
-    await frontend.reserve?.(nextDenied(long), { id: frontend.name, ttl: "1000ms" });
+      await frontend.check!([{ policy: "web", key: "fits", cost: 1 }, nextDenied(longPrefix)], {});
+    await frontend.reserve?.(nextDenied(longPrefix), { id: frontend.name, ttl: "1000ms" });
+    // A peek is no denial, and must not be recorded.
     await frontend.peek?.({ policy: "web", key: "peek", cost: 3 });
   }
   close();
@@ -69,21 +88,17 @@ test("a denial at each frontend is once in the log, and once in a hashed history
   await http(
     "POST",
     "/v1/check-each",
-    { requests: [nextDenied("k"), nextDenied(long)] },
+    { requests: [nextDenied("k"), nextDenied(longPrefix)] },
     { headers },
   );
 
   const admin = adminOf(service.addresses.admin.port, TOKEN);
   assert.equal((await admin.call<History>("GET", "/history")).policies[0]!.denied, 12);
-  const text = await eventually(() => {
-    const written = readFileSync(file, "utf8");
-    assert.equal(written.split("\n").length, keys.length + 1);
-    return written;
-  });
+  const text = await waitForLines(file, deniedKeys.length);
   assert.match(text, /^[\n -~]*$/, "the log has only printable ASCII");
   for (const [index, line] of text.trim().split("\n").entries()) {
     const { key, cost, id } = JSON.parse(line);
-    assert.deepEqual({ key, cost }, { key: countedKey(keys[index]!), cost: 3 });
+    assert.deepEqual({ key, cost }, { key: countedKey(deniedKeys[index]!), cost: 3 });
     assert.partialDeepStrictEqual(await admin.explain({ id }), { recent: { denied: 1, cost: 3 } });
   }
 });
@@ -91,6 +106,7 @@ test("a denial at each frontend is once in the log, and once in a hashed history
 test("a reader finds no name of another policy in an outage, or by the id of a denial", async (context) => {
   const configuration = await createConfiguration({
     ports,
+    // Nothing listens there, so the node starts in an outage.
     store: `redis://127.0.0.1:${await freePort()}`,
     policies: { ...POLICIES, login: { ...POLICIES.login, onStoreFailure: "deny" } },
     access: {
@@ -104,6 +120,7 @@ test("a reader finds no name of another policy in an outage, or by the id of a d
   const headers = { authorization: `Bearer ${TOKEN}` };
   const { text } = await http("POST", "/v1/check", { policy: "login", key: "a" }, { headers });
 
+  // The token "api" may read only the policy of that name.
   const { call, status, explain } = adminOf(service.addresses.admin.port, "api");
   await eventually(async () => assert.match((await status()).degraded[0]!, /`api` allows all/));
   for (const path of ["/status", "/history", "/history?policy=", "/policies"])
@@ -134,16 +151,16 @@ test("peers that share a directory count its steps once", async (context) => {
     return startRecording(context, { policies, coordination: "gossip", ...peers, data }, timers);
   };
 
-  const old = await start("127.0.0.1");
-  await old.check("a");
-  await old.service.drain();
-  const first = await start("127.0.0.1");
+  const stopped = await start("127.0.0.1");
+  await stopped.check("a");
+  await stopped.service.drain();
+  const restarted = await start("127.0.0.1");
   await start("127.0.0.2");
 
   await eventually(async () => {
-    assert.equal((await first.status()).nodes.length, 2);
-    const { policies: shown, gaps } = await first.history();
-    assert.equal(shown[0]!.allowed, 1);
+    assert.equal((await restarted.status()).nodes.length, 2);
+    const { policies: recorded, gaps } = await restarted.history();
+    assert.equal(recorded[0]!.allowed, 1);
     assert.deepEqual(gaps, []);
   });
 });
@@ -158,8 +175,8 @@ test("each of three peers shows the history of all", async (context) => {
 
   await eventually(async () => {
     for (const node of nodes) {
-      const { policies: shown, gaps } = await node.history();
-      assert.equal(shown[0]!.allowed, 30);
+      const { policies: recorded, gaps } = await node.history();
+      assert.equal(recorded[0]!.allowed, 30);
       assert.deepEqual(gaps, []);
     }
   });
@@ -174,20 +191,20 @@ test("a damaged step in Redis is reported and replaced", {
   const policies = { ...POLICIES, api: { ...POLICIES.api!, coordination: "local" as const } };
   const node = await startRecording(context, { store: redis.url, policies }, timers);
 
-  const keyOf = (minutes: number) =>
+  const redisKeyOfTier = (minutes: number) =>
     `tidegate:{admin}:history:${nameOf(minutes * 60_000, Date.parse(at("03:00")))}`;
   // Each tier is damaged in its own way: changed content, invalid text, and another type of key.
   const changed = brotliCompressSync('{"tallies":7}').toString("base64");
-  await redis.client.set(keyOf(1), `0123456789ab${changed}`);
-  await redis.client.set(keyOf(10), Buffer.from([0x61, 0xff, 0xfe]));
-  await redis.client.rpush(keyOf(60), "a list");
+  await redis.client.set(redisKeyOfTier(1), `0123456789ab${changed}`);
+  await redis.client.set(redisKeyOfTier(10), Buffer.from([0x61, 0xff, 0xfe]));
+  await redis.client.rpush(redisKeyOfTier(60), "a list");
 
   await node.check("a");
   jump(10_000);
 
-  await eventually(async () => assert.equal(await redis.client.type(keyOf(60)), "string"));
-  const { policies: shown, gaps } = await node.history();
-  assert.equal(shown[0]!.allowed, 1);
+  await eventually(async () => assert.equal(await redis.client.type(redisKeyOfTier(60)), "string"));
+  const { policies: recorded, gaps } = await node.history();
+  assert.equal(recorded[0]!.allowed, 1);
   assert.match(gaps.join(), /damaged/);
   // Without its Redis, the node would wait for its extended timeouts.
   await node.service.drain();

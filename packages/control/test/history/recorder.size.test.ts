@@ -1,4 +1,7 @@
-// The bytes in Redis for a week of 100 policies. An hour is recorded, and its steps are copied to fill the week.
+// The room that the history of traffic takes in Redis. The history keeps the traffic in steps. Each request is counted
+// in one step of each tier: 10 seconds, a minute, 10 minutes and an hour. A week of 100 busy policies must stay within
+// a bound, and the history must never fill a Redis that also holds the counts. To save time, only an hour is recorded,
+// and its steps are copied to fill the week.
 
 import assert from "node:assert/strict";
 import { hash } from "node:crypto";
@@ -26,6 +29,7 @@ const GOLDEN_FRACTION = 0.618_034;
 function sendTraffic(telemetry: ServiceTelemetry, round: number): void {
   for (const [index, policy] of POLICIES.entries()) {
     for (let count = 0; count < 1_000; count += 1) {
+      // Each policy has its own run of 12 rounds * 1,000 serial numbers. Rank 0 is the busiest key.
       const serial = round * 1_000 + count + index * 12_000;
       const rank = Math.floor(5_000 ** ((serial * GOLDEN_FRACTION) % 1)) - 1;
       const key = `user:${hash("sha1", `${index} ${rank}`).slice(0, 8)}`;
@@ -41,14 +45,18 @@ test("a Redis that is nearly full gets no new step, and keeps room for the count
   const { timers } = createClock(at("03:00"));
   const cluster = new ThroughRedis(connectRedis(redis.url), "t", { name: "a" } as never, timers);
   context.onTestFinished(() => cluster.close().then(redis.stop));
+  // Wait for the connection.
   await eventually(() => cluster.steps.get(["1-0"]));
   const step = { before: null, after: "x".repeat(100_000), ttlMs: 60_000 };
 
+  // 100 steps of 100 kB would not fit into 8 MB. "1-0", "1-1" and so on are names of steps.
   await assert.rejects(async () => {
     for (let minute = 0; minute < 100; minute += 1) await cluster.steps.swap(`1-${minute}`, step);
   }, /over 75 % of its maxmemory/);
+  // Other data still fits.
   await redis.client.set("counts", "x".repeat(300_000));
 
+  // Without a bound, steps are written again.
   await redis.client.config("SET", "maxmemory", "0");
   assert.ok(await cluster.steps.swap("1-100", step));
 });
@@ -84,29 +92,30 @@ test("a week of 100 busy policies is within the bound", {
   }
 
   // Copy the first step of each tier until that tier is full.
-  const used = async () => Number(/used_memory:(\d+)/.exec(await redis.client.info("memory"))![1]);
-  const texts = await cluster.steps.get(
+  const usedBytes = async () =>
+    Number(/used_memory:(\d+)/.exec(await redis.client.info("memory"))![1]);
+  const packedSteps = await cluster.steps.get(
     TIERS.map(({ stepMs }) => nameOf(stepMs, Date.parse(at("03:00")))),
   );
-  const before = await used();
+  const bytesBefore = await usedBytes();
   for (const [index, { stepMs, keepMs }] of TIERS.entries()) {
-    const { tallies, isCut } = await unpack(texts[index]!);
+    const { tallies, isCut } = await unpack(packedSteps[index]!);
     assert.equal(tallies.length, 100);
     assert.equal(isCut, false);
-    for (const { keys } of tallies) assert.equal(keys.filter((one) => one.denied > 0).length, 3);
+    for (const { keys } of tallies) assert.equal(keys.filter((key) => key.denied > 0).length, 3);
     context.annotate(
-      `${stepMs} ms: ${texts[index]!.length} bytes, ${tallies[0]!.keys.length} keys per policy`,
+      `${stepMs} ms: ${packedSteps[index]!.length} bytes, ${tallies[0]!.keys.length} keys per policy`,
     );
     for (let atMs = 0; atMs <= keepMs; atMs += stepMs) {
       await cluster.steps.swap(nameOf(stepMs, atMs), {
         before: null,
-        after: texts[index]!,
+        after: packedSteps[index]!,
         ttlMs: keepMs,
       });
     }
   }
 
-  const bytes = (await used()) - before;
+  const bytes = (await usedBytes()) - bytesBefore;
   context.annotate(`${(bytes / 1e6).toFixed(1)} MB`);
   assert.ok(bytes < MAX_BYTES_OF_WEEK);
 });

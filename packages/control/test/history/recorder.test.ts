@@ -1,4 +1,9 @@
-// The history of traffic: what is recorded, for how long, and who may read it.
+// The history of traffic: what is recorded, for how long, and who may read it. The history keeps the traffic in steps.
+// Each request is counted in one step of each tier: 10 seconds, a minute, 10 minutes and an hour. Steps of a minute are
+// kept for two days, and longer ones for seven. A step has a tally for each policy.
+//
+// The clock is manual, and starts at 03:00 on day 2; `at("02:00", 4)` is 02:00 on day 4. Some tests start a node, whose
+// policy "login" allows two requests. The others drive a bare Recorder.
 
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
@@ -33,13 +38,14 @@ import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
 import { totalsOf } from "../../src/traffic/tally.ts";
 import { at, createClock, startRecording } from "./support.ts";
 
+const neverExpires = () => false;
 const facts = collectPolicyFacts({ limits: [] }, "local");
 
 /** Starts a node that keeps its history in a file. It has allowed ANN twice and denied her once. */
-async function withFile(context: TestContext, own: object = {}) {
+async function startWithFile(context: TestContext, historyOptions: object = {}) {
   const parent = temporaryFolder("admin");
   const clock = createClock(at("03:00"));
-  const { history } = await createConfiguration({ policies: POLICIES, history: own });
+  const { history } = await createConfiguration({ policies: POLICIES, history: historyOptions });
   const settings = { history, data: { directory: parent, counts: false } };
   const start = (changed: object = {}) =>
     startRecording(context, { ...settings, history: { ...history, ...changed } }, clock.timers);
@@ -47,32 +53,32 @@ async function withFile(context: TestContext, own: object = {}) {
   for (let count = 0; count < 3; count += 1) await node.check("ann@example.com", 1, "login");
   const steps = () =>
     query(join(parent, "port-0/tidegate.db"), "SELECT * FROM history ORDER BY name");
-  const stored = async () =>
+  const storedText = async () =>
     JSON.stringify(await Promise.all(steps().map(({ step }) => unpack(String(step)))));
-  return { ...clock, node, start, steps, stored };
+  return { ...clock, node, start, steps, storedText };
 }
 
 const ANN = { policy: "login", key: "ann@example.com" };
 
 test("the files keep the unfinished minute over a restart, and get coarser with age", async (context) => {
-  const { node, start, jump, stored } = await withFile(context);
+  const { node, start, jump, storedText } = await startWithFile(context);
   assert.equal((await node.history(ANN)).key?.denied, 1);
 
   await node.service.reload({
     configuration: { ...TEST_CONFIGURATION, policies: { api: POLICIES.api! } },
   });
   assert.deepEqual(
-    (await node.history()).events.map((one) => one.kind),
+    (await node.history()).events.map((event) => event.kind),
     ["node", "reload"],
   );
 
   await node.check("bob");
   await node.service.drain();
-  assert.match(await stored(), /"bob"/);
+  assert.match(await storedText(), /"bob"/);
 
-  const next = await start();
+  const restarted = await start();
   const ask = async () => {
-    const { stepMs, key } = await next.history({
+    const { stepMs, key } = await restarted.history({
       policy: "api",
       key: "bob",
       from: at("03:00"),
@@ -81,20 +87,22 @@ test("the files keep the unfinished minute over a restart, and get coarser with 
     return { stepMs, allowed: key?.allowed };
   };
 
+  // After 47 hours the minute is still there, and after 49 only the step of ten minutes.
   jump(at("02:00", 4));
   assert.deepEqual(await ask(), { stepMs: 60_000, allowed: 1 });
   jump(at("04:00", 4));
   assert.deepEqual(await ask(), { stepMs: 600_000, allowed: 1 });
-  assert.equal((await next.history({ from: at("00:00", 1) })).policies[0]!.allowed, 1);
+  assert.equal((await restarted.history({ from: at("00:00", 1) })).policies[0]!.allowed, 1);
 
+  // After more than a week, nothing is left.
   jump(at("05:00", 9));
   assert.equal((await ask()).allowed, undefined);
-  await next.service.drain();
-  assert.doesNotMatch(await stored(), /"bob"/);
+  await restarted.service.drain();
+  assert.doesNotMatch(await storedText(), /"bob"/);
 });
 
 test("hashed keys are not stored, and can be looked up", async (context) => {
-  const { node, stored } = await withFile(context, {
+  const { node, storedText } = await startWithFile(context, {
     keys: "hashed",
     secret: "sixteen characters",
   });
@@ -105,7 +113,7 @@ test("hashed keys are not stored, and can be looked up", async (context) => {
   assert.match(policies[0]!.mostDenied[0]!.key, /^hash:[0-9a-f]{16}$/);
 
   await node.service.drain();
-  assert.doesNotMatch(await stored(), /ann@/);
+  assert.doesNotMatch(await storedText(), /ann@/);
 });
 
 test("hashed keys need a secret", async () => {
@@ -116,7 +124,7 @@ test("hashed keys need a secret", async () => {
 });
 
 test("the history can be without keys, shorter, or off", async (context) => {
-  const short = await withFile(context, { keys: "off", keep: "1h" });
+  const short = await startWithFile(context, { keys: "off", keep: "1h" });
   const { key, policies, keptFrom } = await short.node.history(ANN);
   assert.equal(key, undefined);
   assert.equal(policies[0]!.denied, 1);
@@ -124,14 +132,14 @@ test("the history can be without keys, shorter, or off", async (context) => {
   short.jump(at("04:02"));
   assert.deepEqual((await short.node.history({ from: at("00:00") })).policies, []);
 
-  const off = await withFile(context, { enabled: false });
+  const off = await startWithFile(context, { enabled: false });
   assert.equal((await off.node.history()).isOn, false);
   await off.node.service.drain();
   assert.deepEqual(off.steps(), []);
 });
 
 test("a start deletes the steps that are too old now, or all if the history is off", async (context) => {
-  const { node, start, jump, steps } = await withFile(context);
+  const { node, start, jump, steps } = await startWithFile(context);
   jump(at("06:00"));
   await node.check("bob");
   await node.service.drain();
@@ -176,13 +184,13 @@ test("a reader sees only its policies, with the denials of shadow mode", async (
   await adminOf(service.addresses.admin.port, "all").override({ key: "a", blocked: true }, "login");
   const { call } = adminOf(service.addresses.admin.port, "api");
 
-  const seen = await call<History>("GET", "/history");
+  const visible = await call<History>("GET", "/history");
   assert.deepEqual(
-    seen.policies.map(({ policy, shadowDenied }) => ({ policy, shadowDenied })),
+    visible.policies.map(({ policy, shadowDenied }) => ({ policy, shadowDenied })),
     [{ policy: "api", shadowDenied: 1 }],
   );
   assert.deepEqual(
-    seen.events.map((one) => one.kind),
+    visible.events.map((event) => event.kind),
     ["node"],
   );
   await assert.rejects(call("GET", "/history?policy=login&key=a"), /403/);
@@ -200,15 +208,15 @@ test("a wrong question names its field", async (context) => {
 });
 
 /** Creates a recorder on `store`, without a service. `rotate` ends ten seconds; `read` returns the step at 03:00. */
-function record(store: StepStore) {
+function createRecorder(store: StepStore) {
   const { timers, jump } = createClock(at("03:00"));
   const telemetry = new ServiceTelemetry({ api: facts });
   const readiness = {
     check: () => ({ ready: true, draining: false, store: "reachable" as const, circuits: [] }),
   };
   const settings = HISTORY_DEFAULTS;
-  const lines: string[] = [];
-  const log = (_: object, line: string) => void lines.push(line);
+  const logLines: string[] = [];
+  const log = (_: object, line: string) => void logLines.push(line);
   const logger = { info: log, warn: log };
   const recorder = new Recorder({
     node: "a",
@@ -230,14 +238,17 @@ function record(store: StepStore) {
   };
   const read = async (stepMs = 3_600_000) =>
     (await recorder.read({ stepMs, starts: [Date.parse(at("03:00"))] })).steps[0]!;
-  return { recorder, deny, rotate, read, lines };
+  return { recorder, deny, rotate, read, logLines };
 }
+
+const flushTwice = (recorder: Recorder) => recorder.flush().then(recorder.flush);
 
 test("a disk that cannot be written is logged once, and loses nothing", async () => {
   const directory = join(temporaryFolder("admin"), "history");
+  // A file in the place of the folder makes every write fail.
   writeFileSync(directory, "");
-  const { deny, rotate, read, recorder, lines } = record(
-    stepsInDatabase(await new Database().open(directory, ""), () => false),
+  const { deny, rotate, read, recorder, logLines } = createRecorder(
+    stepsInDatabase(await new Database().open(directory, ""), neverExpires),
   );
 
   for (let count = 0; count < 3; count += 1) {
@@ -246,9 +257,12 @@ test("a disk that cannot be written is logged once, and loses nothing", async ()
   }
 
   rmSync(directory);
-  await recorder.flush().then(recorder.flush);
+  await flushTwice(recorder);
 
-  assert.match(lines.join("|"), /^cannot write the history[^|]*\|writing the history works again$/);
+  assert.match(
+    logLines.join("|"),
+    /^cannot write the history[^|]*\|writing the history works again$/,
+  );
   assert.equal((await read()).tallies[0]!.denied, 3);
 });
 
@@ -267,17 +281,19 @@ test("a recent range has steps of ten seconds on request, and names the first st
     return policies[0]!.points.map(({ allowed }) => allowed);
   };
 
+  // Ann came in the fifth step of ten seconds, at 03:00:47, and the other two in the sixth.
   assert.deepEqual(await ask("true"), [0, 0, 0, 0, 1, 2]);
   assert.deepEqual(await ask("false"), [3]);
+  // Steps of ten seconds are gone by now.
   jump(at("03:21"));
   assert.deepEqual(await ask("true"), [3]);
 });
 
 test("after a long outage, recent steps have no false peak, and older parts were merged", async () => {
-  const store = stepsInMemory(() => false);
+  const store = stepsInMemory(neverExpires);
   let isDown = true;
   const written: string[] = [];
-  const { deny, rotate, read, recorder } = record({
+  const { deny, rotate, read, recorder } = createRecorder({
     get: store.get,
     async swap(name, change) {
       if (isDown) throw new Error("no answer");
@@ -286,13 +302,15 @@ test("after a long outage, recent steps have no false peak, and older parts were
     },
   });
 
+  // The outage lasts 30 minutes, with one denial in every ten seconds.
   for (let count = 0; count < 180; count += 1) {
     deny("a");
     await rotate();
   }
   isDown = false;
-  await recorder.flush().then(recorder.flush);
+  await flushTwice(recorder);
 
+  // The last 20 minutes have kept their steps of ten seconds.
   const starts = Array.from({ length: 120 }, (_, step) => Date.parse(at("03:10")) + step * 10_000);
   const { steps } = await recorder.read({ stepMs: 10_000, starts });
   assert.deepEqual(new Set(steps.map(({ tallies }) => tallies[0]?.denied)), new Set([1]));
@@ -303,7 +321,7 @@ test("after a long outage, recent steps have no false peak, and older parts were
 
 test("a changed key reaches no terminal, and no history without plain keys", async (context) => {
   for (const keys of ["plain", "off"]) {
-    const { node } = await withFile(context, { keys });
+    const { node } = await startWithFile(context, { keys });
     await node.override({ key: "eve\u001b[2J\n", blocked: true });
     const text = writeTop({ title: "", ...(await node.history()) }, 5);
     assert.ok(
@@ -313,9 +331,9 @@ test("a changed key reaches no terminal, and no history without plain keys", asy
 });
 
 test("a write whose answer is lost counts once", async () => {
-  const store = stepsInMemory(() => false);
+  const store = stepsInMemory(neverExpires);
   let calls = 0;
-  const { deny, rotate, read, recorder } = record({
+  const { deny, rotate, read, recorder } = createRecorder({
     get: store.get,
     async swap(name, change) {
       await store.swap(name, change);
@@ -329,6 +347,7 @@ test("a write whose answer is lost counts once", async () => {
     deny("a");
     await rotate();
     for (const { stepMs } of TIERS) {
+      // The first step of ten seconds has only the first denial. Longer steps have all so far.
       assert.equal((await read(stepMs)).tallies[0]!.denied, stepMs < 60_000 ? 1 : count);
     }
   }
@@ -341,7 +360,7 @@ test("a write whose answer is lost counts once", async () => {
 });
 
 test("a late heavy key displaces the keys that came before it", async () => {
-  const { deny, rotate, read } = record(stepsInMemory(() => false));
+  const { deny, rotate, read } = createRecorder(stepsInMemory(neverExpires));
   for (let key = 0; key < TALLY_KEYS.denied; key += 1) deny(`early-${key}`, 50);
   await rotate();
 
@@ -352,14 +371,17 @@ test("a late heavy key displaces the keys that came before it", async () => {
   }
 
   const late = (await read()).tallies[0]!.keys.find(({ key }) => key === "late");
+  // The key had 10 * (10 + 20) = 300 denials. Those before it passed the 50 of the others may be missing.
   assert.ok(late!.denied >= 250 && late!.denied <= 300);
   assert.equal(late!.denials!.limitName, "day");
 });
 
 test("distinct keys are estimated, and names of limits are bounded", async () => {
-  const { deny, rotate, read } = record(stepsInMemory(() => false));
-  for (const first of [0, 5_000]) {
-    for (let key = first; key < first + 15_000; key += 1) deny(`user:${key}`, 1, `limit-${key}`);
+  const { deny, rotate, read } = createRecorder(stepsInMemory(neverExpires));
+  // Two overlapping ranges of 15,000 keys: 30,000 denials of 20,000 distinct keys.
+  for (const firstKey of [0, 5_000]) {
+    for (let key = firstKey; key < firstKey + 15_000; key += 1)
+      deny(`user:${key}`, 1, `limit-${key}`);
     await rotate();
   }
 
@@ -394,12 +416,15 @@ test("a step keeps its size with many policies and long random keys", async () =
   assert.ok(text.length <= MAX_STEP_BYTES);
   const step = await unpack(text);
   assert.equal(step.isCut, true);
+  // The policies with the most denials are kept.
   assert.equal(step.tallies[0]!.policy, "p1199");
 
+  // A truncated step is also marked as cut.
   assert.equal((await unpack(text.slice(0, 500))).isCut, true);
 });
 
 test("an old outage does not last, even if the range lacks its end", () => {
+  // The events of the history are made from spans: this one began at 0, and was last seen after a minute.
   const outage = { kind: "outage" as const, node: "a", atMs: 0, seenMs: 60_000, isOver: false };
   const untilAt = (nowMs: number) =>
     findEvents([outage], { fromMs: 0, knownMs: 60_000, nowMs }).events[0]!.until;
@@ -416,17 +441,19 @@ test("a node that stops writing went silent", () => {
 });
 
 test("a deployment is one event for each application", () => {
-  const life = (node: string, from: number, to?: number) => ({
+  const life = (node: string, startSecond: number, endSecond?: number) => ({
     kind: "node" as const,
     node,
-    atMs: 1_000 * from,
-    seenMs: 1_000 * (to ?? 900),
-    isOver: to !== undefined,
+    atMs: 1_000 * startSecond,
+    seenMs: 1_000 * (endSecond ?? 900),
+    isOver: endSecond !== undefined,
   });
+  // A rolling update: each new process of "shop" starts five seconds before an old one stops.
   const spans = [1, 2, 3].flatMap((pid) => [
     life(`shop@old:${pid}`, 0, 100 * pid),
     life(`shop@new:${pid}`, 100 * pid - 5),
   ]);
+  // These do not belong to it: another application, and a much later start.
   spans.push(life("blog@a:1", 150), life("shop@new:4", 800));
 
   const { events } = findEvents(spans, { fromMs: 60_000, knownMs: 900_000, nowMs: 900_000 });

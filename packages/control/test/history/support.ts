@@ -1,4 +1,6 @@
-// Nodes on a clock that jumps. Only the rotation of their traffic follows it; pings and timeouts stay in real time.
+// Nodes that record their history on a manual clock, so that a test can pass a night in no time. A node rotates its
+// traffic every ten seconds: it closes the current interval, and hands it to the history. Here it rotates only when the
+// test calls `jump`. Pings and timeouts stay in real time.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -14,23 +16,25 @@ import { ROTATE_EVERY_MS } from "../../src/traffic/distinct-keys.ts";
 /** Returns a time such as "03:00", on a day in February 2027. */
 export const at = (time: string, day = 2) => `2027-02-0${day}T${time}:00.000Z`;
 
+/** Returns `timers` for nodes, whose time stands at `start` until the test calls `jump`. */
 export function createClock(start: string) {
   let nowMs = Date.parse(start);
   const rotations = new Set<() => void>();
   const timers: Timers = {
     ...systemTimers,
     timestamp: (agoMs = 0) => new Date(nowMs - agoMs).toISOString(),
-    // A ping that is late on a busy machine would be an outage.
+    // On a busy machine, a late ping would count as an outage. So timeouts of a second or more last 30 times as long.
     after: (ms, work) => systemTimers.after(ms < 1_000 ? ms : 30 * ms, work),
     every(ms, work) {
+      // Other regular work, such as polling, runs at least every 100 ms, so that tests need not wait for it.
       if (ms !== ROTATE_EVERY_MS) return systemTimers.every(Math.min(ms, 100), work);
       rotations.add(work);
       return () => rotations.delete(work);
     },
   };
-  /** Goes to a time, and ends the current interval of all nodes. */
-  function jump(time: string | number): void {
-    nowMs = typeof time === "number" ? nowMs + time : Date.parse(time);
+  /** Goes to a time, or forward by milliseconds, and ends the current interval of all nodes. */
+  function jump(timeOrMs: string | number): void {
+    nowMs = typeof timeOrMs === "number" ? nowMs + timeOrMs : Date.parse(timeOrMs);
     for (const rotate of rotations) rotate();
   }
   return { timers, jump };
@@ -46,7 +50,7 @@ export async function startRecording(
     history(query?: Record<string, string>): Promise<History>;
   }
 > {
-  // The clock of Redis does not jump with this clock.
+  // The clock of Redis does not jump along. Keep the node from reading it, or it would follow that clock.
   vi.spyOn(SharedClock.prototype, "record").mockImplementation(() => 0);
   const node = await startNode(context, settings, { timers });
   const history = (query: Record<string, string> = {}) =>
@@ -57,7 +61,7 @@ export async function startRecording(
       assert.ok(await node.service.storeAnswers());
       const { events, gaps } = await history();
       assert.deepEqual(gaps, []);
-      const openOutages = events.filter((one) => one.kind === "outage" && !one.until);
+      const openOutages = events.filter((event) => event.kind === "outage" && !event.until);
       assert.deepEqual(openOutages, []);
     });
   }

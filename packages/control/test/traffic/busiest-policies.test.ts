@@ -1,4 +1,9 @@
-// Metrics and reports with more policies than have series of their own.
+// Only the MAX_OWN_SERIES busiest policies have metrics of their own. All others are summed under the label "(other)".
+// The busiest are chosen anew each minute. A policy's series appear a minute before they count and stay a minute after,
+// because Prometheus would otherwise miss their first and last events.
+//
+// The node of these tests has five times as many policies as fit, and those that were added first start with the
+// series.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -12,12 +17,12 @@ import { collectPolicyFacts } from "../../src/traffic/policy-facts.ts";
 import { ServiceTelemetry } from "../../src/traffic/service-telemetry.ts";
 
 const FACTS = collectPolicyFacts({ limits: [] }, "hybrid");
-const NAMES = Array.from({ length: 5 * MAX_OWN_SERIES }, (_, index) => `p${index}`);
-const LAST = NAMES.at(-1)!;
+const POLICY_NAMES = Array.from({ length: 5 * MAX_OWN_SERIES }, (_, index) => `p${index}`);
+const LAST_POLICY = POLICY_NAMES.at(-1)!;
 const ROTATIONS_PER_MINUTE = 6;
 const hitsOf = (policy: string) => `rate_limiter_hits_total{policy="${policy}"}`;
 
-function createNode(names = NAMES) {
+function createNode(names = POLICY_NAMES) {
   const telemetry = new ServiceTelemetry(Object.fromEntries(names.map((name) => [name, FACTS])));
   const timers = { now: () => 0, afterTick: (work: () => void) => work() };
   const metrics = new MetricRegistry();
@@ -37,7 +42,7 @@ function createNode(names = NAMES) {
 }
 
 test("up to the bound, no policy is summed, also after one has replaced another", async () => {
-  const node = createNode(NAMES.slice(0, MAX_OWN_SERIES));
+  const node = createNode(POLICY_NAMES.slice(0, MAX_OWN_SERIES));
   node.passMinute();
 
   node.telemetry.setPolicy("p0", undefined);
@@ -55,62 +60,72 @@ test("a policy that becomes busy gets its series, which start at 0", async () =>
   const minutes = [];
 
   for (let minute = 0; minute < 3; minute += 1) {
-    node.deny(LAST, 10);
+    node.deny(LAST_POLICY, 10);
     const series = await node.scrape();
-    minutes.push({ own: series.get(hitsOf(LAST)), other: series.get(hitsOf("(other)")) });
+    minutes.push({
+      ownSeries: series.get(hitsOf(LAST_POLICY)),
+      otherSeries: series.get(hitsOf("(other)")),
+    });
     node.passMinute();
   }
 
   assert.deepEqual(minutes, [
-    { own: undefined, other: 10 },
-    { own: 0, other: 20 },
-    { own: 10, other: 20 },
+    { ownSeries: undefined, otherSeries: 10 },
+    { ownSeries: 0, otherSeries: 20 },
+    { ownSeries: 10, otherSeries: 20 },
   ]);
 });
 
 test("a policy keeps its series against one that is a little busier", async () => {
   const node = createNode();
-  for (const name of NAMES.slice(0, MAX_OWN_SERIES)) node.deny(name, 2);
-  node.deny(LAST, 3);
+  for (const name of POLICY_NAMES.slice(0, MAX_OWN_SERIES)) node.deny(name, 2);
+  // To displace a policy, it would need more than twice its requests.
+  node.deny(LAST_POLICY, 3);
 
   node.passMinute();
 
-  assert.equal((await node.scrape()).has(hitsOf(LAST)), false);
+  assert.equal((await node.scrape()).has(hitsOf(LAST_POLICY)), false);
 });
 
 test("while the busiest change, series are bounded, no counter falls, and increases add up", async () => {
   const node = createNode();
-  const highest = new Map<string, number>();
-  let before = await node.scrape();
+  const highestValues = new Map<string, number>();
+  let previousSeries = await node.scrape();
 
+  // The policies form five groups. In each minute all get one denial, and those of one group nine more.
   for (const group of [1, 2, 3, 4, 1, 1, 0, 2]) {
-    for (const name of NAMES) node.deny(name);
-    const busiest = NAMES.slice(group * MAX_OWN_SERIES, (group + 1) * MAX_OWN_SERIES);
+    for (const name of POLICY_NAMES) node.deny(name);
+    const busiest = POLICY_NAMES.slice(group * MAX_OWN_SERIES, (group + 1) * MAX_OWN_SERIES);
     for (const name of busiest) node.deny(name, 9);
     node.passMinute();
 
     const series = await node.scrape();
     const hits = [...series].filter(([name]) => name.startsWith("rate_limiter_hits_total"));
+    // The busiest of the previous, the current and the next minute, and "(other)".
     assert.ok(hits.length <= 3 * MAX_OWN_SERIES + 1, String(hits.length));
     // Like Prometheus, which needs two samples of a series for an increase.
-    const increase = hits.reduce((sum, [name, now]) => sum + now - (before.get(name) ?? now), 0);
-    assert.equal(increase, NAMES.length + 9 * MAX_OWN_SERIES);
+    const increase = hits.reduce(
+      (sum, [name, now]) => sum + now - (previousSeries.get(name) ?? now),
+      0,
+    );
+    assert.equal(increase, POLICY_NAMES.length + 9 * MAX_OWN_SERIES);
 
     for (const [name, value] of series) {
       if (!name.includes("policy=")) continue;
-      assert.ok(value >= (highest.get(name) ?? 0), name);
-      highest.set(name, value);
+      assert.ok(value >= (highestValues.get(name) ?? 0), name);
+      highestValues.set(name, value);
     }
-    before = series;
+    previousSeries = series;
   }
 });
 
 test("quota requests of the other policies are summed", () => {
   const { telemetry } = createNode();
-  const names = ["p0", ...NAMES.slice(-2)];
+  const names = ["p0", ...POLICY_NAMES.slice(-2)];
 
   for (const name of names) telemetry.quotaReported(name, "ann", { allowed: 2, denied: 1 });
 
+  // "p0" has its own series, so only the last two policies are summed.
   assert.deepEqual(telemetry.series().get("(other)")!.quota, { allowed: 4, denied: 2 });
 });
 
@@ -119,8 +134,8 @@ test("the status has the last minute of every policy, and the keys of the busies
   const minutes = [];
 
   for (let minute = 0; minute < 3; minute += 1) {
-    node.deny(LAST, 10);
-    const tally = node.telemetry.policies.get(LAST)!.traffic!.lastMinute()!;
+    node.deny(LAST_POLICY, 10);
+    const tally = node.telemetry.policies.get(LAST_POLICY)!.traffic!.lastMinute()!;
     const { denied, mostDenied, distinctKeys } = showTraffic(tally);
     minutes.push({ denied, listedKeys: mostDenied.length, distinctKeys });
     node.passMinute();

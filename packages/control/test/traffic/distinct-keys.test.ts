@@ -1,4 +1,5 @@
-// The estimate of the number of distinct keys in the last minute.
+// DistinctKeys estimates how many different keys the last minute had, with a HyperLogLog sketch of their hashes. A node
+// rotates it every ten seconds, and it covers the current interval and the six before.
 
 import assert from "node:assert/strict";
 import { sized } from "tidegate-test-support/size";
@@ -53,6 +54,7 @@ test("a key is forgotten after exactly seven rotations", () => {
 
 test("long keys differ by their start, end and length", () => {
   const keys = new DistinctKeys();
+  // The five keys are equal but for their first character, their last one, or their length.
   const middle = "m".repeat(200);
 
   for (const key of [`a${middle}`, `b${middle}`, `${middle}a`, `${middle}b`, `a${middle}m`]) {

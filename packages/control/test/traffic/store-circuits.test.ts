@@ -1,45 +1,51 @@
-// The state of each node of the store. A node has one circuit for each timeout that the policies use.
+// A circuit stops the calls to a failing node of the store: it is closed while all is well, open after failures, and
+// half-open during a probe. A node has one circuit for each timeout that the policies use. StoreCircuits sums them up
+// as one state for each node, and reports when that changes.
 
 import assert from "node:assert/strict";
 import type { CircuitChange } from "tidegate";
 import { test } from "vitest";
 import { MAX_NODES, type NodeChange, StoreCircuits } from "../../src/traffic/store-circuits.ts";
 
+/** The timeouts of two policies, which give a node two circuits. */
+const SHORT_MS = 50;
+const LONG_MS = 1_000;
+
 type State = CircuitChange["state"];
 
-function circuitsOf() {
-  let second = 0;
+function createCircuits() {
+  let nowSeconds = 0;
   const changes: NodeChange[] = [];
-  const timestamp = () => `2027-01-31T12:00:${String(second).padStart(2, "0")}.000Z`;
+  const timestamp = () => `2027-01-31T12:00:${String(nowSeconds).padStart(2, "0")}.000Z`;
   const circuits = new StoreCircuits({ timestamp }, (change) => changes.push(change));
-  const change = (node: string, timeoutMs: number, state: State, reason?: string) => {
+  const setCircuit = (node: string, timeoutMs: number, state: State, reason?: string) => {
     circuits.change({ node, timeoutMs, state, reason });
   };
   return {
     circuits,
     changes,
-    change,
-    at(seconds: number) {
-      second = seconds;
+    setCircuit,
+    setSeconds(seconds: number) {
+      nowSeconds = seconds;
     },
   };
 }
 
 test("a node has the worst state of its circuits", () => {
-  const { circuits, changes, change } = circuitsOf();
+  const { circuits, changes, setCircuit } = createCircuits();
   const steps: readonly { timeoutMs: number; state: State; worst: State }[] = [
-    { timeoutMs: 50, state: "open", worst: "open" },
-    { timeoutMs: 1_000, state: "open", worst: "open" },
-    { timeoutMs: 50, state: "half-open", worst: "open" },
-    { timeoutMs: 1_000, state: "half-open", worst: "half-open" },
-    { timeoutMs: 50, state: "closed", worst: "half-open" },
-    { timeoutMs: 50, state: "open", worst: "open" },
-    { timeoutMs: 1_000, state: "closed", worst: "open" },
-    { timeoutMs: 50, state: "closed", worst: "closed" },
+    { timeoutMs: SHORT_MS, state: "open", worst: "open" },
+    { timeoutMs: LONG_MS, state: "open", worst: "open" },
+    { timeoutMs: SHORT_MS, state: "half-open", worst: "open" },
+    { timeoutMs: LONG_MS, state: "half-open", worst: "half-open" },
+    { timeoutMs: SHORT_MS, state: "closed", worst: "half-open" },
+    { timeoutMs: SHORT_MS, state: "open", worst: "open" },
+    { timeoutMs: LONG_MS, state: "closed", worst: "open" },
+    { timeoutMs: SHORT_MS, state: "closed", worst: "closed" },
   ];
 
   for (const { timeoutMs, state, worst } of steps) {
-    change("", timeoutMs, state);
+    setCircuit("", timeoutMs, state);
     assert.equal(circuits.stateOf(""), worst, `${timeoutMs} ${state}`);
   }
 
@@ -50,30 +56,31 @@ test("a node has the worst state of its circuits", () => {
 });
 
 test("since is the time of the last change from or to closed, regardless of probes", () => {
-  const { circuits, change, at } = circuitsOf();
+  const { circuits, setCircuit, setSeconds } = createCircuits();
+  // List the node before any of its circuits has changed.
   circuits.expect("a");
-  const since = () => circuits.list().map((one) => one.since.slice(17, 19));
+  const secondsOfSince = () => circuits.list().map((node) => node.since.slice(17, 19));
 
-  at(5);
-  change("a", 50, "open", "refused");
-  assert.deepEqual(since(), ["05"]);
+  setSeconds(5);
+  setCircuit("a", SHORT_MS, "open", "refused");
+  assert.deepEqual(secondsOfSince(), ["05"]);
 
-  at(6);
-  change("a", 50, "half-open");
-  at(7);
-  change("a", 50, "open", "refused");
-  assert.deepEqual(since(), ["05"]);
+  setSeconds(6);
+  setCircuit("a", SHORT_MS, "half-open");
+  setSeconds(7);
+  setCircuit("a", SHORT_MS, "open", "refused");
+  assert.deepEqual(secondsOfSince(), ["05"]);
 
-  at(8);
-  change("a", 50, "closed");
-  assert.deepEqual(since(), ["08"]);
+  setSeconds(8);
+  setCircuit("a", SHORT_MS, "closed");
+  assert.deepEqual(secondsOfSince(), ["08"]);
 });
 
 test("each node has its own state, and an unknown node is closed", () => {
-  const { circuits, changes, change } = circuitsOf();
+  const { circuits, changes, setCircuit } = createCircuits();
 
-  change("10.0.0.1:7000", 50, "open", "refused");
-  change("10.0.0.2:7000", 50, "closed");
+  setCircuit("10.0.0.1:7000", SHORT_MS, "open", "refused");
+  setCircuit("10.0.0.2:7000", SHORT_MS, "closed");
 
   assert.equal(circuits.stateOf("10.0.0.1:7000"), "open");
   assert.equal(circuits.stateOf("10.0.0.3:7000"), "closed");
@@ -91,32 +98,33 @@ test("each node has its own state, and an unknown node is closed", () => {
 });
 
 test("the reason is that of the last circuit that opened, until all are closed", () => {
-  const { circuits, change } = circuitsOf();
+  const { circuits, setCircuit } = createCircuits();
 
-  change("a", 50, "open", "refused");
-  change("b", 50, "open", "frozen");
-  change("b", 50, "half-open");
+  setCircuit("a", SHORT_MS, "open", "refused");
+  setCircuit("b", SHORT_MS, "open", "frozen");
+  setCircuit("b", SHORT_MS, "half-open");
   assert.equal(circuits.reason, "frozen");
 
-  change("b", 50, "closed");
+  setCircuit("b", SHORT_MS, "closed");
   assert.equal(circuits.reason, "refused");
 
-  change("a", 50, "closed");
+  setCircuit("a", SHORT_MS, "closed");
   assert.equal(circuits.reason, undefined);
 });
 
 test("the number of nodes is bounded, and open circuits are kept", () => {
-  const { circuits, change } = circuitsOf();
-  change("down", 50, "open");
+  const { circuits, setCircuit } = createCircuits();
+  setCircuit("down", SHORT_MS, "open");
 
   for (let index = 0; index < 2 * MAX_NODES; index += 1) {
-    change(`well-${index}`, 50, "open");
-    change(`well-${index}`, 50, "closed");
+    setCircuit(`well-${index}`, SHORT_MS, "open");
+    setCircuit(`well-${index}`, SHORT_MS, "closed");
   }
   assert.equal(circuits.list().length, MAX_NODES);
   assert.equal(circuits.stateOf("down"), "open");
 
-  for (let index = 0; index < 2 * MAX_NODES; index += 1) change(`ill-${index}`, 50, "open");
+  for (let index = 0; index < 2 * MAX_NODES; index += 1)
+    setCircuit(`ill-${index}`, SHORT_MS, "open");
   assert.equal(circuits.list().length, MAX_NODES);
   assert.equal(circuits.stateOf(`ill-${2 * MAX_NODES - 1}`), "open");
 });

@@ -1,4 +1,6 @@
-// Every call with every permission, over HTTP and gRPC.
+// Every call of the limiter with every permission, over HTTP and gRPC. A caller is known by its token, and has
+// permissions for some or all policies. An unknown caller gets 401, and a known one without the permission 403; the
+// codes of gRPC are translated to these. The teams "a" and "b" each have a policy of 100 units that do not refill.
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "vitest";
@@ -8,33 +10,33 @@ import type { Configuration } from "../../src/configuration.ts";
 import { LIMITER_ROUTES } from "../../src/frontends/http/limiter-routes.ts";
 import { POLICIES, PROTO_FILE, protobuf, startTestService } from "../service-support.ts";
 
-// Requests for the policy of a team: a single one, a list after one of team "a", and a reservation of that list.
-const rate = (team: string) => ({ policy: `${team}-api`, key: "k" });
-const batch = (team: string) => ({ requests: [rate("a"), rate(team)] });
-const held = (team: string) => ({ ...batch(team), id: "r" });
+const singleOf = (team: string) => ({ policy: `${team}-api`, key: "k" });
+/** The first request is always that of team "a", so that a test shows whether the later ones are checked too. */
+const listOf = (team: string) => ({ requests: [singleOf("a"), singleOf(team)] });
+const reservationOf = (team: string) => ({ ...listOf(team), id: "r" });
 
 /** By route: the method of gRPC, the permission, and a request for the policy of a team. */
 const CALLS = {
-  check: { method: "CheckLimit", needed: "check", requestOf: rate },
-  "check-each": { method: "CheckLimits", needed: "check", requestOf: batch },
-  peek: { method: "GetStatus", needed: "check", requestOf: rate },
-  status: { method: "GetStatus", needed: "check", requestOf: rate },
-  usage: { method: "GetUsage", needed: "check", requestOf: batch },
-  reserve: { method: "Reserve", needed: "hold", requestOf: batch },
-  settle: { method: "Settle", needed: "hold", requestOf: held },
-  extend: { method: "Extend", needed: "hold", requestOf: held },
-  refund: { method: "Refund", needed: "hold", requestOf: rate },
-  reset: { method: "Reset", needed: "reset", requestOf: rate },
+  check: { method: "CheckLimit", needed: "check", requestOf: singleOf },
+  "check-each": { method: "CheckLimits", needed: "check", requestOf: listOf },
+  peek: { method: "GetStatus", needed: "check", requestOf: singleOf },
+  status: { method: "GetStatus", needed: "check", requestOf: singleOf },
+  usage: { method: "GetUsage", needed: "check", requestOf: listOf },
+  reserve: { method: "Reserve", needed: "hold", requestOf: listOf },
+  settle: { method: "Settle", needed: "hold", requestOf: reservationOf },
+  extend: { method: "Extend", needed: "hold", requestOf: reservationOf },
+  refund: { method: "Refund", needed: "hold", requestOf: singleOf },
+  reset: { method: "Reset", needed: "reset", requestOf: singleOf },
   block: {
     method: "Block",
     needed: "block",
-    requestOf: (team: string) => ({ ...rate(team), duration: "1ms" }),
+    requestOf: (team: string) => ({ ...singleOf(team), duration: "1ms" }),
   },
-  unblock: { method: "Unblock", needed: "reset", requestOf: rate },
+  unblock: { method: "Unblock", needed: "reset", requestOf: singleOf },
 } as const;
 type Route = keyof typeof CALLS;
 
-/** The token of each caller is its name. */
+/** The token of each caller is its name. Each permission has a caller of its name, who has only that one. */
 const GRANTS: Record<string, Grant> = {
   ...Object.fromEntries(
     PERMISSIONS.map((permission) => [permission, { permissions: [permission] }]),
@@ -59,7 +61,7 @@ interface Answer {
 }
 
 /** Adds the fields that gRPC has in another form than HTTP. */
-function inProto(fields: object): object {
+function toGrpcFields(fields: object): object {
   const { limits, requests, duration } = fields as {
     limits?: object;
     requests?: object[];
@@ -68,13 +70,14 @@ function inProto(fields: object): object {
   return {
     ...fields,
     limits_json: JSON.stringify(limits),
-    requests: requests?.map(inProto),
+    requests: requests?.map(toGrpcFields),
+    // The only duration in these tests is "1ms".
     duration_ms: duration && 1,
   };
 }
 
 /** Adds a plan or limits to a request, or to the last one of a list. */
-function choosing(input: { readonly requests?: object[] } | object, choice: object): object {
+function withChoice(input: { readonly requests?: object[] } | object, choice: object): object {
   if (!("requests" in input)) return { ...input, ...choice };
   return {
     ...input,
@@ -98,7 +101,9 @@ async function start(
     const headers = token === undefined ? {} : { authorization: `Bearer ${token}` };
     if (frontend === "gRPC") {
       const isForReservation = route === "settle" || route === "extend";
-      const message = isForReservation ? { reservation: inProto(request) } : inProto(request);
+      const message = isForReservation
+        ? { reservation: toGrpcFields(request) }
+        : toGrpcFields(request);
       return grpc.call(CALLS[route].method, message, headers).then(
         (response) => ({ ...response, status: 200 }),
         ({ code, details }) => ({ status: HTTP_STATUS[code] ?? code, detail: details }),
@@ -126,7 +131,7 @@ for (const frontend of ["HTTP", "gRPC"]) {
   for (const [route, { needed, requestOf }] of Object.entries(CALLS)) {
     test(`${frontend}: ${route} needs "${needed}", and "choose" for a plan or limits`, async (context) => {
       const send = await start(context, frontend);
-      const rows = [
+      const attempts = [
         ...PERMISSIONS.map((token) => ({
           token,
           team: "a",
@@ -135,10 +140,11 @@ for (const frontend of ["HTTP", "gRPC"]) {
         { token: "team-a", team: "a", expected: 200 },
         { token: undefined, team: "a", expected: 401 },
         { token: "team-c", team: "a", expected: 401 },
+        // The hash in the configuration is no token.
         { token: hashToken("team-a"), team: "a", expected: 401 },
         { token: "team-a", team: "b", expected: 403 },
       ];
-      for (const { token, team, expected } of rows) {
+      for (const { token, team, expected } of attempts) {
         const { status } = await send(token, route as Route, requestOf(team));
         assert.equal(status, expected, `${token} for team ${team}`);
       }
@@ -146,7 +152,7 @@ for (const frontend of ["HTTP", "gRPC"]) {
       // The query string of `status` cannot carry limits.
       const choices = [{ plan: "pro" }, ...(route === "status" ? [] : [{ limits: api.limits }])];
       for (const choice of choices) {
-        const request = choosing(requestOf("a"), choice);
+        const request = withChoice(requestOf("a"), choice);
         assert.equal((await send("team-a", route as Route, request)).status, 200);
         assert.match(
           (await send("no-choice", route as Route, request)).detail!,
@@ -158,8 +164,8 @@ for (const frontend of ["HTTP", "gRPC"]) {
 
   test(`${frontend}: without access configuration, no caller can choose limits, reset or block`, async (context) => {
     const send = await start(context, frontend, { access: undefined as never });
-    assert.equal((await send(undefined, "reserve", rate("a"))).status, 200);
-    assert.equal((await send(undefined, "check", { ...rate("a"), plan: "pro" })).status, 401);
+    assert.equal((await send(undefined, "reserve", singleOf("a"))).status, 200);
+    assert.equal((await send(undefined, "check", { ...singleOf("a"), plan: "pro" })).status, 401);
     for (const route of ["reset", "block"] as const) {
       assert.equal((await send(undefined, route, CALLS[route].requestOf("a"))).status, 401);
     }
@@ -182,20 +188,25 @@ for (const frontend of ["HTTP", "gRPC"]) {
   test(`${frontend}: a rejected batch or refund changes no count`, async (context) => {
     const send = await start(context, frontend);
 
-    await send("team-b", "check", rate("b"));
-    await send("team-a", "refund", rate("b"));
-    assert.equal((await send("team-b", "check", rate("b"))).remaining, 98);
+    await send("team-b", "check", singleOf("b"));
+    await send("team-a", "refund", singleOf("b"));
+    // Both checks count, and the refund of the other team does not.
+    assert.equal((await send("team-b", "check", singleOf("b"))).remaining, 98);
 
-    await send("team-a", "check-each", batch("b"));
-    await send("team-a", "check", batch("b"));
-    assert.equal((await send("team-a", "check", rate("a"))).remaining, 99);
+    await send("team-a", "check-each", listOf("b"));
+    await send("team-a", "check", listOf("b"));
+    // Only this check counts, although the rejected lists began with a permitted request.
+    assert.equal((await send("team-a", "check", singleOf("a"))).remaining, 99);
   });
 
   test(`${frontend}: a check with an id needs "check", and settling it needs "hold"`, async (context) => {
     const send = await start(context, frontend);
-    const request = { ...rate("a"), id: "1" };
+    const request = { ...singleOf("a"), id: "1" };
     assert.equal((await send("check", "check", request)).status, 200);
-    assert.equal((await send("check", "settle", { requests: [rate("a")], id: "1" })).status, 403);
+    assert.equal(
+      (await send("check", "settle", { requests: [singleOf("a")], id: "1" })).status,
+      403,
+    );
   });
 
   test(`${frontend}: a missing or unknown name needs the permission for the default policy`, async (context) => {
@@ -213,18 +224,18 @@ for (const frontend of ["HTTP", "gRPC"]) {
     const { status, detail } = await send("team-a", "check", { policy: "a-apo", key: "k" });
     assert.equal(status, 404);
     assert.equal(detail, 'unknown policy "a-apo"');
-    assert.equal((await send("team-a", "check", rate("c"))).status, 403);
+    assert.equal((await send("team-a", "check", singleOf("c"))).status, 403);
   });
 
   test(`${frontend}: every caller has the anonymous permissions, except with a wrong token`, async (context) => {
     const anonymous: Grant = { permissions: ["check"], policies: ["b-api"] };
     const send = await start(context, frontend, { access: { callers, anonymous } });
 
-    assert.equal((await send(undefined, "check", rate("b"))).status, 200);
-    assert.equal((await send("team-a", "check", rate("b"))).status, 200);
-    assert.equal((await send("team-a", "refund", rate("b"))).status, 403);
-    assert.equal((await send(undefined, "check", rate("a"))).status, 401);
-    assert.equal((await send(undefined, "refund", rate("b"))).status, 401);
-    assert.equal((await send("wrong", "check", rate("b"))).status, 401);
+    assert.equal((await send(undefined, "check", singleOf("b"))).status, 200);
+    assert.equal((await send("team-a", "check", singleOf("b"))).status, 200);
+    assert.equal((await send("team-a", "refund", singleOf("b"))).status, 403);
+    assert.equal((await send(undefined, "check", singleOf("a"))).status, 401);
+    assert.equal((await send(undefined, "refund", singleOf("b"))).status, 401);
+    assert.equal((await send("wrong", "check", singleOf("b"))).status, 401);
   });
 }

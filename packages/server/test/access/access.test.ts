@@ -1,4 +1,6 @@
-// Admin callers, and changes of the callers while connections are open.
+// Who may use the admin API, and what happens when the callers change. Without an `access` section, only a direct
+// request from this machine is let in, as the caller "local". With one, a request needs the token of an admin. In both
+// cases the service here listens on all interfaces.
 
 import assert from "node:assert/strict";
 import type { IncomingMessage } from "node:http";
@@ -24,13 +26,13 @@ const ACCESS: NonNullable<Configuration["access"]> = {
   },
 };
 const BUDGET = { trust: () => undefined };
-const OPEN = { host: "0.0.0.0" };
-const CLOSED = { ...OPEN, access: ACCESS };
+const WITHOUT_ACCESS = { host: "0.0.0.0" };
+const WITH_ACCESS = { ...WITHOUT_ACCESS, access: ACCESS };
 const CHECK = { policy: "api", key: "k" };
 const GRPC_UNAUTHENTICATED = 16;
 
 interface AdminRequest {
-  readonly settings: typeof OPEN;
+  readonly settings: typeof WITHOUT_ACCESS;
   /** By default, 127.0.0.1. */
   readonly remoteAddress?: string;
   readonly headers: Record<string, string>;
@@ -38,39 +40,57 @@ interface AdminRequest {
   readonly expected: string | number;
 }
 
-const ADMINS: readonly AdminRequest[] = [
-  { settings: OPEN, headers: {}, expected: "local" },
-  { settings: OPEN, remoteAddress: "::1", headers: { host: "[::1]:8082" }, expected: "local" },
+const ADMIN_REQUESTS: readonly AdminRequest[] = [
+  // Direct requests from this machine.
+  { settings: WITHOUT_ACCESS, headers: {}, expected: "local" },
   {
-    settings: OPEN,
+    settings: WITHOUT_ACCESS,
+    remoteAddress: "::1",
+    headers: { host: "[::1]:8082" },
+    expected: "local",
+  },
+  {
+    settings: WITHOUT_ACCESS,
     remoteAddress: "::ffff:127.0.0.1",
     headers: { host: "127.0.0.1" },
     expected: "local",
   },
   {
-    settings: OPEN,
+    settings: WITHOUT_ACCESS,
     headers: { origin: "http://localhost:8082", "sec-fetch-site": "same-origin" },
     expected: "local",
   },
-  { settings: OPEN, remoteAddress: "127.0.0.6", headers: {}, expected: 403 },
-  { settings: OPEN, remoteAddress: "10.0.0.1", headers: {}, expected: 403 },
+
+  // Other addresses, even with a token.
+  { settings: WITHOUT_ACCESS, remoteAddress: "127.0.0.6", headers: {}, expected: 403 },
+  { settings: WITHOUT_ACCESS, remoteAddress: "10.0.0.1", headers: {}, expected: 403 },
   {
-    settings: OPEN,
+    settings: WITHOUT_ACCESS,
     remoteAddress: "10.0.0.1",
     headers: { authorization: "Bearer ops" },
     expected: 403,
   },
-  { settings: OPEN, headers: { host: "127.0.0.1.example.org:8082" }, expected: 403 },
-  { settings: OPEN, headers: { origin: "http://localhost:3000" }, expected: 403 },
-  { settings: OPEN, headers: { origin: "null", authorization: "Bearer any" }, expected: 403 },
-  { settings: OPEN, headers: { "sec-fetch-site": "cross-site" }, expected: 403 },
-  { settings: OPEN, headers: { forwarded: "for=10.0.0.1" }, expected: 403 },
-  { settings: OPEN, headers: { "x-forwarded-for": "127.0.0.1" }, expected: 403 },
-  { settings: CLOSED, headers: {}, expected: 401 },
-  { settings: CLOSED, headers: { authorization: "Basic ops" }, expected: 401 },
-  { settings: CLOSED, headers: { authorization: "Bearer shop" }, expected: 403 },
+
+  // A browser on this machine, on behalf of a foreign page.
+  { settings: WITHOUT_ACCESS, headers: { host: "127.0.0.1.example.org:8082" }, expected: 403 },
+  { settings: WITHOUT_ACCESS, headers: { origin: "http://localhost:3000" }, expected: 403 },
   {
-    settings: CLOSED,
+    settings: WITHOUT_ACCESS,
+    headers: { origin: "null", authorization: "Bearer any" },
+    expected: 403,
+  },
+  { settings: WITHOUT_ACCESS, headers: { "sec-fetch-site": "cross-site" }, expected: 403 },
+
+  // A proxy on this machine.
+  { settings: WITHOUT_ACCESS, headers: { forwarded: "for=10.0.0.1" }, expected: 403 },
+  { settings: WITHOUT_ACCESS, headers: { "x-forwarded-for": "127.0.0.1" }, expected: 403 },
+
+  // With callers, only the token counts.
+  { settings: WITH_ACCESS, headers: {}, expected: 401 },
+  { settings: WITH_ACCESS, headers: { authorization: "Basic ops" }, expected: 401 },
+  { settings: WITH_ACCESS, headers: { authorization: "Bearer shop" }, expected: 403 },
+  {
+    settings: WITH_ACCESS,
     remoteAddress: "10.0.0.1",
     headers: { authorization: "bearer ops", via: "1.1 proxy", origin: "https://example.org" },
     expected: "ops",
@@ -80,8 +100,8 @@ const ADMINS: readonly AdminRequest[] = [
 const contextWith = (logger: Logger) =>
   ({ logger, budget: BUDGET, metrics: new MetricRegistry() }) as never;
 
-for (const { settings, remoteAddress = "127.0.0.1", headers, expected } of ADMINS) {
-  const kind = settings === OPEN ? "without" : "with";
+for (const { settings, remoteAddress = "127.0.0.1", headers, expected } of ADMIN_REQUESTS) {
+  const kind = settings === WITHOUT_ACCESS ? "without" : "with";
   test(`admin ${kind} access, from ${remoteAddress} with ${JSON.stringify(headers)}: ${expected}`, () => {
     const access = new Access(
       { ...TEST_CONFIGURATION, ...settings },
@@ -103,29 +123,30 @@ for (const { settings, remoteAddress = "127.0.0.1", headers, expected } of ADMIN
 
 test("the log warns once whenever other machines get open access", () => {
   const log = createLogLines();
+  // This one listens only on this machine, and must not warn.
   new Access(TEST_CONFIGURATION, createFakeLimiter(), contextWith(log));
   const access = new Access(
-    { ...TEST_CONFIGURATION, ...OPEN },
+    { ...TEST_CONFIGURATION, ...WITHOUT_ACCESS },
     createFakeLimiter(),
     contextWith(log),
   );
 
-  const counts = [OPEN, CLOSED, OPEN].map((settings) => {
+  const warningsSoFar = [WITHOUT_ACCESS, WITH_ACCESS, WITHOUT_ACCESS].map((settings) => {
     access.update({ ...TEST_CONFIGURATION, ...settings });
     return log.lines.length;
   });
 
-  assert.deepEqual(counts, [1, 1, 2]);
+  assert.deepEqual(warningsSoFar, [1, 1, 2]);
 });
 
 test("a revoked token fails at once on an open gRPC connection", async (context) => {
   const { access, grpc } = await startFrontends(context);
   const check = () => grpc.call("CheckLimit", CHECK, { authorization: "Bearer shop" });
 
-  access.update(CLOSED);
+  access.update(WITH_ACCESS);
   for (let count = 0; count < 3; count += 1) await check();
 
-  access.update({ ...OPEN, access: { callers: {} } });
+  access.update({ ...WITHOUT_ACCESS, access: { callers: {} } });
   await assert.rejects(check(), { code: GRPC_UNAUTHENTICATED });
 });
 

@@ -1,4 +1,8 @@
-// TLS on all ports: client certificates, renewal, the stop, and the commands.
+// TLS on all ports of the service: client certificates, renewal, the stop, and the commands. A caller is identified by
+// a token or by a name in its certificate. The service watches its PEM files, and loads them again when they change.
+//
+// The fixtures come from two unrelated authorities. A service starts with the certificate OLD. NEW is that of the
+// caller "shop", and also serves as the renewed certificate of the service. All callers share the key of NEW.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -37,16 +41,17 @@ access:
   callers:
     ops: { certificate: ops, permissions: [admin] }
     shop: { certificate: "spiffe://example.org/shop", tokenHash: "${hashToken("shop")}", permissions: [check] }`;
-const mutual = (mode = "") => `tls: { cert: cert, key: key, clientCa: ca, ${mode} }`;
+/** Returns the YAML for mutual TLS. "cert", "key" and "ca" are the names of the files that `start` writes. */
+const mutualTls = (mode = "") => `tls: { cert: cert, key: key, clientCa: ca, ${mode} }`;
 
 /** Starts a service from files. It has the old certificate, and trusts the clients of `ca`. */
 async function start(context: TestContext, yaml: string, ca = NEW.ca) {
   const directory = temporaryFolder("tls");
-  const write = (files: Record<string, string>) => {
+  const writeFiles = (files: Record<string, string>) => {
     for (const [name, content] of Object.entries(files))
       writeFileSync(join(directory, name), content);
   };
-  write({
+  writeFiles({
     ...OLD,
     ca,
     "tidegate.yaml": `ports: { http: 0, grpc: 0, admin: 0 }\n${POLICIES}${yaml}`,
@@ -56,14 +61,15 @@ async function start(context: TestContext, yaml: string, ca = NEW.ca) {
   const { service, log } = await startTestService(context, configuration);
   await service.ready();
 
-  const logged = (words: RegExp, count = 1) => {
+  const waitForLog = (words: RegExp, count = 1) => {
     return eventually(async () =>
       assert.ok(log.lines.filter(({ message }) => words.test(message)).length >= count),
     );
   };
-  return { ...service.addresses, service, log, directory, write, logged };
+  return { ...service.addresses, service, log, directory, writeFiles, waitForLog };
 }
 
+/** Sends a GET over HTTPS. By default it trusts the old certificate, and opens a new connection. */
 async function send(port: number, path: string, options: RequestOptions = {}) {
   const call = request({ host: "127.0.0.1", port, path, ca: OLD.ca, agent: false, ...options });
   const [response] = await once(call.end(), "response");
@@ -90,9 +96,9 @@ function connectGrpc(
 }
 
 test("the Redis protocol uses TLS, and identifies a client by its certificate", async (context) => {
-  const { resp } = await start(context, `resp: { port: 0 }\n${mutual()}${ACCESS}`);
-  const check = (own: object) => {
-    const redis = new Redis({ ...resp!, tls: { ...own, ca: OLD.ca } });
+  const { resp } = await start(context, `resp: { port: 0 }\n${mutualTls()}${ACCESS}`);
+  const check = (identity: object) => {
+    const redis = new Redis({ ...resp!, tls: { ...identity, ca: OLD.ca } });
     return redis.call("TIDEGATE.CHECK", "api", "k").finally(() => redis.disconnect());
   };
 
@@ -101,11 +107,12 @@ test("the Redis protocol uses TLS, and identifies a client by its certificate", 
 });
 
 const SETTINGS = {
-  "required certificates": mutual() + ACCESS,
-  "optional certificates": mutual("clientCertificate: optional") + ACCESS,
-  "no access section": mutual(),
+  "required certificates": mutualTls() + ACCESS,
+  "optional certificates": mutualTls("clientCertificate: optional") + ACCESS,
+  "no access section": mutualTls(),
 };
 
+/** By the status of HTTP: OK, UNAUTHENTICATED and PERMISSION_DENIED. */
 const GRPC_CODES = { 200: 0, 401: 16, 403: 7 };
 
 /** The status of each client under each of the SETTINGS, in their order. shop.pem also has the common name "ops". */
@@ -123,16 +130,16 @@ for (const [index, [name, yaml]] of Object.entries(SETTINGS).entries()) {
   test(`certificates and tokens over HTTP and gRPC, with ${name}`, async (context) => {
     const { http, grpc } = await start(context, yaml);
     for (const { certificate, token, statuses } of CLIENTS) {
-      const own = certificate ? { cert: pem(`callers/${certificate}`), key: NEW.key } : {};
+      const identity = certificate ? { cert: pem(`callers/${certificate}`), key: NEW.key } : {};
       const headers = token ? { authorization: `Bearer ${token}` } : {};
       const status = statuses[index]!;
       const client = `certificate "${certificate}", token "${token}"`;
       // The second connection of an agent resumes the TLS session of the first.
-      const options = { ...own, headers, agent: new Agent() };
+      const options = { ...identity, headers, agent: new Agent() };
       // Two requests on one connection.
-      const kept = { ...options, agent: new Agent({ keepAlive: true }) };
+      const keepAlive = { ...options, agent: new Agent({ keepAlive: true }) };
 
-      const call = connectGrpc(context, grpc.port, own).call("CheckLimit", CHECK, headers);
+      const call = connectGrpc(context, grpc.port, identity).call("CheckLimit", CHECK, headers);
       const code = await call.then(
         () => 0,
         (error) => error.code,
@@ -141,9 +148,9 @@ for (const [index, [name, yaml]] of Object.entries(SETTINGS).entries()) {
 
       assert.equal(await peek(http.port, options), status, `${client}, new session`);
       assert.equal(await peek(http.port, options), status, `${client}, resumed session`);
-      assert.equal(await peek(http.port, kept), status, `${client}, new connection`);
-      assert.equal(await peek(http.port, kept), status, `${client}, kept connection`);
-      kept.agent.destroy();
+      assert.equal(await peek(http.port, keepAlive), status, `${client}, new connection`);
+      assert.equal(await peek(http.port, keepAlive), status, `${client}, kept connection`);
+      keepAlive.agent.destroy();
     }
   });
 }
@@ -151,16 +158,23 @@ for (const [index, [name, yaml]] of Object.entries(SETTINGS).entries()) {
 const CHAIN = { cert: pem("chain/certificate"), key: NEW.key, ca: pem("chain/intermediate") };
 
 test("an intermediate authority is trusted without its root, and its sibling is not", async (context) => {
-  const { http, grpc, directory, write, logged } = await start(context, mutual(), CHAIN.ca);
-  const own = { cert: CHAIN.cert, key: CHAIN.key };
+  const { http, grpc, directory, writeFiles, waitForLog } = await start(
+    context,
+    mutualTls(),
+    CHAIN.ca,
+  );
+  const identity = { cert: CHAIN.cert, key: CHAIN.key };
 
-  assert.equal(await peek(http.port, own), 200);
-  const decision = await connectGrpc(context, grpc.port, own).call("CheckLimit", CHECK);
+  assert.equal(await peek(http.port, identity), 200);
+  const decision = await connectGrpc(context, grpc.port, identity).call("CheckLimit", CHECK);
   assert.equal(decision.allowed, true);
-  assert.equal(await peek(http.port, { ...own, cert: pem("chain/of-other-intermediate") }), 401);
+  assert.equal(
+    await peek(http.port, { ...identity, cert: pem("chain/of-other-intermediate") }),
+    401,
+  );
 
-  write(CHAIN);
-  await logged(/loaded the changed/);
+  writeFiles(CHAIN);
+  await waitForLog(/loaded the changed/);
   const files = { TIDEGATE_CA: "ca", TIDEGATE_CERT: "cert", TIDEGATE_KEY: "key" };
   const url = `https://127.0.0.1:${http.port}`;
   const { code, stderr } = await runHere(["check", "api", "other", "--url", url], files, directory);
@@ -176,50 +190,57 @@ test("peers may have an intermediate authority", async (context) => {
 });
 
 test("probes and metrics need neither a token nor a certificate", async (context) => {
-  const { http, grpc, admin } = await start(context, mutual() + ACCESS);
+  const { http, grpc, admin } = await start(context, mutualTls() + ACCESS);
   for (const path of ["/healthz", "/readyz"]) {
     for (const { port } of [http, admin]) assert.equal((await send(port, path)).status, 200);
   }
   assert.equal((await send(admin.port, "/metrics")).status, 200);
 
   const { channel } = connectGrpc(context, grpc.port, {});
-  const same = (bytes: Buffer) => bytes;
+  // An empty buffer is a valid health request, so no protobuf is needed.
+  const asBytes = (bytes: Buffer) => bytes;
   const error = await new Promise((resolve) => {
-    channel.makeUnaryRequest("/grpc.health.v1.Health/Check", same, same, Buffer.alloc(0), resolve);
+    channel.makeUnaryRequest(
+      "/grpc.health.v1.Health/Check",
+      asBytes,
+      asBytes,
+      Buffer.alloc(0),
+      resolve,
+    );
   });
   assert.equal(error, null);
 });
 
 test("renewed files apply to new connections and the metric; open connections stay", async (context) => {
-  const { http, grpc, admin, write, logged } = await start(context, mutual(), OLD.ca);
+  const { http, grpc, admin, writeFiles, waitForLog } = await start(context, mutualTls(), OLD.ca);
   const expiry = async (ca: string) => {
     const metrics = await send(admin.port, "/metrics", { ca });
     return /expiry_timestamp_seconds\{port="grpc"\} (\d+)/.exec(metrics.text)![1];
   };
-  const before = await expiry(OLD.ca);
+  const oldExpiry = await expiry(OLD.ca);
   const agent = new Agent({ keepAlive: true });
-  const open = connectGrpc(context, grpc.port, OLD);
-  await open.call("CheckLimit", CHECK);
+  const openClient = connectGrpc(context, grpc.port, OLD);
+  await openClient.call("CheckLimit", CHECK);
   await peek(http.port, { ...OLD, agent });
 
-  write(NEW);
-  await logged(/^loaded the changed/);
+  writeFiles(NEW);
+  await waitForLog(/^loaded the changed/);
   // These clients do not trust the new certificate, so they cannot have connected again.
-  await open.call("CheckLimit", CHECK);
+  await openClient.call("CheckLimit", CHECK);
   assert.equal(await peek(http.port, { ...OLD, agent }), 200);
 
   await connectGrpc(context, grpc.port, NEW).call("CheckLimit", CHECK);
   assert.equal(await peek(http.port, NEW), 200);
   assert.equal(await peek(http.port, { ...OLD, ca: NEW.ca }), 401);
-  assert.notEqual(await expiry(NEW.ca), before);
+  assert.notEqual(await expiry(NEW.ca), oldExpiry);
 });
 
 for (const wrong of [{ key: NEW.key }, { ca: "" }, { cert: "half" }]) {
   test(`a wrong ${Object.keys(wrong)} file is logged and changes nothing`, async (context) => {
-    const { http, write, logged } = await start(context, mutual(), OLD.ca);
+    const { http, writeFiles, waitForLog } = await start(context, mutualTls(), OLD.ca);
 
-    write(wrong as Record<string, string>);
-    await logged(/keeping the old ones/);
+    writeFiles(wrong as Record<string, string>);
+    await waitForLog(/keeping the old ones/);
 
     assert.equal(await peek(http.port, OLD), 200);
   });
@@ -230,20 +251,25 @@ test("a node sends and receives gossip with its renewed certificate", {
 }, async (context) => {
   const port = await freePort();
   const members = [`127.0.0.1:${port}`];
-  const other = await httpTransport({ listen: "127.0.0.1:0", members, tls: NEW });
-  context.onTestFinished(() => other.close());
+  const peer = await httpTransport({ listen: "127.0.0.1:0", members, tls: NEW });
+  context.onTestFinished(() => peer.close());
   let received = 0;
-  other.open(() => {
+  peer.open(() => {
     received += 1;
   }, 1_000_000);
-  const section = `{ port: ${port}, members: ["${other.address}"], tls: { cert: cert, key: key, ca: ca } }`;
-  const { peers, write } = await start(context, `coordination: gossip\npeers: ${section}`, OLD.ca);
+  const section = `{ port: ${port}, members: ["${peer.address}"], tls: { cert: cert, key: key, ca: ca } }`;
+  const { peers, writeFiles } = await start(
+    context,
+    `coordination: gossip\npeers: ${section}`,
+    OLD.ca,
+  );
 
   await assert.rejects(send(peers!.port, "/", NEW));
   assert.equal(received, 0);
 
-  write(NEW);
+  writeFiles(NEW);
   await eventually(async () => assert.ok(received > 0));
+  // The handshake succeeds now. The request itself is no gossip.
   assert.equal((await send(peers!.port, "/", NEW)).status, 400);
 });
 
@@ -255,19 +281,20 @@ test("a stop closes connections without a handshake, and answers calls in flight
   const settings = { tls, policies: PATIENT_POLICIES };
   const { service } = await startTestService(context, settings, { store });
   const { port } = service.addresses.http;
-  const silent = connect(port, "127.0.0.1").resume();
+  const socketWithoutHandshake = connect(port, "127.0.0.1").resume();
   const status = peek(port, OLD);
+  // The store holds the call until the test allows it.
   await until(() => store.waiting.length === 1);
 
   const drained = service.drain();
-  await once(silent, "close");
+  await once(socketWithoutHandshake, "close");
   store.waiting[0]!.allow();
   assert.equal(await status, 200);
   await drained;
 });
 
 test("check and ready work with a token and mutual TLS, and name what is missing", async (context) => {
-  const { http, directory } = await start(context, mutual() + ACCESS);
+  const { http, directory } = await start(context, mutualTls() + ACCESS);
   const https = `https://127.0.0.1:${http.port}`;
   const environment = {
     TIDEGATE_TOKEN: "shop",
@@ -297,7 +324,7 @@ test("check and ready work with a token and mutual TLS, and name what is missing
 });
 
 test("an admin certificate works for commands, but not for a page of another origin", async (context) => {
-  const { admin } = await start(context, mutual() + ACCESS);
+  const { admin } = await start(context, mutualTls() + ACCESS);
   const environment = {
     TIDEGATE_CA: "nodes/ca.pem",
     TIDEGATE_CERT: "callers/ops.pem",
@@ -317,13 +344,13 @@ test("an admin certificate works for commands, but not for a page of another ori
 });
 
 test("a reload asks for a restart after a changed setting of TLS, but not after a renewal", async (context) => {
-  const { service, log, directory, write } = await start(context, mutual());
+  const { service, log, directory, writeFiles } = await start(context, mutualTls());
   const restartsWith = async (environment: Record<string, string>) => {
     await service.reload(await loadConfiguration({ environment, directory }));
     return JSON.stringify(log.lines).includes("restart to apply");
   };
 
-  write(NEW);
+  writeFiles(NEW);
   assert.equal(await restartsWith({}), false);
   assert.equal(await restartsWith({ TIDEGATE_TLS_CLIENT_CERTIFICATE: "optional" }), true);
 });

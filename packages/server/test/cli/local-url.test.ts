@@ -1,4 +1,6 @@
-// How a command without --url finds the service on this machine.
+// Without --url, a command finds the service on this machine as `serve` finds its ports: from tidegate.yaml in the
+// current folder, and from the TIDEGATE_ variables. `check` needs the HTTP port, and exits with 0 if it is allowed and
+// 1 if it is denied. The commands of an operator need the admin port.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -12,25 +14,31 @@ import { runHere, start } from "./support.ts";
 test("commands find the ports of the file and the variables, and unblock ends only a block", async (t) => {
   const { http, admin } = (await startNode(t)).service.addresses;
   const directory = temporaryFolder("admin");
+  // One port comes from the file, and the other from a variable.
   writeFileSync(join(directory, "tidegate.yaml"), `ports: { http: ${http.port} }`);
-  const run = (line: string) =>
+  const runCommand = (line: string) =>
     runHere(line.split(" "), { TIDEGATE_ADMIN_PORT: `${admin.port}` }, directory);
 
+  // Eve is blocked by name, and then by a pattern. Only the same pattern lifts that block.
   for (const key of ["eve", "ev*"]) {
-    await run(`block api ${key} --reason abuse`);
-    assert.equal((await run("check api eve")).code, 1);
+    await runCommand(`block api ${key} --reason abuse`);
+    assert.equal((await runCommand("check api eve")).code, 1);
     if (key !== "eve") {
-      assert.match((await run("unblock api eve --reason sorry")).stderr, /blocked as "ev\*"/);
+      assert.match(
+        (await runCommand("unblock api eve --reason sorry")).stderr,
+        /blocked as "ev\*"/,
+      );
     }
-    assert.equal((await run(`unblock api ${key} --reason sorry`)).stderr, "");
-    assert.equal((await run("check api eve")).code, 0);
+    assert.equal((await runCommand(`unblock api ${key} --reason sorry`)).stderr, "");
+    assert.equal((await runCommand("check api eve")).code, 0);
   }
 
-  await run("block api 192.0.2.0/24 --reason abuse");
-  assert.equal((await run("unblock api 192.0.2.0/24 --reason sorry")).stderr, "");
+  await runCommand("block api 192.0.2.0/24 --reason abuse");
+  assert.equal((await runCommand("unblock api 192.0.2.0/24 --reason sorry")).stderr, "");
 
-  await run("override set api ann --unlimited --reason launch");
-  assert.match((await run("unblock api ann --reason typo")).stdout, /found none/);
+  // An override that is no block stays.
+  await runCommand("override set api ann --unlimited --reason launch");
+  assert.match((await runCommand("unblock api ann --reason typo")).stdout, /found none/);
 });
 
 test("a command warns if a wrong setting may lead it to another service", async (t) => {
@@ -67,8 +75,9 @@ test("serve --port prints the variables for other commands, and names the option
     child.kill();
   });
 
+  // The banner has a line such as "export TIDEGATE_HTTP_PORT=1234 TIDEGATE_ADMIN_PORT=1235".
   const line = await eventually(() => /export (.+)\n/.exec(stdout())![1]!);
-  const variables = Object.fromEntries(line.split(" ").map((pair) => pair.split("=")));
+  const variables = Object.fromEntries(line.split(" ").map((assignment) => assignment.split("=")));
   for (const command of ["check api eve", "explain api eve", "ready"]) {
     assert.equal((await runHere(command.split(" "), variables)).code, 0, command);
   }

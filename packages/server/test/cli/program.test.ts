@@ -1,4 +1,5 @@
-// The help of the command, and its messages for typing errors.
+// The `tidegate` command as a whole: its version, its help, and its messages for mistakes. `execute` runs it as a
+// process, and `runHere` in this one, which is quicker.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -61,9 +62,10 @@ for (const { name, args, expected } of MISTAKES) {
 }
 
 test("an old Node.js gets an error with the required version before other code loads", async () => {
-  const pretend = "Object.defineProperty(process.versions, 'node', { value: '22.17.1' })";
+  // Node.js imports this code before the command.
+  const fakeOldVersion = "Object.defineProperty(process.versions, 'node', { value: '22.17.1' })";
   const outcome = await execute(["--version"], {
-    nodeOptions: ["--import", `data:text/javascript,${encodeURIComponent(pretend)}`],
+    nodeOptions: ["--import", `data:text/javascript,${encodeURIComponent(fakeOldVersion)}`],
   });
 
   assert.equal(outcome.code, 2);
@@ -74,6 +76,7 @@ test("an old Node.js gets an error with the required version before other code l
 });
 
 test("a group lists its commands, instead of suggesting the opposite one", async () => {
+  // These commands do not exist. The nearest spelling, such as "set" for "unset", would do the opposite.
   for (const line of ["override unset", "policy get", "policy import", "config export"]) {
     const { stderr } = await runHere(line.split(" "));
     assert.match(stderr, /^error: unknown command '\w+'\n\nUsage: .*Commands:/s);

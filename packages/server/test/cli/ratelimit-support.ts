@@ -1,4 +1,5 @@
-// Runs `tidegate ratelimit` on a folder of files, with free ports.
+// Starts `tidegate ratelimit`, the replacement for envoyproxy/ratelimit, as a process on free ports. Like the original,
+// it is configured by environment variables and a folder of rule files.
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -8,12 +9,12 @@ import { writeFiles } from "../frontends/envoy/support.ts";
 import { readSeries } from "../telemetry/read-series.ts";
 import { start } from "./support.ts";
 
-const PREFIX = "ratelimit_service_rate_limit_";
+const METRIC_PREFIX = "ratelimit_service_rate_limit_";
 const RULES_FILE = "ratelimit/config/config.yaml";
 
 type Addresses = Record<"http" | "grpc" | "admin" | "prometheus", { host: string; port: number }>;
 
-/** A limit whose window does not end during a test. */
+/** Returns the YAML of a limit whose window does not end during a test. */
 export const limit = (count: number) =>
   `rate_limit: { unit: year, unit_multiplier: 100, requests_per_unit: ${count} }`;
 
@@ -42,23 +43,26 @@ export async function startRatelimit(
     running.child.kill("SIGKILL");
   });
 
+  // The log is JSON, and its line "started" has the ports that the system chose.
   const addresses: Addresses = await eventually(() => {
-    const started = /^.*"started".*$/m.exec(running.stderr());
-    assert.ok(started, running.stderr());
-    return JSON.parse(started[0]).addresses;
+    const startLine = /^.*"started".*$/m.exec(running.stderr());
+    assert.ok(startLine, running.stderr());
+    return JSON.parse(startLine[0]).addresses;
   });
   const url = (frontend: keyof typeof addresses) => `http://127.0.0.1:${addresses[frontend].port}`;
   await eventually(async () => assert.ok((await fetch(`${url("http")}/readyz`)).ok));
 
   const health = async () => (await fetch(`${url("http")}/healthcheck`)).status;
-  /** Sends text/plain, as `fetch` does by default. */
+  /** Asks for a decision at /json. The content type is text/plain, the default of `fetch`. */
   const post = (body: object) =>
     fetch(`${url("http")}/json`, { method: "POST", body: JSON.stringify(body) });
   /** Returns the series of the rules, without the prefix of their names. */
   const counts = async () => {
     const text = await (await fetch(`${url("prometheus")}/metrics`)).text();
-    const own = [...readSeries(text)].filter(([name]) => name.startsWith(PREFIX));
-    return Object.fromEntries(own.map(([name, value]) => [name.slice(PREFIX.length), value]));
+    const ofRules = [...readSeries(text)].filter(([name]) => name.startsWith(METRIC_PREFIX));
+    return Object.fromEntries(
+      ofRules.map(([name, value]) => [name.slice(METRIC_PREFIX.length), value]),
+    );
   };
   const file = join(directory, RULES_FILE);
   return { ...running, addresses, url, health, post, counts, file };

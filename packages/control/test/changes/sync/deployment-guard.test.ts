@@ -1,4 +1,7 @@
-// A node whose connection leads to one Redis first, and to another one later.
+// A node's connection may lead to another Redis from one moment to the next, as when a tunnel moves from staging to
+// production. The node must not carry its changes into that deployment, but must write them back if its own Redis has
+// lost them. It takes a Redis without its log's secret for its own if that is the same server as before, or one that
+// has replaced it and did not run beside it for long. Each test starts two real servers.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -16,49 +19,55 @@ import { ThroughRedis } from "../../../src/cluster/through-redis.ts";
 
 type Server = Awaited<ReturnType<typeof startRedis>>;
 
-/** The servers that seem to have run for long: `age` makes the script that reads the uptime append three digits. */
-const aged = new WeakSet<Server>();
-const age = (script: string) => script.replace("uptimeSeconds or ''", "uptimeSeconds .. '999'");
+/** The servers that seem to have run for a long time. */
+const longRunning = new WeakSet<Server>();
 
-async function startBoth(t: TestContext) {
-  const both = await Promise.all([startRedis(), startRedis()]);
+/** Patches the Lua script that reports the uptime of Redis, so that it appends three digits: 2 s become 2999 s. */
+const inflateUptime = (script: string) =>
+  script.replace("uptimeSeconds or ''", "uptimeSeconds .. '999'");
+
+async function startTwoServers(t: TestContext) {
+  const servers = await Promise.all([startRedis(), startRedis()]);
   t.onTestFinished(async () => {
-    await Promise.all(both.map((server) => server.stop()));
+    await Promise.all(servers.map((server) => server.stop()));
   });
-  return both;
+  return servers;
 }
 
 /**
- * Opens a node's log on the Redis `first`. `moveTo` leads its connection to another one. A node that `onlyWatches` is
- * a dashboard. With a `path`, the log is also saved there, together with the address `store`.
+ * Opens the log of a node. `moveTo` leads its connection to another server, and catches up there. A node that
+ * `onlyWatches` is a dashboard. With a `path`, the log is also saved in that folder, together with the address `store`.
  */
-async function open(first: Server, { onlyWatches = false, path = "", store = "" } = {}) {
-  let server = first;
+async function openNode(
+  initialServer: Server,
+  { onlyWatches = false, path = "", store = "" } = {},
+) {
+  let server = initialServer;
   const timers = createManualTimers();
   const file = path ? new SavedChanges(await new Database().open(path, "")) : undefined;
   const problems = new Problems(createLogLines(), timers);
   const sharedClock = new SharedClock(timers);
-  const shared = new SharedLog(
+  const replica = new SharedLog(
     { file, timers, problems, sharedClock, async changed() {} },
     await file?.read(),
   );
 
   const send = (_: string, [command, ...args]: string[]) =>
-    server.client.call(command!, aged.has(server) ? args.map(age) : args);
+    server.client.call(command!, longRunning.has(server) ? args.map(inflateUptime) : args);
   const node = { name: "a", report: async () => "", onlyWatches, store };
-  shared.follow(new ThroughRedis({ send, cluster: false, ordered: false }, "t", node, timers));
-  await shared.catchUp();
+  replica.follow(new ThroughRedis({ send, cluster: false, ordered: false }, "t", node, timers));
+  await replica.catchUp();
 
-  return Object.assign(shared, {
+  return Object.assign(replica, {
     moveTo(next: Server) {
       server = next;
-      return shared.catchUp();
+      return replica.catchUp();
     },
-    /** @param meanwhile the Redis that answers after the read, and before the write. */
-    block: (key: string, meanwhile = server) =>
-      shared.update(function* (log) {
+    /** Blocks a key. With `serverForWrite`, the connection moves between reading the log and writing to it. */
+    block: (key: string, serverForWrite = server) =>
+      replica.update(function* (log) {
         yield;
-        server = meanwhile;
+        server = serverForWrite;
         const order = { id: key, revision: log.revision + 1, at: log.nextTime(Date.now() - 1_000) };
         return [
           {
@@ -74,7 +83,7 @@ async function open(first: Server, { onlyWatches = false, path = "", store = "" 
   });
 }
 
-const keysIn = async ({ client }: Server) =>
+const blockedKeysIn = async ({ client }: Server) =>
   (await client.zrange("t:{admin}:log", "0", "-1")).map((text) => JSON.parse(text).key).sort();
 
 for (const onlyWatches of [false, true]) {
@@ -82,104 +91,107 @@ for (const onlyWatches of [false, true]) {
     skip: withoutRedis,
   }, () => {
     test("exchanges no changes with another deployment, unless an operator asks for it", async (t) => {
-      const [staging, production] = await startBoth(t);
-      const other = await open(production);
+      const [staging, production] = await startTwoServers(t);
+      const productionNode = await openNode(production);
       const createdMs = Date.now();
       // Staging must be the younger deployment.
       await eventually(() => assert.ok(Date.now() > createdMs));
-      const node = await open(staging, { onlyWatches });
+      const node = await openNode(staging, { onlyWatches });
       await node.block("eve");
 
+      // The node writes nothing to production, and takes nothing from it.
       await node.moveTo(production);
       await assert.rejects(node.block("bob"), /Nothing was changed: .*another deployment/);
-      assert.deepEqual(await keysIn(production), []);
-      await other.block("mallory");
+      assert.deepEqual(await blockedKeysIn(production), []);
+      await productionNode.block("mallory");
       await node.catchUp();
 
       await node.moveTo(staging);
       await node.block("bob");
-      assert.deepEqual(await keysIn(staging), ["bob", "eve"]);
+      assert.deepEqual(await blockedKeysIn(staging), ["bob", "eve"]);
 
+      // The operator asks for a copy. It goes only one way.
       await node.moveTo(production);
       await node.copyToPrimary();
-      assert.deepEqual(await keysIn(production), ["bob", "eve", "mallory"]);
+      assert.deepEqual(await blockedKeysIn(production), ["bob", "eve", "mallory"]);
 
       await node.moveTo(staging);
-      assert.deepEqual(await keysIn(staging), ["bob", "eve"]);
+      assert.deepEqual(await blockedKeysIn(staging), ["bob", "eve"]);
     });
 
     test("restores a flushed Redis, also if a new process was faster", async (t) => {
-      const [redis] = await startBoth(t);
-      const node = await open(redis, { onlyWatches });
+      const [redis] = await startTwoServers(t);
+      const node = await openNode(redis, { onlyWatches });
       await node.block("eve");
 
       await redis.client.flushall();
       await node.catchUp();
-      assert.deepEqual(await keysIn(redis), ["eve"]);
+      assert.deepEqual(await blockedKeysIn(redis), ["eve"]);
 
       await redis.client.flushall();
-      const fresh = await open(redis);
-      await fresh.block("bob");
+      const newProcess = await openNode(redis);
+      await newProcess.block("bob");
       await node.catchUp();
-      await fresh.block("ann");
-      assert.deepEqual(await keysIn(redis), ["ann", "bob", "eve"]);
+      await newProcess.block("ann");
+      assert.deepEqual(await blockedKeysIn(redis), ["ann", "bob", "eve"]);
     });
   });
 }
 
 describe("one log, one deployment", { skip: withoutRedis }, () => {
   test("a dashboard leaves an empty Redis and a younger deployment alone", async (t) => {
-    const [staging, production] = await startBoth(t);
-    const dashboard = await open(staging, { onlyWatches: true });
+    const [staging, production] = await startTwoServers(t);
+    const dashboard = await openNode(staging, { onlyWatches: true });
     await dashboard.block("eve");
 
     await dashboard.moveTo(production);
-    await open(production);
+    await openNode(production);
     await dashboard.catchUp();
 
-    assert.deepEqual(await keysIn(production), []);
+    assert.deepEqual(await blockedKeysIn(production), []);
   });
 
   test("a service restores a Redis that is flushed or new, but no empty one that ran beside its own", async (t) => {
-    const [staging, production] = await startBoth(t);
-    aged.add(staging).add(production);
-    const node = await open(staging);
+    const [staging, production] = await startTwoServers(t);
+    longRunning.add(staging).add(production);
+    const node = await openNode(staging);
     await node.block("eve");
 
     await staging.client.flushall();
     await node.catchUp();
     await node.moveTo(production);
-    assert.deepEqual(await keysIn(staging), ["eve"]);
-    assert.deepEqual(await keysIn(production), []);
+    assert.deepEqual(await blockedKeysIn(staging), ["eve"]);
+    assert.deepEqual(await blockedKeysIn(production), []);
 
-    aged.delete(production);
+    // With its true uptime, the server looks like a replacement that has just started.
+    longRunning.delete(production);
     await node.catchUp();
-    assert.deepEqual(await keysIn(production), ["eve"]);
+    assert.deepEqual(await blockedKeysIn(production), ["eve"]);
   });
 
   test("a dashboard without changes moves on, and does not give two deployments one id", async (t) => {
-    const [staging, production] = await startBoth(t);
-    const dashboard = await open(staging, { onlyWatches: true });
-    const { secret } = (await open(production)).log;
+    const [staging, production] = await startTwoServers(t);
+    const dashboard = await openNode(staging, { onlyWatches: true });
+    const { secret } = (await openNode(production)).log;
 
     await dashboard.block("eve", production);
-    assert.equal((await open(production)).log.secret, secret);
+    assert.equal((await openNode(production)).log.secret, secret);
 
     await dashboard.moveTo(staging);
-    assert.deepEqual(await keysIn(staging), []);
+    assert.deepEqual(await blockedKeysIn(staging), []);
   });
 
   test("a saved log returns only to the address that it came from", async (t) => {
-    const [staging, production] = await startBoth(t);
+    const [staging, production] = await startTwoServers(t);
     const path = temporaryFolder("admin");
-    await (await open(staging, { path, store: "staging" })).block("eve");
+    await (await openNode(staging, { path, store: "staging" })).block("eve");
 
-    await open(production, { path, store: "production" });
+    await openNode(production, { path, store: "production" });
     await staging.client.flushall();
-    await open(staging);
-    await open(staging, { path, store: "staging" });
+    await openNode(staging);
+    await openNode(staging, { path, store: "staging" });
 
-    assert.deepEqual(await keysIn(staging), ["eve"]);
-    assert.deepEqual(await keysIn(production), []);
+    assert.deepEqual(await blockedKeysIn(staging), ["eve"]);
+    assert.deepEqual(await blockedKeysIn(production), []);
   });
 });

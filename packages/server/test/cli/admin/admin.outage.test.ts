@@ -1,4 +1,8 @@
-// The commands and the log while a real Redis is down.
+// The admin commands while a real Redis is down. Operators' changes are stored in Redis, so none can be made then. A
+// command must name the cause plainly, and print the lines that have the same effect in the configuration file.
+//
+// The tests of "an outage" share one node and run in order: the second leaves a block in its file, and the last brings
+// Redis back.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -23,7 +27,7 @@ async function startOutage(context: Scope) {
   const policies = { api: api!, login: { ...login!, onStoreFailure: "deny" as const } };
   const node = await startNode(context, { policies, store: redis.url });
   const url = `http://127.0.0.1:${node.service.addresses.admin.port}`;
-  const run = async (line: string) => {
+  const outputOf = async (line: string) => {
     const { stdout, stderr } = await runHere([...line.split(" "), "--url", url]);
     return stdout + stderr;
   };
@@ -33,14 +37,14 @@ async function startOutage(context: Scope) {
   await eventually(async () => {
     await node.check("ann", 1, "login");
     assert.match(
-      await run("nodes"),
+      await outputOf("nodes"),
       /^Redis is down.*\nCause: no connection \(connect ECONNREFUSED/,
     );
-    assert.doesNotMatch(await run("nodes"), /problem:/);
-    assert.match(await run("top"), /"ann" \(store outage\).*Redis did not answer/s);
+    assert.doesNotMatch(await outputOf("nodes"), /problem:/);
+    assert.match(await outputOf("top"), /"ann" \(store outage\).*Redis did not answer/s);
   });
 
-  return { redis, node, policies, url, run };
+  return { redis, node, policies, url, outputOf };
 }
 
 describe("an outage", { skip: withoutRedis }, () => {
@@ -51,7 +55,7 @@ describe("an outage", { skip: withoutRedis }, () => {
   });
 
   test("each command states the cause once at most, and in plain words", async () => {
-    const { node, run } = outage;
+    const { node, outputOf } = outage;
     for (const line of [
       "nodes",
       "top",
@@ -60,7 +64,7 @@ describe("an outage", { skip: withoutRedis }, () => {
       "explain login ann",
       "reset api a --reason x",
     ]) {
-      const text = await run(line);
+      const text = await outputOf(line);
       assert.ok((text.match(/no connection/g) ?? []).length <= 1, text);
       assert.doesNotMatch(text, /gave no answer|fail-(open|closed)|next probe|by login/);
     }
@@ -91,17 +95,20 @@ describe("an outage", { skip: withoutRedis }, () => {
   });
 
   test("no edit of the file is proposed that a change would hide", async () => {
-    const { run } = outage;
-    assert.match(await run("override set api other --unlimited --reason x"), /unlimited: true/);
-    assert.match(await run("block api raised --reason x"), /Remove the key's other entry/);
-    assert.doesNotMatch(await run("override set api raised --unlimited --reason x"), /file/);
-    assert.match(await run("policy set api --no-shadow --reason x"), /edit policies.api in/);
+    const { outputOf } = outage;
+    assert.match(
+      await outputOf("override set api other --unlimited --reason x"),
+      /unlimited: true/,
+    );
+    assert.match(await outputOf("block api raised --reason x"), /Remove the key's other entry/);
+    assert.doesNotMatch(await outputOf("override set api raised --unlimited --reason x"), /file/);
+    assert.match(await outputOf("policy set api --no-shadow --reason x"), /edit policies.api in/);
   });
 
   test("afterwards, a new override replaces the block of the file", async (context) => {
     const { redis, node } = outage;
-    const again = await startRedis({ port: redis.port });
-    context.onTestFinished(() => again.stop());
+    const restarted = await startRedis({ port: redis.port });
+    context.onTestFinished(() => restarted.stop());
 
     await eventually(async () => {
       const { revision } = await node.overrides();
@@ -112,13 +119,14 @@ describe("an outage", { skip: withoutRedis }, () => {
 });
 
 test("neither a batch nor an undo lifts a later block of the file", async (context) => {
+  // Ann gets limits of 200 and 500 by batches, and is then blocked in the file. A blocked key has the limit 0.
   const { api } = PATIENT_POLICIES;
   const node = await startNode(context, { policies: { api: api! } });
   const raise = (capacity: number) =>
     node.batch({ set: [{ key: "ann", limits: bucket(capacity) }], author: "billing" });
-  const limitOf = async () => (await node.check("ann")).limit;
+  const limitOfAnn = async () => (await node.check("ann")).limit;
   const undoLast = async () => node.undo((await node.changes())[0]!);
-  const writeFile = async (overrides: object[]) => {
+  const reloadWithOverrides = async (overrides: object[]) => {
     const settings = { ports: TEST_CONFIGURATION.ports, policies: { api: { ...api, overrides } } };
     await node.service.reload({ configuration: await createConfiguration(settings) });
   };
@@ -126,19 +134,20 @@ test("neither a batch nor an undo lifts a later block of the file", async (conte
   await raise(200);
   await raise(500);
 
-  await writeFile([{ key: "ann", blocked: true }]);
+  await reloadWithOverrides([{ key: "ann", blocked: true }]);
   assert.match((await raise(600)).conflicts[0]!.detail, /from the configuration file/);
-  assert.equal(await limitOf(), 0);
+  assert.equal(await limitOfAnn(), 0);
   await undoLast();
-  assert.equal(await limitOf(), 0, "the undo of an earlier change");
+  assert.equal(await limitOfAnn(), 0, "the undo of an earlier change");
 
   const { revision } = await node.overrides();
   await node.override({ key: "ann", limits: bucket(900), revision });
-  assert.equal(await limitOf(), 900);
+  assert.equal(await limitOfAnn(), 900);
   await undoLast();
-  assert.equal(await limitOf(), 0, "the undo of the change that replaced the block");
-  await writeFile([]);
-  assert.equal(await limitOf(), 200);
+  assert.equal(await limitOfAnn(), 0, "the undo of the change that replaced the block");
+  // Without the block, the only change that was not undone applies.
+  await reloadWithOverrides([]);
+  assert.equal(await limitOfAnn(), 200);
 });
 
 test("under the example policies, the remedy is a new file", {

@@ -1,4 +1,5 @@
-// The admin commands, one after another against one node. Each step builds on the changes before it.
+// The admin commands, one after another against one node, whose policy "api" holds 100 units. Each step builds on those
+// before it. The node numbers its changes from #1, and `undo` and `--revision` refer to these numbers.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -10,6 +11,88 @@ import { runHere } from "../support.ts";
 
 const NEXT_WEEK = new Date(Date.now() + 7 * 86_400_000).toISOString().slice(0, 10);
 
+interface Step {
+  readonly line: string;
+  /** Matches the standard output, or the standard error if the command fails. */
+  readonly output: RegExp;
+  /** By default, 0. */
+  readonly exitCode?: number;
+}
+
+/** These make the changes #2 to #6. The block of "z" in the set-up is #1. */
+const OVERRIDE_STEPS: Step[] = [
+  {
+    line: "override set api a --limit token-bucket,capacity=500,refill=5/s --for 2h --reason r",
+    output: /burst of 500.* until 2/,
+  },
+  { line: "explain api a", output: /^Allowed: .* 500 of 500 left.*by ada \(as local\)/s },
+  { line: "block api a --reason r", output: /with revision 2 \(--revision/, exitCode: 2 },
+  {
+    line: "block api a --reason r --revision 2",
+    output: /^Change #3: override of "a" in api: blocked.*undo 3 /s,
+  },
+  { line: "override list api", output: /"a": blocked/ },
+  { line: "override remove api a --reason r", output: /removed/ },
+  {
+    line: "undo 44 --reason r",
+    output: /Change "44" does not exist.*tidegate changes --search/,
+    exitCode: 2,
+  },
+  { line: "undo 1 --reason r", output: /"z" in api: removed \(undoes #1\)/ },
+  { line: "override list", output: /^No overrides/ },
+  { line: "reset api a --reason r --json", output: /"kind":"reset"/ },
+];
+
+/** These make the changes #7 to #10. */
+const POLICY_STEPS: Step[] = [
+  { line: "policy set api --shadow --reason r", output: /policy api: shadow: true/ },
+  { line: "policy set api --no-shadow --reason r --revision 7", output: /shadow: false/ },
+  { line: "policy set new --file new.yaml --reason r", output: /policy new: 3 per 1m/ },
+  { line: "policy list", output: /new +3 per 1m \(local\)/ },
+  { line: "policy export", output: /- \{ algorithm: fixed-window, limit: 3, window: 1m \}/ },
+  { line: "policy revert api --reason r", output: /as in the file/ },
+  { line: "changes", output: /^ *#10 .*\n *#1 /s },
+];
+
+/** A grant adds units to a calendar window. The policy "paid" is change #11. */
+const GRANT_STEPS: Step[] = [
+  {
+    line: "policy set paid --limit calendar-window,limit=1000,per=month,name=month --reason r",
+    output: /paid/,
+  },
+  {
+    line: "grant paid a 500 --limit month --id 7 --reason r",
+    output: /#12: .*500 more for "month" until 2/,
+  },
+  // The same id makes no second grant.
+  { line: "grant paid a 500 --id 7 --reason r", output: /#12: / },
+  { line: "explain paid a", output: /1,500 of 1,500 left.*Grants +500 more/s },
+  {
+    line: "grant paid a 5 --period-end 2099-01-01T00:00Z --reason r",
+    output: /at most a month after/,
+    exitCode: 2,
+  },
+  {
+    line: `grant paid a 5 --period-end ${NEXT_WEEK}T12:00Z --reason r`,
+    output: RegExp(`${NEXT_WEEK}.*; 1,505 left`),
+  },
+  {
+    line: "grant api a 500 --reason r",
+    output: /calendar window, and the policy has none/,
+    exitCode: 2,
+  },
+];
+
+const WRONG_ARGUMENTS: Step[] = [
+  { line: "block api a", output: /--reason/, exitCode: 2 },
+  {
+    line: "override set api a --limit 500 --reason r",
+    output: /such as "token-bucket capacity/,
+    exitCode: 2,
+  },
+  { line: "explain a --plan pro", output: /pass that policy before the key/, exitCode: 2 },
+];
+
 test("each admin command does its work, or exits with 2 and the remedy", async (context) => {
   const node = await startNode(context);
   const directory = temporaryFolder("admin");
@@ -18,76 +101,15 @@ test("each admin command does its work, or exits with 2 and the remedy", async (
     "limits: [{ algorithm: fixed-window, limit: 3, window: 1m }]",
   );
   const url = ["--url", `http://127.0.0.1:${node.service.addresses.admin.port}`];
+  // A denial, whose id `explain` can look up. Its key has a control character, which must be printed escaped.
   const { instance } = (await node.check("a\u009b", 101)).problem;
   await node.override({ key: "z", blocked: true });
-  const steps: { line: string; output: RegExp; exitCode?: number }[] = [
+  const steps: Step[] = [
     { line: `explain ${instance}`, output: /"a\\u009b" in api.*api had 100 of 100 left/s },
-
-    // Overrides. The block of "z" is change #1.
-    {
-      line: "override set api a --limit token-bucket,capacity=500,refill=5/s --for 2h --reason r",
-      output: /burst of 500.* until 2/,
-    },
-    { line: "explain api a", output: /^Allowed: .* 500 of 500 left.*by ada \(as local\)/s },
-    { line: "block api a --reason r", output: /with revision 2 \(--revision/, exitCode: 2 },
-    {
-      line: "block api a --reason r --revision 2",
-      output: /^Change #3: override of "a" in api: blocked.*undo 3 /s,
-    },
-    { line: "override list api", output: /"a": blocked/ },
-    { line: "override remove api a --reason r", output: /removed/ },
-    {
-      line: "undo 44 --reason r",
-      output: /Change "44" does not exist.*tidegate changes --search/,
-      exitCode: 2,
-    },
-    { line: "undo 1 --reason r", output: /"z" in api: removed \(undoes #1\)/ },
-    { line: "override list", output: /^No overrides/ },
-    { line: "reset api a --reason r --json", output: /"kind":"reset"/ },
-
-    // Policies.
-    { line: "policy set api --shadow --reason r", output: /policy api: shadow: true/ },
-    { line: "policy set api --no-shadow --reason r --revision 7", output: /shadow: false/ },
-    { line: "policy set new --file new.yaml --reason r", output: /policy new: 3 per 1m/ },
-    { line: "policy list", output: /new +3 per 1m \(local\)/ },
-    { line: "policy export", output: /- \{ algorithm: fixed-window, limit: 3, window: 1m \}/ },
-    { line: "policy revert api --reason r", output: /as in the file/ },
-    { line: "changes", output: /^ *#10 .*\n *#1 /s },
-
-    // Grants.
-    {
-      line: "policy set paid --limit calendar-window,limit=1000,per=month,name=month --reason r",
-      output: /paid/,
-    },
-    {
-      line: "grant paid a 500 --limit month --id 7 --reason r",
-      output: /#12: .*500 more for "month" until 2/,
-    },
-    { line: "grant paid a 500 --id 7 --reason r", output: /#12: / },
-    { line: "explain paid a", output: /1,500 of 1,500 left.*Grants +500 more/s },
-    {
-      line: "grant paid a 5 --period-end 2099-01-01T00:00Z --reason r",
-      output: /at most a month after/,
-      exitCode: 2,
-    },
-    {
-      line: `grant paid a 5 --period-end ${NEXT_WEEK}T12:00Z --reason r`,
-      output: RegExp(`${NEXT_WEEK}.*; 1,505 left`),
-    },
-    {
-      line: "grant api a 500 --reason r",
-      output: /calendar window, and the policy has none/,
-      exitCode: 2,
-    },
-
-    // Wrong arguments.
-    { line: "block api a", output: /--reason/, exitCode: 2 },
-    {
-      line: "override set api a --limit 500 --reason r",
-      output: /such as "token-bucket capacity/,
-      exitCode: 2,
-    },
-    { line: "explain a --plan pro", output: /pass that policy before the key/, exitCode: 2 },
+    ...OVERRIDE_STEPS,
+    ...POLICY_STEPS,
+    ...GRANT_STEPS,
+    ...WRONG_ARGUMENTS,
   ];
 
   for (const { line, output, exitCode = 0 } of steps) {

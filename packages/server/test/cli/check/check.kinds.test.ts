@@ -1,4 +1,8 @@
-// `tidegate check`: the request for each of its options, the output for each response, and the exit codes.
+// `tidegate check`: the call that each option makes, and the line that is printed for each kind of decision. The exit
+// code is 0 if the request is allowed, 1 if it is denied, and 2 for an error. The command talks to real frontends with
+// a fake limiter, which records its `calls` and returns the `answers` that a test sets.
+//
+// A decision is by default that of `decisionWith()`: allowed, with 99 of 100 left, and full again in 100 ms.
 
 import assert from "node:assert/strict";
 import { MAX_UNITS } from "tidegate/internal/options";
@@ -9,7 +13,7 @@ import { runHere } from "../support.ts";
 
 const REQUEST = { policy: "api", key: "user:42" };
 const POLICY_AND_KEY = ["api", "user:42"];
-const LEFT = "99 of 100 remaining, full again in 100 ms (api)";
+const DEFAULT_COUNTS = "99 of 100 remaining, full again in 100 ms (api)";
 
 const CALLS: readonly {
   args: readonly string[];
@@ -21,25 +25,25 @@ const CALLS: readonly {
     args: [...POLICY_AND_KEY, "--cost", "0"],
     method: "check",
     request: { ...REQUEST, cost: 0 },
-    printed: `allowed, ${LEFT}`,
+    printed: `allowed, ${DEFAULT_COUNTS}`,
   },
   {
     args: ["", "user:42"],
     method: "check",
     request: { key: "user:42" },
-    printed: `allowed, ${LEFT}`,
+    printed: `allowed, ${DEFAULT_COUNTS}`,
   },
   {
     args: ["api", "é&=?#%", "--peek", "--cost", "2"],
     method: "peek",
     request: { policy: "api", key: "é&=?#%", cost: 2 },
-    printed: `would be allowed, ${LEFT}`,
+    printed: `would be allowed, ${DEFAULT_COUNTS}`,
   },
   {
     args: ["", "a", "--peek"],
     method: "peek",
     request: { key: "a" },
-    printed: `would be allowed, ${LEFT}`,
+    printed: `would be allowed, ${DEFAULT_COUNTS}`,
   },
 ];
 
@@ -74,6 +78,7 @@ interface Output {
 }
 
 const OUTPUTS: readonly Output[] = [
+  // Details of the limit.
   {
     decision: decisionWith({ delayMs: 250, limitName: "queue" }),
     code: 0,
@@ -117,6 +122,8 @@ const OUTPUTS: readonly Output[] = [
     printed:
       "allowed, only because the policy is in shadow mode, 0 of 100 remaining, full again in 100 ms (api)",
   },
+
+  // The store is unavailable.
   {
     decision: decisionWith({ source: "fail-open", remaining: 100, resetAfterMs: 0 }),
     code: 0,
@@ -141,6 +148,8 @@ const OUTPUTS: readonly Output[] = [
       "denied, using this node's own count, because the store is unavailable, " +
       "retry in 2 s (api: 0 of 34 remaining)",
   },
+
+  // The node has decided from its credit, without asking the store.
   {
     decision: decisionWith({ source: "credit" }),
     code: 0,
@@ -151,6 +160,8 @@ const OUTPUTS: readonly Output[] = [
     code: 1,
     printed: "denied, estimated by this node, retry in 2 s (api: 0 of 100 remaining)",
   },
+
+  // Unlimited and blocked keys. A `retryAfterMs` of null means that waiting will not help.
   { decision: decisionWith(unlimited), code: 0, printed: "allowed, no limit (api)" },
   {
     decision: decisionWith({ ...blocked, retryAfterMs: 90_000 }),
@@ -209,10 +220,10 @@ test("--peek prints each limit, if there are several", async (context) => {
 
 test("--json prints the answer of the service, with the same exit code", async (context) => {
   const { limiter, url } = await startFrontends(context);
-  const answer = decisionWith({ allowed: false, retryAfterMs: 5 });
+  const denial = decisionWith({ allowed: false, retryAfterMs: 5 });
   for (const { decision, code } of [
     { decision: decisionWith(), code: 0 },
-    { decision: answer, code: 1 },
+    { decision: denial, code: 1 },
   ] as const) {
     limiter.answers.set("peek", { ...decision, limits: [] });
 

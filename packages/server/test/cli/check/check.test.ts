@@ -1,4 +1,6 @@
-// `tidegate check` against a server that is no Tidegate, and without a server.
+// `tidegate check` if its URL does not lead to a working Tidegate: nothing listens there, another service answers, or
+// the URL itself is wrong. The command must then say what to do, and exit with 2, since 1 means a denial. A fake server
+// with one fixed response stands in for the other side.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -6,6 +8,8 @@ import { createServer } from "node:http";
 import { freePort } from "tidegate-test-support/free-port";
 import { type TestContext, test } from "vitest";
 import { runHere } from "../support.ts";
+
+const checkAt = (url: string) => runHere(["check", "api", "a", "--url", url]);
 
 /** Starts a server that gives every request the same response, and returns its URL. */
 async function startFakeServer(t: TestContext, status: number, body: string): Promise<string> {
@@ -21,26 +25,29 @@ async function startFakeServer(t: TestContext, status: number, body: string): Pr
   return `http://127.0.0.1:${(server.address() as { port: number }).port}`;
 }
 
-test("without a running service, check prints how to start one", async (t) => {
-  const url = await startFakeServer(t, 200, "");
-  const port = new URL(url).port;
-  const free = await freePort();
+test("without a running service, check prints how to start one", async () => {
+  const unusedPort = await freePort();
 
-  const unused = await runHere(["check", "api", "a", "--url", `http://127.0.0.1:${free}`]);
+  const outcome = await checkAt(`http://127.0.0.1:${unusedPort}`);
 
-  assert.deepEqual(unused, {
+  assert.deepEqual(outcome, {
     code: 2,
     stdout: "",
     stderr:
-      `tidegate: nothing answers at http://127.0.0.1:${free}.\n` +
+      `tidegate: nothing answers at http://127.0.0.1:${unusedPort}.\n` +
       "Start the service with `tidegate serve`. " +
       "If it runs elsewhere, or with --port or --config, pass its URL with --url.\n",
   });
+});
 
-  const tls = await runHere(["check", "api", "a", "--url", `https://127.0.0.1:${port}`]);
-  assert.equal(tls.code, 2);
+test("with https:// for a port without TLS, check names the failed handshake", async (t) => {
+  const { port } = new URL(await startFakeServer(t, 200, ""));
+
+  const outcome = await checkAt(`https://127.0.0.1:${port}`);
+
+  assert.equal(outcome.code, 2);
   assert.match(
-    tls.stderr,
+    outcome.stderr,
     /^tidegate: the TLS handshake with https:\S+ failed\.\nIf the service has no TLS/,
   );
 });
@@ -58,7 +65,7 @@ for (const { status, body } of FOREIGN_RESPONSES) {
   test(`an answer of another service is an error: ${status} ${body}`, async (t) => {
     const url = await startFakeServer(t, status, body);
 
-    const { code, stdout, stderr } = await runHere(["check", "api", "a", "--url", url]);
+    const { code, stdout, stderr } = await checkAt(url);
 
     assert.deepEqual({ code, stdout }, { code: 2, stdout: "" });
     const expected =
@@ -75,7 +82,7 @@ test("the detail of a problem document is printed", async (t) => {
     '{"title":"x","status":503,"detail":"The store could not decide; try again."}',
   );
 
-  const { code, stderr } = await runHere(["check", "api", "a", "--url", url]);
+  const { code, stderr } = await checkAt(url);
 
   assert.equal(code, 2);
   assert.equal(stderr, "tidegate: The store could not decide; try again.\n");
@@ -95,7 +102,7 @@ test("the limit is named if the policy has several", async (t) => {
     JSON.stringify({ ...decision, retryAfterMs: 0, resetAfterMs: 59_000 }),
   );
 
-  const { code, stdout } = await runHere(["check", "api", "a", "--url", url]);
+  const { code, stdout } = await checkAt(url);
 
   assert.equal(code, 0);
   assert.equal(stdout, "allowed, 999 of 1,000 remaining, full again in 59 s (api, minute)\n");
@@ -103,9 +110,9 @@ test("the limit is named if the policy has several", async (t) => {
 
 test("an address with a password is rejected without printing the password", async () => {
   for (const user of ["user:hunter2@", ":hunter2@", "hunter2@"]) {
-    const asked = await runHere(["check", "api", "a", "--url", `http://${user}127.0.0.1:1`]);
+    const outcome = await checkAt(`http://${user}127.0.0.1:1`);
 
-    assert.deepEqual(asked, {
+    assert.deepEqual(outcome, {
       code: 2,
       stdout: "",
       stderr:

@@ -1,4 +1,6 @@
-// `tidegate config check`, as CI calls it.
+// `tidegate config check FILE` validates a configuration without starting the service. It prints the settings and exits
+// with 0, or prints every problem and exits with 2. With `--ping`, it also tries the Redis. No output may show a
+// secret, which is "hunter2" here. `execute` runs the command as a process, and `runHere` in this one.
 
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
@@ -25,8 +27,8 @@ test("a valid file exits with 0 and prints its settings", async () => {
 });
 
 test("an invalid file exits with 2 and prints every problem", async () => {
-  const text = "store: redis://:hunter2@h:x\npolicies: { api: { limits: [5] } }\nhots: a\n";
-  await inDirectory({ "bad.yaml": text }, async (directory) => {
+  const yaml = "store: redis://:hunter2@h:x\npolicies: { api: { limits: [5] } }\nhots: a\n";
+  await inDirectory({ "bad.yaml": yaml }, async (directory) => {
     const outcome = await execute(["config", "check", "bad.yaml"], { directory });
 
     assert.deepEqual(outcome, {
@@ -66,10 +68,13 @@ test("environment variables are applied and listed; misspelt ones cause a warnin
 test("the coordination and the maxOvershoot of a policy are printed", async () => {
   const limits = "limits: [{ algorithm: fixed-window, limit: 10, window: 1m }]";
   const bucket = "limits: [{ algorithm: token-bucket, capacity: 10, refill: 1/s }]";
-  const text =
-    `store: redis://h\npolicies:\n  api: { ${limits} }\n  node: { coordination: local, ${limits} }\n` +
-    `  hot: { coordination: hybrid, maxOvershoot: 0.005, minCredit: 5, ${bucket} }\n`;
-  await inDirectory({ "own.yaml": text }, async (directory) => {
+  const yaml = `store: redis://h
+policies:
+  api: { ${limits} }
+  node: { coordination: local, ${limits} }
+  hot: { coordination: hybrid, maxOvershoot: 0.005, minCredit: 5, ${bucket} }
+`;
+  await inDirectory({ "own.yaml": yaml }, async (directory) => {
     const { stdout } = await runHere(["config", "check", `${directory}/own.yaml`]);
 
     assert.match(stdout, /api {3}10 per 1m\n +node {2}10 per 1m \(local\)\n/);
@@ -88,13 +93,13 @@ test("a missing file exits with 2", async () => {
 });
 
 test("a configuration with gossip lists the peers without the secret", async () => {
-  const text = `coordination: gossip
+  const yaml = `coordination: gossip
 region: eu
 host: 0.0.0.0
 peers: { members: [a, b, c, d, e, f], secret: hunter2-hunter2-hunter2 }
 policies: { api: { limits: [{ algorithm: fixed-window, limit: 5, window: 1s }] } }
 `;
-  await inDirectory({ "tidegate.yaml": text }, async (directory) => {
+  await inDirectory({ "tidegate.yaml": yaml }, async (directory) => {
     const outcome = await runHere(["config", "check", "tidegate.yaml"], {}, directory);
 
     assert.equal(outcome.code, 0);
@@ -119,20 +124,23 @@ test("--ping exits with 2 unless Redis can decide a check", {
 }, async (context) => {
   const redis = await startRedis();
   context.onTestFinished(redis.stop);
+  // A user with the password "pw", who may do all but run the scripts that decide a check.
   await redis.client.call("ACL", "SETUSER", "reader", "on", ">pw", "~*", "+@all", "-@scripting");
-  const text =
+  const yaml =
     "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }\n";
 
-  await inDirectory({ "a.yaml": text }, async (directory) => {
+  await inDirectory({ "a.yaml": yaml }, async (directory) => {
     for (const { store, exitCode, error } of [
       { store: "", exitCode: 2, error: /^.*--ping needs a Redis/ },
       { store: redis.url, exitCode: 0, error: /^$/ },
+      // The URL is shown with its password masked.
       {
         store: redis.url.replace("//", "//reader:typo@"),
         exitCode: 2,
         error: /^.*redis:..[^ ]*\*\*\*@.*WRONGPASS/,
       },
       { store: redis.url.replace("//", "//reader:pw@"), exitCode: 2, error: /^.*NOPERM/ },
+      // A single server under the URL of a Cluster.
       { store: redis.url.replace(":", "+cluster:"), exitCode: 2, error: /^.*use a redis:.. URL/ },
       { store: "redis://127.0.0.1:1", exitCode: 2, error: /^.*ECONNREFUSED/ },
     ]) {

@@ -1,4 +1,7 @@
-// After a migration, Redis must show the usage of a memory store that got all requests.
+// `tidegate migrate` adds the counts that a service has saved in files to those in Redis. Each unit must arrive once,
+// however often the command runs. The tests have two limiters with a policy for each algorithm: `inFiles` counts in
+// memory and is saved as a service would save it, and `inRedis` reads the result. The first also serves as the
+// reference, so units that are spent in Redis are spent there too.
 
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, writeFileSync } from "node:fs";
@@ -29,7 +32,8 @@ import { runHere } from "../support.ts";
 beforeAll(extendTimeouts);
 
 const DAY_MS = 86_400_000;
-const credits = fixedWindow({ name: "credits", limit: 100_000, window: "36500d" });
+const CREDITS = 100_000;
+const credits = fixedWindow({ name: "credits", limit: CREDITS, window: "36500d" });
 const log = slidingLog({ name: "log", limit: 100, window: "10d" });
 const LIMITS = {
   credits: [credits],
@@ -43,13 +47,24 @@ const LIMITS = {
   units: [credits, fixedWindow({ unit: "tokens", limit: 500, window: "36500d" })],
 };
 
+/** Writes the counts of `store` to the database in `folder`, in the format of a service. */
+async function writeCounts(folder: string, store: SavedStore, savedMs: number) {
+  const database = await new Database().open(folder, "");
+  for (const page of store.snapshot())
+    await database.write(["INSERT INTO counts VALUES (NULL, crc32(?), ?)", page, page]);
+  await database.write(setMeta("times", { savedMs, latestMs: savedMs }));
+  await database.close();
+}
+
 /**
  * Returns a limiter in memory, whose clock starts a week ago, and one on Redis. `save` writes the counts of the first
  * to the folder of a port, as a service does. The first save is also kept in the folder "copy".
  */
 async function setUp(t: TestContext, url: string, coordination = "central") {
-  const policiesWith = (more: object) =>
-    Object.fromEntries(Object.entries(LIMITS).map(([name, limits]) => [name, { limits, ...more }]));
+  const policiesWith = (options: object) =>
+    Object.fromEntries(
+      Object.entries(LIMITS).map(([name, limits]) => [name, { limits, ...options }]),
+    );
   const clock = { agoMs: 7 * DAY_MS, now: () => 1_000 * (Date.now() - clock.agoMs) };
   const store = new SavedStore({ clock });
   const inFiles = createLimiter({ policies: policiesWith({}), store: wrapStore(store), clock });
@@ -75,11 +90,7 @@ async function setUp(t: TestContext, url: string, coordination = "central") {
     saves += 1;
     const folder = join(directory, `tidegate.data/port-${port}`);
     mkdirSync(folder, { recursive: true });
-    const database = await new Database().open(folder, "");
-    for (const page of store.snapshot())
-      await database.write(["INSERT INTO counts VALUES (NULL, crc32(?), ?)", page, page]);
-    await database.write(setMeta("times", { savedMs: saves, latestMs: saves }));
-    await database.close();
+    await writeCounts(folder, store, saves);
     if (saves === 1)
       cpSync(join(directory, "tidegate.data"), join(directory, "copy"), { recursive: true });
   }
@@ -87,6 +98,7 @@ async function setUp(t: TestContext, url: string, coordination = "central") {
   return { clock, inFiles: inFiles as Limiter, inRedis: inRedis as Limiter, save, migrate };
 }
 
+/** Spends `units` in every policy. It reserves and settles them, so that no permit stays held. */
 async function spend(limiter: Limiter, key: string, units: number) {
   for (const policy of Object.keys(LIMITS)) {
     const request = { policy, key, cost: policy === "units" ? { tokens: units } : units };
@@ -110,18 +122,18 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
     clock.agoMs = 0;
     await spend(inFiles, "ada", 7);
     // Memory counts this window as a log.
-    const small = {
+    const withSmallWindow = {
       policy: "sliding",
       key: "bob",
       limits: [slidingWindow({ limit: 10, window: "7d" })],
     };
-    await inFiles.check({ ...small, cost: 7 });
+    await inFiles.check({ ...withSmallWindow, cost: 7 });
     await save();
 
     assert.match((await migrate()).stderr, /coordination hybrid.*`tidegate block`/);
 
     const ofAda = Object.keys(LIMITS).map((policy) => ({ policy, key: "ada" }));
-    for (const request of [...ofAda, small]) {
+    for (const request of [...ofAda, withSmallWindow]) {
       const migrated = await inRedis.peek(request);
       const original = await inFiles.peek(request);
       assert.equal(migrated.remaining, original.remaining, JSON.stringify(request));
@@ -137,16 +149,18 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
       t.onTestFinished(() => redis.stop());
       const { clock, inFiles, inRedis, save, migrate } = await setUp(t, redis.url);
       const keys = ["both", "only in {files} é%", "long".repeat(100)];
-      const chosen = { policy: "credits", key: "both", limits: [log] };
+      const withOwnLimits = { policy: "credits", key: "both", limits: [log] };
       const blocked = ["eve", "mallory"].map((key) => ({ policy: "credits", key }));
 
+      // A week ago, and today.
       for (const key of keys) await spend(inFiles, key, 20);
       clock.agoMs = 0;
       for (const key of keys) await spend(inFiles, key, 7);
-      await inFiles.check({ ...chosen, cost: 11 });
-      await inFiles.check([{ ...chosen, key: keys[1]! }, blocked[1]!]);
+      await inFiles.check({ ...withOwnLimits, cost: 11 });
+      await inFiles.check([{ ...withOwnLimits, key: keys[1]! }, blocked[1]!]);
       await inFiles.block(blocked[0]!, "1h");
       await save();
+      // Between the save and the migration, Redis already gets traffic.
       for (const limiter of [inFiles, inRedis]) await spend(limiter, "both", 3);
       await inRedis.block(blocked[1]!, "1h");
 
@@ -157,18 +171,19 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
         const requests = Object.keys(LIMITS).flatMap((policy) =>
           keys.map((key) => ({ policy, key })),
         );
-        for (const request of [...requests, chosen])
+        for (const request of [...requests, withOwnLimits])
           assert.deepEqual(await usageOf(inRedis, request), await usageOf(inFiles, request));
         for (const request of blocked) assert.equal((await inRedis.peek(request)).allowed, false);
       }
 
-      // The entries of a log keep their times.
-      const daysFor = async (cost: number) =>
+      // The entries of a log keep their times. Of its 100 units in 10 days, 20 were spent a week ago and 10 today.
+      // So a cost of 90 fits when the 20 expire, and one of 91 only when those of today do.
+      const daysUntilAllowed = async (cost: number) =>
         Math.round(
           (await inRedis.peek({ policy: "log", key: "both", cost })).retryAfterMs! / DAY_MS,
         );
-      assert.equal(await daysFor(90), 3);
-      assert.equal(await daysFor(91), 10);
+      assert.equal(await daysUntilAllowed(90), 3);
+      assert.equal(await daysUntilAllowed(91), 10);
     });
   }
 
@@ -207,7 +222,7 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
 
     await migrate();
 
-    assert.equal((await inRedis.peek(request)).remaining, 100_000 - 80);
+    assert.equal((await inRedis.peek(request)).remaining, CREDITS - 2 * 40);
   });
 
   test("counts each unit once after an interruption, beside requests and a second command", async (t) => {
@@ -231,22 +246,24 @@ describe("tidegate migrate", { skip: withoutRedis }, () => {
       "~*{credits:??}*",
     );
     assert.match((await migrate()).stderr, /not complete: NOPERM.*\n.*run the command again/);
+    // Some keys already have the mark of a migration.
     assert.ok((await redis.client.keys("*:from:*")).length > 0);
     await redis.client.acl("SETUSER", "default", "allkeys");
 
+    // Two commands finish the work at once, while each round of checks takes one more unit of every key.
     let rounds = 0;
     let isDone = false;
-    const both = Promise.all([migrate(), migrate()]).finally(() => {
+    const migrations = Promise.all([migrate(), migrate()]).finally(() => {
       isDone = true;
     });
     for (; !isDone && rounds < 100; rounds += 1) await inRedis.check(requests);
 
     assert.deepEqual(
-      (await both).map(({ code }) => code),
+      (await migrations).map(({ code }) => code),
       [0, 0],
     );
     for (const request of requests)
-      assert.equal((await inRedis.peek(request)).remaining, 100_000 - 40 - rounds);
+      assert.equal((await inRedis.peek(request)).remaining, CREDITS - 40 - rounds);
     for (const key of await redis.client.keys("*credits*"))
       assert.ok((await redis.client.pttl(key)) > 0);
   });

@@ -1,4 +1,8 @@
-// `tidegate ratelimit`: the service in the place of envoyproxy/ratelimit.
+// `tidegate ratelimit` stands in for envoyproxy/ratelimit, with its rule files, variables, endpoints and metrics. A
+// request has descriptors, which are written here as "user=ann" or "plan=pro path=/a1", and each is counted by the rule
+// that it matches. The command runs as a process with RULES, whose windows do not end during a test.
+//
+// The tests of one `describe` share a process and its counts, so their order matters.
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -55,6 +59,7 @@ describe("/json, health, metrics and metadata are those of envoyproxy/ratelimit"
     const descriptors = [descriptor("user=ann", { hits_addend: "4", limit: null })];
 
     const response = await post({ domain: "edge", descriptors });
+    // The time until the reset depends on today's date, so it is replaced by a fixed one.
     const text = (await response.text()).replace(/"\d+s"/, '"9s"');
 
     const currentLimit = { requestsPerUnit: 5, unit: "YEAR", unitMultiplier: 100 };
@@ -71,37 +76,39 @@ describe("/json, health, metrics and metadata are those of envoyproxy/ratelimit"
   });
 
   test("the counters have the labels of the default mapper", async () => {
-    for (const one of ["ip=10.0.0.1", "ip=a.b.c", "plan=pro path=/a1"])
-      for (const _ of [1, 2]) await send(one);
+    for (const entries of ["ip=10.0.0.1", "ip=a.b.c", "plan=pro path=/a1"])
+      for (const _ of [1, 2]) await send(entries);
     await send(descriptor("org=é:1", { limit: { requests_per_unit: 9, unit: "YEAR" } }));
 
     const seriesOf = (labels: string, values: Record<string, number>) =>
       Object.entries(values).map(([name, value]) => [`${name}{domain="edge",${labels}}`, value]);
-    const twice = { total_hits: 2, within_limit: 1, near_limit: 1, over_limit: 1 };
+    const allowedThenDenied = { total_hits: 2, within_limit: 1, near_limit: 1, over_limit: 1 };
     const expected = [
       // These are the hits of the previous test.
       ...seriesOf('key1="user"', { total_hits: 6, within_limit: 5, near_limit: 1, over_limit: 1 }),
-      ...seriesOf('key1="ip_10_0_0_1"', twice),
-      ...seriesOf('key1="ip_a",key2="b"', twice),
-      ...seriesOf('key1="plan_pro",key2="path_/a*"', { ...twice, shadow_mode: 1 }),
+      ...seriesOf('key1="ip_10_0_0_1"', allowedThenDenied),
+      ...seriesOf('key1="ip_a",key2="b"', allowedThenDenied),
+      ...seriesOf('key1="plan_pro",key2="path_/a*"', { ...allowedThenDenied, shadow_mode: 1 }),
       ...seriesOf('key1="org_é_1"', { total_hits: 1, within_limit: 1 }),
     ];
     assert.deepEqual(await service.counts(), Object.fromEntries(expected));
   });
 
   test("the metadata of the quotas that are left is merged", async () => {
-    const next = async () => {
+    const nextMetadata = async () => {
       const response = await post(requestOf("model=a", "model=b"));
       return JSON.parse(await response.text()).dynamicMetadata.metadata?.to;
     };
+    // Model "a" has room for one request, and "b" for three.
     const tags = [1, true, null];
 
-    assert.deepEqual(await next(), { name: "a", weight: 0.5, tags });
-    for (const _ of [1, 2]) assert.deepEqual(await next(), { name: "b", tags });
-    assert.equal(await next(), undefined);
+    assert.deepEqual(await nextMetadata(), { name: "a", weight: 0.5, tags });
+    for (const _ of [1, 2]) assert.deepEqual(await nextMetadata(), { name: "b", tags });
+    assert.equal(await nextMetadata(), undefined);
   });
 
   test("a stranger cannot lift a limit, and the admin port needs no token", async () => {
+    // Ann has used up her limit. Neither negative hits nor a refund may give her units back.
     await post(requestOf(descriptor("user=ann", { is_negative_hits: true })));
     const refund = await fetch(`${service.url("http")}/v1/refund`, {
       method: "POST",
@@ -138,26 +145,32 @@ describe("series have a bound, gRPC health has its name, and files are followed"
 
   test("callers' values make a bounded number of series", async () => {
     for (let start = 0; start < MAX_DETAILED + 200; start += 200) {
-      const many = Array.from({ length: 200 }, (_, index) => `ip=${start + index}`);
-      await shouldRateLimit(grpc.channel, requestOf(...many));
+      const descriptors = Array.from({ length: 200 }, (_, index) => `ip=${start + index}`);
+      await shouldRateLimit(grpc.channel, requestOf(...descriptors));
     }
     await send("user=bot");
 
-    const all = await service.counts();
-    assert.ok(Object.keys(all).filter((name) => /^total.*"ip_/.test(name)).length <= MAX_DETAILED);
-    assert.ok(all['total_hits{domain="edge",key1="ip"}']! >= 200);
-    assert.equal(all['over_limit{domain="edge",key1="user_bot"}'], 1);
+    const series = await service.counts();
+    assert.ok(
+      Object.keys(series).filter((name) => /^total.*"ip_/.test(name)).length <= MAX_DETAILED,
+    );
+    assert.ok(series['total_hits{domain="edge",key1="ip"}']! >= 200);
+    assert.equal(series['over_limit{domain="edge",key1="user_bot"}'], 1);
   });
 
   test("gRPC health has the name ratelimit", async () => {
-    const same = (bytes: Buffer) => bytes;
-    // The messages of protobuf, written by hand.
+    const asBytes = (bytes: Buffer) => bytes;
+    // Protobuf by hand: field 1 as a string of nine bytes in the request, and as 1 (SERVING) in the answer.
     const name = Buffer.from("\n\tratelimit");
     const serving = Buffer.from([8, 1]);
 
     const status = await new Promise((resolve) =>
-      grpc.channel.makeUnaryRequest("/grpc.health.v1.Health/Check", same, same, name, (e, bytes) =>
-        resolve(e ?? bytes),
+      grpc.channel.makeUnaryRequest(
+        "/grpc.health.v1.Health/Check",
+        asBytes,
+        asBytes,
+        name,
+        (e, bytes) => resolve(e ?? bytes),
       ),
     );
 
@@ -169,6 +182,7 @@ describe("series have a bound, gRPC health has its name, and files are followed"
   });
 
   test("a denied cost of 0 is one hit over the limit", async () => {
+    // The 5 use up the limit, so the last two are denied.
     for (const hitsAddend of [0, 5, 0, 0])
       await service.post(requestOf(descriptor("user=ann", { hitsAddend })));
     assert.equal((await service.counts())['over_limit{domain="edge",key1="user"}'], 2);
@@ -176,6 +190,7 @@ describe("series have a bound, gRPC health has its name, and files are followed"
 
   test("a changed file applies", async () => {
     assert.equal(await send("ip=0"), 429);
+    // The first limit of 1 is that of "ip".
     writeFileSync(service.file, RULES.replace(limit(1), limit(50)));
     await eventually(async () => assert.equal(await send("ip=0"), 200));
   });
@@ -192,7 +207,7 @@ test("a failure of Redis is a gRPC error, but a denial stands and the probe pass
     REDIS_AUTH: "ann:p@ss:/",
     CACHE_KEY_PREFIX: "shop_",
   };
-  const [service, strict] = await Promise.all([
+  const [service, withRedisProbe] = await Promise.all([
     startRatelimit(t, RULES, variables),
     startRatelimit(t, RULES, { ...variables, REDIS_HEALTH_CHECK_ACTIVE_CONNECTION: "true" }),
   ]);
@@ -208,10 +223,14 @@ test("a failure of Redis is a gRPC error, but a denial stands and the probe pass
   await assert.rejects(ask(requestOf("user=bob")), { code: grpcStatus.UNAVAILABLE });
   await assert.rejects(ask(requestOf("user=bob", "ip=1")), { code: grpcStatus.UNAVAILABLE });
   assert.equal((await service.post(requestOf("user=bob"))).status, 400);
+  // The limit of "bot" is 0, so its denial needs no Redis.
   assert.equal(await ask(requestOf("user=bob", "user=bot")), "OVER_LIMIT");
-  const cutMessage = Buffer.from([0x0a, 0x7f]);
-  assert.equal(await ask(cutMessage), "OVER_LIMIT");
-  await eventually(async () => assert.equal(await strict.health(), 500));
+
+  // This announces a field of 127 bytes, and ends.
+  const truncatedMessage = Buffer.from([0x0a, 0x7f]);
+  assert.equal(await ask(truncatedMessage), "OVER_LIMIT");
+
+  await eventually(async () => assert.equal(await withRedisProbe.health(), 500));
   assert.equal(await service.health(), 200);
 });
 
@@ -235,8 +254,11 @@ for (const { name, accepted } of [
 
     const answered: string[] = [];
     for (const client of ["shop", "ops", "self-signed", "none"]) {
-      const own = client === "none" ? [] : [pem("key"), pem(client)];
-      const grpc = createGrpcClient(addresses.grpc.port, credentials.createSsl(pem("ca"), ...own));
+      const keyAndCertificate = client === "none" ? [] : [pem("key"), pem(client)];
+      const grpc = createGrpcClient(
+        addresses.grpc.port,
+        credentials.createSsl(pem("ca"), ...keyAndCertificate),
+      );
       const call = shouldRateLimit(grpc.channel, requestOf("user=ann"));
       if (await call.catch(() => false)) answered.push(client);
       grpc.close();
@@ -247,6 +269,7 @@ for (const { name, accepted } of [
     assert.equal(addresses.grpc.host, "::");
 
     const { statuses } = JSON.parse(await (await post(requestOf("user=ann"))).text());
+    // Of the 5 units, this request took one, and each accepted client another.
     assert.equal(statuses[0].limitRemaining, 4 - accepted.length);
     const headers = { authorization: `Bearer ${token}` };
     assert.equal((await fetch(`${url("admin")}/admin/v1/policies`, { headers })).status, 200);
@@ -269,11 +292,13 @@ test("SHADOW_MODE allows, and an unsupported variable is reported", {
 
 test("the probe can wait for the first limits of xDS", { tags: "long" }, async (t) => {
   const xds = { CONFIG_TYPE: "GRPC_XDS_SOTW", CONFIG_GRPC_XDS_SERVER_URL: "127.0.0.1:1" };
-  const waits = { HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: "true" };
-  const all = await Promise.all(
-    [xds, waits, { ...xds, ...waits }].map((variables) => startRatelimit(t, RULES, variables)),
+  const waitsForConfig = { HEALTHY_WITH_AT_LEAST_ONE_CONFIG_LOADED: "true" };
+  const services = await Promise.all(
+    [xds, waitsForConfig, { ...xds, ...waitsForConfig }].map((variables) =>
+      startRatelimit(t, RULES, variables),
+    ),
   );
-  assert.deepEqual(await Promise.all(all.map(({ health }) => health())), [200, 200, 500]);
+  assert.deepEqual(await Promise.all(services.map(({ health }) => health())), [200, 200, 500]);
 });
 
 test("a Cluster and Sentinels keep the counts", { tags: "long", skip: withoutRedis }, async (t) => {

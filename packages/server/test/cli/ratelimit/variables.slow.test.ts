@@ -1,4 +1,6 @@
-// The translation of the variables of envoyproxy/ratelimit.
+// `tidegate ratelimit` reads the environment variables of envoyproxy/ratelimit, and translates them into Tidegate's own
+// settings. A value that has to be adjusted causes a warning. One that cannot be followed, and is unsafe to ignore,
+// stops the start.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -8,19 +10,23 @@ import { translateVariables, VARIABLES } from "../../../src/cli/ratelimit/variab
 import { valueAt } from "../../../src/config/settings.ts";
 import { runHere } from "../support.ts";
 
-/** @param text such as "A=1 B=2". */
+/** Parses a text such as "A=1 B=2". Only the first "=" of each assignment ends the name. */
 const environmentOf = (text: string) =>
-  Object.fromEntries(text.split(" ").map((pair) => pair.split(/=(.*)/)));
+  Object.fromEntries(text.split(" ").map((assignment) => assignment.split(/=(.*)/)));
 
 const XDS = "CONFIG_TYPE=GRPC_XDS_SOTW CONFIG_GRPC_XDS_SERVER_URL=plane:18001";
 
+/** Variables, and the value that they give the setting at `path`. */
 const SETTINGS: { variables: string; path: string; expected: unknown }[] = [
+  // The folder of the rules.
   { variables: "", path: "envoy", expected: { files: "/srv/runtime_data/current/config" } },
   {
     variables: "RUNTIME_ROOT=/data RUNTIME_SUBDIRECTORY=a RUNTIME_APPDIRECTORY=b",
     path: "envoy.files",
     expected: "/data/a/b",
   },
+
+  // Redis.
   { variables: "", path: "store", expected: "redis+unix:///var/run/nutcracker/ratelimit.sock" },
   {
     variables: "REDIS_URL=r:6379 REDIS_AUTH=p@ss",
@@ -45,6 +51,8 @@ const SETTINGS: { variables: string; path: string; expected: unknown }[] = [
     expected: { tls: { ca: "ca" } },
   },
   { variables: "REDIS_TLS=false REDIS_TLS_CACERT=ca", path: "redis", expected: undefined },
+
+  // The service, and the defaults of its rules.
   { variables: "GRPC_SERVER_TLS_CERT=cert", path: "tls", expected: undefined },
   { variables: "LOG_LEVEL=WARNING", path: "log.level", expected: "warn" },
   {
@@ -53,6 +61,7 @@ const SETTINGS: { variables: string; path: string; expected: unknown }[] = [
     expected: { shadow: true, nearLimit: 0.5 },
   },
   { variables: "REDIS_TIMEOUT=200ms", path: "envoy.fileDefaults", expected: { timeout: "200ms" } },
+  // A duration of Go: 0 min + 0.5 s + 1.5 ms, rounded to whole milliseconds.
   {
     variables: "REDIS_TIMEOUT=0m.5s1500us",
     path: "envoy.fileDefaults",
@@ -64,6 +73,8 @@ const SETTINGS: { variables: string; path: string; expected: unknown }[] = [
     path: "tracing.url",
     expected: "http://c:1",
   },
+
+  // Rules from an xDS server instead of files.
   {
     variables:
       `${XDS} RUNTIME_ROOT=/data CONFIG_GRPC_XDS_NODE_METADATA=a=1,b=2=3 ` +
@@ -104,7 +115,7 @@ test("REDIS_TIMEOUT is a second at most", () => {
   }
 });
 
-const UNSAFE: [variables: string, message: string][] = [
+const FATAL_VARIABLES: [variables: string, message: string][] = [
   ["GRPC_SERVER_USE_TLS=yes", 'GRPC_SERVER_USE_TLS must be true or false, got "yes"'],
   ["GRPC_SERVER_USE_TLS=true", "GRPC_SERVER_USE_TLS needs GRPC_SERVER_TLS_CERT"],
   [
@@ -122,7 +133,7 @@ const UNSAFE: [variables: string, message: string][] = [
 ];
 
 test("a variable that cannot be ignored stops the start", async () => {
-  for (const [variables, message] of UNSAFE) {
+  for (const [variables, message] of FATAL_VARIABLES) {
     const { code, stderr } = await runHere(["ratelimit"], environmentOf(variables));
 
     assert.equal(code, 2);
@@ -134,6 +145,7 @@ test("the page names each variable", () => {
   const page = new URL("../../../../../docs/coming-from/envoy-ratelimit.md", import.meta.url);
   const text = readFileSync(page, "utf8");
 
+  // The page writes a variable as `NAME` or as `NAME=value`.
   const isNamed = (name: string) => new RegExp(`\`${name}[\`=]`).test(text);
   const missing = Object.keys(VARIABLES).filter((name) => !isNamed(name));
   assert.deepEqual(missing, []);
