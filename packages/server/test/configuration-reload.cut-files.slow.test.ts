@@ -1,4 +1,6 @@
-// A file that is read while it is written, and a file that takes away a policy with blocks.
+// A reload may read a file that is only half written. Such a "cut" file is often valid YAML that merely lacks settings.
+// So a file that removes a setting applies only once it has settled, or on SIGHUP, and a reload never removes access
+// control or TLS. findRejections() gives the reasons to hold a file back. The last tests cover what a reload reports.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -54,18 +56,23 @@ envoy:
     - { domain: edge, policy: login }
 `;
 
-const rejectionsOf = (...args: Parameters<typeof findRejections>) =>
-  inSlices(findRejections(...args), systemTimers);
+/** Returns the reasons not to replace `applied` by `next`. A file "may be cut" if it has only just changed. */
+function rejectionsOf(applied: Configuration, next: Configuration, { mayBeCut = false } = {}) {
+  return inSlices(findRejections(applied, next, mayBeCut), systemTimers);
+}
 
+/** Starts a service with `text` as its file. `problems` returns those of its status, as one string. */
 async function serve(context: TestContext, text: string) {
   const started = await serveFiles(context, { "tidegate.yaml": text });
   const { service } = started;
   await service.ready();
   const reload = async (next: string) => service.reload(await load(next));
   const admin = adminOf(service.addresses.admin.port);
-  // The service of a test has other ports than its file.
+  // The service of a test has other ports than its file, so each reload asks for a restart. Ignore that.
   const problems = async () =>
-    (await admin.status()).nodes[0]!.problems.filter((one) => !/restart to apply/.test(one)).join();
+    (await admin.status()).nodes[0]!.problems.filter(
+      (problem) => !/restart to apply/.test(problem),
+    ).join();
   return { ...started, admin, reload, problems };
 }
 
@@ -73,16 +80,20 @@ test("a file that is cut after any line does not apply at once", async () => {
   const withAccess = (RULES + ACCESS).trimEnd().split("\n");
   const withoutAccess = RULES.trimEnd().split("\n");
 
-  for (const whole of [withAccess, withoutAccess]) {
-    const applied = accepted(await load(whole.join("\n")));
-    let valid = 0;
-    for (let count = 1; count < whole.length; count += 1) {
-      const cut = await load(whole.slice(0, count).join("\n"));
+  for (const lines of [withAccess, withoutAccess]) {
+    const applied = accepted(await load(lines.join("\n")));
+    let validCuts = 0;
+    for (let count = 1; count < lines.length; count += 1) {
+      const cut = await load(lines.slice(0, count).join("\n"));
       if ("problems" in cut) continue;
-      valid += 1;
-      assert.notDeepEqual(await rejectionsOf(applied, cut.configuration, true), [], whole[count]);
+      validCuts += 1;
+      assert.notDeepEqual(
+        await rejectionsOf(applied, cut.configuration, { mayBeCut: true }),
+        [],
+        lines[count],
+      );
     }
-    assert.ok(valid > 10, `only ${valid} cut files were valid`);
+    assert.ok(validCuts > 10, `only ${validCuts} cut files were valid`);
   }
 });
 
@@ -93,7 +104,7 @@ test("other numbers, another algorithm and more rules apply at once", async () =
   const before = accepted(await load(RULES));
   const after = accepted(await load(next + ACCESS));
 
-  assert.deepEqual(await rejectionsOf(before, after, true), []);
+  assert.deepEqual(await rejectionsOf(before, after, { mayBeCut: true }), []);
 });
 
 test("a reload never removes access, also if an earlier reload has added it", async (context) => {
@@ -121,13 +132,14 @@ test("a reload never removes TLS", async () => {
   assert.match((await rejectionsOf(secure, plain)).join(), /^tls is missing/);
 });
 
-for (const end of ["the file has settled", "SIGHUP"]) {
-  test(`a removed forward auth endpoint stays until ${end}`, async (context) => {
+for (const trigger of ["the file has settled", "SIGHUP"]) {
+  test(`a removed forward auth endpoint stays until ${trigger}`, async (context) => {
     const { source, service, http, problems } = await serve(context, RULES);
     const timers = createManualTimers();
     const loads: Reloaded[] = [];
     const options = { ...source, file: "tidegate.yaml" };
     const follower = followFile(options, timers, (loaded) => loads.push(loaded));
+    /** Advances the timers in steps until the follower has loaded the file, and passes that to the service. */
     const applyNext = (stepMs: number) =>
       eventually(() => {
         timers.advance(stepMs);
@@ -141,10 +153,11 @@ for (const end of ["the file has settled", "SIGHUP"]) {
     writeFileSync(join(source.directory, "tidegate.yaml"), RULES.replace(/forwardAuth:\n.*\n/, ""));
     await applyNext(POLL_FILES_MS);
     assert.match(await problems(), /it removes forwardAuth.web, and may be half written/);
+    // The endpoint still exists, and denies this address because RULES blocks it.
     assert.equal(await askForwardAuth(), 429);
 
-    if (end === "SIGHUP") follower.reload();
-    await applyNext(end === "SIGHUP" ? 0 : POLL_FILES_MS);
+    if (trigger === "SIGHUP") follower.reload();
+    await applyNext(trigger === "SIGHUP" ? 0 : POLL_FILES_MS);
     assert.equal(await askForwardAuth(), 404);
     assert.equal(await problems(), "");
   });
@@ -168,6 +181,7 @@ test("the blocks of a renamed policy are reported until it returns, or they are 
 
 test("a reload logs the warnings of a changed file, once", async (context) => {
   const { reload, log } = await serve(context, POLICIES);
+  // In memory, a timeout has no effect. The same file is loaded twice.
   for (const _ of [1, 2]) await reload(POLICIES.replace("limits", "timeout: 9ms, limits"));
   assert.equal(JSON.stringify(log.lines).match(/ignores timeout/g)?.length, 1);
 });

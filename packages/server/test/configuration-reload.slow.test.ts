@@ -1,4 +1,6 @@
-// A real service process, and a file that changes under it.
+// A running service watches tidegate.yaml, and applies a change without losing its counts. What it cannot apply, it
+// lists among the problems of its status. Each test starts a real process, whose policy "api" is a token bucket that
+// does not refill during the test, and edits the file under it.
 
 import assert from "node:assert/strict";
 import { mkdirSync, renameSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
@@ -11,9 +13,10 @@ import { start } from "./cli/support.ts";
 import { adminOf, bucket } from "./frontends/admin/support.ts";
 import { createHttpClient } from "./service-support.ts";
 
-const fileWith = (capacity: unknown) =>
+const fileWithCapacity = (capacity: unknown) =>
   `policies:\n  api:\n    limits:\n      - { algorithm: token-bucket, capacity: ${capacity}, refill: 1/d }\n`;
 
+/** Starts `tidegate serve` in `directory`. Returns the process, its admin client, and helpers that wait for it. */
 async function serve(context: TestContext, directory: string) {
   const environment = {
     TIDEGATE_HTTP_PORT: "0",
@@ -25,6 +28,7 @@ async function serve(context: TestContext, directory: string) {
     running.child.kill("SIGKILL");
   });
 
+  // The ports are in the JSON line that logs the start.
   const { addresses } = await eventually(() => {
     const startedLine = /.*"started".*/.exec(running.stderr())![0];
     return JSON.parse(startedLine);
@@ -38,9 +42,10 @@ async function serve(context: TestContext, directory: string) {
     ...running,
     ...admin,
     take,
-    hasLeft: (units: number) =>
+    /** Waits until the key has so many units left. A check with a cost of 0 takes none. */
+    untilRemaining: (units: number) =>
       eventually(async () => assert.equal((await take(0)).remaining, units)),
-    shows: (problems: RegExp) =>
+    untilProblemsMatch: (problems: RegExp) =>
       eventually(async () =>
         assert.match((await admin.status()).nodes[0]!.problems.join(), problems),
       ),
@@ -52,26 +57,30 @@ test("a changed file applies and keeps the counts; a wrong or missing one change
   const file = join(directory, "tidegate.yaml");
   const service = await serve(context, directory);
 
-  writeFileSync(file, fileWith(10));
-  await service.hasLeft(10);
+  writeFileSync(file, fileWithCapacity(10));
+  await service.untilRemaining(10);
   assert.deepEqual(
     (await service.policies()).map(({ name }) => name),
     ["api"],
   );
   await service.take(4);
 
-  writeFileSync(file, fileWith("many"));
-  await service.shows(/not applied: tidegate.yaml:4:46: policies.api.limits\[0\].capacity/);
+  writeFileSync(file, fileWithCapacity("many"));
+  await service.untilProblemsMatch(
+    /not applied: tidegate.yaml:4:46: policies.api.limits\[0\].capacity/,
+  );
   await eventually(() => assert.match(service.stderr(), /"warn".*tidegate.yaml:4:46/));
 
+  // Without a file, the last valid one stays in force: 10 - 4 units are left.
   rmSync(file);
-  await service.shows(/no such file/);
-  await service.hasLeft(6);
+  await service.untilProblemsMatch(/no such file/);
+  await service.untilRemaining(6);
 
-  writeFileSync(file, `${fileWith(20)}maxMemory: 8MiB\n`);
+  // The 4 units stay taken from the new capacity. The size of the memory cannot be reloaded.
+  writeFileSync(file, `${fileWithCapacity(20)}maxMemory: 8MiB\n`);
   service.child.kill("SIGHUP");
-  await service.hasLeft(16);
-  await service.shows(/^maxMemory was changed in the file; restart to apply it$/);
+  await service.untilRemaining(16);
+  await service.untilProblemsMatch(/^maxMemory was changed in the file; restart to apply it$/);
 });
 
 test("a swapped link is a change, as in a ConfigMap", async (context) => {
@@ -79,7 +88,7 @@ test("a swapped link is a change, as in a ConfigMap", async (context) => {
   // Kubernetes writes each version to a new folder, and then swaps the link "..data".
   const mount = (capacity: number) => {
     mkdirSync(join(directory, `..${capacity}`));
-    writeFileSync(join(directory, `..${capacity}`, "tidegate.yaml"), fileWith(capacity));
+    writeFileSync(join(directory, `..${capacity}`, "tidegate.yaml"), fileWithCapacity(capacity));
     symlinkSync(`..${capacity}`, join(directory, "..data_tmp"));
     renameSync(join(directory, "..data_tmp"), join(directory, "..data"));
   };
@@ -89,7 +98,7 @@ test("a swapped link is a change, as in a ConfigMap", async (context) => {
 
   for (const capacity of [20, 30]) {
     mount(capacity);
-    await service.hasLeft(capacity);
+    await service.untilRemaining(capacity);
   }
 });
 
@@ -98,10 +107,12 @@ test("changes survive a kill, and are reported if they hide or no longer fit the
 }, async (context) => {
   const directory = temporaryFolder("admin");
   const file = join(directory, "tidegate.yaml");
-  writeFileSync(file, fileWith(10));
+  writeFileSync(file, fileWithCapacity(10));
   const killed = await serve(context, directory);
-  const change = await killed.call("PUT", "/policies/api", { definition: { limits: bucket(50) } });
-  const unfit = await killed.override({
+  const raiseTo50 = await killed.call("PUT", "/policies/api", {
+    definition: { limits: bucket(50) },
+  });
+  const ninthLimit = await killed.override({
     key: "vip",
     limits: [{ ...bucket(9)[0]!, name: "ninth" }],
   });
@@ -109,19 +120,24 @@ test("changes survive a kill, and are reported if they hide or no longer fit the
   killed.child.kill("SIGKILL");
 
   const service = await serve(context, directory);
-  writeFileSync(file, fileWith(20));
-  await service.shows(/policy api was edited in the file, but a change by local replaces it/);
-  await service.hasLeft(50);
+  writeFileSync(file, fileWithCapacity(20));
+  // The saved change wins over the file. "local" is the name of a caller without a token.
+  await service.untilProblemsMatch(
+    /policy api was edited in the file, but a change by local replaces it/,
+  );
+  await service.untilRemaining(50);
 
-  await service.undo(change);
-  await service.hasLeft(20);
+  await service.undo(raiseTo50);
+  await service.untilRemaining(20);
 
   // A policy has at most eight limits, so the override with a ninth no longer fits.
-  const eight = Array.from({ length: 8 }, (_, at) => ({ ...bucket(20)[0], name: `n${at}` }));
-  writeFileSync(file, JSON.stringify({ policies: { api: { limits: eight } } }));
-  await service.shows(new RegExp(`^change #${unfit.revision} could not be applied`));
+  const eightLimits = Array.from({ length: 8 }, (_, at) => ({ ...bucket(20)[0], name: `n${at}` }));
+  writeFileSync(file, JSON.stringify({ policies: { api: { limits: eightLimits } } }));
+  await service.untilProblemsMatch(
+    new RegExp(`^change #${ninthLimit.revision} could not be applied`),
+  );
   assert.equal((await service.explain({ policy: "api", key: "bad" })).allowed, false);
 
-  await service.undo(unfit);
-  await service.shows(/^$/);
+  await service.undo(ninthLimit);
+  await service.untilProblemsMatch(/^$/);
 });

@@ -1,22 +1,25 @@
-// Every way in which a file can be wrong, with the exact message and the position that it names.
+// Mistakes in the YAML of a configuration, and in its settings outside `policies`. Each case has the text of
+// tidegate.yaml, and the exact messages that reject it. A message begins with LINE:COLUMN, counted from 1. POLICIES is
+// one valid line, so a setting after it is in line 2.
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { load, POLICIES, rejected } from "./config/support.ts";
 
+// The examples and descriptions that several messages share.
 const LIMIT = "{ algorithm: token-bucket, capacity: 100, refill: 10/s }";
-const FILE = `{ policies: { api: { limits: [${LIMIT}] } } }`;
+const EXAMPLE_POLICIES = `policies: { api: { limits: [${LIMIT}] } }`;
+const EXAMPLE_FILE = `{ ${EXAMPLE_POLICIES} }`;
 const STORES =
   "memory, redis://host:6379, rediss://user:password@host:6379/0 (TLS), " +
   "unix:///run/redis.sock, redis+cluster://host:7000,host:7000 " +
   "or redis+sentinel://host:26379,host:26379/master-name";
 const DURATION = 'a duration such as "500ms", "10s", "1m", "2h" or "1d"';
-const WITH_UNIT = 'a duration with its unit, such as "500ms", "10s", "1m", "2h" or "1d"';
+const DURATION_WITH_UNIT = 'a duration with its unit, such as "500ms", "10s", "1m", "2h" or "1d"';
 const HOST = 'an IP address or host name without a port, such as 127.0.0.1, 0.0.0.0 or "::"';
 const PORT = "a port from 1 to 65535, or 0 for any free one";
 
-/** Each problem begins with its line and column. */
 const CASES: readonly { name: string; text: string; problems: string[] }[] = [
   // The file as a whole.
   {
@@ -32,23 +35,25 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
   {
     name: "a list",
     text: "- 1\n",
-    problems: [`1:1: the file must be a map such as ${FILE}, got a list`],
+    problems: [`1:1: the file must be a map such as ${EXAMPLE_FILE}, got a list`],
   },
   {
     name: "a string",
     text: "memory\n",
-    problems: [`1:1: the file must be a map such as ${FILE}, got a string`],
+    problems: [`1:1: the file must be a map such as ${EXAMPLE_FILE}, got a string`],
   },
   {
     name: "a number",
     text: "7\n",
-    problems: [`1:1: the file must be a map such as ${FILE}, got 7`],
+    problems: [`1:1: the file must be a map such as ${EXAMPLE_FILE}, got 7`],
   },
   {
     name: "no policies",
     text: "store: memory\n",
-    problems: [`1:1: policies is missing: write at least one, such as ${FILE.slice(2, -2)}`],
+    problems: [`1:1: policies is missing: write at least one, such as ${EXAMPLE_POLICIES}`],
   },
+
+  // Keys and aliases.
   {
     name: "unknown key",
     text: `${POLICIES}polices: {}\n`,
@@ -83,6 +88,7 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
     text: `${POLICIES}[a]: 1\n`,
     problems: ["2:1: a key must be a string, and not a map, a list or an alias"],
   },
+
   // Syntax.
   {
     name: "tab",
@@ -141,7 +147,8 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
     text: `\ufeffstore: memroy\n${POLICIES}`,
     problems: [`1:8: store must be ${STORES}, got "memroy"; did you mean memory?`],
   },
-  // Settings.
+
+  // The store and the coordination. No message shows the password of a URL.
   {
     name: "store misspelt",
     text: `${POLICIES}store: memroy\n`,
@@ -157,12 +164,15 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
     text: `${POLICIES}store: { redis: x }\n`,
     problems: [`2:8: store must be ${STORES}, got a map`],
   },
-  ...["postgresql://u:secret@h/db", "sqlite:limits.db"].map((url) => ({
+  ...[
+    { url: "postgresql://u:secret@h/db", entryPoint: "postgres" },
+    { url: "sqlite:limits.db", entryPoint: "sqlite" },
+  ].map(({ url, entryPoint }) => ({
     name: `store of the library: ${url}`,
     text: `${POLICIES}store: ${url}\n`,
     problems: [
       "2:8: store cannot be a database: only the library has that store, " +
-        `in "tidegate/${/postgres|sqlite/.exec(url)}"; ` +
+        `in "tidegate/${entryPoint}"; ` +
         "use Redis, or use memory, which the service can save to disk",
     ],
   })),
@@ -190,6 +200,8 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
       '2:15: coordination must be local, central, hybrid or gossip, got "centrall"; did you mean central?',
     ],
   },
+
+  // The host and the ports.
   {
     name: "host with port",
     text: `${POLICIES}host: 127.0.0.1:80\n`,
@@ -237,6 +249,8 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
     text: `${POLICIES}ports: { metrics: 1 }\n`,
     problems: ['2:10: unknown key "metrics" of ports; expected one of http, grpc, admin'],
   },
+
+  // The log.
   {
     name: "log level",
     text: `${POLICIES}log: { level: warning }\n`,
@@ -254,10 +268,12 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
     text: `${POLICIES}log: debug\n`,
     problems: ["2:6: log must be a map such as { level: info }, got a string"],
   },
+
+  // The time to finish calls at a stop.
   {
     name: "drain without unit",
     text: `${POLICIES}drain: { timeout: 10 }\n`,
-    problems: [`2:19: drain.timeout must be ${WITH_UNIT}, got 10`],
+    problems: [`2:19: drain.timeout must be ${DURATION_WITH_UNIT}, got 10`],
   },
   {
     name: "drain with an unsupported unit",
@@ -266,6 +282,13 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
       `2:19: drain.timeout must be ${DURATION}, got "10x" (read "10", but "x" is not a unit)`,
     ],
   },
+  {
+    name: "drain too long",
+    text: `${POLICIES}drain: { timeout: 2h }\n`,
+    problems: ['2:19: drain.timeout must be a duration from 1ms to 1h, got "2h"'],
+  },
+
+  // The number of nodes.
   {
     name: "expectedNodes as a word",
     text: `${POLICIES}expectedNodes: three\n`,
@@ -289,15 +312,12 @@ const CASES: readonly { name: string; text: string; problems: string[] }[] = [
     text: `${POLICIES}expectedNodes: 10001\n`,
     problems: ["2:16: expectedNodes must be a whole number from 1 to 10000, got 10001"],
   },
+
+  // Saved data.
   {
     name: "a data directory that is no name",
     text: `${POLICIES}data: { directory: 7 }\n`,
     problems: ["2:20: data.directory must be the name of a directory, got 7"],
-  },
-  {
-    name: "drain too long",
-    text: `${POLICIES}drain: { timeout: 2h }\n`,
-    problems: ['2:19: drain.timeout must be a duration from 1ms to 1h, got "2h"'],
   },
 ];
 

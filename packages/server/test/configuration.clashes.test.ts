@@ -1,17 +1,23 @@
-// Valid settings that exclude each other: coordinations and stores, credit options, ports, the default policy.
+// Settings that are valid alone, but exclude each other. For example, the coordinations "central" and "hybrid" need a
+// shared store, and the default store is in memory. Each case has a file, perhaps variables, and the exact messages. A
+// message names the position in the file, or the variable that caused the clash.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import type { Environment } from "../src/config/environment.ts";
 import { load, POLICIES, rejected } from "./config/support.ts";
 
-const HYBRID = "hybrid needs a store that nodes share, such as store: redis://127.0.0.1:6379";
-const CENTRAL = "central needs a store that nodes share, such as store: redis://127.0.0.1:6379";
+const HYBRID_NEEDS_STORE =
+  "hybrid needs a store that nodes share, such as store: redis://127.0.0.1:6379";
+const CENTRAL_NEEDS_STORE =
+  "central needs a store that nodes share, such as store: redis://127.0.0.1:6379";
 const IN_MEMORY = "coordination must be local or gossip with the store in memory";
-const policyOf = (coordination: string) =>
-  POLICIES.replace("{ limits", `{ coordination: ${coordination}, limits`);
-const NAMES = ["api", "login", ..."abcdefghijk"];
-const many = NAMES.map(
+
+/** Returns POLICIES with one more option in its policy "api". */
+const policyWith = (option: string) => POLICIES.replace("{ limits", `{ ${option}, limits`);
+
+/** Thirteen policies, which are too many for a message to list. */
+const MANY_POLICIES = ["api", "login", ..."abcdefghijk"].map(
   (name) => `${name}: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }`,
 );
 
@@ -21,27 +27,32 @@ const CLASHES: readonly {
   environment?: Environment;
   problems: string[];
 }[] = [
+  // Settings that need a shared store.
   {
     name: "central in memory",
     text: `coordination: central\n${POLICIES}`,
-    problems: [`tidegate.yaml:1:15: ${IN_MEMORY}, got "central"; ${CENTRAL}`],
+    problems: [`tidegate.yaml:1:15: ${IN_MEMORY}, got "central"; ${CENTRAL_NEEDS_STORE}`],
   },
   {
     name: "a policy that is central in memory",
-    text: policyOf("central"),
-    problems: [`tidegate.yaml:1:34: policies.api.${IN_MEMORY}, got "central"; ${CENTRAL}`],
+    text: policyWith("coordination: central"),
+    problems: [
+      `tidegate.yaml:1:34: policies.api.${IN_MEMORY}, got "central"; ${CENTRAL_NEEDS_STORE}`,
+    ],
   },
   {
     name: "central in memory, by variable",
     text: POLICIES,
     environment: { TIDEGATE_COORDINATION: "central" },
-    problems: [`${IN_MEMORY}, got "central" (from TIDEGATE_COORDINATION); ${CENTRAL}`],
+    problems: [`${IN_MEMORY}, got "central" (from TIDEGATE_COORDINATION); ${CENTRAL_NEEDS_STORE}`],
   },
   {
     name: "memory by variable, central by file",
     text: `store: redis://h\ncoordination: central\n${POLICIES}`,
     environment: { TIDEGATE_STORE: "memory" },
-    problems: [`tidegate.yaml:2:15: ${IN_MEMORY} (from TIDEGATE_STORE), got "central"; ${CENTRAL}`],
+    problems: [
+      `tidegate.yaml:2:15: ${IN_MEMORY} (from TIDEGATE_STORE), got "central"; ${CENTRAL_NEEDS_STORE}`,
+    ],
   },
   {
     name: "expectedNodes in memory",
@@ -54,16 +65,20 @@ const CLASHES: readonly {
   {
     name: "hybrid in memory",
     text: `coordination: hybrid\n${POLICIES}`,
-    problems: [`tidegate.yaml:1:15: ${IN_MEMORY}, got "hybrid"; ${HYBRID}`],
+    problems: [`tidegate.yaml:1:15: ${IN_MEMORY}, got "hybrid"; ${HYBRID_NEEDS_STORE}`],
   },
   {
     name: "a policy that is hybrid in memory",
-    text: policyOf("hybrid"),
-    problems: [`tidegate.yaml:1:34: policies.api.${IN_MEMORY}, got "hybrid"; ${HYBRID}`],
+    text: policyWith("coordination: hybrid"),
+    problems: [
+      `tidegate.yaml:1:34: policies.api.${IN_MEMORY}, got "hybrid"; ${HYBRID_NEEDS_STORE}`,
+    ],
   },
+
+  // Options for credit, the units that a node may spend on its own. A central policy has none.
   {
     name: "credit options of a central policy",
-    text: `store: redis://h\n${POLICIES.replace("{ limits", "{ maxOvershoot: 0.5, limits")}`,
+    text: `store: redis://h\n${policyWith("maxOvershoot: 0.5")}`,
     problems: [
       'tidegate.yaml:2:34: policies.api.maxOvershoot must be left out: it applies to coordination "hybrid" and ' +
         '"gossip", not to "central", got 0.5',
@@ -71,13 +86,15 @@ const CLASHES: readonly {
   },
   {
     name: "credit options of a central policy, by variable",
-    text: `store: redis://h\ncoordination: hybrid\n${POLICIES.replace("{ limits", "{ minCredit: 5, limits")}`,
+    text: `store: redis://h\ncoordination: hybrid\n${policyWith("minCredit: 5")}`,
     environment: { TIDEGATE_COORDINATION: "central" },
     problems: [
       'tidegate.yaml:3:31: policies.api.minCredit must be left out: it applies to coordination "hybrid" and ' +
         '"gossip", not to "central", got 5',
     ],
   },
+
+  // A shared store that nothing needs.
   {
     name: "Redis that no policy uses",
     text: `store: redis://:hunter2@h\ncoordination: local\n${POLICIES}`,
@@ -87,6 +104,8 @@ const CLASHES: readonly {
         "no policy would use it: set coordination to central or hybrid, or leave the store out",
     ],
   },
+
+  // The default policy must exist.
   {
     name: "unknown default policy",
     text: `defaultPolicy: apo\n${POLICIES}`,
@@ -103,7 +122,7 @@ const CLASHES: readonly {
   },
   {
     name: "unknown default policy among many policies",
-    text: `defaultPolicy: other\npolicies: { ${many.join(", ")} }\n`,
+    text: `defaultPolicy: other\npolicies: { ${MANY_POLICIES.join(", ")} }\n`,
     problems: ['tidegate.yaml:1:16: defaultPolicy must be the name of a policy, got "other"'],
   },
   {
@@ -127,6 +146,8 @@ const CLASHES: readonly {
         "[{ algorithm: token-bucket, capacity: 100, refill: 10/s }], got 0 of them",
     ],
   },
+
+  // The ports must differ. The admin port is 8082 by default.
   {
     name: "two equal ports",
     text: `ports: { http: 9, grpc: 9 }\n${POLICIES}`,
@@ -154,8 +175,14 @@ for (const { name, text, environment, problems } of CLASHES) {
 }
 
 test("an invalid value causes no second problem about its combination with others", async () => {
+  // If the two invalid values fell back to their defaults, memory would clash with central, and 8080 with 8080.
   const text = `store: redis//x\ncoordination: central\nports: { http: x, grpc: 8080 }\n${POLICIES}`;
-  const positions = rejected(await load(text)).map((line) => line.split(" ").slice(0, 2).join(" "));
+  const placesAndSettings = rejected(await load(text)).map((line) =>
+    line.split(" ").slice(0, 2).join(" "),
+  );
 
-  assert.deepEqual(positions, ["tidegate.yaml:1:8: store", "tidegate.yaml:3:16: ports.http"]);
+  assert.deepEqual(placesAndSettings, [
+    "tidegate.yaml:1:8: store",
+    "tidegate.yaml:3:16: ports.http",
+  ]);
 });

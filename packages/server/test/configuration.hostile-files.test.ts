@@ -1,4 +1,6 @@
-// Files that are no text, or that would exhaust the memory of a naive parser.
+// A configuration file may be in the wrong encoding, huge, deeply nested, or built to exhaust a parser. Loading must
+// then return problems, and neither crash nor hang. problemsOf() loads its argument as the file f.yaml. The tests of
+// many keys measure no time: a slow parser would run into the timeout of the test.
 
 import assert from "node:assert/strict";
 import { truncateSync } from "node:fs";
@@ -7,9 +9,11 @@ import { test } from "vitest";
 import { loadConfiguration } from "../src/configuration.ts";
 import { inDirectory, POLICIES, problemsOf, rejected } from "./config/support.ts";
 
+/** 256 MiB, or 268,435,456 bytes. */
 const MAX_FILE_BYTES = 2 ** 28;
 
 test("reports the position of bytes that are not UTF-8", async () => {
+  // A "ü" in UTF-8, and then one in Latin-1 (0xfc). Columns count characters, and not bytes.
   const bytes = Buffer.concat([
     Buffer.from("store: memory\nhost: b\u00fc"),
     Buffer.from([0xfc, 0x0a]),
@@ -29,6 +33,7 @@ test("recognizes UTF-16", async () => {
 test("rejects files that are too large without parsing them", async () => {
   const files = { "a.yaml": POLICIES.replace("limits", "overridesFile: large, limits"), large: "" };
   await inDirectory(files, async (directory) => {
+    // This extends the empty file without writing its bytes.
     truncateSync(join(directory, "large"), MAX_FILE_BYTES + 1);
     const problemsIn = async (file: string) =>
       rejected(await loadConfiguration({ file, environment: {}, directory })).join();
@@ -50,6 +55,7 @@ test("rejects very deep nesting", async () => {
 });
 
 test("aliases cannot grow without bound", async () => {
+  // The "billion laughs" attack: each level lists the one before nine times, which expands to 9^30 values.
   const levels = Array.from({ length: 30 }, (_, level) => {
     const inner = level === 0 ? "x" : `*a${level - 1}`;
     return `a${level}: &a${level} [${Array(9).fill(inner).join(", ")}]`;
@@ -71,7 +77,7 @@ test("a hundred thousand keys are rejected quickly", { tags: "long" }, async () 
   assert.equal((await problemsOf(text)).length, 100_000 + 1, "each key, and the missing policies");
 });
 
-/** Ten thousand overrides, each as `write` writes it. */
+/** Returns a file with ten thousand overrides, in lines 6 to 10,005. They may refer to its limit as *l. */
 const manyOverrides = (write: (index: number) => string) => {
   const lines = Array.from({ length: 10_000 }, (_, index) => `      - ${write(index)}\n`);
   const limits = "    limits:\n      - &l { algorithm: fixed-window, limit: 1, window: 1s }\n";
@@ -81,7 +87,7 @@ const manyOverrides = (write: (index: number) => string) => {
 test("ten thousand overrides are read quickly, and so are ten thousand invalid ones", {
   tags: "long",
 }, async () => {
-  const right = [
+  const validFiles = [
     manyOverrides((index) => `{ key: "user:${index}", limits: [*l], until: 2027-01-01T00:00:00Z }`),
     manyOverrides((index) => `{ key: "user:${index}-*", unlimited: true }`),
     manyOverrides((index) => {
@@ -89,13 +95,21 @@ test("ten thousand overrides are read quickly, and so are ten thousand invalid o
     }),
   ];
 
-  for (const text of right) assert.deepEqual(await problemsOf(text), []);
+  for (const text of validFiles) assert.deepEqual(await problemsOf(text), []);
 
-  const wrong = await problemsOf(manyOverrides((index) => `{ key: "a*${index}*", blocked: true }`));
-  assert.equal(wrong.length, 10_000);
-  assert.match(wrong[9_999]!, /^f\.yaml:10005:16: policies\.api\.overrides\[9999\]\.key must be/);
+  const twoStarProblems = await problemsOf(
+    manyOverrides((index) => `{ key: "a*${index}*", blocked: true }`),
+  );
+  assert.equal(twoStarProblems.length, 10_000);
+  assert.match(
+    twoStarProblems[9_999]!,
+    /^f\.yaml:10005:16: policies\.api\.overrides\[9999\]\.key must be/,
+  );
 
-  const same = await problemsOf(manyOverrides(() => "{ key: a, blocked: true }"));
-  assert.equal(same.length, 9_999);
-  assert.match(same[9_998]!, /overrides\[9999\]\.key "a" is written twice, first in line 6$/);
+  const repeatedKeyProblems = await problemsOf(manyOverrides(() => "{ key: a, blocked: true }"));
+  assert.equal(repeatedKeyProblems.length, 9_999);
+  assert.match(
+    repeatedKeyProblems[9_998]!,
+    /overrides\[9999\]\.key "a" is written twice, first in line 6$/,
+  );
 });

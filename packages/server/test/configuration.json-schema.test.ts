@@ -1,4 +1,6 @@
-// The JSON Schema of tidegate.yaml, as an editor applies it: it accepts every valid file, and finds typical mistakes.
+// The package ships tidegate.schema.json, with which an IDE checks tidegate.yaml while it is typed. The JSON Schema
+// must accept every file that the service accepts, and should find typical mistakes. So the tests give the same text to
+// both: to the service's own parser, and to Ajv with the schema.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -17,8 +19,10 @@ const schema = JSON.parse(
 );
 const validate = new Ajv({ strictTypes: false }).compile(schema);
 
-/** Whether the service accepts each setting of a string on its own. */
-function isValid(text: string): boolean {
+const schemaAccepts = (text: string) => validate(parse(text));
+
+/** Whether the service accepts each setting on its own. Clashes between settings are not checked. */
+function serviceAccepts(text: string): boolean {
   const file = new YamlFile("f.yaml", Buffer.from(text), {
     requiredContent: "",
     maxValues: 10_000,
@@ -37,35 +41,38 @@ test("accepts every valid configuration in the files and pages of the repository
   const texts = allFiles()
     .filter((path) => /\.(yaml|md)$/.test(path))
     .flatMap(yamlTextsOf);
+  // The repository also has other YAML, such as workflows. A configuration has one of these sections.
   const valid = texts.filter(
-    (text) => /^(policies|envoy|forwardAuth|access|tls):/m.test(text) && isValid(text),
+    (text) => /^(policies|envoy|forwardAuth|access|tls):/m.test(text) && serviceAccepts(text),
   );
 
   assert.ok(valid.length >= 30, `found ${valid.length}`);
   for (const text of valid) {
-    assert.ok(validate(parse(text)), text + JSON.stringify(validate.errors));
+    assert.ok(schemaAccepts(text), text + JSON.stringify(validate.errors));
   }
 });
 
-const limit = (text: string) => `policies: { api: { limits: [{ algorithm: ${text} }] } }`;
-const option = (text: string) => POLICIES.replace("{ limits", `{ ${text}, limits`);
+const withAlgorithm = (nameAndOptions: string) =>
+  `policies: { api: { limits: [{ algorithm: ${nameAndOptions} }] } }`;
+const withPolicyOption = (text: string) => POLICIES.replace("{ limits", `{ ${text}, limits`);
 
 test("accepts the spellings of YAML that the service accepts", () => {
   for (const text of [
-    limit("token-bucket, capacity: 1_000, refill: 10 per second, name: 7"),
-    limit("calendar-window, limit: 1, per: month, startsOn: 15"),
-    option("overrides: [{ key: 42, blocked: true }], nearLimit: 90%"),
-    option("overrides: null"),
+    withAlgorithm("token-bucket, capacity: 1_000, refill: 10 per second, name: 7"),
+    withAlgorithm("calendar-window, limit: 1, per: month, startsOn: 15"),
+    withPolicyOption("overrides: [{ key: 42, blocked: true }], nearLimit: 90%"),
+    withPolicyOption("overrides: null"),
     "redis:\nmaxMemory: 64MiB\nforwardAuth: { web: { policy: api, key: path } }",
     "envoy: { domains: { edge: { headers: off, descriptors: [{ key: a, value: 1 }] } } }",
   ]) {
-    assert.ok(isValid(text), `the service rejects ${text}`);
-    assert.ok(validate(parse(text)), `the schema rejects ${text}`);
+    assert.ok(serviceAccepts(text), `the service rejects ${text}`);
+    assert.ok(schemaAccepts(text), `the schema rejects ${text}`);
   }
 });
 
 test("rejects typical mistakes, as the service does", () => {
   for (const text of [
+    // Settings of the service.
     "polices: {}",
     "ports: { http: 65536 }",
     'ports: { http: "8080" }',
@@ -74,24 +81,28 @@ test("rejects typical mistakes, as the service does", () => {
     "drain: { timeout: 10 }",
     "data: { directory: 7 }",
     "peers: { members: a }",
+
+    // Policies and their limits.
     "policies: { api: {} }",
     "policies: { api: { limits: [] } }",
     POLICIES.replace("api", "a b"),
-    limit("fixed-windw, limit: 1, window: 1s"),
-    limit("fixed-window, limit: 1"),
-    limit("fixed-window, limit: -1, window: 1s"),
-    limit("fixed-window, limit: 1, window: 60"),
-    limit("token-bucket, capacity: 1, refill: 10"),
-    limit("token-bucket, capacity: 1, refill: 1/s, window: 1s"),
-    limit("calendar-window, limit: 1, per: moth"),
-    option("onStoreFailure: alow"),
-    option("overrides: [{ blocked: true }]"),
+    withAlgorithm("fixed-windw, limit: 1, window: 1s"),
+    withAlgorithm("fixed-window, limit: 1"),
+    withAlgorithm("fixed-window, limit: -1, window: 1s"),
+    withAlgorithm("fixed-window, limit: 1, window: 60"),
+    withAlgorithm("token-bucket, capacity: 1, refill: 10"),
+    withAlgorithm("token-bucket, capacity: 1, refill: 1/s, window: 1s"),
+    withAlgorithm("calendar-window, limit: 1, per: moth"),
+    withPolicyOption("onStoreFailure: alow"),
+    withPolicyOption("overrides: [{ blocked: true }]"),
+
+    // Frontends and access.
     "forwardAuth: { web: { policy: api, key: address } }",
     "access: { callers: { shop: { tokenHash: hunter2, permissions: [check] } } }",
     "envoy: { domains: { edge: { descriptors: [{ key: a, descriptors: [{ kye: b }] }] } } }",
   ]) {
-    assert.ok(!isValid(text), `the service accepts ${text}`);
-    assert.ok(!validate(parse(text)), `the schema accepts ${text}`);
+    assert.ok(!serviceAccepts(text), `the service accepts ${text}`);
+    assert.ok(!schemaAccepts(text), `the schema accepts ${text}`);
   }
 });
 
@@ -103,6 +114,6 @@ test("explains a setting without the links of the documentation", () => {
 });
 
 test("tidegate.example.yaml names the schema beside it", () => {
-  const [first] = read("packages/server/tidegate.example.yaml").split("\n");
-  assert.equal(first, "# yaml-language-server: $schema=tidegate.schema.json");
+  const [firstLine] = read("packages/server/tidegate.example.yaml").split("\n");
+  assert.equal(firstLine, "# yaml-language-server: $schema=tidegate.schema.json");
 });

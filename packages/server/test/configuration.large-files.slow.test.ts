@@ -1,4 +1,6 @@
-// Large files: their bounds, their way from the worker thread, and their reloads.
+// A configuration may have 100,000 overrides, usually in a CSV file. To keep answering requests, the service loads such
+// a file in a worker thread, and receives the result in pieces. These tests cover that transfer, the sizes that a file
+// may have, and reloads of the CSV file. sized(full, quick) picks the full count only for a release.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -27,7 +29,8 @@ const POLICY = `policies:
       pro: [{ algorithm: fixed-window, limit: 5, window: 1h }]
       pro-plus: [{ algorithm: fixed-window, limit: 9, window: 1h }]
 `;
-const withRows = (rows: string) => ({
+/** Returns the files of POLICY with its overrides in c.csv. */
+const filesWithCsv = (rows: string) => ({
   "tidegate.yaml": `${POLICY}    overridesFile: c.csv\n`,
   "c.csv": rows,
 });
@@ -35,31 +38,32 @@ const linesOf = (length: number, write: (index: number) => string) =>
   Array.from({ length }, (_, index) => `${write(index)}\n`).join("");
 
 test("a large value arrives unchanged, and in many steps", () => {
+  // A long list and a large map, with values that JSON or a careless copy would lose.
   const list = Array.from({ length: 5_000 }, (_, index) => ({ key: `${index}`, list: [index] }));
   const names = Object.fromEntries([
     ["__proto__", { list }],
-    ...list.map((one) => [`a${one.key}`, one]),
+    ...list.map((item) => [`a${item.key}`, item]),
   ]);
   const value = { first: undefined, lists: [[], list, 1], names, last: Number.POSITIVE_INFINITY };
   const { port1, port2 } = new MessageChannel();
 
   sendPieces(port2, value);
   const steps = receivePieces(port1);
-  let count = 0;
+  let stepCount = 0;
   let step = steps.next();
   while (!step.done) {
-    count += 1;
+    stepCount += 1;
     step = steps.next();
   }
   port1.close();
 
   assert.deepEqual(step.value, value);
-  assert.ok(count >= 60, `${count} steps`);
+  assert.ok(stepCount >= 60, `${stepCount} steps`);
 });
 
 test("the worker thread loads the same configuration as this thread", async () => {
   const count = sized(100_000, 2_000);
-  const files = withRows(CSV_HEADER + linesOf(count, (index) => `org:${index},pro,`));
+  const files = filesWithCsv(CSV_HEADER + linesOf(count, (index) => `org:${index},pro,`));
   const options = { directory: writeFiles(files), environment: { TIDEGATE_REGION: "eu" } };
 
   const loaded = await loadAside(options);
@@ -71,6 +75,7 @@ test("the worker thread loads the same configuration as this thread", async () =
 test("a file may have more than a MiB, and overrides with limits of their own", async () => {
   const count = sized(100_000, 1_100);
   const limits = "[{ algorithm: fixed-window, limit: 2, window: 1h }]";
+  // At either count, the keys alone have 1.1 MB.
   const override = (index: number) =>
     `      - { key: "${"k".repeat(1_100_000 / count)}${index}", limits: ${limits} }`;
   const { policies } = accepted(await load(`${POLICY}    overrides:\n${linesOf(count, override)}`));
@@ -91,19 +96,24 @@ test("the import of thousands of Envoy rules is a valid file", async () => {
 
 test("a CSV file that is cut after any character takes no plan or end from a customer", async () => {
   const loadRows = (rows: string) =>
-    inDirectory(withRows(rows), (directory) => loadConfiguration({ environment: {}, directory }));
+    inDirectory(filesWithCsv(rows), (directory) =>
+      loadConfiguration({ environment: {}, directory }),
+    );
 
   for (const { header, old, added } of [
     { header: "key,plan\n", old: "a,pro\nb,pro-plus", added: "x,pro\ny,pro\nz,pro\n" },
     { header: CSV_HEADER, old: "a,pro,2099-01-01T00:00:00Z", added: "x,pro,\n" },
   ]) {
+    // New rows are written above the old ones, so each cut loses or shortens an old row. Only the whole file may apply
+    // at once.
     const applied = accepted(await loadRows(header + old));
     const whole = header + added + old;
     for (let length = header.length; length <= whole.length; length += 1) {
       const cut = await loadRows(whole.slice(0, length));
       if ("problems" in cut) continue;
+      const mayBeCut = true;
       const rejections = await inSlices(
-        findRejections(applied, cut.configuration, true),
+        findRejections(applied, cut.configuration, mayBeCut),
         systemTimers,
       );
       assert.equal(rejections.length, length < whole.length ? 1 : 0, whole.slice(0, length));
@@ -112,8 +122,10 @@ test("a CSV file that is cut after any character takes no plan or end from a cus
 });
 
 test("files that have not changed since their load are not loaded again", async () => {
-  const directory = writeFiles(withRows(CSV_HEADER));
+  const directory = writeFiles(filesWithCsv(CSV_HEADER));
   const { versions } = await loadConfiguration({ environment: {}, directory });
+
+  // A fake timer hands over the poll, so that the test can call it.
   let poll = (): unknown => undefined;
   let changes = 0;
   const every = (ms: number, work: () => void) => {
@@ -123,6 +135,7 @@ test("files that have not changed since their load are not loaded again", async 
   };
   watchFiles(new Map(versions), { every }, () => changes++);
 
+  // A change is reported at the second poll that sees it. The third shows that it is reported only once.
   for (const _ of [1, 2, 3]) await poll();
   assert.equal(changes, 0);
 
@@ -132,7 +145,10 @@ test("files that have not changed since their load are not loaded again", async 
 });
 
 test("an edited CSV file applies while the service runs, and a wrong one does not", async (context) => {
-  const { source, service, http, log } = await serveFiles(context, withRows("key,plan\nann,pro"));
+  const { source, service, http, log } = await serveFiles(
+    context,
+    filesWithCsv("key,plan\nann,pro"),
+  );
   context.onTestFinished(followFile(source, systemTimers, service.reload).stop);
   const assertLimit = async (limit: number) => {
     const response = await http("POST", "/v1/check", { policy: "api", key: "ann", cost: 0 });

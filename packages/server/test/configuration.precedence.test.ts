@@ -1,17 +1,18 @@
-// Precedence of the sources: command line, variables, file, defaults.
+// A setting comes from its TIDEGATE_ variable, or else from the file, or else from its default. The file is that of
+// --config, or else of TIDEGATE_CONFIG, or else tidegate.yaml. These tests cover that order, and the errors and
+// warnings about variables and files that cannot be used.
 
 import assert from "node:assert/strict";
 import { mkdirSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "vitest";
-import { numbersOf } from "../../tidegate/test/support/numbers-of.ts";
 import type { Environment } from "../src/config/environment.ts";
 import { EXAMPLE_POLICIES } from "../src/config/read-data.ts";
 import type { Configuration } from "../src/configuration.ts";
 import { loadConfiguration } from "../src/configuration.ts";
 import { accepted, inDirectory, load, POLICIES, rejected } from "./config/support.ts";
 
-const FULL = `
+const FULL_FILE = `
 store: redis://127.0.0.1:6379
 coordination: central
 host: 0.0.0.0
@@ -23,7 +24,8 @@ log: { level: debug }
 drain: { timeout: 1m }
 ${POLICIES}`;
 
-const EMPTY_SECTIONS = {
+/** The defaults of settings that FULL_FILE leaves out. */
+const OTHER_DEFAULTS = {
   reusePort: false,
   redis: { prefix: "tidegate" },
   resp: {},
@@ -42,14 +44,14 @@ test("without a file, the configuration has the example policies in memory", asy
     drain: { timeout: 10_000 },
     data: { counts: true },
     history: {},
-    ...EMPTY_SECTIONS,
+    ...OTHER_DEFAULTS,
     policies: EXAMPLE_POLICIES,
   });
   assert.ok("file" in loaded && loaded.file === undefined);
 });
 
 test("a file can set every option", async () => {
-  const { policies, ...settings } = accepted(await load(FULL));
+  const { policies, ...settings } = accepted(await load(FULL_FILE));
   assert.deepEqual(settings, {
     store: "redis://127.0.0.1:6379",
     coordination: "central",
@@ -62,7 +64,7 @@ test("a file can set every option", async () => {
     drain: { timeout: 60_000 },
     data: { counts: true },
     history: {},
-    ...EMPTY_SECTIONS,
+    ...OTHER_DEFAULTS,
   });
   assert.deepEqual(Object.keys(policies), ["api"]);
 });
@@ -74,51 +76,12 @@ test("a file with policies only uses the defaults for the rest", async () => {
   assert.equal(policies.api?.limits.length, 1);
 });
 
-test("aliases, JSON and quoted values are accepted", async () => {
-  const shared = await load(
-    "policies:\n  a: &a { limits: [&l { algorithm: fixed-window, limit: 5, window: 1m }] }\n" +
-      "  b: *a\n  c: { limits: [*l] }\n",
-  );
-
-  const { a, b, c } = accepted(shared).policies;
-  assert.deepEqual(b, a);
-  assert.deepEqual(c, a);
-
-  const json = {
-    policies: { a: { limits: [{ algorithm: "fixed-window", limit: 5, window: "1m" }] } },
-  };
-  assert.deepEqual(accepted(await load(JSON.stringify(json))).policies.a, a);
-});
-
-test("a policy may have a number as its name", async () => {
-  const numbered = accepted(
-    await load("policies: { 1: { limits: [{ algorithm: fixed-window, limit: 5, window: 1m }] } }"),
-  );
-  assert.deepEqual(Object.keys(numbered.policies), ["1"]);
-});
-
-test("a policy may be called constructor", async () => {
-  const loaded = accepted(await load(POLICIES.replace("api", "constructor")));
-  assert.deepEqual(Object.keys(loaded.policies), ["constructor"]);
-});
-
-test("accepts every kind of store", async () => {
-  const stores = [
-    "memory",
-    "redis://127.0.0.1:6379",
-    "rediss://user:p%40ss@host:6379/2",
-    "redis://[::1]:6379",
-    "redis+cluster://a:7000,b:7000",
-    "rediss+cluster://:secret@a:7000,b:7000",
-    "redis+sentinel://a:26379,b:26379/main",
-    "rediss+sentinel://a,b/main/3",
-  ];
-  for (const store of stores) {
-    assert.equal(accepted(await load(`${POLICIES}store: "${store}"\n`)).store, store);
-  }
-});
-
-const OVERRIDES: readonly { variable: string; text: string; expected: Partial<Configuration> }[] = [
+/** Each variable is set over FULL_FILE, and must change only the `expected` settings. */
+const VALID_VARIABLES: readonly {
+  variable: string;
+  text: string;
+  expected: Partial<Configuration>;
+}[] = [
   {
     variable: "TIDEGATE_STORE",
     text: "redis://other:6380",
@@ -155,15 +118,15 @@ const OVERRIDES: readonly { variable: string; text: string; expected: Partial<Co
   { variable: "TIDEGATE_DRAIN_TIMEOUT", text: "500ms", expected: { drain: { timeout: 500 } } },
 ];
 
-for (const { variable, text, expected } of OVERRIDES) {
+for (const { variable, text, expected } of VALID_VARIABLES) {
   test(`${variable}="${text}" overrides the file`, async () => {
-    const before = accepted(await load(FULL));
-    const loaded = await load(FULL, { [variable]: text });
+    const before = accepted(await load(FULL_FILE));
+    const loaded = await load(FULL_FILE, { [variable]: text });
 
     assert.deepEqual(accepted(loaded), { ...before, ...expected });
     assert.deepEqual("variables" in loaded && loaded.variables, [variable]);
 
-    const empty = accepted(await load(FULL, { [variable]: "" }));
+    const empty = accepted(await load(FULL_FILE, { [variable]: "" }));
     assert.deepEqual(empty, before, "an empty variable counts as not set");
   });
 }
@@ -240,12 +203,13 @@ const BAD_VARIABLES = [
 
 for (const { variable, text, expected } of BAD_VARIABLES) {
   test(`rejects ${variable}="${text}"`, async () => {
-    assert.deepEqual(rejected(await load(FULL, { [variable]: text })), [expected]);
+    assert.deepEqual(rejected(await load(FULL_FILE, { [variable]: text })), [expected]);
   });
 }
 
 test("problems of variables and of the file are reported together", async () => {
   const environment = { TIDEGATE_HTTP_PORT: "x", TIDEGATE_LOG_LEVEL: "y" };
+  // The file has two problems: it lacks policies (1:1), and its host is invalid (1:7).
   const problems = rejected(await load("host: 1:2\n", environment));
   assert.deepEqual(
     problems.map((line) => line.split(" ")[0]),
@@ -257,7 +221,9 @@ test("a misspelt variable causes a warning; variables of other programs do not",
   const environment = {
     TIDEGATE_LOGLEVEL: "debug",
     tidegate_http_port: "1",
+    // An empty variable counts as not set.
     TIDEGATE_HTTP_PORTS: "",
+    // Kubernetes sets these three for a Service named "tidegate".
     TIDEGATE_SERVICE_HOST: "10.0.0.1",
     TIDEGATE_PORT: "tcp://10.0.0.1:8080",
     TIDEGATE_PORT_8080_TCP_ADDR: "10.0.0.1",
@@ -285,90 +251,8 @@ test("variables without effect cause a warning, and change nothing", async () =>
     "TIDEGATE_GOSSIP_FANOUT has no effect, because no policy uses gossip",
   ]);
 
-  const shared = await load(`store: redis://h\n${POLICIES}`, environment);
-  assert.equal(accepted(shared).expectedNodes, 1_000);
-});
-
-test("a fixed window as long as a week, month or year causes a warning", async () => {
-  const windows = ["1d", "1w", "30d", "365d", "14d"];
-  const limits = windows.map((window) => {
-    return `{ algorithm: fixed-window, limit: 1, window: ${window} }`;
-  });
-  const other = "{ algorithm: sliding-window, name: other, limit: 1, window: 1w }";
-
-  const { warnings } = await load(`policies: { api: { limits: [${limits}, ${other}] } }\n`);
-
-  const path = (index: number) => `policies.api.limits[${index}].window: a fixed window of`;
-  const write = "write algorithm: calendar-window and per:";
-  assert.deepEqual(warnings, [
-    `${path(1)} 7d starts on Thursdays; for calendar weeks, ${write} week`,
-    `${path(2)} 30d does not start with the month; for calendar months, ${write} month`,
-    `${path(3)} 365d does not start with the year; for calendar years, ${write} year`,
-  ]);
-});
-
-test("names and keys that look like numbers stay as they are written", async () => {
-  const text = `defaultPolicy: 01
-region: 0x1
-policies:
-  01:
-    limits: [{ algorithm: fixed-window, limit: 1, window: 1s, name: 007 }]
-    overrides:
-      - { key: 0123, blocked: true }
-      - { key: 12345678901234567890, blocked: true }
-      - { key: 1_000, blocked: true }
-      - { key: true, blocked: true }
-`;
-
-  const { defaultPolicy, region, policies } = accepted(await load(text));
-  const { limits, overrides } = policies["01"]!;
-  assert.equal(defaultPolicy, "01");
-  assert.equal(region, "0x1");
-  assert.equal(limits[0]!.name, "007");
-  const keys = ["0123", "12345678901234567890", "1_000", "true"];
-  assert.deepEqual(
-    overrides!.map(({ key }) => key),
-    keys,
-  );
-});
-
-test("numbers may have grouped digits, and a list or section may be empty", async () => {
-  const text = `redis:
-  # prefix: shop
-policies:
-  api:
-    limits:
-      - { algorithm: token-bucket, capacity: 1_000_000, refill: 1_000/s }
-      - { algorithm: fixed-window, limit: 2_000, window: 1h }
-      - { algorithm: leaky-bucket, rate: 60/m, queue: 3_000 }
-    overrides:
-      # - { key: a, blocked: true }
-`;
-
-  const { policies } = accepted(await load(text));
-  const { limits, overrides } = policies.api!;
-  // The limit of a leaky bucket is its queue, and the request that passes at once.
-  assert.deepEqual(
-    limits.map(numbersOf).map(({ limit }) => limit),
-    [1_000_000, 2_000, 3_001],
-  );
-  assert.deepEqual(overrides, []);
-});
-
-test("a policy can have its own coordination", async () => {
-  const other = "b: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }";
-  const own = POLICIES.replace("{ limits", "{ coordination: local, limits");
-  const text = `store: redis://h\n${own.trimEnd().slice(0, -1)}, ${other} }\n`;
-
-  const { policies } = accepted(await load(text));
-  assert.equal(policies.api?.coordination, "local");
-  assert.equal(policies.b?.coordination, undefined);
-});
-
-test("ports of 0 may be equal", async () => {
-  const { ports } = accepted(await load(`ports: { http: 0, grpc: 0 }\n${POLICIES}`));
-  assert.equal(ports.http, 0);
-  assert.equal(ports.grpc, 0);
+  const withRedis = await load(`store: redis://h\n${POLICIES}`, environment);
+  assert.equal(accepted(withRedis).expectedNodes, 1_000);
 });
 
 test("--config comes before TIDEGATE_CONFIG, and both before tidegate.yaml", async () => {
@@ -378,26 +262,29 @@ test("--config comes before TIDEGATE_CONFIG, and both before tidegate.yaml", asy
     "named.yaml": `host: named.file\n${POLICIES}`,
   };
   await inDirectory(files, async (directory) => {
-    const chosen = async (file: string | undefined, environment: Environment) => {
+    const loadWithConfigOption = async (file: string | undefined, environment: Environment) => {
       const loaded = await loadConfiguration({ file, environment, directory });
       return { host: accepted(loaded).host, file: "file" in loaded && loaded.file };
     };
     const variable = { TIDEGATE_CONFIG: "variable.yaml" };
     const absolute = join(directory, "named.yaml");
 
-    assert.deepEqual(await chosen("named.yaml", variable), {
+    assert.deepEqual(await loadWithConfigOption("named.yaml", variable), {
       host: "named.file",
       file: "named.yaml",
     });
-    assert.deepEqual(await chosen(undefined, variable), {
+    assert.deepEqual(await loadWithConfigOption(undefined, variable), {
       host: "variable.file",
       file: "variable.yaml",
     });
-    assert.deepEqual(await chosen(undefined, { TIDEGATE_CONFIG: "" }), {
+    assert.deepEqual(await loadWithConfigOption(undefined, { TIDEGATE_CONFIG: "" }), {
       host: "default.file",
       file: "tidegate.yaml",
     });
-    assert.deepEqual(await chosen(absolute, {}), { host: "named.file", file: absolute });
+    assert.deepEqual(await loadWithConfigOption(absolute, {}), {
+      host: "named.file",
+      file: absolute,
+    });
   });
 });
 

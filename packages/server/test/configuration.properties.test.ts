@@ -1,4 +1,6 @@
-// Loading never throws. It returns either problems with their positions, or a configuration that starts a limiter.
+// Loading a configuration never throws: it returns either problems with their positions, or a configuration that starts
+// a limiter. Three properties check that, on ever worse input: valid policies, files that are nearly right, and random
+// bytes. "Written" means plain data as a file has it, before the library's factories have made limits of it.
 
 import assert from "node:assert/strict";
 import {
@@ -77,7 +79,7 @@ const anyLimit = fc.oneof(
   bursting,
 );
 
-const PERMITS = { algorithm: "concurrency" as const, limit: 3, ttl: "30s" };
+const CONCURRENCY_LIMIT = { algorithm: "concurrency" as const, limit: 3, ttl: "30s" };
 const FACTORIES = {
   "token-bucket": tokenBucket,
   "fixed-window": fixedWindow,
@@ -88,48 +90,52 @@ const FACTORIES = {
   concurrency,
   burst,
 } as const;
-interface Written {
+interface WrittenLimit {
   readonly algorithm: keyof typeof FACTORIES;
 }
 
-/** At most three, because a burst counts as two of a policy's eight limits, and PERMITS may be added. */
+/** At most three, because a burst counts as two of a policy's eight limits, and CONCURRENCY_LIMIT may be added. */
 const limits = fc
-  .array<Written>(anyLimit, { minLength: 1, maxLength: 3 })
-  .map((list): Written[] => list.map((limit, index) => ({ ...limit, name: `limit${index}` })));
+  .array<WrittenLimit>(anyLimit, { minLength: 1, maxLength: 3 })
+  .map((list): WrittenLimit[] => list.map((limit, index) => ({ ...limit, name: `limit${index}` })));
 
-const overridesOf = (some: fc.Arbitrary<Written[]>) => {
+/** Up to four overrides with different keys. Each has one effect, and perhaps an end. */
+const overridesOf = (limitLists: fc.Arbitrary<WrittenLimit[]>) => {
   const effect = fc.oneof(
-    fc.record({ limits: some, only: fc.constant(true) }),
+    fc.record({ limits: limitLists, only: fc.constant(true) }),
     fc.constant({ unlimited: true }),
     fc.constant({ blocked: true }),
   );
   const until = fc.constantFrom({}, { until: "2027-01-31T12:00:00Z" });
   const keys = fc.uniqueArray(fc.stringMatching(/^[a-z:]{0,8}[g-z]\*?$/), { maxLength: 4 });
-  return keys.chain((all) => {
-    const one = (key: string) => {
+  return keys.chain((drawnKeys) => {
+    const overrideFor = (key: string) => {
       return fc.tuple(effect, until).map(([does, ends]) => ({ key, ...does, ...ends }));
     };
-    return fc.tuple(...all.map(one));
+    return fc.tuple(...drawnKeys.map(overrideFor));
   });
 };
 
+/** A valid policy. If it has a concurrency limit, so has each override that replaces its limits. */
 const policy = fc
   .oneof(
     limits,
-    limits.map((some) => [...some, PERMITS]),
+    limits.map((baseLimits) => [...baseLimits, CONCURRENCY_LIMIT]),
   )
-  .chain((some) => {
-    const hasPermits = some.includes(PERMITS);
-    const own = hasPermits ? limits.map((others) => [...others, PERMITS]) : limits;
+  .chain((baseLimits) => {
+    const hasConcurrency = baseLimits.includes(CONCURRENCY_LIMIT);
+    const overrideLimits = hasConcurrency
+      ? limits.map((others) => [...others, CONCURRENCY_LIMIT])
+      : limits;
     return fc.record(
       {
-        limits: fc.constant(some),
+        limits: fc.constant(baseLimits),
         nearLimit: fc.constantFrom("80%", 0.5, 1),
         shadow: fc.boolean(),
         idTtl: fc.constantFrom("10s", "1d"),
         timeout: fc.constantFrom("1ms", "50ms", "1s"),
         onStoreFailure: fc.constantFrom("allow", "deny", "local", "share"),
-        overrides: overridesOf(own),
+        overrides: overridesOf(overrideLimits),
       },
       { requiredKeys: ["limits"] },
     );
@@ -137,33 +143,48 @@ const policy = fc
 const policies = fc.dictionary(name, policy, { minKeys: 1, maxKeys: 5 });
 
 /** Returns the limits that the library's factories make of the written ones. */
-function toLimits(written: readonly Written[]): Limit[] {
+function toLimits(written: readonly WrittenLimit[]): Limit[] {
   return written.flatMap(({ algorithm, ...rest }) => {
     return FACTORIES[algorithm](rest as never);
   });
 }
 
+interface WrittenPolicy {
+  readonly limits: readonly WrittenLimit[];
+  readonly overrides?: readonly object[] | undefined;
+}
+
+/** Returns the policy that loading should give: as written, but with real limits, also in its overrides. */
+function toPolicy(written: WrittenPolicy): object {
+  const loaded = { ...written, limits: toLimits(written.limits) };
+  if (written.overrides === undefined) return loaded;
+
+  const overrides = written.overrides.map((override) => {
+    if (!("limits" in override)) return override;
+    return { ...override, limits: toLimits(override.limits as WrittenLimit[]) };
+  });
+  return { ...loaded, overrides };
+}
+
 /** Removes functions, which calendars have and which are never equal. */
-const plain = (policiesMade: object): unknown => JSON.parse(JSON.stringify(policiesMade));
+const withoutFunctions = (policiesMade: object): unknown =>
+  JSON.parse(JSON.stringify(policiesMade));
 
 test("valid files are read as written", async () => {
   await fc.assert(
-    fc.property(policies, fc.boolean(), async (written, flow) => {
-      const text = stringify({ policies: written }, { collectionStyle: flow ? "flow" : "block" });
+    fc.property(policies, fc.boolean(), async (written, isFlowStyle) => {
+      const text = stringify(
+        { policies: written },
+        { collectionStyle: isFlowStyle ? "flow" : "block" },
+      );
       const { policies: read } = accepted(await load(text));
 
       const expected = Object.fromEntries(
-        Object.entries(written).map(([policy, options]) => {
-          const { overrides } = options;
-          const own = overrides?.map((one) => {
-            return "limits" in one ? { ...one, limits: toLimits(one.limits as Written[]) } : one;
-          });
-          const loaded = { ...options, limits: toLimits(options.limits) };
-          return [policy, own === undefined ? loaded : { ...loaded, overrides: own }];
-        }),
+        Object.entries(written).map(([policyName, options]) => [policyName, toPolicy(options)]),
       );
 
-      assert.deepEqual(plain(read), plain(expected));
+      assert.deepEqual(withoutFunctions(read), withoutFunctions(expected));
+      // This throws if the library rejects a policy.
       createLimiter({ policies: read });
     }),
     { numRuns: sized(60) },
@@ -176,7 +197,7 @@ const anything = fc.anything({
   values: [fc.string(), fc.double(), fc.boolean(), fc.constant(null)],
 });
 
-/** Rarely replaces a right value, so that many configurations are nearly right. */
+/** Rarely replaces a right value by any value, so that many files have no mistake or only one. */
 const mostly = <T>(right: fc.Arbitrary<T>) =>
   fc.oneof({ weight: 40, arbitrary: right }, { weight: 1, arbitrary: anything });
 
@@ -184,7 +205,8 @@ const mostly = <T>(right: fc.Arbitrary<T>) =>
 const seldom = <T>(right: fc.Arbitrary<T>) =>
   fc.oneof({ weight: 20, arbitrary: fc.constant(undefined) }, { weight: 1, arbitrary: right });
 
-const document = fc.record(
+/** A whole file, in which any value may be wrong and any two settings may clash. */
+const nearlyValidFile = fc.record(
   {
     store: mostly(
       fc.constantFrom("memory", "redis://h", "redis+cluster://a,b", "redis+sentinel://a/m"),
@@ -229,7 +251,7 @@ test("accepted policies create a limiter; rejected ones have a reason", {
 }, async () => {
   let acceptances = 0;
   await fc.assert(
-    fc.property(document, async (written) => {
+    fc.property(nearlyValidFile, async (written) => {
       const text = stringify(written, { aliasDuplicateObjects: false });
       const loaded = await load(text);
       if ("problems" in loaded) {
@@ -258,7 +280,7 @@ test("accepted policies create a limiter; rejected ones have a reason", {
 });
 
 test("reading never throws, whatever the bytes", async () => {
-  const characters = fc.constantFrom(
+  const yamlFragments = fc.constantFrom(
     ..."ab:{}[],&*!|>'\"%@`#-?<~ \t\n\r0",
     "policies",
     "limits",
@@ -267,7 +289,7 @@ test("reading never throws, whatever the bytes", async () => {
     "é",
   );
   const texts = fc
-    .array(characters, { maxLength: 40 })
+    .array(yamlFragments, { maxLength: 40 })
     .map((parts) => encoder.encode(parts.join("")));
 
   await fc.assert(

@@ -1,4 +1,6 @@
-// The section `redis`: a prefix for all keys, replicas that must confirm, and certificates.
+// The section `redis` has the options of a Redis store: a prefix for all keys, the number of replicas that must confirm
+// a write, and certificates for TLS. The file names the certificates by their paths, and the loaded configuration has
+// their contents. No test needs a running Redis.
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -10,17 +12,22 @@ import { loadConfiguration } from "../src/configuration.ts";
 import { accepted, load, POLICIES, rejected } from "./config/support.ts";
 import { serveFiles } from "./frontends/envoy/support.ts";
 
-const FILES = new URL("../../../test/fixtures/tls/nodes/", import.meta.url);
-const path = (name: string) => fileURLToPath(new URL(`${name}.pem`, FILES));
-const pem = (name: string) => readFileSync(path(name), "utf8");
-const STORE = "store: rediss://h\n";
+const TLS_FIXTURES = new URL("../../../test/fixtures/tls/nodes/", import.meta.url);
+const pemPath = (name: string) => fileURLToPath(new URL(`${name}.pem`, TLS_FIXTURES));
+const readPem = (name: string) => readFileSync(pemPath(name), "utf8");
+const TLS_STORE = "store: rediss://h\n";
 
 test("reads the prefix, the replicas and the certificates from the file, and from the environment", async () => {
-  const files = `ca: ${path("ca")}, cert: ${path("certificate")}, key: ${path("key")}`;
+  const files = `ca: ${pemPath("ca")}, cert: ${pemPath("certificate")}, key: ${pemPath("key")}`;
   const expected = {
     prefix: "shop",
     replicas: 2,
-    tls: { ca: pem("ca"), cert: pem("certificate"), key: pem("key"), name: "redis.test" },
+    tls: {
+      ca: readPem("ca"),
+      cert: readPem("certificate"),
+      key: readPem("key"),
+      name: "redis.test",
+    },
   };
   const sources: { section: string; environment: Environment }[] = [
     {
@@ -32,56 +39,58 @@ test("reads the prefix, the replicas and the certificates from the file, and fro
       environment: {
         TIDEGATE_REDIS_PREFIX: "shop",
         TIDEGATE_REDIS_REPLICAS: "2",
-        TIDEGATE_REDIS_TLS_CA: path("ca"),
-        TIDEGATE_REDIS_TLS_CERT: path("certificate"),
-        TIDEGATE_REDIS_TLS_KEY: path("key"),
+        TIDEGATE_REDIS_TLS_CA: pemPath("ca"),
+        TIDEGATE_REDIS_TLS_CERT: pemPath("certificate"),
+        TIDEGATE_REDIS_TLS_KEY: pemPath("key"),
         TIDEGATE_REDIS_TLS_NAME: "redis.test",
       },
     },
   ];
 
   for (const { section, environment } of sources) {
-    const loaded = await load(STORE + section + POLICIES, environment);
+    const loaded = await load(TLS_STORE + section + POLICIES, environment);
     assert.deepEqual(accepted(loaded).redis, expected);
     assert.deepEqual(loaded.warnings, []);
   }
 });
 
-test("an authority alone is enough", async () => {
+test("a certificate authority alone is enough", async () => {
   const { redis } = accepted(
-    await load(`${STORE}redis: { tls: { ca: ${path("ca")} } }\n${POLICIES}`),
+    await load(`${TLS_STORE}redis: { tls: { ca: ${pemPath("ca")} } }\n${POLICIES}`),
   );
-  assert.deepEqual(redis.tls, { ca: pem("ca") });
+  assert.deepEqual(redis.tls, { ca: readPem("ca") });
 });
 
-const WRONG = [
+/** Each problem begins with its line and column. */
+const WRONG_SECTIONS = [
   {
-    yaml: `${STORE}redis: { prefix: "a b" }`,
+    yaml: `${TLS_STORE}redis: { prefix: "a b" }`,
     problem: '2:18: redis.prefix must be 1 to 64 letters, digits, ".", ":", "_" or "-", got "a b"',
   },
   {
-    yaml: `store: redis://h\nredis: { tls: { ca: ${path("ca")} } }`,
+    yaml: `store: redis://h\nredis: { tls: { ca: ${pemPath("ca")} } }`,
     problem: "2:21: redis.tls.ca must be left out unless store starts with rediss://",
   },
   {
-    yaml: `${STORE}redis: { tls: { cert: ${path("certificate")} } }`,
+    yaml: `${TLS_STORE}redis: { tls: { cert: ${pemPath("certificate")} } }`,
     problem: "2:23: redis.tls.key must be set together with redis.tls.cert",
   },
   {
-    yaml: `${STORE}redis: { tls: { ca: /none.pem } }`,
+    yaml: `${TLS_STORE}redis: { tls: { ca: /none.pem } }`,
     problem:
       '2:21: redis.tls.ca must be a file that can be read, got "/none.pem": there is no such file',
   },
 ];
 
-for (const { yaml, problem } of WRONG) {
+for (const { yaml, problem } of WRONG_SECTIONS) {
   test(`rejects: ${problem.slice(6, 60)}`, async () => {
     assert.deepEqual(rejected(await load(`${yaml}\n${POLICIES}`)), [`tidegate.yaml:${problem}`]);
   });
 }
 
 test("warns about a prefix for a store in memory", async () => {
-  const loaded = await load(`${STORE}redis: { prefix: shop }\n${POLICIES}`, {
+  // The variable replaces the Redis of the file.
+  const loaded = await load(`${TLS_STORE}redis: { prefix: shop }\n${POLICIES}`, {
     TIDEGATE_STORE: "memory",
   });
 
@@ -94,15 +103,15 @@ test("warns about a prefix for a store in memory", async () => {
 test("a reload reports that a renewed certificate needs a restart", async (context) => {
   const { service, source, log } = await serveFiles(context, {
     "tidegate.yaml": `store: rediss://127.0.0.1:1\nredis: { tls: { ca: ca.pem } }\n${POLICIES}`,
-    "ca.pem": pem("ca"),
+    "ca.pem": readPem("ca"),
   });
-  const isReported = async () => {
+  const reloadAsksForRestart = async () => {
     await service.reload(await loadConfiguration(source));
     return /redis\.tls\.ca was changed in the file; restart/.test(JSON.stringify(log.lines));
   };
 
-  assert.equal(await isReported(), false);
+  assert.equal(await reloadAsksForRestart(), false);
 
-  writeFileSync(join(source.directory, "ca.pem"), pem("certificate"));
-  assert.equal(await isReported(), true);
+  writeFileSync(join(source.directory, "ca.pem"), readPem("certificate"));
+  assert.equal(await reloadAsksForRestart(), true);
 });

@@ -1,8 +1,11 @@
-// Settings and changes that are valid, and would do nothing.
+// A setting or a change can be valid and still do nothing. The service then warns, in the warnings of the file or in
+// the summary of the change. The main case is an override for a key that never occurs: a proxy frontend (forward auth
+// or Envoy) builds its keys from parts joined by "|", such as IP|METHOD|PATH, and an override must fit that form.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { findMisfit } from "../../control/src/changes/policy-rules.ts";
+import type { Environment } from "../src/config/environment.ts";
 import { forwardAuthKey } from "../src/frontends/forward-auth/forward-auth-key.ts";
 import { createPolicyRules } from "../src/frontends/frontends.ts";
 import type { KeyPart } from "../src/frontends/key-parts.ts";
@@ -10,15 +13,17 @@ import { accepted, load, POLICIES, rejected } from "./config/support.ts";
 import { adminOf, bucket } from "./frontends/admin/support.ts";
 import { serveFiles } from "./frontends/envoy/support.ts";
 
+// Sections of a file. Each frontend sends its requests to the policy "api".
 const forwardAuth = (key: string) => `forwardAuth: { web: { policy: api, key: ${key} } }\n`;
 const BY_IP_METHOD_PATH = forwardAuth("[ip, method, path]");
-const rule = (text: string) => `envoy: { domains: { edge: { descriptors: [${text}] } } }`;
-const quota = (more: string) => `envoy: { quotas: [{ domain: edge, policy: api${more} }] }`;
-const policy = (options: string) =>
+const envoyRule = (text: string) => `envoy: { domains: { edge: { descriptors: [${text}] } } }`;
+const envoyQuota = (more: string) => `envoy: { quotas: [{ domain: edge, policy: api${more} }] }`;
+const policyWith = (options: string) =>
   `policies: { api: { limits: [{ algorithm: token-bucket, capacity: 9, refill: 9/s }], ${options} } }\n`;
 
-// The keys in `fitting` can come from these frontends. Each of the `others` causes a warning.
-for (const { frontends, fitting, others } of [
+/** The keys and patterns in `fitting` can match a key of these frontends. Each of `misfits` causes a warning. */
+const KEY_FORMS = [
+  // Forward auth. It writes methods in upper case, normalizes paths, and counts IPv6 clients by /64.
   {
     frontends: BY_IP_METHOD_PATH,
     fitting: [
@@ -30,7 +35,7 @@ for (const { frontends, fitting, others } of [
       "192.0.2.1|GET|/a/*",
       "*",
     ],
-    others: [
+    misfits: [
       "192.0.2.1",
       "192.0.2.0/24",
       "192.0.2.0/24|*",
@@ -43,55 +48,63 @@ for (const { frontends, fitting, others } of [
   {
     frontends: BY_IP_METHOD_PATH,
     fitting: ["2001:db8::/64|*"],
-    others: ["*|/a/", "192.0.2.1|GET|a*", "192.0.2.1|GET|/a|*"],
+    misfits: ["*|/a/", "192.0.2.1|GET|a*", "192.0.2.1|GET|/a|*"],
   },
   {
     frontends: forwardAuth("ip"),
     fitting: ["192.0.2.1", "10.0.0.0/8", "2001:db8::/32"],
-    others: ["ann", "2001:db8::1/128"],
+    misfits: ["ann", "2001:db8::1/128"],
   },
   {
     frontends: forwardAuth("header:X-User"),
     fitting: ["ann", "|192.0.2.1", "|*", "10.0.0.0/8"],
-    others: ["ann|/a"],
+    misfits: ["ann|/a"],
   },
+
+  // Rules of Envoy. The key has a part for each descriptor, unless its value is fixed or shared.
   {
-    frontends: rule("{ key: a, descriptors: [{ key: b, policy: api }] }"),
+    frontends: envoyRule("{ key: a, descriptors: [{ key: b, policy: api }] }"),
     fitting: ["x|y", "x|*"],
-    others: ["x", "x|y|z"],
+    misfits: ["x", "x|y|z"],
   },
   {
-    frontends: rule("{ key: a, value: x, descriptors: [{ key: b, policy: api }] }"),
+    frontends: envoyRule("{ key: a, value: x, descriptors: [{ key: b, policy: api }] }"),
     fitting: ["y"],
-    others: ["x|y"],
+    misfits: ["x|y"],
   },
-  { frontends: rule("{ key: a, value: x, policy: api }"), fitting: ["*"], others: ["x"] },
-  { frontends: rule("{ key: a, shared: true, policy: api }"), fitting: ["*"], others: ["x"] },
+  { frontends: envoyRule("{ key: a, value: x, policy: api }"), fitting: ["*"], misfits: ["x"] },
+  { frontends: envoyRule("{ key: a, shared: true, policy: api }"), fitting: ["*"], misfits: ["x"] },
   {
     frontends: "envoy: { domains: { edge: { overridePolicy: api } } }",
     fitting: ["user|ann|*", "a|b|1d"],
-    others: ["ann"],
+    misfits: ["ann"],
   },
-  { frontends: quota(""), fitting: ["all", "*"], others: ["ann"] },
-  { frontends: quota(", key: user"), fitting: ["ann", "a|b"], others: [] },
+
+  // Quotas of Envoy.
+  { frontends: envoyQuota(""), fitting: ["all", "*"], misfits: ["ann"] },
+  { frontends: envoyQuota(", key: user"), fitting: ["ann", "a|b"], misfits: [] },
+
+  // With several frontends, a key must fit one of them. With none, any key can come.
   {
-    frontends: BY_IP_METHOD_PATH + rule("{ key: user, policy: api }"),
+    frontends: BY_IP_METHOD_PATH + envoyRule("{ key: user, policy: api }"),
     fitting: ["ann", "192.0.2.1|GET|/"],
-    others: ["a|b"],
+    misfits: ["a|b"],
   },
-  { frontends: "", fitting: ["ann", "a|b"], others: [] },
-] as const) {
+  { frontends: "", fitting: ["ann", "a|b"], misfits: [] },
+] as const;
+
+for (const { frontends, fitting, misfits } of KEY_FORMS) {
   test(`overrides in the file that ${frontends.trim() || "no proxy"} never matches`, async () => {
-    const overrides = [...fitting, ...others].map((key) => ({ key, blocked: true }));
-    const loaded = await load(policy(`overrides: ${JSON.stringify(overrides)}`) + frontends);
+    const overrides = [...fitting, ...misfits].map((key) => ({ key, blocked: true }));
+    const loaded = await load(policyWith(`overrides: ${JSON.stringify(overrides)}`) + frontends);
 
     accepted(loaded);
-    const indexes = loaded.warnings.map(
+    const warnedIndexes = loaded.warnings.map(
       (text) => /overrides\[(\d+)\] has no effect/.exec(text)![1],
     );
     assert.deepEqual(
-      indexes.map((index) => overrides[Number(index)]!.key),
-      others,
+      warnedIndexes.map((index) => overrides[Number(index)]!.key),
+      misfits,
     );
   });
 }
@@ -100,6 +113,7 @@ test("every key that a forward auth endpoint builds fits its form", async () => 
   const key: KeyPart[] = ["header:x-user", "ip", "method", "path"];
   const configuration = accepted(await load(POLICIES + forwardAuth(JSON.stringify(key))));
   const forms = createPolicyRules(configuration).keyForms.get("api");
+  const isOverride = false;
 
   for (const user of ["", "Ann|%*", "x".repeat(9_000)]) {
     for (const address of ["192.0.2.1:80", "2001:DB8::1", "::1", "nonsense"]) {
@@ -110,7 +124,7 @@ test("every key that a forward auth endpoint builds fits its form", async () => 
           "x-forwarded-method": "get",
           "x-forwarded-uri": uri,
         });
-        assert.equal(findMisfit(forms, built, false), undefined, built);
+        assert.equal(findMisfit(forms, built, isOverride), undefined, built);
       }
     }
   }
@@ -136,17 +150,19 @@ test("a block, a reset and an explanation tell that a forward auth endpoint has 
     (await admin.explain({ policy: "api", key })).summary,
     /cannot come from forwardAuth.web/,
   );
-  for (const one of [key, `${key}|*`]) {
-    const { summary } = await admin.call("POST", "/policies/api/reset", { key: one });
+  for (const keyOrPattern of [key, `${key}|*`]) {
+    const { summary } = await admin.call("POST", "/policies/api/reset", { key: keyOrPattern });
     assert.match(summary, /no effect on forwardAuth.web/);
   }
 
+  // As a pattern that fits the form, the block works.
   assert.equal((await admin.undo(block)).summary, "removed");
   assert.equal((await admin.override({ key: `${key}|*`, blocked: true })).summary, "blocked");
   assert.equal(await problems(), "");
   const headers = { "x-forwarded-for": key, "x-forwarded-method": "GET", "x-forwarded-uri": "/" };
   assert.equal((await http("GET", "/forward-auth/web", undefined, { headers })).status, 429);
 
+  // A reload changes the form of the keys, and the pattern no longer fits.
   await service.reload(await load(POLICIES + forwardAuth("[path, ip]")));
   assert.match(
     await problems(),
@@ -155,7 +171,7 @@ test("a block, a reset and an explanation tell that a forward auth endpoint has 
 });
 
 test("other changes that do less than they seem to tell so", async (context) => {
-  const { service } = await serveFiles(context, { "tidegate.yaml": policy("shadow: true") });
+  const { service } = await serveFiles(context, { "tidegate.yaml": policyWith("shadow: true") });
   await service.ready();
   const { call, override } = adminOf(service.addresses.admin.port);
   const reset = async (key: string) => (await call("POST", "/policies/api/reset", { key })).summary;
@@ -174,66 +190,72 @@ test("other changes that do less than they seem to tell so", async (context) => 
 });
 
 const REDIS = "store: redis://127.0.0.1:6379\n";
-const grant = (names: string) =>
+const anonymousMayCheck = (names: string) =>
   `access: { anonymous: { permissions: check, policies: ${names} } }`;
-const until = (year: number) =>
-  policy(`overrides: [{ key: a, blocked: true, until: ${year}-01-01T00:00:00Z }]`);
-const replacing = (more: string) => POLICIES + rule(`{ key: a, replaces: [api]${more} }`);
+const blockedUntil = (year: number) =>
+  policyWith(`overrides: [{ key: a, blocked: true, until: ${year}-01-01T00:00:00Z }]`);
+const ruleReplacingApi = (more: string) =>
+  POLICIES + envoyRule(`{ key: a, replaces: [api]${more} }`);
 const NO_WARNING = /^$/;
 
-for (const { text, environment, warning } of [
+const WARNINGS: readonly { text: string; environment?: Environment; warning: RegExp }[] = [
+  // An override that has ended.
   {
-    text: until(2020),
-    environment: {},
+    text: blockedUntil(2020),
     warning: /^policies.api.overrides\[0\] has no effect, because it ended at 2020-01-01/,
   },
-  { text: until(9999), environment: {}, warning: NO_WARNING },
+  { text: blockedUntil(9999), warning: NO_WARNING },
+
+  // A rule of Envoy that replaces a policy which no rule uses.
   {
-    text: replacing(""),
-    environment: {},
+    text: ruleReplacingApi(""),
     warning: /^replaces has no effect: .*"edge" has no rule with the policy "api"$/,
   },
   {
-    text: replacing(", descriptors: [{ key: b, policy: api }]"),
-    environment: {},
+    text: ruleReplacingApi(", descriptors: [{ key: b, policy: api }]"),
     warning: NO_WARNING,
   },
+
+  // Options for a store, without a store.
   {
-    text: policy("timeout: 20ms"),
-    environment: {},
+    text: policyWith("timeout: 20ms"),
     warning: /^policies.api: .*"local" .* ignores timeout$/,
   },
-  { text: REDIS + policy("timeout: 20ms"), environment: {}, warning: NO_WARNING },
-  // Clients follow it while the service is unavailable.
-  { text: policy("onStoreFailure: deny"), environment: {}, warning: NO_WARNING },
+  { text: REDIS + policyWith("timeout: 20ms"), warning: NO_WARNING },
+  // onStoreFailure has an effect even without a store: clients follow it while the service is unavailable.
+  { text: policyWith("onStoreFailure: deny"), warning: NO_WARNING },
   {
-    text: policy("coordination: local, onStoreFailure: deny"),
-    environment: {},
+    text: policyWith("coordination: local, onStoreFailure: deny"),
     warning: NO_WARNING,
   },
+
+  // A permission for a policy that does not exist.
   {
-    text: POLICIES + grant("[apj]"),
-    environment: {},
+    text: POLICIES + anonymousMayCheck("[apj]"),
     warning: /^access: "apj" .* matches no policy.*did you mean api/,
   },
-  { text: POLICIES + grant("[api, a*]"), environment: {}, warning: NO_WARNING },
+  { text: POLICIES + anonymousMayCheck("[api, a*]"), warning: NO_WARNING },
+
+  // Trusted proxies matter only if the key has the address of the client.
   {
     text: POLICIES + forwardAuth("path, trustedHops: 1"),
-    environment: {},
     warning: /^forwardAuth.web.trustedHops has no effect/,
   },
   {
     text: POLICIES + forwardAuth("ip, trustedHops: [10.0.0.0/8]"),
-    environment: {},
     warning: NO_WARNING,
   },
-  { text: POLICIES + forwardAuth("ip, trustedHops: 1"), environment: {}, warning: NO_WARNING },
+  { text: POLICIES + forwardAuth("ip, trustedHops: 1"), warning: NO_WARNING },
+
+  // A region that nothing uses.
   { text: POLICIES, environment: { TIDEGATE_REGION: "eu" }, warning: /^region has no effect/ },
   {
-    text: REDIS + policy("regions: { eu: 1 }"),
+    text: REDIS + policyWith("regions: { eu: 1 }"),
     environment: { TIDEGATE_REGION: "eu" },
     warning: NO_WARNING,
   },
+
+  // Unknown variables, except those that seem meant for something else.
   {
     text: POLICIES,
     environment: { TIDEGATE_REDIS_URL: "redis://a" },
@@ -249,7 +271,9 @@ for (const { text, environment, warning } of [
     environment: { TIDEGATE_SHOP_TOKEN: "a", TIDEGATE_VALKEY_PORT: "tcp://10.0.0.1:6379" },
     warning: NO_WARNING,
   },
-] as const) {
+];
+
+for (const { text, environment = {}, warning } of WARNINGS) {
   test(`warns ${warning} for ${text.slice(-50).trim()} ${Object.keys(environment)}`, async () => {
     const loaded = await load(text, environment);
     accepted(loaded);
@@ -259,13 +283,20 @@ for (const { text, environment, warning } of [
 
 test("of many settings without effect, only the first are listed", async () => {
   const overrides = Array.from({ length: 25 }, (_, index) => `{ key: u${index}, blocked: true }`);
-  const { warnings } = await load(policy(`overrides: [${overrides}]`) + BY_IP_METHOD_PATH);
+  const { warnings } = await load(policyWith(`overrides: [${overrides}]`) + BY_IP_METHOD_PATH);
+  // Twenty of the 25 are listed.
   assert.deepEqual(warnings.slice(20), ["5 more settings have no effect"]);
 });
 
 for (const { text, problem } of [
-  { text: policy("blockFor: 15"), problem: /blockFor must be a duration with its unit.*got 15/ },
-  { text: POLICIES + rule("{ key: a, alternative: true }"), problem: /alternative has no effect/ },
+  {
+    text: policyWith("blockFor: 15"),
+    problem: /blockFor must be a duration with its unit.*got 15/,
+  },
+  {
+    text: POLICIES + envoyRule("{ key: a, alternative: true }"),
+    problem: /alternative has no effect/,
+  },
 ] as const) {
   test(`rejects ${problem}`, async () => assert.match(rejected(await load(text)).join(), problem));
 }
@@ -278,13 +309,14 @@ test("envoy.files reads a file of any name, and reports a skipped one", async (c
     "config/README.md": "Limits",
   });
 
+  // The rule of the file without an extension applies: 4 of 5 requests are left.
   assert.equal(await ask("user=ann"), "OK 4");
   assert.match(warnings.join(), /no limit with the name "gone".*README.md" is not read/);
 });
 
 test("expectedNodes is reported if no policy divides its limits", async () => {
   const warningsOf = async (answer: string) => {
-    const file = `store: redis://127.0.0.1\nexpectedNodes: 3\n${policy(`onStoreFailure: ${answer}`)}`;
+    const file = `store: redis://127.0.0.1\nexpectedNodes: 3\n${policyWith(`onStoreFailure: ${answer}`)}`;
     return (await load(file)).warnings.join();
   };
   assert.match(await warningsOf("local"), /^expectedNodes has no effect/);

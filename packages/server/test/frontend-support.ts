@@ -1,4 +1,6 @@
-// The HTTP and gRPC servers alone, over a fake limiter that records its calls and returns prepared results.
+// A frontend translates between a protocol and the limiter. To test that translation alone, startFrontends() starts the
+// real HTTP and gRPC servers over a fake limiter. A test sets `limiter.answers`, sends a request, and then checks the
+// response and `limiter.calls`. Other frontends can be built on createFrontendContext().
 
 import type { Decision, Limiter, PolicyDescription } from "tidegate";
 import type { Scope } from "tidegate-test-support/suite-scope";
@@ -48,6 +50,7 @@ export interface FakeLimiter extends Limiter {
 export function createFakeLimiter(): FakeLimiter {
   const decision = decisionWith();
   const calls: FakeLimiter["calls"] = [];
+  // A method without an entry here answers with `decision`.
   const answers = new Map<Asked, unknown>([
     ["checkEach", [decision, decision]],
     [
@@ -65,24 +68,25 @@ export function createFakeLimiter(): FakeLimiter {
   ]);
 
   /** Returns a method that records its call, and resolves to its prepared answer. */
-  const method = (name: Asked) => {
-    return async (...given: unknown[]): Promise<never> => {
-      calls.push([name, ...withoutUndefined(given.filter((one) => one !== undefined))]);
+  const recording = (name: Asked) => {
+    return async (...args: unknown[]): Promise<never> => {
+      calls.push([name, ...withoutUndefined(args.filter((arg) => arg !== undefined))]);
       const answer = answers.get(name) ?? decision;
       if (answer instanceof Error) throw answer;
       return answer as never;
     };
   };
 
-  const withoutResult = (name: Asked) => {
-    return async (...given: unknown[]): Promise<void> => {
-      await method(name)(...given);
+  const recordingVoid = (name: Asked) => {
+    return async (...args: unknown[]): Promise<void> => {
+      await recording(name)(...args);
     };
   };
-  const usage = method("usage");
-  const peek = method("peek");
+
+  const usage = recording("usage");
+  const peek = recording("peek");
   const { limitName: name, limit, remaining, resetAfterMs } = decision;
-  const limits = [{ name, limit, remaining, resetAfterMs }];
+  const defaultLimits = [{ name, limit, remaining, resetAfterMs }];
   const unused = async (): Promise<never> => {
     throw new Error("no frontend calls it");
   };
@@ -90,23 +94,26 @@ export function createFakeLimiter(): FakeLimiter {
   return {
     calls,
     answers,
-    check: method("check"),
+    check: recording("check"),
     checkNow: () => undefined,
-    checkEach: method("checkEach"),
-    peek: async (...given) => {
-      const status = (await peek(...given)) as Decision;
-      return { ...status, limits: status.limits ?? limits };
+    checkEach: recording("checkEach"),
+    peek: async (...args) => {
+      const status = (await peek(...args)) as Decision;
+      return { ...status, limits: status.limits ?? defaultLimits };
     },
-    usage: (given: unknown) =>
-      (Array.isArray(given) ? Promise.all(given.map((one) => usage(one))) : usage(given)) as never,
+    /** A list of requests is recorded as one call for each. */
+    usage: (requests: unknown) =>
+      (Array.isArray(requests)
+        ? Promise.all(requests.map((request) => usage(request)))
+        : usage(requests)) as never,
     schedule: unused,
-    reserve: method("reserve"),
-    settle: method("settle"),
-    refund: method("refund"),
-    extend: method("extend"),
-    unblock: withoutResult("unblock"),
-    reset: withoutResult("reset"),
-    block: withoutResult("block"),
+    reserve: recording("reserve"),
+    settle: recording("settle"),
+    refund: recording("refund"),
+    extend: recording("extend"),
+    unblock: recordingVoid("unblock"),
+    reset: recordingVoid("reset"),
+    block: recordingVoid("block"),
     addGrant: unused,
     deleteGrant: () => false,
     deletePolicy: unused,
@@ -147,7 +154,7 @@ export interface Frontends {
   readonly unexpected: unknown[];
 }
 
-/** Returns the number of timed calls by method. */
+/** Returns pairs of a method and its number of calls, read from the histogram of durations. */
 export async function countTimed(metrics: MetricRegistry, transport: string) {
   const text = await metrics.write(systemTimers);
   const counts = text.matchAll(
@@ -156,7 +163,7 @@ export async function countTimed(metrics: MetricRegistry, transport: string) {
   return Array.from(counts, ([, method, count]) => [method!, Number(count)] as const);
 }
 
-/** Creates the parts that frontends need, over a fake limiter. */
+/** Creates the parts that frontends need, over a fake limiter. `inForce` has the policies that the node reports. */
 export function createFrontendContext(
   context: Scope,
   overrides: Partial<FrontendContext> = {},
@@ -173,6 +180,7 @@ export function createFrontendContext(
     logger: createLogLines(),
     metrics: new MetricRegistry(),
   };
+  // Only the parts of a node that frontends read.
   const node = {
     control: { policies: { inForce } },
     denialId: () => "urn:tidegate:denial:tgd_1",
@@ -207,13 +215,13 @@ export function createFrontendContext(
 
 /** Starts HTTP and gRPC over a fake limiter, and closes them after the test. */
 export async function startFrontends(
-  ...given: Parameters<typeof createFrontendContext>
+  ...args: Parameters<typeof createFrontendContext>
 ): Promise<Frontends> {
-  const [context] = given;
-  const { options, limiter, unexpected } = createFrontendContext(...given);
-  const free = { name: "a test", setting: "port", host: "127.0.0.1", port: 0 };
-  const httpServer = await startHttpServer(options, free);
-  const grpcServer = await startGrpcServer(options, free);
+  const [context] = args;
+  const { options, limiter, unexpected } = createFrontendContext(...args);
+  const anyFreePort = { name: "a test", setting: "port", host: "127.0.0.1", port: 0 };
+  const httpServer = await startHttpServer(options, anyFreePort);
+  const grpcServer = await startGrpcServer(options, anyFreePort);
   const grpc = createGrpcClient(grpcServer.address!.port);
   context.onTestFinished(async () => {
     grpc.close();

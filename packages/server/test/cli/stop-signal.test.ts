@@ -1,4 +1,6 @@
-// Signals that stop the service gracefully, and signals that end it at once.
+// stopSignal() resolves at the first SIGINT or SIGTERM, so that the service can stop gracefully. A second signal ends
+// the process at once. SIGHUP asks for a reload, unless it comes from a terminal that was closed. The tests send their
+// signals to a fake process with a manual clock.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -8,7 +10,7 @@ import { stopSignal } from "../../src/cli/stop-signal.ts";
 const SAME_KEYPRESS_MS = 250;
 
 /** Returns a fake process whose signals `stopSignal` handles. `exits` has the codes with which it was ended. */
-function listen(hasTerminal = true) {
+function fakeProcess({ hasTerminal = true } = {}) {
   const handlers = new Map<string, () => void>();
   const exits: number[] = [];
   let nowMs = 1_000;
@@ -32,10 +34,11 @@ function listen(hasTerminal = true) {
     exits,
     state,
     isStopped: () => stopped,
-    /** Sends a signal this many milliseconds after the previous one. */
-    async send(signal: string, afterMs = 0) {
+    /** Sends a signal `afterMs` after the previous one. */
+    async send(signal: string, { afterMs = 0 } = {}) {
       nowMs += afterMs;
       handlers.get(signal)!();
+      // Let the callback that sets `stopped` run.
       await Promise.resolve();
     },
   };
@@ -43,30 +46,30 @@ function listen(hasTerminal = true) {
 
 for (const signal of ["SIGINT", "SIGTERM"]) {
   test(`the first ${signal} stops, the second exits with 1 at once`, async () => {
-    const process = listen();
+    const process = fakeProcess();
     assert.equal(process.isStopped(), false);
 
     await process.send(signal);
     assert.equal(process.isStopped(), true);
     assert.deepEqual(process.exits, []);
 
-    await process.send(signal, SAME_KEYPRESS_MS + 1);
+    await process.send(signal, { afterMs: SAME_KEYPRESS_MS + 1 });
     assert.deepEqual(process.exits, [1]);
   });
 }
 
 test("a second SIGINT that npm forwards counts as the same keypress", async () => {
-  const process = listen();
+  const process = fakeProcess();
 
   await process.send("SIGINT");
-  await process.send("SIGINT", SAME_KEYPRESS_MS);
+  await process.send("SIGINT", { afterMs: SAME_KEYPRESS_MS });
 
   assert.equal(process.isStopped(), true);
   assert.deepEqual(process.exits, []);
 });
 
 test("a different signal always counts as a second one", async () => {
-  const process = listen();
+  const process = fakeProcess();
 
   await process.send("SIGTERM");
   await process.send("SIGINT");
@@ -75,15 +78,24 @@ test("a different signal always counts as a second one", async () => {
 });
 
 test("SIGHUP reloads, but stops if the terminal was closed", async () => {
-  for (const hasTerminal of [true, false]) {
-    const process = listen(hasTerminal);
+  const process = fakeProcess({ hasTerminal: true });
 
-    await process.send("SIGHUP");
-    assert.equal(process.isStopped(), false);
-    assert.equal(process.state.reloads, 1);
+  await process.send("SIGHUP");
+  assert.equal(process.isStopped(), false);
+  assert.equal(process.state.reloads, 1);
 
-    process.state.hasTerminal = false;
-    await process.send("SIGHUP");
-    assert.equal(process.isStopped(), hasTerminal);
-  }
+  process.state.hasTerminal = false;
+  await process.send("SIGHUP");
+  assert.equal(process.isStopped(), true);
+});
+
+test("SIGHUP never stops a process that began without a terminal", async () => {
+  const process = fakeProcess({ hasTerminal: false });
+
+  await process.send("SIGHUP");
+  assert.equal(process.isStopped(), false);
+  assert.equal(process.state.reloads, 1);
+
+  await process.send("SIGHUP");
+  assert.equal(process.isStopped(), false);
 });

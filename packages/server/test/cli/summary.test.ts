@@ -1,4 +1,5 @@
-// The text of durations, limits and banners.
+// The command line describes durations, limits and policies in short phrases, such as "5 in any 2s". The summary of a
+// configuration has one aligned line for each policy, with its unusual options in brackets.
 
 import assert from "node:assert/strict";
 import {
@@ -14,10 +15,10 @@ import {
 import { describeLimit } from "tidegate/internal/options";
 import { test } from "vitest";
 import { formatDuration } from "../../src/base/words.ts";
-import { writeBanner } from "../../src/cli/serve/banner.ts";
 import { describePolicies } from "../../src/cli/summary.ts";
-import { accepted, load, POLICIES } from "../config/support.ts";
+import { accepted, load } from "../config/support.ts";
 
+/** Durations are rounded up: to tenths below a minute, and to seconds above. At most two units are shown. */
 const DURATIONS = [
   { ms: 1, expected: "1 ms" },
   { ms: 812, expected: "812 ms" },
@@ -42,6 +43,7 @@ for (const { ms, expected } of DURATIONS) {
   });
 }
 
+/** A rate is shown for one second, minute or hour if that gives a whole number. */
 const REFILLS = [
   { refill: "10/s", expected: "10/s" },
   { refill: "1000000/s", expected: "1,000,000/s" },
@@ -108,88 +110,17 @@ for (const { limit, expected } of LIMITS) {
 test("special options of a policy follow its limits", async () => {
   const limits = "limits: [{ algorithm: fixed-window, limit: 1, window: 1s }]";
   const vip = '{ key: "user:vip-*", unlimited: true }';
-  const text =
-    `store: redis://h\ndefaultPolicy: a\npolicies:\n  a: { ${limits} }\n` +
-    `  b: { ${limits}, shadow: true, overrides: [${vip}] }\n` +
-    `  cc: { ${limits}, coordination: local, overrides: [${vip}, { key: x, blocked: true }] }\n`;
+  const text = `store: redis://h
+defaultPolicy: a
+policies:
+  a: { ${limits} }
+  b: { ${limits}, shadow: true, overrides: [${vip}] }
+  cc: { ${limits}, coordination: local, overrides: [${vip}, { key: x, blocked: true }] }
+`;
 
   assert.deepEqual(describePolicies(accepted(await load(text))), [
     "a   1 per 1s (default)",
     "b   1 per 1s (shadow: never denies, 1 override)",
     "cc  1 per 1s (local, 2 overrides)",
   ]);
-});
-
-async function bannerOf(
-  text: string | undefined,
-  { host = "127.0.0.1", storeAnswers = true } = {},
-) {
-  const configuration = accepted(await load(text));
-  const at = (port: number) => ({ host, port });
-  return writeBanner({
-    version: "1.2.3",
-    addresses: { http: at(18_080), grpc: at(18_081), admin: at(18_082) },
-    configuration,
-    file: text === undefined ? undefined : "tidegate.yaml",
-    storeAnswers,
-  });
-}
-
-test("the banner has commands with a real policy and the real ports", async () => {
-  const banner = await bannerOf(POLICIES);
-
-  const curl =
-    `    curl -sw '\\n' http://127.0.0.1:18080/v1/check -H 'content-type: application/json' ` +
-    `-d '{"policy":"api","key":"user:42"}'\n`;
-  const grpcurl =
-    `    grpcurl -plaintext -d '{"policy":"api","key":"user:42"}' 127.0.0.1:18081 ` +
-    "tidegate.v1.RateLimiter/CheckLimit\n";
-  assert.ok(banner.includes(curl), banner);
-  assert.ok(banner.includes(grpcurl), banner);
-  assert.match(banner, /Metrics {3}http:\/\/127\.0\.0\.1:18082\/metrics\n/);
-  assert.match(banner, /From {6}tidegate\.yaml\n/);
-  assert.doesNotMatch(banner, /write them to tidegate\.yaml/);
-});
-
-test("the banner checks a policy of the file", async () => {
-  const banner = await bannerOf(
-    "policies: { jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] } }\n",
-  );
-  assert.match(banner, /\/v1\/check .*"policy":"jobs".*\n.*"policy":"jobs".*\/CheckLimit\n/);
-});
-
-test("the banner replaces 0.0.0.0 and :: with an address to call", async () => {
-  assert.match(
-    await bannerOf(POLICIES, { host: "0.0.0.0" }),
-    /http:\/\/127\.0\.0\.1:18080\/v1\/check/,
-  );
-  assert.match(await bannerOf(POLICIES, { host: "::" }), /http:\/\/localhost:18080\/v1\/check/);
-  assert.match(
-    await bannerOf(POLICIES, { host: "::1" }),
-    /curl -sw '\\n' 'http:\/\/\[::1\]:18080'\/v1\/check/,
-  );
-});
-
-test("without a file, the banner shows a valid example file", async () => {
-  const banner = await bannerOf(undefined);
-  const shown = /apply at once:\n\n(.*?)\n\n/s.exec(banner)?.[1];
-  assert.deepEqual(Object.keys(accepted(await load(shown)).policies), ["api"]);
-});
-
-test("the banner hides the password and reports an unreachable store", async () => {
-  const banner = await bannerOf(`store: redis://u:hunter2@h:1\n${POLICIES}`, {
-    storeAnswers: false,
-  });
-
-  assert.match(banner, /Store {5}redis:\/\/\*\*\*@h:1, not reachable yet/);
-  assert.doesNotMatch(banner, /hunter2/);
-});
-
-test("a long list of policies is shortened", async () => {
-  const names = Array.from({ length: 20 }, (_, index) => `p${index}`);
-  const entries = names.map(
-    (name) => `${name}: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] }`,
-  );
-
-  assert.match(await bannerOf(`policies: { ${entries.join(", ")} }`), /\n {12}and 8 more\n/);
 });

@@ -1,4 +1,6 @@
-// Runs the command like a user: in a process of its own, or in this one if no process is needed.
+// Runs the `tidegate` command for a test, and collects its output. runHere() calls it in this process, which is quick.
+// execute() and start() spawn a process, for tests of signals, streams and real exit codes: execute() waits for its
+// end, and start() returns while it runs.
 
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -17,17 +19,19 @@ export interface Outcome {
 /** A running command. */
 export interface Running {
   readonly child: ChildProcess;
+  /** Returns the output so far. */
   readonly stdout: () => string;
   readonly stderr: () => string;
   readonly ended: Promise<Outcome>;
 }
 
-const running = new Set<ChildProcess>();
+/** The processes that have not ended yet. None may outlive the tests. */
+const liveChildren = new Set<ChildProcess>();
 process.on("exit", () => {
-  for (const child of running) child.kill("SIGKILL");
+  for (const child of liveChildren) child.kill("SIGKILL");
 });
 
-/** Directory, environment and input of a command. It does not inherit the environment of the tests. */
+/** Where and how a command runs. It does not inherit the environment of the tests. */
 export interface RunOptions {
   readonly environment?: Readonly<Record<string, string>>;
   readonly directory?: string;
@@ -36,7 +40,7 @@ export interface RunOptions {
   readonly file?: string;
 }
 
-/** Options of Node with which a command takes its standard output and standard error for a terminal. */
+/** Options of Node that make a command believe that it writes to a terminal. */
 export const AS_TERMINAL = [
   "--import=data:text/javascript,process.stdout.isTTY=process.stderr.isTTY=true",
 ];
@@ -51,11 +55,12 @@ export function start(args: readonly string[], options: RunOptions = {}): Runnin
     cwd,
     env: { PATH, NODE_COMPILE_CACHE, TMPDIR: tmpdir(), ...options.environment },
     stdio: ["ignore", "pipe", "pipe"],
-    // A command that hangs fails its own test only. Longer than any test runs on a busy machine.
+    // Ends a command that hangs. This is longer than any test runs, even on a busy machine.
     timeout: 240_000,
     killSignal: "SIGKILL",
   });
-  running.add(child);
+  liveChildren.add(child);
+
   let stdout = "";
   let stderr = "";
   child.stdout.setEncoding("utf8").on("data", (text) => {
@@ -64,8 +69,9 @@ export function start(args: readonly string[], options: RunOptions = {}): Runnin
   child.stderr.setEncoding("utf8").on("data", (text) => {
     stderr += text;
   });
+
   const ended = once(child, "close").then(([code]) => {
-    running.delete(child);
+    liveChildren.delete(child);
     return { code: code as number | null, stdout, stderr };
   });
   return { child, stdout: () => stdout, stderr: () => stderr, ended };

@@ -1,4 +1,6 @@
-// `overridesFile`: its rows, its problems, and the files that the export writes.
+// A policy's `overridesFile` is a CSV file that puts keys on plans, with the columns key, plan and, optionally, until.
+// Its rows are appended to the `overrides` of the YAML. A problem names its place as FILE:LINE:COLUMN. CSV_HEADER is
+// the first line with its line break, so the first row is in line 2.
 
 import assert from "node:assert/strict";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
@@ -16,7 +18,8 @@ const YAML = `policies:
     overrides: [{ key: "2001:db8::/32", blocked: true }]
 `;
 
-function load(csv: string | Uint8Array, yaml = YAML) {
+/** Loads a configuration with `csv` as the file c.csv. */
+function loadWithCsv(csv: string | Uint8Array, yaml = YAML) {
   return inDirectory({ "tidegate.yaml": yaml, "c.csv": csv }, (directory) =>
     loadConfiguration({ environment: {}, directory }),
   );
@@ -24,21 +27,28 @@ function load(csv: string | Uint8Array, yaml = YAML) {
 
 test("the example of the documentation has two customers", async () => {
   const blocks = codeBlocks("docs/configuration.md");
-  const index = blocks.findIndex(({ language }) => language === "csv");
-  const yaml = blocks[index - 1]!.code.replace("customers.csv", "c.csv");
+  const csvIndex = blocks.findIndex(({ language }) => language === "csv");
+  // The YAML that names the file is the block before it.
+  const yaml = blocks[csvIndex - 1]!.code.replace("customers.csv", "c.csv");
 
-  assert.equal(accepted(await load(blocks[index]!.code, yaml)).policies.api!.overrides!.length, 2);
+  assert.equal(
+    accepted(await loadWithCsv(blocks[csvIndex]!.code, yaml)).policies.api!.overrides!.length,
+    2,
+  );
 });
 
 const UNTIL = "2099-01-31T12:00:00+01:00";
 
-for (const [writer, csv] of Object.entries({
+/** The same two rows in three dialects. The second key is a,"b", which needs quotes. */
+const CSV_BY_WRITER = {
   "a program": `key,plan,until\n007,pro,\n"a,""b""",pro-plus,${UNTIL}`,
   "a spreadsheet": `\ufeffKey;Plan;Until\r\n007;pro;\r\n"a,""b""";pro-plus;${UNTIL}\r\n;;\r\n\r\n`,
   "a database": `"plan","until","key"\n"pro",,"007"\n"pro-plus","2099-01-31 12:00:00+01","a,""b"""\n`,
-})) {
+};
+
+for (const [writer, csv] of Object.entries(CSV_BY_WRITER)) {
   test(`the rows that ${writer} writes follow the overrides of the policy`, async () => {
-    const { overrides, ...others } = accepted(await load(csv)).policies.api!;
+    const { overrides, ...others } = accepted(await loadWithCsv(csv)).policies.api!;
 
     assert.deepEqual(overrides, [
       { key: "2001:db8::/32", blocked: true },
@@ -49,7 +59,8 @@ for (const [writer, csv] of Object.entries({
   });
 }
 
-for (const { name, csv, expected } of [
+const WRONG_FILES = [
+  // The header.
   {
     name: "an empty file",
     csv: "",
@@ -65,6 +76,8 @@ for (const { name, csv, expected } of [
     csv: "key,plan,untill\n",
     expected: /^c.csv:1:1: the first line must name/,
   },
+
+  // The syntax and the encoding.
   {
     name: "a short row",
     csv: `${CSV_HEADER}a,pro,\nb,pr`,
@@ -80,6 +93,8 @@ for (const { name, csv, expected } of [
     csv: Buffer.from(`${CSV_HEADER}\u00fc,pro,\n`, "latin1"),
     expected: /^c.csv:2:1: the file must be in UTF-8/,
   },
+
+  // The values of a row. In the first case, a quoted key spans lines 2 and 3.
   {
     name: "an unknown plan",
     csv: `${CSV_HEADER}"a\r\nb",pro,\r\nc,pr0,`,
@@ -105,9 +120,11 @@ for (const { name, csv, expected } of [
     csv: `${CSV_HEADER}2001:DB8::/32,pro,`,
     expected: /^c.csv:2:1: .* policies.api.overrides\[0\]$/,
   },
-] as const) {
+] as const;
+
+for (const { name, csv, expected } of WRONG_FILES) {
   test(`reports ${name} with its line`, async () => {
-    const problems = rejected(await load(csv));
+    const problems = rejected(await loadWithCsv(csv));
 
     assert.equal(problems.length, 1, problems.join("\n"));
     assert.match(problems[0]!, expected);
@@ -115,22 +132,24 @@ for (const { name, csv, expected } of [
 }
 
 test("a missing file is reported at its setting, and is watched", async () => {
-  const loaded = await load(CSV_HEADER, YAML.replace("c.csv", "d.csv"));
+  const loaded = await loadWithCsv(CSV_HEADER, YAML.replace("c.csv", "d.csv"));
 
   assert.match(rejected(loaded).join(), /^tidegate.yaml:5:20: .*overridesFile .*no such file$/);
+  // `versions` lists the files to watch, each with its state.
   assert.match(loaded.versions.join(), /d\.csv,missing$/);
 });
 
 test("only the first hundred problems are listed", async () => {
-  const problems = rejected(await load(CSV_HEADER + "a,gold,\n".repeat(150)));
+  const problems = rejected(await loadWithCsv(CSV_HEADER + "a,gold,\n".repeat(150)));
 
+  // A line with the total comes first.
   assert.equal(problems.length, 101);
   assert.equal(problems[0], "c.csv has 150 problems; the first 100 are listed");
 });
 
 test("warnings name the line of a row", async () => {
   const forwardAuth = "forwardAuth: { web: { policy: api, key: ip } }";
-  const { warnings } = await load(
+  const { warnings } = await loadWithCsv(
     `${CSV_HEADER}192.0.2.1,pro,2020-01-01T00:00:00Z\nann,pro,`,
     YAML + forwardAuth,
   );
@@ -140,9 +159,9 @@ test("warnings name the line of a row", async () => {
 });
 
 test("rows that are written page by page are read back, whatever their keys are", async () => {
-  const unit = fc.constantFrom(...'a ,;\t"\r\n\0\ufeff\ufffd#=\u{1f600}');
+  const awkwardCharacter = fc.constantFrom(...'a ,;\t"\r\n\0\ufeff\ufffd#=\u{1f600}');
   const key = fc.oneof(
-    fc.string({ unit, minLength: 1 }),
+    fc.string({ unit: awkwardCharacter, minLength: 1 }),
     fc.string({ unit: anyCharacter, minLength: 1 }),
   );
   const row = fc.record(
@@ -155,7 +174,7 @@ test("rows that are written page by page are read back, whatever their keys are"
       const rows: object[] = [];
       const bytes = Buffer.from(CSV_HEADER + pages.map(writeCsvRows).join(""));
 
-      const problem = readCsvRows(bytes, (one) => rows.push(one));
+      const problem = readCsvRows(bytes, (readRow) => rows.push(readRow));
 
       assert.equal(problem, undefined);
       assert.deepEqual(rows, pages.flat());

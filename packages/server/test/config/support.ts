@@ -1,4 +1,5 @@
-// Loads configurations from strings. Each is written to a temporary folder first.
+// Loads configurations from strings, by way of a temporary folder. Loading gives either a configuration or problems. A
+// test says which it expects: `accepted(await load(text))`, or `rejected(await load(text))`.
 
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -30,7 +31,7 @@ export async function inDirectory<T>(
   return await work(directory);
 }
 
-/** Loads a string as tidegate.yaml, or nothing. */
+/** Loads a string as tidegate.yaml. With `undefined`, the folder has no file. */
 export function load(
   text: string | undefined,
   environment: Environment = {},

@@ -1,4 +1,6 @@
-// `tidegate ready`, with a real service and with fake servers.
+// `tidegate ready` is a health check: it asks /readyz of a service, prints one line, and exits with 0 if the service is
+// ready, or else with 1. Without --url, it finds the port as the service does. One test starts a real service. The
+// others ask a fake server with a prepared response.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -28,9 +30,9 @@ async function startFakeServer(t: TestContext, status: number, body: string): Pr
   return (server.address() as { port: number }).port;
 }
 
-function directoryWith(file: string): string {
+function directoryWithConfig(yaml: string): string {
   const directory = temporaryFolder("ready");
-  writeFileSync(join(directory, "tidegate.yaml"), file);
+  writeFileSync(join(directory, "tidegate.yaml"), yaml);
   return directory;
 }
 
@@ -48,6 +50,7 @@ test("a running service is ready, and a stopped one is not", { tags: "long" }, a
 });
 
 const RESPONSES = [
+  // Ready, even if the store has trouble. The line then ends with the `reason` of the body.
   { status: 200, body: { ready: true, store: "reachable" }, code: 0, line: /^ready$/ },
   {
     status: 200,
@@ -61,6 +64,8 @@ const RESPONSES = [
     code: 0,
     line: /the store does not answer: no$/,
   },
+
+  // Not ready.
   {
     status: 503,
     body: { ready: false, draining: true },
@@ -79,6 +84,8 @@ const RESPONSES = [
     code: 1,
     line: /^not ready: .* has not joined its peers/,
   },
+
+  // Another program listens on the port.
   {
     status: 404,
     body: { error: "no such page" },
@@ -107,14 +114,15 @@ for (const { status, body, code, line } of RESPONSES) {
 
 test("asks the port of tidegate.yaml, even if the file is wrong elsewhere", async (t) => {
   const port = await startFakeServer(t, 200, '{"ready":true}');
-  const directory = directoryWith(`host: 0.0.0.0\nports: { http: ${port} }\npolicies: 5\n`);
+  const directory = directoryWithConfig(`host: 0.0.0.0\nports: { http: ${port} }\npolicies: 5\n`);
 
   assert.equal((await runHere(["ready"], {}, directory)).stdout, "ready\n");
 });
 
 test("environment variables win over tidegate.yaml", async (t) => {
   const port = await startFakeServer(t, 200, '{"ready":true}');
-  const directory = directoryWith(`ports: { http: ${await freePort()} }\n${POLICIES}\n`);
+  // Nothing listens on the port of the file.
+  const directory = directoryWithConfig(`ports: { http: ${await freePort()} }\n${POLICIES}\n`);
   const environment = { TIDEGATE_HTTP_PORT: String(port) };
 
   assert.equal((await runHere(["ready"], environment, directory)).stdout, "ready\n");

@@ -1,4 +1,6 @@
-// `tidegate serve` in a process of its own, asked by `tidegate check`, and stopped by signals.
+// `tidegate serve` in a process of its own: its start, its output, its errors, and its stop by signals. On a terminal,
+// it prints a banner with its addresses, and errors as plain text. Elsewhere, each line is JSON on standard error.
+// Without a file it serves example policies, of which "login" allows five requests in a row.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -18,13 +20,19 @@ const ANY_PORTS = {
   TIDEGATE_ADMIN_PORT: "0",
 };
 
+/** An address that is reserved for documentation, so that no machine has it. */
+const FOREIGN_HOST = "192.0.2.1";
+
+/** Returns the option with which Node runs `code` before the program. */
+const preload = (code: string) => `--import=data:text/javascript,${encodeURIComponent(code)}`;
+
 interface Served extends Running {
   /** URL of the HTTP server. */
   readonly url: string;
   readonly banner: string;
 }
 
-/** Starts the service on free ports and waits for its banner. */
+/** Starts the service on free ports, as on a terminal, and waits for its banner. */
 async function serve(
   t: TestContext,
   environment: Record<string, string> = {},
@@ -48,11 +56,20 @@ async function serve(
   return { ...running, url, banner };
 }
 
+/** Returns the lines of a log. Throws if one is not JSON, or if there is other output. */
+function logOf({ stdout, stderr }: Outcome): Record<string, unknown>[] {
+  assert.equal(stdout, "");
+  return stderr
+    .trimEnd()
+    .split("\n")
+    .map((line) => JSON.parse(line));
+}
+
 test("a service in memory loads neither the Redis store nor gossip", async (t) => {
-  const hook = `process.getBuiltinModule("module").registerHooks({
+  const printLoadedModules = `process.getBuiltinModule("module").registerHooks({
     load: (url, context, next) => (console.error(url), next(url, context)),
   })`;
-  const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(hook)}`;
+  const NODE_OPTIONS = preload(printLoadedModules);
 
   const { stderr } = await serve(t, { NODE_OPTIONS }, SOURCE_COMMAND);
 
@@ -70,11 +87,11 @@ test("with the example policies, five logins are allowed and the sixth is denied
   for (let left = 4; left >= 0; left -= 1) {
     const { code, stdout, stderr } = await ask();
     assert.deepEqual({ code, stderr }, { code: 0, stderr: "" });
-    const near = left <= 1 ? ", near the limit" : "";
-    const all = "full again in [\\d.]+ [ms]+";
+    const nearNote = left <= 1 ? ", near the limit" : "";
+    const refillNote = "full again in [\\d.]+ [ms]+";
     assert.match(
       stdout,
-      new RegExp(`^allowed, ${left} of 5 remaining${near}, ${all} \\(login\\)\\n$`),
+      new RegExp(`^allowed, ${left} of 5 remaining${nearNote}, ${refillNote} \\(login\\)\\n$`),
     );
   }
 
@@ -94,32 +111,33 @@ test("with the example policies, five logins are allowed and the sixth is denied
     { allowed: true, policy: "login", key: "user:1", limit: 5 },
   );
 
-  const never = await ask("--cost", "6");
-  assert.equal(never.code, 1);
+  const tooCostly = await ask("--cost", "6");
+  assert.equal(tooCostly.code, 1);
   assert.equal(
-    never.stdout,
+    tooCostly.stdout,
     "denied, and retrying will not help: 6 is above the limit of 5 (login)\n",
   );
 
-  const unknown = await runHere(["check", "lgin", "user:1", "--url", `${url}/`]);
-  assert.equal(unknown.code, 2);
-  assert.equal(unknown.stdout, "");
-  assert.match(unknown.stderr, /^tidegate: unknown policy "lgin".*did you mean "login"\?\n$/);
+  const misspelt = await runHere(["check", "lgin", "user:1", "--url", `${url}/`]);
+  assert.equal(misspelt.code, 2);
+  assert.equal(misspelt.stdout, "");
+  assert.match(misspelt.stderr, /^tidegate: unknown policy "lgin".*did you mean "login"\?\n$/);
 });
 
 /** A file on a full disk. Only Linux has it. */
-const FULL = "/dev/full";
+const FULL_DISK = "/dev/full";
 
 for (const { name, output } of [
-  { name: "the disk is full", output: FULL },
+  { name: "the disk is full", output: FULL_DISK },
   { name: "the pipe is closed", output: "pipe" },
 ] as const) {
   test(`a service keeps running if it cannot write its log: ${name}`, {
     tags: "long",
-    skip: output === FULL && !existsSync(FULL),
+    skip: output === FULL_DISK && !existsSync(FULL_DISK),
   }, async (t) => {
     const port = await freePort();
     const target = output === "pipe" ? output : openSync(output, "w");
+    // No Redis listens on port 1, so the service has an outage to log.
     const child = spawn(process.execPath, [TIDEGATE_COMMAND, "serve"], {
       env: { ...ANY_PORTS, TIDEGATE_HTTP_PORT: `${port}`, TIDEGATE_STORE: "redis://127.0.0.1:1" },
       stdio: ["ignore", target, target],
@@ -127,6 +145,7 @@ for (const { name, output } of [
     t.onTestFinished(() => {
       child.kill("SIGKILL");
     });
+    // If the outputs are pipes, close their reading ends.
     child.stdout?.destroy();
     child.stderr?.destroy();
 
@@ -146,8 +165,10 @@ for (const { name, output } of [
   });
 }
 
-test("a command whose result cannot be written fails", { skip: !existsSync(FULL) }, async () => {
-  const full = openSync(FULL, "w");
+test("a command whose result cannot be written fails", {
+  skip: !existsSync(FULL_DISK),
+}, async () => {
+  const full = openSync(FULL_DISK, "w");
   const child = spawn(process.execPath, [TIDEGATE_COMMAND, "--version"], {
     stdio: ["ignore", full, "pipe"],
   });
@@ -163,24 +184,25 @@ test("--peek takes nothing, and a real process has the same exit code", {
   const { url } = await serve(t);
   const args = ["check", "login", "a key/ü&x=1", "--url", url];
 
-  const first = await execute([...args, "--peek", "--cost", "5"]);
-  assert.deepEqual(first, {
+  const peeked = await execute([...args, "--peek", "--cost", "5"]);
+  assert.deepEqual(peeked, {
     code: 0,
     stdout: "would be allowed, 5 of 5 remaining (login)\n",
     stderr: "",
   });
 
-  const second = await execute([...args, "--cost", "5"]);
-  assert.equal(second.code, 0);
-  assert.match(second.stdout, /^allowed, 0 of 5 remaining/);
+  const taken = await execute([...args, "--cost", "5"]);
+  assert.equal(taken.code, 0);
+  assert.match(taken.stdout, /^allowed, 0 of 5 remaining/);
   assert.equal((await execute(args)).code, 1);
 });
 
 test("the command in the banner works", async (t) => {
   const { banner } = await serve(t);
-  const line = /curl -sw '\\n' (\S+) -H '([^:]+): ([^']+)' -d '([^']+)'/.exec(banner);
-  assert.ok(line, banner);
-  const [, url, header, value, body] = line;
+  // The banner has the line: curl -sw '\n' URL -H 'HEADER: VALUE' -d 'BODY'
+  const curl = /curl -sw '\\n' (\S+) -H '([^:]+): ([^']+)' -d '([^']+)'/.exec(banner);
+  assert.ok(curl, banner);
+  const [, url, header, value, body] = curl;
 
   const response = await fetch(url!, {
     method: "POST",
@@ -278,7 +300,7 @@ test("a port in use exits with 1 and names the variable to change", async (t) =>
 });
 
 test("the error names a host that is not an address of this machine", async () => {
-  const environment = { ...ANY_PORTS, TIDEGATE_HOST: "192.0.2.1", TIDEGATE_LOG_LEVEL: "silent" };
+  const environment = { ...ANY_PORTS, TIDEGATE_HOST: FOREIGN_HOST, TIDEGATE_LOG_LEVEL: "silent" };
   const { code, stderr } = await execute(["serve"], { environment, nodeOptions: AS_TERMINAL });
   assert.equal(code, 1);
   assert.match(
@@ -299,21 +321,13 @@ test("an invalid file exits with 2 and starts nothing", async () => {
   });
 });
 
-/** Returns the lines of a log. Throws if one is not JSON, or if there is other output. */
-function logOf({ stdout, stderr }: Outcome): Record<string, unknown>[] {
-  assert.equal(stdout, "");
-  return stderr
-    .trimEnd()
-    .split("\n")
-    .map((line) => JSON.parse(line));
-}
-
 test("without a terminal, each line is JSON: also warnings, and the last error", {
   tags: "long",
 }, async () => {
-  const hook =
+  const warnAndCrashOnSignal =
     'process.on("SIGUSR2", () => { process.emitWarning("odd"); setImmediate(() => null.x); })';
-  const nodeOptions = [`--import=data:text/javascript,${encodeURIComponent(hook)}`];
+  const nodeOptions = [preload(warnAndCrashOnSignal)];
+  // The misspelt variable causes a warning at the start.
   const environment = { ...ANY_PORTS, TIDEGATE_HTPP_PORT: "1" };
   const { child, stderr, ended } = start(["serve"], { environment, nodeOptions });
   await eventually(() => assert.match(stderr(), /"started"/));
@@ -333,20 +347,20 @@ test("without a terminal, each line is JSON: also warnings, and the last error",
 test("without a terminal, a wrong file and a wrong host are JSON, at any log level", {
   tags: "long",
 }, async () => {
-  const environment = { ...ANY_PORTS, TIDEGATE_HOST: "192.0.2.1", TIDEGATE_LOG_LEVEL: "silent" };
+  const environment = { ...ANY_PORTS, TIDEGATE_HOST: FOREIGN_HOST, TIDEGATE_LOG_LEVEL: "silent" };
   await inDirectory({ "tidegate.yaml": "policies: { api: 1 }\n" }, async (directory) => {
-    const [file, host] = await Promise.all([
+    const [wrongFile, wrongHost] = await Promise.all([
       execute(["serve"], { directory, environment }),
       execute(["serve"], { environment }),
     ]);
 
-    assert.equal(file.code, 2);
-    assert.equal(host.code, 1);
+    assert.equal(wrongFile.code, 2);
+    assert.equal(wrongHost.code, 1);
     assert.match(
-      String(logOf(file)[0]!.problem),
+      String(logOf(wrongFile)[0]!.problem),
       /^tidegate\.yaml:1:18: policies\.api must be a map/,
     );
-    assert.match(String(logOf(host)[0]!.reason), /^cannot listen on port 0 of 192\.0\.2\.1/);
+    assert.match(String(logOf(wrongHost)[0]!.reason), /^cannot listen on port 0 of 192\.0\.2\.1/);
   });
 });
 

@@ -1,4 +1,6 @@
-// `tidegate simulate` and `recommend` on access logs.
+// `tidegate simulate` replays an access log against a limit or a policy, and reports what would have been denied. With
+// --nodes, it spreads the requests over several nodes, and compares each coordination with one exact limiter. The tests
+// share a folder with access.log, which has 1,200 requests of 31 callers, and a tidegate.yaml.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -13,19 +15,26 @@ import { test, vi } from "vitest";
 import { withProgress } from "../../../src/cli/progress.ts";
 import { runHere } from "../support.ts";
 
-/** Returns equal lines of an access log, at so many seconds after noon. */
-function lines(count: number, address: string, second: number): string {
-  const time = new Date(1_000 * second).toISOString().slice(14, 19);
-  return `${address} - - [31/Jan/2026:12:${time} +0100] "GET / HTTP/1.1" 200 7\n`.repeat(count);
+/** Returns `count` lines of an access log, at `second` seconds after noon. Each response has 7 bytes. */
+function logLines(address: string, { count, second }: { count: number; second: number }): string {
+  const minuteAndSecond = new Date(1_000 * second).toISOString().slice(14, 19);
+  return `${address} - - [31/Jan/2026:12:${minuteAndSecond} +0100] "GET / HTTP/1.1" 200 7\n`.repeat(
+    count,
+  );
 }
 
+/**
+ * Each minute, a new visitor loads a page of 30 requests: 900 in all. From 12:10, a bot sends ten requests a second
+ * for half a minute: 300 in all. Each part has one visit and one second of the bot.
+ */
+const logParts = Array.from({ length: 30 }, (_, index) => {
+  const visit = logLines(`192.0.2.${index}`, { count: 30, second: 60 * index });
+  const bot = logLines("203.0.113.9", { count: 10, second: 600 + index });
+  return visit + bot;
+});
+
 const directory = temporaryFolder("admin");
-/** Each minute, a visitor loads a page of 30 requests. A bot sends ten requests a second for half a minute. */
-const log = Array.from(
-  { length: 30 },
-  (_, n) => lines(30, `192.0.2.${n}`, 60 * n) + lines(10, "203.0.113.9", 600 + n),
-);
-writeFileSync(join(directory, "access.log"), log.join(""));
+writeFileSync(join(directory, "access.log"), logParts.join(""));
 writeFileSync(
   join(directory, "tidegate.yaml"),
   `policies:
@@ -41,7 +50,7 @@ writeFileSync(
 );
 
 /** Runs a command line, in which double quotes keep words together. */
-const run = (line: string) =>
+const runLine = (line: string) =>
   runHere(
     line.match(/"[^"]*"|\S+/g)!.map((word) => word.replaceAll('"', "")),
     {},
@@ -50,37 +59,44 @@ const run = (line: string) =>
 
 for (const page of ["README.md", "docs/simulation.md"]) {
   test(`the command in ${page} prints its result`, async () => {
+    // The page marks two blocks for this test: the command, and then its output.
     const [command, output] = codeBlocks(page).filter(({ flags }) =>
       flags.test?.includes("replay-log"),
     );
-    const { stdout, stderr, code } = await run(/simulate .*/.exec(command!.code)![0]);
+    const { stdout, stderr, code } = await runLine(/simulate .*/.exec(command!.code)![0]);
 
     assert.ok(stdout.includes(output!.code), stdout);
     assert.deepEqual({ stderr, code }, { stderr: "", code: 0 });
   });
 }
 
-test("a policy of the file applies with its overrides, blocks and units", async () => {
-  const { stdout } = await run("simulate access.log --policy login --nodes 2");
+test("a policy of the file applies with its overrides and blocks", async () => {
+  const { stdout } = await runLine("simulate access.log --policy login --nodes 2");
+  // The visitors are unlimited. The bot is blocked after 20 of its 300 requests.
   assert.match(stdout, /Denied: 280 of 1,200 requests .* from 1 of 31/);
   assert.match(stdout, /Concurrency limits are left out.*"gossip" is left out: .*blockFor/s);
+});
 
-  const withCost = await run("simulate access.log --policy bytes --cost bytes");
+test("a limit with a unit takes its costs from the field of --cost", async () => {
+  // 700 units are enough for 100 requests of 7. Only the bot sends more: 300.
+  const withCost = await runLine("simulate access.log --policy bytes --cost bytes");
   assert.match(withCost.stdout, /Denied: 200 of/);
 
-  const withoutCost = await run("simulate access.log --policy bytes");
+  const withoutCost = await runLine("simulate access.log --policy bytes");
   assert.match(withoutCost.stdout, /kb lack their true costs/);
 });
 
 test("the delays of a leaky bucket get a note", async () => {
-  const { stdout } = await run('simulate access.log --limit "leaky-bucket rate=1/s queue=500"');
+  const { stdout } = await runLine('simulate access.log --limit "leaky-bucket rate=1/s queue=500"');
   assert.match(stdout, /Denied: 0 of.*also delays requests/s);
 });
 
 test("with nodes, the coordinations are compared, and the page has the log's times and callers", async () => {
   const line = 'simulate access.log --limit "fixed-window limit=100 window=1m" --nodes 5';
-  const { stdout } = await run(`${line} --html a.html`);
+  const { stdout } = await runLine(`${line} --html a.html`);
 
+  // An exact limit allows 100 of the 300 requests of the bot. Five local nodes each see 60 and allow them all, which is
+  // 200 % too many.
   assert.match(stdout, /exact +local +central +hybrid +gossip\n +Denied requests +200 +0 +200 /);
   assert.match(stdout, /Largest overshoot of a caller +0 % +200 % +0 %/);
   assert.match(
@@ -88,57 +104,76 @@ test("with nodes, the coordinations are compared, and the page has the log's tim
     />12:10<\/text>.*<th>203\.0\.113\.9<\/th>/s,
   );
 
-  const sticky = await run(`${line} --sticky --coordination local`);
+  // If each caller stays on one node, local limits are exact.
+  const sticky = await runLine(`${line} --sticky --coordination local`);
   assert.match(sticky.stdout, /Denied requests +200 +200\n/);
 });
 
 test("no option takes the name of a log for its value", async () => {
   const line = 'simulate --limit "fixed-window limit=100 window=1m" --nodes 2';
-  const { stdout } = await run(
+  const { stdout } = await runLine(
     `${line} --html b.html --json --coordination local,central access.log`,
   );
   assert.deepEqual(
     JSON.parse(stdout).configurations.map(({ name }: { name: string }) => name),
     ["exact", "local", "central"],
   );
-  assert.match((await run(`${line} --html access.log access.log`)).stderr, /must end in \.html/);
-  assert.match((await run(`${line} --coordination access.log`)).stderr, /one or more of local,/);
+  assert.match(
+    (await runLine(`${line} --html access.log access.log`)).stderr,
+    /must end in \.html/,
+  );
+  assert.match(
+    (await runLine(`${line} --coordination access.log`)).stderr,
+    /one or more of local,/,
+  );
 });
 
 test("recommend leaves room for a page in one logged second, and ends with this command", async () => {
-  const { stdout } = await run("recommend access.log --window 1s --ladder 20,30 --key address");
+  const { stdout } = await runLine("recommend access.log --window 1s --ladder 20,30 --key address");
   const proposal = /tidegate (simulate .*capacity=30 .* --key address)\n$/.exec(stdout)![1]!;
 
-  const proposed = await run(proposal);
+  const proposed = await runLine(proposal);
   assert.match(proposed.stdout, /Denied: 0 of/);
 
-  const tighter = await run(proposal.replaceAll("30", "20"));
+  // With a capacity of 20, each of the 30 visitors loses 10 requests.
+  const tighter = await runLine(proposal.replaceAll("30", "20"));
   assert.match(tighter.stdout, /Denied: 300 of.*Spread evenly, 0 requests/s);
 });
 
 test("a scenario replays all of its log, or says how much it has left out", async () => {
-  const simulate = async (more: string) => {
+  const simulateScenario = async (fields: string) => {
     const configurations =
       "{ a: { limits: [{ algorithm: fixed-window, limit: 150, window: 1m }] } }";
     writeFileSync(
       join(directory, "a.yaml"),
-      `{ name: a, nodes: { count: 1 }, configurations: ${configurations}, ${more} }`,
+      `{ name: a, nodes: { count: 1 }, configurations: ${configurations}, ${fields} }`,
     );
-    return (await run("simulate a.yaml")).stdout;
+    return (await runLine("simulate a.yaml")).stdout;
   };
-  assert.match(await simulate("traffic: [{ log: access.log, cost: 5 }]"), /Denied: 270 of 1,200/);
+
+  // At a cost of 5, the limit of 150 allows 30 requests: a whole page, but a tenth of what the bot sends.
   assert.match(
-    await simulate("duration: 10s, traffic: [{ log: access.log }]"),
+    await simulateScenario("traffic: [{ log: access.log, cost: 5 }]"),
+    /Denied: 270 of 1,200/,
+  );
+  assert.match(
+    await simulateScenario("duration: 10s, traffic: [{ log: access.log }]"),
     /Only 30 of 1,200 requests/,
   );
+
+  // Generated traffic has its cost too: 30 of these 40 requests fit.
   const burst = "{ burst: { every: 1s, requests: 40 }, keys: [a], cost: 5, from: 0 }";
-  assert.match(await simulate(`duration: 1s, traffic: [${burst}]`), /Denied requests +10\n/);
+  assert.match(
+    await simulateScenario(`duration: 1s, traffic: [${burst}]`),
+    /Denied requests +10\n/,
+  );
 });
 
 test("several files and the standard input give the report of one file", async () => {
-  const part = (rest: number) => log.filter((_, n) => n % 3 === rest).join("");
-  writeFileSync(join(directory, "web.log"), part(2));
-  writeFileSync(join(directory, "web.log.1.gz"), gzipSync(part(0)));
+  const thirdOfLog = (remainder: number) =>
+    logParts.filter((_, index) => index % 3 === remainder).join("");
+  writeFileSync(join(directory, "web.log"), thirdOfLog(2));
+  writeFileSync(join(directory, "web.log.1.gz"), gzipSync(thirdOfLog(0)));
   const program = join(import.meta.dirname, "../../../bin/tidegate.js");
   for (const command of [
     ["recommend"],
@@ -148,9 +183,10 @@ test("several files and the standard input give the report of one file", async (
     const stdout = execFileSync(
       process.execPath,
       ["--conditions=@tidegate/source", program, ...command, ...files],
-      { cwd: directory, input: gzipSync(part(1)), encoding: "utf8" },
+      { cwd: directory, input: gzipSync(thirdOfLog(1)), encoding: "utf8" },
     );
     const whole = await runHere([...command, "access.log"], {}, directory);
+    // The reports differ only in the names of their files.
     assert.equal(stdout.replace(files.join(" "), "access.log"), whole.stdout);
   }
 });
@@ -158,6 +194,7 @@ test("several files and the standard input give the report of one file", async (
 test("in Fastify's own log, each request counts once, for its client", async () => {
   const written: string[] = [];
   const app = Fastify({ logger: { stream: { write: (line) => written.push(line) } } });
+  // Fastify writes several lines for a request. These routes add one with a misleading `key`, and an error.
   app.get("/", async (request) => request.log.info({ key: "avatar.png", ms: 3 }, "loaded"));
   app.get("/broken", () => Promise.reject(new Error("broken")));
 
@@ -167,7 +204,7 @@ test("in Fastify's own log, each request counts once, for its client", async () 
   await app.close();
   writeFileSync(join(directory, "fastify.log"), written.join(""));
 
-  const { stdout } = await run('simulate fastify.log --limit "sliding-log limit=3 window=1h"');
+  const { stdout } = await runLine('simulate fastify.log --limit "sliding-log limit=3 window=1h"');
   assert.match(stdout, /Read: 60 requests of 20 callers.*Denied: 0 of/s);
 });
 
@@ -185,7 +222,7 @@ test("wrong input gets a remedy", async () => {
     { line: 'access.log --limit "token-bucket capacity=5"', message: /--limit: refill must/ },
     { line: 'access.log --limit "concurrency limit=5 ttl=1m"', message: /must have a rate limit/ },
   ]) {
-    const { code, stderr } = await run(`simulate ${line}`);
+    const { code, stderr } = await runLine(`simulate ${line}`);
     assert.equal(code, 2, line);
     assert.match(stderr, message);
   }
@@ -201,14 +238,15 @@ test("progress appears after two seconds, and only on a terminal", async () => {
       nowMs += 2_000;
       report("gossip", 0.5);
     });
+    // "\r\x1b[K" erases the line of the terminal.
     assert.deepEqual(texts, isTTY ? ["\r\x1b[K  gossip: 50 %", "\r\x1b[K"] : []);
   }
 });
 
 test("a file that is named twice counts once", async () => {
   const limit = '--limit "sliding-log limit=3 window=1h"';
-  const once = await run(`simulate access.log ${limit}`);
-  const twice = await run(`simulate access.log access.log ${limit}`);
+  const once = await runLine(`simulate access.log ${limit}`);
+  const twice = await runLine(`simulate access.log access.log ${limit}`);
 
   assert.match(once.stdout, /Denied: /);
   assert.equal(twice.stdout, once.stdout);

@@ -1,4 +1,6 @@
-// `tidegate simulate` on the command line.
+// `tidegate simulate` runs a scenario: a YAML file with nodes, traffic, faults, and the configurations to compare. It
+// prints a table or JSON, and can write an HTML page. These tests cover the command's arguments, output and errors, and
+// not the simulated numbers. They share a folder in which SCENARIO is the file two.yaml.
 
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
@@ -28,7 +30,8 @@ writeFileSync(join(directory, "two.yaml"), SCENARIO);
 
 const readPage = () => readFileSync(join(directory, "a.html"), "utf8");
 
-async function readReport(...args: string[]): Promise<Report> {
+/** Simulates two.yaml in this process, and returns its report. */
+async function simulateAsJson(...args: string[]): Promise<Report> {
   const { stdout } = await runHere(["simulate", "--json", "two.yaml", ...args], {}, directory);
   return JSON.parse(stdout);
 }
@@ -45,8 +48,9 @@ test("prints a table and writes the page, equal in each run", { tags: "long" }, 
   assert.match(outcome.stdout, /Written: a\.html\n/);
 
   const page = readPage();
-  const report = await readReport();
-  assert.deepEqual(await readReport(), report);
+  const report = await simulateAsJson();
+  // A second run gives the same report, table and page.
+  assert.deepEqual(await simulateAsJson(), report);
   assert.deepEqual(
     report.configurations.map(({ name }) => name),
     ["central", "local"],
@@ -54,9 +58,9 @@ test("prints a table and writes the page, equal in each run", { tags: "long" }, 
   assert.deepEqual(await execute(args, { directory }), outcome);
   assert.equal(readPage(), page);
 
-  const other = await readReport("--seed", "2");
-  assert.equal(other.seed, 2);
-  assert.notDeepEqual(other.configurations, report.configurations);
+  const reseeded = await simulateAsJson("--seed", "2");
+  assert.equal(reseeded.seed, 2);
+  assert.notDeepEqual(reseeded.configurations, report.configurations);
 });
 
 test("--list prints the scenarios of the package", async () => {
@@ -86,7 +90,9 @@ test("a missing scenario is reported with a similar name", async () => {
     stderr,
     'tidegate: the scenario "atacker" cannot be read: there is no such file; did you mean attacker?\n',
   );
+});
 
+test("without a similar name, the built-in scenarios are listed", async () => {
   const nowhere = await runHere(["simulate", "somewhere.yaml"], {}, directory);
   assert.match(
     nowhere.stderr,
@@ -98,6 +104,8 @@ test("finds a log by its path relative to the scenario", async () => {
   mkdirSync(join(directory, "inner"));
   const text = SCENARIO.replace("{ rate: 100, keys: [a] }", "{ log: access.log }");
   writeFileSync(join(directory, "inner", "replay.yaml"), text);
+
+  // The log has 200 requests, and a last line that cannot be read.
   const line = '192.0.2.1 - - [31/Jan/2026:12:00:00 +0000] "GET / HTTP/1.1" 200 5\n';
   writeFileSync(join(directory, "inner", "access.log"), `${line.repeat(200)}?\n`);
 
@@ -127,11 +135,11 @@ test("if the page cannot be written, the report is still printed", async () => {
 });
 
 test("a failed check sets the exit code", () => {
-  const reportOf = (...results: boolean[]) =>
-    ({
-      configurations: results.map((held) => ({ verdicts: [{ held: true }, { held }] })),
-    }) as never;
+  const passed = { verdicts: [{ held: true }, { held: true }] };
+  const failed = { verdicts: [{ held: true }, { held: false }] };
+  // The exit code depends only on the verdicts, so the rest of the report is left out.
+  const reportOf = (...configurations: object[]) => ({ configurations }) as never;
 
-  assert.equal(exitCode(reportOf(true, true)), 0);
-  assert.equal(exitCode(reportOf(true, false)), 1);
+  assert.equal(exitCode(reportOf(passed, passed)), 0);
+  assert.equal(exitCode(reportOf(passed, failed)), 1);
 });

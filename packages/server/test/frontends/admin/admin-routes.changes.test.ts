@@ -1,4 +1,7 @@
-// Changes through the admin API of one node: their effect, their record, their undo, and who may make them.
+// The admin API changes a running node: it overrides keys, replaces policies, resets counts and grants extra units.
+// Each change is recorded with an id and a rising number, its revision, and most can be undone. The policy "api" of
+// startNode() is a bucket of 100 units that does not refill during a test. `node.check(key, cost, policy)` takes one
+// unit of "api" by default, and a failed admin call rejects with "STATUS detail".
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -29,12 +32,14 @@ test("an override keeps the count, is recorded, and is undone step by step", asy
   await node.check("a", 100);
 
   const raised = await node.override({ key: "a", limits: bucket(150), author: "ada" });
+  // The 100 units stay taken: 150 - 100 - 1.
   assert.equal((await node.check("a")).remaining, 49);
 
   const blocked = await node.override({ key: "a", blocked: true, revision: 1 });
   assert.equal((await node.check("a")).limitName, "blocked");
 
   assert.partialDeepStrictEqual(raised, { author: "ada", caller: "local", reason: "a test" });
+  // The override takes the name of the limit that it replaces, which refills at 1/365d.
   assert.deepEqual(blocked.before, { limits: [{ ...bucket(150)[0], name: "/365d" }] });
   assert.deepEqual(blocked.after, { blocked: true });
 
@@ -62,9 +67,9 @@ test("a change never replaces one that its author has not seen", async (context)
   const node = await startNode(context);
   await node.override({ key: "a", blocked: true, author: "ada" });
 
-  for (const seen of [{}, { revision: 0 }]) {
+  for (const staleRevision of [{}, { revision: 0 }]) {
     await assert.rejects(
-      node.override({ key: "a", unlimited: true, ...seen }),
+      node.override({ key: "a", unlimited: true, ...staleRevision }),
       /409 .* by ada .* revision 1 /,
     );
   }
@@ -80,15 +85,20 @@ test("a policy can be added, replaced and reverted, and keeps its overrides", as
   const node = await startNode(context);
   await node.override({ key: "bad-*", blocked: true });
 
+  // "api" replaces a policy of the file. "constructor" is new, and is also a property of every object.
   for (const policy of ["api", "constructor"]) {
     await node.call("PUT", `/policies/${policy}`, { definition: { limits: bucket(7) } });
     await node.status();
     assert.equal((await node.check("a", 1, policy)).remaining, 6);
     assert.equal((await node.check("bad-1")).allowed, false);
-    assert.equal((await node.status()).traffic.find((one) => one.policy === policy)?.allowed, 1);
+    assert.equal(
+      (await node.status()).traffic.find((traffic) => traffic.policy === policy)?.allowed,
+      1,
+    );
     await node.call("DELETE", `/policies/${policy}`, {});
   }
 
+  // The limit of the file is back, and has counted one check above and this one.
   assert.equal((await node.check("a")).remaining, 98);
   assert.equal((await node.check("a", 1, "constructor")).status, 404);
   await assert.rejects(node.call("DELETE", "/policies/api", {}), /404 .* edit the file/);
@@ -185,19 +195,21 @@ test("the export is a valid file with the same policies", async (context) => {
   await node.call("PUT", "/policies/api", {
     definition: { limits, plans: { pro: bucket(3) }, blockFor: "1m" },
   });
+  // These keys change their meaning in YAML unless they are quoted.
   for (const key of ["0123", "*: #", "null"]) {
     await node.override({ key, limits: bucket(2), for: "1d" });
   }
 
   const text = await node.call<string>("GET", "/policies?format=yaml");
   const { policies } = accepted(await load(text));
-  const other = await startNode(context, { policies });
+  const importer = await startNode(context, { policies });
 
-  const plain = (value: object) =>
-    JSON.stringify(value, (name, one) =>
-      name === "origin" || name === "difference" ? undefined : one,
+  // The second node has all of it from its file, so the fields that tell where a setting came from differ.
+  const withoutOrigins = (policyList: object) =>
+    JSON.stringify(policyList, (name, value) =>
+      name === "origin" || name === "difference" ? undefined : value,
     );
-  assert.equal(plain(await other.policies()), plain(await node.policies()));
+  assert.equal(withoutOrigins(await importer.policies()), withoutOrigins(await node.policies()));
 });
 
 const quota = (limit: number, per = "year") => [
@@ -220,6 +232,7 @@ test("a grant and an explanation use the plan of the key's last charge", async (
   assert.partialDeepStrictEqual(limits, [{ limit: 105 }]);
 
   await http("POST", "/v1/check", { policy: "paid", key: "a", plan: "pro", cost: 99 });
+  // The key has now used 100 units. With a limit of 20, grants of 5 + 5 leave nothing, and 80 more leave 10.
   await admin.override({ key: "a", limits: quota(20, "month") }, "paid");
   const grant = (units: number) => admin.call("POST", "/policies/paid/grants", { key: "a", units });
   assert.match((await grant(5)).summary, /^5 more .*; 0 left$/);
@@ -233,6 +246,7 @@ test("a grant and an explanation use the plan of the key's last charge", async (
   assert.match(summary, /^5 more for "day" until \d+-\d+-01T/);
 
   // An end just after midnight must not give a daily plan the units again tomorrow.
+  // The last summary names that midnight in brackets.
   const midnight = /\((\S+) if/.exec(summary)![1]!;
   const late = { key: "a", units: 5, periodEnd: midnight.replace("T00:00", "T00:30") };
   const change = await admin.call("POST", "/policies/tiers/grants", late);
@@ -245,18 +259,19 @@ test("a grant and an explanation use the plan of the key's last charge", async (
 
 test("each kind of change survives a restart, and a damaged file stops the start", async (context) => {
   const data = { directory: temporaryFolder("admin"), counts: false };
-  const first = await startNode(context, { data });
-  await first.override({ key: "a", blocked: true });
-  await first.call("PUT", "/policies/paid", { definition: PAID });
-  await first.override({ key: "a", plan: "pro" }, "paid");
-  await first.call("POST", "/policies/paid/grants", { key: "a", units: 5 });
-  await first.undo(await first.call("POST", "/policies/paid/grants", { key: "a", units: 2 }));
-  await first.service.drain();
+  const original = await startNode(context, { data });
+  await original.override({ key: "a", blocked: true });
+  await original.call("PUT", "/policies/paid", { definition: PAID });
+  await original.override({ key: "a", plan: "pro" }, "paid");
+  await original.call("POST", "/policies/paid/grants", { key: "a", units: 5 });
+  await original.undo(await original.call("POST", "/policies/paid/grants", { key: "a", units: 2 }));
+  await original.service.drain();
 
-  const second = await startNode(context, { data });
-  assert.equal((await second.check("a")).allowed, false);
-  assert.equal((await second.check("a", 1, "paid")).limit, 105);
-  await second.service.drain();
+  const restarted = await startNode(context, { data });
+  assert.equal((await restarted.check("a")).allowed, false);
+  // The plan "pro" has 100 units, and the grant of 5 was not undone.
+  assert.equal((await restarted.check("a", 1, "paid")).limit, 105);
+  await restarted.service.drain();
 
   writeFileSync(join(data.directory, "port-0/tidegate.db"), "no database");
   await assert.rejects(startNode(context, { data }), /tidegate\.db cannot be read.* Restore it/);
@@ -264,6 +279,7 @@ test("each kind of change survives a restart, and a damaged file stops the start
 
 test("a change that cannot be saved is rejected", async (context) => {
   const node = await startNode(context, {
+    // A file cannot serve as a directory.
     data: { directory: import.meta.filename, counts: false },
   });
   await assert.rejects(
@@ -276,17 +292,19 @@ test("a change that cannot be saved is rejected", async (context) => {
 test("a number that both sides of a partition have used names no change, and the ids do", async (context) => {
   const node = await startNode(context);
   const other = await startNode(context);
-  const own = await node.override({ key: "a", blocked: true });
-  const theirs = await other.override({ key: "b", blocked: true });
+  const blockOfA = await node.override({ key: "a", blocked: true });
+  const blockOfB = await other.override({ key: "b", blocked: true });
+  // Each node has given its change the revision 1. This is their log after the partition has healed.
   const merged = new ChangeLog("");
-  for (const one of [own, theirs]) merged.add({ ...one, wasSet: false, isSet: true });
+  for (const change of [blockOfA, blockOfB]) merged.add({ ...change, wasSet: false, isSet: true });
 
   const find = (name: string) => findChange(merged, name, () => true);
-  assert.throws(() => find("1"), RegExp(`${own.id} .*"a".* or ${theirs.id} .*"b"`));
-  assert.equal(find(theirs.id).key, "b");
+  assert.throws(() => find("1"), RegExp(`${blockOfA.id} .*"a".* or ${blockOfB.id} .*"b"`));
+  assert.equal(find(blockOfB.id).key, "b");
+  // On one node, the number is enough. "%231" is "#1" in a URL.
   assert.partialDeepStrictEqual(await other.undo({ id: "%231" }), { key: "b", undoesRevision: 1 });
 
-  merged.compactedAt = own.at;
+  merged.compactedAt = blockOfA.at;
   assert.throws(() => find("2"), /Changes that ended before .* are deleted/);
 });
 
@@ -303,39 +321,41 @@ function bodyFor(method: string, path: string): object | undefined {
   };
 }
 
+/** The callers of the next test. The token of each is its name. */
+const CALLERS = {
+  check: { permission: "check", policy: "api" },
+  hold: { permission: "hold", policy: "api" },
+  loginAdmin: { permission: "admin", policy: "login" },
+  apiAdmin: { permission: "admin", policy: "api" },
+  reader: { permission: "read", policy: "api" },
+  loginReader: { permission: "read", policy: "login" },
+} as const;
+
 test("trap 20: each admin call needs the permission read or admin for its policy", async (context) => {
-  const grants = {
-    check: { permission: "check", policy: "api" },
-    hold: { permission: "hold", policy: "api" },
-    other: { permission: "admin", policy: "login" },
-    own: { permission: "admin", policy: "api" },
-    reader: { permission: "read", policy: "api" },
-    otherReader: { permission: "read", policy: "login" },
-  } as const;
-  const callers = Object.entries(grants).map(([name, { permission, policy }]) => {
+  const callers = Object.entries(CALLERS).map(([name, { permission, policy }]) => {
     return [name, { permissions: [permission], policies: [policy], tokenHash: [hashToken(name)] }];
   });
   const node = await startNode(context, {
     access: { anonymous: { permissions: ["check"] }, callers: Object.fromEntries(callers) },
   });
-  const as = (token?: string) => adminOf(node.service.addresses.admin.port, token);
-  const { id } = await as("own").override({ key: "secret", blocked: true });
+  const clientOf = (token?: string) => adminOf(node.service.addresses.admin.port, token);
+  const { id } = await clientOf("apiAdmin").override({ key: "secret", blocked: true });
   const { instance } = (await node.check("secret")).problem;
-  await assert.rejects(as("other").explain({ id: instance }), /403/);
+  await assert.rejects(clientOf("loginAdmin").explain({ id: instance }), /403/);
 
   for (const { method, path: template } of callsOf(ADMIN_ROUTES)) {
     const path = template
       .replace("{policy}", "api")
       .replace("{id}", id)
       .replace("explain", "explain?policy=api&key=a");
-    const callAs = (token?: string) => as(token).call(method, path, bodyFor(method, path));
+    const callAs = (token?: string) => clientOf(token).call(method, path, bodyFor(method, path));
 
     for (const token of [undefined, "unknown"]) await assert.rejects(callAs(token), /401/);
     for (const token of ["check", "hold"]) await assert.rejects(callAs(token), /403/);
 
     // Callers of another policy may read the general lists, which then leave this policy out.
     const isGeneralList = path === template && method === "GET";
-    for (const token of ["other", "otherReader"]) {
+    for (const token of ["loginAdmin", "loginReader"]) {
       if (isGeneralList) assert.doesNotMatch(JSON.stringify(await callAs(token)), /"api"|secret/);
       else await assert.rejects(callAs(token), /403/);
     }
@@ -343,29 +363,35 @@ test("trap 20: each admin call needs the permission read or admin for its policy
     if (method === "GET") await callAs("reader");
     else await assert.rejects(callAs("reader"), /403 reader lacks the permission "(admin|reset)"/);
 
-    const ofOwn = callAs("own");
-    if (path.endsWith("grants")) await assert.rejects(ofOwn, /400 .* a calendar window/);
-    else if (path === "/changes/copy") await assert.rejects(ofOwn, /403 .* for all policies/);
-    else await ofOwn;
+    // The admin of "api" may make every call, but two fail for other reasons: "api" has no calendar window for a grant,
+    // and a copy needs the permission for all policies.
+    const byApiAdmin = callAs("apiAdmin");
+    if (path.endsWith("grants")) await assert.rejects(byApiAdmin, /400 .* a calendar window/);
+    else if (path === "/changes/copy") await assert.rejects(byApiAdmin, /403 .* for all policies/);
+    else await byApiAdmin;
   }
 
-  assert.doesNotMatch(await as("other").call<string>("GET", "/policies?format=yaml"), /api/);
-  const reader = await as("reader").status();
-  const own = await as("own").status();
-  assert.deepEqual(reader.mayChange, []);
-  assert.deepEqual(own.mayChange, ["api"]);
-  assert.equal(own.mayChangeAll, false);
+  assert.doesNotMatch(
+    await clientOf("loginAdmin").call<string>("GET", "/policies?format=yaml"),
+    /api/,
+  );
+  const readerStatus = await clientOf("reader").status();
+  const adminStatus = await clientOf("apiAdmin").status();
+  assert.deepEqual(readerStatus.mayChange, []);
+  assert.deepEqual(adminStatus.mayChange, ["api"]);
+  assert.equal(adminStatus.mayChangeAll, false);
   assert.deepEqual(
-    reader.traffic.map(({ policy }) => policy),
+    readerStatus.traffic.map(({ policy }) => policy),
     ["api"],
   );
   await assert.rejects(
-    as("other").undo({ id: "1" }),
+    clientOf("loginAdmin").undo({ id: "1" }),
     /404 Change .* does not exist, or you do not have access/,
   );
 });
 
 test("the overrides of the file are not searched again for each change in force", async (context) => {
+  // The getter counts how often the node looks at the override of the file.
   let reads = 0;
   const written = {
     blocked: true,
@@ -378,14 +404,15 @@ test("the overrides of the file are not searched again for each change in force"
     policies: { api: { ...POLICIES.api!, overrides: [written] } },
   });
 
-  const counts: number[] = [];
+  const readsPerChange: number[] = [];
   for (const key of "abcd") {
     reads = 0;
     await node.override({ key, blocked: true });
-    counts.push(reads);
+    readsPerChange.push(reads);
   }
 
-  assert.equal(counts[3], counts[1]);
+  // The fourth change costs no more than the second.
+  assert.equal(readsPerChange[3], readsPerChange[1]);
 });
 
 test("the document rejects an empty author or key, as the service does", async (context) => {

@@ -1,4 +1,7 @@
-// A change does what its author meant, also after the next deployment.
+// A change through the admin API lies on top of the file, and the next deployment may alter that file. So a change
+// saves which limit it edits or overrides, and must stay with that limit, or else be reported as a problem. A limit is
+// known by its name, or by its period, as in "/1d". Unless a test deploys another, the policy "api" has the limits
+// "burst" of 10 and "month" of 100. Changes are numbered from #1 in each test.
 
 import assert from "node:assert/strict";
 import { calendarWindow, slidingWindow, tokenBucket } from "tidegate";
@@ -16,9 +19,9 @@ const burst = (capacity: number, more = {}) =>
   tokenBucket({ name: "burst", capacity, refill: "1/d", ...more });
 const month = (limit: number) => calendarWindow({ name: "month", limit, per: "month" });
 const api = { limits: [burst(10), month(100)] };
-const RAISE = "policy set api --reason r --limit token-bucket,capacity=50,refill=1/d";
+const RAISE_TO_50 = "policy set api --reason r --limit token-bucket,capacity=50,refill=1/d";
 
-/** Starts a node. `deploy` reloads it with another policy "api"; `limits` returns the sizes of a key's limits. */
+/** Starts a node whose file has these settings. */
 async function setUp(t: TestContext, settings: object = {}) {
   const { store, policies } = await createConfiguration({
     policies: { api },
@@ -29,11 +32,14 @@ async function setUp(t: TestContext, settings: object = {}) {
   return {
     ...node,
     url,
-    run: (line: string) => runHere([...line.split(" "), "--url", url]),
+    /** Runs a `tidegate` command against the node. */
+    cli: (line: string) => runHere([...line.split(" "), "--url", url]),
+    /** Reloads the node with `next` as the policy "api" of its file. */
     deploy: async (next: object) =>
       node.service.reload({
         configuration: await createConfiguration({ ...settings, policies: { api: next } }),
       }),
+    /** Returns the sizes of the limits that apply to a key, by default "ada". */
     limits: async (query = {}) =>
       (await node.explain({ policy: "api", key: "ada", ...query })).limits.map(
         ({ limit }) => limit,
@@ -43,13 +49,17 @@ async function setUp(t: TestContext, settings: object = {}) {
 }
 
 test("a raised limit leaves later plans and the other limits to the file", async (t) => {
-  const { run, deploy, limits, problems, changes } = await setUp(t);
+  const { cli, deploy, limits, problems, changes } = await setUp(t);
 
-  assert.match((await run(`${RAISE},name=bust`)).stderr, /matches none of the policy's limits/);
-  assert.match((await run(`${RAISE},name=burst --dry-run`)).stdout, /50.* instead of .*10/);
+  assert.match(
+    (await cli(`${RAISE_TO_50},name=bust`)).stderr,
+    /matches none of the policy's limits/,
+  );
+  assert.match((await cli(`${RAISE_TO_50},name=burst --dry-run`)).stdout, /50.* instead of .*10/);
   assert.deepEqual(await changes(), []);
 
-  await run(`${RAISE},name=burst`);
+  await cli(`${RAISE_TO_50},name=burst`);
+  // The change saves only the edit, and the names and periods of the limits that it was made for.
   assert.deepEqual((await changes())[0]!.after, {
     edits: [{ from: burst(10), to: burst(50) }],
     ids: {
@@ -69,12 +79,13 @@ test("a raised limit leaves later plans and the other limits to the file", async
   assert.deepEqual(await limits(), [200]);
   assert.match(await problems(), /change #1 edits a limit or unit that policy api no longer has/);
 
-  await run(`${RAISE},name=other --only --revision 1`);
+  await cli(`${RAISE_TO_50},name=other --only --revision 1`);
   assert.deepEqual(await limits(), [50]);
 });
 
 test("a form that was opened before a deployment does not undo it", async (t) => {
   const { call, deploy, limits } = await setUp(t);
+  // `base` is the policy as the form showed it. Only the difference from it is saved.
   const save = () =>
     call("PUT", "/policies/api", { base: api, definition: { limits: [burst(50), month(100)] } });
 
@@ -88,16 +99,16 @@ test("a form that was opened before a deployment does not undo it", async (t) =>
 
 test("an override of a limit or unit that does not exist is reported, also after a deployment", async (t) => {
   const { override, deploy, problems } = await setUp(t);
-  const set = async (key: string, more: object) =>
+  const overrideBurst = async (key: string, more: object) =>
     (await override({ key, limits: [burst(50, more)] })).summary;
 
-  assert.match(await set("a", { name: "bust" }), /but the policy has no limit "bust"/);
+  assert.match(await overrideBurst("a", { name: "bust" }), /but the policy has no limit "bust"/);
   await assert.rejects(set("b", { unit: "token" }), /unit must be left out/);
   assert.match(
-    await set("b", { name: "more", unit: "token" }),
+    await overrideBurst("b", { name: "more", unit: "token" }),
     /but the policy has no unit "token"/,
   );
-  assert.doesNotMatch(await set("c", {}), /but/);
+  assert.doesNotMatch(await overrideBurst("c", {}), /but/);
   assert.equal(await problems(), "");
 
   await deploy({ limits: [month(100)] });
@@ -108,12 +119,13 @@ test("an override of a limit or unit that does not exist is reported, also after
 });
 
 test("the command finds a denied key by a part of it, and a block does not end its limit", async (t) => {
-  const { run, check, override } = await setUp(t);
+  const { cli, check, override } = await setUp(t);
   const key = "192.0.2.1 ada@example.com";
+  // Use up the burst, so that the second request is denied.
   for (const cost of [10, 1]) await check(key, cost);
   await override({ key, blocked: true });
 
-  const { stdout } = await run("explain ada@example.com");
+  const { stdout } = await cli("explain ada@example.com");
   assert.match(
     stdout,
     /"192.0.2.1 ada@example.com".*1 request was denied.*No counts for this exact key: api/s,
@@ -150,7 +162,7 @@ test("the permission reset allows a reset in its policies, and no other change",
 });
 
 test("a small sliding window, which is a log, keeps its count through edits, an undo and an override", async (t) => {
-  const { check, run, deploy, override, explain, problems } = await setUp(t);
+  const { check, cli, deploy, override, explain, problems } = await setUp(t);
   const request = { policy: "api", key: "ada" };
   const left = async () =>
     (await explain({ ...request, cost: "0" })).limits.map(({ remaining }) => remaining);
@@ -158,15 +170,17 @@ test("a small sliding window, which is a log, keeps its count through edits, an 
 
   await deploy({ limits: [sliding(10), month(100)] });
   await check("ada", 3);
-  await run("policy set api --reason r --limit sliding-window,limit=50,window=30d");
+  await cli("policy set api --reason r --limit sliding-window,limit=50,window=30d");
   await check("ada", 1);
+  // 4 units are used, of 50 and of 100.
   assert.deepEqual(await left(), [46, 96]);
 
   await deploy({ limits: [month(100), sliding(10)] });
   assert.deepEqual(await left(), [96, 46]);
   await check("ada", 1);
 
-  await run("undo 1 --reason r");
+  // 5 units are used now, and the window is back at 10.
+  await cli("undo 1 --reason r");
   assert.deepEqual(await left(), [95, 5]);
 
   await override({ key: "ada", limits: [sliding(30)] });
@@ -174,41 +188,43 @@ test("a small sliding window, which is a log, keeps its count through edits, an 
   assert.doesNotMatch(await problems(), /policy api/);
 });
 
-const per = (window: string, limit: number) => slidingWindow({ limit, window });
+const slidingPer = (window: string, limit: number) => slidingWindow({ limit, window });
 
 test("a deployment cannot redirect a saved override, nor can an export", async (t) => {
-  const { override, batch, deploy, limits, problems, run } = await setUp(t);
-  await deploy({ limits: [per("1m", 5)] });
-  await override({ key: "ada", limits: [per("1d", 900)] });
-  const set = [{ key: "bob", limits: [per("1d", 900)] }];
+  const { override, batch, deploy, limits, problems, cli } = await setUp(t);
+  await deploy({ limits: [slidingPer("1m", 5)] });
+  await override({ key: "ada", limits: [slidingPer("1d", 900)] });
+  const set = [{ key: "bob", limits: [slidingPer("1d", 900)] }];
   await batch({ set });
-  const both = async () => [...(await limits()), ...(await limits({ key: "bob" }))];
+  const limitsOfAdaAndBob = async () => [...(await limits()), ...(await limits({ key: "bob" }))];
 
-  await deploy({ limits: [per("1d", 100), per("1m", 5)] });
-  assert.deepEqual(await both(), [100, 900, 100, 900]);
+  await deploy({ limits: [slidingPer("1d", 100), slidingPer("1m", 5)] });
+  assert.deepEqual(await limitsOfAdaAndBob(), [100, 900, 100, 900]);
   assert.doesNotMatch(await problems(), /policy api/);
 
-  const unmatched = { key: "eve", limits: [per("1h", 1)] };
+  // With two limits, an override for a third period could mean either.
+  const unmatched = { key: "eve", limits: [slidingPer("1h", 1)] };
   await assert.rejects(override(unmatched), /400 limits must match .*"\/1d" or "\/1m"/);
   await assert.rejects(batch({ set: [unmatched] }), /400 set\[0\].limits must match/);
 
-  // Saved beside the daily limit, they must not follow to it.
-  for (const key of ["ada", "bob"]) await override({ key, limits: [per("1m", 900)], revision: 2 });
-  await deploy({ limits: [per("1d", 100)] });
-  assert.deepEqual(await both(), [100, 100]);
+  // These overrides are saved while both limits exist. When theirs is removed, they must not move to the daily one.
+  for (const key of ["ada", "bob"])
+    await override({ key, limits: [slidingPer("1m", 900)], revision: 2 });
+  await deploy({ limits: [slidingPer("1d", 100)] });
+  assert.deepEqual(await limitsOfAdaAndBob(), [100, 100]);
   assert.match(await problems(), /#3 overrides the limit "\/1m".*\n.*#4 overrides/);
-  assert.doesNotMatch((await run("policy export")).stdout, /overrides:/);
+  assert.doesNotMatch((await cli("policy export")).stdout, /overrides:/);
 });
 
 test("a change of the policy cannot redirect an override of the file", async (t) => {
-  const { deploy, limits, problems, run } = await setUp(t);
+  const { deploy, limits, problems, cli } = await setUp(t);
   await deploy({
-    limits: [per("1m", 5), per("1d", 5)],
-    overrides: [{ key: "ada", limits: [per("1m", 900)] }],
+    limits: [slidingPer("1m", 5), slidingPer("1d", 5)],
+    overrides: [{ key: "ada", limits: [slidingPer("1m", 900)] }],
   });
   assert.deepEqual(await limits(), [900, 5]);
 
-  const { stdout } = await run(
+  const { stdout } = await cli(
     "policy set api --reason r --only --limit sliding-window,limit=5,window=1d",
   );
   assert.match(stdout, /but overrides of the limit "\/1m" replace nothing/);
@@ -217,10 +233,12 @@ test("a change of the policy cannot redirect an override of the file", async (t)
 });
 
 test("override set replaces the limit with its period, and shows it before and after", async (t) => {
-  const { deploy, limits, run } = await setUp(t);
-  await deploy({ limits: [tokenBucket({ capacity: 100, refill: "100/m" }), per("1h", 2_000)] });
+  const { deploy, limits, cli } = await setUp(t);
+  await deploy({
+    limits: [tokenBucket({ capacity: 100, refill: "100/m" }), slidingPer("1h", 2_000)],
+  });
 
-  const { stdout } = await run(
+  const { stdout } = await cli(
     "override set api ada --reason r --limit token-bucket,capacity=1000,refill=100/m",
   );
 
@@ -232,13 +250,13 @@ test("override set replaces the limit with its period, and shows it before and a
 });
 
 test("policy set keeps the options that are not given, and removes an empty one", async (t) => {
-  const { deploy, policies, run } = await setUp(t);
+  const { deploy, policies, cli } = await setUp(t);
   const monthly = calendarWindow({ limit: 1, per: "month", startsOn: 15, timeZone: "Asia/Tokyo" });
   const daily = { algorithm: "fixed-window", limit: 1, window: "1d" };
   await deploy({ limits: [monthly, { ...daily, start: "first-request" }] });
   const saved = async () => (await policies())[0]!.definition.limits;
 
-  await run(
+  await cli(
     "policy set api --reason r --limit fixed-window,limit=2,window=1d --limit calendar-window,limit=3,per=month",
   );
   assert.deepEqual(await saved(), [
@@ -246,12 +264,12 @@ test("policy set keeps the options that are not given, and removes an empty one"
     { ...daily, limit: 2, start: "first-request" },
   ]);
 
-  await run("policy set api --reason r --revision 1 --limit fixed-window,name=/1d,start=");
+  await cli("policy set api --reason r --revision 1 --limit fixed-window,name=/1d,start=");
   assert.deepEqual((await saved())[1], { ...daily, limit: 2 });
 });
 
 test("override set keeps the billing day, and both commands accept the name that decisions show", async (t) => {
-  const { deploy, limits, run } = await setUp(t);
+  const { deploy, limits, cli } = await setUp(t);
   const monthly = calendarWindow({ limit: 1, per: "month", startsOn: 15, timeZone: "Asia/Tokyo" });
   await deploy({
     limits: [burst(10), monthly],
@@ -268,18 +286,18 @@ test("override set keeps the billing day, and both commands accept the name that
     { key: "c", options: "name=api-month,startsOn=", expected: /api: 5 per month in Asia.Tokyo/ },
     { key: "d", options: "per=month --only", expected: /only 5 per month in UTC/ },
   ] as const) {
-    const { stdout, stderr } = await run(
+    const { stdout, stderr } = await cli(
       `override set api ${key} --reason r --limit calendar-window,limit=5,${options}`,
     );
     assert.match(stdout + stderr, expected);
   }
 
-  await run("policy set api --reason r --limit calendar-window,name=api-month,limit=3");
+  await cli("policy set api --reason r --limit calendar-window,name=api-month,limit=3");
   assert.deepEqual(await limits(), [10, 3]);
 });
 
 const tenPerSecond = tokenBucket({ capacity: 10, refill: "10/s" });
-const slow = (capacity: number) => [tokenBucket({ capacity, refill: "1/d" })];
+const dailyBucket = (capacity: number) => [tokenBucket({ capacity, refill: "1/d" })];
 
 for (const hasRedis of [false, true]) {
   test(`overrides follow the only limit ${hasRedis ? "on Redis" : "in memory"}`, {
@@ -293,14 +311,14 @@ for (const hasRedis of [false, true]) {
       policies: {
         api: {
           limits: [{ ...tenPerSecond, ...change }],
-          overrides: [{ key: "file", limits: slow(70) }],
+          overrides: [{ key: "file", limits: dailyBucket(70) }],
           ...(redis && { timeout: "1s" }),
         },
       },
     });
     const node = await setUp(t, settings());
-    await node.override({ key: "ada", limits: slow(50) });
-    await node.batch({ set: [{ key: "vip-*", limits: slow(60) }] });
+    await node.override({ key: "ada", limits: dailyBucket(50) });
+    await node.batch({ set: [{ key: "vip-*", limits: dailyBucket(60) }] });
 
     let used = 0;
     /** Asserts that each override still replaces the only limit, and has kept its count. Takes a unit of each. */
@@ -315,14 +333,16 @@ for (const hasRedis of [false, true]) {
 
     await assertFollowed();
 
-    const { stdout } = await node.run(
+    const { stdout } = await node.cli(
       "policy set api --reason r --limit token-bucket,refill=600/m",
     );
+    // A warning would begin with "but".
     assert.match(stdout, /^Change #3(?!.*but)/);
     await assertFollowed();
-    assert.doesNotMatch((await node.run("policy export")).stdout, /Left out/);
-    await node.run("undo 3 --reason r");
+    assert.doesNotMatch((await node.cli("policy export")).stdout, /Left out/);
+    await node.cli("undo 3 --reason r");
 
+    // The only limit gets a name, and then another period.
     for (const change of [{ name: "burst" }, { refill: "600/m" }]) {
       await node.deploy(settings(change).policies.api);
       await assertFollowed();
@@ -340,10 +360,10 @@ for (const hasRedis of [false, true]) {
 }
 
 test("an edit follows the only limit of the file, and is reported because it hides the new one", async (t) => {
-  const { deploy, run, policies, problems } = await setUp(t);
+  const { deploy, cli, policies, problems } = await setUp(t);
   await deploy({ limits: [tenPerSecond] });
 
-  await run("policy set api --reason r --limit token-bucket,capacity=50");
+  await cli("policy set api --reason r --limit token-bucket,capacity=50");
 
   await deploy({ limits: [{ ...tenPerSecond, name: "burst", refill: "600/m" }] });
   assert.deepEqual((await policies())[0]!.definition.limits, [
@@ -353,10 +373,10 @@ test("an edit follows the only limit of the file, and is reported because it hid
 });
 
 test("the commands warn of a fresh limit, and not of new numbers or an added limit", async (t) => {
-  const { deploy, run, override, changes } = await setUp(t);
+  const { deploy, cli, override, changes } = await setUp(t);
   await deploy({
-    limits: [per("1m", 10)],
-    plans: { pro: [per("1m", 99)], daily: [per("1d", 99)] },
+    limits: [slidingPer("1m", 10)],
+    plans: { pro: [slidingPer("1m", 99)], daily: [slidingPer("1d", 99)] },
   });
 
   await assert.rejects(
@@ -365,6 +385,7 @@ test("the commands warn of a fresh limit, and not of new numbers or an added lim
   );
   assert.deepEqual(await changes(), []);
 
+  // A limit is "fresh" if it cannot take over the count of the one that it replaces, so that a key starts from zero.
   for (const { line, isFresh } of [
     { line: "override set api a --plan pro", isFresh: false },
     { line: "override set api b --plan daily", isFresh: true },
@@ -378,7 +399,7 @@ test("the commands warn of a fresh limit, and not of new numbers or an added lim
     { line: "policy set api --limit sliding-window,window=1h --dry-run", isFresh: true },
     { line: "policy set api --limit sliding-window,window=1h", isFresh: true },
   ] as const) {
-    const { code, stderr } = await run(`${line} --reason r`);
+    const { code, stderr } = await cli(`${line} --reason r`);
     assert.equal(code, 0, line);
     assert.equal(stderr.includes("hands out a fresh limit"), isFresh, line);
   }

@@ -1,4 +1,6 @@
-// Many overrides: batches, pages, the export, and the work for one change.
+// A billing system may put thousands of keys on plans. It sends them in batches of up to 1,000, and reads them back in
+// pages or as an export. The policy "api" of start() has a limit of 1, and the plans "pro" with 5 and "team" with 9. So
+// `limitOf(key)` shows which applies, and is 0 for a blocked key. keysOf(n) returns the keys c0, c1, and so on.
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -22,6 +24,7 @@ test("a batch sets and removes plans, and can be repeated", async (context) => {
   assert.deepEqual(await node.batch({ set }), { revision: 1_000, changed: 1_000, conflicts: [] });
   assert.deepEqual(await node.batch({ set }), { revision: 1_000, changed: 0, conflicts: [] });
 
+  // c1 moves to "team". c2 is removed, and so is c3, because its new override has already ended.
   const ended = { key: "c3", plan: "pro", until: "2020-01-01T00:00:00Z" };
   const next = { set: [...onPlan("team", ["c1"]), ended], remove: ["c2", "unknown"] };
   assert.equal((await node.batch(next)).changed, 3);
@@ -52,15 +55,20 @@ test("pages have each override once, also while others are added and removed", a
   const node = await start(context, { overrides: onPlan("pro", keys.slice(0, 100)) });
   await node.batch({ set: onPlan("team", keys.slice(100)) });
 
-  const seen: string[] = [];
+  // After each page, add a key that sorts before all pages, and remove five that are already listed.
+  const listedKeys: string[] = [];
   for (let after: string | undefined = ""; after !== undefined; ) {
     const page = await node.overrides({ limit: "30", after });
-    seen.push(...page.overrides.map(({ key }) => key));
-    await node.batch({ set: [{ key: `a${seen.length}`, blocked: true }], remove: seen.slice(-5) });
+    listedKeys.push(...page.overrides.map(({ key }) => key));
+    await node.batch({
+      set: [{ key: `a${listedKeys.length}`, blocked: true }],
+      remove: listedKeys.slice(-5),
+    });
     after = page.next;
   }
-  assert.deepEqual(seen, keys.toSorted());
+  assert.deepEqual(listedKeys, keys.toSorted());
 
+  // The 100 overrides of the file remain. Each of the 9 pages has added a block. "c9" is in c9 and in c90 to c99.
   const totalOf = async (query: Record<string, string>) => (await node.overrides(query)).total;
   const [onPro, blocked, withC9, exactlyC9] = await Promise.all([
     totalOf({ search: "PRO" }),
@@ -83,20 +91,22 @@ test("changes are searched, and listed page by page", async (context) => {
   await node.batch({ set: onPlan("pro", keysOf(150)) });
   const list = (query: string) => node.call<ChangeList>("GET", `/changes?${query}`);
 
-  const first = await list("");
-  const second = await list(`after=${first.next}`);
+  const firstPage = await list("");
+  const lastPage = await list(`after=${firstPage.next}`);
 
-  assert.equal(first.total, 150);
-  assert.equal(second.next, undefined);
+  assert.equal(firstPage.total, 150);
+  assert.equal(lastPage.next, undefined);
   assert.deepEqual(
-    [...first.changes, ...second.changes].map(({ key }) => key),
+    [...firstPage.changes, ...lastPage.changes].map(({ key }) => key),
     keysOf(150).reverse(),
   );
+  // The search ignores case, and finds c14 and c140 to c149.
   assert.equal((await list("search=C14")).total, 11);
 });
 
 test("the service reads its own export, with any keys", async (context) => {
-  const odd = [
+  // Keys that mean something special in CSV, in YAML, or as a pattern.
+  const awkwardKeys = [
     'a,"b"',
     " c\n",
     "=1+1",
@@ -109,13 +119,15 @@ test("the service reads its own export, with any keys", async (context) => {
   const node = await start(context);
   const until = "2099-01-01T00:00:00.000Z";
   await node.batch({
-    set: [...onPlan("pro", [...keysOf(200), ...odd]), { key: "u", plan: "team", until }],
+    set: [...onPlan("pro", [...keysOf(200), ...awkwardKeys]), { key: "u", plan: "team", until }],
   });
   await node.batch({
-    set: odd.slice(0, -1).map((key) => ({ key: `${key}2`, limits: bucket(2), until })),
+    // Overrides with limits do not fit into the CSV file, and go to the YAML. A range cannot take a suffix.
+    set: awkwardKeys.slice(0, -1).map((key) => ({ key: `${key}2`, limits: bucket(2), until })),
   });
 
   const directory = temporaryFolder("admin");
+  // As in `tidegate policy export > tidegate.yaml`. The command writes the CSV file itself.
   const stdout = { write: (text: string) => writeFileSync(join(directory, "tidegate.yaml"), text) };
   const cli = { directory, stdout, stderr: { write() {} }, environment: {} } as unknown as Context;
   await runAdmin(
@@ -132,10 +144,10 @@ test("the service reads its own export, with any keys", async (context) => {
 
   const loaded = await loadConfiguration({ directory, environment: {} });
   assert.ok("configuration" in loaded, JSON.stringify(loaded));
-  const again = await startNode(context, { policies: loaded.configuration.policies });
-  const shown = async ({ overrides }: Pick<typeof node, "overrides">) =>
+  const importer = await startNode(context, { policies: loaded.configuration.policies });
+  const overridesWithoutOrigin = async ({ overrides }: Pick<typeof node, "overrides">) =>
     (await overrides({ limit: "1000" })).overrides.map(({ origin: _, ...rest }) => rest);
-  assert.deepEqual(await shown(again), await shown(node));
+  assert.deepEqual(await overridesWithoutOrigin(importer), await overridesWithoutOrigin(node));
 });
 
 test("a change of the policy keeps all overrides, and one that removes their plan is rejected", async (context) => {
@@ -167,11 +179,13 @@ test("a reload that removes the plan of many keys keeps blocks, and can be taken
   }
 });
 
-test("ranges and patterns leave as they came", async (context) => {
+test("when a range or pattern is removed, the next best match applies", async (context) => {
   const node = await start(context);
+  // All four match 10.1.2.3. Their limits are 2, 3, 4 and 5.
   const patterns = ["10.0.0.0/8", "10.1.0.0/16", "10.*", "*.3"];
   await node.batch({ set: patterns.map((key, index) => ({ key, limits: bucket(2 + index) })) });
 
+  // Remove them from the best match to the worst. At last, the limit of the policy applies.
   const limits = [];
   for (const key of ["10.1.0.0/16", "10.0.0.0/8", "10.*", "*.3"]) {
     await node.batch({ remove: [key] });
@@ -202,21 +216,22 @@ test("a node that joins gets all overrides, and a change keeps the credit of oth
 }, async (context) => {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
-  const own = {
+  const hybridPolicy = {
     coordination: "hybrid",
     timeout: "1s",
     limits: [{ algorithm: "token-bucket", capacity: 1_000_000, refill: "100000/s" }],
   };
-  const first = await start(context, own, { store: redis.url });
+  const founder = await start(context, hybridPolicy, { store: redis.url });
   for (const prefix of ["a", "b"]) {
     const keys = keysOf(1_000).map((key) => prefix + key);
-    await first.batch({ set: onPlan("pro", keys) });
+    await founder.batch({ set: onPlan("pro", keys) });
   }
 
-  const second = await start(context, own, { store: redis.url });
-  assert.equal((await second.overrides()).total, 2_000);
+  const joiner = await start(context, hybridPolicy, { store: redis.url });
+  assert.equal((await joiner.overrides()).total, 2_000);
 
-  await eventually(async () => assert.equal((await second.check("busy")).source, "credit"));
-  await second.override({ key: "other", blocked: true });
-  assert.equal((await second.check("busy")).source, "credit");
+  // A hybrid node answers a busy key from credit: units that it has fetched from Redis in advance.
+  await eventually(async () => assert.equal((await joiner.check("busy")).source, "credit"));
+  await joiner.override({ key: "other", blocked: true });
+  assert.equal((await joiner.check("busy")).source, "credit");
 });

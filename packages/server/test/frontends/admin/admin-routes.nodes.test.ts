@@ -1,4 +1,6 @@
-// Three nodes, on one Redis or as peers, share their changes and their reports.
+// The nodes of a service share one log of changes: in Redis, or among themselves if they gossip. A change on any node
+// must reach all, and outlast a restart of all. Their reports of traffic add up too. The first tests run three nodes in
+// each of these ways. The last ones take Redis or its log away, and the nodes must write the log back.
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -17,9 +19,10 @@ import { startNode } from "./support.ts";
 beforeAll(extendTimeouts);
 
 type Node = Awaited<ReturnType<typeof startNode>>;
+/** "api" has 100 units for all nodes together. "own" is the same bucket, but each node counts on its own. */
 const policies = { ...PATIENT_POLICIES, own: { ...POLICIES.api!, coordination: "local" as const } };
 
-/** On a busy machine, a peer may time out. A change is then rejected as uncertain. */
+/** A change is rejected as uncertain if a peer times out. For busy machines, these timers wait 30 times as long. */
 const timers: Timers = {
   ...systemTimers,
   after: (ms, work) => systemTimers.after(ms === TIMEOUT_MS ? 30 * ms : ms, work),
@@ -32,7 +35,7 @@ function startStore(kind: string) {
 }
 
 /** Returns a function that starts three nodes. If it is called again, they find the data of the earlier ones. */
-async function prepare(context: TestContext, kind: string): Promise<() => Promise<Node[]>> {
+async function prepareCluster(context: TestContext, kind: string): Promise<() => Promise<Node[]>> {
   const directory = temporaryFolder("admin");
   const redis = await startStore(kind);
   context.onTestFinished(() => redis?.stop());
@@ -44,12 +47,14 @@ async function prepare(context: TestContext, kind: string): Promise<() => Promis
       const settings = redis ? { store: redis.url } : { ...gossip, data };
       nodes.push(await startNode(context, { policies, ...settings }, { timers }));
     }
-    await onAll(nodes, async (node) => assert.equal((await node.status()).nodes.length, 3));
+    await eventuallyOnAll(nodes, async (node) =>
+      assert.equal((await node.status()).nodes.length, 3),
+    );
     return nodes;
   };
 }
 
-const onAll = (nodes: Node[], check: (node: Node) => Promise<void>) =>
+const eventuallyOnAll = (nodes: Node[], check: (node: Node) => Promise<void>) =>
   eventually(() => Promise.all(nodes.map(check)));
 const isBlocked = async (node: Node, key: string) =>
   (await node.explain({ policy: "api", key })).limitName === "blocked";
@@ -64,40 +69,42 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
     `${kind}: grants add up, count once for an id, and outlast the nodes`,
     options,
     async (context) => {
-      const start = await prepare(context, kind);
-      let nodes = await start();
+      const startNodes = await prepareCluster(context, kind);
+      let nodes = await startNodes();
       const month = (limit: number) => [
         { algorithm: "calendar-window", name: "month", limit, per: "month" },
       ];
       const grant = (node: Node, fields: object) =>
         node.call("POST", "/policies/paid/grants", { key: "acme", units: 500, ...fields });
-      const allHave = (limit: number) =>
-        onAll(nodes, async (node) =>
+      const untilAllHaveLimit = (limit: number) =>
+        eventuallyOnAll(nodes, async (node) =>
           assert.equal((await node.check("acme", 1, "paid")).limit, limit),
         );
 
       await nodes[0]!.call("PUT", "/policies/paid", {
         definition: { limits: month(1_000), plans: { pro: month(50_000) } },
       });
-      await allHave(1_000);
+      await untilAllHaveLimit(1_000);
 
+      // Three grants with one id count once: 1,000 + 500 + 7.
       await Promise.all(nodes.map((node) => grant(node, { id: "order-1" })));
       await grant(nodes[1]!, { units: 7, limit: "month" });
-      await allHave(1_507);
+      await untilAllHaveLimit(1_507);
       await assert.rejects(grant(nodes[2]!, { id: "order-1", units: 1 }), /400 id must be unique/);
 
+      // The grants outlast a block, and add to a new plan: 50,000 + 507.
       await nodes[0]!.undo(await nodes[0]!.override({ key: "acme", blocked: true }, "paid"));
       await nodes[0]!.override({ key: "acme", plan: "pro" }, "paid");
-      await allHave(50_507);
+      await untilAllHaveLimit(50_507);
 
       await Promise.all(nodes.map(({ service }) => service.drain()));
-      nodes = await start();
-      await allHave(50_507);
+      nodes = await startNodes();
+      await untilAllHaveLimit(50_507);
 
       const { grants } = await nodes[2]!.explain({ policy: "paid", key: "acme" });
       await nodes[2]!.undo(grants!.find(({ grantId }) => grantId === "order-1")!);
       await assert.rejects(grant(nodes[2]!, { id: "order-1" }), /400 id .* was taken back/);
-      await allHave(50_007);
+      await untilAllHaveLimit(50_007);
     },
   );
 
@@ -105,21 +112,24 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
     `${kind}: a change reaches all nodes, outlasts them, and is undone on another`,
     options,
     async (context) => {
-      const start = await prepare(context, kind);
-      const first = await start();
+      const startNodes = await prepareCluster(context, kind);
+      const original = await startNodes();
 
-      const change = await first[1]!.override({ key: "a", blocked: true });
-      await onAll(first, async (node) => assert.ok(await isBlocked(node, "a")));
-      const { instance } = (await first[0]!.check("a")).problem;
+      const change = await original[1]!.override({ key: "a", blocked: true });
+      await eventuallyOnAll(original, async (node) => assert.ok(await isBlocked(node, "a")));
+      // A denial has an id, which must still lead to its change after the restart.
+      const { instance } = (await original[0]!.check("a")).problem;
 
-      await Promise.all(first.map(({ service }) => service.drain()));
-      const second = await start();
-      for (const node of second) {
+      await Promise.all(original.map(({ service }) => service.drain()));
+      const restarted = await startNodes();
+      for (const node of restarted) {
         assert.equal((await node.explain({ id: instance })).override?.origin?.id, change.id);
       }
 
-      await second[2]!.undo(change);
-      await onAll(second, async (node) => assert.equal((await node.check("a")).allowed, true));
+      await restarted[2]!.undo(change);
+      await eventuallyOnAll(restarted, async (node) =>
+        assert.equal((await node.check("a")).allowed, true),
+      );
     },
   );
 
@@ -127,8 +137,8 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
     `${kind}: admins on three nodes lose no change, and overwrite none unnoticed`,
     options,
     async (context) => {
-      const start = await prepare(context, kind);
-      const nodes = await start();
+      const startNodes = await prepareCluster(context, kind);
+      const nodes = await startNodes();
 
       await Promise.all(
         Array.from({ length: 15 }, (_, index) =>
@@ -136,6 +146,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
         ),
       );
 
+      // All nodes change the same key at once. Only one may win, or else the others must be marked as conflicts.
       const race = await Promise.allSettled(
         nodes.map((node) => node.override({ key: "a", blocked: true })),
       );
@@ -143,7 +154,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
       // On a busy machine, peers may lose each other as in a partition.
       if (kind !== "gossip") assert.equal(accepted, 1);
 
-      await onAll(nodes, async (node) => {
+      await eventuallyOnAll(nodes, async (node) => {
         const changes = await node.changes();
         assert.equal(changes.length, 15 + accepted);
         assert.equal(changes.filter(({ conflict }) => conflict).length, accepted - 1);
@@ -155,14 +166,14 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
     `${kind}: traffic adds up over the nodes, and a reset clears the counts of each`,
     options,
     async (context) => {
-      const start = await prepare(context, kind);
-      const nodes = await start();
+      const startNodes = await prepareCluster(context, kind);
+      const nodes = await startNodes();
 
       // Each node has its own 100 units for a key, and so denies the second request of "a".
       for (const node of nodes) {
         for (const key of ["a", "a", "b"]) await node.check(key, 60, "own");
       }
-      await onAll(nodes, async (node) => {
+      await eventuallyOnAll(nodes, async (node) => {
         assert.partialDeepStrictEqual((await node.status()).traffic.at(-1), {
           allowed: 6,
           denied: 3,
@@ -176,7 +187,7 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
       });
 
       await nodes[0]!.call("POST", "/policies/own/reset", { key: "a" });
-      await onAll(nodes, async (node) =>
+      await eventuallyOnAll(nodes, async (node) =>
         assert.equal((await node.check("a", 0, "own")).remaining, 100),
       );
     },
@@ -221,6 +232,7 @@ test("if Redis evicts the log or its digest, a node writes it back and reports i
   const keys = ["tidegate:{admin}:log", "tidegate:{admin}:head"];
   for (const key of keys) {
     const node = await startNode(context, { policies, store: redis.url });
+    // The name of the Redis key also serves as a key to block, so that each round has its own change.
     await node.override({ key, blocked: true });
     assert.deepEqual((await node.status()).nodes.at(-1)!.problems, []);
 
@@ -239,13 +251,15 @@ test("a new node that finds a damaged change is not ready without it", {
 }, async (context) => {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
-  const old = await startNode(context, { policies, store: redis.url });
-  await old.override({ key: "a", blocked: true });
+  const oldNode = await startNode(context, { policies, store: redis.url });
+  await oldNode.override({ key: "a", blocked: true });
+  // Replace the change and the list of nodes by text that cannot be read.
   const log = "tidegate:{admin}:log";
   await redis.client.multi().del(log).zadd(log, 1, "text").exec();
   await redis.client.set("tidegate:{admin}:nodes", "text");
 
-  // The wait ends when the old node has written the change back, however busy the machine is.
+  // A new node waits WRITE_BACK_MS for the others to repair the log, which may be too short on a busy machine.
+  // So this timer fires when the log has one entry again, instead of after that time.
   const after: Timers["after"] = (ms, work) => {
     if (ms !== WRITE_BACK_MS) return systemTimers.after(ms, work);
     eventually(async () => assert.equal(await redis.client.zcard(log), 1)).then(work, work);
@@ -253,9 +267,9 @@ test("a new node that finds a damaged change is not ready without it", {
   };
   const ports = { timers: { ...systemTimers, after } };
 
-  const fresh = await startNode(context, { policies, store: redis.url }, ports);
+  const newNode = await startNode(context, { policies, store: redis.url }, ports);
 
-  assert.equal((await fresh.check("a")).allowed, false);
-  assert.match(JSON.stringify(fresh.log.lines), /"warn".*or it was damaged/);
-  await eventually(async () => assert.equal((await fresh.status()).nodes.length, 2));
+  assert.equal((await newNode.check("a")).allowed, false);
+  assert.match(JSON.stringify(newNode.log.lines), /"warn".*or it was damaged/);
+  await eventually(async () => assert.equal((await newNode.status()).nodes.length, 2));
 });

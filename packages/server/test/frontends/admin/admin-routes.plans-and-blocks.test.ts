@@ -1,4 +1,7 @@
-// A key's plan beside its block or its other limits.
+// A key can have a plan and another override at once. A block or special limits cover the plan, which applies again
+// when they end. A batch, as a billing system sends it, must not replace a block or another author's limits, unless it
+// gives the revision that it has seen. The policy "api" of start() has a limit of 1, and the plans "pro" with 5 and
+// "team" with 9. So `limitOf(key)` shows which applies, and is 0 for a blocked key.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -11,32 +14,35 @@ test("a batch changes plans below blocks and other limits, and replaces only its
   await node.override({ key: "c1", blocked: true, author: "billing" });
   await node.override({ key: "c2", limits: bucket(3), author: "Grace" });
   await node.override({ key: "c3", limits: bucket(3), author: "billing" });
-  // The limit of a blocked key is 0, that of the policy 1, and that of the plan "pro" 5.
   const limits = async () => {
     const [c0, c1, c2, c3] = await Promise.all(keysOf(4).map(node.limitOf));
     return { c0, c1, c2, c3 };
   };
-  const batch = (fields: object) => node.batch({ ...fields, author: "billing" });
+  const batchAsBilling = (fields: object) => node.batch({ ...fields, author: "billing" });
 
-  assert.deepEqual((await batch({ set: onPlan("pro", keysOf(4)) })).conflicts, []);
+  // All four get the plan, but it shows only for c3, whose limits billing had set itself.
+  assert.deepEqual((await batchAsBilling({ set: onPlan("pro", keysOf(4)) })).conflicts, []);
   assert.deepEqual(await limits(), { c0: 0, c1: 0, c2: 3, c3: 5 });
 
+  // Limits cannot lie below a block or Grace's limits, so three keys are conflicts.
   const set = keysOf(4).map((key) => ({ key, limits: bucket(7) }));
-  const { conflicts, revision } = await batch({ set });
+  const { conflicts, revision } = await batchAsBilling({ set });
   assert.deepEqual(await limits(), { c0: 0, c1: 0, c2: 3, c3: 7 });
   assert.match(
     conflicts.map(({ detail }) => detail).join(),
     /c0.*file.*c1.*blocked.*c2.*by Grace: burst of 3/,
   );
 
-  await assert.rejects(batch({ set, revision: 1 }), /409 .* was changed by Grace/);
+  // Revision 1 is from before Grace's change.
+  await assert.rejects(batchAsBilling({ set, revision: 1 }), /409 .* was changed by Grace/);
   assert.match(
-    (await batch({ remove: keysOf(4), revision })).conflicts[0]!.detail,
+    (await batchAsBilling({ remove: keysOf(4), revision })).conflicts[0]!.detail,
     /until you edit the file/,
   );
   assert.deepEqual(await limits(), { c0: 0, c1: 0, c2: 3, c3: 1 });
 
-  await batch({ set, revision: (await node.overrides()).revision });
+  // With the latest revision, the batch replaces everything.
+  await batchAsBilling({ set, revision: (await node.overrides()).revision });
   assert.deepEqual(await limits(), { c0: 7, c1: 7, c2: 7, c3: 7 });
 });
 
@@ -55,6 +61,7 @@ test("an ended block in a batch keeps the plan, and lifts a block only with a re
 });
 
 test("a plan that does not fit the key's limits in the file is reported, and left out", async (context) => {
+  // A key has at most eight limits. The plan "wide" has eight, and the file adds a ninth for "a".
   const named = (name: string) => ({ ...bucket(3)[0], name });
   const plans = { ...api.plans, wide: keysOf(8).map(named) };
   const node = await start(context, {
@@ -90,9 +97,10 @@ test("a block takes no plan away, and an upgrade during it applies afterwards", 
   );
 
   await node.undo(block);
-  // It costs more than the policy's own limit, and a block hands over to the plan without a gap.
+  // A cost of 3 never fits the policy's limit of 1. It gets a retry time only because the plan follows the block.
   assert.ok((await node.check("a", 3)).retryAfterMs! > 0);
 
+  // The block of "a" ends after two minutes.
   node.timers.advance(121_000);
   await eventually(async () =>
     assert.partialDeepStrictEqual((await node.overrides()).overrides, [
@@ -106,6 +114,7 @@ test("a block takes no plan away, and an upgrade during it applies afterwards", 
   assert.equal(await node.limitOf("a"), 1);
   assert.equal(await node.limitOf("b"), 5);
 
+  // An override for all keys does not reach those with a plan, and its summary warns of that.
   for (const effect of [
     { plan: "team" },
     { limits: bucket(7) },
@@ -127,6 +136,7 @@ test("a raised limit keeps the other limits of the key's plan, from the file or 
   });
   const burst = (capacity: number) => ({ ...bucket(capacity)[0], name: "burst" });
   const plans = { pro: [burst(5), month(1_000)] };
+  // "a" has its plan from the file, and "b" from a change.
   const node = await start(context, {
     limits: [burst(1), month(2)],
     plans,
@@ -141,6 +151,7 @@ test("a raised limit keeps the other limits of the key's plan, from the file or 
     assert.deepEqual(await limitsOf(key), [50, 1_000]);
   }
 
+  // The plan of "b" ends after a minute. Its raised burst stays, beside the monthly limit of the policy.
   node.timers.advance(61_000);
   await eventually(async () => assert.deepEqual(await limitsOf("b"), [50, 2]));
 });
@@ -194,7 +205,7 @@ test("the export has a block of the file that is lifted for a while, and no plan
   );
 });
 
-test("no key is taken for the policy itself", async (context) => {
+test("the removal of an override cannot remove the change of the policy itself", async (context) => {
   const node = await start(context);
   await node.call("PUT", "/policies/api", { definition: api });
   await assert.rejects(node.call("DELETE", "/policies/api/overrides", { key: "**policy " }), /404/);

@@ -1,4 +1,6 @@
-// The metrics and the probes of the admin port.
+// The admin port serves Prometheus metrics at /metrics, and the probes /healthz and /readyz. The tests send requests to
+// a real service, and then scrape that port. By default, its policy "login" allows 2 requests for a key, and "api" is a
+// token bucket of 100. Neither refills during a test.
 
 import assert from "node:assert/strict";
 import { fixedWindow } from "tidegate";
@@ -12,13 +14,51 @@ import {
 } from "../../service-support.ts";
 import { readSeries } from "../../telemetry/read-series.ts";
 
+/** The values after the requests of the first test. */
+const EXPECTED_SERIES = {
+  // Decisions. A hit is a denial, and the active clients are the keys a, b and c.
+  'rate_limiter_request_total{policy="login",allowed="true",source="local"}': 3,
+  'rate_limiter_request_total{policy="login",allowed="false",source="local"}': 1,
+  'rate_limiter_request_total{policy="api",allowed="true",source="local"}': 2,
+  'rate_limiter_request_total{policy="api",allowed="false",source="local"}': 1,
+  'rate_limiter_hits_total{policy="login"}': 1,
+  'rate_limiter_hits_total{policy="api"}': 1,
+  rate_limiter_active_clients: 3,
+
+  // Calls. The five checks over HTTP include that of the unknown policy.
+  'rate_limiter_request_duration_seconds_count{transport="http",method="check"}': 5,
+  'rate_limiter_request_duration_seconds_count{transport="http",method="check-each"}': 0,
+  'rate_limiter_request_duration_seconds_count{transport="http",method="status"}': 1,
+  'rate_limiter_request_duration_seconds_count{transport="grpc",method="CheckLimit"}': 1,
+  'rate_limiter_request_duration_seconds_count{transport="grpc",method="CheckLimits"}': 1,
+  'rate_limiter_request_duration_seconds_count{transport="grpc",method="GetStatus"}': 1,
+  'rate_limiter_request_duration_seconds_bucket{transport="grpc",method="CheckLimit",le="+Inf"}': 1,
+
+  // The units left after each decision: 3, 1 and 1 for "api". A bucket counts the values up to `le`.
+  'rate_limiter_token_bucket_size_bucket{policy="api",le="0"}': 0,
+  'rate_limiter_token_bucket_size_bucket{policy="api",le="1"}': 2,
+  'rate_limiter_token_bucket_size_bucket{policy="api",le="2"}': 2,
+  'rate_limiter_token_bucket_size_bucket{policy="api",le="5"}': 3,
+  'rate_limiter_token_bucket_size_bucket{policy="api",le="+Inf"}': 3,
+  'rate_limiter_token_bucket_size_sum{policy="api"}': 5,
+  'rate_limiter_token_bucket_size_count{policy="api"}': 3,
+  'rate_limiter_token_bucket_size_count{policy="login"}': 4,
+
+  // The store has room for all keys.
+  'rate_limiter_memory_evictions_total{policy="api"}': 0,
+  'rate_limiter_memory_overflow_total{policy="api"}': 0,
+};
+
 test("metrics count every request exactly once", async (context) => {
   const { service, http, grpc } = await startTestService(context);
   const admin = createHttpClient(service.addresses.admin.port);
 
+  // "login" denies the third request of "a".
   for (const key of ["a", "a", "a", "b"]) {
     await http("POST", "/v1/check", { policy: "login", key });
   }
+
+  // "api" has 3 units left, then 1, and denies the last request with 1 left.
   await grpc.call("CheckLimit", { policy: "api", key: "c", cost: 97 });
   await grpc.call("CheckLimits", {
     requests: [
@@ -26,6 +66,8 @@ test("metrics count every request exactly once", async (context) => {
       { policy: "api", key: "c", cost: 2 },
     ],
   });
+
+  // These three are timed, but are no decisions.
   await grpc.call("GetStatus", { policy: "api", key: "d" });
   await http("GET", "/v1/status?policy=api&key=d");
   await http("POST", "/v1/check", { policy: "nope", key: "e" });
@@ -34,36 +76,12 @@ test("metrics count every request exactly once", async (context) => {
   assert.equal(answer.status, 200);
   assert.equal(answer.headers["content-type"], "text/plain; version=0.0.4; charset=utf-8");
   const series = readSeries(answer.text);
-  const expected = {
-    'rate_limiter_request_total{policy="login",allowed="true",source="local"}': 3,
-    'rate_limiter_request_total{policy="login",allowed="false",source="local"}': 1,
-    'rate_limiter_request_total{policy="api",allowed="true",source="local"}': 2,
-    'rate_limiter_request_total{policy="api",allowed="false",source="local"}': 1,
-    'rate_limiter_hits_total{policy="login"}': 1,
-    'rate_limiter_hits_total{policy="api"}': 1,
-    rate_limiter_active_clients: 3,
-    'rate_limiter_request_duration_seconds_count{transport="http",method="check"}': 5,
-    'rate_limiter_request_duration_seconds_count{transport="http",method="check-each"}': 0,
-    'rate_limiter_request_duration_seconds_count{transport="http",method="status"}': 1,
-    'rate_limiter_request_duration_seconds_count{transport="grpc",method="CheckLimit"}': 1,
-    'rate_limiter_request_duration_seconds_count{transport="grpc",method="CheckLimits"}': 1,
-    'rate_limiter_request_duration_seconds_count{transport="grpc",method="GetStatus"}': 1,
-    'rate_limiter_request_duration_seconds_bucket{transport="grpc",method="CheckLimit",le="+Inf"}': 1,
-    'rate_limiter_token_bucket_size_bucket{policy="api",le="0"}': 0,
-    'rate_limiter_token_bucket_size_bucket{policy="api",le="1"}': 2,
-    'rate_limiter_token_bucket_size_bucket{policy="api",le="2"}': 2,
-    'rate_limiter_token_bucket_size_bucket{policy="api",le="5"}': 3,
-    'rate_limiter_token_bucket_size_bucket{policy="api",le="+Inf"}': 3,
-    'rate_limiter_token_bucket_size_sum{policy="api"}': 5,
-    'rate_limiter_token_bucket_size_count{policy="api"}': 3,
-    'rate_limiter_token_bucket_size_count{policy="login"}': 4,
-    'rate_limiter_memory_evictions_total{policy="api"}': 0,
-    'rate_limiter_memory_overflow_total{policy="api"}': 0,
-  };
-  for (const [name, value] of Object.entries(expected)) {
+  for (const [name, value] of Object.entries(EXPECTED_SERIES)) {
     assert.equal(series.get(name), value, name);
   }
   assert.ok(series.get("process_cpu_seconds_total")! > 0);
+
+  // Neither keys nor unknown policies become labels, because callers could invent any number of them.
   assert.ok(!answer.text.includes("key="));
   assert.ok(!answer.text.includes("nope"));
 });
@@ -102,12 +120,14 @@ test("metrics are sent in the text format, and compressed if the caller accepts 
     assert.equal(answer.headers["content-encoding"], expected, encoding);
   }
 
+  // fetch() asks for gzip, and unpacks the body.
   const response = await fetch(`http://127.0.0.1:${service.addresses.admin.port}/metrics`);
   assert.equal(response.headers.get("content-encoding"), "gzip");
   assert.match(await response.text(), /^rate_limiter_build_info\{version="\d/m);
 });
 
 test("evictions from the memory store are counted", async (context) => {
+  // The store is so small that the third key of each policy finds no room.
   const store = new InMemory({ maxBytes: 300 });
   const policies = {
     roomy: { limits: [fixedWindow({ limit: 10, window: "36500d" })] },

@@ -1,4 +1,6 @@
-// A service with a client for its admin API. The client validates requests and responses against the OpenAPI document.
+// Helpers for tests of the admin API. startNode() starts a service, and adminOf() is a client for any admin port. The
+// client validates each successful call against the OpenAPI document, so every test also checks that document. Its
+// shortcuts act on the policy "api", and it adds the `reason` that each change needs.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -15,12 +17,13 @@ import type {
 } from "../../../src/node/resources.ts";
 import { createHttpClient, startTestService } from "../../service-support.ts";
 
+/** A request or response body in the OpenAPI document. */
 type Content = { content: Record<string, { schema: { $ref: string } }> };
 export const OPENAPI: {
   paths: Record<string, Record<string, { responses: { 200: Content }; requestBody?: Content }>>;
 } = JSON.parse(readFileSync(new URL("../../../admin-openapi.json", import.meta.url), "utf8"));
 
-// Many files compile these schemas, and use each only a few times.
+// Many test files compile these schemas and use each only a few times, so the options favour quick compiling.
 const ajv = new Ajv2020({
   strict: false,
   validateFormats: false,
@@ -42,6 +45,7 @@ export function assertValid({ content }: Content, value: unknown): void {
 
 /** Returns the entry of the OpenAPI document for a call. */
 function findOperation(method: string, path: string) {
+  // For example, /policies/api/reset?x=1 becomes /policies/{policy}/reset.
   const template = path
     .split("?")[0]!
     .replace(/(?<=policies\/)[^/]+/, "{policy}")
@@ -60,9 +64,10 @@ export function adminOf(port: number, token?: string) {
     fields?: object,
   ): Promise<Body> {
     const body = fields && { reason: "a test", ...fields };
-    const length = body && { "content-length": Buffer.byteLength(JSON.stringify(body)) };
+    // Node does not add the length for the body of a DELETE.
+    const lengthHeader = body && { "content-length": Buffer.byteLength(JSON.stringify(body)) };
     const { status, json, text } = await http(method, `/admin/v1${path}`, body, {
-      headers: { ...headers, ...length },
+      headers: { ...headers, ...lengthHeader },
     });
     if (status !== 200) throw new Error(`${status} ${(json as { detail: string }).detail}`);
 
@@ -89,8 +94,8 @@ export function adminOf(port: number, token?: string) {
 }
 
 /** Starts a service and waits until it is ready. Returns it with its admin client, and a `check` over HTTP. */
-export async function startNode(...given: Parameters<typeof startTestService>) {
-  const started = await startTestService(...given);
+export async function startNode(...args: Parameters<typeof startTestService>) {
+  const started = await startTestService(...args);
   await started.service.ready();
   const check = async (key: string, cost = 1, policy = "api") => {
     const { json } = await started.http("POST", "/v1/check", { policy, key, cost });
@@ -99,7 +104,7 @@ export async function startNode(...given: Parameters<typeof startTestService>) {
   return { ...started, ...adminOf(started.service.addresses.admin.port), check };
 }
 
-/** Returns the definition of a bucket that does not refill during a test. */
+/** Returns a list of limits with one token bucket, which does not refill during a test. */
 export const bucket = (capacity: number) => [
   { algorithm: "token-bucket", capacity, refill: "1/d" },
 ];

@@ -1,4 +1,6 @@
-// countSteps() predicts how many times askLimiter() waits for the store, one after the other.
+// One request from Envoy has several descriptors, and each becomes a call of the limiter: a check, peek, charge or
+// refund. askLimiter() runs them in steps, and countSteps() predicts how many round trips to the store that takes in a
+// row. With a store that hangs, each round trip lasts exactly one timeout, so the tests count the timeouts.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -10,6 +12,7 @@ import {
   type DescriptorCall,
 } from "../../../src/frontends/envoy/ask-limiter.ts";
 
+/** How long the limiter waits for its store. */
 const TIMEOUT_MS = 50;
 /** Ends the test if the answer never comes. */
 const MAX_TIMEOUTS = 30;
@@ -36,6 +39,7 @@ for (const kinds of KINDS) {
     test(`a hung store takes one timeout for each counted step: ${kinds}, in ${slots}`, async () => {
       const { limiter, store, timer } = createHybridNodes(undefined, { coordination: "central" });
       const calls = callsOf(kinds);
+      // As in a Redis Cluster, where each key may be in another hash slot and needs its own call.
       if (slots === "several slots") store.split = (parts) => parts.map((part) => [part]);
       store.set("hung");
 
@@ -44,6 +48,7 @@ for (const kinds of KINDS) {
       void Promise.resolve(answer).then(() => {
         isDone = true;
       });
+      // Let the first step reach the store before the clock moves.
       await settled();
 
       let timeouts = 0;

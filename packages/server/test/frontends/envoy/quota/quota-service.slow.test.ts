@@ -1,4 +1,7 @@
-// The quota service, with a gRPC client in the place of Envoy.
+// With the quota protocol, Envoy does not ask for each request. It keeps a gRPC stream open and reports its usage by
+// "bucket", a set of entries such as { name, user }. The service answers with an action: the token bucket that this
+// Envoy may use, a blanket rule, or "abandon". A gRPC client plays Envoy here. By default, each user has a limit of 100
+// at 100/s, written "100, 100/s", which the Envoys that report the user share.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -20,28 +23,30 @@ import { createHttpClient, protobuf, startTestService } from "../../../service-s
 import { startNode } from "../../admin/support.ts";
 
 const PROTO = new URL("../../../../proto/envoy/service/quota/v3/rlqs.proto", import.meta.url);
-const PATH = "/envoy.service.rate_limit_quota.v3.RateLimitQuotaService/StreamRateLimitQuotas";
-const PORTS = { ports: { http: 0, grpc: 0, admin: 0 } };
+const STREAM_PATH =
+  "/envoy.service.rate_limit_quota.v3.RateLimitQuotaService/StreamRateLimitQuotas";
+const FREE_PORTS = { ports: { http: 0, grpc: 0, admin: 0 } };
 const root = protobuf.loadSync(fileURLToPath(PROTO));
 const Reports = root.lookupType("RateLimitQuotaUsageReports");
 const Actions = root.lookupType("RateLimitQuotaResponse");
 
-const limits = (rate: number) =>
+/** Returns the YAML of a token bucket that holds one second of its rate. */
+const bucketYaml = (rate: number) =>
   `limits: [{ algorithm: token-bucket, capacity: ${rate}, refill: ${rate}/s }]`;
-const fileOf = (
-  policy = limits(100),
-  rule = "domain: edge, bucket: { name: api }, policy: api, key: user",
-) => `policies: { api: { ${policy} }, other: { ${limits(1)} } }\nenvoy: { quotas: [{ ${rule} }] }`;
 
-async function configure(
-  policy?: string,
-  more: Partial<Configuration> = {},
-): Promise<Configuration> {
-  return {
-    ...accepted(await load(fileOf(policy))),
-    ...PORTS,
-    ...more,
-  };
+/** Returns a file with these fields in the policy "api", and one quota rule in its second line. */
+const fileOf = (
+  policy = bucketYaml(100),
+  rule = "domain: edge, bucket: { name: api }, policy: api, key: user",
+) =>
+  `policies: { api: { ${policy} }, other: { ${bucketYaml(1)} } }\nenvoy: { quotas: [{ ${rule} }] }`;
+
+/** Returns the configuration of fileOf(policy), on free ports and with further settings. */
+async function configure({
+  policy,
+  ...settings
+}: Partial<Configuration> & { policy?: string } = {}): Promise<Configuration> {
+  return { ...accepted(await load(fileOf(policy))), ...FREE_PORTS, ...settings };
 }
 
 /** Describes each action of a response by its user: as "CAPACITY, RATE/s", a blanket rule, or "abandon". */
@@ -65,6 +70,7 @@ function readActions(bytes: Uint8Array): [user: string, action: string][] {
 
 /** Opens a stream, as an Envoy does. `actions` has the latest action for each user. */
 function connect(context: TestContext, service: Service, token = "") {
+  // Give each client its own connection.
   const options = { "grpc.use_local_subchannel_pool": 1 };
   const client = new Client(
     `127.0.0.1:${service.addresses.grpc.port}`,
@@ -73,7 +79,7 @@ function connect(context: TestContext, service: Service, token = "") {
   );
   const metadata = Metadata.fromHttp2Headers({ authorization: `Bearer ${token}` });
   const stream = client.makeBidiStreamRequest(
-    PATH,
+    STREAM_PATH,
     (bytes: Uint8Array) => Buffer.from(bytes),
     (bytes) => bytes,
     metadata,
@@ -93,17 +99,18 @@ function connect(context: TestContext, service: Service, token = "") {
     stream,
     report,
     actions,
+    /** Resolves to the gRPC status with which the stream fails. */
     ended: new Promise((resolve) =>
       stream.on("error", ({ code }: Error & { code: number }) => resolve(code)),
     ),
     /** Reports a user until the action is the expected one. */
-    gets: (user: string, expected: string, name = "api") =>
-      allGet([{ report, actions }], user, expected, name),
+    reportUntil: (user: string, expected: string, name = "api") =>
+      reportOnAllUntil([{ report, actions }], user, expected, name),
   };
 }
 
-/** All Envoys go on reporting until all have the action at once: the share of a silent one would go to the others. */
-function allGet(
+/** Reports a user on all Envoys until all have the action. If one fell silent, its share would go to the others. */
+function reportOnAllUntil(
   envoys: readonly { report(bucket: object): void; actions: Map<string, string> }[],
   user: string,
   expected: string,
@@ -121,6 +128,7 @@ test("reported requests are in the traffic, the history and the denials of a key
   const bucketQuotaUsages = [{ bucketId, numRequestsAllowed: 70, numRequestsDenied: 30 }];
   const { stream } = connect(context, node.service);
 
+  // Two reports add up.
   for (const _ of [0, 1])
     stream.write(Reports.encode({ domain: "edge", bucketQuotaUsages }).finish());
 
@@ -147,21 +155,21 @@ for (const kind of ["Redis", "Redis Cluster", "gossip"]) {
     const envoys = [];
     for (const peers of await gossipOf(2)) {
       const shared = redis ? { store: redis.url } : peers;
-      const { service } = await startTestService(context, await configure(undefined, shared));
+      const { service } = await startTestService(context, await configure(shared));
       await service.ready();
       envoys.push(connect(context, service));
     }
 
-    await envoys[0]!.gets("ann", "100, 100/s");
-    await allGet(envoys, "ann", "50, 50/s");
-    await envoys[1]!.gets("bob", "100, 100/s");
+    await envoys[0]!.reportUntil("ann", "100, 100/s");
+    await reportOnAllUntil(envoys, "ann", "50, 50/s");
+    await envoys[1]!.reportUntil("bob", "100, 100/s");
   });
 }
 
 test("the log of denials has the counts that Envoy reports", async (context) => {
   const denials = { file: `${temporaryFolder("admin")}/denials.jsonl`, perSecond: 9 };
   const log = { level: "info", denials } as const;
-  const { service } = await startTestService(context, await configure(undefined, { log }));
+  const { service } = await startTestService(context, await configure({ log }));
   const usage = { bucketId: { bucket: { name: "api", user: "ann" } }, numRequestsDenied: 7 };
   const report = Reports.encode({ domain: "edge", bucketQuotaUsages: [usage] }).finish();
 
@@ -190,17 +198,18 @@ test("each bucket of a large report gets its answer", async (context) => {
 test("peers go on sharing after the node with their log has stopped", async (context) => {
   const nodes = new Map<string, Service>();
   for (const peers of await gossipOf(3)) {
-    const { service } = await startTestService(context, await configure(undefined, peers));
+    const { service } = await startTestService(context, await configure(peers));
     nodes.set(`127.0.0.1:${service.addresses.peers?.port}`, service);
   }
   for (const service of nodes.values()) await service.ready();
+  // The peer with the lowest address keeps the log.
   const [primary, ...others] = [...nodes.keys()].sort().map((address) => nodes.get(address)!);
   const envoys = others.map((service) => connect(context, service));
-  await allGet(envoys, "ann", "50, 50/s");
+  await reportOnAllUntil(envoys, "ann", "50, 50/s");
 
   await primary!.drain();
-  await envoys[0]!.gets("bob", "100, 100/s");
-  await allGet(envoys, "bob", "50, 50/s");
+  await envoys[0]!.reportUntil("bob", "100, 100/s");
+  await reportOnAllUntil(envoys, "bob", "50, 50/s");
 });
 
 for (const { option, expected } of [
@@ -214,10 +223,10 @@ for (const { option, expected } of [
     context.onTestFinished(() => redis.stop());
 
     for (const [region, action] of Object.entries(expected)) {
-      const file = `store: ${redis.url}\nregion: ${region}\n${fileOf(`${limits(100)}, ${option}`)}`;
+      const file = `store: ${redis.url}\nregion: ${region}\n${fileOf(`${bucketYaml(100)}, ${option}`)}`;
       const { service } = await startTestService(context, {
         ...accepted(await load(file)),
-        ...PORTS,
+        ...FREE_PORTS,
       });
       const envoy = connect(context, service);
       envoy.report({ name: "api", user: "ann" });
@@ -228,29 +237,31 @@ for (const { option, expected } of [
 
 test("reflection describes the service", () => {
   const { symbols } = loadDescriptors(["envoy/service/quota/v3/rlqs.proto"]);
-  const method = PATH.slice(1).replace("/", ".");
+  const method = STREAM_PATH.slice(1).replace("/", ".");
 
   assert.ok(symbols.has(method));
 });
 
 test("assignments follow overrides, a reload and shadow mode", async (context) => {
-  const overrides = `[{ key: a*, blocked: true }, { key: bob, unlimited: true }, { key: zoë, ${limits(1e6)} }]`;
+  const overrides = `[{ key: a*, blocked: true }, { key: bob, unlimited: true }, { key: zoë, ${bucketYaml(1e6)} }]`;
   const { service } = await startTestService(
     context,
-    await configure(`${limits(100)}, overrides: ${overrides}`),
+    await configure({ policy: `${bucketYaml(100)}, overrides: ${overrides}` }),
   );
   const envoy = connect(context, service);
 
-  await envoy.gets("ann", "DENY_ALL");
-  await envoy.gets("bob", "ALLOW_ALL");
-  await envoy.gets("zoë", "1000000, 1000000/s");
-  await envoy.gets("long".repeat(10_000), "100, 100/s");
+  await envoy.reportUntil("ann", "DENY_ALL");
+  await envoy.reportUntil("bob", "ALLOW_ALL");
+  await envoy.reportUntil("zoë", "1000000, 1000000/s");
+  await envoy.reportUntil("long".repeat(10_000), "100, 100/s");
 
-  await service.reload({ configuration: await configure(limits(7)) });
-  await envoy.gets("ann", "7, 7/s");
+  await service.reload({ configuration: await configure({ policy: bucketYaml(7) }) });
+  await envoy.reportUntil("ann", "7, 7/s");
 
-  await service.reload({ configuration: await configure(`${limits(7)}, shadow: true`) });
-  await envoy.gets("ann", "ALLOW_ALL");
+  await service.reload({
+    configuration: await configure({ policy: `${bucketYaml(7)}, shadow: true` }),
+  });
+  await envoy.reportUntil("ann", "ALLOW_ALL");
 });
 
 test("assignments follow the call block, and its end", async (context) => {
@@ -258,17 +269,17 @@ test("assignments follow the call block, and its end", async (context) => {
     callers: { envoy: { permissions: ["check"], tokenHash: [hashToken("secret")] } },
     anonymous: { permissions: ["block", "reset"] },
   } as const;
-  const { service, http } = await startTestService(context, await configure(undefined, { access }));
+  const { service, http } = await startTestService(context, await configure({ access }));
   const envoy = connect(context, service, "secret");
-  await envoy.gets("ann", "100, 100/s");
+  await envoy.reportUntil("ann", "100, 100/s");
 
   const ann = { policy: "api", key: "ann" };
   assert.equal((await http("POST", "/v1/block", { ...ann, duration: "1h" })).status, 200);
-  await envoy.gets("ann", "DENY_ALL");
-  await envoy.gets("bob", "100, 100/s");
+  await envoy.reportUntil("ann", "DENY_ALL");
+  await envoy.reportUntil("bob", "100, 100/s");
 
   await http("POST", "/v1/reset", ann);
-  await envoy.gets("ann", "100, 100/s");
+  await envoy.reportUntil("ann", "100, 100/s");
 });
 
 test("the order of its entries does not change a bucket; metrics count its requests", async (context) => {
@@ -290,15 +301,16 @@ test("a bucket without a rule or an id is logged once, and does not end the stre
   const envoy = connect(context, service);
 
   envoy.report({});
-  await envoy.gets("ann", "ALLOW_ALL", "other");
+  await envoy.reportUntil("ann", "ALLOW_ALL", "other");
 
+  // After a report without requests, Envoy is told to forget the bucket.
   envoy.report({ user: "ann", name: "other" }, 0);
   await eventually(() => {
     assert.equal(envoy.actions.get("ann"), "abandon");
     assert.deepEqual(
       log.lines.map(({ message }) => message).filter((line) => line.includes("bucket")),
       [
-        "a quota bucket gets no limit, because its id is empty or not UTF-8",
+        "a quota bucket reportUntil no limit, because its id is empty or not UTF-8",
         'a bucket of domain "edge" with the entries "name, user" is not limited: no rule of envoy.quotas matches',
       ],
     );
@@ -312,16 +324,16 @@ test("a stream needs the permission check for its policies, and ends if its toke
     tokenHash: [hashToken(name)],
   });
   const access = { callers: { api: caller("api"), other: caller("other") } };
-  const { service } = await startTestService(context, await configure(undefined, { access }));
+  const { service } = await startTestService(context, await configure({ access }));
 
   assert.equal(await connect(context, service, "wrong").ended, status.UNAUTHENTICATED);
   const [envoy, other] = [connect(context, service, "api"), connect(context, service, "other")];
 
   other.report({ name: "api", user: "ann" });
   assert.equal(await other.ended, status.PERMISSION_DENIED);
-  await envoy.gets("ann", "100, 100/s");
+  await envoy.reportUntil("ann", "100, 100/s");
 
-  await service.reload({ configuration: await configure(undefined, { access: { callers: {} } }) });
+  await service.reload({ configuration: await configure({ access: { callers: {} } }) });
   envoy.report({ name: "api", user: "ann" });
   assert.equal(await envoy.ended, status.UNAUTHENTICATED);
 });
@@ -330,9 +342,10 @@ test("an invalid message ends its stream, and a drain ends all", async (context)
   const { service } = await startTestService(context, await configure());
   const [envoy, broken] = [connect(context, service), connect(context, service)];
 
+  // This announces a field of five bytes, and then ends.
   broken.stream.write(Buffer.from([0x12, 0x05]));
   assert.equal(await broken.ended, status.INVALID_ARGUMENT);
-  await envoy.gets("ann", "100, 100/s");
+  await envoy.reportUntil("ann", "100, 100/s");
 
   await service.drain();
   assert.equal(await envoy.ended, status.UNAVAILABLE);
@@ -341,7 +354,7 @@ test("an invalid message ends its stream, and a drain ends all", async (context)
 test("wrong rules are rejected with their place", async () => {
   const window = "limits: [{ algorithm: fixed-window, limit: 1, window: 1s }]";
   const windowPlan = `plans: { pro: ${window.slice("limits: ".length)} }`;
-  const namedBucket = limits(5).replace("{", "{ name: second,");
+  const namedBucket = bucketYaml(5).replace("{", "{ name: second,");
   const cases = [
     { rule: "policy: api", problem: /quotas\[0\]\.domain is missing/ },
     {
@@ -354,18 +367,18 @@ test("wrong rules are rejected with their place", async () => {
     },
     { policy: window, problem: /must be a policy with one token bucket/ },
     {
-      policy: `${limits(9)}, overrides: [{ key: a, ${window} }]`,
+      policy: `${bucketYaml(9)}, overrides: [{ key: a, ${window} }]`,
       problem: /also in each override/,
     },
     {
-      policy: `${limits(9)}, ${windowPlan}, overrides: [{ key: a, plan: pro }]`,
+      policy: `${bucketYaml(9)}, ${windowPlan}, overrides: [{ key: a, plan: pro }]`,
       problem: /also in each override/,
     },
     {
-      policy: `${limits(9)}, overrides: [{ key: a, ${namedBucket} }]`,
+      policy: `${bucketYaml(9)}, overrides: [{ key: a, ${namedBucket} }]`,
       problem: /also in each override/,
     },
-    { policy: limits(9).replace("{", "{ unit: tokens,"), problem: /has no unit/ },
+    { policy: bucketYaml(9).replace("{", "{ unit: tokens,"), problem: /has no unit/ },
   ];
 
   for (const { policy, rule, problem } of cases) {
@@ -382,11 +395,12 @@ test("config check states when a call per request fits better", async () => {
   const { stdout, stderr } = await check();
   assert.match(
     stdout,
+    // 100/s gives 50 Envoys 2/s each.
     /Quotas +api: for up to 50 Envoys; below 2\/s per Envoy, a call per request fits better/,
   );
   assert.equal(stderr, "");
   assert.match(
-    (await check(`${limits(3)}, blockFor: 1m`)).stderr,
+    (await check(`${bucketYaml(3)}, blockFor: 1m`)).stderr,
     /too low to share.*\n.*blockFor applies to checks/,
   );
 });
@@ -398,10 +412,10 @@ test("a hybrid policy has quotas, and an override blocks its key", {
   context.onTestFinished(() => redis.stop());
   const node = await startNode(
     context,
-    await configure(undefined, { store: redis.url, coordination: "hybrid" }),
+    await configure({ store: redis.url, coordination: "hybrid" }),
   );
   const envoy = connect(context, node.service);
-  await envoy.gets("ann", "100, 100/s");
+  await envoy.reportUntil("ann", "100, 100/s");
   await node.override({ key: "ann", blocked: true });
-  await envoy.gets("ann", "DENY_ALL");
+  await envoy.reportUntil("ann", "DENY_ALL");
 });
