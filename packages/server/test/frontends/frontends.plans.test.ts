@@ -1,4 +1,6 @@
-// Plans and units at the frontends that a configuration or a command line controls.
+// Plans and units at forward auth, Envoy, the Redis protocol and the command line. A plan is another set of limits for
+// a policy, and a key keeps its counts when its plan changes. A limit with a unit counts only costs in that unit. All
+// tests use the policy API below, whose limits count calls and tokens.
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "vitest";
@@ -8,17 +10,18 @@ import { adminOf } from "./admin/support.ts";
 import { descriptor, serveFiles } from "./envoy/support.ts";
 import { startResp } from "./resp/support.ts";
 
-const window = (name: string, limit: number, unit?: string) => {
+const centuryLimit = (name: string, limit: number, unit?: string) => {
   return { algorithm: "fixed-window", window: "36500d", name, limit, unit };
 };
 const API = {
-  limits: [window("calls", 2), window("tokens", 100, "tokens")],
+  limits: [centuryLimit("calls", 2), centuryLimit("tokens", 100, "tokens")],
   plans: {
-    free: [window("calls", 3), window("tokens", 200, "tokens")],
-    pro: [window("calls", 10), window("tokens", 1_000, "tokens")],
+    free: [centuryLimit("calls", 3), centuryLimit("tokens", 200, "tokens")],
+    pro: [centuryLimit("calls", 10), centuryLimit("tokens", 1_000, "tokens")],
   },
 };
 const ENDPOINT = { policy: "api", key: "header:user", planHeader: "X-Plan" };
+/** Envoy's rule for the descriptor "tier=VALUE user=...", with more settings such as a plan. */
 const rule = (value: string, more: object) => {
   return { key: "tier", value, descriptors: [{ key: "user", policy: "api", ...more }] };
 };
@@ -40,17 +43,19 @@ async function serve(context: TestContext, sections: object = {}) {
     });
 
   /** Returns the output of an admin command, or its error. */
-  const run = async (line: string) => {
+  const runAdminCommand = async (line: string) => {
     const words = [...line.split(" "), "--url", `http://127.0.0.1:${port}`];
     const { stdout, stderr } = await runHere(words, { USER: "ada" });
     return stdout + stderr;
   };
 
-  return { ...started, askForwardAuth, run, admin: adminOf(port) };
+  return { ...started, askForwardAuth, runAdminCommand, admin: adminOf(port) };
 }
 
 test("a forward auth endpoint takes the plan from its header, and an upgrade keeps the count", async (context) => {
-  const { askForwardAuth, run } = await serve(context, { forwardAuth: { web: ENDPOINT } });
+  const { askForwardAuth, runAdminCommand } = await serve(context, {
+    forwardAuth: { web: ENDPOINT },
+  });
 
   const statuses = [];
   for (let count = 0; count < 4; count += 1) {
@@ -58,14 +63,16 @@ test("a forward auth endpoint takes the plan from its header, and an upgrade kee
   }
   assert.deepEqual(statuses, [200, 200, 200, 429]);
 
+  // The three allowed calls and this one leave 6 of 10.
   const { headers } = await askForwardAuth("web", { "x-plan": "pro" });
   assert.match(String(headers["ratelimit-policy"]), /^"calls";q=10;.*"tokens";q=1000;/);
   assert.match(String(headers.ratelimit), /^"calls";r=6;/);
-  assert.match(await run("explain api ann"), /Plan +pro\n.*calls: 6 of 10 left,/s);
+  assert.match(await runAdminCommand("explain api ann"), /Plan +pro\n.*calls: 6 of 10 left,/s);
 });
 
 test("the id of a denial explains the plan that denied", async (context) => {
   const { askForwardAuth, admin } = await serve(context, { forwardAuth: { web: ENDPOINT } });
+  // Four calls are within the 10 of pro, but beyond the 3 of free.
   for (let count = 0; count < 4; count += 1) await askForwardAuth("web", { "x-plan": "pro" });
   const denial = await askForwardAuth("web", { "x-plan": "free" });
   const { instance } = denial.json as { instance: string };
@@ -83,6 +90,7 @@ test("a forward auth endpoint still limits if its header is missing or wrong, an
     return /q=(\d+)/.exec(String(headers["ratelimit-policy"]))![1];
   };
 
+  // "app" falls back to its plan free, with 3 calls, and "web" to the policy's own 2.
   assert.equal(await limitOf("app"), "3");
   assert.equal(await limitOf("app", "constructor"), "3");
   assert.equal(await limitOf("web"), "2");
@@ -101,6 +109,7 @@ test("a rule of Envoy chooses a plan, and the unit of its hits", async (context)
   const hits = (value: number) => descriptor("tier=pro user=ann", { hitsAddend: { value } });
 
   assert.equal(await ask("tier=free user=ann", "tier=free user=bob"), "OK 2, OK 2");
+  // Ann's first call has also cost a token, so 1,000 - 1 - 900 are left.
   assert.equal(await ask(hits(900)), "OK 99");
   assert.match(await ask(hits(100), "tier=free user=bob"), /^OVER_LIMIT 99, OK/);
   assert.equal(await ask("tier=free user=bob"), "OK 1", "the denied list took nothing");
@@ -140,14 +149,16 @@ test("tidegate check takes a plan and a cost by unit", async (context) => {
 });
 
 test("the admin commands set and show plans, and the limits that an override leaves", async (context) => {
-  const { run } = await serve(context);
+  const { runAdminCommand } = await serve(context);
   const limit = "--limit fixed-window,limit=50,window=1h,name=calls --reason r";
 
   for (const [line, output] of [
     ["policy list", /100 per 36500d \(tokens\).*plan free: 3 per.*plan pro: 10 per/s],
+    // An override that chooses a plan.
     ["override set api a --plan pro --reason r", /"a" in api: plan pro\n/],
     ["explain api a --cost tokens=1001", /costs 1,001 tokens.*Plan +pro/s],
     ["override set api b --plan por --reason r", /plan must be .*did you mean pro/],
+    // An override that replaces one limit, with or without the others.
     [`override set api b ${limit}`, /: 50 per 1h \(the other limits stay\)\n/],
     [
       "explain api b --plan free",
@@ -156,6 +167,7 @@ test("the admin commands set and show plans, and the limits that an override lea
     [`override set api c --only ${limit}`, /: only 50 per 1h\n/],
     ["explain api c", /calls: 50 of 50 left \(50 per 1h\)\n +Override/],
     [`override set api d --plan pro ${limit}`, /: plan pro with 50 per 1h\n/],
+    // The plans are exported, and outlast a change of the policy's own limits.
     ["policy export", /plans:\n +free:.*key: a, plan: pro.*key: c.*only: true/s],
     [
       "policy set api --only --limit fixed-window,limit=1,window=1h --reason r",
@@ -163,7 +175,7 @@ test("the admin commands set and show plans, and the limits that an override lea
     ],
     ["policy list", /1 per 1h.*\n +plan free: 3 per/],
   ] as const) {
-    assert.match(await run(line), output, line);
+    assert.match(await runAdminCommand(line), output, line);
   }
 });
 

@@ -1,4 +1,7 @@
-// A proxy can neither delay a request nor return a permit. No change may give it a policy that needs either.
+// A proxy only asks whether a request may pass. It can neither delay the request, as a queue needs, nor return a permit
+// afterwards. So no file, reload or change through the admin API may give it such a policy. The later tests cover
+// limits that the caller sends: Envoy's overrides, which count in the `overridePolicy`, and those of CL.THROTTLE, which
+// count in the `throttlePolicy`. Neither policy may use gossip.
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "vitest";
@@ -7,22 +10,24 @@ import { createHttpClient } from "../service-support.ts";
 import { descriptor, serveFiles, writeFiles } from "./envoy/support.ts";
 import { startResp } from "./resp/support.ts";
 
-const ONE = [{ algorithm: "fixed-window", limit: 1, window: "36500d" }];
+const ONE_CALL = [{ algorithm: "fixed-window", limit: 1, window: "36500d" }];
 const QUEUE = [{ algorithm: "leaky-bucket", rate: "1/h", queue: 100 }];
 const PERMITS = [{ algorithm: "concurrency", limit: 1, ttl: "1m" }];
 const FORWARD_AUTH = { forwardAuth: { web: { policy: "api", key: "ip" } } };
-const PEERS = {
-  policies: { api: { limits: ONE }, other: { limits: ONE, coordination: "gossip" } },
+const WITH_GOSSIP_PEERS = {
+  policies: { api: { limits: ONE_CALL }, other: { limits: ONE_CALL, coordination: "gossip" } },
   peers: { members: ["127.0.0.1:1"], port: 0, secret: "a-secret-for-this-test" },
 };
 const UNSUITABLE = /a proxy can neither/;
 
 const edge = (domain: object) => ({ envoy: { domains: { edge: domain } } });
+/** A descriptor of Envoy that brings a yearly limit of its own. */
 const override = (user: string, requestsPerUnit: number, more = {}) =>
   descriptor(`user=${user}`, { limit: { requestsPerUnit, unit: "YEAR" }, ...more });
 
+/** Starts a service with the policy "api". put() changes a policy or its overrides through the admin API. */
 async function serve(context: TestContext, sections: object, policy = {}) {
-  const file = { policies: { api: { limits: ONE, ...policy } }, ...sections };
+  const file = { policies: { api: { limits: ONE_CALL, ...policy } }, ...sections };
   const started = await serveFiles(context, { "tidegate.yaml": JSON.stringify(file) });
   const admin = createHttpClient(started.service.addresses.admin.port);
   const put = (path: string, fields: object) =>
@@ -45,9 +50,10 @@ for (const [name, sections] of Object.entries({
     const inOverride = await put("api/overrides", { key: "ann", limits: QUEUE });
     assert.match(inOverride.text, UNSUITABLE);
 
-    const inPlan = await put("api", { definition: { limits: ONE, plans: { pro: PERMITS } } });
+    const inPlan = await put("api", { definition: { limits: ONE_CALL, plans: { pro: PERMITS } } });
     assert.match(inPlan.text, UNSUITABLE);
 
+    // A policy that no proxy uses may have a queue.
     assert.equal((await put("other", { definition: { limits: QUEUE } })).status, 200);
   });
 }
@@ -59,6 +65,7 @@ test("a new forward auth endpoint suspends an earlier change that it cannot enfo
 
   await service.reload({ configuration: { ...configuration, forwardAuth: { web: endpoint } } });
 
+  // The file's limit of 1 applies again, and denies the cost of 2.
   const headers = { "x-forwarded-for": "192.0.2.1" };
   assert.equal((await http("GET", "/forward-auth/web", undefined, { headers })).status, 429);
   assert.match(JSON.stringify(log.lines), /could not be applied.*a proxy can neither/);
@@ -77,17 +84,20 @@ test("a policy that replaces one of envoy.files must suit a proxy", async () => 
 });
 
 test("a change at run time cannot break CL.THROTTLE", async (context) => {
-  const { put } = await serve(context, { ...PEERS, resp: { port: 8084, throttlePolicy: "api" } });
-  const definition = { limits: ONE, coordination: "gossip" };
+  const { put } = await serve(context, {
+    ...WITH_GOSSIP_PEERS,
+    resp: { port: 8084, throttlePolicy: "api" },
+  });
+  const definition = { limits: ONE_CALL, coordination: "gossip" };
 
   assert.match((await put("api", { definition })).text, /resp.throttlePolicy must be/);
 });
 
 test("the overridePolicy cannot change to gossip", async (context) => {
   const domain = edge({ overridePolicy: "api", descriptors: [{ key: "user", policy: "api" }] });
-  const { put, ask } = await serve(context, { ...PEERS, ...domain });
+  const { put, ask } = await serve(context, { ...WITH_GOSSIP_PEERS, ...domain });
 
-  const { text } = await put("api", { definition: { limits: ONE, coordination: "gossip" } });
+  const { text } = await put("api", { definition: { limits: ONE_CALL, coordination: "gossip" } });
 
   assert.match(text, /overridePolicy must be a policy without gossip/);
   assert.equal(await ask(override("ann", 5, { hitsAddend: { value: 2 } })), "OK 3");
@@ -95,6 +105,7 @@ test("the overridePolicy cannot change to gossip", async (context) => {
 
 test("of two overrides for one count, the lower one applies", async (context) => {
   const { ask } = await serve(context, edge({ overridePolicy: "api" }));
+  // Each descriptor takes a unit, which leaves 1 of 3. Their order does not matter.
   assert.equal(await ask(override("ann", 3), override("ann", 100)), "OK 1, OK 1");
   assert.equal(await ask(override("bob", 100), override("bob", 3)), "OK 1, OK 1");
 });

@@ -1,4 +1,6 @@
-// Real processes that share their ports and a Redis.
+// With `reusePort`, several processes listen on the same data ports, and the kernel picks one for each connection. So
+// all counts must be in Redis, and each process needs its own admin port and folder. The first tests cover the settings
+// that conflict with that. The others share two real processes and a Redis.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -17,7 +19,8 @@ import { runHere, start } from "../cli/support.ts";
 import { createHttpClient } from "../service-support.ts";
 import { adminOf, bucket } from "./admin/support.ts";
 
-const api = { limits: bucket(1_000), timeout: "1s" };
+const CAPACITY = 1_000;
+const api = { limits: bucket(CAPACITY), timeout: "1s" };
 
 const withOwnPolicy = (coordination: string) => ({
   policies: { api, own: { limits: bucket(1), coordination } },
@@ -60,16 +63,17 @@ const CHECKS = {
   },
   grpc: async (port: number, key: string) => {
     const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure(), {
+      // Otherwise grpc-js could reuse the connection of another client.
       "grpc.use_local_subchannel_pool": 1,
     });
     // A CheckLimitRequest with the policy and the key.
     const request = Buffer.from(`\x0a\x03api\x12${String.fromCharCode(key.length)}${key}`);
-    const same = (bytes: Buffer) => bytes;
+    const passThrough = (bytes: Buffer) => bytes;
     await new Promise((resolve, reject) =>
       client.makeUnaryRequest(
         "/tidegate.v1.RateLimiter/CheckLimit",
-        same,
-        same,
+        passThrough,
+        passThrough,
         request,
         (error) => (error ? reject(error) : resolve(undefined)),
       ),
@@ -82,23 +86,29 @@ const CHECKS = {
   },
 };
 
-/** Starts two services from one file. `write` adds policies to that file, and `serve` starts another service. */
+/** Starts two services from one file. `writePolicies` adds policies to it, and `serve` starts another service. */
 async function startTwo(context: Scope) {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
   const directory = temporaryFolder("admin");
   const ports = { http: await freePort(), grpc: await freePort(), resp: await freePort() };
 
-  const write = (more: object) => {
-    const { resp: port, ...own } = ports;
-    const settings = { store: redis.url, ports: own, resp: { port }, data: { directory: "data" } };
+  const writePolicies = (more: object) => {
+    const { resp: port, ...otherPorts } = ports;
+    const settings = {
+      store: redis.url,
+      ports: otherPorts,
+      resp: { port },
+      data: { directory: "data" },
+    };
     writeFileSync(
       join(directory, "tidegate.yaml"),
       JSON.stringify({ ...settings, policies: { api, ...more } }),
     );
   };
-  write({});
+  writePolicies({});
 
+  /** Starts a process with this admin port. `decided` returns the number of requests in its metrics. */
   const serve = (port: number) => {
     const environment = { TIDEGATE_REUSE_PORT: "true", TIDEGATE_ADMIN_PORT: String(port) };
     const running = start(["serve"], { directory, environment });
@@ -115,9 +125,10 @@ async function startTwo(context: Scope) {
   };
 
   const nodes = [serve(await freePort()), serve(await freePort())] as const;
-  for (const node of nodes)
+  for (const node of nodes) {
     await eventually(async () => assert.ok(await node.ready(), node.stderr()));
-  return { directory, ports, write, serve, nodes };
+  }
+  return { directory, ports, writePolicies, serve, nodes };
 }
 
 const skip = withoutRedis || process.platform !== "linux";
@@ -137,13 +148,14 @@ describe("two services share their data ports", { skip }, () => {
 
       for (let call = 0; call < 30; call += 1) await CHECKS[frontend](ports[frontend], frontend);
 
-      const own = await Promise.all(
+      const decidedByNode = await Promise.all(
         nodes.map(async (node, at) => (await node.decided()) - before[at]!),
       );
-      assert.ok(Math.min(...own) > 0, own.join());
+      assert.ok(Math.min(...decidedByNode) > 0, decidedByNode.join());
       await eventually(async () => {
         const { limits } = await first.explain({ policy: "api", key: frontend });
-        assert.ok(1_000 - limits[0]!.remaining > Math.max(...own));
+        // The shared count is higher than either process could have made it alone.
+        assert.ok(CAPACITY - limits[0]!.remaining > Math.max(...decidedByNode));
       });
     });
   }
@@ -151,33 +163,37 @@ describe("two services share their data ports", { skip }, () => {
   test("each has its own name, folder and admin port", async () => {
     const { directory, serve, nodes } = services;
     const [first] = nodes;
-    const own = nodes.map(({ port }) => String(port)).sort();
+    const adminPorts = nodes.map(({ port }) => String(port)).sort();
     await eventually(async () =>
       assert.deepEqual(
+        // A node's name is HOST:ADMIN_PORT.
         (await first.status()).nodes.map(({ name }) => name.split(":")[1]),
-        own,
+        adminPorts,
       ),
     );
     assert.deepEqual(
       readdirSync(join(directory, "data")).sort(),
-      own.map((port) => `port-${port}`),
+      adminPorts.map((port) => `port-${port}`),
     );
     assert.match((await serve(first.port).ended).stderr, /another program already listens there/);
   });
 
   test("neither a reload nor a change adds a policy that counts in one process", async () => {
-    const { write, nodes } = services;
+    const { writePolicies, nodes } = services;
     const [first] = nodes;
-    const own = { limits: bucket(1), coordination: "local" };
+    const localPolicy = { limits: bucket(1), coordination: "local" };
 
-    await assert.rejects(first.call("PUT", "/policies/own", { definition: own }), /400 reusePort/);
+    await assert.rejects(
+      first.call("PUT", "/policies/own", { definition: localPolicy }),
+      /400 reusePort/,
+    );
 
-    write({ own });
+    writePolicies({ own: localPolicy });
     for (const node of nodes) {
       await eventually(() => assert.match(node.stderr(), /file is not applied.*reusePort cannot/));
       assert.equal((await node.policies()).length, 1);
     }
-    write({});
+    writePolicies({});
   });
 
   test("a starting service gets no request before it has the blocks", async () => {
@@ -190,9 +206,12 @@ describe("two services share their data ports", { skip }, () => {
     assert.equal(await second.ready(), false, "the other service does not answer for it");
 
     const next = serve(await freePort());
-    // Asks until the new service has decided a request.
-    do assert.partialDeepStrictEqual(await CHECKS.http(ports.http, "bad"), { allowed: false });
-    while ((await next.decided().catch(() => 0)) === 0 && next.child.exitCode === null);
+    const hasYetToDecide = async () =>
+      (await next.decided().catch(() => 0)) === 0 && next.child.exitCode === null;
+    // Whichever process gets a request must deny it, up to the first one that the new process decides.
+    do {
+      assert.partialDeepStrictEqual(await CHECKS.http(ports.http, "bad"), { allowed: false });
+    } while (await hasYetToDecide());
     assert.equal(next.child.exitCode, null, next.stderr());
   });
 });

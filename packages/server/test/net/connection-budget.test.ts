@@ -1,4 +1,7 @@
-// The choice of the connection that is cut if the budget is full.
+// The connections of all ports share one memory budget, here 16 MiB. If it is exceeded, a connection is cut. If the
+// unauthenticated ones hold more than a quarter of it, that is the oldest of them. Otherwise it is an anonymous caller
+// before a named one, and among equals the one with the most memory times idle time. Each connection also counts 12 KiB
+// for itself, so holdings of exactly 16 MiB do not fit.
 
 import assert from "node:assert/strict";
 import { EventEmitter } from "node:events";
@@ -17,9 +20,12 @@ function createBudget(maxBytes = 16 * MIB) {
   const servers = [new Server(), new Server()];
   const connections: Connection[] = [];
   for (const server of servers) {
-    budget.watch(server, { needsNoToken: () => true }, (one) => connections.push(one));
+    budget.watch(server, { needsNoToken: () => true }, (connection) =>
+      connections.push(connection),
+    );
   }
 
+  /** The names of the connections that were cut, in order. */
   const cut: string[] = [];
   /** Opens a connection that holds these bytes. The ports take turns. */
   const open = (name: string, rank: Rank, heldBytes = 0) => {
@@ -45,6 +51,7 @@ test("the oldest unauthenticated connections are cut first, however large a call
   const { budget, cut, open } = createBudget();
   open("caller", RANK.named, 8 * MIB);
 
+  // Only seven of these fit beside the caller.
   for (let index = 0; index < 9; index += 1) {
     open(`unauthenticated ${index}`, RANK.unauthenticated, MIB);
   }
@@ -81,6 +88,7 @@ test("an idle caller is cut before a larger one that is active", () => {
 
 test("until cut connections have closed, only named callers may send large chunks", () => {
   const { cut, open } = createBudget();
+  // Its memory exceeds half of the budget, which is then congested: a chunk may have 2,048 bytes at most.
   const large = open("large", RANK.anonymous, 10 * MIB);
   large.cut();
   const chunk = Buffer.alloc(10_000);
@@ -99,6 +107,7 @@ test("a closed connection returns its bytes", () => {
   for (let index = 0; index < 10; index += 1) {
     const connection = open("caller", RANK.named, 10 * MIB);
     connection.socket.emit("close");
+    // A late measurement must not count the bytes again.
     connection.measureMemory();
   }
 

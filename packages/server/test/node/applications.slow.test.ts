@@ -1,4 +1,7 @@
-// The dashboard's side of applications, on a real Redis. Tests that need old heartbeats write the publications by hand.
+// An application is a program with its own limiter that has joined the dashboard. It publishes the policies of its code
+// to Redis, and sends heartbeats while it runs. These tests cover what the dashboard makes of that, each on its own
+// real Redis. join() starts a real limiter. publish() writes a publication by hand, so that a test can choose the age
+// of its heartbeat.
 
 import assert from "node:assert/strict";
 import { calendarWindow, createLimiter, type LimiterOptions, tokenBucket } from "tidegate";
@@ -14,6 +17,8 @@ import { startNode } from "../frontends/admin/support.ts";
 const ADMIN = "tidegate:{admin}";
 const upTo = (capacity: number) => ({ limits: [tokenBucket({ capacity, refill: "1/1d" })] });
 const api = { ...upTo(5), timeout: "1s" };
+const NO_WARNINGS = /^$/;
+const DAY_SECONDS = 86_400;
 const EVE = { policy: "api", key: "eve" };
 
 /** Starts a Redis, and a dashboard that has no policies of its own. */
@@ -57,8 +62,11 @@ async function setUp(t: TestContext, settings: Partial<Configuration> = {}) {
       await eventually(() => node.explain(EVE));
       return limiter;
     },
-    /** A higher version has started later. By default, its heartbeat outlasts the test. */
-    async publish(version: number, fields: object, silentSeconds = -600) {
+    /**
+     * Publishes a version of "shop". A higher version has started later. After 30 silent seconds it counts as
+     * stopped. By default, its heartbeat is in the future, so that it runs throughout the test.
+     */
+    async publish(version: number, fields: object, { silentSeconds = -600 } = {}) {
       const defaults = { format: 1, application: "shop", setsOverrides: [], hasHashTag: false };
       await client.hset(
         `${ADMIN}:publications`,
@@ -75,26 +83,26 @@ async function setUp(t: TestContext, settings: Partial<Configuration> = {}) {
   };
 }
 
-const together = { skip: withoutRedis, concurrent: true };
+const SUITE_OPTIONS = { skip: withoutRedis, concurrent: true };
 runAtMost(3);
 
-describe("published policies", together, () => {
+describe("published policies", SUITE_OPTIONS, () => {
   test("the newest version that runs is shown, also after a rollback", async (t) => {
     const { publish, shows, warns, explain, override } = await setUp(t);
     await assert.rejects(explain(EVE), /No application has joined/);
 
-    const second = { policies: { api: upTo(7), added: api } };
-    await publish(2, second);
+    const version2 = { policies: { api: upTo(7), added: api } };
+    await publish(2, version2);
     await publish(1, { policies: { api } });
     await warns(/processes of shop have different versions of `api`/);
     await shows({ api: 7, added: 5 });
     assert.match((await explain(EVE)).summary, /^Unknown: .*different versions/);
     await override({ key: "eve", blocked: true }, "added");
 
-    await publish(2, second, 30);
-    // It may be the policy of a job that runs again, so its block is no problem.
+    await publish(2, version2, { silentSeconds: 30 });
+    // Version 2 has stopped. Its policy "added" may belong to a job that runs again, so its block is no problem.
     await shows({ api: 5, added: 5 });
-    await warns(/^$/);
+    await warns(NO_WARNINGS);
     assert.equal((await explain({ ...EVE, policy: "added" })).code!.isRunning, false);
   });
 
@@ -117,13 +125,13 @@ describe("published policies", together, () => {
 
   test("the policies of a stopped application are marked, and expire after a week", async (t) => {
     const { publish, shows, override, explain } = await setUp(t);
-    await publish(1, { policies: { api } }, 30);
+    await publish(1, { policies: { api } }, { silentSeconds: 30 });
     await shows({ api: 5 });
 
     assert.match((await override({ key: "eve", blocked: true })).summary, /only once a process/);
     assert.match((await explain(EVE)).freshness, /No process of shop/);
 
-    await publish(1, { policies: { api } }, 8 * 86_400);
+    await publish(1, { policies: { api } }, { silentSeconds: 8 * DAY_SECONDS });
     await shows({});
   });
 
@@ -151,28 +159,28 @@ describe("published policies", together, () => {
     const { redis, service } = await setUp(t, {
       history: { keys: "hashed", secret: "sixteen characters" },
     });
-    const has = (pattern: RegExp) =>
+    const settingsMatch = (pattern: RegExp) =>
       eventually(async () =>
         assert.match((await redis.client.get(`${ADMIN}:history-settings`))!, pattern),
       );
-    await has(/hashed/);
+    await settingsMatch(/hashed/);
     await service.drain();
 
-    const start = async (own: object) => {
-      const { history } = await createConfiguration({ policies: { api }, history: own });
+    const startDashboard = async (given: object) => {
+      const { history } = await createConfiguration({ policies: { api }, history: given });
       return startNode(t, { store: redis.url, applications: true, policies: {}, history });
     };
 
-    const plain = await start({});
+    const plain = await startDashboard({});
     await eventually(() =>
       assert.match(JSON.stringify(plain.log.lines), /the applications hash their keys/),
     );
 
-    await start({ keep: "1h" });
-    await has(/"hashed".*"keep":3600000/);
+    await startDashboard({ keep: "1h" });
+    await settingsMatch(/"hashed".*"keep":3600000/);
 
-    await start({ keys: "plain" });
-    await has(/"plain".*"keep":3600000/);
+    await startDashboard({ keys: "plain" });
+    await settingsMatch(/"plain".*"keep":3600000/);
   });
 
   test("the metrics have no series for a policy that only applications check", async (t) => {
@@ -218,13 +226,14 @@ describe("published policies", together, () => {
     await eventually(() => service.override({ key: "eve", blocked: true }, "own"));
     await eventually(() => assert.rejects(service.explain(EVE), /Set applications: true/));
 
+    // All three have applied the three changes: two blocks and a policy.
     await eventually(async () =>
       assert.deepEqual(
         (await status()).nodes.map(({ revision }) => revision),
         [3, 3, 3],
       ),
     );
-    await warns(/^$/);
+    await warns(NO_WARNINGS);
     assert.doesNotMatch(
       JSON.stringify([log.lines, service.log.lines]),
       /no longer exists|was edited/,
@@ -237,8 +246,9 @@ describe("published policies", together, () => {
   });
 });
 
-describe("explain", together, () => {
+describe("explain", SUITE_OPTIONS, () => {
   const regions = { eu: 1, us: 1 };
+  // For each of these causes, the dashboard cannot know the count of a key, or its limit.
   const UNKNOWN = {
     local: { policies: { api: { ...upTo(5), coordination: "local" } } },
     gossip: { policies: { api: { ...upTo(5), coordination: "gossip" } } },
@@ -264,9 +274,9 @@ describe("explain", together, () => {
   }
 
   test("has only an upper bound under hybrid, also for a policy of the file", async (t) => {
-    const own = { ...api, coordination: "hybrid" } as const;
-    const { join, explain } = await setUp(t, { policies: { own } });
-    await join({ policies: { api: own } });
+    const hybrid = { ...api, coordination: "hybrid" } as const;
+    const { join, explain } = await setUp(t, { policies: { own: hybrid } });
+    await join({ policies: { api: hybrid } });
     for (const policy of ["api", "own"]) {
       const { summary, freshness } = await explain({ ...EVE, policy });
       assert.match(summary, /has at most 5 of 5 left/);
@@ -289,6 +299,7 @@ describe("explain", together, () => {
       await limiter.check({ ...EVE, cost: 5 });
       await limiter.close();
 
+      // The region has half of the 10 units.
       assert.match((await explain(EVE)).summary, /^Denied: .* 0 of 5 left/);
 
       await redis.stop();
@@ -297,12 +308,12 @@ describe("explain", together, () => {
   }
 });
 
-describe("support grants, resets one limit and unblocks", together, () => {
+describe("support grants, resets one limit and unblocks", SUITE_OPTIONS, () => {
   const limits = [
     tokenBucket({ name: "burst", capacity: 5, refill: "1/1d" }),
     calendarWindow({ name: "month", limit: 1_000, per: "month" }),
   ];
-  for (const coordination of ["central", "hybrid", "local"] as const)
+  for (const coordination of ["central", "hybrid", "local"] as const) {
     test(`in an application with a ${coordination} policy`, async (t) => {
       const { join, call, override } = await setUp(t);
       const paid = coordination === "local" ? { limits } : { ...api, limits };
@@ -313,12 +324,14 @@ describe("support grants, resets one limit and unblocks", together, () => {
       const post = async (action: string, fields = {}) =>
         (await call("POST", `/policies/api/${action}`, { key: "eve", ...fields })).summary;
 
+      // Eve uses up her burst, and is blocked.
       await limiter.check({ ...EVE, cost: 5 });
       if (coordination !== "local") assert.match(await post("unblock"), /"burst" is still used up/);
       // Under hybrid, only an override can block a key.
       if (coordination !== "hybrid") await limiter.block(EVE, "1h");
       assert.equal((await limiter.check(EVE)).allowed, false);
 
+      // Support raises her month from 1,000 to 1,500, and resets only her burst.
       await post("grants", { units: 500 });
       const cleared = await post("reset", { limit: "burst" });
       if (coordination === "central") assert.match(cleared, /stays blocked/);
@@ -326,6 +339,7 @@ describe("support grants, resets one limit and unblocks", together, () => {
       await override({ key: "eve", blocked: true });
       await post("unblock");
 
+      // The burst has counted only this second check, and the month both.
       await eventually(async () => assert.ok((await limiter.check({ ...EVE, cost: 5 })).allowed));
       await eventually(async () =>
         assert.partialDeepStrictEqual((await limiter.usage(EVE)).limits, [
@@ -334,6 +348,7 @@ describe("support grants, resets one limit and unblocks", together, () => {
         ]),
       );
     });
+  }
 });
 
 test("a process with another secret for the history reports that", {

@@ -1,4 +1,6 @@
-// Budgets as Envoy Gateway asks for them: a cost of 0 before the request, and its charge after the response.
+// Budgets as Envoy Gateway asks for them, in two calls. Before a request it sends a cost of 0, which asks whether
+// anything is left. After the response it sends the real cost, the charge, which counts even beyond the limit. ask()
+// takes descriptors such as "tenant=a", and returns the code and the remaining units of each, such as "OK 850".
 // test/outside/proxies/envoy-budgets.test.ts has a real Envoy.
 
 import assert from "node:assert/strict";
@@ -7,6 +9,7 @@ import { createHttpClient } from "../../service-support.ts";
 import { readSeries } from "../../telemetry/read-series.ts";
 import { descriptor, requestOf, serveFiles } from "./support.ts";
 
+/** A limit whose window is so long that it does not end during a test. */
 const limit = (count: number, years = 100) =>
   `rate_limit: { unit: year, unit_multiplier: ${years}, requests_per_unit: ${count} }`;
 const RULES = `
@@ -25,6 +28,7 @@ interface SentLimit {
   readonly years?: number;
 }
 
+/** A descriptor that names its cost, and may bring a limit that replaces that of its rule. */
 function costing(entries: string, cost: number, { limit, years = 100 }: SentLimit = {}) {
   const hitsAddend = { value: cost };
   if (limit === undefined) return descriptor(entries, { hitsAddend });
@@ -38,66 +42,72 @@ async function serve(context: TestContext, settings = "envoy: { files: edge.yaml
   const admin = createHttpClient(served.service.addresses.admin.port);
 
   /** Adds up the series of a metric that have this text in their labels. */
-  const sum = async (name: string, label: string) =>
+  const sumMetric = async (name: string, label: string) =>
     [...readSeries((await admin("GET", "/metrics")).text)]
       .filter(([series]) => series.startsWith(`rate_limiter_${name}{`) && series.includes(label))
       .reduce((total, [, value]) => total + value, 0);
-  const requests = async () => ({
-    allowed: await sum("request_total", 'allowed="true"'),
-    denied: await sum("request_total", 'allowed="false"'),
+  const countRequests = async () => ({
+    allowed: await sumMetric("request_total", 'allowed="true"'),
+    denied: await sumMetric("request_total", 'allowed="false"'),
   });
 
-  return { ...served, admin, sum, requests };
+  return { ...served, admin, sumMetric, countRequests };
 }
 
 test("a limit that Envoy has sent does not outlive its metadata", async (context) => {
   const { ask } = await serve(context);
 
+  // The 150 units exceed the sent limit of 100, and leave 850 of the rule's 1,000.
   await ask(costing("tenant=a", 150, { limit: 100 }));
   assert.equal(await ask(costing("tenant=a", 0, { limit: 100 })), "OVER_LIMIT 0");
   assert.equal(await ask(costing("tenant=a", 0)), "OK 850");
 
+  // Together, 1,050 units fit the sent limit, but not the rule's.
   await ask(costing("tenant=a", 900, { limit: 5_000 }));
   assert.equal(await ask(costing("tenant=a", 0)), "OVER_LIMIT 0");
 });
 
 test("a cost of 0 takes the limits of its rule, not the plan of the last charge", async (context) => {
   const upTo = (count: number) => `[{ algorithm: fixed-window, limit: ${count}, window: 36500d }]`;
-  const rules = "{ key: own, policy: api }, { key: small, policy: api, plan: small }";
+  const rules = "{ key: plain, policy: api }, { key: small, policy: api, plan: small }";
   const { ask } = await serve(
     context,
     `policies: { api: { limits: ${upTo(10)}, plans: { small: ${upTo(2)} } } }
 envoy: { domains: { edge: { descriptors: [${rules}] } } }`,
   );
 
+  // Both rules share the count. These 2 units use up the plan, and leave 8 of the policy's 10.
   await ask(costing("small=a", 2));
-  assert.equal(await ask(costing("own=a", 0)), "OK 8");
+  assert.equal(await ask(costing("plain=a", 0)), "OK 8");
 });
 
 test("each request counts once, and the charges are its units", async (context) => {
-  const { ask, admin, requests } = await serve(context);
+  const { ask, admin, countRequests } = await serve(context);
 
+  // Two requests, each followed by its charge. They use 1,200 of the tenant's 1,000 units.
   for (const _ of [1, 2]) {
     await ask(costing("tenant=a", 0), "calls=a");
     await ask(costing("tenant=a", 600));
   }
-  assert.deepEqual(await requests(), { allowed: 2, denied: 0 });
+  assert.deepEqual(await countRequests(), { allowed: 2, denied: 0 });
 
+  // The tenant a is denied 50 times, and b once. The tenant c is allowed.
   for (let count = 0; count < 50; count += 1) await ask(costing("tenant=a", 0), "calls=a");
   await ask(costing("tenant=b", 0, { limit: 0 }));
   await ask(costing("tenant=c", 0));
-  assert.deepEqual(await requests(), { allowed: 3, denied: 51 });
+  assert.deepEqual(await countRequests(), { allowed: 3, denied: 51 });
 
   const { text } = await admin("GET", "/admin/v1/status");
   assert.match(text, /"key":"a","units":1200,"allowed":2,"denied":50/);
 });
 
 test("without a cost of 0, a named cost is a request", async (context) => {
-  const { ask, requests } = await serve(context);
+  const { ask, countRequests } = await serve(context);
 
+  // The third call would bring the tenant to 1,200 of 1,000.
   for (const _ of [1, 2, 3]) await ask(costing("tenant=a", 400), costing("calls=a", 2));
 
-  assert.deepEqual(await requests(), { allowed: 2, denied: 1 });
+  assert.deepEqual(await countRequests(), { allowed: 2, denied: 1 });
 });
 
 test("no charge is lost", async (context) => {
@@ -129,6 +139,7 @@ test("no charge is lost", async (context) => {
 
 test("a denied cost of 0 has the longest wait of all descriptors", async (context) => {
   const { ask, call } = await serve(context);
+  // Uses up a window of 90 years, and one of 100.
   await ask(costing("short=a", 1), costing("calls=a", 100));
 
   const { statuses, responseHeadersToAdd } = await call(
@@ -166,6 +177,7 @@ test("an unused window resets at its end, and a full bucket at once", async (con
   const unused = await secondsUntilReset(0);
   const used = await secondsUntilReset(1);
 
+  // Both calls name the same end. The 600 s allow for the time between them.
   assert.ok(Math.abs(unused.fixed! - used.fixed!) < 600);
   assert.ok(Math.abs(unused.calendar! - used.calendar!) < 600);
   assert.equal(unused.bucket, 0);
@@ -186,8 +198,8 @@ envoy: { domains: { edge: { descriptors: [{ key: api, policy: api }] } } }`,
 });
 
 test("shadow mode never denies, and reports the requests that would be denied", async (context) => {
-  const { ask, sum, requests } = await serve(context);
-  const wouldDeny = () => sum("shadow_denied_total", "");
+  const { ask, sumMetric, countRequests } = await serve(context);
+  const wouldDeny = () => sumMetric("shadow_denied_total", "");
   const cases = [
     { entries: "trial=plain", sent: {} },
     { entries: "trial=same", sent: { limit: 700 } },
@@ -196,14 +208,15 @@ test("shadow mode never denies, and reports the requests that would be denied", 
   ];
 
   for (const [index, { entries, sent }] of cases.entries()) {
-    // Four requests, of which the last two find the budget used up.
+    // Four requests with charges between them. The last two find 1,200 or more used, which exceeds each limit.
     for (const cost of [0, 600, 0, 600, 0, 600, 0]) {
       assert.match(await ask(costing(entries, cost, sent)), /^OK/);
     }
     assert.equal(await wouldDeny(), 2 * (index + 1), entries);
   }
 
+  // A sent limit of 0 adds one request that would be denied.
   assert.equal(await ask(costing("trial=zero", 0, { limit: 0 }), "calls=a"), "OK 0, OK 99");
   assert.equal(await wouldDeny(), 2 * cases.length + 1);
-  assert.deepEqual(await requests(), { allowed: 4 * cases.length + 1, denied: 0 });
+  assert.deepEqual(await countRequests(), { allowed: 4 * cases.length + 1, denied: 0 });
 });

@@ -1,14 +1,19 @@
-// The cases of docs/gateways.md, with a gRPC client in the place of the gateway.
+// The cases of docs/gateways.md, with a gRPC client in the place of the gateway. A gateway sends descriptors, which are
+// lists of entries such as "user=ann". The rules of its domain match their keys, and choose a policy. With
+// `chargeDenied`, a cost counts even if it is denied.
 
 import assert from "node:assert/strict";
 import { type TestContext, test } from "vitest";
 import { adminOf } from "../admin/support.ts";
 import { descriptor, serveFiles } from "./support.ts";
 
-const window = (limit: number, more = "") =>
+const BUDGET_TOKENS = 10_000;
+
+const centuryLimit = (limit: number, more = "") =>
   `{ algorithm: fixed-window, limit: ${limit}, window: 36500d, ${more} }`;
 
-const serve = (t: TestContext, domain: string, limits = window(10_000)) =>
+/** Starts a service whose domain "edge" has these settings, and whose policy "api" has these limits. */
+const serve = (t: TestContext, domain: string, limits = centuryLimit(BUDGET_TOKENS)) =>
   serveFiles(t, {
     "tidegate.yaml": `policies: { api: { limits: [${limits}] } }\nenvoy: { domains: { edge: { ${domain} } } }`,
   });
@@ -18,9 +23,11 @@ test("a descriptor without a rule is named by its keys, and a flood of them is n
     "descriptors: [{ key: path, value: /a, policy: api }, { key: x-user-id, policy: api }]";
   const { ask, service, log } = await serve(t, rules);
 
+  // A key in the wrong case, a key too many, and a known key with another value. Each comes twice, but is named once.
   for (const entries of ["X-User-ID=secret", "x-user-id=secret plan=secret", "path=secret"]) {
     await ask(entries, entries);
   }
+  // The flood: 200 different long keys.
   await ask(...Array.from({ length: 200 }, (_, index) => `${index}${"k".repeat(200)}=secret`));
 
   const { problems } = (await adminOf(service.addresses.admin.port).status()).nodes[0]!;
@@ -30,6 +37,7 @@ test("a descriptor without a rule is named by its keys, and a flood of them is n
   );
   assert.match(problems[1]!, /keys \["x-user-id", "plan"\].*has the keys \["x-user-id"\]/);
 
+  // Unknown keys become problems, five at most. The log has those five, and a line for the unknown value of `path`.
   const logged = JSON.stringify(log.lines);
   assert.equal(problems.length, 5, "the most descriptors that are named");
   assert.equal(logged.match(/matches no rule/g)!.length, 6);
@@ -38,7 +46,7 @@ test("a descriptor without a rule is named by its keys, and a flood of them is n
 });
 
 test("a rule that mixes requests and tokens gets a warning if costs may come after the response", async (t) => {
-  const limits = `${window(10, "name: calls")}, ${window(10_000, "name: tokens, unit: tokens")}`;
+  const limits = `${centuryLimit(10, "name: calls")}, ${centuryLimit(10_000, "name: tokens, unit: tokens")}`;
   for (const chargeDenied of [true, false]) {
     const { warnings } = await serve(
       t,
@@ -50,6 +58,8 @@ test("a rule that mixes requests and tokens gets a warning if costs may come aft
   }
 });
 
+// Each mode gets ten requests. All prompts but the first are small, and all answers are large.
+const SMALL_PROMPT_TOKENS = 100;
 const ANSWER_TOKENS = 6_000;
 
 // With `tokenize`, the gateway sends the tokens of the prompt before a request. It sends the rest after the response.
@@ -58,8 +68,8 @@ const MODES = [
     mode: "its default mode serves one request beyond the budget at most",
     tokenize: false,
     chargeDenied: true,
-    firstPrompt: 100,
-    servedTokens: 12_200,
+    firstPrompt: SMALL_PROMPT_TOKENS,
+    servedTokens: 12_200, // Two requests of 6,100.
   },
   {
     mode: "with tokenize and chargeDenied, a denied prompt ends the budget",
@@ -72,8 +82,8 @@ const MODES = [
     mode: "with tokenize alone, large answers are free",
     tokenize: true,
     chargeDenied: false,
-    firstPrompt: 100,
-    servedTokens: 61_000,
+    firstPrompt: SMALL_PROMPT_TOKENS,
+    servedTokens: 61_000, // All ten requests.
   },
 ];
 
@@ -83,10 +93,10 @@ for (const { mode, tokenize, chargeDenied, firstPrompt, servedTokens } of MODES)
       t,
       `chargeDenied: ${chargeDenied}, descriptors: [{ key: user, policy: api }]`,
     );
-    const send = (value: number) => ask(descriptor("user=ann", { hitsAddend: { value } }));
+    const send = (cost: number) => ask(descriptor("user=ann", { hitsAddend: { value: cost } }));
 
     let tokens = 0;
-    for (const prompt of [firstPrompt, ...Array(9).fill(100)]) {
+    for (const prompt of [firstPrompt, ...Array(9).fill(SMALL_PROMPT_TOKENS)]) {
       const estimate = tokenize ? prompt : 0;
       const answer = await send(estimate);
       if (!answer.startsWith("OK")) continue;

@@ -1,4 +1,7 @@
-// Envoy's ShouldRateLimit. ask() returns each descriptor's code and remaining units, such as "OK 2, OVER_LIMIT 0".
+// Envoy's ShouldRateLimit. A request has descriptors, which are lists of entries such as "path=/login user=ann". A rule
+// matches each one to a policy, and the request is allowed only if all its descriptors are. ask() returns the code and
+// the remaining units of each, such as "OK 2, OVER_LIMIT 0". A bare "OK" means that no limit was counted. In the shared
+// file below, a user has 3 units and a team has 10.
 
 import assert from "node:assert/strict";
 import { status } from "@grpc/grpc-js";
@@ -33,12 +36,13 @@ envoy:
         - { key: path, value: /login, descriptors: [{ key: user, policy: user }] }
 `;
 
+/** Starts a service from YAML and more lines. A line that is indented by six spaces belongs to the domain "edge". */
 const serve = (context: TestContext, more = "") =>
   serveFiles(context, { "tidegate.yaml": YAML + more });
 const costing = (entries: string, value: number | string) =>
   descriptor(entries, { hitsAddend: { value } });
 const refund = (entries: string) => descriptor(entries, { isNegativeHits: true });
-/** A descriptor that brings a limit of its own. */
+/** A descriptor of Ann that brings a limit of its own. It applies only if the domain has an `overridePolicy`. */
 const override = (requestsPerUnit: number, years = 100) =>
   descriptor("user=ann", {
     limit: { requestsPerUnit, unit: "YEAR", unitMultiplier: { value: years } },
@@ -46,6 +50,7 @@ const override = (requestsPerUnit: number, years = 100) =>
 
 test("statuses are in the order asked, and a denied request takes nothing", async (context) => {
   const { ask } = await serve(context);
+  // Ann is named twice, and so pays twice. No rule matches "other".
   assert.equal(await ask("user=ann", "other=1", "team=a", "user=ann"), "OK 1, OK, OK 9, OK 1");
   assert.equal(await ask("team=a", costing("user=ann", 2)), "OK 9, OVER_LIMIT 1");
   assert.equal(await ask("team=a", "user=bot"), "OK, OVER_LIMIT 0");
@@ -57,6 +62,7 @@ test("the key has the values that no rule fixes, and other frontends share its c
   await http("POST", "/v1/check", { policy: "user", key: "zoë" });
 
   assert.equal(await ask("path=/login user=zoë"), "OK 1");
+  // The two addresses are in one /64 network, so they share a count.
   assert.equal(await ask("address=2001:db8::1"), "OK 2");
   assert.equal(await ask("address=2001:db8::2", "user="), "OK 1, OK 2");
 });
@@ -66,12 +72,12 @@ test("the cost is that of the descriptor, or else that of the request", async (c
 
   const { statuses } = await call({ ...requestOf("team=a", costing("team=b", 2)), hitsAddend: 5 });
   assert.deepEqual(
-    statuses.map((one) => one.limitRemaining),
+    statuses.map(({ limitRemaining }) => limitRemaining),
     [5, 8],
   );
 
-  const huge = costing("user=ann", `${2n ** 64n - 1n}`);
-  assert.equal(await ask(huge, huge), "OVER_LIMIT 3, OVER_LIMIT 3");
+  const largestCost = costing("user=ann", `${2n ** 64n - 1n}`);
+  assert.equal(await ask(largestCost, largestCost), "OVER_LIMIT 3, OVER_LIMIT 3");
 });
 
 test("a cost of 0 is denied if nothing is left, until a refund", async (context) => {
@@ -96,7 +102,7 @@ test("chargeDenied takes the named costs of a denied request", async (context) =
   assert.equal(await ask("user=ann", "team=a"), "OVER_LIMIT 0, OK 4");
 });
 
-/** The settings of each mode. The test fills in REDIS and PORT. */
+/** The settings of each mode. serveInMode() fills in REDIS and PORT. */
 const MODES = {
   memory: "",
   central: "store: REDIS",
@@ -105,21 +111,29 @@ const MODES = {
     "coordination: gossip\npeers: { members: [127.0.0.1:PORT], port: PORT, secret: a-secret-for-this-test }",
   "an outage": "store: redis://127.0.0.1:1",
 };
+
+/** Starts a service with `chargeDenied` and 10,000 units for each user, and a Redis if the settings need one. */
+async function serveInMode(context: TestContext, settings: string) {
+  const redis = settings.includes("REDIS") ? await startRedis() : undefined;
+  context.onTestFinished(() => redis?.stop());
+
+  const failure = settings.includes("store") ? ", timeout: 1s, onStoreFailure: local" : "";
+  const yaml = `
+policies: { user: { ${limits(10_000)}${failure} } }
+envoy: { domains: { edge: { chargeDenied: true, descriptors: [{ key: user, policy: user }] } } }
+${settings.replace("REDIS", `${redis?.url}`).replaceAll("PORT", `${await freePort()}`)}`;
+  return serveFiles(context, { "tidegate.yaml": yaml });
+}
+
 for (const [name, settings] of Object.entries(MODES)) {
   const skip = settings.includes("REDIS") && withoutRedis;
   test(`chargeDenied loses no charge beside another call: ${name}`, { skip }, async (context) => {
     context.onTestFinished(extendTimeouts());
-    const redis = settings.includes("REDIS") ? await startRedis() : undefined;
-    context.onTestFinished(() => redis?.stop());
-    const failure = settings.includes("store") ? ", timeout: 1s, onStoreFailure: local" : "";
-    const yaml = `
-policies: { user: { ${limits(10_000)}${failure} } }
-envoy: { domains: { edge: { chargeDenied: true, descriptors: [{ key: user, policy: user }] } } }
-${settings.replace("REDIS", `${redis?.url}`).replaceAll("PORT", `${await freePort()}`)}`;
-    const { ask } = await serveFiles(context, { "tidegate.yaml": yaml });
+    const { ask } = await serveInMode(context, settings);
 
     for (let user = 0; user < 20; user += 1) {
       await ask(costing(`user=${user}`, 9_000));
+      // The 5,000 are denied while another call is in flight. If they were lost, about 1,000 would be left.
       await Promise.all([ask(costing(`user=${user}`, 5_000)), ask(`user=${user}`)]);
       assert.equal(await ask(`user=${user}`), "OVER_LIMIT 0");
     }
@@ -128,6 +142,7 @@ ${settings.replace("REDIS", `${redis?.url}`).replaceAll("PORT", `${await freePor
 
 test("an override keeps its count if its number changes, and has one for each window", async (context) => {
   const { ask } = await serve(context, "      overridePolicy: plans");
+  // Three counts: the window of 100 years, that of 99 years, and the rule's own.
   assert.equal(await ask(override(5), override(7, 99), "user=ann"), "OK 4, OK 6, OK 2");
   assert.equal(await ask(override(50)), "OK 48");
   assert.equal(await ask(override(2)), "OVER_LIMIT 0");
@@ -137,10 +152,12 @@ test("an override keeps its count if its number changes, and has one for each wi
 
 test("trap 40: a denial that no wait helps has no short reset, and tells the client not to retry", async (context) => {
   const { call } = await serve(context, "      overridePolicy: plans\n      headers: false");
+  const twentyDaysInSeconds = 20 * 86_400;
 
+  // A blocked key, a limit of 0, and a cost above the limit.
   for (const denied of ["user=bot", override(0), costing("user=ann", 4)]) {
     const { statuses, responseHeadersToAdd } = await call(requestOf(denied));
-    assert.deepEqual(statuses[0]!.durationUntilReset, { seconds: 20 * 86_400 });
+    assert.deepEqual(statuses[0]!.durationUntilReset, { seconds: twentyDaysInSeconds });
     assert.deepEqual(responseHeadersToAdd, [
       { key: "X-Should-Retry", value: "false" },
       { key: "Cache-Control", value: "no-store" },
@@ -163,14 +180,14 @@ test("with gossip, the rule of an imported file decides instead of an override",
 test("a status has a calendar month as MONTH, and at most 32 bits", async (context) => {
   const { call } = await serve(context);
 
-  const [first] = (await call(requestOf("month=a"))).statuses;
+  const [monthly] = (await call(requestOf("month=a"))).statuses;
 
-  assert.deepEqual(first!.currentLimit, {
+  assert.deepEqual(monthly!.currentLimit, {
     requestsPerUnit: 2 ** 32 - 1,
     unit: "MONTH",
     name: "quota",
   });
-  assert.equal(first!.limitRemaining, 2 ** 32 - 1);
+  assert.equal(monthly!.limitRemaining, 2 ** 32 - 1);
 });
 
 test("misses are answered, counted and logged", async (context) => {
@@ -193,6 +210,7 @@ test("misses are answered, counted and logged", async (context) => {
 
 test("the policy answers if the store is down", async (context) => {
   const { ask } = await serve(context, "store: redis://127.0.0.1:1");
+  // The policy of users fails open, and that of teams denies.
   assert.equal(await ask("user=ann", refund("team=a")), "OK 3, OK");
   assert.equal(await ask("user=ann", "team=a"), "OK 3, OVER_LIMIT 0");
 });
@@ -211,6 +229,7 @@ test("a message that is too large is denied, because Envoy would allow after an 
   tags: "long",
 }, async (context) => {
   const { ask, log } = await serve(context);
+  // 80 values of 58,000 bytes exceed the 4 MiB of a message.
   assert.equal(await ask(...Array(80).fill(`user=${"x".repeat(58_000)}`)), "OVER_LIMIT");
   assert.match(JSON.stringify(log.lines), /a message must have at most 4194304 bytes/);
   assert.equal(await ask("user=ann"), "OK 2");
@@ -250,6 +269,7 @@ test("a wrong token is reported also if its message is too large to be read firs
 });
 
 test("trap 1: different values of descriptors never share a key", () => {
+  // Characters with a meaning in keys, their escapes, and bytes that are not UTF-8.
   const values = [
     "",
     "*",
@@ -264,7 +284,8 @@ test("trap 1: different values of descriptors never share a key", () => {
     "%FF",
     toBytes("ÿ"),
   ];
-  const lists = [[], ...values.flatMap((one) => [[one], ...values.map((other) => [one, other])])];
+  // All lists of up to two values.
+  const lists = [[], ...values.flatMap((head) => [[head], ...values.map((tail) => [head, tail])])];
 
   assert.equal(new Set(lists.map(buildDescriptorKey)).size, lists.length);
 });

@@ -1,4 +1,5 @@
-// A service from files in a temporary folder, and a client of Envoy's rate limit protocol.
+// A service from files in a temporary folder, and a client of Envoy's rate limit protocol. A request names a domain,
+// and has descriptors, which are lists of keys with values. The response has a status for each descriptor.
 
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
@@ -48,6 +49,7 @@ export async function serveFiles(context: Scope, files: Record<string, string>) 
   const started = await startTestService(context, {
     ...configuration,
     ports: { http: 0, grpc: 0, admin: 0 },
+    // The Redis protocol stays off unless the file gives it a port.
     resp: configuration.resp.port ? { ...configuration.resp, port: 0 } : { ...configuration.resp },
   });
 
@@ -65,21 +67,24 @@ export async function serveFiles(context: Scope, files: Record<string, string>) 
   return { ...started, ...loaded, source, call, ask };
 }
 
+/** A status without a limit has only its code. Protobuf leaves out a remainder of 0. */
 function formatStatus({ code, currentLimit, limitRemaining = 0 }: Response["statuses"][number]) {
   return currentLimit ? `${code} ${limitRemaining}` : code;
 }
 
-/** @param entries such as "path=/login user=ann". */
-export function descriptor(entries: string, more: object = {}): object {
+/** Returns a descriptor with entries such as "path=/login user=ann", and with any other fields. */
+export function descriptor(entries: string, fields: object = {}): object {
   const pairs = entries.split(" ").map((pair) => pair.split("="));
-  return { entries: pairs.map(([key, value]) => ({ key, value })), ...more };
+  return { entries: pairs.map(([key, value]) => ({ key, value })), ...fields };
 }
 
 /** Returns a request of the domain "edge". A string stands for a descriptor with these entries. */
 export function requestOf(...descriptors: (string | object)[]): object {
   return {
     domain: "edge",
-    descriptors: descriptors.map((one) => (typeof one === "string" ? descriptor(one) : one)),
+    descriptors: descriptors.map((given) =>
+      typeof given === "string" ? descriptor(given) : given,
+    ),
   };
 }
 
@@ -93,12 +98,15 @@ export function shouldRateLimit(
     ? request
     : REQUEST.encode(REQUEST.fromObject(request)).finish();
 
+  const serialize = (encoded: Uint8Array) => Buffer.from(encoded);
+  const deserialize = (encoded: Buffer) =>
+    RESPONSE.toObject(RESPONSE.decode(encoded), { longs: Number, enums: String }) as Response;
+
   return new Promise((resolve, reject) => {
     channel.makeUnaryRequest(
       "/envoy.service.ratelimit.v3.RateLimitService/ShouldRateLimit",
-      (value) => Buffer.from(value),
-      (value) =>
-        RESPONSE.toObject(RESPONSE.decode(value), { longs: Number, enums: String }) as Response,
+      serialize,
+      deserialize,
       bytes,
       Metadata.fromHttp2Headers(token === undefined ? {} : { authorization: `Bearer ${token}` }),
       (error, response) => (error === null ? resolve(response!) : reject(error)),

@@ -1,3 +1,7 @@
+// With forward auth, a proxy asks GET /forward-auth/NAME before it passes a request on. The endpoint of that name has a
+// policy and a cost, and builds the key from the proxy's headers. X-Forwarded-For lists the hops of the request. The
+// client's address is the last one, after skipping the proxies that `trustedHops` counts or names.
+
 import assert from "node:assert/strict";
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
@@ -8,7 +12,7 @@ import { forwardAuthFrontend } from "../../../src/frontends/forward-auth/forward
 import { forwardAuthKey } from "../../../src/frontends/forward-auth/forward-auth-key.ts";
 import type { ForwardAuthEndpoint } from "../../../src/frontends/forward-auth/forward-auth-settings.ts";
 import type { ServicePorts } from "../../../src/service.ts";
-import { accepted, POLICIES as FILE, load, problemsOf } from "../../config/support.ts";
+import { accepted, load, POLICIES as POLICIES_YAML, problemsOf } from "../../config/support.ts";
 import {
   createHttpClient,
   createManualStore,
@@ -18,8 +22,9 @@ import {
 
 /** The policy allows 100 units, so a caller's second request is denied. */
 const ENDPOINT: ForwardAuthEndpoint = { policy: "api", key: ["ip"], cost: 60, trustedHops: 0 };
-const FROM = { "x-forwarded-for": "192.0.2.1" };
+const FROM_CLIENT = { "x-forwarded-for": "192.0.2.1" };
 
+/** Starts a service with the endpoints "web" and "login". ask() calls one as a proxy would, for 192.0.2.1. */
 async function start(
   context: TestContext,
   settings: Partial<Configuration> = {},
@@ -28,7 +33,9 @@ async function start(
   const forwardAuth = { web: ENDPOINT, login: { ...ENDPOINT, policy: "login", cost: 1 } };
   const started = await startTestService(context, { forwardAuth, ...settings }, ports);
   const ask = (name: string, headers = {}) =>
-    started.http("GET", `/forward-auth/${name}`, undefined, { headers: { ...FROM, ...headers } });
+    started.http("GET", `/forward-auth/${name}`, undefined, {
+      headers: { ...FROM_CLIENT, ...headers },
+    });
   return { ...started, ask };
 }
 
@@ -60,11 +67,13 @@ for (const trustedHops of [1, ["10.0.0.0/8"]]) {
       return JSON.parse((await admin("GET", "/admin/v1/status")).text).nodes[0].problems.join("\n");
     };
 
+    // First the client behind the proxy is denied, which is normal. Then the proxy's own address is.
     assert.equal(await problemsAfter("192.0.2.1, 10.0.0.1", "192.0.2.1, 10.0.0.1", "10.0.0.1"), "");
     assert.match(await problemsAfter("10.0.0.1", "10.0.0.1"), /^The trusted proxy 10.0.0.1 .*$/);
   });
 }
 
+/** If the key is the last of several different addresses, it is probably a load balancer. That is logged once. */
 const HOPS: { settings: Partial<ForwardAuthEndpoint>; hops: string; warnings: number }[] = [
   { settings: {}, hops: "192.0.2.1, 10.0.0.1", warnings: 1 },
   { settings: { trustedHops: ["172.16.0.0/12"] }, hops: "192.0.2.1, 10.0.0.1", warnings: 1 },
@@ -91,7 +100,7 @@ for (const { settings, hops, warnings } of HOPS) {
 
 test("an endpoint chooses the status of its denials", async (context) => {
   const file = (status: number) =>
-    `${FILE}forwardAuth: { web: { policy: api, key: ip, deniedStatus: ${status} } }`;
+    `${POLICIES_YAML}forwardAuth: { web: { policy: api, key: ip, deniedStatus: ${status} } }`;
   const { deniedStatus } = accepted(await load(file(403))).forwardAuth.web!;
   const { ask } = await start(context, {
     forwardAuth: { web: { ...ENDPOINT, deniedStatus: deniedStatus! } },
@@ -123,15 +132,18 @@ const KEYS: [
   headers: Record<string, string>,
   key: string,
 ][] = [
+  // Addresses and trusted hops.
   [{}, { "x-forwarded-for": "2001:db8::1" }, "2001:db8::/64"],
   [{}, { "x-forwarded-for": "unix:" }, "unknown"],
   [{ trustedHops: 1 }, { "x-forwarded-for": "10.0.0.1, 10.0.0.2, 10.0.0.3" }, "10.0.0.2"],
   [{ trustedHops: ["10.0.0.0/8"] }, { "x-forwarded-for": "192.0.2.7, 192.0.2.8" }, "192.0.2.8"],
   [{ trustedHops: ["10.0.0.0/8"] }, { "x-forwarded-for": "192.0.2.7, 10.0.0.3:80" }, "192.0.2.7"],
   [{ trustedHops: 1 }, {}, "192.0.2.1"],
+  // A missing header counts as "|" and the address. Escapes keep a client from forging that, or a separator.
   [{ key: ["header:a"] }, {}, "|192.0.2.1"],
   [{ key: ["header:a"] }, { a: "|192.0.2.1" }, "%7C192.0.2.1"],
   [{ key: ["header:a", "header:b"] }, { a: "%7C", b: "|" }, "%257C|%7C"],
+  // Methods and paths are normalized.
   [
     { key: ["method", "path"] },
     { "x-forwarded-method": "get", "x-forwarded-uri": "/a/..//%4Cogin/?x=1" },
@@ -141,13 +153,14 @@ const KEYS: [
 ];
 for (const [endpoint, headers, key] of KEYS) {
   test(`${JSON.stringify(endpoint)} counts ${JSON.stringify(headers)} as ${key}`, () => {
-    assert.equal(forwardAuthKey({ ...ENDPOINT, ...endpoint }, { ...FROM, ...headers }), key);
+    assert.equal(forwardAuthKey({ ...ENDPOINT, ...endpoint }, { ...FROM_CLIENT, ...headers }), key);
   });
 }
 
 test("an endpoint names the mistake of a proxy", async (context) => {
   const { ask, http } = await start(context);
 
+  // Every object inherits this name, but it is no endpoint.
   const unknownName = await ask("constructor");
   const withoutAddress = await http("GET", "/forward-auth/web");
 
@@ -184,7 +197,7 @@ test("an endpoint needs the permission for its policy, and reads the token from 
 });
 
 for (const shadow of [false, true]) {
-  test("an endpoint answers by policy if the store hangs", async (context) => {
+  test(`an endpoint answers by policy if the store hangs, with shadow ${shadow}`, async (context) => {
     const policies = {
       ...POLICIES,
       login: { ...POLICIES.login!, onStoreFailure: "deny" as const, shadow },
@@ -200,6 +213,7 @@ for (const shadow of [false, true]) {
 }
 
 test("trap 31: a header too long for a key is counted by its hash", async (context) => {
+  // Each "%" is escaped as "%25", so the key would have 9 × 9,000 characters. The most is 65,536.
   const forwardAuth = { web: { ...ENDPOINT, key: Array(9).fill("header:x-user") } };
   const { ask } = await start(context, { forwardAuth });
   const headers = { "x-user": "%".repeat(3_000) };
@@ -211,7 +225,7 @@ test("trap 31: a header too long for a key is counted by its hash", async (conte
 test("a reload replaces the endpoints", async (context) => {
   const { ask, service, log } = await start(context);
   const configuration = accepted(
-    await load(`${FILE}forwardAuth: { new: { policy: api, key: [header:X-User, ip] } }`),
+    await load(`${POLICIES_YAML}forwardAuth: { new: { policy: api, key: [header:X-User, ip] } }`),
   );
 
   await service.reload({ configuration });
@@ -234,7 +248,7 @@ for (const [endpoint, problem] of [
   ["web: { policy: jobs, key: path }", /without concurrency/],
 ] as const) {
   test(`the file may not have the endpoint ${endpoint}`, async () => {
-    const file = FILE.replace(
+    const file = POLICIES_YAML.replace(
       "api:",
       "jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1s }] }, api:",
     );

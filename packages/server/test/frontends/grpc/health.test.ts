@@ -1,3 +1,6 @@
+// The standard health service of gRPC. Check returns the status of a service once, and Watch streams each change. The
+// empty name stands for the whole server.
+
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import {
@@ -42,11 +45,11 @@ function connect(context: TestContext, port: number): HealthClient {
       });
     },
     watch(service) {
-      const seen: (string | number)[] = [];
+      const updates: (string | number)[] = [];
       const stream = client.watch!({ service });
-      stream.on("data", (answer: { status: string }) => seen.push(answer.status));
-      stream.on("error", (error: { code: number }) => seen.push(error.code));
-      return seen;
+      stream.on("data", (answer: { status: string }) => updates.push(answer.status));
+      stream.on("error", (error: { code: number }) => updates.push(error.code));
+      return updates;
     },
   };
 }
@@ -55,15 +58,17 @@ function connect(context: TestContext, port: number): HealthClient {
 function sendGarbage(client: Client, method: string): Promise<number | undefined> {
   const path = `/grpc.health.v1.Health/${method}`;
   const garbage = Buffer.from([0xff, 0xff, 0xff]);
-  const same = (bytes: Buffer) => bytes;
+  const passThrough = (bytes: Buffer) => bytes;
 
   return new Promise((resolve) => {
     if (method === "Watch") {
-      const stream = client.makeServerStreamRequest(path, same, same, garbage);
+      const stream = client.makeServerStreamRequest(path, passThrough, passThrough, garbage);
       stream.on("data", () => undefined);
       stream.on("error", (error) => resolve((error as { code?: number }).code));
     } else {
-      client.makeUnaryRequest(path, same, same, garbage, (error) => resolve(error?.code));
+      client.makeUnaryRequest(path, passThrough, passThrough, garbage, (error) =>
+        resolve(error?.code),
+      );
     }
   });
 }
@@ -80,6 +85,7 @@ test("health knows the server and the rate limiter, and no other name", async (c
 test("health is SERVING during a store outage, but not during start and stop", async (context) => {
   const store = createManualStore();
   const timers = createManualTimers();
+  // Each ping of the store hangs until the test fails it. The service is starting until its first ping ends.
   let failPing: (error: Error) => void = () => undefined;
   store.pingAnswer = () => {
     return new Promise((_, reject) => {
@@ -89,22 +95,23 @@ test("health is SERVING during a store outage, but not during start and stop", a
   const { service } = await startTestService(context, {}, { store, timers });
   const health = connect(context, service.addresses.grpc.port);
 
-  const seen = health.watch("tidegate.v1.RateLimiter");
-  await until(() => seen.length === 1);
+  const updates = health.watch("tidegate.v1.RateLimiter");
+  await until(() => updates.length === 1);
   assert.equal(await health.check(""), "NOT_SERVING");
 
   failPing(new Error("down"));
-  await until(() => seen.length === 2);
+  await until(() => updates.length === 2);
 
+  // The next ping fails too.
   timers.advance(1_000);
   failPing(new Error("still down"));
   assert.equal(await health.check(""), "SERVING");
 
   const drained = service.drain();
   // The watch gets its last status, and then ends with an error.
-  await until(() => seen.length === 4);
+  await until(() => updates.length === 4);
   await drained;
-  assert.deepEqual(seen, ["NOT_SERVING", "SERVING", "NOT_SERVING", status.UNAVAILABLE]);
+  assert.deepEqual(updates, ["NOT_SERVING", "SERVING", "NOT_SERVING", status.UNAVAILABLE]);
 });
 
 test("an unreadable message is a client error and is not logged", async (context) => {

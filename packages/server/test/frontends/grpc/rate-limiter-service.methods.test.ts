@@ -1,4 +1,6 @@
-// Each gRPC method calls the limiter, and converts its result. The limiter is a fake.
+// Each gRPC method converts its message into a call of the limiter, and converts the result back. The limiter is a fake
+// that records its calls in `limiter.calls`. It allows everything, unless `limiter.answers` has another result or an
+// error for the method.
 
 import assert from "node:assert/strict";
 import { status } from "@grpc/grpc-js";
@@ -22,8 +24,9 @@ const DECISION = {
 };
 const LIMITS = [{ name: "api", limit: 100, remaining: 99, reset_after_ms: 100 }];
 const REQUEST = { policy: "api", key: "user:42" };
-const OWN_LIMITS = [{ algorithm: "concurrency", limit: 1, ttl: "1s" }];
+const CALLER_LIMITS = [{ algorithm: "concurrency", limit: 1, ttl: "1s" }];
 const HELD = { id: "r-1", requests: [{ key: "a", cost: 5 }] };
+/** The fake limiter's reservation in protobuf. */
 const reservation = { ...HELD, ttl_ms: 30_000 };
 const RESERVED = { decision: DECISION, reservation, permit_ttl_ms: 10_000 };
 const SETTLED = { decision: DECISION, settled: true };
@@ -32,9 +35,10 @@ const SETTLED = { decision: DECISION, settled: true };
 const CALLS: readonly (readonly [
   method: string,
   request: object,
-  asked: readonly [Asked, ...unknown[]],
+  limiterCall: readonly [Asked, ...unknown[]],
   answer: object,
 ])[] = [
+  // Checks: one request, a batch of separate ones, and a list that is decided as one.
   ["CheckLimit", { ...REQUEST, id: "i" }, ["check", REQUEST, { id: "i" }], DECISION],
   ["CheckLimit", { key: "a" }, ["check", { key: "a" }], DECISION],
   [
@@ -54,19 +58,21 @@ const CALLS: readonly (readonly [
     {
       requests: [
         { ...REQUEST, plan: "pro" },
-        { key: "o", cost_by_unit: { tokens: 2 }, limits_json: JSON.stringify(OWN_LIMITS) },
+        { key: "o", cost_by_unit: { tokens: 2 }, limits_json: JSON.stringify(CALLER_LIMITS) },
       ],
     },
     [
       "check",
       [
         { ...REQUEST, plan: "pro" },
-        { key: "o", cost: { tokens: 2 }, limits: OWN_LIMITS },
+        { key: "o", cost: { tokens: 2 }, limits: CALLER_LIMITS },
       ],
     ],
     DECISION,
   ],
   ["CheckLimit", { requests: [REQUEST], id: "all" }, ["check", [REQUEST], { id: "all" }], DECISION],
+
+  // Reservations. A waiter's keep_ms belongs to the request at request_index.
   [
     "Reserve",
     { ...REQUEST, cost: 5, ttl_ms: 30_000, id: "mine" },
@@ -102,6 +108,8 @@ const CALLS: readonly (readonly [
   ],
   ["Settle", { reservation: HELD }, ["settle", HELD], SETTLED],
   ["Extend", { reservation: HELD }, ["extend", HELD], { extended: true }],
+
+  // Corrections of a key.
   [
     "Refund",
     { ...REQUEST, cost: 2, id: "i" },
@@ -121,13 +129,13 @@ const CALLS: readonly (readonly [
   ["Unblock", REQUEST, ["unblock", REQUEST], {}],
 ];
 
-for (const [method, request, asked, answer] of CALLS) {
-  test(`${method} ${JSON.stringify(request)} calls ${asked[0]}`, async (context) => {
+for (const [method, request, limiterCall, answer] of CALLS) {
+  test(`${method} ${JSON.stringify(request)} calls ${limiterCall[0]}`, async (context) => {
     const { grpc, limiter, access } = await startFrontends(context);
     access.update(ALL_PERMISSIONS);
 
     assert.deepEqual(await grpc.call(method, request), answer);
-    assert.deepEqual(limiter.calls, [asked]);
+    assert.deepEqual(limiter.calls, [limiterCall]);
   });
 }
 
@@ -178,7 +186,8 @@ test("delay, soft, near limit and shadow are in every decision", async (context)
   assert.deepEqual(await grpc.call("Refund", REQUEST), { decision: wire });
 });
 
-const METHODS: readonly (readonly [method: string, asked: Asked, request: object])[] = [
+/** The methods other than checks and queries, each with a valid request. */
+const METHODS: readonly (readonly [method: string, limiterMethod: Asked, request: object])[] = [
   ["Reserve", "reserve", REQUEST],
   ["Settle", "settle", { reservation }],
   ["Extend", "extend", { reservation }],
@@ -220,9 +229,9 @@ test("errors have the same status for every method", async (context) => {
     [new Error("secret"), status.INTERNAL, "Internal error; see the service's log for the cause."],
   ];
 
-  for (const [method, asked, request] of METHODS) {
+  for (const [method, limiterMethod, request] of METHODS) {
     for (const [error, code, details] of errors) {
-      limiter.answers.set(asked, error);
+      limiter.answers.set(limiterMethod, error);
       await assert.rejects(grpc.call(method, request), { code, details }, `${method}: ${error}`);
     }
   }
@@ -232,6 +241,7 @@ test("errors have the same status for every method", async (context) => {
 
 test("an unreadable message gets a reason and does not reach the limiter", async (context) => {
   const { grpc, limiter } = await startFrontends(context);
+  const costOf65Units = { ...Array(65).fill(1) };
   const tooMany = Array.from({ length: 257 }, () => REQUEST);
   const code = status.INVALID_ARGUMENT;
   const cases: readonly (readonly [method: string, request: object, details: string])[] = [
@@ -242,11 +252,7 @@ test("an unreadable message gets a reason and does not reach the limiter", async
       { reservation: { ttl_ms: -1 } },
       "ttl_ms must be a number from 0 to 86400000, got -1",
     ],
-    [
-      "CheckLimit",
-      { cost_by_unit: { ...Array(65).fill(1) } },
-      "cost_by_unit must be at most 64, got 65",
-    ],
+    ["CheckLimit", { cost_by_unit: costOf65Units }, "cost_by_unit must be at most 64, got 65"],
     [
       "CheckLimit",
       { cost: 1, cost_by_unit: { tokens: 1 } },
@@ -278,6 +284,7 @@ test("an unreadable message gets a reason and does not reach the limiter", async
     await assert.rejects(grpc.call(method, request), { code, details });
   }
 
+  // Field 1 announces nine bytes, and has one.
   const truncated = Buffer.from([0x0a, 9, 1]);
   for (const [method] of METHODS) {
     const details = /^the message cannot be decoded: index out of range/;

@@ -1,3 +1,7 @@
+// The gRPC service over a real limiter. The policy "api" is a bucket of 100 that regains one unit a year. "login" has
+// two windows of a century: "short" allows 2, and "long" 5. Protobuf leaves out fields that are false or 0, and
+// withDefaults() puts them back, as a client does.
+
 import assert from "node:assert/strict";
 import { status } from "@grpc/grpc-js";
 import { slidingWindow, TidegateError } from "tidegate";
@@ -17,8 +21,8 @@ test("CheckLimit takes the cost, and a denial is a normal response", async (cont
   const { grpc } = await startTestService(context);
   const request = { policy: "api", key: "a", cost: 60 };
 
-  const first = withDefaults(await grpc.call("CheckLimit", request));
-  assert.deepEqual(first, {
+  const admitted = withDefaults(await grpc.call("CheckLimit", request));
+  assert.deepEqual(admitted, {
     allowed: true,
     policy: "api",
     key: "a",
@@ -34,10 +38,11 @@ test("CheckLimit takes the cost, and a denial is a normal response", async (cont
     source: "local",
   });
 
-  const second = withDefaults(await grpc.call("CheckLimit", { ...request, cost: 41 }));
-  assert.equal(second.allowed, false);
-  assert.equal(second.remaining, 40);
-  assert.ok(Math.abs((second.retry_after_ms as number) - YEAR_MS) < 60_000);
+  // One unit is missing, and takes a year to return.
+  const denied = withDefaults(await grpc.call("CheckLimit", { ...request, cost: 41 }));
+  assert.equal(denied.allowed, false);
+  assert.equal(denied.remaining, 40);
+  assert.ok(Math.abs((denied.retry_after_ms as number) - YEAR_MS) < 60_000);
 });
 
 test("a missing cost is 1, a cost of 0 takes nothing, a cost above the limit has no retry time", async (context) => {
@@ -50,23 +55,25 @@ test("a missing cost is 1, a cost of 0 takes nothing, a cost above the limit has
   assert.equal(await remaining({ policy: "api", key: "a", cost: 0 }), 99);
   assert.equal(await remaining({ policy: "api", key: "a", cost: 9 }), 90);
 
-  const never = withDefaults(await grpc.call("CheckLimit", { policy: "api", key: "a", cost: 101 }));
-  assert.equal(never.allowed, false);
-  assert.ok(!("retry_after_ms" in never));
-  assert.equal(never.remaining, 90);
+  const aboveLimit = withDefaults(
+    await grpc.call("CheckLimit", { policy: "api", key: "a", cost: 101 }),
+  );
+  assert.equal(aboveLimit.allowed, false);
+  assert.ok(!("retry_after_ms" in aboveLimit));
+  assert.equal(aboveLimit.remaining, 90);
 });
 
 test("the decision names its limit", async (context) => {
   const { grpc } = await startTestService(context);
   const request = { policy: "login", key: "a", cost: 2 };
 
-  const first = withDefaults(await grpc.call("CheckLimit", request));
-  assert.equal(first.limit_name, "short");
-  assert.equal(first.limit, 2);
+  const admitted = withDefaults(await grpc.call("CheckLimit", request));
+  assert.equal(admitted.limit_name, "short");
+  assert.equal(admitted.limit, 2);
 
-  const second = withDefaults(await grpc.call("CheckLimit", request));
-  assert.equal(second.allowed, false);
-  assert.ok((second.reset_after_ms as number) <= CENTURY_MS);
+  const denied = withDefaults(await grpc.call("CheckLimit", request));
+  assert.equal(denied.allowed, false);
+  assert.ok((denied.reset_after_ms as number) <= CENTURY_MS);
 });
 
 test("GetStatus returns the same decision as CheckLimit and takes nothing", async (context) => {
@@ -112,8 +119,8 @@ test("CheckLimits decides each request on its own, in order", async (context) =>
 
 test("one invalid request fails the batch, is named, and nothing is taken", async (context) => {
   const { grpc } = await startTestService(context);
-  const right = { policy: "login", key: "a" };
-  const cases: readonly (readonly [wrong: object, code: status, details: string])[] = [
+  const valid = { policy: "login", key: "a" };
+  const cases: readonly (readonly [invalid: object, code: status, details: string])[] = [
     [
       { policy: "api", key: "" },
       status.INVALID_ARGUMENT,
@@ -131,12 +138,12 @@ test("one invalid request fails the batch, is named, and nothing is taken", asyn
     ],
   ];
 
-  for (const [wrong, code, details] of cases) {
-    const call = grpc.call("CheckLimits", { requests: [right, wrong, right] });
+  for (const [invalid, code, details] of cases) {
+    const call = grpc.call("CheckLimits", { requests: [valid, invalid, valid] });
     await assert.rejects(call, { code, details });
   }
 
-  const after = withDefaults(await grpc.call("GetStatus", right));
+  const after = withDefaults(await grpc.call("GetStatus", valid));
   assert.equal(after.remaining, 2);
 });
 
@@ -152,8 +159,8 @@ test("a batch of more than 1,000 is rejected", async (context) => {
     details: "requests must be at most 1000, got 1001",
   });
 
-  const max = await grpc.call("CheckLimits", { requests: requests.slice(1) });
-  assert.equal((max.decisions as unknown[]).length, 1_000);
+  const largest = await grpc.call("CheckLimits", { requests: requests.slice(1) });
+  assert.equal((largest.decisions as unknown[]).length, 1_000);
 });
 
 test("money in billionths: costs and limits above 2^32 are exact over gRPC and HTTP", async (context) => {
@@ -162,8 +169,8 @@ test("money in billionths: costs and limits above 2^32 are exact over gRPC and H
   const { grpc, http } = await startTestService(context, { policies: { money: { limits } } });
   const asked = { policy: "money", key: "org:7" };
 
-  const first = await grpc.call("CheckLimit", { ...asked, cost: dollars(12) + 1 });
-  assert.equal(Number(first.remaining), dollars(899_988) - 1);
+  const admitted = await grpc.call("CheckLimit", { ...asked, cost: dollars(12) + 1 });
+  assert.equal(Number(admitted.remaining), dollars(899_988) - 1);
 
   const { json } = await http("POST", "/v1/check", { ...asked, cost: dollars(899_988) - 1 });
   assert.partialDeepStrictEqual(json, { allowed: true, remaining: 0 });
@@ -189,7 +196,9 @@ test("the error names the invalid field", async (context) => {
 
 test("unreadable bytes are an INVALID_ARGUMENT with a reason", async (context) => {
   const { grpc } = await startTestService(context);
+  // Field 1 announces nine bytes, and has one.
   const cutOff = Buffer.from([0x0a, 9, 1]);
+  // A batch with one request, whose key is the bytes C3 28.
   const keyNotInUtf8 = Buffer.from([0x0a, 4, 0x12, 2, 0xc3, 0x28]);
 
   await assert.rejects(grpc.callBytes("CheckLimit", cutOff), {
@@ -205,6 +214,7 @@ test("unreadable bytes are an INVALID_ARGUMENT with a reason", async (context) =
 test("a store outage is no error; an unexpected failure is INTERNAL without details", async (context) => {
   const store = createManualStore();
   const { grpc, log } = await startTestService(context, { policies: PATIENT_POLICIES }, { store });
+  /** Sends a check, and lets the store fail it with this error. */
   const failWith = async (error: unknown) => {
     const call = grpc.call("CheckLimit", { policy: "api", key: "a" });
     // The call may be rejected before the test awaits it.
@@ -214,8 +224,8 @@ test("a store outage is no error; an unexpected failure is INTERNAL without deta
     return call;
   };
 
-  const open = await failWith(new TidegateError("STORE_UNAVAILABLE", "secret-host refused"));
-  assert.partialDeepStrictEqual(open, { allowed: true, source: "fail-open" });
+  const outage = await failWith(new TidegateError("STORE_UNAVAILABLE", "secret-host refused"));
+  assert.partialDeepStrictEqual(outage, { allowed: true, source: "fail-open" });
 
   await assert.rejects(failWith(new TidegateError("LIMITER_CLOSED", "closed")), {
     code: status.UNAVAILABLE,
@@ -223,6 +233,7 @@ test("a store outage is no error; an unexpected failure is INTERNAL without deta
   });
   assert.equal(log.lines.filter(({ level }) => level === "error").length, 0);
 
+  // The log gets the cause, but only once for the three calls.
   const secret = new Error("secret-host: assertion failed");
   for (let times = 0; times < 3; times += 1) {
     await assert.rejects(failWith(secret), {

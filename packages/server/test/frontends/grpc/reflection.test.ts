@@ -1,3 +1,7 @@
+// Reflection lets a tool such as grpcurl call the service without its proto files. The client asks for the list of
+// services, or for the file that defines a symbol, and gets that file's descriptor in protobuf. The service speaks both
+// versions of this protocol.
+
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { dirname, join } from "node:path";
@@ -12,7 +16,7 @@ import { type TestContext, test } from "vitest";
 import { startTestService } from "../../service-support.ts";
 
 const require = createRequire(import.meta.url);
-const folder = join(dirname(require.resolve("@grpc/reflection")), "../proto");
+const protoFolder = join(dirname(require.resolve("@grpc/reflection")), "../proto");
 const { FileDescriptorProto } = require("protobufjs/ext/descriptor");
 
 interface Reflection {
@@ -34,6 +38,7 @@ interface MessageDescriptor {
   readonly nestedType: { readonly name: string }[];
 }
 
+/** The fields of CheckLimitResponse. `proto3Optional` marks those that are declared `optional`. */
 const RESPONSE_FIELDS = [
   { number: 1, name: "allowed", proto3Optional: false },
   { number: 2, name: "policy", proto3Optional: false },
@@ -54,9 +59,12 @@ const RESPONSE_FIELDS = [
   { number: 22, name: "next_unit_after_ms", proto3Optional: true },
 ];
 
+/** GetStatusResponse begins with the same fields, up to `shadow`. */
+const SHARED_FIELDS = 13;
+
 /** Asks through a client made from the protocol's own proto file. */
 function connect(context: TestContext, port: number, version: "v1" | "v1alpha") {
-  const file = join(folder, `grpc/reflection/${version}/reflection.proto`);
+  const file = join(protoFolder, `grpc/reflection/${version}/reflection.proto`);
   // biome-ignore lint/suspicious/noExplicitAny: grpc-js types loaded packages by hand
   const loaded = loadPackageDefinition(loadSync(file, { keepCase: true, defaults: false })) as any;
   const Client: ServiceClientConstructor = loaded.grpc.reflection[version].ServerReflection;
@@ -81,7 +89,7 @@ for (const version of ["v1", "v1alpha"] as const) {
     const { service } = await startTestService(context);
     const ask = connect(context, service.addresses.grpc.port, version);
 
-    const [list, limiter, health, nothing] = await ask([
+    const [list, limiter, health, unknownSymbol] = await ask([
       { list_services: "*" },
       { file_containing_symbol: "tidegate.v1.RateLimiter" },
       { file_containing_symbol: "grpc.health.v1.Health" },
@@ -90,7 +98,7 @@ for (const version of ["v1", "v1alpha"] as const) {
 
     const names = list!.list_services_response!.service.map(({ name }) => name).sort();
     assert.deepEqual(names, ["grpc.health.v1.Health", "tidegate.v1.RateLimiter"]);
-    assert.equal(nothing!.error_response!.error_code, status.NOT_FOUND);
+    assert.equal(unknownSymbol!.error_response!.error_code, status.NOT_FOUND);
 
     const response = messageOf(limiter!, "CheckLimitResponse");
     const fields = response.field.map(({ number, name, proto3Optional }) => ({
@@ -100,17 +108,18 @@ for (const version of ["v1", "v1alpha"] as const) {
     }));
     assert.deepEqual(fields, RESPONSE_FIELDS);
 
-    // A status begins with the fields of a decision, up to `shadow`.
     const statusFields = messageOf(limiter!, "GetStatusResponse").field;
-    assert.deepEqual(statusFields.slice(0, 13), response.field.slice(0, 13));
-    assert.equal(statusFields[13]!.name, "limits");
+    assert.deepEqual(statusFields.slice(0, SHARED_FIELDS), response.field.slice(0, SHARED_FIELDS));
+    assert.equal(statusFields[SHARED_FIELDS]!.name, "limits");
 
+    // protoc describes a map as a list of a nested type, which it names after the field.
     const statuses = messageOf(health!, "HealthListResponse");
     assert.equal(statuses.nestedType[0]!.name, "StatusesEntry");
     assert.equal(statuses.field[0]!.typeName, "StatusesEntry");
   });
 }
 
+/** Finds the descriptor of a message in the files of an answer. */
 function messageOf(answer: Reflection, name: string): MessageDescriptor {
   for (const bytes of answer.file_descriptor_response!.file_descriptor_proto) {
     const file = FileDescriptorProto.decode(bytes) as { messageType: MessageDescriptor[] };

@@ -1,4 +1,6 @@
-// POST /v1/batch and the Unix socket. The tests of packages/client make every call through both.
+// POST /v1/batch and the Unix socket, which client libraries use. A batch has several calls, and gets an answer for
+// each. It also gets the catalog, which describes the policies. The tests share the policies of packages/client: API
+// asks a bucket of 4, which has overrides for "mallory" and "vip-*", and JOB asks for a single permit.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -45,7 +47,8 @@ test("a malformed or oversized batch is rejected, and a wrong call has a problem
 test("a burst of batches waits for a slow store, and no call is rejected", async (t) => {
   const memory = new InMemory();
   const { promise: opened, resolve: open } = Promise.withResolvers<void>();
-  let asked = 0;
+  let checksAtStore = 0;
+  // A store whose checks all wait until open() is called.
   const store = asLocal({
     run: (command) => memory.run(command),
     ping() {},
@@ -54,7 +57,7 @@ test("a burst of batches waits for a slow store, and no call is rejected", async
     checkNow: () => undefined,
     peek: (part) => memory.peek(part),
     async check(part) {
-      asked += 1;
+      checksAtStore += 1;
       await opened;
       return memory.check(part);
     },
@@ -63,7 +66,8 @@ test("a burst of batches waits for a slow store, and no call is rejected", async
   const client = connect(t, { url });
 
   const burst = Promise.all(Array.from({ length: 2_000 }, () => client.check(API)));
-  await until(() => asked >= 300);
+  // The store opens only after several batches are stuck in it, and the service has answered a ping meanwhile.
+  await until(() => checksAtStore >= 300);
   await client.ping();
   open();
 
@@ -73,6 +77,7 @@ test("a burst of batches waits for a slow store, and no call is rejected", async
 
 test("the service replaces the socket of a crashed one, and removes its own", async (t) => {
   const socket = socketPath();
+  // A process that listens and then kills itself leaves its socket file behind.
   const crash = "net.createServer().listen(process.argv[1], () => process.kill(process.pid, 9))";
   spawnSync(process.execPath, ["-e", crash, socket]);
   assert.ok(existsSync(socket));
@@ -92,6 +97,7 @@ test("the service never replaces another file, and needs a short absolute path",
   await assert.rejects(serve(t, { socket }), { field: "socket" });
   assert.equal(readFileSync(socket, "utf8"), "data");
 
+  // A relative path, a port, and a path that is too long for a socket.
   for (const path of ["a.sock", 8080, "/".padEnd(104, "a")]) {
     await assert.rejects(createConfiguration({ socket: path }), /absolute path/);
   }
@@ -99,6 +105,7 @@ test("the service never replaces another file, and needs a short absolute path",
 
 test("a thin client gets headers, denials and plain limits, and guard holds only permits", async (t) => {
   const { http } = await serve(t);
+  // `guard` reserves if the policy has permits, and otherwise only checks.
   const job = { method: "guard", body: JOB };
   const calls = [job, job, { method: "guard", body: API }, { method: "guard", body: null }];
 
@@ -113,6 +120,7 @@ test("a thin client gets headers, denials and plain limits, and guard holds only
   assert.equal(plain.result.remaining, 3);
   assert.equal(plain.result.id, undefined);
   assert.equal(invalid.problem.status, 400);
+  // The catalog lists the limits by plan. "" stands for no plan.
   assert.equal(catalog.limits.ai[""][0].limit, 100);
   assert.equal(catalog.limits.ai.pro[0].limit, 1_000);
 });
@@ -125,6 +133,7 @@ test("guard waits for a permit, unless the timeout of the client is too short fo
     return JSON.parse(text).answers[0].result;
   };
 
+  // A call waits only if the client's timeout is at least 200 ms.
   for (const { timeoutMs, waits } of [
     { timeoutMs: 50, waits: false },
     { timeoutMs: 250, waits: true },

@@ -1,8 +1,11 @@
+// Clients that send invalid, unfinished or too many HTTP requests. The tests write to plain sockets, because an HTTP
+// client would not send such bytes.
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
 import { eventually } from "tidegate-test-support/eventually";
-import { test } from "vitest";
+import { type TestContext, test } from "vitest";
 import { createManualTimers, startTestService, until } from "../../service-support.ts";
 
 /** The requests that may wait behind the one in progress. */
@@ -19,6 +22,25 @@ function exchange(port: number, text: string): Promise<string> {
     socket.on("error", reject);
     socket.on("close", () => resolve(answer));
   });
+}
+
+/** Sends text on a new connection, and keeps track of what comes back. The end of the test closes it. */
+function openClient(context: TestContext, port: number, text: string) {
+  const socket = connect(port, "127.0.0.1", () => socket.write(text));
+  context.onTestFinished(() => {
+    socket.destroy();
+  });
+
+  const client = { socket, received: "", isClosed: false };
+  socket.on("data", (chunk) => {
+    client.received += chunk;
+  });
+  // The service may close the connection with a reset.
+  socket.on("error", () => undefined);
+  socket.on("close", () => {
+    client.isClosed = true;
+  });
+  return client;
 }
 
 test("invalid HTTP gets a problem, and the connection is closed", async (context) => {
@@ -71,25 +93,20 @@ test("a stop closes connections without a whole request after 200 ms", async (co
     "POST /v1/check HTTP/1.1\r\nHost: a\r\nContent-Length: 9\r\n\r\n{",
     "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\nGET",
   ];
-  let closed = 0;
+  const clients: { isClosed: boolean }[] = [];
   for (const text of unfinishedRequests) {
-    const socket = connect(service.addresses.http.port, "127.0.0.1", () => socket.write(text));
-    context.onTestFinished(() => {
-      socket.destroy();
-    });
-    await once(socket, "connect");
-    socket.resume().on("error", () => undefined);
-    socket.on("close", () => {
-      closed += 1;
-    });
+    const client = openClient(context, service.addresses.http.port, text);
+    await once(client.socket, "connect");
+    clients.push(client);
   }
+  // This round trip gives the service time to accept those connections.
   assert.equal((await http("GET", "/healthz")).status, 200);
 
   const stopped = service.drain();
   timers.advance(200);
   await stopped;
 
-  await until(() => closed === unfinishedRequests.length);
+  await until(() => clients.every(({ isClosed }) => isClosed));
   assert.deepEqual(log.lines.at(-1)!.fields, { clean: true });
 });
 
@@ -98,26 +115,11 @@ test("a connection with too many requests at once is closed, on both HTTP ports"
   const request = "GET /healthz HTTP/1.1\r\nHost: a\r\n\r\n";
 
   for (const { port } of [service.addresses.http, service.addresses.admin]) {
-    for (const { requests, answers } of [
-      { requests: MAX_PIPELINED + 1, answers: MAX_PIPELINED + 1 },
-      { requests: 100, answers: 0 },
-    ]) {
-      const socket = connect(port, "127.0.0.1", () => socket.write(request.repeat(requests)));
-      context.onTestFinished(() => {
-        socket.destroy();
-      });
-      let text = "";
-      socket.on("data", (chunk) => {
-        text += chunk;
-      });
-      let isClosed = false;
-      socket.on("error", () => undefined);
-      socket.on("close", () => {
-        isClosed = true;
-      });
+    const withinBound = openClient(context, port, request.repeat(MAX_PIPELINED + 1));
+    const countAnswers = () => withinBound.received.match(/"alive"/g)?.length;
+    await until(() => countAnswers() === MAX_PIPELINED + 1);
 
-      const countAnswers = () => text.split('"alive"').length - 1;
-      await until(() => (answers === 0 ? isClosed : countAnswers() === answers));
-    }
+    const beyondBound = openClient(context, port, request.repeat(100));
+    await until(() => beyondBound.isClosed);
   }
 });

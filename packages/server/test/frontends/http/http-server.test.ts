@@ -1,3 +1,6 @@
+// The HTTP port over a real limiter. The policy "api" is a bucket of 100 that regains one unit a year, and the tightest
+// limit of "login" is 2. A decision is always a 200, even a denial. A mistake gets a problem document (RFC 9457).
+
 import assert from "node:assert/strict";
 import { TidegateError, tokenBucket } from "tidegate";
 import { test } from "vitest";
@@ -49,10 +52,10 @@ test("a denial is a 200, with Retry-After if a wait helps", async (context) => {
   assert.equal(decision.remaining, 0);
   assert.equal(denied.headers["retry-after"], String(Math.ceil(decision.retryAfterMs / 1_000)));
 
-  const never = await http("POST", "/v1/check", { policy: "few", key: "a", cost: 2 });
-  assert.equal((never.json as { retryAfterMs: unknown }).retryAfterMs, null);
-  assert.equal(never.headers["retry-after"], undefined);
-  assert.equal(never.headers["x-should-retry"], "false");
+  const aboveLimit = await http("POST", "/v1/check", { policy: "few", key: "a", cost: 2 });
+  assert.equal((aboveLimit.json as { retryAfterMs: unknown }).retryAfterMs, null);
+  assert.equal(aboveLimit.headers["retry-after"], undefined);
+  assert.equal(aboveLimit.headers["x-should-retry"], "false");
 });
 
 test("any key is returned unchanged", async (context) => {
@@ -66,13 +69,13 @@ test("any key is returned unchanged", async (context) => {
 
 test("POST /v1/check-each decides each request separately; one invalid request fails all", async (context) => {
   const { http } = await startTestService(context);
-  const one = { policy: "login", key: "a" };
+  const login = { policy: "login", key: "a" };
 
-  const wrong = await http("POST", "/v1/check-each", { requests: [one, { ...one, cost: -1 }] });
+  const wrong = await http("POST", "/v1/check-each", { requests: [login, { ...login, cost: -1 }] });
   assert.equal(wrong.status, 400);
   assert.equal((wrong.json as Problem).field, "requests[1].cost");
 
-  const answer = await http("POST", "/v1/check-each", { requests: [one, one, one] });
+  const answer = await http("POST", "/v1/check-each", { requests: [login, login, login] });
   const { decisions } = answer.json as { decisions: { allowed: boolean; remaining: number }[] };
   assert.deepEqual(
     decisions.map(({ allowed, remaining }) => ({ allowed, remaining })),
@@ -83,8 +86,8 @@ test("POST /v1/check-each decides each request separately; one invalid request f
     ],
   );
 
-  const none = await http("POST", "/v1/check-each", { requests: [] });
-  assert.equal(none.text, '{"decisions":[]}');
+  const emptyBatch = await http("POST", "/v1/check-each", { requests: [] });
+  assert.equal(emptyBatch.text, '{"decisions":[]}');
 });
 
 test("GET /v1/status takes nothing and has a default cost of 1", async (context) => {
@@ -94,6 +97,7 @@ test("GET /v1/status takes nothing and has a default cost of 1", async (context)
   for (const [query, allowed] of [
     ["policy=login&key=a%20b", false],
     ["policy=login&key=a%20b&cost=0", true],
+    // The whole limit fits twice, because the first query takes nothing.
     ["policy=login&key=other&cost=2", true],
     ["policy=login&key=other&cost=2", true],
   ] as const) {
@@ -135,12 +139,14 @@ const MISTAKES: { method: string; path: string; mistakes: Mistake[] }[] = [
     method: "POST",
     path: "/v1/check",
     mistakes: [
+      // The body is no JSON object.
       { body: "", detail: /empty/ },
       { body: "{", detail: /not JSON/ },
       { body: "null", detail: /an object .* got null/ },
       { body: [], detail: /an object .* got \[\]/ },
       { body: '"a"', detail: /an object .* got "a"/ },
       { body: "[".repeat(60_000), detail: /not JSON/ },
+      // A field is missing, or has a wrong value.
       { body: {}, field: "policy", detail: /must be set, because/ },
       { body: { key: "a" }, field: "policy", detail: /must be set, because/ },
       { body: { policy: "api" }, field: "key", detail: /a string of .* got nothing/ },
@@ -151,6 +157,7 @@ const MISTAKES: { method: string; path: string; mistakes: Mistake[] }[] = [
       { body: { ...VALID, cost: null }, field: "cost", detail: /got null/ },
       { body: { ...VALID, cost: 1.5 }, field: "cost", detail: /got 1.5/ },
       { body: { ...VALID, cost: -1 }, field: "cost", detail: /got -1/ },
+      // Unknown fields, also those that could pollute a prototype.
       { body: { ...VALID, cots: 1 }, field: "cots", detail: /unknown/ },
       {
         body: '{"policy":"api","key":"a","__proto__":{"cost":1}}',
@@ -162,6 +169,7 @@ const MISTAKES: { method: string; path: string; mistakes: Mistake[] }[] = [
         field: "constructor",
         detail: /unknown/,
       },
+      // A wrong encoding, unknown policies, and a body that is too large.
       { body: Buffer.from([0x22, 0xc3, 0x28, 0x22]), detail: /UTF-8/ },
       {
         body: { policy: "apj", key: "a" },
@@ -245,8 +253,8 @@ test("an invalid request gets a problem that names the field", async (context) =
   }
 
   assert.equal(({} as { cost?: unknown }).cost, undefined, "the prototype is not polluted");
-  const max = await http("POST", "/v1/check", bodyOfLength(MAX_BODY_BYTES));
-  assert.equal(max.status, 200);
+  const largest = await http("POST", "/v1/check", bodyOfLength(MAX_BODY_BYTES));
+  assert.equal(largest.status, 200);
 });
 
 test("a body with another content type is a 415", async (context) => {
@@ -259,8 +267,8 @@ test("a body with another content type is a 415", async (context) => {
   }
 
   const headers = { "content-type": "application/json; charset=utf-8" };
-  const right = await http("POST", "/v1/check", '{"policy":"api","key":"a"}', { headers });
-  assert.equal(right.status, 200);
+  const withCharset = await http("POST", "/v1/check", '{"policy":"api","key":"a"}', { headers });
+  assert.equal(withCharset.status, 200);
 });
 
 test("an unsupported method is a 405 with the supported ones", async (context) => {
@@ -283,6 +291,7 @@ test("an unsupported method is a 405 with the supported ones", async (context) =
 test("a store outage is no error; an unexpected failure is a 500 without details", async (context) => {
   const store = createManualStore();
   const { http, log } = await startTestService(context, { policies: PATIENT_POLICIES }, { store });
+  /** Sends a check, and lets the store fail it with this error. */
   const failWith = async (error: unknown) => {
     const call = http("POST", "/v1/check", { policy: "api", key: "a" });
     await until(() => store.waiting.length > 0);

@@ -1,4 +1,6 @@
-// Each HTTP route calls the limiter, and converts its result. The limiter is a fake.
+// Each HTTP route converts its body into a call of the limiter, and converts the result back. The limiter is a fake
+// that records its calls in `limiter.calls`. It allows everything, unless `limiter.answers` has another result or an
+// error for the method. Responses are compared as text, so the order of their fields counts too.
 
 import assert from "node:assert/strict";
 import { denialProblem, TidegateError } from "tidegate";
@@ -8,42 +10,60 @@ import { decisionWith } from "../../service-support.ts";
 
 const REQUEST = { policy: "api", key: "user:42" };
 /** The fake limiter's decision in JSON, without its braces. */
-const FIELDS =
+const DECISION_FIELDS =
   '"allowed":true,"policy":"api","key":"user:42","limitName":"api","limit":100,"remaining":99,' +
   '"retryAfterMs":0,"resetAfterMs":100,"delayMs":0,"soft":false,"nearLimit":false,"shadow":false,"source":"local"';
-const CHOSEN = {
+const WITH_LIMITS = {
   key: "a",
   cost: { tokens: 5 },
   limits: [{ algorithm: "concurrency", limit: 1, ttl: "1s" }],
 };
 const WAITER = { id: "p", waitedMs: 300, keepMs: [20] };
 const HELD = { id: "r-1", requests: [{ key: "a", cost: 5 }], ttlMs: 30_000 };
-const RESERVED = `{${FIELDS},${JSON.stringify({ ...HELD, permitTtlMs: 10_000 }).slice(1)}`;
-const SETTLED = `{${FIELDS},"settled":true,"pending":false}`;
+/** The fake limiter's reservation in JSON: its decision, and then HELD. */
+const RESERVED = JSON.stringify({
+  ...JSON.parse(`{${DECISION_FIELDS}}`),
+  ...HELD,
+  permitTtlMs: 10_000,
+});
+const SETTLED = `{${DECISION_FIELDS},"settled":true,"pending":false}`;
 
 /** For each route and body: the limiter's method with its arguments, and the text of the response. */
 const CALLS: readonly (readonly [
   path: string,
   body: object,
-  asked: readonly [Asked, ...unknown[]],
+  limiterCall: readonly [Asked, ...unknown[]],
   text: string,
 ])[] = [
+  // Checks: one request, a batch of separate ones, and a list that is decided as one.
   [
     "check",
     { ...REQUEST, id: "i", cost: 0 },
     ["check", { ...REQUEST, cost: 0 }, { id: "i" }],
-    `{${FIELDS}}`,
+    `{${DECISION_FIELDS}}`,
   ],
-  ["check", CHOSEN, ["check", CHOSEN], `{${FIELDS}}`],
-  ["check", { key: "a" }, ["check", { key: "a" }], `{${FIELDS}}`],
+  ["check", WITH_LIMITS, ["check", WITH_LIMITS], `{${DECISION_FIELDS}}`],
+  ["check", { key: "a" }, ["check", { key: "a" }], `{${DECISION_FIELDS}}`],
   [
     "check-each",
     { requests: [{ key: "a", id: "i" }, REQUEST] },
     ["checkEach", [{ key: "a", id: "i" }, REQUEST]],
-    `{"decisions":[{${FIELDS}},{${FIELDS}}]}`,
+    `{"decisions":[{${DECISION_FIELDS}},{${DECISION_FIELDS}}]}`,
   ],
-  ["check", { requests: [REQUEST, CHOSEN] }, ["check", [REQUEST, CHOSEN]], `{${FIELDS}}`],
-  ["check", { requests: [REQUEST], id: "all" }, ["check", [REQUEST], { id: "all" }], `{${FIELDS}}`],
+  [
+    "check",
+    { requests: [REQUEST, WITH_LIMITS] },
+    ["check", [REQUEST, WITH_LIMITS]],
+    `{${DECISION_FIELDS}}`,
+  ],
+  [
+    "check",
+    { requests: [REQUEST], id: "all" },
+    ["check", [REQUEST], { id: "all" }],
+    `{${DECISION_FIELDS}}`,
+  ],
+
+  // Reservations. A client may send the whole response back to settle or extend one.
   [
     "reserve",
     { ...REQUEST, cost: 5, ttl: "30s", id: "mine" },
@@ -65,11 +85,13 @@ const CALLS: readonly (readonly [
   ["settle", { ...HELD, used: [0, null] }, ["settle", HELD, [0, undefined]], SETTLED],
   ["settle", { key: "a", id: "r-1" }, ["settle", { key: "a", id: "r-1" }], SETTLED],
   ["extend", JSON.parse(RESERVED), ["extend", HELD], '{"extended":true}'],
+
+  // Corrections of a key.
   [
     "refund",
     { ...REQUEST, cost: 2, id: "i" },
     ["refund", { ...REQUEST, cost: 2 }, { id: "i" }],
-    `{${FIELDS}}`,
+    `{${DECISION_FIELDS}}`,
   ],
   ["reset", REQUEST, ["reset", REQUEST, {}], "{}"],
   [
@@ -85,15 +107,15 @@ const CALLS: readonly (readonly [
 /** The routes whose responses have rate-limit headers. */
 const DECIDING_ROUTES = ["check", "reserve", "settle", "refund"];
 
-for (const [path, body, asked, text] of CALLS) {
-  test(`POST /v1/${path} ${JSON.stringify(body)} calls ${asked[0]}`, async (context) => {
+for (const [path, body, limiterCall, text] of CALLS) {
+  test(`POST /v1/${path} ${JSON.stringify(body)} calls ${limiterCall[0]}`, async (context) => {
     const { http, limiter, access } = await startFrontends(context);
     access.update(ALL_PERMISSIONS);
 
     const answer = await http("POST", `/v1/${path}`, body);
 
     assert.partialDeepStrictEqual(answer, { status: 200, text });
-    assert.deepEqual(limiter.calls, [asked]);
+    assert.deepEqual(limiter.calls, [limiterCall]);
     const expected = DECIDING_ROUTES.includes(path) ? '"api";q=100;w=10' : undefined;
     assert.equal(answer.headers["ratelimit-policy"], expected);
     assert.equal("ratelimit" in answer.headers, DECIDING_ROUTES.includes(path));
@@ -106,7 +128,7 @@ test("GET /v1/status uses the default policy if none is named", async (context) 
   const answer = await http("GET", "/v1/status?key=a&cost=2");
 
   const limits = '[{"name":"api","limit":100,"remaining":99,"resetAfterMs":100}]';
-  assert.equal(answer.text, `{${FIELDS},"limits":${limits}}`);
+  assert.equal(answer.text, `{${DECISION_FIELDS},"limits":${limits}}`);
   assert.deepEqual(limiter.calls, [["peek", { key: "a", cost: 2 }]]);
 });
 
@@ -118,6 +140,7 @@ test("a denial is a 200 with Retry-After and problem details", async (context) =
     check: { ...denied, parts: [denied, null] },
   };
   limiter.answers.set("reserve", answers.reserve);
+  // A part that is undefined becomes null in JSON.
   limiter.answers.set("check", { ...denied, parts: [denied, undefined] });
 
   for (const [path, expected] of Object.entries(answers)) {
@@ -139,7 +162,7 @@ test("a pending settlement and an expired reservation are a 200", async (context
 
   assert.equal(
     await post("/v1/settle", { ...held, used: 1 }),
-    `{${FIELDS},"settled":false,"pending":true}`,
+    `{${DECISION_FIELDS},"settled":false,"pending":true}`,
   );
   assert.equal(await post("/v1/extend", held), '{"extended":false}');
 });
@@ -163,12 +186,13 @@ test("every field of a decision is written, and ids are returned unchanged", asy
 
 const many = (count: number) => Array.from({ length: count }, () => REQUEST);
 
-const WRONG: readonly (readonly [
+const INVALID_REQUESTS: readonly (readonly [
   path: string,
   body: unknown,
   field: string | undefined,
   detail: RegExp,
 ])[] = [
+  // Wrong types, and fields that the route does not know.
   ["check", { policy: null, key: "a" }, "policy", /a policy's name, got null/],
   ["check", { ...REQUEST, id: 5 }, "id", /a string, got 5/],
   [
@@ -179,11 +203,13 @@ const WRONG: readonly (readonly [
   ],
   ["settle", { ...HELD, outcome: "success" }, "outcome", /unknown field/],
   ["check-each", { requests: [REQUEST], id: "i" }, "id", /unknown field/],
+  // Lists of requests.
   ["check", { ...REQUEST, requests: [REQUEST] }, "policy", /left out when requests is set/],
   ["check", { requests: many(257) }, "requests", /at most 256, got 257/],
   ["check", { requests: [REQUEST, 1] }, "requests[1]", /an object with policy, key, .* got 1/],
   ["check", { requests: [REQUEST], id: {} }, "id", /a string, got \{\}/],
   ["check", { requests: [{ ...REQUEST, id: "i" }] }, "requests[0].id", /unknown field/],
+  // Costs, plans and limits. A cost may have 64 units.
   ["check", { ...REQUEST, cost: [1] }, "cost", /a whole number, or one for each unit/],
   ["check", { ...REQUEST, cost: { tokens: "5" } }, "cost", /a whole number, or one for each unit/],
   [
@@ -195,6 +221,7 @@ const WRONG: readonly (readonly [
   ["check", { ...REQUEST, plan: 1 }, "plan", /a plan's name, got 1/],
   ["check", { ...REQUEST, limits: Array(9).fill({}) }, "limits", /at most 8, got 9/],
   ["check", { ...REQUEST, limits: [{ limit: [[]] }] }, "limits[0]", /a limit such as/],
+  // Reservations and corrections.
   ["reserve", { ...REQUEST, ttl: 30 }, "ttl", /a duration such as "30s", got 30/],
   ["reserve", { ...REQUEST, cost: "5" }, "cost", /a whole number, .* got "5"/],
   ["reserve", { ...REQUEST, used: 5 }, "used", /unknown field/],
@@ -212,7 +239,7 @@ const WRONG: readonly (readonly [
 test("an invalid request gets a problem that names the field and does not reach the limiter", async (context) => {
   const { http, limiter } = await startFrontends(context);
 
-  for (const [path, body, field, detail] of WRONG) {
+  for (const [path, body, field, detail] of INVALID_REQUESTS) {
     const answer = await http("POST", `/v1/${path}`, body);
 
     const problem = answer.json as { field?: string; detail: string };
@@ -225,7 +252,8 @@ test("an invalid request gets a problem that names the field and does not reach 
   assert.deepEqual(limiter.calls, []);
 });
 
-const METHODS: readonly (readonly [path: string, asked: Asked, body: object])[] = [
+/** Routes that call one method of the limiter, each with a valid body. */
+const METHODS: readonly (readonly [path: string, limiterMethod: Asked, body: object])[] = [
   ["peek", "peek", REQUEST],
   ["reserve", "reserve", REQUEST],
   ["settle", "settle", HELD],
@@ -251,9 +279,9 @@ test("errors have the same problem document on every route", async (context) => 
     [new Error("secret"), 500, "internal-error"],
   ];
 
-  for (const [path, asked, body] of METHODS) {
+  for (const [path, limiterMethod, body] of METHODS) {
     for (const [error, status, name] of errors) {
-      limiter.answers.set(asked, error);
+      limiter.answers.set(limiterMethod, error);
       const answer = await http("POST", `/v1/${path}`, body);
 
       assert.equal(answer.status, status, `${path}: ${error}`);

@@ -1,4 +1,5 @@
-// openapi.json describes the routes, requests and responses that the service really has.
+// openapi.json is the published description of the HTTP port. These tests hold it against the service: its routes
+// exist, and its examples, real requests and real responses all fit its JSON schemas. Ajv checks the schemas.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -20,11 +21,9 @@ const openApi: OpenApi = JSON.parse(document);
 const ajv = new Ajv2020({ strict: false, allErrors: true });
 ajv.addSchema(openApi, "document");
 
-function validator(pointer: string): ValidateFunction {
-  return ajv.getSchema(`document#${pointer}`)!;
-}
-
-function assertValid(validate: ValidateFunction, value: unknown, what: string): void {
+/** Asserts that a value fits the schema at a reference such as "#/components/schemas/CheckRequest". */
+function assertValid(reference: string, value: unknown, what: string): void {
+  const validate: ValidateFunction = ajv.getSchema(`document${reference}`)!;
   assert.ok(validate(value), `${what}: ${JSON.stringify(validate.errors)}`);
 }
 
@@ -54,6 +53,7 @@ test("the service has each route of the document, with its method", async (conte
   const { http } = await startFrontends(context);
 
   for (const { path, method } of operations) {
+    // No route takes PUT, so the answer lists the methods that it does take.
     const { status, headers } = await http("PUT", path);
     assert.equal(status, 405, path);
     assert.equal(headers.allow, method === "get" ? "GET, HEAD" : "POST", path);
@@ -63,10 +63,11 @@ test("the service has each route of the document, with its method", async (conte
 });
 
 test("the document has the limits of the service", () => {
-  const max = (name: string) => openApi.components.schemas[name]!.properties.requests!.maxItems;
+  const maxRequestsOf = (name: string) =>
+    openApi.components.schemas[name]!.properties.requests!.maxItems;
 
-  assert.equal(max("CheckEachRequest"), MAX_BATCH);
-  assert.equal(max("CheckRequest"), MAX_LIST_REQUESTS);
+  assert.equal(maxRequestsOf("CheckEachRequest"), MAX_BATCH);
+  assert.equal(maxRequestsOf("CheckRequest"), MAX_LIST_REQUESTS);
 });
 
 test("every reference resolves, and every example matches its schema", () => {
@@ -74,22 +75,24 @@ test("every reference resolves, and every example matches its schema", () => {
   for (const [, pointer] of references) assert.ok(resolve(pointer!), pointer);
 
   let examples = 0;
-  const check = (content: Record<string, Content> = {}) => {
+  const checkExamples = (content: Record<string, Content> = {}) => {
     for (const { schema, example, examples: named = {} } of Object.values(content)) {
       const values = Object.values(named).map(({ value }) => value);
       if (example !== undefined) values.push(example);
       for (const value of values) {
         examples += 1;
-        assertValid(validator(schema.$ref!.slice(1)), value, JSON.stringify(value));
+        assertValid(schema.$ref!, value, JSON.stringify(value));
       }
     }
   };
 
   for (const { operation } of operations) {
-    check(operation.requestBody?.content);
-    for (const response of Object.values(operation.responses)) check(response.content);
+    checkExamples(operation.requestBody?.content);
+    for (const response of Object.values(operation.responses)) checkExamples(response.content);
   }
-  for (const response of Object.values(openApi.components.responses)) check(response.content);
+  for (const response of Object.values(openApi.components.responses)) {
+    checkExamples(response.content);
+  }
 
   assert.ok(examples > 20);
 });
@@ -97,16 +100,17 @@ test("every reference resolves, and every example matches its schema", () => {
 test("real responses match the schemas", async (context) => {
   const timers = createManualTimers();
   const { http } = await startTestService(context, {}, { timers });
-  const json = { policy: "login", key: "a" };
+  const login = { policy: "login", key: "a" };
   const calls: readonly (readonly [method: string, path: string, body?: unknown])[] = [
-    ["POST", "/v1/check", { ...json, cost: 2 }],
-    ["POST", "/v1/check", json],
-    ["POST", "/v1/check", { ...json, cost: 3 }],
-    ["POST", "/v1/check", { ...json, cost: -1 }],
-    ["POST", "/v1/check", { ...json, policy: "nope" }],
+    // The limit is 2. So these are allowed, denied, and denied for good; then come the mistakes.
+    ["POST", "/v1/check", { ...login, cost: 2 }],
+    ["POST", "/v1/check", login],
+    ["POST", "/v1/check", { ...login, cost: 3 }],
+    ["POST", "/v1/check", { ...login, cost: -1 }],
+    ["POST", "/v1/check", { ...login, policy: "nope" }],
     ["POST", "/v1/check", " ".repeat(70_000)],
-    ["POST", "/v1/check-each", { requests: [json, json] }],
-    ["POST", "/v1/check-each", { requests: [json, {}] }],
+    ["POST", "/v1/check-each", { requests: [login, login] }],
+    ["POST", "/v1/check-each", { requests: [login, {}] }],
     ["GET", "/v1/status?policy=login&key=a"],
     ["GET", "/v1/status?policy=login"],
     ["GET", "/openapi.json"],
@@ -114,14 +118,14 @@ test("real responses match the schemas", async (context) => {
     ["GET", "/readyz"],
   ];
 
-  const seen = new Set<number>();
+  const statuses = new Set<number>();
   for (const [method, path, body] of calls) {
     const answer = await http(method, path, body);
-    seen.add(answer.status);
+    statuses.add(answer.status);
     assertDocumented(method, path, answer);
   }
 
-  assert.deepEqual([...seen].sort(), [200, 400, 404, 413]);
+  assert.deepEqual([...statuses].sort(), [200, 400, 404, 413]);
 });
 
 test("the readiness of a service with gossip matches its schema", async (context) => {
@@ -158,14 +162,15 @@ test("all calls match the schemas, allowed or denied", async (context) => {
       const answer = await http("POST", path, body);
       assert.equal(answer.status, 200, path);
       assertDocumented("POST", path, answer);
-      const { operation } = operations.find((one) => one.path === path)!;
+      const { operation } = operations.find((candidate) => candidate.path === path)!;
       const { schema } = operation.requestBody!.content!["application/json"]!;
-      assertValid(validator(schema.$ref!.slice(1)), body, path);
+      assertValid(schema.$ref!, body, path);
     }
   };
 
   await assertAllMatch();
 
+  // The fake limiter now gives each call its unfavourable result.
   const denied = decisionWith({ allowed: false, retryAfterMs: null });
   limiter.answers.set("check", { ...denied, parts: [denied, undefined] });
   limiter.answers.set("refund", denied);
@@ -180,6 +185,7 @@ test("all calls match the schemas, allowed or denied", async (context) => {
   limiter.answers.set("extend", false);
   await assertAllMatch();
 
+  // The problems of invalid requests are documented too.
   for (const [path] of calls) {
     assertDocumented("POST", path, await http("POST", path, { wrong: 1 }));
   }
@@ -206,7 +212,7 @@ function assertDocumented(method: string, path: string, answer: HttpAnswer): voi
   const content = response?.content?.[type];
   assert.ok(content, what);
   if (content.schema.$ref !== undefined) {
-    assertValid(validator(content.schema.$ref.slice(1)), answer.json, what);
+    assertValid(content.schema.$ref, answer.json, what);
   }
 }
 

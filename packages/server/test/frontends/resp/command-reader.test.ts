@@ -1,3 +1,6 @@
+// CommandReader turns the packets of the Redis protocol into commands. A command is "*N" and then N parts, each as
+// "$LENGTH" and its bytes, with CRLF after every piece. bulk() encodes one part.
+
 import assert from "node:assert/strict";
 import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { test, vi } from "vitest";
@@ -24,9 +27,9 @@ test("commands are the same in packets of any size", async () => {
     fc.property(
       fc.array(fc.array(part, { minLength: 1 })),
       fc.integer({ min: 1, max: 200 }),
-      (commands, size) => {
+      (commands, packetBytes) => {
         const encoded = commands.map((parts) => `*${parts.length}\r\n${parts.map(bulk).join("")}`);
-        assert.deepEqual(read(Buffer.from(encoded.join("")), size), commands);
+        assert.deepEqual(read(Buffer.from(encoded.join("")), packetBytes), commands);
       },
     ),
   );
@@ -42,23 +45,23 @@ test("binary keys stay different", () => {
   assert.equal(parts![2], "ä");
 });
 
-for (const input of [
-  "POST / HTTP/1.1",
-  "*0\r\n",
-  "*-1\r\n",
-  "*999\r\n",
-  "*1\r\n$\r\n",
-  "*1\r\n$1\r\nab\r\n",
-  "*1\r\n$20000\r\n",
-  "*00000000",
+for (const { fault, input } of [
+  { fault: "another protocol", input: "POST / HTTP/1.1" },
+  { fault: "no parts", input: "*0\r\n" },
+  { fault: "a negative count", input: "*-1\r\n" },
+  { fault: "more than 256 parts", input: "*999\r\n" },
+  { fault: "a part without a length", input: "*1\r\n$\r\n" },
+  { fault: "a part beyond its length", input: "*1\r\n$1\r\nab\r\n" },
+  { fault: "more than 16,384 bytes", input: "*1\r\n$20000\r\n" },
+  { fault: "too many digits", input: "*00000000" },
 ]) {
-  test(`${JSON.stringify(input)} is a protocol error`, () => {
+  test(`${JSON.stringify(input)} is a protocol error: ${fault}`, () => {
     assert.throws(() => read(Buffer.from(input)), ProtocolError);
   });
 }
 
 test("the parts of a command are decoded once, however slowly its end arrives", () => {
-  // The reader calls it for the part that is no UTF-8.
+  // The reader decodes a part that is not UTF-8 with String.fromCharCode, so its calls count the decodings.
   const decode = vi.spyOn(String, "fromCharCode");
   const bytes = Buffer.from(`*2\r\n$1\r\n\xff\r\n${bulk("x".repeat(100))}`, "latin1");
 

@@ -1,3 +1,8 @@
+// A connection of the Redis protocol: pipelines, transactions, errors and its end. exchange() sends bytes, and returns
+// the raw replies once the service closes the connection, so most inputs end with QUIT. In a reply, ":" begins a
+// number, "+" a word, "-" an error and "*" a list. The policy "api" has 100 units. A manual store keeps each call in
+// `store.waiting` until the test allows it.
+
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect } from "node:net";
@@ -24,10 +29,12 @@ test("replies keep their order, and another command waits for those before it", 
   await until(() => store.waiting.length >= 2);
   assert.equal(store.waiting.length, 2, "the peek waits for both checks");
 
+  // The store answers the second check first.
   for (const { allow } of store.waiting.splice(0).reverse()) allow();
   await until(() => store.waiting.length === 1);
   store.waiting[0]!.allow();
 
+  // The manual store leaves 100 less the cost, so the costs 1, 2 and 3 tell the replies apart.
   assert.match(await replies, /:99\r.*:98\r.*:97\r.*\+OK/s);
 });
 
@@ -54,19 +61,21 @@ test("long pipelines wait for the store, and are not shed as overload", {
   });
 
   const text = (await Promise.all(replies)).join("");
+  // Each decision names its source, and none is a fallback.
   assert.equal(text.match(/\+store/g)?.length, allChecks);
 });
 
 test("only EXEC runs the commands after MULTI", async (context) => {
   const { exchange } = await startResp(context);
   const check = "TIDEGATE.CHECK api a";
-  const run = (...commands: string[]) => exchange(encode("MULTI", ...commands, "QUIT"));
+  const afterMulti = (...commands: string[]) => exchange(encode("MULTI", ...commands, "QUIT"));
 
-  assert.match(await run(check, "DISCARD", "EXEC"), /EXEC without MULTI/);
-  assert.match(await run(check, "GET a", "EXEC"), /unknown command.*EXECABORT/s);
-  assert.match(await run(...Array(3_000).fill(check), "EXEC"), /too large.*EXECABORT/s);
+  assert.match(await afterMulti(check, "DISCARD", "EXEC"), /EXEC without MULTI/);
+  assert.match(await afterMulti(check, "GET a", "EXEC"), /unknown command.*EXECABORT/s);
+  assert.match(await afterMulti(...Array(3_000).fill(check), "EXEC"), /too large.*EXECABORT/s);
+  // EXEC returns two replies: a decision of 13 fields, and PONG. 99 are left, so no check above has run.
   assert.match(
-    await run(check, "PING", "EXEC"),
+    await afterMulti(check, "PING", "EXEC"),
     /QUEUED\r\n\*2\r\n\*13\r\n:1\r\n:100\r\n:99\r.*PONG/s,
   );
 });
@@ -108,6 +117,7 @@ for (const [fault, input] of [
     socket.write(input);
 
     await eventually(() => {
+      // A command has 10 s to arrive, and so has a reply to be read.
       timers.advance(11_000);
       assert.ok(socket.destroyed);
     });

@@ -1,3 +1,8 @@
+// The commands of the Redis protocol, sent with ioredis. call() joins a reply with commas. A reply of TIDEGATE.* begins
+// with: allowed (1 or 0), limit, remaining, and time to retry (-1 for never). CL.THROTTLE is the command of redis-cell.
+// It takes a key, a burst, a count and a period, and replies: denied (1 or 0), limit, remaining, time to retry, time to
+// reset. The policy "api" has 100 units, and the limit "short" of "login" has 2.
+
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { connect } from "node:net";
@@ -5,7 +10,7 @@ import { manualClock } from "tidegate";
 import { InMemory } from "tidegate/internal";
 import { test } from "vitest";
 import { hashToken } from "../../../src/access/token.ts";
-import { accepted, POLICIES as FILE, load, rejected } from "../../config/support.ts";
+import { accepted, load, POLICIES as POLICIES_YAML, rejected } from "../../config/support.ts";
 import { createHttpClient } from "../../service-support.ts";
 import { encode, startResp } from "./support.ts";
 
@@ -16,7 +21,7 @@ test("CL.THROTTLE gives the recorded replies of redis-cell", async (context) => 
     new URL("../../../../../test/fixtures/redis-cell.txt", import.meta.url),
     "utf8",
   );
-  // Two lines of comments come first.
+  // After two comments, each line is "ARGUMENTS => REPLY". A leading "!" marks a documented difference.
   const lines = recorded.trim().split("\n").slice(2);
 
   const wrong = [];
@@ -41,18 +46,22 @@ test("each command calls the limiter, or explains its mistake", async (context) 
   const { open, service } = await startResp(context);
   const call = open();
 
-  // A decision begins with: allowed, limit, remaining, time to retry.
+  // The counts carry over from row to row.
   for (const [line, reply] of [
     ["CHECK api a", /^1,100,99,0,\d+,0,local,api,0,0,0,0,-1$/],
+    // A repeated id takes nothing, in either case of the keywords.
     ["CHECK api a 9 ID once", /^1,100,90,/],
     ["check api a 9 id once", /^1,100,90,/],
+    // A cost that must wait, and one that never fits.
     ["CHECK api a 91", /^0,100,90,[1-9]/],
     ["CHECK api a 101", /^0,100,90,-1,/],
+    // AND takes from all policies or from none, and replies with the tightest limit.
     ["CHECK api a 5 AND login a 3", /^0,2,2,-1,.*short,/],
     ["CHECK api a 5 and login a ID both", /^1,2,1,/],
     ["CHECK api a 5 AND login a ID both", /^1,2,1,/],
     ["PEEK api a", /^1,100,85,/],
     ["REFUND api a 5", /^1,100,90,/],
+    // Mistakes, and missing permissions.
     ["CHECK api", /ERR usage: TIDEGATE.CHECK policy key \[cost .* \[ID id\]/],
     ["CHECK api a 1 TTL 5", /ERR usage/],
     ["CHECK api a UNIT tokens", /ERR usage/],
@@ -81,6 +90,7 @@ test("HELLO returns a map in RESP3, and an array in RESP2", async (context) => {
     encode("HELLO", "HELLO 3 SETNAME a", "HELLO 4", "HELLO", "SELECT 1", "QUIT", "PING"),
   );
 
+  // A list of 14 ("*14"), a map of 7 ("%7"), an error, and a map again: the version stays. Nothing follows QUIT.
   assert.match(
     replies,
     /^\*14\r.*proto\r\n:2.*%7\r.*proto\r\n:3.*-NOPROTO.*%7\r.*only database 0.\r\n\+OK\r\n$/s,
@@ -108,6 +118,7 @@ test("commands need the permissions of a token, until it is revoked", async (con
     ["CL.THROTTLE b 1 1 1", /NOAUTH/],
     ["AUTH secret", /^OK$/],
     ["CL.THROTTLE b 1 1 1", /^0,2,/],
+    // The token permits neither refunds, such as this negative quantity, nor another policy.
     ["CL.THROTTLE b 1 1 1 -1", /NOPERM/],
     ["TIDEGATE.CHECK api a AND login a", /NOPERM/],
     ["TIDEGATE.REFUND api a", /NOPERM/],
@@ -115,14 +126,16 @@ test("commands need the permissions of a token, until it is revoked", async (con
     assert.match(await call(line), reply, line);
   }
 
-  await service.reload({ configuration: accepted(await load(`${FILE}access: { callers: {} }`)) });
+  await service.reload({
+    configuration: accepted(await load(`${POLICIES_YAML}access: { callers: {} }`)),
+  });
   assert.match(await call("TIDEGATE.CHECK api a"), /NOAUTH.*revoked/);
 });
 
 test("a reload may not remove the policy of CL.THROTTLE", async (context) => {
   const { service, log } = await startResp(context, { resp: { throttlePolicy: "login" } });
 
-  await service.reload({ configuration: accepted(await load(FILE)) });
+  await service.reload({ configuration: accepted(await load(POLICIES_YAML)) });
 
   assert.match(JSON.stringify(log.lines), /not applied.*throttlePolicy/);
 });
@@ -134,12 +147,13 @@ for (const [settings, problem] of [
   ["resp: { port: 8084, throttlePolicy: api }\ncoordination: gossip", /a policy without gossip/],
 ] as const) {
   test(`the file may not have ${JSON.stringify(settings)}`, async () => {
-    assert.match(rejected(await load(FILE + settings)).join("\n"), problem);
+    assert.match(rejected(await load(POLICIES_YAML + settings)).join("\n"), problem);
   });
 }
 
 test("ECHO and PING return any bytes, also after an empty line as in redis-cli --pipe", async (context) => {
   const socket = connect((await startResp(context)).address);
+  // One part of six bytes, which are not valid UTF-8.
   const text = "$6\r\n\xff\x00\xc3\xa4\r\x80\r\n";
   const input = `\r\n*2\r\n$4\r\nECHO\r\n${text}*2\r\n$4\r\nPING\r\n${text}${encode("ECHO", "QUIT")}`;
 

@@ -1,4 +1,5 @@
-// A service with the Redis protocol, and clients for it.
+// A service with the Redis protocol (RESP), and two clients for it: a plain socket for tests of the bytes, and ioredis
+// for tests of the commands.
 
 import { connect } from "node:net";
 import { text } from "node:stream/consumers";
@@ -40,10 +41,12 @@ export async function startResp(
       return text(socket);
     },
     /**
-     * Connects ioredis. The function sends a command, and returns its reply or its error as a string.
+     * Connects ioredis. The returned function sends a command, and resolves to its reply, such as "1,100,99" for a
+     * list, or to ERROR,"message".
      * In a command, "" stands for an empty argument.
      */
     open(options: Pick<RedisOptions, "password"> = {}) {
+      // Without retries, the client ends when the service stops.
       const redis = new Redis({ ...address, ...options, retryStrategy: () => null });
       return (line: string) => {
         const [name, ...args] = line.split(" ").map((part) => (part === '""' ? "" : part));

@@ -1,4 +1,6 @@
-// An HTTP connection obeys the rules of every port: the budget, permissions, timeouts, back-pressure and draining.
+// An HTTP connection obeys the rules of every port: the memory budget, permissions, timeouts, back-pressure and
+// draining. The server runs on sockets in memory, with manual timers and a fake limiter. Anonymous callers may check,
+// and only the token "shop" may reset.
 
 import assert from "node:assert/strict";
 import type { Decision } from "tidegate";
@@ -10,13 +12,15 @@ import { countTimed, createFakeLimiter } from "../../frontend-support.ts";
 import { createManualTimers, decisionWith } from "../../service-support.ts";
 import { type MemorySocket, openMemoryPort, settle } from "./memory-socket.ts";
 
-const authRequest = (more = "") =>
-  `GET /forward-auth/web HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 192.0.2.100\r\n${more}\r\n`;
-const post = (path: string, key: string, more = "") => {
+/** A request of forward auth. Each extra header must end with CRLF. */
+const authRequest = (extraHeaders = "") =>
+  `GET /forward-auth/web HTTP/1.1\r\nHost: a\r\nX-Forwarded-For: 192.0.2.100\r\n${extraHeaders}\r\n`;
+const post = (path: string, key: string, extraHeaders = "") => {
   const body = JSON.stringify({ key });
-  const fields = `Host: a\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n${more}`;
+  const fields = `Host: a\r\nContent-Type: application/json\r\nContent-Length: ${body.length}\r\n${extraHeaders}`;
   return `POST ${path} HTTP/1.1\r\n${fields}\r\n${body}`;
 };
+/** The status codes of all responses so far. */
 const statuses = ({ output }: MemorySocket) =>
   Array.from(output.matchAll(/HTTP\/1.1 (\d+)/g), ([, status]) => Number(status));
 
@@ -80,6 +84,7 @@ test("the budget counts unfinished requests, and those that wait for the store",
     { input: unfinished, isCut: true },
     { input: large, isCut: true },
   ]) {
+    // A connection counts about 12 KB for itself. Ten of them fit, but not with 15 KB more each.
     const budget = new ConnectionBudget(createManualTimers(), 200_000);
     const { connect } = openSlowPort(context, { budget });
 
@@ -97,6 +102,7 @@ test("a connection ends 73 s after its last answer, or after 20 s without one", 
   waiting[0]!();
   await settle();
 
+  // Keep-alive lasts 72 s, and node:http adds one. A request has 10 s to arrive, and its answer 10 s to be read.
   assert.equal(idle.timeoutMs, 73_000);
   assert.equal(busy.timeoutMs, 20_000);
 });
@@ -126,6 +132,7 @@ test("a span has the status of the answer, or 499 if the client has left", async
   for (const answer of waiting) answer();
   await settle();
 
+  // The reset has no token, and is refused at once. The other two had to wait for the store.
   assert.deepEqual(ended, [401, 200, 499]);
 });
 
@@ -150,6 +157,7 @@ test("a drain answers the request in flight and closes all connections", async (
 
   readiness.draining = true;
   const drained = drain(10_000);
+  // An idle connection stays open for 200 ms, for a request that is on its way.
   timers.advance(200);
   await drained;
   assert.deepEqual({ idle: idle.destroyed, busy: busy.destroyed }, { idle: true, busy: false });
@@ -179,6 +187,7 @@ test("after a minute, the next answer closes a connection, unless its client pip
 
   const connectionHeaders = ({ output }: MemorySocket) =>
     output.match(/(?<=Connection: )\w+/g)!.join(" ");
+  // "keep" is the first word of "keep-alive".
   assert.equal(connectionHeaders(plain), "keep keep close");
   assert.equal(connectionHeaders(pipelining), "keep keep keep keep");
 });

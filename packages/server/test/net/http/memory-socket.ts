@@ -1,4 +1,5 @@
-// The HTTP port without a network: sockets in memory, over a fake limiter.
+// The HTTP port without a network: node:http serves sockets in memory, over a fake limiter and manual timers. A test
+// plays the client. It calls receive() with a request, awaits settle(), and reads the response from `output`.
 
 import { Duplex } from "node:stream";
 import type { Scope } from "tidegate-test-support/suite-scope";
@@ -37,10 +38,12 @@ export class MemorySocket extends Duplex {
     this.timeoutMs = ms;
   }
 
+  /** node:http calls this after a response with "Connection: close". */
   destroySoon(): void {
     this.end(() => this.destroy());
   }
 
+  /** There is nothing to fetch, because receive() pushes the input. */
   override _read(): void {}
 
   override _write(chunk: Buffer, _: string, done: () => void): void {
@@ -52,7 +55,7 @@ export class MemorySocket extends Duplex {
 
 const ENDPOINT = { policy: "api", cost: 1, trustedHops: 0, key: ["ip"] } as ForwardAuthEndpoint;
 
-/** Anonymous callers may check. The token "shop" may also reset. */
+/** Creates the server. Anonymous callers may check, and the token "shop" may reset. connect() adds a client. */
 export function openMemoryPort(context: Scope, overrides: Partial<FrontendContext> = {}) {
   const timers = createManualTimers();
   const { options } = createFrontendContext(context, { timers, ...overrides });
@@ -62,7 +65,7 @@ export function openMemoryPort(context: Scope, overrides: Partial<FrontendContex
   options.httpRoutes["/forward-auth/*"] = createForwardAuthRoute(options, () => ENDPOINT);
 
   const { server, drain } = createServer(options, createHttpRouter(options));
-  // node:http tracks its connections from then on.
+  // The server never listens, but node:http tracks connections only after this event.
   server.emit("listening");
 
   const connect = () => {

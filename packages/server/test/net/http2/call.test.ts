@@ -1,4 +1,7 @@
-// One gRPC call on the HTTP/2 server: its frames, compression, deadline and errors.
+// One gRPC call on the service's own HTTP/2 server: its frames, compression, deadline and errors. A raw client writes
+// the frames: head() opens a call, data() ends it with a message, and client.call() does both. Their first argument is
+// the id of the stream (1, 3, 5, ...), and answerOf() returns what has come back on it. /test/Echo and /test/Stream
+// return each message, and /test/Hang answers when the test calls its entry in `server.hanging`.
 
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
@@ -18,7 +21,10 @@ import {
 } from "./raw-client.ts";
 
 const GZIP = literal("grpc-encoding", "gzip");
+// The flag before a gRPC message.
+const UNCOMPRESSED = 0;
 const COMPRESSED = 1;
+const NO_FLAGS = 0;
 
 test("a request may come byte by byte", async (context) => {
   const { port } = await startTestServer(context);
@@ -39,10 +45,11 @@ test("a message may come in many frames, and with padding", async (context) => {
   const client = await connectRaw(context, port);
   client.socket.write(head(1, "/test/Echo"));
   const message = Buffer.alloc(60_000, "long ");
-  const bytes = prefixedWith(0, message);
+  const bytes = prefixedWith(UNCOMPRESSED, message);
 
   for (let at = 0; at < bytes.length; at += 1_000) {
     const part = bytes.subarray(at, at + 1_000);
+    // A padded frame begins with the length of its padding.
     const padded = Buffer.concat([Buffer.from([3]), part, Buffer.alloc(3)]);
     client.socket.write(frame(FRAME.data, FLAG.padded, 1, padded));
   }
@@ -75,8 +82,8 @@ test("a call that breaks a rule of gRPC fails alone, with a status", async (cont
   const { port } = await startTestServer(context);
   const client = await connectRaw(context, port);
   const twoMessages = Buffer.concat([
-    prefixedWith(0, Buffer.from("a")),
-    prefixedWith(0, Buffer.from("b")),
+    prefixedWith(UNCOMPRESSED, Buffer.from("a")),
+    prefixedWith(UNCOMPRESSED, Buffer.from("b")),
   ]);
   const prefixOf2GiB = Buffer.from([0, 0x7f, 0xff, 0xff, 0xff]);
   const echo = (id: number, flags: number, payload?: Buffer) =>
@@ -94,7 +101,11 @@ test("a call that breaks a rule of gRPC fails alone, with a status", async (cont
       status: STATUS.unimplemented,
       bytes: echo(5, FLAG.endStream, twoMessages),
     },
-    { fault: "a huge message", status: STATUS.resourceExhausted, bytes: echo(7, 0, prefixOf2GiB) },
+    {
+      fault: "a huge message",
+      status: STATUS.resourceExhausted,
+      bytes: echo(7, NO_FLAGS, prefixOf2GiB),
+    },
     {
       fault: "an unknown encoding",
       status: STATUS.unimplemented,
@@ -126,7 +137,9 @@ test("a stream answers each message, and ends with the client", async (context) 
   const client = await connectRaw(context, port);
 
   client.socket.write(head(1, "/test/Stream"));
-  client.socket.write(frame(FRAME.data, 0, 1, prefixedWith(0, Buffer.from("one"))));
+  client.socket.write(
+    frame(FRAME.data, NO_FLAGS, 1, prefixedWith(UNCOMPRESSED, Buffer.from("one"))),
+  );
   await until(() => answerOf(client, 1).body.toString() === "one");
   assert.equal(answerOf(client, 1).status, undefined);
 
@@ -140,12 +153,15 @@ test("a stream can wait until the client has received a message", async (context
   const pings = () => client.frames.filter(({ type }) => type === FRAME.ping);
 
   client.socket.write(head(1, "/test/Stream"));
-  client.socket.write(frame(FRAME.data, 0, 1, prefixedWith(0, Buffer.from("a long message"))));
+  client.socket.write(
+    frame(FRAME.data, NO_FLAGS, 1, prefixedWith(UNCOMPRESSED, Buffer.from("a long message"))),
+  );
   // The prefix of the message takes five of the window's ten bytes.
   await until(() => answerOf(client, 1).body.length === 5);
   assert.deepEqual(pings(), [], "a part of the message waits for the window");
 
-  client.socket.write(frame(FRAME.windowUpdate, 0, 1, Buffer.from([0, 0, 0, 100])));
+  // The window grows by 100 bytes. A PING follows the rest of the message, and its acknowledgement confirms it.
+  client.socket.write(frame(FRAME.windowUpdate, NO_FLAGS, 1, Buffer.from([0, 0, 0, 100])));
   await until(() => pings().length === 1);
   assert.equal(answerOf(client, 1).body.toString(), "a long message");
   assert.equal(server.confirmed, 0);
@@ -167,6 +183,7 @@ test("a call ends after its deadline, though its handler still works", async (co
   timers.advance(2_000);
   await until(() => answerOf(client, 1).status === STATUS.deadlineExceeded);
 
+  // The late reply does not harm the connection.
   server.hanging[0]!();
   client.call(3, "/test/Echo");
   await until(() => answerOf(client, 3).status === STATUS.ok);
@@ -179,7 +196,7 @@ test("a call that starts just before the check of deadlines keeps its time", asy
   client.call(1, "/test/Echo");
   await until(() => answerOf(client, 1).status === STATUS.ok);
 
-  // Deadlines are checked once a second.
+  // Deadlines are checked once a second. The check comes 10 ms into a call that has 250 ms ("250m").
   timers.advance(990);
   client.call(3, "/test/Hang", undefined, literal("grpc-timeout", "250m"));
   await until(() => server.hanging.length === 1);
@@ -194,6 +211,7 @@ test("a request that does not arrive in 10 s is cancelled", async (context) => {
   const timers = createManualTimers();
   const { port } = await startTestServer(context, { timers });
   const client = await connectRaw(context, port);
+  // Call 1 never gets its message. The answer to call 3 shows that the server has read its head.
   client.socket.write(head(1, "/test/Echo"));
   client.call(3, "/test/Echo");
   await until(() => answerOf(client, 3).status === STATUS.ok);

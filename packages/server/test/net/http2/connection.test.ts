@@ -1,4 +1,7 @@
-// The life of a connection: TLS, age, and the end of the server.
+// The life of an HTTP/2 connection: TLS, age, and the drain of the server. To end a connection, the server sends GOAWAY
+// and a PING. Once the client acknowledges that, a second GOAWAY names the last stream that is served. A raw client
+// makes the calls, on the streams 1, 3, 5 and so on. /test/Echo and /test/Stream return each message, and /test/Hang
+// answers when the test calls its entry in `server.hanging`.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -20,7 +23,8 @@ import {
 } from "./raw-client.ts";
 
 const TLS = new URL("../../../../../test/fixtures/tls/", import.meta.url);
-const same = (bytes: Buffer) => bytes;
+const MINUTE_MS = 60_000;
+const passThrough = (bytes: Buffer) => bytes;
 
 test("grpc-js calls the server over TLS", async (context) => {
   const cert = readFileSync(new URL("certificate.pem", TLS));
@@ -33,10 +37,16 @@ test("grpc-js calls the server over TLS", async (context) => {
   context.onTestFinished(() => client.close());
 
   const answer = await new Promise((resolve, reject) => {
-    client.makeUnaryRequest("/test/Echo", same, same, Buffer.from("hi"), (error, value) => {
-      if (error) reject(error);
-      else resolve(value);
-    });
+    client.makeUnaryRequest(
+      "/test/Echo",
+      passThrough,
+      passThrough,
+      Buffer.from("hi"),
+      (error, value) => {
+        if (error) reject(error);
+        else resolve(value);
+      },
+    );
   });
 
   assert.equal(String(answer), "hi");
@@ -48,7 +58,7 @@ test("a drain answers the calls that are on their way, and then ends the connect
   client.call(1, "/test/Hang");
   await until(() => server.hanging.length === 1);
 
-  const drained = server.drain(60_000);
+  const drained = server.drain(MINUTE_MS);
   await until(() => goAwayCode(client) === ERROR.none);
   const ping = client.frames.find(({ type, flags }) => type === FRAME.ping && flags === 0);
 
@@ -76,7 +86,8 @@ test("a connection ends after about a minute, when its last call is answered", a
   idle.call(1, "/test/Echo");
   await until(() => answerOf(idle, 1).status === STATUS.ok);
 
-  timers.advance(60_000);
+  // The maximum age is a minute, plus up to a fifth.
+  timers.advance(MINUTE_MS);
   idle.call(3, "/test/Echo");
   await until(() => answerOf(idle, 3).status === STATUS.ok);
   assert.equal(goAwayCode(idle), undefined);
@@ -96,16 +107,17 @@ test("a client that ignores GOAWAY is served for ten more seconds", async (conte
   const server = await startTestServer(context, { timers });
   const client = await connectRaw(context, server.port);
 
-  let secondsAfter = 0;
+  let secondsAfterGoAway = 0;
+  // One call a second, for 100 s at most.
   for (let id = 1; !client.isClosed && id < 200; id += 2) {
     client.call(id, "/test/Echo");
     await until(() => client.isClosed || answerOf(client, id).status === STATUS.ok);
-    if (!client.isClosed && goAwayCode(client) === ERROR.none) secondsAfter += 1;
+    if (!client.isClosed && goAwayCode(client) === ERROR.none) secondsAfterGoAway += 1;
     timers.advance(1_000);
   }
 
   // The ten seconds begin with the tick after GOAWAY.
-  assert.equal(secondsAfter, 11);
+  assert.equal(secondsAfterGoAway, 11);
   assert.ok(client.isClosed);
 });
 
@@ -121,12 +133,12 @@ for (const end of ["an hour", "a drain"]) {
     client.socket.write(head(1, "/test/Stream"));
     await echo("first");
 
-    timers.advance(59 * 60_000);
+    timers.advance(59 * MINUTE_MS);
     await until(() => goAwayCode(client) === ERROR.none);
     await echo("second");
 
-    if (end === "a drain") await server.drain(60_000);
-    else timers.advance(14 * 60_000);
+    if (end === "a drain") await server.drain(MINUTE_MS);
+    else timers.advance(14 * MINUTE_MS);
     await until(() => client.isClosed);
     assert.equal(answerOf(client, 1).status, STATUS.unavailable);
   });
@@ -136,11 +148,12 @@ test("a drain does not wait for a request that does not arrive", async (context)
   const timers = createManualTimers();
   const server = await startTestServer(context, { timers });
   const client = await connectRaw(context, server.port);
+  // Call 1 never gets its message. The answer to call 3 shows that the server has read its head.
   client.socket.write(head(1, "/test/Echo"));
   client.call(3, "/test/Echo");
   await until(() => answerOf(client, 3).status === STATUS.ok);
 
-  const drained = server.drain(60_000);
+  const drained = server.drain(MINUTE_MS);
   timers.advance(3_000);
   await drained;
   await until(() => client.isClosed);
@@ -155,6 +168,7 @@ test("a connection that sends nothing, or does not speak HTTP/2, ends", async (c
     const socket = createConnection(server.port, "127.0.0.1", () => socket.write(text));
     socket.resume().on("close", () => ends.push(text));
   }
+  // HTTP/1.1 is refused at once. The other two could still become HTTP/2's preface, and have 10 s for that.
   await until(() => ends.length === 1);
 
   timers.advance(12_000);
@@ -175,16 +189,17 @@ async function openSlowStream(context: TestContext) {
 
 test("a stream gets no more window while its handler works", async (context) => {
   const { client, send, finish } = await openSlowStream(context);
-  const has = (type: number, id: number) =>
-    client.frames.some((one) => one.type === type && one.id === id);
+  const hasFrame = (type: number, id: number) =>
+    client.frames.some((received) => received.type === type && received.id === id);
 
   send(16);
+  // The answer to this PING shows that the server has read the messages before it.
   client.socket.write(frame(FRAME.ping, 0, 0, Buffer.alloc(8)));
-  await until(() => has(FRAME.ping, 0));
-  assert.equal(has(FRAME.windowUpdate, 1), false);
+  await until(() => hasFrame(FRAME.ping, 0));
+  assert.equal(hasFrame(FRAME.windowUpdate, 1), false);
 
   finish();
-  await until(() => has(FRAME.windowUpdate, 1));
+  await until(() => hasFrame(FRAME.windowUpdate, 1));
 });
 
 test("messages that wait for their handler count as memory of the connection", async (context) => {

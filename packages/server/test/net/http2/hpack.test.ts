@@ -1,3 +1,7 @@
+// HPACK (RFC 7541) compresses the headers of HTTP/2. A block either spells a field out, or names it by its index in a
+// table. The dynamic part of that table holds fields of earlier blocks, so one decoder must see all blocks in order. In
+// the hex below, 82 is ":method: GET", and 40 stores the name and value that follow, each after its length.
+
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { HeaderDecoder, literal } from "../../../src/net/http2/hpack.ts";
@@ -15,10 +19,15 @@ const decodeAll = (blocks: readonly string[], maxBytes = 10_000) => {
 const NEWEST_ENTRY = "be";
 const OLDER_ENTRY = "bf";
 
-const FIRST = [":method: GET", ":scheme: http", ":path: /", ":authority: www.example.com"];
-const EXPECTED = [
-  FIRST,
-  [...FIRST, "cache-control: no-cache"],
+const FIRST_RFC_REQUEST = [
+  ":method: GET",
+  ":scheme: http",
+  ":path: /",
+  ":authority: www.example.com",
+];
+const RFC_REQUESTS = [
+  FIRST_RFC_REQUEST,
+  [...FIRST_RFC_REQUEST, "cache-control: no-cache"],
   [
     ":method: GET",
     ":scheme: https",
@@ -34,7 +43,7 @@ test("reads the requests of RFC 7541, C.3, which share a dynamic table", () => {
     "8286 84be 5808 6e6f 2d63 6163 6865",
     "8287 85bf 400a 6375 7374 6f6d 2d6b 6579 0c63 7573 746f 6d2d 7661 6c75 65",
   ];
-  assert.deepEqual(decodeAll(blocks), EXPECTED);
+  assert.deepEqual(decodeAll(blocks), RFC_REQUESTS);
 });
 
 test("reads the same requests with Huffman's code, C.4", () => {
@@ -43,7 +52,7 @@ test("reads the same requests with Huffman's code, C.4", () => {
     "8286 84be 5886 a8eb 1064 9cbf",
     "8287 85bf 4088 25a8 49e9 5ba9 7d7f 8925 a849 e95b b8e8 b4bf",
   ];
-  assert.deepEqual(decodeAll(blocks), EXPECTED);
+  assert.deepEqual(decodeAll(blocks), RFC_REQUESTS);
 });
 
 test("an old entry leaves the full table", () => {
@@ -57,7 +66,7 @@ test("an old entry leaves the full table", () => {
 });
 
 test("headers that are too large are left out, and the table stays right", () => {
-  // Stores "a: b", and then has ":method: GET" four times.
+  // Stores "a: b", and then has ":method: GET" four times. That exceeds the 60 bytes that are allowed here.
   const [large, next] = decodeAll(["4001 6101 62 8282 8282", NEWEST_ENTRY], 60);
   assert.equal(large, undefined);
   assert.deepEqual(next, ["a: b"]);
@@ -76,6 +85,7 @@ for (const [reason, block] of [
 
 test("literal fields can be read again, also long ones", () => {
   const decoder = new HeaderDecoder();
+  // From 127 on, a length needs more than one byte.
   for (const length of [0, 1, 126, 127, 128, 300, 5_000]) {
     const block = literal("name", "v".repeat(length));
     const fields = decoder.decode(block, 0, block.length, 10_000);

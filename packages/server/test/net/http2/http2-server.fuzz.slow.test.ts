@@ -1,4 +1,6 @@
-// Mutated frames from a seed. RPC_FUZZ_FRAMES sets the number of frames.
+// A fuzz test of the HTTP/2 server. Clients send runs of random frames, some with a changed byte, and then hang up. The
+// server may reject them, but it must report no unexpected error, and still answer a call afterwards. The frames come
+// from a seed, and RPC_FUZZ_FRAMES sets their number.
 
 import assert from "node:assert/strict";
 import { SEED } from "tidegate-test-support/seed";
@@ -20,9 +22,7 @@ test(`the server survives ${FRAMES} mutated frames`, async (context) => {
 
   for (let sent = 0; sent < FRAMES; ) {
     const client = await connectRaw(context, server.port);
-    const frames = Array.from({ length: random.between(1, 100) }, (_, index) => {
-      return mutate(random, drawFrame(random, 2 * index + 1));
-    });
+    const frames = drawConnection(random);
     sent += frames.length;
     client.socket.end(Buffer.concat(frames));
     await until(() => client.isClosed);
@@ -34,18 +34,32 @@ test(`the server survives ${FRAMES} mutated frames`, async (context) => {
   await until(() => answerOf(client, 1).status === STATUS.ok);
 });
 
+/** Returns the frames that one client sends. Its streams have the ids 1, 3, 5 and so on. */
+function drawConnection(random: SeededRandom): Buffer[] {
+  return Array.from({ length: random.between(1, 100) }, (_, index) =>
+    mutate(random, drawFrame(random, 2 * index + 1)),
+  );
+}
+
 /** Returns a whole call, a header with random bytes, data, or any frame. Most belong to the next stream. */
 function drawFrame(random: SeededRandom, nextStream: number): Buffer {
-  const id = random.below(3) === 0 ? random.below(nextStream + 2) : nextStream;
+  const hasAnyId = random.below(3) === 0;
+  const id = hasAnyId ? random.below(nextStream + 2) : nextStream;
   const bytes = Buffer.from(Array.from({ length: random.below(20) }, () => random.below(256)));
+
   const kind = random.below(4);
   if (kind === 0) return Buffer.concat([head(id, random.pick(PATHS)), data(id, bytes)]);
   if (kind === 1) return head(id, random.pick(PATHS), literal("grpc-timeout", "1S"), bytes);
-  if (kind === 2) return data(id, bytes, random.below(2));
+  if (kind === 2) {
+    const compressionFlag = random.below(2);
+    return data(id, bytes, compressionFlag);
+  }
 
   // The highest type is one that HTTP/2 does not define.
   const type = random.below(FRAME.continuation + 2);
-  return frame(type, random.below(256), random.below(2) * id, bytes);
+  const flags = random.below(256);
+  const isForConnection = random.below(2) === 0;
+  return frame(type, flags, isForConnection ? 0 : id, bytes);
 }
 
 /** Changes one byte of every fourth frame. More would end each connection at its first frames. */

@@ -1,4 +1,7 @@
-// Clients that do harm. The server keeps its memory bounded, and serves the others.
+// HTTP/2 clients that do harm. The server keeps its memory bounded, and serves the others. A raw client writes
+// frame(type, flags, stream, payload), where stream 0 is the connection and calls use 1, 3, 5 and so on. A window is
+// the number of bytes that the client lets the server send. A connection may have 1,000 calls (MAX_STREAMS) and hold 16
+// MiB (MAX_CONNECTION_BYTES). /test/Hang answers when the test calls its entry in `server.hanging`.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -42,11 +45,12 @@ test("a client that reads no answers is read no further, and disconnected after 
   const timers = createManualTimers();
   const server = await startTestServer(context, { timers });
   const client = await connectRaw(context, server.port, [[SETTING.initialWindow, MAX_WINDOW]]);
+  // The windows are wide open, so only the unread socket holds the answers back.
   client.socket.write(frame(FRAME.windowUpdate, 0, 0, uint32(MAX_WINDOW - DEFAULT_WINDOW)));
   client.socket.pause();
 
   let id = 1;
-  let before = -1;
+  let receivedBefore = -1;
   // Each answer has 100 KB. The system buffers some megabytes, then the server must stop.
   await eventually(() => {
     const { received } = server;
@@ -54,8 +58,8 @@ test("a client that reads no answers is read no further, and disconnected after 
       client.call(id, "/test/Big");
       id += 2;
     }
-    const hasStopped = received === before;
-    before = received;
+    const hasStopped = received === receivedBefore;
+    receivedBefore = received;
     assert.ok(hasStopped);
   });
   assert.ok(server.received < 1_000, `${server.received} answers`);
@@ -80,6 +84,7 @@ test("answers wait for the window of the client, up to a limit", async (context)
   client.socket.write(frame(FRAME.windowUpdate, 0, 1, uint32(10_000)));
   await until(() => answerOf(client, 1).body.length === 10_005);
 
+  // These answers cannot leave, and pile up until the connection exceeds its memory.
   for (let id = 3; id < 2 * MAX_STREAMS; id += 2) client.call(id, "/test/Big");
   await until(() => client.isClosed);
   assert.ok(server.received * BIG_BYTES < MAX_CONNECTION_BYTES * 1.1);
@@ -104,14 +109,15 @@ test("small answers use up the window of the connection", async (context) => {
 test("unfinished messages are kept up to a limit", async (context) => {
   const server = await startTestServer(context);
   const client = await connectRaw(context, server.port);
-  const start = prefixedWith(0, Buffer.alloc(4_000_000)).subarray(0, 16_000);
+  // Each call announces a message of 4 MB, and sends only 64 KB of it.
+  const piece = prefixedWith(0, Buffer.alloc(4_000_000)).subarray(0, 16_000);
 
   let sent = 0;
   for (let id = 1; id < 2 * MAX_STREAMS; id += 2) {
     client.socket.write(head(id, "/test/Echo"));
     for (let part = 0; part < 4; part += 1) {
-      client.socket.write(frame(FRAME.data, 0, id, start));
-      sent += start.length;
+      client.socket.write(frame(FRAME.data, 0, id, piece));
+      sent += piece.length;
     }
   }
 
@@ -119,6 +125,7 @@ test("unfinished messages are kept up to a limit", async (context) => {
   await until(() => client.isClosed);
 });
 
+/** The frame that follows each call. A window update of 0 is an error, which the server answers with a reset. */
 const AFTER_EACH_CALL = {
   "leaves every call open": () => Buffer.alloc(0),
   "resets every call": (id: number) => frame(FRAME.reset, 0, id, uint32(ERROR.cancel)),
@@ -130,6 +137,7 @@ for (const [behaviour, nextFrame] of Object.entries(AFTER_EACH_CALL)) {
     const server = await startTestServer(context);
     const client = await connectRaw(context, server.port);
 
+    // 100 calls more than the limit. A reset does not free a place, because the handler still works.
     let id = 1;
     for (; id < 2 * MAX_STREAMS + 200; id += 2) {
       client.call(id, "/test/Hang");

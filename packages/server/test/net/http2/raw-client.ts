@@ -1,4 +1,5 @@
-// A server with some test methods, and a client that sends any bytes and records the frames that come back.
+// An HTTP/2 server with some gRPC methods for tests, and a client that sends any bytes and records the frames that come
+// back. A call is one stream, with an odd id: a HEADERS frame from head(), and a DATA frame from data().
 
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
@@ -19,64 +20,27 @@ const SETTING_BYTES = 6;
 
 type Setting = readonly [id: number, value: number];
 
-export interface TestServer extends TcpServer {
-  readonly port: number;
-  /** Calls that /test/Hang has not answered. */
+interface ServerState {
+  /** For each call of /test/Hang, a function that answers it with "done". */
   readonly hanging: (() => void)[];
-  /** Messages that a handler has received. */
+  /** The number of messages that /test/Echo and /test/Big have received. */
   received: number;
   /** Answers of /test/Stream that the client has confirmed. */
   confirmed: number;
   readonly errors: unknown[];
 }
 
-/** /test/Echo returns its message, /test/Big 100 KB, /test/Hang nothing until told, /test/Stream each message. */
+export interface TestServer extends TcpServer, ServerState {
+  readonly port: number;
+}
+
+/** Starts a server on a free port, by default with the methods of createMethods(). */
 export async function startTestServer(
   context: Scope,
   options: Partial<Http2ServerOptions> = {},
 ): Promise<TestServer> {
-  const hanging: (() => void)[] = [];
-  const errors: unknown[] = [];
-  const done = Buffer.from("done");
-  const big = Buffer.alloc(100_000, "x");
-  const state = { hanging, errors, received: 0, confirmed: 0 };
-
-  const unary = (answer: (message: Buffer) => Buffer): Method => ({
-    kind: "unary",
-    handle(message, call) {
-      state.received += 1;
-      call.reply(answer(message));
-    },
-  });
-  const methods = new Map<string, Method>([
-    ["/test/Echo", unary((message) => message)],
-    ["/test/Big", unary(() => big)],
-    ["/test/Hang", { kind: "unary", handle: (_, call) => hanging.push(() => call.reply(done)) }],
-    [
-      "/test/Throw",
-      {
-        kind: "unary",
-        handle() {
-          throw new Error("a defect");
-        },
-      },
-    ],
-    [
-      "/test/Stream",
-      {
-        kind: "stream",
-        open: (call) => ({
-          message(bytes) {
-            call.send(Buffer.from(bytes));
-            call.confirm(() => {
-              state.confirmed += 1;
-            });
-          },
-          ended: () => call.end(),
-        }),
-      },
-    ],
-  ]);
+  const state: ServerState = { hanging: [], errors: [], received: 0, confirmed: 0 };
+  const methods = createMethods(state);
 
   const budget = new ConnectionBudget(options.timers ?? systemTimers);
   context.onTestFinished(budget.stop);
@@ -87,13 +51,56 @@ export async function startTestServer(
       authenticate: () => undefined,
       methods,
       timers: systemTimers,
-      unexpected: (error) => errors.push(error),
+      unexpected: (error) => state.errors.push(error),
       ...options,
     },
     { name: "a test", setting: "port", host: "127.0.0.1", port: 0 },
   );
   context.onTestFinished(() => server.drain(0));
   return Object.assign(state, server, server.address);
+}
+
+function createMethods(state: ServerState): Map<string, Method> {
+  const done = Buffer.from("done");
+  const big = Buffer.alloc(100_000, "x");
+
+  const replyWith = (answer: (message: Buffer) => Buffer): Method => ({
+    kind: "unary",
+    handle(message, call) {
+      state.received += 1;
+      call.reply(answer(message));
+    },
+  });
+  const hang: Method = {
+    kind: "unary",
+    handle: (_, call) => state.hanging.push(() => call.reply(done)),
+  };
+  const fail: Method = {
+    kind: "unary",
+    handle() {
+      throw new Error("a defect");
+    },
+  };
+  const echoEachMessage: Method = {
+    kind: "stream",
+    open: (call) => ({
+      message(bytes) {
+        call.send(Buffer.from(bytes));
+        call.confirm(() => {
+          state.confirmed += 1;
+        });
+      },
+      ended: () => call.end(),
+    }),
+  };
+
+  return new Map<string, Method>([
+    ["/test/Echo", replyWith((message) => message)],
+    ["/test/Big", replyWith(() => big)],
+    ["/test/Hang", hang],
+    ["/test/Throw", fail],
+    ["/test/Stream", echoEachMessage],
+  ]);
 }
 
 export interface Frame {
@@ -171,6 +178,7 @@ function settingsFrame(settings: readonly Setting[]): Buffer {
   return frame(FRAME.settings, 0, 0, payload);
 }
 
+/** Any frame. Its head begins with three bytes for the length. The id 0 stands for the connection. */
 export function frame(type: number, flags: number, id: number, payload: Buffer = NOTHING): Buffer {
   const bytes = Buffer.alloc(HEAD_BYTES);
   bytes.writeUIntBE(payload.length, 0, 3);
@@ -202,14 +210,17 @@ export function prefixedWith(compressed: number, message: Buffer): Buffer {
 
 /** The response on a stream so far: its bytes after the first prefix, its gRPC status, and the code of a reset. */
 export function answerOf({ frames }: RawClient, id: number) {
-  const own = frames.filter((each) => each.id === id);
-  const body = Buffer.concat(own.filter(({ type }) => type === FRAME.data).map((f) => f.payload));
+  const streamFrames = frames.filter((each) => each.id === id);
+  const body = Buffer.concat(
+    streamFrames.filter(({ type }) => type === FRAME.data).map(({ payload }) => payload),
+  );
 
-  const last = own.findLast(({ type }) => type === FRAME.headers);
+  const last = streamFrames.findLast(({ type }) => type === FRAME.headers);
   const isEnded = last !== undefined && (last.flags & FLAG.endStream) !== 0;
+  // The server writes this field uncompressed. The dot skips the byte with the length of its value.
   const status = /grpc-status.(\d+)/s.exec(last?.payload.toString("latin1") ?? "")?.[1];
 
-  const reset = own.find(({ type }) => type === FRAME.reset)?.payload.readUInt32BE(0);
+  const reset = streamFrames.find(({ type }) => type === FRAME.reset)?.payload.readUInt32BE(0);
   return { body: body.subarray(PREFIX_BYTES), status: isEnded ? Number(status) : undefined, reset };
 }
 

@@ -1,4 +1,6 @@
-// Trap 47: a node finds keys right already, because Redis has lost a change that only another node has.
+// Trap 47. A batch of overrides records no change for a key that already has the requested value. But Redis may have
+// lost an earlier change of that key, which only another node still has. When that node restores it, the later batch
+// must still win. The nodes share a real Redis, and send() takes the index of the node that gets the batch.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -13,7 +15,7 @@ import { bucket, startNode } from "../../frontends/admin/support.ts";
 
 extendTimeouts();
 
-const KEYS = ["tidegate:{admin}:head", "tidegate:{admin}:log"];
+const LOG_KEYS = ["tidegate:{admin}:head", "tidegate:{admin}:log"];
 
 /** Starts nodes that poll Redis only in settle(). Each entry of `aheadMs` is the error of one node's clock. */
 async function start(context: TestContext, aheadMs = [0, 0]) {
@@ -42,12 +44,13 @@ async function start(context: TestContext, aheadMs = [0, 0]) {
     },
     /** Returns a function that puts the log in Redis back to its present state. */
     async snapshot() {
-      const dumps = await Promise.all(KEYS.map((key) => redis.client.dumpBuffer(key)));
+      const dumps = await Promise.all(LOG_KEYS.map((key) => redis.client.dumpBuffer(key)));
       return async () => {
-        const restore = redis.client.multi().del(...KEYS);
-        for (const [index, dump] of dumps.entries())
-          if (dump) restore.restore(KEYS[index]!, 0, dump);
-        await restore.exec();
+        const transaction = redis.client.multi().del(...LOG_KEYS);
+        for (const [index, dump] of dumps.entries()) {
+          if (dump) transaction.restore(LOG_KEYS[index]!, 0, dump);
+        }
+        await transaction.exec();
       };
     },
     flush: () => redis.client.flushall(),
@@ -67,7 +70,8 @@ async function start(context: TestContext, aheadMs = [0, 0]) {
   };
 }
 
-const all = (plan: string, keys: string[]) => Object.fromEntries(keys.map((key) => [key, plan]));
+const plansByKey = (plan: string, keys: string[]) =>
+  Object.fromEntries(keys.map((key) => [key, plan]));
 
 describe("trap 47: the later batch wins", { skip: withoutRedis, concurrent: true }, () => {
   for (const loss of ["all its data", "only the last write"]) {
@@ -80,9 +84,12 @@ describe("trap 47: the later batch wins", { skip: withoutRedis, concurrent: true
       await send(0, { set: [{ key: "c0", limits: bucket(3) }] });
 
       await (loss === "all its data" ? flush() : rollBack());
+      // Node 1 has not heard of the two batches of node 0, so it finds nothing to change.
       assert.equal(await send(1, { set: onPlan("team", keys), remove: ["left"] }), 0);
 
-      await settle({ ...all("team", keys), other: "pro" }, 30 + 33 + 32);
+      // 30 changes of the first batch, 33 of node 0, and 32 when node 1 repeats its batch: the 30 keys, the limits of
+      // c0, and "left".
+      await settle({ ...plansByKey("team", keys), other: "pro" }, 30 + 33 + 32);
     });
   }
 
@@ -96,6 +103,7 @@ describe("trap 47: the later batch wins", { skip: withoutRedis, concurrent: true
       assert.rejects(nodes[1]!.call("DELETE", "/policies/api/overrides", { key: "b" }), /404/),
     );
 
+    // Three overrides were set, and the removal of "b" is the fourth change.
     await settle({ a: "pro", c: "team" }, 4);
   });
 
@@ -113,6 +121,7 @@ describe("trap 47: the later batch wins", { skip: withoutRedis, concurrent: true
 
   test("after random batches and losses on three nodes", async (context) => {
     const { send, flush, settle } = await start(context, [0, 0, 0]);
+    // A step puts keys on a plan, or removes their overrides if the plan is "". Then Redis may lose all its data.
     const step = fc.record({
       node: fc.nat(2),
       plan: fc.constantFrom("pro", "team", ""),
@@ -128,7 +137,7 @@ describe("trap 47: the later batch wins", { skip: withoutRedis, concurrent: true
         for (const key of keys) delete expected[key];
       } else {
         await send(node, { set: onPlan(plan, keys) });
-        Object.assign(expected, all(plan, keys));
+        Object.assign(expected, plansByKey(plan, keys));
       }
       if (isLost) await flush();
       if (index % 10 === 9) await settle(expected);

@@ -1,4 +1,7 @@
-// A batch that found nothing to change is repeated for the changes that it has missed, and for no others.
+// A batch of overrides records no change for a key that already has the requested value. If an earlier change of that
+// key arrives afterwards from another node, it would win. So a node remembers its recent batches, and repeats them for
+// such keys, with their original time. Here the batch has set the plan "pro" at minute 5, and changes from minutes 4
+// and 6 arrive at minute 30.
 
 import assert from "node:assert/strict";
 import { createLimiter, tokenBucket } from "tidegate";
@@ -16,6 +19,7 @@ import { createLogLines, createManualTimers } from "../../service-support.ts";
 const BATCH_MINUTE = 5;
 const NOW_MS = Date.parse(atMinute(30));
 
+/** Returns the policy "api" with three plans. Repeating a batch needs it, but its limits do not matter here. */
 async function createPolicies(log: ChangeLog): Promise<LivePolicies> {
   const limits = [tokenBucket({ capacity: 5, refill: "1/d" })];
   const api = { limits, plans: { free: limits, pro: limits, team: limits } };
@@ -51,6 +55,7 @@ async function createNode(keys: readonly string[]) {
   batches.add({
     at: atMinute(BATCH_MINUTE),
     bytes: 0,
+    // A real batch works in steps, so this is a generator.
     *buildEdits({ revision }) {
       yield;
       const edit = { kind: "plan", policy: "api", value: { plan: "pro" }, revision } as const;

@@ -1,4 +1,6 @@
-// The rows of counts are complete after each write: during a snapshot, and after the database was deleted.
+// Counts are saved as rows of a database. A save appends the changed keys. Now and then it appends a snapshot of all
+// keys, in several writes, and deletes the rows before it. After each write, the rows must still hold every key. open()
+// returns such a database with a limiter on it, and take() counts a call of a key.
 
 import assert from "node:assert/strict";
 import { rmSync } from "node:fs";
@@ -20,7 +22,8 @@ async function countSavedKeys(database: Database): Promise<number> {
 }
 
 test("the older rows stay until a snapshot is complete", async (t) => {
-  // These keys need more than one page. Each reading of the clock takes so long that a slice has only one.
+  // A write has the pages that were filled in one slice of time. These keys need several pages, and each reading
+  // of the clock advances it so far that the slice ends. So every page is a write of its own.
   const keyCount = 2_100;
   let nowMs = 0;
   const timers = { ...timersWithTicksOf(0), now: () => (nowMs += 4) };
@@ -29,6 +32,7 @@ test("the older rows stay until a snapshot is complete", async (t) => {
   for (let key = 0; key < keyCount; key += 1) take(`${key}`);
   await counts.save();
 
+  // Forces a snapshot, and looks at the database after each of its writes, as a start after a crash would.
   const savedAfterWrites: number[] = [];
   const write = database.write.bind(database);
   vi.spyOn(database, "write").mockImplementation(async (...statements) => {

@@ -1,4 +1,6 @@
-// Real processes of the service keep their counts over a restart.
+// A service without Redis saves its counts and blocks in tidegate.data/port-N/tidegate.db, where N is its HTTP port.
+// These tests stop, kill and restart real processes in one directory. Unless a test says otherwise, the policy "quota"
+// allows 1,000 units. take(cost) charges them to Ann, and returns what is left.
 
 import assert from "node:assert/strict";
 import { cpSync, existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -11,9 +13,10 @@ import { start } from "../../cli/support.ts";
 import { createHttpClient } from "../../service-support.ts";
 import { query } from "./support.ts";
 
-const FILE = "port-0/tidegate.db";
+const DATABASE = "port-0/tidegate.db";
 const hasRows = (file: string, table: string) => query(file, `SELECT 1 FROM ${table}`).length > 0;
 
+const LIMIT = 1_000;
 const policies = (limit: number) => `policies:
   quota: { limits: [{ algorithm: fixed-window, limit: ${limit}, window: 36500d }] }
   jobs: { limits: [{ algorithm: concurrency, limit: 1, ttl: 1h }] }
@@ -21,7 +24,10 @@ const policies = (limit: number) => `policies:
 
 const TO_JUNE_MS = Date.UTC(2027, 5, 15) - Date.now();
 
-/** Options of Node for a date that is some days after 15 June 2027. SIGUSR2 corrects it. */
+/**
+ * Options of Node that patch Date.now() in the service. For these tests, the right date is 15 June 2027. The clock
+ * is ahead of that by `days`, until SIGUSR2 corrects it.
+ */
 const wrongBy = (days: number) => [
   `--import=data:text/javascript,let days = ${days}; const { now } = Date;
   Date.now = () => now() + ${TO_JUNE_MS} + days * 864e5; process.on("SIGUSR2", () => { days = 0; });`,
@@ -49,6 +55,7 @@ async function serve(
   context.onTestFinished(async () => {
     await stop("SIGKILL");
   });
+  // The banner names the ports, and ends with this hint.
   await eventually(() => assert.match(stdout(), /Ctrl-C/, stderr()));
 
   const http = createHttpClient(Number(/HTTP +http:.*:(\d+)/.exec(stdout())![1]));
@@ -75,24 +82,27 @@ async function serve(
 test("counts, ids and permits outlast a stop, a kill, and a change of the limit", async (t) => {
   const directory = temporaryFolder("admin");
   const job = { policy: "jobs", key: "ann" };
-  const first = await serve(t, directory, policies(1_000));
+  const first = await serve(t, directory, policies(LIMIT));
   assert.match(first.banner, /Store +memory of this process, saved in \S+tidegate\.data\n/);
   assert.equal(await first.take(500, { id: "once" }), 500);
   assert.equal((await first.call("reserve", job)).allowed, true);
   await first.stop("SIGTERM");
 
-  const second = await serve(t, directory, policies(1_000));
+  const second = await serve(t, directory, policies(LIMIT));
+  // The id is remembered, so it takes nothing more. The only permit is still held.
   assert.equal(await second.take(500, { id: "once" }), 500);
   assert.equal((await second.call("reserve", job)).allowed, false);
   assert.equal(await second.take(123), 377);
+  // A kill loses what is not saved yet, so wait until a later call is in the database.
   await second.take(1, { key: "the last call" });
   await eventually(() => {
-    const rows = query(join(directory, "tidegate.data", FILE), "SELECT page FROM counts");
+    const rows = query(join(directory, "tidegate.data", DATABASE), "SELECT page FROM counts");
     assert.match(JSON.stringify(rows), /the last call/);
   });
   await second.stop("SIGKILL");
 
   const third = await serve(t, directory, policies(2_000));
+  // 2,000 - 500 - 123 - 1.
   assert.equal(await third.take(1), 1_376);
   await third.stop("SIGTERM");
 });
@@ -100,20 +110,22 @@ test("counts, ids and permits outlast a stop, a kill, and a change of the limit"
 test("services in one directory find their own counts, blocks and history again", async (t) => {
   const directory = temporaryFolder("admin");
   const ports = [await freePort(), await freePort()];
-  const open = (at: number) => serve(t, directory, policies(1_000), { port: ports[at]! });
+  const open = (at: number) => serve(t, directory, policies(LIMIT), { port: ports[at]! });
   const stopped = await open(0);
   await stopped.take(100);
   await stopped.block("a");
   await stopped.stop("SIGTERM");
 
-  const services = [await open(1), await open(0)] as const;
-  assert.match(services[0].log(), new RegExp(`is new, so .* old one: port-${ports[0]}`));
-  assert.doesNotMatch(services[1].log(), /is new/);
-  assert.equal(await services[0].take(1), 999);
-  assert.equal(await services[1].take(1), 899);
-  await services[0].block("b");
-  await services[1].block("c");
-  for (const service of services) await service.stop("SIGTERM");
+  // The service on the other port starts first, and must not take the stopped one's database.
+  const newcomer = await open(1);
+  const returned = await open(0);
+  assert.match(newcomer.log(), new RegExp(`is new, so .* old one: port-${ports[0]}`));
+  assert.doesNotMatch(returned.log(), /is new/);
+  assert.equal(await newcomer.take(1), 999);
+  assert.equal(await returned.take(1), 899);
+  await newcomer.block("b");
+  await returned.block("c");
+  for (const service of [newcomer, returned]) await service.stop("SIGTERM");
 
   for (const { at, left, keys } of [
     { at: 0, left: 899, keys: "ac" },
@@ -130,7 +142,7 @@ test("a second service takes over the one database, or refuses to start", {
   tags: "long",
 }, async (t) => {
   const directory = temporaryFolder("admin");
-  const open = () => serve(t, directory, policies(1_000));
+  const open = () => serve(t, directory, policies(LIMIT));
   let running = await open();
 
   const second = start(["serve"], { directory });
@@ -140,6 +152,7 @@ test("a second service takes over the one database, or refuses to start", {
   assert.equal((await second.ended).code, 1);
   assert.match(second.stderr(), /another service is running .* Stop it before/);
 
+  // Twice, a successor starts while the old service still takes 300 units and blocks a key.
   for (const key of "ab") {
     const next = open();
     await running.take(300);
@@ -157,13 +170,16 @@ test("gossiping services with one port and one directory, as in containers, lose
   const open = async () => {
     const port = await freePort();
     const peers = `{ port: ${port}, members: ["127.0.0.1:${port}"], secret: ${"s".repeat(32)} }`;
-    const quota = policies(1_000).replace(/ +jobs.*\n/, "");
+    // Leaves out the policy with permits, which gossip cannot count.
+    const quota = policies(LIMIT).replace(/ +jobs.*\n/, "");
     return serve(t, directory, `coordination: gossip\npeers: ${peers}\n${quota}`);
   };
   const services = [await open(), await open()];
 
-  for (const keys of ["ab", "cd"])
+  for (const keys of ["ab", "cd"]) {
+    // At the same time, each service blocks one of the two letters.
     await Promise.all(services.map((service, at) => service.block(keys[at]!)));
+  }
   for (const service of services) await service.stop("SIGKILL");
 
   const next = await open();
@@ -174,14 +190,14 @@ test("data.counts: false removes earlier keys from the disk, and keeps the block
   tags: "long",
 }, async (t) => {
   const directory = temporaryFolder("admin");
-  const file = join(directory, "tidegate.data", FILE);
-  const first = await serve(t, directory, policies(1_000));
+  const file = join(directory, "tidegate.data", DATABASE);
+  const first = await serve(t, directory, policies(LIMIT));
   await first.take(1, { key: "ann@example.com" });
   await first.block("a");
   await first.stop("SIGTERM");
   cpSync(file, `${file}.backup`);
 
-  const second = await serve(t, directory, `data: { counts: false }\n${policies(1_000)}`);
+  const second = await serve(t, directory, `data: { counts: false }\n${policies(LIMIT)}`);
   const hasKey = (ending: string) => readFileSync(file + ending).includes("ann@example.com");
   assert.deepEqual(
     { database: hasKey(""), log: hasKey("-wal"), backup: hasKey(".backup") },
@@ -197,13 +213,14 @@ test("data.counts: false removes earlier keys from the disk, and keeps the block
 test("a start reports a directory that is not writable", async (t) => {
   const directory = temporaryFolder("admin");
   const data = join(directory, "tidegate.data");
+  // A file is in the place of the directory.
   writeFileSync(data, "");
-  const { banner, stop } = await serve(t, directory, policies(1_000));
+  const { banner, stop } = await serve(t, directory, policies(LIMIT));
   assert.match(banner, /lost when it stops: \S+tidegate\.data is not writable/);
   await stop("SIGTERM");
 
   rmSync(data);
-  const { log } = await serve(t, directory, policies(1_000));
+  const { log } = await serve(t, directory, policies(LIMIT));
   await eventually(() => assert.match(log(), /"started"/));
   assert.doesNotMatch(log(), /experimental/i);
 });
@@ -217,21 +234,21 @@ test("data.counts switches the files off, and data.directory moves them", {
     { counts: true, left: 999 },
     { counts: true, left: 998 },
   ]) {
-    const yaml = `data: { directory: a/b, counts: ${counts} }\n${policies(1_000)}`;
+    const yaml = `data: { directory: a/b, counts: ${counts} }\n${policies(LIMIT)}`;
     const service = await serve(t, directory, yaml);
     assert.equal(await service.take(1), left);
     await service.stop("SIGTERM");
-    assert.equal(hasRows(join(directory, "a/b", FILE), "counts"), counts);
+    assert.equal(hasRows(join(directory, "a/b", DATABASE), "counts"), counts);
   }
 
-  assert.ok(hasRows(join(directory, "a/b", FILE), "history"));
+  assert.ok(hasRows(join(directory, "a/b", DATABASE), "history"));
   assert.ok(!existsSync(join(directory, "tidegate.data")));
 });
 
 test("a node with gossip saves its local and its shared counts", { tags: "long" }, async (t) => {
   const directory = temporaryFolder("admin");
   const port = await freePort();
-  const yaml = `${policies(1_000)}  shared:
+  const yaml = `${policies(LIMIT)}  shared:
     coordination: gossip
     limits: [{ algorithm: fixed-window, limit: 1000, window: 36500d }]
 maxMemory: 16MiB
@@ -257,10 +274,10 @@ async function withMonthlyQuotas(context: TestContext) {
   const yaml = `policies: { quota: { ${limits} }, shared: { coordination: gossip, ${limits} } }
 peers: { port: ${port}, members: ["127.0.0.1:${port}"], secret: the secret of these peers }`;
 
-  async function open(days = 0) {
+  async function open({ days = 0 } = {}) {
     const service = await serve(context, directory, yaml, { days });
-    /** Takes `cost` from both policies, after checking that it will leave `left`. */
-    async function assertLeaves(cost: number, left: number) {
+    /** Waits until both policies have `left` and `cost` together, and then takes `cost` from each. */
+    async function takeFromBoth({ cost, left }: { cost: number; left: number }) {
       for (const policy of ["quota", "shared"]) {
         await eventually(async () =>
           assert.equal(await service.take(0, { policy }), left + cost, policy),
@@ -269,11 +286,11 @@ peers: { port: ${port}, members: ["127.0.0.1:${port}"], secret: the secret of th
       }
     }
     const logs = (text: RegExp) => eventually(() => assert.match(service.log(), text));
-    return { ...service, assertLeaves, logs };
+    return { ...service, takeFromBoth, logs };
   }
 
   const first = await open();
-  await first.assertLeaves(500, 500);
+  await first.takeFromBoth({ cost: 500, left: 500 });
   await first.block("a", "2027-07-01T00:00:00Z");
   await first.stop("SIGTERM");
   return { open, data: join(directory, "tidegate.data") };
@@ -283,19 +300,19 @@ for (const correction of ["while the service runs", "between two runs"]) {
   test(`a date that is too early, and is corrected ${correction}, frees no units`, async (t) => {
     const { open } = await withMonthlyQuotas(t);
     for (const left of [490, 480]) {
-      const early = await open(-60);
-      await early.assertLeaves(10, left);
+      const early = await open({ days: -60 });
+      await early.takeFromBoth({ cost: 10, left });
       if (left === 480 && correction === "while the service runs") {
         early.correctDate();
         await early.logs(/the problem is resolved/);
-        await early.assertLeaves(0, left);
+        await early.takeFromBoth({ cost: 0, left });
       }
       await early.logs(/the clock showed 2027-04-16.* saved at 2027-06-15/);
       await early.stop("SIGTERM");
     }
 
     const right = await open();
-    await right.assertLeaves(0, 480);
+    await right.takeFromBoth({ cost: 0, left: 480 });
     assert.equal(await right.blocked(), "a");
     assert.doesNotMatch(right.log(), /the clock/);
   });
@@ -303,14 +320,15 @@ for (const correction of ["while the service runs", "between two runs"]) {
 
 test("a date that is too late is reported, and the counts before it can be restored", async (t) => {
   const { open, data } = await withMonthlyQuotas(t);
-  const late = await open(60);
-  await late.assertLeaves(10, 990);
+  const late = await open({ days: 60 });
+  // In August, the quota begins anew.
+  await late.takeFromBoth({ cost: 10, left: 990 });
   await late.logs(/saved at 2027-06-15.* the clock shows 2027-08-14.*db\.backup/);
   await late.stop("SIGTERM");
 
-  cpSync(join(data, `${FILE}.backup`), join(data, FILE));
+  cpSync(join(data, `${DATABASE}.backup`), join(data, DATABASE));
   const right = await open();
-  await right.assertLeaves(0, 500);
+  await right.takeFromBoth({ cost: 0, left: 500 });
   assert.equal(await right.blocked(), "a");
 });
 
@@ -322,7 +340,7 @@ test("a directory that is deleted under a service is written again", async (t) =
   await running.stop("SIGTERM");
 
   const next = await open();
-  await next.assertLeaves(0, 500);
+  await next.takeFromBoth({ cost: 0, left: 500 });
   assert.equal(await next.blocked(), "a");
   assert.match(running.log(), /the database was deleted/);
 });
@@ -333,14 +351,14 @@ test("a backup that is copied over the directory restores counts and changes", a
   cpSync(data, backup, { recursive: true });
 
   const later = await open();
-  await later.assertLeaves(100, 400);
+  await later.takeFromBoth({ cost: 100, left: 400 });
   await later.take(1, { key: "bob" });
   await later.block("b");
   await later.stop("SIGTERM");
 
   cpSync(backup, data, { recursive: true });
   const restored = await open();
-  await restored.assertLeaves(0, 500);
+  await restored.takeFromBoth({ cost: 0, left: 500 });
   assert.equal(await restored.take(0, { key: "bob" }), 1_000);
   assert.equal(await restored.blocked(), "a");
 });

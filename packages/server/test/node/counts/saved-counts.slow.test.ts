@@ -1,4 +1,7 @@
-// The counts in a database on a real disk: crashes, damage, failing writes, backups, and several services.
+// The saved counts in SQLite on a real disk: crashes, damage, failing writes, backups, and several services. open()
+// stands for the start of a service, and saves only on save() and close(). take(key) uses one unit. Most tests begin
+// with withThreeKeys(), a database in which a, b and c have used 5 each. SQLite keeps recent writes in a log, the file
+// "-wal". A database's `generation` grows each time that the service has to write it anew.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -39,14 +42,17 @@ async function assertRestartsWith(directory: string, used: Record<string, number
   assert.deepEqual(await restart(directory, Object.keys(used)), { used, problems: [] });
 }
 
-/** Returns the files as a crash would leave them. If this process closed them, it would lose its locks. */
-function crashOf(directory: string): string {
+/**
+ * Returns a copy of the files, as a crash would leave them. Another process makes it, because this one would lose
+ * its locks if it opened and closed them.
+ */
+function copyAsCrashed(directory: string): string {
   const copy = temporaryFolder("admin");
   execFileSync("cp", ["-R", `${directory}/.`, copy]);
   return copy;
 }
 
-/** Overwrites a leaf in the middle of a table. */
+/** Fills a page in the middle of a table with zeros. SQLite's `dbstat` lists the pages, counting from 1. */
 function erasePage(file: string, table: string): void {
   const leaves = query(
     file,
@@ -56,6 +62,11 @@ function erasePage(file: string, table: string): void {
   const middle = leaves[Math.floor(leaves.length / 2)]!;
   const end = PAGE_BYTES * Number(middle.pageno);
   writeFileSync(file, readFileSync(file).fill(0, end - PAGE_BYTES, end));
+}
+
+/** Replaces text in the bytes of the database, behind the back of SQLite. */
+function replaceInFile(file: string, text: string, replacement: string): void {
+  writeFileSync(file, readFileSync(file, "latin1").replaceAll(text, replacement), "latin1");
 }
 
 test("an orderly stop loses nothing, and leaves one database that only its owner can read", async () => {
@@ -68,7 +79,7 @@ test("an orderly stop loses nothing, and leaves one database that only its owner
 
 test("a changed row is skipped and reported, and the database is kept", async () => {
   const { directory, file } = await withThreeKeys();
-  writeFileSync(file, readFileSync(file, "latin1").replaceAll('"b"', '"c"'), "latin1");
+  replaceInFile(file, '"b"', '"c"');
 
   const { used, problems } = await restart(directory);
 
@@ -93,6 +104,7 @@ test("a damaged table of counts is reported, and a new database takes over", asy
 test("the counts before and after a damaged page are loaded", async () => {
   const { directory, file } = await withThreeKeys();
   const node = await open(directory);
+  // Many rows come between the first keys and the last change of c. The erased page is among them.
   for (let key = 0; key < 3_000; key += 1) {
     if (key % 100 === 0) await node.save();
     node.take(`${key}`);
@@ -126,7 +138,7 @@ test("a service starts with its counts if SQLite cannot create a file, as on a f
   const first = await open(directory);
   first.take("a");
   await first.save();
-  const copy = crashOf(directory);
+  const copy = copyAsCrashed(directory);
   await first.close();
 
   // A link to nowhere keeps SQLite from creating its index of the log.
@@ -146,7 +158,7 @@ test("a service starts with its counts if SQLite cannot create a file, as on a f
 
 test("services start in turn, so that one without the counts cannot take the port", async () => {
   const directory = temporaryFolder("admin");
-  const isFree = () => query(join(directory, "start-lock"), "BEGIN EXCLUSIVE");
+  const takeStartLock = () => query(join(directory, "start-lock"), "BEGIN EXCLUSIVE");
   const [first, second] = [new Database(), new Database()];
   await first.lockStart(directory);
   await first.open(directory, "");
@@ -157,7 +169,7 @@ test("services start in turn, so that one without the counts cannot take the por
   await first.setOwner({});
   await turn;
   await second.close();
-  assert.doesNotThrow(isFree);
+  assert.doesNotThrow(takeStartLock);
   await first.close();
 });
 
@@ -179,25 +191,34 @@ test("a cut database stops the start, and an empty one is a loss", async () => {
   await node.close();
 });
 
+/** Opens the counts so that every page is a write of its own, and calls `afterWrite` after each. */
+async function openPageByPage(directory: string, afterWrite = () => {}) {
+  // Each reading of this clock advances it so far that the writer's slice of time ends.
+  let nowMs = 0;
+  const node = await open(directory, "", { ...systemTimers, now: () => (nowMs += 4) });
+
+  const write = node.database.write.bind(node.database);
+  vi.spyOn(node.database, "write").mockImplementation(async (...statements: Statement[]) => {
+    await write(...statements);
+    if (statements.length > 0) afterWrite();
+  });
+  return node;
+}
+
 test("a crash after any write keeps the saved counts, also during a snapshot", async () => {
   const directory = temporaryFolder("admin");
   const keys = Array.from({ length: 2_500 }, (_, key) => `${key}`);
+  const filling = await openPageByPage(directory);
+  filling.take("new");
+  for (const key of keys) filling.take(key);
+  await filling.close();
 
-  // The first run gives each key one unit. The second is copied after each of its writes.
   const crashes: string[] = [];
-  for (const isFirstRun of [true, false]) {
-    // Each page ends its slice.
-    let nowMs = 0;
-    const node = await open(directory, "", { ...systemTimers, now: () => (nowMs += 4) });
-    const write = node.database.write.bind(node.database);
-    vi.spyOn(node.database, "write").mockImplementation(async (...statements: Statement[]) => {
-      await write(...statements);
-      if (!isFirstRun && statements.length > 0) crashes.push(crashOf(directory));
-    });
-    node.take("new");
-    if (isFirstRun) for (const key of keys) node.take(key);
-    await node.close();
-  }
+  const crashing = await openPageByPage(directory, () => {
+    crashes.push(copyAsCrashed(directory));
+  });
+  crashing.take("new");
+  await crashing.close();
 
   assert.ok(crashes.length > 3);
   for (const crashed of crashes) {
@@ -212,6 +233,7 @@ test("a full disk is reported, and nothing is lost once it has room", async () =
   const { directory } = await withThreeKeys();
   const node = await open(directory);
 
+  // The database may no longer grow, and these keys do not fit in it.
   await node.database.write(["PRAGMA max_page_count = 1"]);
   for (let key = 0; key < 5_000; key += 1) node.take(`${key}`);
   for (const key of "abd") {
@@ -267,13 +289,14 @@ test("rows that have doubled are replaced", async () => {
   const node = await open(directory);
   const keys = Array.from({ length: 5_000 }, (_, key) => `${key}`.padEnd(200, "."));
 
+  // Each round appends all keys again, until a snapshot replaces the older rows, and with them the first.
   for (let round = 0; round < 12; round += 1) {
     for (const key of keys) node.take(key);
     await node.save();
   }
 
   assert.deepEqual(await node.database.read("SELECT id FROM counts WHERE id = 1"), []);
-  const next = await open(crashOf(directory));
+  const next = await open(copyAsCrashed(directory));
   assert.ok(keys.every((key) => next.used(key) === 12));
   await Promise.all([node.close(), next.close()]);
 });
@@ -286,7 +309,7 @@ const FAULTS: Record<string, (file: string) => void> = {
   "a backup is copied over it": (file) => copyFileSync(`${file}.copy`, file),
 };
 
-for (const [name, fault] of Object.entries(FAULTS))
+for (const [name, fault] of Object.entries(FAULTS)) {
   test(`a running service writes its database again, and warns once, if ${name}`, async () => {
     const { directory, file } = await withThreeKeys();
     copyFileSync(file, `${file}.copy`);
@@ -301,12 +324,13 @@ for (const [name, fault] of Object.entries(FAULTS))
     assert.equal(node.log.filter(({ message }) => /deleted, replaced/.test(message)).length, 1);
     await assertRestartsWith(directory, { a: 6, b: 6, c: 5 });
   });
+}
 
 test("a plain copy of the running database is noticed if it is copied back, and the owner is saved again", async () => {
   const { directory, file } = await withThreeKeys();
   const node = await open(directory);
   await node.database.setOwner({ savesCounts: true });
-  const copy = join(crashOf(directory), "tidegate.db");
+  const copy = join(copyAsCrashed(directory), "tidegate.db");
   node.take("a");
   await node.save();
   await node.database.writeDurably();
@@ -325,7 +349,7 @@ const HARMLESS_VISITS: Record<string, (file: string) => void> = {
   "makes a checkpoint": (file) => query(file, "PRAGMA wal_checkpoint(TRUNCATE)"),
 };
 
-for (const [name, visit] of Object.entries(HARMLESS_VISITS))
+for (const [name, visit] of Object.entries(HARMLESS_VISITS)) {
   test(`a running service keeps its database if another program ${name}`, async () => {
     const { directory, file } = await withThreeKeys();
     const node = await open(directory);
@@ -337,6 +361,7 @@ for (const [name, visit] of Object.entries(HARMLESS_VISITS))
 
     assert.equal(node.database.generation, 0);
   });
+}
 
 test("after five seconds, a count outlasts the loss of the log", async () => {
   const { directory } = await withThreeKeys();
@@ -347,7 +372,7 @@ test("after five seconds, a count outlasts the loss of the log", async () => {
 
   nowMs += 5_000;
   await node.save();
-  const crashed = crashOf(directory);
+  const crashed = copyAsCrashed(directory);
   await node.close();
 
   rmSync(join(crashed, "tidegate.db-wal"));
@@ -356,7 +381,8 @@ test("after five seconds, a count outlasts the loss of the log", async () => {
 
 test("a row that its index cannot find stops the start", async () => {
   const { directory, file } = await withThreeKeys();
-  writeFileSync(file, readFileSync(file, "latin1").replaceAll("times{", "timed{"), "latin1");
+  // Renames the row "times", whose value is JSON, but not its entry in the index.
+  replaceInFile(file, "times{", "timed{");
   await assert.rejects(open(directory), /cannot be read: it is damaged/);
 });
 
@@ -369,7 +395,7 @@ test("a backup of a running service is restored by one copy, also after a crash"
 
   running.take("d");
   await running.save();
-  const crashed = crashOf(directory);
+  const crashed = copyAsCrashed(directory);
   await running.close();
   assert.equal(running.database.generation, 0);
 
@@ -391,6 +417,7 @@ test("two services in one directory keep their own counts, and the second warns"
     await node.close();
   }
 
+  // A service finds its database by its name. An unknown name gets that of the service that started last.
   for (const [name, used] of Object.entries({ first: 6, second: 1, "a new host name": 1 })) {
     const node = await open(directory, name);
     assert.equal(node.used("a"), used, name);
