@@ -13,15 +13,15 @@ if policies[2] and (now >= policies[2] * 3600000000 or now < policies[2] * 36000
 local policyAtByKey = list and list[2] == 'T' and {}
 local nextKey = nil
 local policyAt = 3
-local checksAt = 3 + policies[3]
+local costsAt = 3 + policies[3]
 for position = 1, #values do
-  local costs = policies[checksAt]
+  local costs = policies[costsAt]
   if costs == '' then
-    policyAt = checksAt + 1
-    checksAt = policyAt + policies[policyAt]
-    costs = policies[checksAt]
+    policyAt = costsAt + 1
+    costsAt = policyAt + policies[policyAt]
+    costs = policies[costsAt]
   end
-  checksAt = checksAt + 1
+  costsAt = costsAt + 1
   if policyAtByKey then policyAtByKey[position] = policyAt end
   if costs then
     local stored, replyLength = values[position], length
@@ -44,7 +44,7 @@ for position = 1, #values do
           local header = policies[policyAt + 1]
           local result_isDeferred, result_isAllowed, result_value, result_oldEnd, result_newEnd, result_offset, result_mayHaveHolds = false, true, header, 0, now, #header + 1, false
           if key_value and find(key_value, header, 1, true) ~= 1 then result_isDeferred = true end
-          local cursor_limitAt, cursor_lastItemAt, cursor_unwritten1, cursor_unwritten2 = policyAt + 2, policyAt + policies[policyAt] - 1, nil, nil
+          local cursor_limitAt, cursor_lastItemAt, cursor_pendingFirst, cursor_pendingSecond = policyAt + 2, policyAt + policies[policyAt] - 1, nil, nil
           while cursor_limitAt < cursor_lastItemAt and not result_isDeferred do
             repeat
               local limitAt = cursor_limitAt
@@ -52,13 +52,13 @@ for position = 1, #values do
               if algorithm == 'tb' or algorithm == 'lb' then
                 local capacity = policies[limitAt + 1]
                 local periodUs = policies[limitAt + 2]
-                local units = policies[limitAt + 3]
-                local wholeUs, partUs = periodUs, 0
-                if units then
-                  partUs = periodUs % units
-                  wholeUs = (periodUs - partUs) / units
+                local rate = policies[limitAt + 3]
+                local unitUs, unitTicks = periodUs, 0
+                if rate then
+                  unitTicks = periodUs % rate
+                  unitUs = (periodUs - unitTicks) / rate
                 else
-                  units = 1
+                  rate = 1
                 end
                 cursor_limitAt = limitAt + 4
                 local state_1, state_2 = 0, 0
@@ -73,17 +73,17 @@ for position = 1, #values do
                     result_isDeferred = true
                     break
                   end
-                  local oldEnd = state_2 % units > 0 and state_1 + 1 or state_1
+                  local oldEnd = state_2 % rate > 0 and state_1 + 1 or state_1
                   if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
                 end
                 repeat
                   local untilFullUs = state_1 - now
-                  if untilFullUs < (state_2 / units - 2) * wholeUs or untilFullUs < 0 then break end
-                  local ceiling = (state_2 - state_2 % units) / units
-                  local restSum = ceiling * partUs
-                  local rest = restSum % units
-                  local maxUs = ceiling * wholeUs + (restSum - rest) / units
-                  if untilFullUs > maxUs or untilFullUs == maxUs and state_2 % units > rest then state_1, state_2 = now + maxUs, ceiling * units + rest end
+                  if untilFullUs < (state_2 / rate - 2) * unitUs or untilFullUs < 0 then break end
+                  local ceiling = (state_2 - state_2 % rate) / rate
+                  local allTicks = ceiling * unitTicks
+                  local ticks = allTicks % rate
+                  local maxUs = ceiling * unitUs + (allTicks - ticks) / rate
+                  if untilFullUs > maxUs or untilFullUs == maxUs and state_2 % rate > ticks then state_1, state_2 = now + maxUs, ceiling * rate + ticks end
                 until true
                 local waitUs
                 repeat
@@ -92,14 +92,14 @@ for position = 1, #values do
                     waitUs = 2 ^ 1024
                     break
                   end
-                  if untilFullUs < spare * wholeUs or cost == 0 then
+                  if untilFullUs < spare * unitUs or cost == 0 then
                     waitUs = 0
                     break
                   end
-                  local restSum = spare * partUs
-                  local rest = restSum % units
-                  local spareUs = spare * wholeUs + (restSum - rest) / units
-                  local waitUs2 = state_2 % units - rest > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
+                  local allTicks = spare * unitTicks
+                  local ticks = allTicks % rate
+                  local spareUs = spare * unitUs + (allTicks - ticks) / rate
+                  local waitUs2 = state_2 % rate - ticks > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
                   waitUs = waitUs2 > 0 and waitUs2 or 0
                 until true
                 if waitUs > 0 then
@@ -107,13 +107,13 @@ for position = 1, #values do
                 elseif mode_isTaking then
                   do
                     if state_1 < now then state_1, state_2 = now, 0 end
-                    local restSum = cost * partUs + state_2 % units
-                    local rest = restSum % units
-                    state_1 = state_1 + cost * wholeUs + (restSum - rest) / units
-                    state_2 = capacity * units + rest
+                    local allTicks = cost * unitTicks + state_2 % rate
+                    local ticks = allTicks % rate
+                    state_1 = state_1 + cost * unitUs + (allTicks - ticks) / rate
+                    state_2 = capacity * rate + ticks
                   end
                 end
-                local newEnd = state_2 % units > 0 and state_1 + 1 or state_1
+                local newEnd = state_2 % rate > 0 and state_1 + 1 or state_1
                 if newEnd > result_newEnd then result_newEnd = newEnd end
                 repeat
                   do
@@ -121,15 +121,15 @@ for position = 1, #values do
                     length = length + 1
                     items[length] = item
                   end
-                  if partUs == 0 then break end
+                  if unitTicks == 0 then break end
                   length = length + 1
                   items[length] = state_2
                 until true
-                if cursor_unwritten1 then
-                  result_value = pack('<c0dddd', result_value, cursor_unwritten1, cursor_unwritten2, state_1, state_2)
-                  cursor_unwritten1 = nil
+                if cursor_pendingFirst then
+                  result_value = pack('<c0dddd', result_value, cursor_pendingFirst, cursor_pendingSecond, state_1, state_2)
+                  cursor_pendingFirst = nil
                 elseif cursor_limitAt < cursor_lastItemAt then
-                  cursor_unwritten1, cursor_unwritten2 = state_1, state_2
+                  cursor_pendingFirst, cursor_pendingSecond = state_1, state_2
                 else
                   result_value = pack('<c0dd', result_value, state_1, state_2)
                 end
@@ -220,9 +220,9 @@ for position = 1, #values do
                   length = length + 1
                   items[length] = state_3
                 until true
-                if cursor_unwritten1 then
-                  result_value = pack('<c0ddddd', result_value, cursor_unwritten1, cursor_unwritten2, state_1, state_2, state_3)
-                  cursor_unwritten1 = nil
+                if cursor_pendingFirst then
+                  result_value = pack('<c0ddddd', result_value, cursor_pendingFirst, cursor_pendingSecond, state_1, state_2, state_3)
+                  cursor_pendingFirst = nil
                 else
                   result_value = pack('<c0ddd', result_value, state_1, state_2, state_3)
                 end
@@ -275,11 +275,11 @@ for position = 1, #values do
                   length = length + 1
                   items[length] = state_2
                 until true
-                if cursor_unwritten1 then
-                  result_value = pack('<c0dddd', result_value, cursor_unwritten1, cursor_unwritten2, state_1, state_2)
-                  cursor_unwritten1 = nil
+                if cursor_pendingFirst then
+                  result_value = pack('<c0dddd', result_value, cursor_pendingFirst, cursor_pendingSecond, state_1, state_2)
+                  cursor_pendingFirst = nil
                 elseif cursor_limitAt < cursor_lastItemAt then
-                  cursor_unwritten1, cursor_unwritten2 = state_1, state_2
+                  cursor_pendingFirst, cursor_pendingSecond = state_1, state_2
                 else
                   result_value = pack('<c0dd', result_value, state_1, state_2)
                 end
@@ -326,7 +326,8 @@ for position = 1, #values do
                 if state_5 ~= 0 then
                   if state_6 <= now then
                     if keepsPrevious and state_6 > state_1 then state_4 = state_5 end
-                    state_2, state_5, state_6 = state_2 - state_5, 0, 0
+                    state_2 = state_2 - state_5
+                    state_5, state_6 = 0, 0
                   elseif state_6 > state_3 + 1.25 * (state_3 - state_1) then state_5, state_6 = 0, 0 end
                 end
                 local waitUs
@@ -385,9 +386,9 @@ for position = 1, #values do
                     items[length] = state_6
                   end
                 until true
-                if cursor_unwritten1 then
-                  result_value = pack('<c0dddddddd', result_value, cursor_unwritten1, cursor_unwritten2, state_1, state_2, state_3, state_4, state_5, state_6)
-                  cursor_unwritten1 = nil
+                if cursor_pendingFirst then
+                  result_value = pack('<c0dddddddd', result_value, cursor_pendingFirst, cursor_pendingSecond, state_1, state_2, state_3, state_4, state_5, state_6)
+                  cursor_pendingFirst = nil
                 else
                   result_value = pack('<c0dddddd', result_value, state_1, state_2, state_3, state_4, state_5, state_6)
                 end
@@ -482,7 +483,7 @@ while policyAtByKey2 and list[commandAt] == 'T' do
     local header = policies[part_policyAt + 1]
     local result_isDeferred, result_isAllowed, result_value, result_oldEnd, result_newEnd, result_offset, result_mayHaveHolds, result_periodStart = false, true, header, 0, now, #header + 1, false, 0
     if part_oldValue and find(part_oldValue, header, 1, true) ~= 1 then result_isDeferred = true end
-    local cursor_limitAt, cursor_lastItemAt, cursor_unwritten1, cursor_unwritten2 = part_policyAt + 2, part_policyAt + policies[part_policyAt] - 1, nil, nil
+    local cursor_limitAt, cursor_lastItemAt, cursor_pendingFirst, cursor_pendingSecond = part_policyAt + 2, part_policyAt + policies[part_policyAt] - 1, nil, nil
     while cursor_limitAt < cursor_lastItemAt and not result_isDeferred do
       repeat
         local limitAt = cursor_limitAt
@@ -490,13 +491,13 @@ while policyAtByKey2 and list[commandAt] == 'T' do
         if algorithm == 'tb' or algorithm == 'lb' then
           local capacity = policies[limitAt + 1]
           local periodUs = policies[limitAt + 2]
-          local units = policies[limitAt + 3]
-          local wholeUs, partUs = periodUs, 0
-          if units then
-            partUs = periodUs % units
-            wholeUs = (periodUs - partUs) / units
+          local rate = policies[limitAt + 3]
+          local unitUs, unitTicks = periodUs, 0
+          if rate then
+            unitTicks = periodUs % rate
+            unitUs = (periodUs - unitTicks) / rate
           else
-            units = 1
+            rate = 1
           end
           cursor_limitAt = limitAt + 4
           local state_1, state_2 = 0, 0
@@ -511,17 +512,17 @@ while policyAtByKey2 and list[commandAt] == 'T' do
               result_isDeferred = true
               break
             end
-            local oldEnd = state_2 % units > 0 and state_1 + 1 or state_1
+            local oldEnd = state_2 % rate > 0 and state_1 + 1 or state_1
             if oldEnd > result_oldEnd then result_oldEnd = oldEnd end
           end
           repeat
             local untilFullUs = state_1 - now
-            if untilFullUs < (state_2 / units - 2) * wholeUs or untilFullUs < 0 then break end
-            local ceiling = (state_2 - state_2 % units) / units
-            local restSum = ceiling * partUs
-            local rest = restSum % units
-            local maxUs = ceiling * wholeUs + (restSum - rest) / units
-            if untilFullUs > maxUs or untilFullUs == maxUs and state_2 % units > rest then state_1, state_2 = now + maxUs, ceiling * units + rest end
+            if untilFullUs < (state_2 / rate - 2) * unitUs or untilFullUs < 0 then break end
+            local ceiling = (state_2 - state_2 % rate) / rate
+            local allTicks = ceiling * unitTicks
+            local ticks = allTicks % rate
+            local maxUs = ceiling * unitUs + (allTicks - ticks) / rate
+            if untilFullUs > maxUs or untilFullUs == maxUs and state_2 % rate > ticks then state_1, state_2 = now + maxUs, ceiling * rate + ticks end
           until true
           local waitUs
           repeat
@@ -530,14 +531,14 @@ while policyAtByKey2 and list[commandAt] == 'T' do
               waitUs = 2 ^ 1024
               break
             end
-            if untilFullUs < spare * wholeUs or part_cost == 0 then
+            if untilFullUs < spare * unitUs or part_cost == 0 then
               waitUs = 0
               break
             end
-            local restSum = spare * partUs
-            local rest = restSum % units
-            local spareUs = spare * wholeUs + (restSum - rest) / units
-            local waitUs2 = state_2 % units - rest > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
+            local allTicks = spare * unitTicks
+            local ticks = allTicks % rate
+            local spareUs = spare * unitUs + (allTicks - ticks) / rate
+            local waitUs2 = state_2 % rate - ticks > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
             waitUs = waitUs2 > 0 and waitUs2 or 0
           until true
           if waitUs > 0 then
@@ -545,13 +546,13 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           else
             do
               if state_1 < now then state_1, state_2 = now, 0 end
-              local restSum = part_cost * partUs + state_2 % units
-              local rest = restSum % units
-              state_1 = state_1 + part_cost * wholeUs + (restSum - rest) / units
-              state_2 = capacity * units + rest
+              local allTicks = part_cost * unitTicks + state_2 % rate
+              local ticks = allTicks % rate
+              state_1 = state_1 + part_cost * unitUs + (allTicks - ticks) / rate
+              state_2 = capacity * rate + ticks
             end
           end
-          local newEnd = state_2 % units > 0 and state_1 + 1 or state_1
+          local newEnd = state_2 % rate > 0 and state_1 + 1 or state_1
           if newEnd > result_newEnd then result_newEnd = newEnd end
           repeat
             length = length + 1
@@ -559,11 +560,11 @@ while policyAtByKey2 and list[commandAt] == 'T' do
             length = length + 1
             items[length] = state_2
           until true
-          if cursor_unwritten1 then
-            result_value = pack('<c0dddd', result_value, cursor_unwritten1, cursor_unwritten2, state_1, state_2)
-            cursor_unwritten1 = nil
+          if cursor_pendingFirst then
+            result_value = pack('<c0dddd', result_value, cursor_pendingFirst, cursor_pendingSecond, state_1, state_2)
+            cursor_pendingFirst = nil
           elseif cursor_limitAt < cursor_lastItemAt then
-            cursor_unwritten1, cursor_unwritten2 = state_1, state_2
+            cursor_pendingFirst, cursor_pendingSecond = state_1, state_2
           else
             result_value = pack('<c0dd', result_value, state_1, state_2)
           end
@@ -653,9 +654,9 @@ while policyAtByKey2 and list[commandAt] == 'T' do
             length = length + 1
             items[length] = state_3
           until true
-          if cursor_unwritten1 then
-            result_value = pack('<c0ddddd', result_value, cursor_unwritten1, cursor_unwritten2, state_1, state_2, state_3)
-            cursor_unwritten1 = nil
+          if cursor_pendingFirst then
+            result_value = pack('<c0ddddd', result_value, cursor_pendingFirst, cursor_pendingSecond, state_1, state_2, state_3)
+            cursor_pendingFirst = nil
           else
             result_value = pack('<c0ddd', result_value, state_1, state_2, state_3)
           end
@@ -708,11 +709,11 @@ while policyAtByKey2 and list[commandAt] == 'T' do
             length = length + 1
             items[length] = state_2
           until true
-          if cursor_unwritten1 then
-            result_value = pack('<c0dddd', result_value, cursor_unwritten1, cursor_unwritten2, state_1, state_2)
-            cursor_unwritten1 = nil
+          if cursor_pendingFirst then
+            result_value = pack('<c0dddd', result_value, cursor_pendingFirst, cursor_pendingSecond, state_1, state_2)
+            cursor_pendingFirst = nil
           elseif cursor_limitAt < cursor_lastItemAt then
-            cursor_unwritten1, cursor_unwritten2 = state_1, state_2
+            cursor_pendingFirst, cursor_pendingSecond = state_1, state_2
           else
             result_value = pack('<c0dd', result_value, state_1, state_2)
           end
@@ -759,7 +760,8 @@ while policyAtByKey2 and list[commandAt] == 'T' do
           if state_5 ~= 0 then
             if state_6 <= now then
               if keepsPrevious and state_6 > state_1 then state_4 = state_5 end
-              state_2, state_5, state_6 = state_2 - state_5, 0, 0
+              state_2 = state_2 - state_5
+              state_5, state_6 = 0, 0
             elseif state_6 > state_3 + 1.25 * (state_3 - state_1) then state_5, state_6 = 0, 0 end
           end
           local waitUs
@@ -810,9 +812,9 @@ while policyAtByKey2 and list[commandAt] == 'T' do
             length = length + 1
             items[length] = state_6
           until true
-          if cursor_unwritten1 then
-            result_value = pack('<c0dddddddd', result_value, cursor_unwritten1, cursor_unwritten2, state_1, state_2, state_3, state_4, state_5, state_6)
-            cursor_unwritten1 = nil
+          if cursor_pendingFirst then
+            result_value = pack('<c0dddddddd', result_value, cursor_pendingFirst, cursor_pendingSecond, state_1, state_2, state_3, state_4, state_5, state_6)
+            cursor_pendingFirst = nil
           else
             result_value = pack('<c0dddddd', result_value, state_1, state_2, state_3, state_4, state_5, state_6)
           end
@@ -956,13 +958,13 @@ while policyAtByKey2 and list[commandAt] == 'T' do
     end
     if take_recordPosition then
       do
-        local record_ttlUs, record_request, record_hash = list[argumentsAt + 4], list[argumentsAt + 5], list[argumentsAt + 6]
+        local reference_ttlUs, reference_request, reference_hash = list[argumentsAt + 4], list[argumentsAt + 5], list[argumentsAt + 6]
         do
-          local head = pack('<c1ddddss', 'A', now + record_ttlUs, record_ttlUs, now, #take_recordedParts, record_request, record_hash)
+          local head = pack('<c1ddddss', 'A', now + reference_ttlUs, reference_ttlUs, now, #take_recordedParts, reference_request, reference_hash)
           do
             local value = head .. take_recordedParts
             values[take_recordPosition] = value
-            call('SET', KEYS[take_recordPosition], value, 'PX', string.format('%d', record_ttlUs / 1000 + 1 + 1000))
+            call('SET', KEYS[take_recordPosition], value, 'PX', string.format('%d', reference_ttlUs / 1000 + 1 + 1000))
           end
         end
       end
@@ -982,321 +984,305 @@ if nextKey or list and list[commandAt] then
   local byKey = { nil }
   local checksByKey = { nil }
   local hasAnyThresholds = false
-  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
+  local F = { nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil, nil }
   setmetatable(F, { __index = function(_, n)
-    if n <= 77 then
-      if n <= 46 then
-        if n <= 30 then
-          if n <= 22 then
-            if n <= 14 then
-              if n <= 8 then
-                F[1] = function(nextKey2, nextCommand) -- Commands.run
-                  do
-                    local policyAt2, position = 3, 0
-                    while policies[policyAt2] do
-                      local header = policies[policyAt2 + 1]
-                      local choiceEnd = find(header, '@', 1, true) or 0
-                      local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
-                      local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[102](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
-                      local at, checksAt2 = policyAt2 + 2, policyAt2 + policies[policyAt2]
-                      while at < checksAt2 do
-                        local item = policies[at]
-                        if item == 'soft' then
-                          policy.limits[#policy.limits].isSoft = true
-                          at = at + 1
-                        elseif item == 'watch' then
-                          policy.hasThresholds, hasAnyThresholds = true, true
-                          at = at + 1
-                        elseif item == 'block' then
-                          policy.blockUs = policies[at + 1]
-                          at = at + 2
-                        else
-                          local code = policies[at]
-                          local algorithm = F[7](code) -- Algorithms.find
-                          local limit = algorithm.create(unpack(policies, at + 1, at + algorithm.arity))
-                          limit.algorithm = algorithm
-                          policy.limits[#policy.limits + 1] = limit
-                          policy.width = policy.width + algorithm.width
-                          if code == 'tb' then limit.isTokenBucket, policy.hasTokenBucket = true, true end
-                          if limit.kind == 'concurrency' then
-                            policy.hasPermits = true
+    if n <= 79 then
+      if n <= 47 then
+        if n <= 31 then
+          if n <= 23 then
+            if n <= 16 then
+              if n <= 10 then
+                if n <= 8 then
+                  F[1] = function(nextKey2, nextCommand) -- Commands.run
+                    do
+                      local policyAt2, position = 3, 0
+                      while policies[policyAt2] do
+                        local header = policies[policyAt2 + 1]
+                        local choiceEnd = find(header, '@', 1, true) or 0
+                        local rules, choice = string.sub(header, choiceEnd + 1, -2), choiceEnd > 0 and string.sub(header, 1, choiceEnd - 1) or ''
+                        local policy = { header = header, rules = rules, choice = choice, metadata = choice == '' and NONE or F[106](choice), limits = { nil }, width = 0, blockUs = 0, hasThresholds = false, hasTokenBucket = false, hasPermits = false, hasCounts = false, hasEntries = false } -- Metadata.forChoice
+                        local at, checksAt = policyAt2 + 2, policyAt2 + policies[policyAt2]
+                        while at < checksAt do
+                          local item = policies[at]
+                          if item == 'soft' then
+                            policy.limits[#policy.limits].isSoft = true
+                            at = at + 1
+                          elseif item == 'watch' then
+                            policy.hasThresholds, hasAnyThresholds = true, true
+                            at = at + 1
+                          elseif item == 'block' then
+                            policy.blockUs = policies[at + 1]
+                            at = at + 2
                           else
-                            policy.hasCounts = true
+                            local code = policies[at]
+                            local algorithm = F[7](code) -- Algorithms.find
+                            local limit = algorithm.create(unpack(policies, at + 1, at + algorithm.arity))
+                            limit.algorithm = algorithm
+                            policy.limits[#policy.limits + 1] = limit
+                            policy.width = policy.width + algorithm.width
+                            if code == 'tb' then limit.isTokenBucket, policy.hasTokenBucket = true, true end
+                            if limit.kind == 'concurrency' then
+                              policy.hasPermits = true
+                            else
+                              policy.hasCounts = true
+                            end
+                            if limit.suffix then
+                              policy.hasEntries = true
+                              limit.__index = limit
+                            end
+                            local nextAt = at + 1 + algorithm.arity
+                            at = nextAt
                           end
-                          if limit.suffix then
-                            policy.hasEntries = true
-                            limit.__index = limit
-                          end
-                          local nextAt = at + 1 + algorithm.arity
-                          at = nextAt
+                        end
+                        if policy.hasPermits and choice == '' then policy.vacantValue = header .. string.rep('\000', 8 * policy.width) end
+                        local at2 = policyAt2 + policies[policyAt2]
+                        while policies[at2] ~= nil and policies[at2] ~= '' do
+                          position = position + 1
+                          byKey[position] = policy
+                          if policies[at2] then checksByKey[position] = policies[at2] end
+                          at2 = at2 + 1
+                        end
+                        policyAt2 = at2 + 1
+                      end
+                    end
+                    if nextKey2 then
+                      for position = nextKey2, #byKey do
+                        do
+                          local costs = checksByKey[position]
+                          if type(costs) == 'table' then
+                            for _2, cost in ipairs(costs) do
+                              F[91](position, cost) -- checkOnce
+                            end
+                          elseif costs then F[91](position, costs == true and 1 or costs) end -- checkOnce
                         end
                       end
-                      if policy.hasPermits and choice == '' then policy.vacantValue = header .. string.rep('\000', 8 * policy.width) end
-                      local at2 = policyAt2 + policies[policyAt2]
-                      while policies[at2] ~= nil and policies[at2] ~= '' do
-                        position = position + 1
-                        byKey[position] = policy
-                        if policies[at2] then checksByKey[position] = policies[at2] end
-                        at2 = at2 + 1
-                      end
-                      policyAt2 = at2 + 1
                     end
-                  end
-                  if nextKey2 then
-                    for position = nextKey2, #byKey do
-                      do
-                        local costs = checksByKey[position]
-                        if type(costs) == 'table' then
-                          for _2, cost in ipairs(costs) do
-                            F[87](position, cost) -- checkOnce
-                          end
-                        elseif costs then F[87](position, costs == true and 1 or costs) end -- checkOnce
-                      end
-                    end
-                  end
-                  local commandAt2 = nextCommand
-                  while list and list[commandAt2] do
-                    local run
-                    repeat
-                      local letter = list[commandAt2]
-                      if letter == 't' or letter == 'T' then
-                        run = F[9] -- Take.run
-                        break
-                      elseif letter == 's' then
-                        run = F[72] -- Settle.run
-                        break
-                      elseif letter == 'c' then
-                        run = F[138] -- TakeOrCharge.run
-                        break
-                      elseif letter == 'e' then
-                        run = F[52] -- Extend.run
-                        break
-                      elseif letter == 'g' then
-                        run = F[98] -- Give.run
-                        break
-                      elseif letter == 'z' then
-                        run = F[122] -- ResetKey.run
-                        break
-                      elseif letter == 'b' then
-                        run = F[88] -- blockKey
-                        break
-                      elseif letter == 'u' then
-                        run = F[140] -- Usage.run
-                        break
-                      end
-                      run = F[89] -- peekKeys
-                    until true
-                    local parts = { nil }
-                    local partAt = commandAt2 + 3
-                    for index = 1, list[commandAt2 + 1] do
-                      local position, cost, extra = list[partAt], list[partAt + 1], list[partAt + 2]
-                      if not extra then
-                        parts[index] = { position = position, cost = cost }
-                      elseif extra == true then
-                        parts[index] = { position = position, cost = cost, isShadow = true }
-                      else
-                        parts[index] = { position = position, cost = cost, recordPosition = extra }
-                      end
-                      partAt = partAt + 3
-                    end
-                    local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
-                    local nextAt = argumentsAt + list[commandAt2 + 2]
-                    local levelsBefore = hasAnyThresholds and F[100](parts) -- Levels.ofParts
-                    run(parts, unpack(list, argumentsAt, nextAt - 1))
-                    if levelsBefore then F[101](levelsBefore, F[100](parts)) end -- Levels.push, Levels.ofParts
-                    commandAt2 = nextAt
-                  end
-                  for position = 1, #byKey do
-                    if changed[position] then
+                    local commandAt2 = nextCommand
+                    while list and list[commandAt2] do
+                      local run
                       repeat
-                        local key = changed[position]
-                        local value, neededUntil
+                        local letter = list[commandAt2]
+                        if letter == 't' or letter == 'T' then
+                          run = F[9] -- Take.run
+                          break
+                        elseif letter == 's' then
+                          run = F[75] -- Settle.run
+                          break
+                        elseif letter == 'c' then
+                          run = F[142] -- TakeOrCharge.run
+                          break
+                        elseif letter == 'e' then
+                          run = F[53] -- Extend.run
+                          break
+                        elseif letter == 'g' then
+                          run = F[102] -- Give.run
+                          break
+                        elseif letter == 'z' then
+                          run = F[126] -- ResetKey.run
+                          break
+                        elseif letter == 'b' then
+                          run = F[92] -- blockKey
+                          break
+                        elseif letter == 'u' then
+                          run = F[144] -- Usage.run
+                          break
+                        end
+                        run = F[93] -- peekKeys
+                      until true
+                      local parts = { nil }
+                      local partAt = commandAt2 + 3
+                      for index = 1, list[commandAt2 + 1] do
+                        local position, cost, extra = list[partAt], list[partAt + 1], list[partAt + 2]
+                        if not extra then
+                          parts[index] = { position = position, cost = cost }
+                        elseif extra == true then
+                          parts[index] = { position = position, cost = cost, isShadow = true }
+                        else
+                          parts[index] = { position = position, cost = cost, recordPosition = extra }
+                        end
+                        partAt = partAt + 3
+                      end
+                      local argumentsAt = commandAt2 + 3 + 3 * list[commandAt2 + 1]
+                      local nextAt = argumentsAt + list[commandAt2 + 2]
+                      local levelsBefore = hasAnyThresholds and F[104](parts) -- Levels.ofParts
+                      run(parts, unpack(list, argumentsAt, nextAt - 1))
+                      if levelsBefore then F[105](levelsBefore, F[104](parts)) end -- Levels.push, Levels.ofParts
+                      commandAt2 = nextAt
+                    end
+                    for position = 1, #byKey do
+                      if changed[position] then
                         repeat
-                          local header, neededUntil2 = key.policy.header, 0
-                          if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[106](key) end -- Metadata.encodeHeader
-                          local states, limits = '', key.policy.limits
+                          local key = changed[position]
+                          local value, neededUntil
+                          repeat
+                            local header, neededUntil2 = key.policy.header, 0
+                            if key.metadata ~= key.policy.metadata then header, neededUntil2 = F[110](key) end -- Metadata.encodeHeader
+                            local states, limits = '', key.policy.limits
+                            for index = 1, #limits do
+                              states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
+                            end
+                            local ledger = key.ledger
+                            if ledger and now < ledger.ends then
+                              local ledger2 = key.ledger
+                              local refunds = ledger2.refunds
+                              if refunds and type(refunds) ~= 'string' then refunds = F[124](refunds, key.policy) end -- Refunds.encode
+                              local ends = ledger2.ends
+                              local resetAt = ledger2.resetAt
+                              local entries = ledger2.entries
+                              local head = pack('<ddd', ends, resetAt, #entries / 40)
+                              local ledgerText = head .. ledger2.entries .. (refunds or '')
+                              value, neededUntil = header .. states .. ledgerText, ledger.ends > neededUntil2 and ledger.ends or neededUntil2
+                              break
+                            end
+                            value, neededUntil = header .. states .. (not ledger and key.endedLedger or ''), neededUntil2
+                          until true
+                          local latest, limits = 0, key.policy.limits
                           for index = 1, #limits do
-                            states = states .. pack(limits[index].algorithm.format, unpack(key.states[index]))
+                            local limit = limits[index]
+                            local instant = limit.algorithm.unusedFrom(limit, key.states[index])
+                            if instant > latest then latest = instant end
                           end
-                          local ledger = key.ledger
-                          if ledger and now < ledger.ends then
-                            local ledger2 = key.ledger
-                            local refunds = ledger2.refunds
-                            if refunds and type(refunds) ~= 'string' then refunds = F[120](refunds, key.policy) end -- Refunds.encode
-                            local ends = ledger2.ends
-                            local resetAt = ledger2.resetAt
-                            local entries = ledger2.entries
-                            local head = pack('<ddd', ends, resetAt, #entries / 40)
-                            local ledgerText = head .. ledger2.entries .. (refunds or '')
-                            value, neededUntil = header .. states .. ledgerText, ledger.ends > neededUntil2 and ledger.ends or neededUntil2
+                          local statesEnd = latest > now and latest or now
+                          local newEnd = neededUntil > statesEnd and neededUntil or statesEnd
+                          if newEnd == now and not key.value then break end
+                          if value == key.policy.vacantValue then
+                            call('DEL', key.name)
                             break
                           end
-                          value, neededUntil = header .. states .. (not ledger and key.endedLedger or ''), neededUntil2
+                          local hasChanged = value ~= key.value
+                          if hasChanged then F[8](key.name, value, newEnd, key.oldEnd) end -- Expiry.write
+                          if key.policy.hasEntries then
+                            for index = 1, #key.limits do
+                              local limit = key.limits[index]
+                              local needsExpiry = limit.entries and (hasChanged or limit.mayLackExpiry)
+                              if needsExpiry and key.states[index][1] > 0 then F[8](limit.entries, nil, statesEnd, 0) end -- Expiry.write
+                            end
+                          end
                         until true
-                        local latest, limits = 0, key.policy.limits
+                      end
+                    end
+                    if hasSkippedCount then
+                      length = length + 1
+                      items[length] = '!?'
+                    end
+                  end
+                  F[2] = function(position) -- Keys.forChange
+                    local key = changed[position] or F[3](position, false) -- KeyReader.read
+                    changed[position] = key
+                    return key
+                  end
+                  F[3] = function(position, isPeek) -- KeyReader.read
+                    local policy, name = byKey[position], KEYS[position]
+                    local key = { name = name, policy = policy, limits = policy.limits, states = nil, metadata = NONE, ledger = nil, value = values[position], oldEnd = 0 }
+                    if policy.hasEntries then
+                      do
+                        local limits = { unpack(key.policy.limits) }
                         for index = 1, #limits do
                           local limit = limits[index]
+                          if limit.suffix then
+                            local own = { entries = key.name .. limit.suffix, isReadOnly = isPeek, skip = 0, mayLackExpiry = false }
+                            limits[index] = setmetatable(own, limit)
+                          end
+                        end
+                        key.limits = limits
+                      end
+                    end
+                    if key.value then
+                      local isRead
+                      repeat
+                        local policy2, value = key.policy, key.value
+                        local statesAt = #policy2.header + 1
+                        if not (#value >= statesAt + (8 * policy2.width - 1)) or find(value, policy2.header, 1, true) ~= 1 then
+                          isRead = false
+                          break
+                        end
+                        local offset = statesAt
+                        local limits = policy2.limits
+                        local states = { nil }
+                        for index = 1, #limits do
+                          local algorithm = limits[index].algorithm
+                          local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
+                          if not state then
+                            states = nil
+                            break
+                          end
+                          states[index] = state
+                          offset = offset + 8 * algorithm.width
+                        end
+                        if not states then
+                          isRead = false
+                          break
+                        end
+                        key.states, key.metadata = states, policy2.metadata
+                        local latest, limits2 = 0, key.policy.limits
+                        for index = 1, #limits2 do
+                          local limit = limits2[index]
                           local instant = limit.algorithm.unusedFrom(limit, key.states[index])
                           if instant > latest then latest = instant end
                         end
-                        local statesEnd = latest > now and latest or now
-                        local newEnd = neededUntil > statesEnd and neededUntil or statesEnd
-                        if newEnd == now and not key.value then break end
-                        if value == key.policy.vacantValue then
-                          call('DEL', key.name)
-                          break
-                        end
-                        local hasChanged = value ~= key.value
-                        if hasChanged then F[8](key.name, value, newEnd, key.oldEnd) end -- Expiry.write
-                        if key.policy.hasEntries then
-                          for index = 1, #key.limits do
-                            local limit = key.limits[index]
-                            local needsExpiry = limit.entries and (hasChanged or limit.mayLackExpiry)
-                            if needsExpiry and key.states[index][1] > 0 then F[8](limit.entries, nil, statesEnd, 0) end -- Expiry.write
-                          end
-                        end
+                        local ledgerEnd = offset <= #value and F[15](key, offset) or 0 -- Ledger.load
+                        key.oldEnd = ledgerEnd > latest and ledgerEnd or latest
+                        isRead = true
                       until true
+                      if isRead or F[57](key) then return key end -- readUnusualValue
+                      hasSkippedCount = true
                     end
+                    key.states, key.metadata = { nil }, NONE
+                    for index = 1, #key.limits do
+                      local limit = key.limits[index]
+                      key.states[index] = F[61](limit.algorithm.width) -- Numbers.zeros
+                      if limit.entries and not isPeek then F[52](limit.entries) end -- Entries.delete
+                    end
+                    return key
                   end
-                  if hasSkippedCount then
+                  F[4] = function(text, offset, count, format) -- Numbers.read
+                    if count > 7000 then return nil end
+                    local numbers = { unpackNumbers(format or F[60](count), text, offset) } -- Numbers.formatOf
+                    numbers[count + 1] = nil
+                    for index = 1, count do
+                      local number = numbers[index]
+                      if not (number >= 0 and number < 2 ^ 53) then return nil end
+                    end
+                    return numbers
+                  end
+                  F[5] = function(key, cost, isWaiter) -- KeyState.peek
+                    local longestUs, waits = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0, nil
+                    local limits, states = key.limits, key.states
+                    for index = 1, #limits do
+                      local limit, state = limits[index], states[index]
+                      local algorithm = limit.algorithm
+                      algorithm.advance(limit, state)
+                      local waitUs = cost > 0 and algorithm.wait(limit, state, cost) or 0
+                      if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[47](limit, state, cost)) end -- TokenBucket.waitForSlot
+                      if waitUs > 0 then
+                        waits = waits or {}
+                        waits[index] = waitUs
+                        if not limit.isSoft and waitUs > longestUs then longestUs = waitUs end
+                      end
+                    end
+                    if longestUs > 0 or waits then return { waitUs = longestUs, waits = waits } end
+                    return nil
+                  end
+                  F[6] = function(key, flags, details) -- PartAnswer.push
+                    local hasDetails = details and (details.waitUs > 0 or details.waits or details.units)
+                    local heldUnits = hasDetails and (details.waitUs > 0 and key.ledger) and F[55](key) or 0 -- Holds.heldUnits
+                    if hasDetails then flags = flags + 2 + (heldUnits > 0 and 8 or 0) end
                     length = length + 1
-                    items[length] = '!?'
-                  end
-                end
-                F[2] = function(position) -- Keys.forChange
-                  local key = changed[position] or F[3](position, false) -- KeyReader.read
-                  changed[position] = key
-                  return key
-                end
-                F[3] = function(position, isPeek) -- KeyReader.read
-                  local policy, name = byKey[position], KEYS[position]
-                  local key = { name = name, policy = policy, limits = policy.limits, states = nil, metadata = NONE, ledger = nil, value = values[position], oldEnd = 0 }
-                  if policy.hasEntries then
-                    do
-                      local limits = { unpack(key.policy.limits) }
-                      for index = 1, #limits do
-                        local limit = limits[index]
-                        if limit.suffix then
-                          local own = { entries = key.name .. limit.suffix, isReadOnly = isPeek, skip = 0, mayLackExpiry = false }
-                          limits[index] = setmetatable(own, limit)
+                    items[length] = flags
+                    for index = 1, #key.states do
+                      local state = key.states[index]
+                      for number = 1, #state do
+                        do
+                          local item = state[number]
+                          length = length + 1
+                          items[length] = item
                         end
                       end
-                      key.limits = limits
                     end
-                  end
-                  if key.value then
-                    local isRead
-                    repeat
-                      local policy2, value = key.policy, key.value
-                      local statesAt = #policy2.header + 1
-                      if not (#value >= statesAt + (8 * policy2.width - 1)) or find(value, policy2.header, 1, true) ~= 1 then
-                        isRead = false
-                        break
-                      end
-                      local offset = statesAt
-                      local limits = policy2.limits
-                      local states = { nil }
-                      for index = 1, #limits do
-                        local algorithm = limits[index].algorithm
-                        local state = F[4](value, offset, algorithm.width, algorithm.format) -- Numbers.read
-                        if not state then
-                          states = nil
-                          break
-                        end
-                        states[index] = state
-                        offset = offset + 8 * algorithm.width
-                      end
-                      if not states then
-                        isRead = false
-                        break
-                      end
-                      key.states, key.metadata = states, policy2.metadata
-                      local latest, limits2 = 0, key.policy.limits
-                      for index = 1, #limits2 do
-                        local limit = limits2[index]
-                        local instant = limit.algorithm.unusedFrom(limit, key.states[index])
-                        if instant > latest then latest = instant end
-                      end
-                      local ledgerEnd = offset <= #value and F[15](key, offset) or 0 -- Ledger.load
-                      key.oldEnd = ledgerEnd > latest and ledgerEnd or latest
-                      isRead = true
-                    until true
-                    if isRead or F[56](key) then return key end -- readUnusualValue
-                    hasSkippedCount = true
-                  end
-                  key.states, key.metadata = { nil }, NONE
-                  for index = 1, #key.limits do
-                    local limit = key.limits[index]
-                    key.states[index] = F[60](limit.algorithm.width) -- Numbers.zeros
-                    if limit.entries and not isPeek then F[51](limit.entries) end -- Entries.delete
-                  end
-                  return key
-                end
-                F[4] = function(text, offset, count, format) -- Numbers.read
-                  if count > 7000 then return nil end
-                  local numbers = { unpackNumbers(format or F[59](count), text, offset) } -- Numbers.formatOf
-                  numbers[count + 1] = nil
-                  for index = 1, count do
-                    local number = numbers[index]
-                    if not (number >= 0 and number < 2 ^ 53) then return nil end
-                  end
-                  return numbers
-                end
-                F[5] = function(key, cost, isWaiter) -- KeyState.peek
-                  local longestUs, waits = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0, nil
-                  local limits, states = key.limits, key.states
-                  for index = 1, #limits do
-                    local limit, state = limits[index], states[index]
-                    local algorithm = limit.algorithm
-                    algorithm.advance(limit, state)
-                    local waitUs = cost > 0 and algorithm.wait(limit, state, cost) or 0
-                    if isWaiter and (limit.kind == 'bucket' and not limit.isTokenBucket) then waitUs = math.max(waitUs, F[46](limit, state, cost)) end -- TokenBucket.waitForSlot
-                    if waitUs > 0 then
-                      waits = waits or {}
-                      waits[index] = waitUs
-                      if not limit.isSoft and waitUs > longestUs then longestUs = waitUs end
-                    end
-                  end
-                  if longestUs > 0 or waits then return { waitUs = longestUs, waits = waits } end
-                  return nil
-                end
-                F[6] = function(key, flags, details) -- PartAnswer.push
-                  local hasDetails = details and (details.waitUs > 0 or details.waits or details.units)
-                  local heldUnits = hasDetails and details.waitUs > 0 and key.ledger and F[54](key) or 0 -- Holds.heldUnits
-                  if hasDetails then flags = flags + 2 + (heldUnits > 0 and 8 or 0) end
-                  length = length + 1
-                  items[length] = flags
-                  for index = 1, #key.states do
-                    local state = key.states[index]
-                    for number = 1, #state do
-                      do
-                        local item = state[number]
-                        length = length + 1
-                        items[length] = item
-                      end
-                    end
-                  end
-                  if not hasDetails then return false end
-                  do
+                    if not hasDetails then return false end
                     do
-                      local waitUs = details.waitUs
                       do
-                        local item = waitUs == 2 ^ 1024 and -1 or waitUs
-                        length = length + 1
-                        items[length] = item
-                      end
-                    end
-                    do
-                      local item = details.blockedUs or (key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0)
-                      length = length + 1
-                      items[length] = item
-                    end
-                    local waits, units = details.waits, details.units
-                    for index, limit in ipairs(key.policy.limits) do
-                      local mark = units and key.states[index][limit.algorithm.mark] or 0
-                      if details.refunds and limit.isTokenBucket then mark = F[116](details.refunds[index], mark) end -- Refunds.markTaken
-                      do
-                        local waitUs = waits and waits[index] or 0
+                        local waitUs = details.waitUs
                         do
                           local item = waitUs == 2 ^ 1024 and -1 or waitUs
                           length = length + 1
@@ -1304,279 +1290,297 @@ if nextKey or list and list[commandAt] then
                         end
                       end
                       do
-                        local item = units and units[index] or 0
+                        local item = details.blockedUs or (key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0)
                         length = length + 1
                         items[length] = item
                       end
+                      local waits, units = details.waits, details.units
+                      for index, limit in ipairs(key.policy.limits) do
+                        local mark = units and key.states[index][limit.algorithm.mark] or 0
+                        if details.refunds and limit.isTokenBucket then mark = F[120](details.refunds[index], mark) end -- Refunds.issueMark
+                        do
+                          local waitUs = waits and waits[index] or 0
+                          do
+                            local item = waitUs == 2 ^ 1024 and -1 or waitUs
+                            length = length + 1
+                            items[length] = item
+                          end
+                        end
+                        do
+                          local item = units and units[index] or 0
+                          length = length + 1
+                          items[length] = item
+                        end
+                        length = length + 1
+                        items[length] = mark
+                      end
+                    end
+                    if heldUnits > 0 then
                       length = length + 1
-                      items[length] = mark
+                      items[length] = heldUnits
                     end
+                    return heldUnits > 0
                   end
-                  if heldUnits > 0 then
-                    length = length + 1
-                    items[length] = heldUnits
+                  F[7] = function(code) -- Algorithms.find
+                    if definedByCode[code] then return definedByCode[code] end
+                    local algorithm
+                    if code == 'tb' or code == 'lb' then
+                      algorithm = F[17]() -- TokenBucket.define
+                    elseif code == 'fw' then
+                      algorithm = F[36]() -- FixedWindow.define
+                    elseif code == 'sw' then
+                      algorithm = F[45]() -- SlidingWindow.define
+                    elseif code == 'cw' then
+                      algorithm = F[23]() -- CalendarWindow.define
+                    elseif code == 'sl' then
+                      algorithm = F[43]() -- SlidingLog.define
+                    elseif code == 'cc' then
+                      algorithm = F[32]() -- Concurrency.define
+                    else
+                      return nil
+                    end
+                    algorithm.format = '<' .. string.rep('d', algorithm.width)
+                    definedByCode[code] = algorithm
+                    return algorithm
                   end
-                  return heldUnits > 0
-                end
-                F[7] = function(code) -- Algorithms.find
-                  if definedByCode[code] then return definedByCode[code] end
-                  local algorithm
-                  if code == 'tb' or code == 'lb' then
-                    algorithm = F[17]() -- TokenBucket.define
-                  elseif code == 'fw' then
-                    algorithm = F[35]() -- FixedWindow.define
-                  elseif code == 'sw' then
-                    algorithm = F[44]() -- SlidingWindow.define
-                  elseif code == 'cw' then
-                    algorithm = F[22]() -- CalendarWindow.define
-                  elseif code == 'sl' then
-                    algorithm = F[42]() -- SlidingLog.define
-                  elseif code == 'cc' then
-                    algorithm = F[31]() -- Concurrency.define
-                  else
-                    return nil
-                  end
-                  algorithm.format = '<' .. string.rep('d', algorithm.width)
-                  definedByCode[code] = algorithm
-                  return algorithm
-                end
-                F[8] = function(key, value, newEnd, oldEnd, oldValue) -- Expiry.write
-                  if oldValue and #oldValue == #value then
-                    call('SETRANGE', key, '0', value)
-                  elseif value then call('SET', key, value, 'KEEPTTL') end
-                  local expiry = newEnd + -newEnd % 1000000
-                  if oldEnd > expiry or oldEnd <= expiry - 1000000 then
-                    if expiry ~= lastExpiry then
-                      do
-                        local seconds = expiry / 1000000 + 1
-                        lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
+                  F[8] = function(key, value, newEnd, oldEnd, oldValue) -- Expiry.write
+                    if oldValue and #oldValue == #value then
+                      call('SETRANGE', key, '0', value)
+                    elseif value then call('SET', key, value, 'KEEPTTL') end
+                    local expiry = newEnd + -newEnd % 1000000
+                    if oldEnd > expiry or oldEnd <= expiry - 1000000 then
+                      if expiry ~= lastExpiry then
+                        do
+                          local seconds = expiry / 1000000 + 1
+                          lastExpiry, lastExpiryText = expiry, string.format(seconds < 2 ^ 31 and '%d000' or '%.0f000', seconds)
+                        end
                       end
+                      call('PEXPIREAT', key, lastExpiryText)
                     end
-                    call('PEXPIREAT', key, lastExpiryText)
                   end
-                end
-              elseif n <= 10 then
-                F[9] = function(parts, ...) -- Take.run
-                  local options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter
-                  repeat
-                    local permit, isNewPermit, receiptUs, position, ttlUs, request, hash, isReservation, waiter = ...
-                    if not permit then
-                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = nil
-                      break
-                    end
-                    options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = permit ~= '' and permit, isNewPermit, receiptUs, position and F[67](position, ttlUs, request, hash), isReservation, waiter and F[109](waiter) -- Records.fromArguments, OldestWaiters.decodeWaiter
-                  until true
-                  local isRetry
-                  repeat
-                    if options_record and values[options_record.position] and F[79](parts, options_record, options_permit) then -- Answers.repeatRecorded
-                      isRetry = true
-                      break
-                    end
-                    isRetry = options_permit and not options_isNewPermit and F[80](parts, options_permit) -- Answers.repeatHeld
-                  until true
-                  if isRetry then return end
-                  local waitUs, delays
-                  repeat
-                    local delays2, hasSharedDenial = nil, false
-                    for index = 1, #parts do
-                      local part = parts[index]
-                      local position = part.position
-                      local key = changed[position] or F[3](position, false) -- KeyReader.read
-                      changed[position] = key
-                      local delay = F[5](key, part.cost, options_waiter and not part.isShadow) -- KeyState.peek
-                      if options_waiter and not (delay and delay.waitUs > 0) then delay = F[73](options_waiter, index, delay) end -- yieldToOlder
-                      if delay then
-                        delays2 = delays2 or {}
-                        delays2[index] = delay
-                        hasSharedDenial = hasSharedDenial or delay.waitUs > 0 and (part.isShadow or key.policy.blockUs > 0)
+                else
+                  F[9] = function(parts, ...) -- Take.run
+                    local options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter
+                    repeat
+                      local permit, isNewPermit, receiptUs, position, ttlUs, request, hash, isReservation, waiter = ...
+                      if not permit then
+                        options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = nil
+                        break
                       end
-                    end
-                    if not delays2 then
-                      waitUs, delays = 0
-                      break
-                    end
-                    if hasSharedDenial then
-                      local byName, byPart = {}, {}
-                      for index, part in ipairs(parts) do
+                      options_permit, options_isNewPermit, options_receiptUs, options_record, options_isReservation, options_waiter = permit ~= '' and permit, isNewPermit, receiptUs, position and F[70](position, ttlUs, request, hash), isReservation, waiter and F[113](waiter) -- Records.fromArguments, OldestWaiters.decodeWaiter
+                    until true
+                    local isRetry
+                    repeat
+                      if options_record and values[options_record.position] and F[82](parts, options_record, options_permit) then -- Answers.repeatRecorded
+                        isRetry = true
+                        break
+                      end
+                      isRetry = options_permit and not options_isNewPermit and F[83](parts, options_permit) -- Answers.repeatHeld
+                    until true
+                    if isRetry then return end
+                    local waitUs, delays
+                    repeat
+                      local delays2, hasSharedDenial = nil, false
+                      for index = 1, #parts do
+                        local part = parts[index]
                         local position = part.position
                         local key = changed[position] or F[3](position, false) -- KeyReader.read
                         changed[position] = key
-                        local name = string.match(key.name, '({[^}]*})[^}]*$')
-                        local caller = byName[name] or { waitUs = 0, blockedUs = 0, hasCertainExcess = false }
-                        caller.waitUs = math.max(caller.waitUs, delays2[index] and delays2[index].waitUs or 0)
-                        caller.blockedUs = math.max(caller.blockedUs, key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0)
-                        byName[name], byPart[index] = caller, caller
-                      end
-                      for index, part in ipairs(parts) do
-                        local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
-                        local waits = delays2[index] and delays2[index].waits
-                        if waits and (key.policy.blockUs > 0 and caller.blockedUs == 0 and caller.waitUs < 2 ^ 1024) then
-                          local cost = part.cost
-                          local isCertain = false
-                          for index2, limit in ipairs(key.limits) do
-                            if waits[index2] and not limit.isSoft then
-                              local addition
-                              repeat
-                                local limit2, state = key.limits[index2], key.states[index2]
-                                if limit2.kind == 'concurrency' or limit2.kind == 'bucket' and not limit2.isTokenBucket then
-                                  addition = nil
-                                  break
-                                end
-                                local held = F[54](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
-                                if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
-                                  addition = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
-                                  break
-                                end
-                                if limit2.kind ~= 'sliding-window' then
-                                  addition = nil
-                                  break
-                                end
-                                local spent = math.max(state[2] - held, 0)
-                                if spent + cost > limit2.capacity then
-                                  addition = nil
-                                  break
-                                end
-                                addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
-                              until true
-                              local total = addition and F[139](key, addition) -- Tallies.add
-                              if not addition or total > limit.capacity then isCertain = true end
-                            end
-                          end
-                          caller.hasCertainExcess = caller.hasCertainExcess or isCertain
-                        end
-                      end
-                      for index, part in ipairs(parts) do
-                        local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
-                        local blockUs = key.policy.blockUs
-                        if caller.waitUs > 0 and (part.isShadow or blockUs > 0) then
-                          local delay = delays2[index] or { waitUs = 0 }
-                          delay.blockedUs = caller.blockedUs
-                          if blockUs > 0 and caller.hasCertainExcess then
-                            F[107](key, blockUs) -- Metadata.block
-                            delay.blockedUs = blockUs
-                          end
-                          delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
+                        local delay = F[5](key, part.cost, options_waiter and not part.isShadow) -- KeyState.peek
+                        if options_waiter and not (delay and delay.waitUs > 0) then delay = F[76](options_waiter, index, delay) end -- yieldToOlder
+                        if delay then
+                          delays2 = delays2 or {}
                           delays2[index] = delay
+                          hasSharedDenial = hasSharedDenial or delay.waitUs > 0 and (part.isShadow or key.policy.blockUs > 0)
                         end
                       end
-                    end
-                    waitUs, delays = F[74](parts, delays2), delays2 -- longestWait
-                  until true
-                  local isAllowed = waitUs == 0
-                  if options_waiter then
-                    for _2, queue in ipairs(options_waiter.queues) do
-                      local oldest = F[110](queue) -- readOldest
-                      local isSameLimiter = oldest and oldest.limiterId == options_waiter.limiterId
-                      if isAllowed then
-                        if isSameLimiter then
-                          values[queue.entryPosition] = false
-                          call('DEL', KEYS[queue.entryPosition])
-                        end
-                      elseif queue.keepUs > 0 and (not oldest or isSameLimiter or options_waiter.since < oldest.since) then
-                        do
-                          local ttlUs = queue.keepUs + 250000
-                          local value = pack('<ddd', options_waiter.since, options_waiter.headStartUs, now + ttlUs) .. options_waiter.limiterId
-                          values[queue.entryPosition] = value
-                          call('SET', KEYS[queue.entryPosition], value, 'PX', string.format('%d', ttlUs / 1000 + 1000))
-                        end
+                      if not delays2 then
+                        waitUs, delays = 0
+                        break
                       end
-                    end
-                  end
-                  do
-                    local item = isAllowed and 1 or 0
-                    length = length + 1
-                    items[length] = item
-                  end
-                  local recordedParts, hasHeldUnits = options_record and {}, false
-                  for index = 1, #parts do
-                    local part, delay = parts[index], delays and delays[index]
-                    local key, answerAt = F[2](part.position), length + 1 -- Keys.forChange
-                    if isAllowed and not (delay and delay.waitUs > 0) then
-                      do
-                        local cost = part.cost
-                        local permit = cost > 0 and key.policy.hasPermits and options_permit
-                        local refunds = options_receiptUs and F[13](key, options_receiptUs) -- Ledger.keepRefunds
-                        local waits = delay and delay.waits
-                        local details = (waits or refunds) and { waitUs = 0, waits = waits, units = {}, refunds = refunds }
-                        F[10](key, cost, permit, details and details.units) -- KeyState.take
-                        local isHeld = options_isReservation and cost > 0 and key.policy.hasCounts
-                        local flags = 1 + (permit and 4 or 0) + (isHeld and 8 or 0)
-                        F[6](key, flags, details) -- PartAnswer.push
-                        if isHeld then
-                          local ttlUs = options_record.ttlUs
-                          local hold_periodStart, hold_ends = F[14](key), now + ttlUs -- Holds.latestStart
-                          do
-                            local ledger = key.ledger or F[16](key) -- Ledger.open
-                            local entries, isHeld2
-                            repeat
-                              local entries2 = ledger.entries
-                              local ownEnd = hold_ends + -hold_ends % ttlUs
-                              local ownUnits, kept, otherHolds = cost, '', 0
-                              for offset = 1, #entries2, 40 do
-                                local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset)
-                                local isHold = name == '        '
-                                if isHold and ends == ownEnd and periodStart == hold_periodStart then
-                                  ownUnits = ownUnits + units
-                                elseif not isHold or ends > now then
-                                  kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
-                                  otherHolds = otherHolds + (isHold and 1 or 0)
-                                end
+                      if hasSharedDenial then
+                        local byName, byPart = {}, {}
+                        for index, part in ipairs(parts) do
+                          local position = part.position
+                          local key = changed[position] or F[3](position, false) -- KeyReader.read
+                          changed[position] = key
+                          local name = string.match(key.name, '({[^}]*})[^}]*$')
+                          local caller = byName[name] or { waitUs = 0, blockedUs = 0, hasCertainExcess = false }
+                          caller.waitUs = math.max(caller.waitUs, delays2[index] and delays2[index].waitUs or 0)
+                          caller.blockedUs = math.max(caller.blockedUs, key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0)
+                          byName[name], byPart[index] = caller, caller
+                        end
+                        for index, part in ipairs(parts) do
+                          local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
+                          local waits = delays2[index] and delays2[index].waits
+                          if waits and (key.policy.blockUs > 0 and caller.blockedUs == 0 and caller.waitUs < 2 ^ 1024) then
+                            local cost = part.cost
+                            local isCertain = false
+                            for index2, limit in ipairs(key.limits) do
+                              if waits[index2] and not limit.isSoft then
+                                local addition
+                                repeat
+                                  local limit2, state = key.limits[index2], key.states[index2]
+                                  if limit2.kind == 'concurrency' or limit2.kind == 'bucket' and not limit2.isTokenBucket then
+                                    addition = nil
+                                    break
+                                  end
+                                  local held = F[55](key, limit2.algorithm.hasPeriods and state[1]) -- Holds.heldUnits
+                                  if held > 0 and limit2.algorithm.consumed(limit2, state) - held + cost <= limit2.capacity then
+                                    addition = { name = 'held' .. index2 - 1, windowUs = 1000000, minTotal = 0, amount = 1 }
+                                    break
+                                  end
+                                  if limit2.kind ~= 'sliding-window' then
+                                    addition = nil
+                                    break
+                                  end
+                                  local spent = math.max(state[2] - held, 0)
+                                  if spent + cost > limit2.capacity then
+                                    addition = nil
+                                    break
+                                  end
+                                  addition = { name = 'sent' .. index2 - 1, windowUs = limit2.windowUs, minTotal = spent, amount = cost }
+                                until true
+                                local total = addition and F[143](key, addition) -- Tallies.add
+                                if addition == nil or total > limit.capacity then isCertain = true end
                               end
-                              if ownUnits <= 0 or otherHolds >= 128 then
-                                entries, isHeld2 = kept, false
-                                break
-                              end
-                              entries, isHeld2 = kept .. pack('<ddddc8', hold_periodStart, 0, ownUnits, ownEnd, '        '), true
-                            until true
-                            ledger.entries = entries
-                            if isHeld2 and hold_ends > ledger.ends then ledger.ends = hold_ends end
+                            end
+                            caller.hasCertainExcess = caller.hasCertainExcess or isCertain
                           end
-                          length = length + 1
-                          items[length] = hold_periodStart
+                        end
+                        for index, part in ipairs(parts) do
+                          local key, caller = F[2](part.position), byPart[index] -- Keys.forChange
+                          local blockUs = key.policy.blockUs
+                          if caller.waitUs > 0 and (part.isShadow or blockUs > 0) then
+                            local delay = delays2[index] or { waitUs = 0 }
+                            delay.blockedUs = caller.blockedUs
+                            if blockUs > 0 and caller.hasCertainExcess then
+                              F[111](key, blockUs) -- Metadata.block
+                              delay.blockedUs = blockUs
+                            end
+                            delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
+                            delays2[index] = delay
+                          end
                         end
                       end
-                    else
-                      local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[111](options_waiter, index) -- OldestWaiters.isBehind
-                      local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
-                      hasHeldUnits = hasHeldUnits or waitsForHeldUnits
+                      waitUs, delays = F[77](parts, delays2), delays2 -- longestWait
+                    until true
+                    local isAllowed = waitUs == 0
+                    if options_waiter then
+                      for _2, queue in ipairs(options_waiter.queues) do
+                        local oldest = F[114](queue) -- readOldest
+                        local isSameLimiter = oldest and oldest.limiterId == options_waiter.limiterId
+                        if isAllowed then
+                          if isSameLimiter then
+                            values[queue.entryPosition] = false
+                            call('DEL', KEYS[queue.entryPosition])
+                          end
+                        elseif queue.keepUs > 0 and (not oldest or isSameLimiter or options_waiter.since < oldest.since) then
+                          do
+                            local ttlUs = queue.keepUs + 250000
+                            local value = pack('<ddd', options_waiter.since, options_waiter.headStartUs, now + ttlUs) .. options_waiter.limiterId
+                            values[queue.entryPosition] = value
+                            call('SET', KEYS[queue.entryPosition], value, 'PX', string.format('%d', ttlUs / 1000 + 1000))
+                          end
+                        end
+                      end
                     end
-                    if options_record then recordedParts[index] = F[11](key.name, key.policy.rules, part.cost, answerAt) end -- Records.encodePart
-                  end
-                  if options_record and isAllowed then
-                    F[12](options_record, 'A', table.concat(recordedParts)) -- Records.write
-                  elseif options_record then
                     do
-                      local recordedParts2 = table.concat(recordedParts)
-                      local roundedWaitUs = 1000 * math.ceil(waitUs / 1000)
-                      local ttlUs = math.min(options_record.ttlUs, roundedWaitUs, hasHeldUnits and 1000000 or 10000000)
-                      local shortened = F[67](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
-                      F[12](shortened, 'D', recordedParts2) -- Records.write
+                      local item = isAllowed and 1 or 0
+                      length = length + 1
+                      items[length] = item
                     end
+                    local recordedParts, hasHeldUnits = options_record and {}, false
+                    for index = 1, #parts do
+                      local part, delay = parts[index], delays and delays[index]
+                      local key, answerAt = F[2](part.position), length + 1 -- Keys.forChange
+                      if isAllowed and not (delay and delay.waitUs > 0) then
+                        do
+                          local cost = part.cost
+                          local permit = cost > 0 and key.policy.hasPermits and options_permit
+                          local refunds = options_receiptUs and F[13](key, options_receiptUs) -- Ledger.keepRefunds
+                          local waits = delay and delay.waits
+                          local details = (waits or refunds) and { waitUs = 0, waits = waits, units = {}, refunds = refunds }
+                          F[10](key, cost, permit, details and details.units) -- KeyState.take
+                          local isHeld = options_isReservation and cost > 0 and key.policy.hasCounts
+                          local flags = 1 + (permit and 4 or 0) + (isHeld and 8 or 0)
+                          F[6](key, flags, details) -- PartAnswer.push
+                          if isHeld then
+                            local ttlUs = options_record.ttlUs
+                            local hold_periodStart, hold_ends = F[14](key), now + ttlUs -- Holds.latestStart
+                            do
+                              local ledger = key.ledger or F[16](key) -- Ledger.open
+                              local entries, isHeld2
+                              repeat
+                                local entries2 = ledger.entries
+                                local ownEnd = hold_ends + -hold_ends % ttlUs
+                                local ownUnits, kept, otherHolds = cost, '', 0
+                                for offset = 1, #entries2, 40 do
+                                  local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries2, offset)
+                                  local isHold = name == '        '
+                                  if isHold and ends == ownEnd and periodStart == hold_periodStart then
+                                    ownUnits = ownUnits + units
+                                  elseif not isHold or ends > now then
+                                    kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
+                                    otherHolds = otherHolds + (isHold and 1 or 0)
+                                  end
+                                end
+                                if ownUnits <= 0 or otherHolds >= 128 then
+                                  entries, isHeld2 = kept, false
+                                  break
+                                end
+                                entries, isHeld2 = kept .. pack('<ddddc8', hold_periodStart, 0, ownUnits, ownEnd, '        '), true
+                              until true
+                              ledger.entries = entries
+                              if isHeld2 and hold_ends > ledger.ends then ledger.ends = hold_ends end
+                            end
+                            length = length + 1
+                            items[length] = hold_periodStart
+                          end
+                        end
+                      else
+                        local isBehind = options_waiter and (delay and delay.waitUs > 0) and F[115](options_waiter, index) -- OldestWaiters.isBehind
+                        local waitsForHeldUnits = F[6](key, isBehind and 16 or 0, delay) -- PartAnswer.push
+                        hasHeldUnits = hasHeldUnits or waitsForHeldUnits
+                      end
+                      if options_record then recordedParts[index] = F[11](key.name, key.policy.rules, part.cost, answerAt) end -- Records.encodePart
+                    end
+                    if options_record and isAllowed then
+                      F[12](options_record, 'A', table.concat(recordedParts)) -- Records.write
+                    elseif options_record then
+                      do
+                        local recordedParts2 = table.concat(recordedParts)
+                        local roundedWaitUs = 1000 * math.ceil(waitUs / 1000)
+                        local ttlUs = math.min(options_record.ttlUs, roundedWaitUs, hasHeldUnits and 1000000 or 10000000)
+                        local shortened = F[70](options_record.position, ttlUs, options_record.request, options_record.hash) -- Records.fromArguments
+                        F[12](shortened, 'D', recordedParts2) -- Records.write
+                      end
+                    end
+                    return isAllowed, delays
                   end
-                  return isAllowed, delays
-                end
-                F[10] = function(key, cost, permit, unitsByLimit) -- KeyState.take
-                  local limits, states = key.limits, key.states
-                  for index = 1, #limits do
-                    local limit, state = limits[index], states[index]
-                    local units, take = cost, limit.algorithm.take
-                    if limit.isSoft then units, take = F[57](limit, state, cost), limit.algorithm.charge end -- unitsToTake
-                    if units > 0 then take(limit, state, units, permit) end
-                    if unitsByLimit then unitsByLimit[index] = units end
+                  F[10] = function(key, cost, permit, unitsByLimit) -- KeyState.take
+                    local limits, states = key.limits, key.states
+                    for index = 1, #limits do
+                      local limit, state = limits[index], states[index]
+                      local units, take = cost, limit.algorithm.take
+                      if limit.isSoft then units, take = F[58](limit, state, cost), limit.algorithm.charge end -- unitsToTake
+                      if units > 0 then take(limit, state, units, permit) end
+                      if unitsByLimit then unitsByLimit[index] = units end
+                    end
+                    local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
+                    if hasTakenUnits and key.metadata ~= key.policy.metadata then F[112](key) end -- Metadata.storeChoice
                   end
-                  local hasTakenUnits = cost > 0 and (permit or key.policy.hasCounts)
-                  if hasTakenUnits and key.metadata ~= key.policy.metadata then F[108](key) end -- Metadata.storeChoice
                 end
-              else
+              elseif n <= 14 then
                 F[11] = function(keyName, rules, cost, answerAt) -- Records.encodePart
                   local count = length - answerAt + 1
                   local format = '<Hc0sdH' .. string.rep('d', count)
                   return pack(format, #keyName, keyName, rules, cost, count, unpack(items, answerAt, length))
                 end
-                F[12] = function(record, status, encodedParts) -- Records.write
-                  local ttlUs = record.ttlUs
-                  local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, record.request, record.hash)
-                  F[69](record.position, head .. encodedParts, ttlUs) -- storeRecord
+                F[12] = function(reference, status, encodedParts) -- Records.write
+                  local ttlUs = reference.ttlUs
+                  local head = pack('<c1ddddss', status, now + ttlUs, ttlUs, now, #encodedParts, reference.request, reference.hash)
+                  F[72](reference.position, head .. encodedParts, ttlUs) -- storeRecord
                 end
                 F[13] = function(key, receiptUs) -- Ledger.keepRefunds
                   if not key.policy.hasTokenBucket then return nil end
@@ -1592,9 +1596,7 @@ if nextKey or list and list[commandAt] then
                   end
                   return latest
                 end
-              end
-            elseif n <= 19 then
-              if n <= 16 then
+              else
                 F[15] = function(key, offset) -- Ledger.load
                   local value = key.value
                   local ends, resetAt, refundsAt
@@ -1622,110 +1624,117 @@ if nextKey or list and list[commandAt] then
                 end
                 F[16] = function(key) -- Ledger.open
                   local ledger = key.ledger or { ends = 0, resetAt = 0, entries = '', refunds = false }
-                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[119](key, ledger.refunds) end -- Refunds.decode
+                  if ledger.refunds and type(ledger.refunds) == 'string' then ledger.refunds = F[123](key, ledger.refunds) end -- Refunds.decode
                   key.ledger = ledger
                   return ledger
                 end
-              else
+              end
+            elseif n <= 21 then
+              if n <= 19 then
                 F[17] = function() -- TokenBucket.define
-                  return { width = 2, mark = 1, arity = 3, create = function(capacity, periodUs, units)
-                    local wholeUs, partUs = periodUs, 0
-                    if units then
-                      partUs = periodUs % units
-                      wholeUs = (periodUs - partUs) / units
+                  return { width = 2, mark = 1, arity = 3, create = function(capacity, periodUs, rate)
+                    local unitUs, unitTicks = periodUs, 0
+                    if rate then
+                      unitTicks = periodUs % rate
+                      unitUs = (periodUs - unitTicks) / rate
                     else
-                      units = 1
+                      rate = 1
                     end
-                    return { kind = 'bucket', capacity = capacity, periodUs = periodUs, units = units, wholeUs = wholeUs, partUs = partUs }
+                    return { kind = 'bucket', capacity = capacity, periodUs = periodUs, rate = rate, unitUs = unitUs, unitTicks = unitTicks }
                   end, parseRule = function(rule, numbersIn)
                     return numbersIn(rule, '^[tl]b,(%d+),(%d+),%d+$')
                   end, advance = function(limit, state)
                     local untilFullUs = state[1] - now
-                    if untilFullUs < (state[2] / limit.units - 2) * limit.wholeUs or untilFullUs < 0 then return end
-                    local ceiling = (state[2] - state[2] % limit.units) / limit.units
-                    local restSum = ceiling * limit.partUs
-                    local rest = restSum % limit.units
-                    local maxUs = ceiling * limit.wholeUs + (restSum - rest) / limit.units
-                    if untilFullUs > maxUs or untilFullUs == maxUs and state[2] % limit.units > rest then state[1], state[2] = now + maxUs, ceiling * limit.units + rest end
+                    if untilFullUs < (state[2] / limit.rate - 2) * limit.unitUs or untilFullUs < 0 then return end
+                    local ceiling = (state[2] - state[2] % limit.rate) / limit.rate
+                    local allTicks = ceiling * limit.unitTicks
+                    local ticks = allTicks % limit.rate
+                    local maxUs = ceiling * limit.unitUs + (allTicks - ticks) / limit.rate
+                    if untilFullUs > maxUs or untilFullUs == maxUs and state[2] % limit.rate > ticks then state[1], state[2] = now + maxUs, ceiling * limit.rate + ticks end
                   end, wait = function(limit, state, cost)
                     local spare, untilFullUs = limit.capacity - cost, state[1] - now
                     if spare < 0 then return 2 ^ 1024 end
-                    if untilFullUs < spare * limit.wholeUs or cost == 0 then return 0 end
-                    local restSum = spare * limit.partUs
-                    local rest = restSum % limit.units
-                    local spareUs = spare * limit.wholeUs + (restSum - rest) / limit.units
-                    local waitUs = state[2] % limit.units - rest > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
+                    if untilFullUs < spare * limit.unitUs or cost == 0 then return 0 end
+                    local allTicks = spare * limit.unitTicks
+                    local ticks = allTicks % limit.rate
+                    local spareUs = spare * limit.unitUs + (allTicks - ticks) / limit.rate
+                    local waitUs = state[2] % limit.rate - ticks > 0 and untilFullUs - spareUs + 1 or untilFullUs - spareUs
                     return waitUs > 0 and waitUs or 0
-                  end, take = F[18], charge = function(limit, state, count) -- takeFromBucket
+                  end, take = F[18], charge = function(limit, state, units) -- takeFromBucket
                     local used = F[19](limit, state) -- consumedOfBucket
-                    local charged = math.min(count, math.min(2 * limit.capacity, F[45](limit)) - used) -- maxUnits
+                    local charged = math.min(units, math.min(2 * limit.capacity, F[46](limit)) - used) -- maxUnits
                     if charged > 0 then
                       F[18](limit, state, charged) -- takeFromBucket
                       local ceiling = math.max(used + charged, limit.capacity)
-                      state[2] = ceiling * limit.units + state[2] % limit.units
+                      state[2] = ceiling * limit.rate + state[2] % limit.rate
                     end
-                  end, give = function(limit, state, count, mark, isRollback)
-                    if not (limit.isTokenBucket or isRollback and mark == state[1] and limit.wholeUs > 0) then return 0 end
-                    local given = count <= limit.capacity and count or math.min(count, F[45](limit)) -- maxUnits
-                    local restSum = given * limit.partUs
-                    local rest = restSum % limit.units
-                    local givenUs, givenRest = given * limit.wholeUs + (restSum - rest) / limit.units, rest
-                    if givenUs >= mark - now then givenUs, givenRest = mark > now and mark - now or 0, 0 end
+                  end, give = function(limit, state, units, mark, isRollback)
+                    if not (limit.isTokenBucket or isRollback and mark == state[1] and limit.unitUs > 0) then return 0 end
+                    local given = units <= limit.capacity and units or math.min(units, F[46](limit)) -- maxUnits
+                    local allTicks = given * limit.unitTicks
+                    local ticks = allTicks % limit.rate
+                    local givenUs, givenTicks = given * limit.unitUs + (allTicks - ticks) / limit.rate, ticks
+                    if givenUs >= mark - now then givenUs, givenTicks = mark > now and mark - now or 0, 0 end
                     local gainedUs
                     repeat
                       local oldFullAt = state[1]
-                      local fullAt, rest2 = oldFullAt - givenUs, state[2] % limit.units - givenRest
-                      if rest2 < 0 then fullAt, rest2 = fullAt - 1, rest2 + limit.units end
+                      local fullAt, ticks2 = oldFullAt - givenUs, state[2] % limit.rate - givenTicks
+                      if ticks2 < 0 then fullAt, ticks2 = fullAt - 1, ticks2 + limit.rate end
                       if fullAt < now then
                         state[1], state[2] = 0, 0
                         gainedUs = oldFullAt > now and oldFullAt - now + 1 or 0
                         break
                       end
-                      state[1], state[2] = fullAt, (state[2] - state[2] % limit.units) / limit.units * limit.units + rest2
-                      gainedUs = givenRest > 0 and oldFullAt - fullAt + 1 or oldFullAt - fullAt
+                      state[1], state[2] = fullAt, (state[2] - state[2] % limit.rate) / limit.rate * limit.rate + ticks2
+                      gainedUs = givenTicks > 0 and oldFullAt - fullAt + 1 or oldFullAt - fullAt
                     until true
                     return gainedUs
                   end, consumed = F[19], unusedFrom = function(limit, state) -- consumedOfBucket
-                    return state[2] % limit.units > 0 and state[1] + 1 or state[1]
+                    return state[2] % limit.rate > 0 and state[1] + 1 or state[1]
                   end }
                 end
-                F[18] = function(limit, state, count) -- takeFromBucket
+                F[18] = function(limit, state, units) -- takeFromBucket
                   if state[1] < now then state[1], state[2] = now, 0 end
-                  local restSum = count * limit.partUs + state[2] % limit.units
-                  local rest = restSum % limit.units
-                  state[1] = state[1] + count * limit.wholeUs + (restSum - rest) / limit.units
-                  state[2] = limit.capacity * limit.units + rest
+                  local allTicks = units * limit.unitTicks + state[2] % limit.rate
+                  local ticks = allTicks % limit.rate
+                  state[1] = state[1] + units * limit.unitUs + (allTicks - ticks) / limit.rate
+                  state[2] = limit.capacity * limit.rate + ticks
                 end
                 F[19] = function(limit, state) -- consumedOfBucket
-                  local untilFullUs, rest = state[1] - now, state[2] % limit.units
+                  local untilFullUs, ticks = state[1] - now, state[2] % limit.rate
                   if untilFullUs < 0 then return 0 end
-                  if limit.partUs == 0 then return math.ceil(untilFullUs / limit.wholeUs) end
-                  local estimate = math.ceil((untilFullUs + rest / limit.units) / (limit.periodUs / limit.units))
+                  if limit.unitTicks == 0 then return math.ceil(untilFullUs / limit.unitUs) end
+                  local estimate = math.ceil((untilFullUs + ticks / limit.rate) / (limit.periodUs / limit.rate))
                   local used = math.max(estimate - 3, 0)
                   while true do
-                    local restSum = used * limit.partUs
-                    local rest2 = restSum % limit.units
-                    local usedUs = used * limit.wholeUs + (restSum - rest2) / limit.units
-                    if not (untilFullUs > usedUs or untilFullUs == usedUs and rest > rest2) then return used end
+                    local allTicks = used * limit.unitTicks
+                    local ticks2 = allTicks % limit.rate
+                    local usedUs = used * limit.unitUs + (allTicks - ticks2) / limit.rate
+                    if not (untilFullUs > usedUs or untilFullUs == usedUs and ticks > ticks2) then return used end
                     used = used + 1
                   end
                 end
-              end
-            elseif n <= 21 then
-              F[20] = function(parts) -- Answers.pushStates
-                for index = 1, #parts do
-                  local key = F[21](parts[index].position) -- Keys.forPeek
-                  F[6](key, 0, F[5](key, 0)) -- PartAnswer.push, KeyState.peek
+              else
+                F[20] = function(parts) -- Answers.pushStates
+                  for index = 1, #parts do
+                    local key = F[21](parts[index].position) -- Keys.forPeek
+                    F[6](key, 0, F[5](key, 0)) -- PartAnswer.push, KeyState.peek
+                  end
+                end
+                F[21] = function(position) -- Keys.forPeek
+                  if changed[position] then return changed[position] end
+                  local key = peeked[position] or F[3](position, true) -- KeyReader.read
+                  if not key.policy.hasEntries then peeked[position] = key end
+                  return key
                 end
               end
-              F[21] = function(position) -- Keys.forPeek
-                if changed[position] then return changed[position] end
-                local key = peeked[position] or F[3](position, true) -- KeyReader.read
-                if not key.policy.hasEntries then peeked[position] = key end
-                return key
+            elseif n <= 22 then
+              F[22] = function(state) -- freeEarlier
+                state[2] = state[2] - state[5]
+                state[5], state[6] = 0, 0
               end
             else
-              F[22] = function() -- CalendarWindow.define
+              F[23] = function() -- CalendarWindow.define
                 return { width = 6, mark = 1, hasPeriods = true, arity = 5, create = function(capacity, start, ends, nextEnd, keepsPrevious)
                   if nextEnd and now >= ends then start, ends = ends, nextEnd end
                   return { kind = 'calendar-window', capacity = capacity, start = start, ends = ends, keepsPrevious = keepsPrevious }
@@ -1744,7 +1753,7 @@ if nextKey or list and list[commandAt] then
                   if state[5] ~= 0 then
                     if state[6] <= now then
                       if limit.keepsPrevious and state[6] > state[1] then state[4] = state[5] end
-                      state[2], state[5], state[6] = state[2] - state[5], 0, 0
+                      F[22](state) -- freeEarlier
                     elseif state[6] > state[3] + 1.25 * (state[3] - state[1]) then state[5], state[6] = 0, 0 end
                   end
                 end, wait = function(limit, state, cost)
@@ -1753,18 +1762,19 @@ if nextKey or list and list[commandAt] then
                   if cost == 0 or missing <= 0 then return 0 end
                   if state[6] < state[3] then return (missing <= state[5] and state[6] or state[3]) - now end
                   return (missing <= state[2] - state[5] and state[3] or state[6]) - now
-                end, take = F[48], charge = F[49], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
+                end, take = F[49], charge = F[50], give = function(limit, state, units, mark) -- WindowCount.take, WindowCount.charge
                   local start = math.abs(mark)
                   if mark < 0 and (start ~= state[1] and state[5] > 0 and state[6] - start < 1.25 * (state[3] - state[1])) then
                     local given = math.min(units, state[5])
-                    state[2], state[5] = state[2] - given, state[5] - given
+                    state[2] = state[2] - given
+                    state[5] = state[5] - given
                   else
-                    F[50](limit, state, units, start) -- WindowCount.give
+                    F[51](limit, state, units, start) -- WindowCount.give
                     state[5] = math.min(state[5], state[2])
                     if limit.keepsPrevious and (start < state[1] and state[1] - start < 1.25 * (state[3] - state[1])) then state[4] = math.max(state[4] - units, 0) end
                   end
                   if state[5] == 0 then state[6] = 0 end
-                end, consumed = F[47], unusedFrom = function(limit, state) -- WindowCount.consumed
+                end, consumed = F[48], unusedFrom = function(limit, state) -- WindowCount.consumed
                   local allReturnAt = state[6]
                   if state[2] > state[5] then allReturnAt = state[3] > allReturnAt and state[3] or allReturnAt end
                   if limit.keepsPrevious and allReturnAt > 0 then return allReturnAt + 1.25 * (state[3] - state[1]) end
@@ -1772,10 +1782,10 @@ if nextKey or list and list[commandAt] then
                 end }
               end
             end
-          elseif n <= 26 then
-            if n <= 24 then
-              if n <= 23 then
-                F[23] = function(rule) -- CalendarWindow.impliedId
+          elseif n <= 27 then
+            if n <= 25 then
+              if n <= 24 then
+                F[24] = function(rule) -- CalendarWindow.impliedId
                   local period = string.match(rule, ',(%l+)')
                   if period == 'day' then
                     return '/1d'
@@ -1783,34 +1793,34 @@ if nextKey or list and list[commandAt] then
                   return '/' .. period
                 end
               else
-                F[24] = function(limit, oldState) -- CalendarWindow.move
+                F[25] = function(limit, oldState) -- CalendarWindow.move
                   local state = { unpack(oldState) }
                   limit.algorithm.advance(limit, state)
-                  local own = state[3] ~= limit.ends and state[2] - state[5] or 0
-                  local earlier = state[6] ~= limit.ends and state[5] or 0
-                  state[5] = own + earlier
-                  state[6] = math.max(own > 0 and state[3] or 0, earlier > 0 and state[6] or 0)
+                  local movedOwn = state[3] ~= limit.ends and state[2] - state[5] or 0
+                  local stillEarlier = state[6] ~= limit.ends and state[5] or 0
+                  state[5] = movedOwn + stillEarlier
+                  state[6] = math.max(movedOwn > 0 and state[3] or 0, stillEarlier > 0 and state[6] or 0)
                   state[1], state[3] = limit.start, limit.ends
                   return state
                 end
               end
-            elseif n <= 25 then
-              F[25] = function(instant) -- scoreOf
+            elseif n <= 26 then
+              F[26] = function(instant) -- scoreOf
                 if instant ~= cachedInstant then cachedInstant, cachedScore = instant, string.format('%.0f', instant) end
                 return cachedScore
               end
             else
-              F[26] = function(units, id) -- memberOf
+              F[27] = function(units, id) -- memberOf
                 return string.format('%d:', units) .. id
               end
             end
-          elseif n <= 28 then
-            if n <= 27 then
-              F[27] = function(member) -- unitsOf
+          elseif n <= 29 then
+            if n <= 28 then
+              F[28] = function(member) -- unitsOf
                 return tonumber(string.match(member, '^(%d+):'))
               end
             else
-              F[28] = function(limit, id, score) -- unitsBesideLocator
+              F[29] = function(limit, id, score) -- unitsBesideLocator
                 for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, score, score)) do
                   local units, memberId = string.match(member, '^(%d+):(.*)$')
                   if memberId == id and member ~= '0:' .. id then return tonumber(units) end
@@ -1818,8 +1828,8 @@ if nextKey or list and list[commandAt] then
                 return nil
               end
             end
-          elseif n <= 29 then
-            F[29] = function(limit, state) -- refreshEnds
+          elseif n <= 30 then
+            F[30] = function(limit, state) -- refreshEnds
               local skip = limit.skip
               local firstScore = state[1] ~= 0 and call('ZRANGE', limit.entries, skip, skip, 'WITHSCORES')[2]
               if not firstScore then
@@ -1832,23 +1842,23 @@ if nextKey or list and list[commandAt] then
               state[3] = math.min(tonumber(lastScore), latest)
             end
           else
-            F[30] = function(limit, state, units, id) -- putPermit
+            F[31] = function(limit, state, units, id) -- putPermit
               local ends = now + limit.ttlUs
-              local score = F[25](ends) -- scoreOf
+              local score = F[26](ends) -- scoreOf
               if units == 1 then
                 call('ZADD', limit.entries, score, '1:' .. id)
               else
-                call('ZADD', limit.entries, score, F[26](units, id), score, '0:' .. id) -- memberOf
+                call('ZADD', limit.entries, score, F[27](units, id), score, '0:' .. id) -- memberOf
               end
               if limit.ttlUs > state[4] then state[4] = limit.ttlUs end
               return ends
             end
           end
-        elseif n <= 38 then
-          if n <= 34 then
-            if n <= 32 then
-              if n <= 31 then
-                F[31] = function() -- Concurrency.define
+        elseif n <= 39 then
+          if n <= 35 then
+            if n <= 33 then
+              if n <= 32 then
+                F[32] = function() -- Concurrency.define
                   return { width = 4, mark = 1, arity = 3, create = function(capacity, ttlUs, suffix)
                     return { kind = 'concurrency', capacity = capacity, ttlUs = ttlUs, suffix = suffix }
                   end, parseRule = function(rule)
@@ -1857,25 +1867,25 @@ if nextKey or list and list[commandAt] then
                     if state[1] == 0 then return end
                     if state[3] > now + state[4] then
                       if not limit.isReadOnly then
-                        local latest = F[25](now + state[4]) -- scoreOf
+                        local latest = F[26](now + state[4]) -- scoreOf
                         for _2, member in ipairs(call('ZRANGEBYSCORE', limit.entries, '(' .. latest, '+inf')) do
                           call('ZADD', limit.entries, latest, member)
                         end
                       end
-                      F[29](limit, state) -- refreshEnds
+                      F[30](limit, state) -- refreshEnds
                     end
                     if now >= state[2] then
                       do
-                        local ended = call('ZRANGEBYSCORE', limit.entries, '-inf', F[25](now)) -- scoreOf
+                        local ended = call('ZRANGEBYSCORE', limit.entries, '-inf', F[26](now)) -- scoreOf
                         for _2, member in ipairs(ended) do
-                          state[1] = state[1] - F[27](member) -- unitsOf
+                          state[1] = state[1] - F[28](member) -- unitsOf
                         end
                         if limit.isReadOnly then
                           limit.skip = #ended
                         else
-                          call('ZREMRANGEBYSCORE', limit.entries, '-inf', F[25](now)) -- scoreOf
+                          call('ZREMRANGEBYSCORE', limit.entries, '-inf', F[26](now)) -- scoreOf
                         end
-                        F[29](limit, state) -- refreshEnds
+                        F[30](limit, state) -- refreshEnds
                       end
                     end
                   end, wait = function(limit, state, cost)
@@ -1888,7 +1898,7 @@ if nextKey or list and list[commandAt] then
                       local chunk = call('ZRANGE', limit.entries, from, from + 32 - 1, 'WITHSCORES')
                       for index = 1, #chunk, 2 do
                         local member, score = chunk[index], chunk[index + 1]
-                        missing = missing - F[27](member) -- unitsOf
+                        missing = missing - F[28](member) -- unitsOf
                         if missing <= 0 then return math.min(tonumber(score), state[3]) - now end
                       end
                       from = from + 32
@@ -1896,7 +1906,7 @@ if nextKey or list and list[commandAt] then
                     return 2 ^ 1024
                   end, take = function(limit, state, units, id)
                     if not id then return end
-                    local ends = F[30](limit, state, units, id) -- putPermit
+                    local ends = F[31](limit, state, units, id) -- putPermit
                     limit.mayLackExpiry = true
                     if state[1] == 0 or ends < state[2] then state[2] = ends end
                     if ends > state[3] then state[3] = ends end
@@ -1910,38 +1920,38 @@ if nextKey or list and list[commandAt] then
                   end }
                 end
               else
-                F[32] = function(limit, state, id) -- Concurrency.find
+                F[33] = function(limit, state, id) -- Concurrency.find
                   if state[1] == 0 then return nil end
                   local singleScore = call('ZSCORE', limit.entries, '1:' .. id)
                   local ends = tonumber(singleScore or call('ZSCORE', limit.entries, '0:' .. id) or 0)
                   if ends <= now then return nil end
                   if singleScore then return 1, ends end
-                  local units = F[28](limit, id, F[25](ends)) -- unitsBesideLocator, scoreOf
+                  local units = F[29](limit, id, F[26](ends)) -- unitsBesideLocator, scoreOf
                   return units, units and ends
                 end
               end
-            elseif n <= 33 then
-              F[33] = function(limit, state, id) -- Concurrency.release
+            elseif n <= 34 then
+              F[34] = function(limit, state, id) -- Concurrency.release
                 local wasSingle = state[1] > 0 and call('ZREM', limit.entries, '1:' .. id) == 1
-                local units = wasSingle and 1 or F[32](limit, state, id) -- Concurrency.find
+                local units = wasSingle and 1 or F[33](limit, state, id) -- Concurrency.find
                 if not units then return nil end
-                if units > 1 then call('ZREM', limit.entries, F[26](units, id), '0:' .. id) end -- memberOf
+                if units > 1 then call('ZREM', limit.entries, F[27](units, id), '0:' .. id) end -- memberOf
                 state[1] = state[1] - units
-                F[29](limit, state) -- refreshEnds
+                F[30](limit, state) -- refreshEnds
                 return units, now
               end
             else
-              F[34] = function(limit, state, id) -- Concurrency.extend
-                local units = F[32](limit, state, id) -- Concurrency.find
+              F[35] = function(limit, state, id) -- Concurrency.extend
+                local units = F[33](limit, state, id) -- Concurrency.find
                 if not units then return nil end
-                local ends = F[30](limit, state, units, id) -- putPermit
-                F[29](limit, state) -- refreshEnds
+                local ends = F[31](limit, state, units, id) -- putPermit
+                F[30](limit, state) -- refreshEnds
                 return units, ends
               end
             end
-          elseif n <= 36 then
-            if n <= 35 then
-              F[35] = function() -- FixedWindow.define
+          elseif n <= 37 then
+            if n <= 36 then
+              F[36] = function() -- FixedWindow.define
                 return { width = 2, mark = 1, hasPeriods = true, arity = 3, create = function(capacity, windowUs, startsOnRequest)
                   return { kind = 'fixed-window', capacity = capacity, windowUs = windowUs, gridUs = startsOnRequest and 1 or windowUs }
                 end, parseRule = function(rule, numbersIn)
@@ -1953,12 +1963,12 @@ if nextKey or list and list[commandAt] then
                   if cost > limit.capacity then return 2 ^ 1024 end
                   if cost == 0 or state[2] + cost <= limit.capacity then return 0 end
                   return state[1] + limit.windowUs - now
-                end, take = F[48], charge = F[49], give = F[50], consumed = F[47], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
+                end, take = F[49], charge = F[50], give = F[51], consumed = F[48], unusedFrom = function(limit, state) -- WindowCount.take, WindowCount.charge, WindowCount.give, WindowCount.consumed
                   return state[2] > 0 and state[1] + limit.windowUs or 0
                 end }
               end
             else
-              F[36] = function(limit, visit) -- visitOldest
+              F[37] = function(limit, visit) -- visitOldest
                 local from = limit.skip
                 repeat
                   local chunk = call('LRANGE', limit.entries, from, from + 32 - 1)
@@ -1970,17 +1980,17 @@ if nextKey or list and list[commandAt] then
                 until #chunk < 32
               end
             end
-          elseif n <= 37 then
-            F[37] = function(limit, index) -- instantAt
+          elseif n <= 38 then
+            F[38] = function(limit, index) -- instantAt
               local entry = call('LINDEX', limit.entries, index)
               return entry and unpackNumbers('<dd', entry) or 0
             end
           else
-            F[38] = function(limit, instant) -- searchEntry
+            F[39] = function(limit, instant) -- searchEntry
               local low, high = -call('LLEN', limit.entries), -1
               while low < high do
                 local middle = math.ceil((low + high) / 2)
-                if F[37](limit, middle) <= instant then -- instantAt
+                if F[38](limit, middle) <= instant then -- instantAt
                   low = middle
                 else
                   high = middle - 1
@@ -1989,19 +1999,19 @@ if nextKey or list and list[commandAt] then
               return high
             end
           end
-        elseif n <= 42 then
-          if n <= 40 then
-            if n <= 39 then
-              F[39] = function(limit, state) -- clearLog
+        elseif n <= 43 then
+          if n <= 41 then
+            if n <= 40 then
+              F[40] = function(limit, state) -- clearLog
                 state[1], state[2], state[3] = 0, 0, 0
                 if limit.isReadOnly then
                   limit.skip = 2 ^ 31
                 else
-                  F[51](limit.entries) -- Entries.delete
+                  F[52](limit.entries) -- Entries.delete
                 end
               end
             else
-              F[40] = function(limit, state, units, earliest, movesNewest) -- addEntry
+              F[41] = function(limit, state, units, earliest, movesNewest) -- addEntry
                 local instant = math.max(earliest, state[2])
                 local isShared = state[1] > 0 and (movesNewest or state[2] == instant)
                 local newest = isShared and call('LINDEX', limit.entries, -1)
@@ -2017,10 +2027,10 @@ if nextKey or list and list[commandAt] then
                 end
               end
             end
-          elseif n <= 41 then
-            F[41] = function(limit, state) -- dropExpired
+          elseif n <= 42 then
+            F[42] = function(limit, state) -- dropExpired
               local dropped, unitsLeft, oldestAt = 0, state[1], nil
-              F[36](limit, function(instant, units) -- visitOldest
+              F[37](limit, function(instant, units) -- visitOldest
                 if not (now - instant >= limit.windowUs) then
                   oldestAt = instant
                   return true
@@ -2028,7 +2038,7 @@ if nextKey or list and list[commandAt] then
                 dropped, unitsLeft = dropped + 1, unitsLeft - units
               end)
               if not oldestAt then
-                F[39](limit, state) -- clearLog
+                F[40](limit, state) -- clearLog
                 return
               end
               if limit.isReadOnly then
@@ -2039,7 +2049,7 @@ if nextKey or list and list[commandAt] then
               state[1], state[3] = unitsLeft, oldestAt
             end
           else
-            F[42] = function() -- SlidingLog.define
+            F[43] = function() -- SlidingLog.define
               return { width = 3, mark = 2, arity = 3, create = function(capacity, windowUs, suffix)
                 return { kind = 'sliding-log', capacity = capacity, windowUs = windowUs, suffix = suffix }
               end, parseRule = function(rule, numbersIn)
@@ -2048,14 +2058,14 @@ if nextKey or list and list[commandAt] then
                 local units = state[1]
                 if units == 0 then return end
                 if state[2] - now > limit.windowUs then
-                  F[39](limit, state) -- clearLog
-                  F[40](limit, state, units, now) -- addEntry
+                  F[40](limit, state) -- clearLog
+                  F[41](limit, state, units, now) -- addEntry
                 elseif not (now - state[3] >= limit.windowUs) then
                   return
                 elseif now - state[2] >= limit.windowUs then
-                  F[39](limit, state) -- clearLog
+                  F[40](limit, state) -- clearLog
                 else
-                  F[41](limit, state) -- dropExpired
+                  F[42](limit, state) -- dropExpired
                 end
               end, wait = function(limit, state, cost)
                 if cost > limit.capacity then return 2 ^ 1024 end
@@ -2063,7 +2073,7 @@ if nextKey or list and list[commandAt] then
                 if cost == 0 or missing <= 0 then return 0 end
                 local lastNeededAt = state[3]
                 if missing > 1 then
-                  F[36](limit, function(instant, units) -- visitOldest
+                  F[37](limit, function(instant, units) -- visitOldest
                     lastNeededAt, missing = instant, missing - units
                     return missing <= 0
                   end)
@@ -2071,16 +2081,16 @@ if nextKey or list and list[commandAt] then
                 end
                 return lastNeededAt + limit.windowUs - now
               end, take = function(limit, state, units)
-                F[40](limit, state, units, now) -- addEntry
+                F[41](limit, state, units, now) -- addEntry
               end, charge = function(limit, state, units)
                 local charged = math.min(units, 4000000000000000 - state[1])
                 if charged <= 0 then return end
                 local isFull = state[1] > limit.capacity and call('LLEN', limit.entries) > limit.capacity
                 if isFull and limit.isSoft then
                   local stepUs = limit.windowUs / 100
-                  F[40](limit, state, charged, math.ceil(now / stepUs) * stepUs) -- addEntry
+                  F[41](limit, state, charged, math.ceil(now / stepUs) * stepUs) -- addEntry
                 else
-                  F[40](limit, state, charged, now, isFull) -- addEntry
+                  F[41](limit, state, charged, now, isFull) -- addEntry
                 end
               end, give = function(limit, state, units, takenAt)
                 if takenAt == 2 ^ 1024 then
@@ -2107,7 +2117,7 @@ if nextKey or list and list[commandAt] then
                   end
                 else
                   do
-                    local index = takenAt < state[2] and F[38](limit, takenAt) or -1 -- searchEntry
+                    local index = takenAt < state[2] and F[39](limit, takenAt) or -1 -- searchEntry
                     while units > 0 and state[1] > 0 do
                       local entry = call('LINDEX', limit.entries, index)
                       if not entry then break end
@@ -2132,8 +2142,8 @@ if nextKey or list and list[commandAt] then
                     end
                   end
                 end
-                state[3] = F[37](limit, 0) -- instantAt
-                state[2] = F[37](limit, -1) -- instantAt
+                state[3] = F[38](limit, 0) -- instantAt
+                state[2] = F[38](limit, -1) -- instantAt
               end, consumed = function(_limit, state)
                 return state[1]
               end, unusedFrom = function(limit, state)
@@ -2141,14 +2151,14 @@ if nextKey or list and list[commandAt] then
               end }
             end
           end
-        elseif n <= 44 then
-          if n <= 43 then
-            F[43] = function(limit, state) -- consumed
+        elseif n <= 45 then
+          if n <= 44 then
+            F[44] = function(limit, state) -- consumed
               local leftUs = state[1] + limit.windowUs - now
               return state[2] + math.min(math.ceil(state[3] * leftUs / limit.windowUs), state[3])
             end
           else
-            F[44] = function() -- SlidingWindow.define
+            F[45] = function() -- SlidingWindow.define
               return { width = 3, mark = 1, arity = 2, create = function(capacity, windowUs)
                 return { kind = 'sliding-window', capacity = capacity, windowUs = windowUs }
               end, parseRule = function(rule, numbersIn)
@@ -2179,8 +2189,8 @@ if nextKey or list and list[commandAt] then
                   leftUs = leftUs + 1
                 end
                 return windowEnd - leftUs - now
-              end, take = F[48], charge = function(limit, state, units) -- WindowCount.take
-                local room = 4000000000000000 - F[43](limit, state) -- consumed
+              end, take = F[49], charge = function(limit, state, units) -- WindowCount.take
+                local room = 4000000000000000 - F[44](limit, state) -- consumed
                 state[2] = state[2] + math.max(math.min(units, room), 0)
               end, give = function(limit, state, units, takenAt)
                 local toPrevious = 0
@@ -2190,227 +2200,230 @@ if nextKey or list and list[commandAt] then
                   if takenAt == 2 ^ 1024 then toPrevious = units - toCurrent end
                 elseif takenAt >= state[1] - limit.windowUs then toPrevious = units end
                 state[3] = math.max(state[3] - toPrevious, 0)
-              end, consumed = F[43], unusedFrom = function(limit, state) -- consumed
+              end, consumed = F[44], unusedFrom = function(limit, state) -- consumed
                 if state[2] > 0 then return state[1] + 2 * limit.windowUs end
                 return state[3] > 0 and state[1] + limit.windowUs or 0
               end }
             end
           end
-        elseif n <= 45 then
-          F[45] = function(limit) -- maxUnits
-            local exact = math.floor(2 ^ 52 / limit.units)
-            local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.units))
+        elseif n <= 46 then
+          F[46] = function(limit) -- maxUnits
+            local exact = math.floor(2 ^ 52 / limit.rate)
+            local inTime = math.floor(3153600000000000 / (limit.periodUs / limit.rate))
             return math.max(limit.capacity, math.min(exact, inTime))
           end
         else
-          F[46] = function(limit, state, cost) -- TokenBucket.waitForSlot
-            local delayUs = state[2] % limit.units > 0 and state[1] - now + 1 or state[1] - now
-            local leadUs = cost * limit.wholeUs < 100000 and 5000 or 0
+          F[47] = function(limit, state, cost) -- TokenBucket.waitForSlot
+            local delayUs = state[2] % limit.rate > 0 and state[1] - now + 1 or state[1] - now
+            local leadUs = cost * limit.unitUs < 100000 and 5000 or 0
             return math.max(delayUs - leadUs, 0)
           end
         end
-      elseif n <= 61 then
-        if n <= 53 then
-          if n <= 49 then
-            if n <= 47 then
-              F[47] = function(_limit, state) -- WindowCount.consumed
-                return state[2]
+      elseif n <= 63 then
+        if n <= 55 then
+          if n <= 51 then
+            if n <= 49 then
+              if n <= 48 then
+                F[48] = function(_limit, state) -- WindowCount.consumed
+                  return state[2]
+                end
+              else
+                F[49] = function(_limit, state, units) -- WindowCount.take
+                  state[2] = state[2] + units
+                end
               end
-            elseif n <= 48 then
-              F[48] = function(_limit, state, units) -- WindowCount.take
-                state[2] = state[2] + units
-              end
-            else
-              F[49] = function(_limit, state, units) -- WindowCount.charge
+            elseif n <= 50 then
+              F[50] = function(_limit, state, units) -- WindowCount.charge
                 local capped = math.min(state[2] + units, 4000000000000000)
                 state[2] = math.max(state[2], capped)
               end
-            end
-          elseif n <= 51 then
-            if n <= 50 then
-              F[50] = function(_limit, state, units, takenAt) -- WindowCount.give
+            else
+              F[51] = function(_limit, state, units, takenAt) -- WindowCount.give
                 if takenAt >= state[1] then state[2] = math.max(state[2] - units, 0) end
               end
-            else
-              F[51] = function(name) -- Entries.delete
+            end
+          elseif n <= 53 then
+            if n <= 52 then
+              F[52] = function(name) -- Entries.delete
                 if call('EXISTS', name) == 1 then call('DEL', name) end
               end
-            end
-          elseif n <= 52 then
-            F[52] = function(parts, permitId, hasOnlyPermits) -- Extend.run
-              local holdsPermit = {}
-              for _2, part in ipairs(parts) do
-                holdsPermit[part] = F[66](part.position, permitId) -- Permits.extend
-              end
-              local outcome = 0
-              for _2, part in ipairs(parts) do
-                if part.recordPosition then
-                  local found
-                  repeat
-                    local position = part.recordPosition
-                    local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+            else
+              F[53] = function(parts, permitId, hasOnlyPermits) -- Extend.run
+                local holdsPermit = {}
+                for _2, part in ipairs(parts) do
+                  holdsPermit[part] = F[69](part.position, permitId) -- Permits.extend
+                end
+                local outcome = 0
+                for _2, part in ipairs(parts) do
+                  if part.recordPosition then
+                    local found
                     repeat
-                      local value = values[position]
-                      if not value then
-                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                      local position = part.recordPosition
+                      local record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                      repeat
+                        local value = values[position]
+                        if not value then
+                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                          break
+                        end
+                        local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                        if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                          break
+                        end
+                        if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                          break
+                        end
+                        local missingBytes = partsAt + partsBytes - (#value + 1)
+                        if missingBytes % 8 ~= 0 then
+                          record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
+                          break
+                        end
+                        if missingBytes ~= 0 then partsAt = #value + 1 end
+                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
+                      until true
+                      if not record or record_status == 'U' then
+                        found = 0
                         break
                       end
-                      local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                      if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                        break
+                      local parts2 = { nil }
+                      local offset = record_partsAt
+                      while offset <= #record_value do
+                        local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
+                        local answerAt = afterFlags - 8
+                        local part2 = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = record_value, answerAt = answerAt, nextAt = answerAt + 8 * count }
+                        parts2[#parts2 + 1], offset = part2, part2.nextAt
                       end
-                      if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53)) then
-                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                        break
-                      end
-                      local missingBytes = partsAt + partsBytes - (#value + 1)
-                      if missingBytes % 8 ~= 0 then
-                        record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
-                        break
-                      end
-                      if missingBytes ~= 0 then partsAt = #value + 1 end
-                      record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = true, status, ends, ttlUs, answeredAt, value, partsAt
-                    until true
-                    if not record or record_status == 'U' then
-                      found = 0
-                      break
-                    end
-                    local parts2, offset = { nil }, record_partsAt
-                    while offset <= #record_value do
-                      local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', record_value, offset)
-                      local answerAt = afterFlags - 8
-                      local part2 = { keyName = keyName, rules = rules, cost = cost, flags = flags, value = record_value, answerAt = answerAt, nextAt = answerAt + 8 * count }
-                      parts2[#parts2 + 1], offset = part2, part2.nextAt
-                    end
-                    local hasReserved, isLost = false, false
-                    for index, recorded in ipairs(parts2) do
-                      if recorded.flags % 2 >= 1 then
-                        hasReserved = true
-                        local part2
-                        repeat
-                          local keyName = recorded.keyName
-                          local likely = parts[index]
-                          if likely and KEYS[likely.position] == keyName then
-                            part2 = likely
-                            break
-                          end
-                          parts.byKeyName = parts.byKeyName or F[71](parts) -- indexByKeyName
-                          part2 = parts.byKeyName[keyName]
-                        until true
-                        if part2 and record_status == 'A' then
-                          do
-                            local position2 = part2.position
-                            local periodStart
-                            repeat
-                              if not (recorded.flags % 16 >= 8) then
-                                periodStart = nil
-                                break
-                              end
-                              local position3 = part2.position
-                              local key = changed[position3] or F[3](position3, false) -- KeyReader.read
-                              changed[position3] = key
-                              if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
-                                periodStart = nil
-                                break
-                              end
-                              local periodStart2 = unpackNumbers('<d', recorded.value, recorded.nextAt - 8)
-                              do
-                                local addedUnits = -recorded.cost
-                                local ledger = key.ledger or F[16](key) -- Ledger.open
-                                local entries, isHeld
-                                repeat
-                                  local entries2 = ledger.entries
-                                  local ownEnd = record_ends + -record_ends % record_ttlUs
-                                  local ownUnits, kept, otherHolds = addedUnits, '', 0
-                                  for offset2 = 1, #entries2, 40 do
-                                    local periodStart3, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
-                                    local isHold = name == '        '
-                                    if isHold and ends == ownEnd and periodStart3 == periodStart2 then
-                                      ownUnits = ownUnits + units
-                                    elseif not isHold or ends > now then
-                                      kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
-                                      otherHolds = otherHolds + (isHold and 1 or 0)
-                                    end
-                                  end
-                                  if ownUnits <= 0 or otherHolds >= 128 then
-                                    entries, isHeld = kept, false
-                                    break
-                                  end
-                                  entries, isHeld = kept .. pack('<ddddc8', periodStart2, 0, ownUnits, ownEnd, '        '), true
-                                until true
-                                ledger.entries = entries
-                                if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
-                              end
-                              periodStart = periodStart2
-                            until true
-                            if periodStart then
-                              local hold_ends = now + record_ttlUs
-                              do
-                                local key = changed[position2] or F[3](position2, false) -- KeyReader.read
-                                changed[position2] = key
-                                local addedUnits = recorded.cost
-                                local ledger = key.ledger or F[16](key) -- Ledger.open
-                                local entries, isHeld
-                                repeat
-                                  local entries2 = ledger.entries
-                                  local ownEnd = hold_ends + -hold_ends % record_ttlUs
-                                  local ownUnits, kept, otherHolds = addedUnits, '', 0
-                                  for offset2 = 1, #entries2, 40 do
-                                    local periodStart2, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
-                                    local isHold = name == '        '
-                                    if isHold and ends == ownEnd and periodStart2 == periodStart then
-                                      ownUnits = ownUnits + units
-                                    elseif not isHold or ends > now then
-                                      kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
-                                      otherHolds = otherHolds + (isHold and 1 or 0)
-                                    end
-                                  end
-                                  if ownUnits <= 0 or otherHolds >= 128 then
-                                    entries, isHeld = kept, false
-                                    break
-                                  end
-                                  entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
-                                until true
-                                ledger.entries = entries
-                                if isHeld and hold_ends > ledger.ends then ledger.ends = hold_ends end
-                              end
+                      local hasTakenPart, isPermitLost = false, false
+                      for index, recordedPart in ipairs(parts2) do
+                        if recordedPart.flags % 2 >= 1 then
+                          hasTakenPart = true
+                          local part2
+                          repeat
+                            local keyName = recordedPart.keyName
+                            local likely = parts[index]
+                            if likely and KEYS[likely.position] == keyName then
+                              part2 = likely
+                              break
                             end
-                            if byKey[position2].hasTokenBucket then F[13](F[2](position2), record_ttlUs) end -- Ledger.keepRefunds, Keys.forChange
+                            parts.byKeyName = parts.byKeyName or F[74](parts) -- indexByKeyName
+                            part2 = parts.byKeyName[keyName]
+                          until true
+                          if part2 and record_status == 'A' then
+                            do
+                              local position2 = part2.position
+                              local periodStart
+                              repeat
+                                if not (recordedPart.flags % 16 >= 8) then
+                                  periodStart = nil
+                                  break
+                                end
+                                local position3 = part2.position
+                                local key = changed[position3] or F[3](position3, false) -- KeyReader.read
+                                changed[position3] = key
+                                if record_answeredAt <= (key.ledger and key.ledger.resetAt or 0) then
+                                  periodStart = nil
+                                  break
+                                end
+                                local periodStart2 = unpackNumbers('<d', recordedPart.value, recordedPart.nextAt - 8)
+                                do
+                                  local addedUnits = -recordedPart.cost
+                                  local ledger = key.ledger or F[16](key) -- Ledger.open
+                                  local entries, isHeld
+                                  repeat
+                                    local entries2 = ledger.entries
+                                    local ownEnd = record_ends + -record_ends % record_ttlUs
+                                    local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                    for offset2 = 1, #entries2, 40 do
+                                      local periodStart3, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                                      local isHold = name == '        '
+                                      if isHold and ends == ownEnd and periodStart3 == periodStart2 then
+                                        ownUnits = ownUnits + units
+                                      elseif not isHold or ends > now then
+                                        kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                        otherHolds = otherHolds + (isHold and 1 or 0)
+                                      end
+                                    end
+                                    if ownUnits <= 0 or otherHolds >= 128 then
+                                      entries, isHeld = kept, false
+                                      break
+                                    end
+                                    entries, isHeld = kept .. pack('<ddddc8', periodStart2, 0, ownUnits, ownEnd, '        '), true
+                                  until true
+                                  ledger.entries = entries
+                                  if isHeld and record_ends > ledger.ends then ledger.ends = record_ends end
+                                end
+                                periodStart = periodStart2
+                              until true
+                              if periodStart then
+                                local hold_ends = now + record_ttlUs
+                                do
+                                  local key = changed[position2] or F[3](position2, false) -- KeyReader.read
+                                  changed[position2] = key
+                                  local addedUnits = recordedPart.cost
+                                  local ledger = key.ledger or F[16](key) -- Ledger.open
+                                  local entries, isHeld
+                                  repeat
+                                    local entries2 = ledger.entries
+                                    local ownEnd = hold_ends + -hold_ends % record_ttlUs
+                                    local ownUnits, kept, otherHolds = addedUnits, '', 0
+                                    for offset2 = 1, #entries2, 40 do
+                                      local periodStart2, _3, units, ends, name = unpackNumbers('<ddddc8', entries2, offset2)
+                                      local isHold = name == '        '
+                                      if isHold and ends == ownEnd and periodStart2 == periodStart then
+                                        ownUnits = ownUnits + units
+                                      elseif not isHold or ends > now then
+                                        kept = kept .. string.sub(entries2, offset2, offset2 + 40 - 1)
+                                        otherHolds = otherHolds + (isHold and 1 or 0)
+                                      end
+                                    end
+                                    if ownUnits <= 0 or otherHolds >= 128 then
+                                      entries, isHeld = kept, false
+                                      break
+                                    end
+                                    entries, isHeld = kept .. pack('<ddddc8', periodStart, 0, ownUnits, ownEnd, '        '), true
+                                  until true
+                                  ledger.entries = entries
+                                  if isHeld and hold_ends > ledger.ends then ledger.ends = hold_ends end
+                                end
+                              end
+                              if byKey[position2].hasTokenBucket then F[13](F[2](position2), record_ttlUs) end -- Ledger.keepRefunds, Keys.forChange
+                            end
+                            isPermitLost = isPermitLost or recordedPart.flags % 8 >= 4 and byKey[part2.position].hasPermits and not holdsPermit[part2]
                           end
-                          isLost = isLost or recorded.flags % 8 >= 4 and byKey[part2.position].hasPermits and not holdsPermit[part2]
                         end
                       end
-                    end
-                    if not hasReserved then
-                      found = 0
-                      break
-                    elseif record_status == 'S' then
-                      found = 2
-                      break
-                    end
-                    F[70](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
-                    found = isLost and 2 or 1
-                  until true
-                  if outcome == 0 or found == 2 then outcome = found end
+                      if not hasTakenPart then
+                        found = 0
+                        break
+                      elseif record_status == 'S' then
+                        found = 2
+                        break
+                      end
+                      F[73](position, 'A', now + record_ttlUs) -- Records.setStatusAndEnd
+                      found = isPermitLost and 2 or 1
+                    until true
+                    if outcome == 0 or found == 2 then outcome = found end
+                  end
                 end
+                local hasAny, lacksAny = false, false
+                for _2, part in ipairs(parts) do
+                  hasAny = hasAny or holdsPermit[part]
+                  lacksAny = lacksAny or part.cost > 0 and not holdsPermit[part]
+                end
+                local holdsAllPermits = hasAny and not lacksAny
+                local isDone = outcome == 1 or outcome == 0 and hasOnlyPermits and holdsAllPermits
+                do
+                  local item = isDone and 1 or 0
+                  length = length + 1
+                  items[length] = item
+                end
+                F[20](parts) -- Answers.pushStates
               end
-              local hasAny, lacksAny = false, false
-              for _2, part in ipairs(parts) do
-                hasAny = hasAny or holdsPermit[part]
-                lacksAny = lacksAny or part.cost > 0 and not holdsPermit[part]
-              end
-              local holdsAllPermits = hasAny and not lacksAny
-              local isDone = outcome == 1 or outcome == 0 and hasOnlyPermits and holdsAllPermits
-              do
-                local item = isDone and 1 or 0
-                length = length + 1
-                items[length] = item
-              end
-              F[20](parts) -- Answers.pushStates
             end
-          else
-            F[53] = function(key) -- Holds.list
+          elseif n <= 54 then
+            F[54] = function(key) -- Holds.list
               local entries, holds = key.ledger and key.ledger.entries or '', {}
               for offset = 1, #entries, 40 do
                 local periodStart, _2, units, ends, name = unpackNumbers('<ddddc8', entries, offset)
@@ -2418,20 +2431,20 @@ if nextKey or list and list[commandAt] then
               end
               return holds
             end
-          end
-        elseif n <= 57 then
-          if n <= 55 then
-            if n <= 54 then
-              F[54] = function(key, since) -- Holds.heldUnits
-                if not key.ledger then return 0 end
-                local total = 0
-                for _2, hold in ipairs(F[53](key)) do -- Holds.list
-                  if not since or hold.periodStart >= since then total = total + hold.units end
-                end
-                return total
+          else
+            F[55] = function(key, since) -- Holds.heldUnits
+              if not key.ledger then return 0 end
+              local total = 0
+              for _2, hold in ipairs(F[54](key)) do -- Holds.list
+                if not since or hold.periodStart >= since then total = total + hold.units end
               end
-            else
-              F[55] = function(policy, value, offset) -- readStates
+              return total
+            end
+          end
+        elseif n <= 59 then
+          if n <= 57 then
+            if n <= 56 then
+              F[56] = function(policy, value, offset) -- readStates
                 local limits = policy.limits
                 local states = { nil }
                 for index = 1, #limits do
@@ -2446,73 +2459,73 @@ if nextKey or list and list[commandAt] then
                 end
                 return states, offset
               end
-            end
-          elseif n <= 56 then
-            F[56] = function(key) -- readUnusualValue
-              local policy, value = key.policy, key.value
-              local rulesAt
-              repeat
-                local offset = 1
-                if string.sub(key.value, 1, #'!') == '!' then
-                  offset = F[104](key) -- readBlockAndInactive
-                  if not offset then
-                    rulesAt = nil
+            else
+              F[57] = function(key) -- readUnusualValue
+                local policy, value = key.policy, key.value
+                local rulesAt
+                repeat
+                  local offset = 1
+                  if string.sub(key.value, 1, #'!') == '!' then
+                    offset = F[108](key) -- readBlockAndInactive
+                    if not offset then
+                      rulesAt = nil
+                      break
+                    end
+                  end
+                  local choice, rulesAt2 = string.match(key.value, '^([^@|]+)@()', offset)
+                  if not choice then
+                    rulesAt = offset
                     break
                   end
+                  F[107](key).choice = choice -- unshare
+                  rulesAt = rulesAt2
+                until true
+                if not rulesAt then return false end
+                local statesAt = rulesAt + #policy.rules + 1
+                local hasSameRules = string.sub(value, rulesAt, statesAt - 1) == policy.rules .. '|'
+                local states, ledgerAt
+                if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
+                  states, ledgerAt = F[56](policy, value, statesAt) -- readStates
+                else
+                  states, ledgerAt = F[90](key, rulesAt) -- ChangedLimits.carryOver
                 end
-                local choice, rulesAt2 = string.match(key.value, '^([^@|]+)@()', offset)
-                if not choice then
-                  rulesAt = offset
-                  break
-                end
-                F[103](key).choice = choice -- unshare
-                rulesAt = rulesAt2
-              until true
-              if not rulesAt then return false end
-              local statesAt = rulesAt + #policy.rules + 1
-              local hasSameRules = string.sub(value, rulesAt, statesAt - 1) == policy.rules .. '|'
-              local states, ledgerAt
-              if hasSameRules and #value >= statesAt + (8 * policy.width - 1) then
-                states, ledgerAt = F[55](policy, value, statesAt) -- readStates
-              else
-                states, ledgerAt = F[86](key, rulesAt) -- ChangedLimits.carryOver
+                if not states then return false end
+                key.states = states
+                if ledgerAt <= #value then F[15](key, ledgerAt) end -- Ledger.load
+                return true
               end
-              if not states then return false end
-              key.states = states
-              if ledgerAt <= #value then F[15](key, ledgerAt) end -- Ledger.load
-              return true
             end
-          else
-            F[57] = function(limit, state, units) -- unitsToTake
+          elseif n <= 58 then
+            F[58] = function(limit, state, units) -- unitsToTake
               if not (limit.isSoft and limit.isTokenBucket) then return units end
               local left = limit.capacity - limit.algorithm.consumed(limit, state)
               return math.min(units, math.max(left, 0))
             end
-          end
-        elseif n <= 59 then
-          if n <= 58 then
-            F[58] = function(key, units) -- KeyState.charge
+          else
+            F[59] = function(key, units) -- KeyState.charge
               for index, limit in ipairs(key.limits) do
                 local state = key.states[index]
                 limit.algorithm.advance(limit, state)
-                limit.algorithm.charge(limit, state, F[57](limit, state, units)) -- unitsToTake
+                limit.algorithm.charge(limit, state, F[58](limit, state, units)) -- unitsToTake
               end
             end
-          else
-            F[59] = function(count) -- Numbers.formatOf
+          end
+        elseif n <= 61 then
+          if n <= 60 then
+            F[60] = function(count) -- Numbers.formatOf
               return '<' .. string.rep('d', count)
             end
-          end
-        elseif n <= 60 then
-          F[60] = function(count) -- Numbers.zeros
-            local numbers = { nil, nil, nil, nil }
-            for index = 1, count do
-              numbers[index] = 0
+          else
+            F[61] = function(count) -- Numbers.zeros
+              local numbers = { nil, nil, nil, nil }
+              for index = 1, count do
+                numbers[index] = 0
+              end
+              return numbers
             end
-            return numbers
           end
-        else
-          F[61] = function(key, action, id) -- onActiveLimits
+        elseif n <= 62 then
+          F[62] = function(key, action, id) -- advanceAndRun
             local firstUnits, firstEnd = nil, 2 ^ 1024
             for index = 1, #key.limits do
               local limit, state = key.limits[index], key.states[index]
@@ -2524,31 +2537,42 @@ if nextKey or list and list[commandAt] then
             end
             return firstUnits, firstEnd
           end
-        end
-      elseif n <= 69 then
-        if n <= 65 then
-          if n <= 63 then
-            if n <= 62 then
-              F[62] = function(count, action, id) -- onInactiveCount
-                if action ~= F[32] then count.limit.algorithm.advance(count.limit, count.state) end -- Concurrency.find
-                return action(count.limit, count.state, id)
-              end
-            else
-              F[63] = function(key, action, id) -- onAllLimits
-                local isHeld = key.policy.hasPermits and F[61](key, action, id) ~= nil -- onActiveLimits
-                if key.metadata.inactiveUntil <= now then return isHeld end
-                local inactive = F[105](key) -- Metadata.loadInactive
-                for _2, count in ipairs(inactive) do
-                  if count.limit.kind == 'concurrency' then
-                    local hasSucceeded, units = pcall(F[62], count, action, id) -- onInactiveCount
-                    if hasSucceeded and units then isHeld = true end
-                  end
-                end
-                return isHeld
+        else
+          F[63] = function(key, action, id) -- runOnInactive
+            local isHeld = false
+            local inactive = F[109](key) -- Metadata.loadInactive
+            for _2, count in ipairs(inactive) do
+              if count.limit.kind == 'concurrency' then
+                local hasSucceeded, units = pcall(action, count.limit, count.state, id)
+                if hasSucceeded and units then isHeld = true end
               end
             end
-          elseif n <= 64 then
-            F[64] = function(key) -- needsNoCleanup
+            return isHeld
+          end
+        end
+      elseif n <= 71 then
+        if n <= 67 then
+          if n <= 65 then
+            if n <= 64 then
+              F[64] = function(key, id) -- isHeldAnywhere
+                local isHeld = key.policy.hasPermits and F[62](key, F[33], id) ~= nil -- advanceAndRun, Concurrency.find
+                if key.metadata.inactiveUntil > now and F[63](key, F[33], id) then return true end -- runOnInactive, Concurrency.find
+                return isHeld
+              end
+            else
+              F[65] = function(limit, state, id) -- releaseFromInactive
+                limit.algorithm.advance(limit, state)
+                return F[34](limit, state, id) -- Concurrency.release
+              end
+            end
+          elseif n <= 66 then
+            F[66] = function(key, id) -- releaseEverywhere
+              local wasHeld = key.policy.hasPermits and F[62](key, F[34], id) ~= nil -- advanceAndRun, Concurrency.release
+              if key.metadata.inactiveUntil > now and F[63](key, F[65], id) then return true end -- runOnInactive, releaseFromInactive
+              return wasHeld
+            end
+          else
+            F[67] = function(key) -- advancesWithoutWrites
               if not (key.metadata == key.policy.metadata) then return false end
               local limits = key.policy.limits
               for index = 1, #limits do
@@ -2557,52 +2581,52 @@ if nextKey or list and list[commandAt] then
               end
               return true
             end
-          else
-            F[65] = function(key, id) -- Permits.find
-              local units, ends = F[61](key, F[32], id) -- onActiveLimits, Concurrency.find
+          end
+        elseif n <= 69 then
+          if n <= 68 then
+            F[68] = function(key, id) -- Permits.find
+              local units, ends = F[62](key, F[33], id) -- advanceAndRun, Concurrency.find
               return units and { units = units, ends = ends }
             end
-          end
-        elseif n <= 67 then
-          if n <= 66 then
-            F[66] = function(position, id) -- Permits.extend
-              if not F[63](F[21](position), F[32], id) then return false end -- onAllLimits, Keys.forPeek, Concurrency.find
-              return F[61](F[2](position), F[34], id) ~= nil -- onActiveLimits, Keys.forChange, Concurrency.extend
-            end
           else
-            F[67] = function(position, ttlUs, request, hash) -- Records.fromArguments
-              if not position then return nil end
-              return { position = position, ttlUs = ttlUs, request = request, hash = hash }
+            F[69] = function(position, id) -- Permits.extend
+              if not F[64](F[21](position), id) then return false end -- isHeldAnywhere, Keys.forPeek
+              return F[62](F[2](position), F[35], id) ~= nil -- advanceAndRun, Keys.forChange, Concurrency.extend
             end
           end
-        elseif n <= 68 then
-          F[68] = function(record) -- Records.isRefund
-            return string.sub(record.request, 1, 1) == '-'
+        elseif n <= 70 then
+          F[70] = function(position, ttlUs, request, hash) -- Records.fromArguments
+            if not position then return nil end
+            return { position = position, ttlUs = ttlUs, request = request, hash = hash }
           end
         else
-          F[69] = function(position, value, ttlUs) -- storeRecord
-            values[position] = value
-            call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
+          F[71] = function(record) -- Records.isRefund
+            return string.sub(record.request, 1, 1) == '-'
           end
         end
-      elseif n <= 73 then
-        if n <= 71 then
-          if n <= 70 then
-            F[70] = function(position, status, ends) -- Records.setStatusAndEnd
-              local rest = string.sub(values[position], 10)
-              F[69](position, status .. pack('<d', ends) .. rest, ends - now) -- storeRecord
+      elseif n <= 75 then
+        if n <= 73 then
+          if n <= 72 then
+            F[72] = function(position, value, ttlUs) -- storeRecord
+              values[position] = value
+              call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + 1000))
             end
           else
-            F[71] = function(parts) -- indexByKeyName
-              local byName = {}
-              for _2, part in ipairs(parts) do
-                byName[KEYS[part.position]] = part
-              end
-              return byName
+            F[73] = function(position, status, ends) -- Records.setStatusAndEnd
+              local rest = string.sub(values[position], 10)
+              F[72](position, status .. pack('<d', ends) .. rest, ends - now) -- storeRecord
             end
           end
-        elseif n <= 72 then
-          F[72] = function(parts, permitId) -- Settle.run
+        elseif n <= 74 then
+          F[74] = function(parts) -- indexByKeyName
+            local byName = {}
+            for _2, part in ipairs(parts) do
+              byName[KEYS[part.position]] = part
+            end
+            return byName
+          end
+        else
+          F[75] = function(parts, permitId) -- Settle.run
             local isDone = false
             for index = 1, #parts do
               local position = parts[index].recordPosition
@@ -2621,7 +2645,7 @@ if nextKey or list and list[commandAt] then
                       record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
                       break
                     end
-                    if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53)) then
+                    if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
                       record, record_status, record_ends, record_ttlUs, record_answeredAt, record_value, record_partsAt = nil
                       break
                     end
@@ -2652,7 +2676,7 @@ if nextKey or list and list[commandAt] then
                           part = likely
                           break
                         end
-                        parts.byKeyName = parts.byKeyName or F[71](parts) -- indexByKeyName
+                        parts.byKeyName = parts.byKeyName or F[74](parts) -- indexByKeyName
                         part = parts.byKeyName[keyName]
                       until true
                       if part and isOpen then
@@ -2698,7 +2722,7 @@ if nextKey or list and list[commandAt] then
                           local key = changed[position2] or F[3](position2, false) -- KeyReader.read
                           changed[position2] = key
                           if trueCost > cost then
-                            F[58](key, trueCost - cost) -- KeyState.charge
+                            F[59](key, trueCost - cost) -- KeyState.charge
                             break
                           end
                           local receipt, receipt_takenAt, receipt_marks, receipt_lacking = nil
@@ -2710,7 +2734,7 @@ if nextKey or list and list[commandAt] then
                                 local marks2, lacking2
                                 repeat
                                   local zeros = string.rep('\000', 512)
-                                  local oldCounts = F[90](rules .. '|' .. zeros, 1, '') -- Counts.decode
+                                  local oldCounts = F[94](rules .. '|' .. zeros, 1, '') -- Counts.decode
                                   if not oldCounts then
                                     marks2, lacking2 = nil
                                     break
@@ -2739,13 +2763,13 @@ if nextKey or list and list[commandAt] then
                                     end
                                     oldMarks, oldLacking = marks3, nil
                                   until true
-                                  F[129](policy) -- Rules.nameLimits
-                                  local kept = F[137](oldCounts, policy.limits) -- SameLimit.keptCounts
+                                  F[133](policy) -- Rules.nameLimits
+                                  local kept = F[141](oldCounts, policy.limits) -- SameLimit.keptCounts
                                   local marks3, lacking3 = {}, {}
                                   for index3, limit in ipairs(policy.limits) do
                                     local count2 = kept[index3]
                                     if count2 then
-                                      marks3[index3] = F[112](count2.limit, oldMarks[count2.index], limit) -- carryMark
+                                      marks3[index3] = F[116](count2.limit, oldMarks[count2.index], limit) -- carryMark
                                       lacking3[index3] = oldLacking and oldLacking[count2.index] or 0
                                     else
                                       marks3[index3], lacking3[index3] = 0, cost
@@ -2801,11 +2825,11 @@ if nextKey or list and list[commandAt] then
                                     local limit2, state2 = key.limits[index3], key.states[index3]
                                     local refunds = key.ledger.refunds and key.ledger.refunds[index3]
                                     local fullAt = state2[1] > now and state2[1] or now
-                                    local newestMark = refunds and F[115](refunds, fullAt) or fullAt -- Refunds.positionOf
+                                    local newestMark = refunds and F[119](refunds, fullAt) or fullAt -- Refunds.positionOf
                                     local returnsAt
                                     repeat
                                       if mark and refunds then
-                                        local instant = mark - refunds.passed
+                                        local instant = mark - refunds.baseSum
                                         for index4, refundPosition in ipairs(refunds.positions) do
                                           if refundPosition > mark then break end
                                           instant = instant - refunds.sizes[index4]
@@ -2816,9 +2840,9 @@ if nextKey or list and list[commandAt] then
                                       returnsAt = mark or receipt_takenAt
                                     until true
                                     local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
-                                    if givenUs > 0 and not (mark == newestMark and limit2.wholeUs > 0 and not (refunds and #refunds.positions > 0)) then
+                                    if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
                                       local hasMark = mark and mark ~= 2 ^ 1024
-                                      key.ledger.refunds = key.ledger.refunds or F[119](key, '') -- Refunds.decode
+                                      key.ledger.refunds = key.ledger.refunds or F[123](key, '') -- Refunds.decode
                                       do
                                         local refunds2 = key.ledger.refunds[index3]
                                         local position3 = hasMark and mark or newestMark - givenUs
@@ -2829,8 +2853,8 @@ if nextKey or list and list[commandAt] then
                                         end
                                         table.insert(positions, index4, position3)
                                         table.insert(sizes, index4, givenUs)
-                                        while positions[1] and refunds2.positions[1] - refunds2.passed - refunds2.sizes[1] <= now do
-                                          refunds2.passed = refunds2.passed + sizes[1]
+                                        while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
+                                          refunds2.baseSum = refunds2.baseSum + sizes[1]
                                           table.remove(positions, 1)
                                           table.remove(sizes, 1)
                                         end
@@ -2876,8 +2900,8 @@ if nextKey or list and list[commandAt] then
                   isReleased = false
                   break
                 end
-                if key.policy.hasPermits and F[64](key) then -- needsNoCleanup
-                  local isReleased2 = F[61](key, F[33], permitId) ~= nil -- onActiveLimits, Concurrency.release
+                if key.policy.hasPermits and F[67](key) then -- advancesWithoutWrites
+                  local isReleased2 = F[62](key, F[34], permitId) ~= nil -- advanceAndRun, Concurrency.release
                   if isReleased2 then
                     do
                       local limits = key.limits
@@ -2890,11 +2914,11 @@ if nextKey or list and list[commandAt] then
                   isReleased = isReleased2
                   break
                 end
-                if not F[63](key, F[32], permitId) then -- onAllLimits, Concurrency.find
+                if not F[64](key, permitId) then -- isHeldAnywhere
                   isReleased = false
                   break
                 end
-                isReleased = F[63](F[2](position), F[33], permitId) -- onAllLimits, Keys.forChange, Concurrency.release
+                isReleased = F[66](F[2](position), permitId) -- releaseEverywhere, Keys.forChange
               until true
               isDone = isDone or isReleased
             end
@@ -2905,11 +2929,13 @@ if nextKey or list and list[commandAt] then
             end
             F[20](parts) -- Answers.pushStates
           end
-        else
-          F[73] = function(waiter, index, delay) -- yieldToOlder
+        end
+      elseif n <= 77 then
+        if n <= 76 then
+          F[76] = function(waiter, index, delay) -- yieldToOlder
             local yieldUs
             repeat
-              local oldest = F[110](waiter.queues[index]) -- readOldest
+              local oldest = F[114](waiter.queues[index]) -- readOldest
               if not (oldest and oldest.limiterId ~= waiter.limiterId) or oldest.since + oldest.headStartUs >= waiter.since then
                 yieldUs = 0
                 break
@@ -2920,26 +2946,24 @@ if nextKey or list and list[commandAt] then
             if yieldUs == 0 then return delay end
             return { waitUs = yieldUs, waits = delay and delay.waits }
           end
-        end
-      elseif n <= 75 then
-        if n <= 74 then
-          F[74] = function(parts, delays) -- longestWait
+        else
+          F[77] = function(parts, delays) -- longestWait
             local longestUs = 0
             for index, part in ipairs(parts) do
               if delays[index] and not part.isShadow then longestUs = math.max(longestUs, delays[index].waitUs) end
             end
             return longestUs
           end
-        else
-          F[75] = function(parts) -- Answers.pushPeeks
-            for index = 1, #parts do
-              local key = F[21](parts[index].position) -- Keys.forPeek
-              F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
-            end
+        end
+      elseif n <= 78 then
+        F[78] = function(parts) -- Answers.pushPeeks
+          for index = 1, #parts do
+            local key = F[21](parts[index].position) -- Keys.forPeek
+            F[6](key, 0, F[5](key, parts[index].cost)) -- PartAnswer.push, KeyState.peek
           end
         end
-      elseif n <= 76 then
-        F[76] = function(key, heldUnits, choice) -- Answers.pushPrefix
+      else
+        F[79] = function(key, heldUnits, choice) -- Answers.pushPrefix
           local blockedUs = key.metadata.blockedUntil > now and key.metadata.blockedUntil - now or 0
           if blockedUs > 0 or heldUnits > 0 or choice ~= '' then
             do
@@ -2949,46 +2973,49 @@ if nextKey or list and list[commandAt] then
             end
           end
         end
-      else
-        F[77] = function(status, instant, permit) -- pushRetryStatus
-          length = length + 1
-          items[length] = status
-          length = length + 1
-          items[length] = instant
-          do
-            local item = permit and permit.units or 0
-            length = length + 1
-            items[length] = item
-          end
-          do
-            local item = permit and permit.ends - now or 0
-            length = length + 1
-            items[length] = item
-          end
-        end
       end
-    elseif n <= 108 then
-      if n <= 92 then
-        if n <= 84 then
-          if n <= 80 then
-            if n <= 78 then
-              F[78] = function(parts, recordedParts, permitId) -- findRecordedPermit
-                local first, isLost = nil, false
-                for index = 1, math.min(#parts, #recordedParts) do
-                  local position = parts[index].position
-                  local hadPermit = recordedParts[index].flags % 8 >= 4
-                  if hadPermit and byKey[position].hasPermits then
-                    local permit = F[65](F[2](position), permitId) -- Permits.find, Keys.forChange
-                    first, isLost = permit and (not first or permit.ends < first.ends) and permit or first, isLost or not permit
+    elseif n <= 111 then
+      if n <= 95 then
+        if n <= 87 then
+          if n <= 83 then
+            if n <= 81 then
+              if n <= 80 then
+                F[80] = function(status, instant, permit) -- pushRetryStatus
+                  length = length + 1
+                  items[length] = status
+                  length = length + 1
+                  items[length] = instant
+                  do
+                    local item = permit and permit.units or 0
+                    length = length + 1
+                    items[length] = item
+                  end
+                  do
+                    local item = permit and permit.ends - now or 0
+                    length = length + 1
+                    items[length] = item
                   end
                 end
-                return first, isLost
+              else
+                F[81] = function(parts, recordedParts, permitId) -- findRecordedPermit
+                  local first, isLost = nil, false
+                  for index = 1, math.min(#parts, #recordedParts) do
+                    local position = parts[index].position
+                    local hadPermit = recordedParts[index].flags % 8 >= 4
+                    if hadPermit and byKey[position].hasPermits then
+                      local permit = F[68](F[2](position), permitId) -- Permits.find, Keys.forChange
+                      first = permit and (not first or permit.ends < first.ends) and permit or first
+                      isLost = isLost or not permit
+                    end
+                  end
+                  return first, isLost
+                end
               end
-            elseif n <= 79 then
-              F[79] = function(parts, wanted, permitId) -- Answers.repeatRecorded
+            elseif n <= 82 then
+              F[82] = function(parts, reference, permitId) -- Answers.repeatRecorded
                 local record
                 repeat
-                  local position = wanted.position
+                  local position = reference.position
                   local value = values[position]
                   if not value then
                     record = nil
@@ -2999,7 +3026,7 @@ if nextKey or list and list[commandAt] then
                     record = nil
                     break
                   end
-                  if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53)) then
+                  if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
                     record = nil
                     break
                   end
@@ -3012,12 +3039,13 @@ if nextKey or list and list[commandAt] then
                   record = { status = status, ends = ends, ttlUs = ttlUs, answeredAt = answeredAt, request = request, hash = hash, value = value, partsAt = partsAt }
                 until true
                 if not record then return false end
-                if record.request ~= wanted.request then
+                if record.request ~= reference.request then
                   length = length + 1
                   items[length] = 2
                   return true
                 end
-                local parts2, offset = { nil }, record.partsAt
+                local parts2 = { nil }
+                local offset = record.partsAt
                 while offset <= #record.value do
                   local value = record.value
                   local keyName, rules, cost, count, flags, afterFlags = unpackNumbers('<Hc0sdHd', value, offset)
@@ -3026,12 +3054,12 @@ if nextKey or list and list[commandAt] then
                   parts2[#parts2 + 1], offset = part, part.nextAt
                 end
                 local permit, isPermitLost = nil, false
-                if permitId then permit, isPermitLost = F[78](parts, parts2, permitId) end -- findRecordedPermit
+                if permitId then permit, isPermitLost = F[81](parts, parts2, permitId) end -- findRecordedPermit
                 local isRevoked = record.status == 'U' or isPermitLost
                 local isAllowed = not isRevoked and record.status ~= 'D'
-                local hasSameLimits = record.hash == wanted.hash
+                local hasSameLimits = record.hash == reference.hash
                 if hasSameLimits and not isRevoked then
-                  F[77](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
+                  F[80](isAllowed and 7 or 6, record.answeredAt, permit) -- pushRetryStatus
                   for _2, part in ipairs(parts2) do
                     for offset2 = part.answerAt, part.nextAt - 1, 8 do
                       local number = unpackNumbers('<d', part.value, offset2)
@@ -3041,212 +3069,216 @@ if nextKey or list and list[commandAt] then
                   end
                 else
                   if isAllowed then
-                    F[77](4, record.answeredAt, permit) -- pushRetryStatus
+                    F[80](4, record.answeredAt, permit) -- pushRetryStatus
                   else
-                    F[77](3, record.ends) -- pushRetryStatus
+                    F[80](3, record.ends) -- pushRetryStatus
                   end
-                  if F[68](record) then -- Records.isRefund
+                  if F[71](record) then -- Records.isRefund
                     F[20](parts) -- Answers.pushStates
                   else
-                    F[75](parts) -- Answers.pushPeeks
+                    F[78](parts) -- Answers.pushPeeks
                   end
                 end
                 return true
               end
             else
-              F[80] = function(parts, permitId) -- Answers.repeatHeld
+              F[83] = function(parts, permitId) -- Answers.repeatHeld
                 local first = nil
                 for _2, part in ipairs(parts) do
                   if byKey[part.position].hasPermits then
-                    local permit = F[65](F[2](part.position), permitId) -- Permits.find, Keys.forChange
+                    local permit = F[68](F[2](part.position), permitId) -- Permits.find, Keys.forChange
                     first = permit and (not first or permit.ends < first.ends) and permit or first
                   end
                 end
                 if not first then return false end
-                F[77](5, now, first) -- pushRetryStatus
+                F[80](5, now, first) -- pushRetryStatus
                 F[20](parts) -- Answers.pushStates
                 return true
               end
             end
-          elseif n <= 82 then
-            if n <= 81 then
-              F[81] = function(count) -- isInUse
-                return F[92](count) > now -- Counts.endOf
+          elseif n <= 85 then
+            if n <= 84 then
+              F[84] = function(count) -- isInUse
+                return F[96](count) > now -- Counts.endOf
               end
             else
-              F[82] = function(count, limit) -- overflows
-                return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[93](count) > limit.capacity -- Counts.usedOf
+              F[85] = function(count, limit) -- overflows
+                return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and F[97](count) > limit.capacity -- Counts.usedOf
               end
             end
-          elseif n <= 83 then
-            F[83] = function(counts) -- fullestOf
+          elseif n <= 86 then
+            F[86] = function(count, limit) -- wasLeftBy
+              return count.limit.id == limit.id and F[135](count.limit, limit) -- SameLimit.hasSameFamily
+            end
+          else
+            F[87] = function(counts) -- fullestOf
               local fullest = counts[1]
               for index = 2, #counts do
-                if F[93](counts[index]) > F[93](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
+                if F[97](counts[index]) > F[97](fullest) then fullest = counts[index] end -- Counts.usedOf, Counts.usedOf
               end
               return fullest
             end
-          else
-            F[84] = function(count, limit) -- continueCount
-              local oldLimit, oldState = count.limit, count.state
-              if oldLimit.rule == limit.rule then
-                return { unpack(oldState) }
-              elseif limit.kind == 'calendar-window' then return F[24](limit, oldState) end -- CalendarWindow.move
-              local state = F[60](limit.algorithm.width) -- Numbers.zeros
-              if limit.kind == 'bucket' then
-                do
-                  local level = ((oldState[1] - now) * oldLimit.units + oldState[2] % oldLimit.units) / oldLimit.periodUs
-                  local level2 = math.min(level, (oldState[2] - oldState[2] % oldLimit.units) / oldLimit.units)
-                  local count2 = math.min(math.ceil(level2), limit.capacity)
-                  F[18](limit, state, count2) -- takeFromBucket
-                  local refilled = math.max(count2 - level2, 0)
-                  state[1] = state[1] - math.floor(refilled * limit.periodUs / limit.units + 0.5)
-                end
-              elseif limit.kind == 'sliding-window' then
-                do
-                  local entries
-                  repeat
-                    local entries2 = {}
-                    for index, entry in ipairs(redis.pcall('LRANGE', oldLimit.entries, 0, -1)) do
-                      local instant, units = unpackNumbers('<dd', entry)
-                      entries2[index] = { instant = instant, units = units }
+          end
+        elseif n <= 91 then
+          if n <= 89 then
+            if n <= 88 then
+              F[88] = function(count, limit) -- continueCount
+                local oldLimit, oldState = count.limit, count.state
+                if oldLimit.rule == limit.rule then
+                  return { unpack(oldState) }
+                elseif limit.kind == 'calendar-window' then return F[25](limit, oldState) end -- CalendarWindow.move
+                local state = F[61](limit.algorithm.width) -- Numbers.zeros
+                if limit.kind == 'bucket' then
+                  do
+                    local level = ((oldState[1] - now) * oldLimit.rate + oldState[2] % oldLimit.rate) / oldLimit.periodUs
+                    local level2 = math.min(level, (oldState[2] - oldState[2] % oldLimit.rate) / oldLimit.rate)
+                    local units = math.min(math.ceil(level2), limit.capacity)
+                    F[18](limit, state, units) -- takeFromBucket
+                    local refilled = math.max(units - level2, 0)
+                    state[1] = state[1] - math.floor(refilled * limit.periodUs / limit.rate + 0.5)
+                  end
+                elseif limit.kind == 'sliding-window' then
+                  do
+                    local entries
+                    repeat
+                      local entries2 = {}
+                      for index, entry in ipairs(redis.pcall('LRANGE', oldLimit.entries, 0, -1)) do
+                        local instant, units = unpackNumbers('<dd', entry)
+                        entries2[index] = { instant = instant, units = units }
+                      end
+                      if #entries2 == 0 then
+                        entries = { { instant = oldState[2], units = oldState[1] } }
+                        break
+                      end
+                      entries = entries2
+                    until true
+                    state[1] = now - now % limit.windowUs
+                    for _2, entry in ipairs(entries) do
+                      if entry.instant >= state[1] then
+                        state[2] = state[2] + entry.units
+                      elseif now - entry.instant < limit.windowUs then state[3] = state[3] + entry.units end
                     end
-                    if #entries2 == 0 then
-                      entries = { { instant = oldState[2], units = oldState[1] } }
-                      break
-                    end
-                    entries = entries2
-                  until true
-                  state[1] = now - now % limit.windowUs
-                  for _2, entry in ipairs(entries) do
-                    if entry.instant >= state[1] then
-                      state[2] = state[2] + entry.units
-                    elseif now - entry.instant < limit.windowUs then state[3] = state[3] + entry.units end
+                  end
+                elseif limit.kind == 'sliding-log' then
+                  do
+                    local instant, units = oldState[1], oldState[2]
+                    if units > 0 and not (now - instant >= limit.windowUs) then F[41](limit, state, units, instant) end -- addEntry
                   end
                 end
-              elseif limit.kind == 'sliding-log' then
-                do
-                  local instant, units = oldState[1], oldState[2]
-                  if units > 0 and not (now - instant >= limit.windowUs) then F[40](limit, state, units, instant) end -- addEntry
-                end
+                return state
               end
-              return state
-            end
-          end
-        elseif n <= 88 then
-          if n <= 86 then
-            if n <= 85 then
-              F[85] = function(limit, merged) -- startCount
-                local state, units = F[60](limit.algorithm.width), F[94](merged) -- Numbers.zeros, Counts.mergedUnits
+            else
+              F[89] = function(limit, merged) -- startCount
+                local state, units = F[61](limit.algorithm.width), F[98](merged) -- Numbers.zeros, Counts.mergedUnits
                 if units > 0 and limit.kind ~= 'concurrency' then
                   limit.algorithm.advance(limit, state)
                   limit.algorithm.take(limit, state, math.min(units, limit.capacity))
                 end
                 return state
               end
-            else
-              F[86] = function(key, rulesAt) -- ChangedLimits.carryOver
-                local counts, ledgerAt = F[90](key.value, rulesAt, key.name) -- Counts.decode
-                if not counts or #counts == 0 then return nil end
-                F[129](key.policy) -- Rules.nameLimits
-                local kept = F[137](counts, key.limits) -- SameLimit.keptCounts
-                local oldInactive, merged = F[105](key) -- Metadata.loadInactive
-                for _2, count in ipairs(oldInactive) do
-                  counts[#counts + 1] = count
+            end
+          elseif n <= 90 then
+            F[90] = function(key, rulesAt) -- ChangedLimits.carryOver
+              local counts, ledgerAt = F[94](key.value, rulesAt, key.name) -- Counts.decode
+              if not counts or #counts == 0 then return nil end
+              F[133](key.policy) -- Rules.nameLimits
+              local predecessors = F[141](counts, key.limits) -- SameLimit.keptCounts
+              local oldInactive, merged = F[109](key) -- Metadata.loadInactive
+              for _2, count in ipairs(oldInactive) do
+                counts[#counts + 1] = count
+              end
+              local states, isObsolete = {}, {}
+              for index, limit in ipairs(key.limits) do
+                local count, obsoleteByCandidate
+                repeat
+                  local predecessor = predecessors[index]
+                  local isUnchanged = predecessor and predecessor.limit.countId == limit.countId
+                  if isUnchanged then
+                    count, obsoleteByCandidate = predecessor, { [predecessor] = true }
+                    break
+                  end
+                  local candidates = {}
+                  for _2, count2 in ipairs(counts) do
+                    local belongsToLimit = count2 == predecessor or F[86](count2, limit) -- wasLeftBy
+                    if belongsToLimit and F[84](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                  end
+                  local fullest, obsoleteByCandidate2 = F[87](candidates), {} -- fullestOf
+                  for _2, count2 in ipairs(candidates) do
+                    local isRenamed = count2.limit.id ~= limit.id
+                    local losesUnits = count2 == fullest and F[85](count2, limit) -- overflows
+                    obsoleteByCandidate2[count2] = not (isRenamed or losesUnits)
+                  end
+                  count, obsoleteByCandidate = fullest, obsoleteByCandidate2
+                until true
+                for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
+                  isObsolete[candidate] = isCandidateObsolete
                 end
-                local states, isReplaced = {}, {}
-                for index, limit in ipairs(key.limits) do
-                  local count, replaces
+                if limit.entries then
                   repeat
-                    local kept2 = kept[index]
-                    local isUnchanged = kept2 and kept2.limit.countId == limit.countId
-                    if isUnchanged then
-                      count, replaces = kept2, { [kept2] = true }
+                    local source = count and count.limit.entries
+                    if source == limit.entries then break end
+                    if limit.isReadOnly then
+                      limit.entries = source or limit.entries
+                      limit.skip = source and 0 or 2 ^ 31
                       break
                     end
-                    local candidates = {}
-                    for _2, count2 in ipairs(counts) do
-                      local isOwn = count2 == kept2 or count2.limit.id == limit.id and F[131](count2.limit, limit) -- SameLimit.hasSameFamily
-                      if isOwn and F[81](count2) then candidates[#candidates + 1] = count2 end -- isInUse
+                    if not source then
+                      F[52](limit.entries) -- Entries.delete
+                    elseif limit.kind == 'sliding-log' then
+                      do
+                        local name = limit.entries
+                        local log = call('LRANGE', source, 0, -1)
+                        F[52](name) -- Entries.delete
+                        for first = 1, #log, 1000 do
+                          call('RPUSH', name, unpack(log, first, math.min(first + 1000 - 1, #log)))
+                        end
+                      end
+                    else
+                      do
+                        local name = limit.entries
+                        local membersAndScores = call('ZRANGE', source, 0, -1, 'WITHSCORES')
+                        F[52](name) -- Entries.delete
+                        for index2 = 1, #membersAndScores, 2 do
+                          local member, score = membersAndScores[index2], membersAndScores[index2 + 1]
+                          call('ZADD', name, score, member)
+                        end
+                      end
                     end
-                    local fullest, replaces2 = F[83](candidates), {} -- fullestOf
-                    for _2, count2 in ipairs(candidates) do
-                      local isRenamed = count2.limit.id ~= limit.id
-                      local losesUnits = count2 == fullest and F[82](count2, limit) -- overflows
-                      replaces2[count2] = not (isRenamed or losesUnits)
-                    end
-                    count, replaces = fullest, replaces2
+                    limit.mayLackExpiry = true
                   until true
-                  for candidate, isReplacedByLimit in pairs(replaces) do
-                    isReplaced[candidate] = isReplacedByLimit
-                  end
-                  if limit.entries then
-                    repeat
-                      local source = count and count.limit.entries
-                      if source == limit.entries then break end
-                      if limit.isReadOnly then
-                        limit.entries = source or limit.entries
-                        limit.skip = source and 0 or 2 ^ 31
-                        break
-                      end
-                      if not source then
-                        F[51](limit.entries) -- Entries.delete
-                      elseif limit.kind == 'sliding-log' then
-                        do
-                          local name = limit.entries
-                          local log = call('LRANGE', source, 0, -1)
-                          F[51](name) -- Entries.delete
-                          for first = 1, #log, 1000 do
-                            call('RPUSH', name, unpack(log, first, math.min(first + 1000 - 1, #log)))
-                          end
-                        end
-                      else
-                        do
-                          local name = limit.entries
-                          local membersAndScores = call('ZRANGE', source, 0, -1, 'WITHSCORES')
-                          F[51](name) -- Entries.delete
-                          for index2 = 1, #membersAndScores, 2 do
-                            local member, score = membersAndScores[index2], membersAndScores[index2 + 1]
-                            call('ZADD', name, score, member)
-                          end
-                        end
-                      end
-                      limit.mayLackExpiry = true
-                    until true
-                  end
-                  states[index] = count and F[84](count, limit) or F[85](limit, merged) -- continueCount, startCount
                 end
-                local inactive = {}
-                for _2, count in ipairs(counts) do
-                  if not isReplaced[count] and F[81](count) then inactive[#inactive + 1] = count end -- isInUse
-                end
-                do
-                  local metadata = key.metadata
-                  while #inactive > 16 do
-                    local nextToMerge = 1
-                    for index = 2, #inactive do
-                      if F[96](inactive[index]) < F[96](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
-                    end
-                    local count = table.remove(inactive, nextToMerge)
-                    metadata.merged = F[95](metadata.merged, count) -- mergeCount
-                  end
-                  metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
-                  for _2, count in ipairs(inactive) do
-                    metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[92](count)) -- Counts.endOf
-                  end
-                end
-                return states, ledgerAt
+                states[index] = count and F[88](count, limit) or F[89](limit, merged) -- continueCount, startCount
               end
+              local inactive = {}
+              for _2, count in ipairs(counts) do
+                if not isObsolete[count] and F[84](count) then inactive[#inactive + 1] = count end -- isInUse
+              end
+              do
+                local metadata = key.metadata
+                while #inactive > 16 do
+                  local nextToMerge = 1
+                  for index = 2, #inactive do
+                    if F[100](inactive[index]) < F[100](inactive[nextToMerge]) then nextToMerge = index end -- mergeRankOf, mergeRankOf
+                  end
+                  local count = table.remove(inactive, nextToMerge)
+                  metadata.merged = F[99](metadata.merged, count) -- mergeCount
+                end
+                metadata.inactive, metadata.inactiveUntil = inactive, metadata.merged.ends
+                for _2, count in ipairs(inactive) do
+                  metadata.inactiveUntil = math.max(metadata.inactiveUntil, F[96](count)) -- Counts.endOf
+                end
+              end
+              return states, ledgerAt
             end
-          elseif n <= 87 then
-            F[87] = function(position, cost) -- checkOnce
+          else
+            F[91] = function(position, cost) -- checkOnce
               local key = cost > 0 and F[2](position) or F[21](position) -- Keys.forChange, Keys.forPeek
               local watchedParts = key.policy.hasThresholds and { { position = position } }
-              local levelsBefore = watchedParts and F[100](watchedParts) -- Levels.ofParts
+              local levelsBefore = watchedParts and F[104](watchedParts) -- Levels.ofParts
               local delay = F[5](key, cost) -- KeyState.peek
               local isTaken = cost >= 0 and not (delay and delay.waitUs > 0)
-              local heldUnits = not isTaken and key.ledger and F[54](key) or 0 -- Holds.heldUnits
-              F[76](key, heldUnits, '') -- Answers.pushPrefix
+              local heldUnits = not isTaken and key.ledger and F[55](key) or 0 -- Holds.heldUnits
+              F[79](key, heldUnits, '') -- Answers.pushPrefix
               if isTaken then F[10](key, cost) end -- KeyState.take
               for index, limit in ipairs(key.limits) do
                 local state = key.states[index]
@@ -3256,7 +3288,7 @@ if nextKey or list and list[commandAt] then
                   length = length + 1
                   items[length] = item
                 end
-                if not (limit.partUs == 0) then
+                if not (limit.unitTicks == 0) then
                   for number = 2, #state do
                     do
                       local item = state[number]
@@ -3266,18 +3298,20 @@ if nextKey or list and list[commandAt] then
                   end
                 end
               end
-              if levelsBefore then F[101](levelsBefore, F[100](watchedParts)) end -- Levels.push, Levels.ofParts
+              if levelsBefore then F[105](levelsBefore, F[104](watchedParts)) end -- Levels.push, Levels.ofParts
             end
-          else
-            F[88] = function(parts, blockUs) -- blockKey
+          end
+        elseif n <= 93 then
+          if n <= 92 then
+            F[92] = function(parts, blockUs) -- blockKey
               local position = parts[1].position
               local key = changed[position] or F[3](position, false) -- KeyReader.read
               changed[position] = key
               if blockUs then
-                F[107](key, blockUs) -- Metadata.block
+                F[111](key, blockUs) -- Metadata.block
               else
                 do
-                  local metadata = F[103](key) -- unshare
+                  local metadata = F[107](key) -- unshare
                   metadata.blockedUntil, metadata.blockUs = 0, 0
                 end
               end
@@ -3285,55 +3319,53 @@ if nextKey or list and list[commandAt] then
               items[length] = 1
               F[20](parts) -- Answers.pushStates
             end
-          end
-        elseif n <= 90 then
-          if n <= 89 then
-            F[89] = function(parts) -- peekKeys
+          else
+            F[93] = function(parts) -- peekKeys
               length = length + 1
               items[length] = 0
-              F[75](parts) -- Answers.pushPeeks
-            end
-          else
-            F[90] = function(text, offset, keyName) -- Counts.decode
-              local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
-              if not rules then return nil end
-              local counts = {}
-              for limitText in string.gmatch(rules, '[^;]+') do
-                local rule = string.match(limitText, '[^=~]*$')
-                local limit = F[127](rule) or F[128](rule) -- createKnownLimit, createUnknownLimit
-                if limit then F[125](limit, limitText) end -- setIdentity
-                if not limit or #counts == 64 then return nil end
-                local width = limit.algorithm.width
-                local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
-                if not state then return nil end
-                stateAt = stateAt + 8 * width
-                if limit.kind == 'sliding-log' or limit.kind == 'concurrency' then limit.entries, limit.skip = keyName .. ':' .. limit.countId, 0 end
-                counts[#counts + 1] = { limit = limit, state = state, index = #counts + 1 }
-              end
-              return counts, stateAt
+              F[78](parts) -- Answers.pushPeeks
             end
           end
-        elseif n <= 91 then
-          F[91] = function(counts) -- Counts.encode
+        elseif n <= 94 then
+          F[94] = function(text, offset, keyName) -- Counts.decode
+            local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
+            if not rules then return nil end
+            local counts = {}
+            for limitText in string.gmatch(rules, '[^;]+') do
+              local rule = string.match(limitText, '[^=~]*$')
+              local limit = F[131](rule) or F[132](rule) -- createKnownLimit, createUnknownLimit
+              if limit then F[129](limit, limitText) end -- setIdentity
+              if not limit or #counts == 64 then return nil end
+              local width = limit.algorithm.width
+              local state = #text >= stateAt + (8 * width - 1) and F[4](text, stateAt, width) -- Numbers.read
+              if not state then return nil end
+              stateAt = stateAt + 8 * width
+              if limit.kind == 'sliding-log' or limit.kind == 'concurrency' then limit.entries, limit.skip = keyName .. ':' .. limit.countId, 0 end
+              counts[#counts + 1] = { limit = limit, state = state, index = #counts + 1 }
+            end
+            return counts, stateAt
+          end
+        else
+          F[95] = function(counts) -- Counts.encode
             local texts, states = {}, ''
             for index, count in ipairs(counts) do
               texts[index] = count.limit.text
-              states = states .. pack(F[59](#count.state), unpack(count.state)) -- Numbers.formatOf
+              states = states .. pack(F[60](#count.state), unpack(count.state)) -- Numbers.formatOf
             end
             return table.concat(texts, ';') .. '|' .. states
           end
-        else
-          F[92] = function(count) -- Counts.endOf
-            local limit = count.limit
-            if not limit.kind then return now end
-            return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
-          end
         end
-      elseif n <= 100 then
-        if n <= 96 then
-          if n <= 94 then
-            if n <= 93 then
-              F[93] = function(count) -- Counts.usedOf
+      elseif n <= 103 then
+        if n <= 99 then
+          if n <= 97 then
+            if n <= 96 then
+              F[96] = function(count) -- Counts.endOf
+                local limit = count.limit
+                if not limit.kind then return now end
+                return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
+              end
+            else
+              F[97] = function(count) -- Counts.usedOf
                 local limit = count.limit
                 if not limit.kind or limit.kind == 'concurrency' then
                   return 0
@@ -3344,214 +3376,214 @@ if nextKey or list and list[commandAt] then
                 limit.algorithm.advance(limit, copy)
                 return limit.algorithm.consumed(limit, copy)
               end
-            else
-              F[94] = function(merged) -- Counts.mergedUnits
-                if now >= merged.ends then
-                  return 0
-                elseif now <= merged.from then return merged.units end
-                return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
-              end
             end
-          elseif n <= 95 then
-            F[95] = function(merged, count) -- mergeCount
-              local ends = F[92](count) -- Counts.endOf
-              local from = count.limit.kind == 'bucket' and now or ends
-              return { units = math.max(F[94](merged), F[93](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
+          elseif n <= 98 then
+            F[98] = function(merged) -- Counts.mergedUnits
+              if now >= merged.ends then
+                return 0
+              elseif now <= merged.from then return merged.units end
+              return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
             end
           else
-            F[96] = function(count) -- mergeRankOf
-              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[92](count) -- Counts.endOf
+            F[99] = function(merged, count) -- mergeCount
+              local ends = F[96](count) -- Counts.endOf
+              local from = count.limit.kind == 'bucket' and now or ends
+              return { units = math.max(F[98](merged), F[97](count)), from = math.max(merged.from, from), ends = math.max(merged.ends, ends) } -- Counts.mergedUnits, Counts.usedOf
             end
           end
-        elseif n <= 98 then
-          if n <= 97 then
-            F[97] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
+        elseif n <= 101 then
+          if n <= 100 then
+            F[100] = function(count) -- mergeRankOf
+              return count.limit.kind == 'concurrency' and 2 ^ 53 or F[96](count) -- Counts.endOf
+            end
+          else
+            F[101] = function(takenAt, marks, lacking, takeRecordPosition, deniedUs, hold, ...) -- readOptions
               local receipt = { takenAt = takenAt <= -1 and 2 ^ 1024 or takenAt, marks = marks, lacking = lacking }
-              local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[67](...) } -- Records.fromArguments
+              local options = { receipt = receipt, takeRecordPosition = takeRecordPosition, deniedUs = deniedUs, record = F[70](...) } -- Records.fromArguments
               if hold then
                 local periodStart, ttlUs = unpack(hold)
                 options.hold = { periodStart = periodStart, ends = takenAt + ttlUs, ttlUs = ttlUs }
               end
               return options
             end
-          else
-            F[98] = function(parts, ...) -- Give.run
-              local options = F[97](...) -- readOptions
-              local record, units = options.record, parts[1].cost
-              local isRollback = options.takeRecordPosition ~= false
-              if isRollback then
-                do
-                  local position = options.takeRecordPosition
-                  local deniedUs = options.deniedUs
-                  local record2, record_ends = nil
-                  repeat
-                    local value = values[position]
-                    if not value then
-                      record2, record_ends = nil
-                      break
-                    end
-                    local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
-                    if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
-                      record2, record_ends = nil
-                      break
-                    end
-                    if not (ends > now and ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53)) then
-                      record2, record_ends = nil
-                      break
-                    end
-                    local missingBytes = partsAt + partsBytes - (#value + 1)
-                    if missingBytes % 8 ~= 0 then
-                      record2, record_ends = nil
-                      break
-                    end
-                    if missingBytes ~= 0 then partsAt = #value + 1 end
-                    record2, record_ends = true, ends
-                  until true
-                  if record2 then F[70](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
-                end
-              end
-              if record and F[79](parts, record) then return end -- Answers.repeatRecorded
-              local position = parts[1].position
-              local key = changed[position] or F[3](position, false) -- KeyReader.read
-              changed[position] = key
-              local isGiven
-              repeat
-                local receipt = options.receipt
-                local ledger = key.ledger and F[16](key) -- Ledger.open
-                if ledger and receipt.takenAt <= ledger.resetAt then
-                  isGiven = false
-                  break
-                end
-                for index = 1, #key.limits do
-                  local limit, state = key.limits[index], key.states[index]
-                  local given = receipt.lacking and units - receipt.lacking[index] or units
-                  local mark = receipt.marks and receipt.marks[index]
-                  limit.algorithm.advance(limit, state)
-                  if given > 0 and ledger and limit.isTokenBucket then
-                    do
-                      local takenAt = receipt.takenAt
-                      local limit2, state2 = key.limits[index], key.states[index]
-                      local refunds = key.ledger.refunds and key.ledger.refunds[index]
-                      local fullAt = state2[1] > now and state2[1] or now
-                      local newestMark = refunds and F[115](refunds, fullAt) or fullAt -- Refunds.positionOf
-                      local returnsAt
-                      repeat
-                        if mark and refunds then
-                          local instant = mark - refunds.passed
-                          for index2, refundPosition in ipairs(refunds.positions) do
-                            if refundPosition > mark then break end
-                            instant = instant - refunds.sizes[index2]
-                          end
-                          returnsAt = instant
-                          break
-                        end
-                        returnsAt = mark or takenAt
-                      until true
-                      local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
-                      if givenUs > 0 and not (mark == newestMark and limit2.wholeUs > 0 and not (refunds and #refunds.positions > 0)) then
-                        local hasMark = mark and mark ~= 2 ^ 1024
-                        key.ledger.refunds = key.ledger.refunds or F[119](key, '') -- Refunds.decode
-                        do
-                          local refunds2 = key.ledger.refunds[index]
-                          local position2 = hasMark and mark or newestMark - givenUs
-                          local positions, sizes = refunds2.positions, refunds2.sizes
-                          local index2 = 1
-                          while positions[index2] and positions[index2] <= position2 do
-                            index2 = index2 + 1
-                          end
-                          table.insert(positions, index2, position2)
-                          table.insert(sizes, index2, givenUs)
-                          while positions[1] and refunds2.positions[1] - refunds2.passed - refunds2.sizes[1] <= now do
-                            refunds2.passed = refunds2.passed + sizes[1]
-                            table.remove(positions, 1)
-                            table.remove(sizes, 1)
-                          end
-                          if #positions > 64 then
-                            do
-                              local nearest = 2
-                              for index3 = 3, #positions do
-                                if positions[index3] - positions[index3 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index3 end
-                              end
-                              sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
-                              table.remove(positions, nearest)
-                              table.remove(sizes, nearest)
-                            end
-                          end
-                        end
-                      end
-                    end
-                  elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback) end
-                end
-                isGiven = true
-              until true
-              if isGiven and options.hold then
-                do
-                  local reservation = options.hold
-                  local addedUnits = -units
-                  local ledger = key.ledger or F[16](key) -- Ledger.open
-                  local entries, isHeld
-                  repeat
-                    local entries2 = ledger.entries
-                    local ownEnd = reservation.ends + -reservation.ends % reservation.ttlUs
-                    local ownUnits, kept, otherHolds = addedUnits, '', 0
-                    for offset = 1, #entries2, 40 do
-                      local periodStart, _2, units2, ends, name = unpackNumbers('<ddddc8', entries2, offset)
-                      local isHold = name == '        '
-                      if isHold and ends == ownEnd and periodStart == reservation.periodStart then
-                        ownUnits = ownUnits + units2
-                      elseif not isHold or ends > now then
-                        kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
-                        otherHolds = otherHolds + (isHold and 1 or 0)
-                      end
-                    end
-                    if ownUnits <= 0 or otherHolds >= 128 then
-                      entries, isHeld = kept, false
-                      break
-                    end
-                    entries, isHeld = kept .. pack('<ddddc8', reservation.periodStart, 0, ownUnits, ownEnd, '        '), true
-                  until true
-                  ledger.entries = entries
-                  if isHeld and reservation.ends > ledger.ends then ledger.ends = reservation.ends end
-                end
-              end
+          end
+        elseif n <= 102 then
+          F[102] = function(parts, ...) -- Give.run
+            local options = F[101](...) -- readOptions
+            local record, units = options.record, parts[1].cost
+            local isRollback = options.takeRecordPosition ~= false
+            if isRollback then
               do
-                local item = isGiven and 1 or 0
-                length = length + 1
-                items[length] = item
-              end
-              local answerAt = length + 1
-              F[20](parts) -- Answers.pushStates
-              if record then
-                local recordedPart = F[11](key.name, key.policy.rules, 0, answerAt) -- Records.encodePart
-                F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
+                local position = options.takeRecordPosition
+                local deniedUs = options.deniedUs
+                local record2, record_ends = nil
+                repeat
+                  local value = values[position]
+                  if not value then
+                    record2, record_ends = nil
+                    break
+                  end
+                  local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt = pcall(unpackNumbers, '<c1ddddss', value)
+                  if not (isRead and (status == 'A' or status == 'S' or status == 'D' or status == 'U')) then
+                    record2, record_ends = nil
+                    break
+                  end
+                  if not (ends > now and (ends < 2 ^ 53 and ttlUs > 0 and (answeredAt >= 0 and answeredAt < 2 ^ 53))) then
+                    record2, record_ends = nil
+                    break
+                  end
+                  local missingBytes = partsAt + partsBytes - (#value + 1)
+                  if missingBytes % 8 ~= 0 then
+                    record2, record_ends = nil
+                    break
+                  end
+                  if missingBytes ~= 0 then partsAt = #value + 1 end
+                  record2, record_ends = true, ends
+                until true
+                if record2 then F[73](position, 'U', math.min(record_ends, now + deniedUs)) end -- Records.setStatusAndEnd
               end
             end
-          end
-        elseif n <= 99 then
-          F[99] = function(key, limit, state) -- levelOf
-            local since = limit.algorithm.hasPeriods and state[1] or 0
-            return math.max(limit.algorithm.consumed(limit, state) - F[54](key, since), 0) -- Holds.heldUnits
+            if record and F[82](parts, record) then return end -- Answers.repeatRecorded
+            local position = parts[1].position
+            local key = changed[position] or F[3](position, false) -- KeyReader.read
+            changed[position] = key
+            local isGiven
+            repeat
+              local receipt = options.receipt
+              local ledger = key.ledger and F[16](key) -- Ledger.open
+              if ledger and receipt.takenAt <= ledger.resetAt then
+                isGiven = false
+                break
+              end
+              for index = 1, #key.limits do
+                local limit, state = key.limits[index], key.states[index]
+                local given = receipt.lacking and units - receipt.lacking[index] or units
+                local mark = receipt.marks and receipt.marks[index]
+                limit.algorithm.advance(limit, state)
+                if given > 0 and ledger and limit.isTokenBucket then
+                  do
+                    local takenAt = receipt.takenAt
+                    local limit2, state2 = key.limits[index], key.states[index]
+                    local refunds = key.ledger.refunds and key.ledger.refunds[index]
+                    local fullAt = state2[1] > now and state2[1] or now
+                    local newestMark = refunds and F[119](refunds, fullAt) or fullAt -- Refunds.positionOf
+                    local returnsAt
+                    repeat
+                      if mark and refunds then
+                        local instant = mark - refunds.baseSum
+                        for index2, refundPosition in ipairs(refunds.positions) do
+                          if refundPosition > mark then break end
+                          instant = instant - refunds.sizes[index2]
+                        end
+                        returnsAt = instant
+                        break
+                      end
+                      returnsAt = mark or takenAt
+                    until true
+                    local givenUs = limit2.algorithm.give(limit2, state2, given, returnsAt)
+                    if givenUs > 0 and not (mark == newestMark and limit2.unitUs > 0 and not (refunds and #refunds.positions > 0)) then
+                      local hasMark = mark and mark ~= 2 ^ 1024
+                      key.ledger.refunds = key.ledger.refunds or F[123](key, '') -- Refunds.decode
+                      do
+                        local refunds2 = key.ledger.refunds[index]
+                        local position2 = hasMark and mark or newestMark - givenUs
+                        local positions, sizes = refunds2.positions, refunds2.sizes
+                        local index2 = 1
+                        while positions[index2] and positions[index2] <= position2 do
+                          index2 = index2 + 1
+                        end
+                        table.insert(positions, index2, position2)
+                        table.insert(sizes, index2, givenUs)
+                        while positions[1] and refunds2.positions[1] - refunds2.baseSum - refunds2.sizes[1] <= now do
+                          refunds2.baseSum = refunds2.baseSum + sizes[1]
+                          table.remove(positions, 1)
+                          table.remove(sizes, 1)
+                        end
+                        if #positions > 64 then
+                          do
+                            local nearest = 2
+                            for index3 = 3, #positions do
+                              if positions[index3] - positions[index3 - 1] < positions[nearest] - positions[nearest - 1] then nearest = index3 end
+                            end
+                            sizes[nearest - 1] = sizes[nearest - 1] + sizes[nearest]
+                            table.remove(positions, nearest)
+                            table.remove(sizes, nearest)
+                          end
+                        end
+                      end
+                    end
+                  end
+                elseif given > 0 then limit.algorithm.give(limit, state, given, mark or receipt.takenAt, isRollback) end
+              end
+              isGiven = true
+            until true
+            if isGiven and options.hold then
+              do
+                local reservation = options.hold
+                local addedUnits = -units
+                local ledger = key.ledger or F[16](key) -- Ledger.open
+                local entries, isHeld
+                repeat
+                  local entries2 = ledger.entries
+                  local ownEnd = reservation.ends + -reservation.ends % reservation.ttlUs
+                  local ownUnits, kept, otherHolds = addedUnits, '', 0
+                  for offset = 1, #entries2, 40 do
+                    local periodStart, _2, units2, ends, name = unpackNumbers('<ddddc8', entries2, offset)
+                    local isHold = name == '        '
+                    if isHold and ends == ownEnd and periodStart == reservation.periodStart then
+                      ownUnits = ownUnits + units2
+                    elseif not isHold or ends > now then
+                      kept = kept .. string.sub(entries2, offset, offset + 40 - 1)
+                      otherHolds = otherHolds + (isHold and 1 or 0)
+                    end
+                  end
+                  if ownUnits <= 0 or otherHolds >= 128 then
+                    entries, isHeld = kept, false
+                    break
+                  end
+                  entries, isHeld = kept .. pack('<ddddc8', reservation.periodStart, 0, ownUnits, ownEnd, '        '), true
+                until true
+                ledger.entries = entries
+                if isHeld and reservation.ends > ledger.ends then ledger.ends = reservation.ends end
+              end
+            end
+            do
+              local item = isGiven and 1 or 0
+              length = length + 1
+              items[length] = item
+            end
+            local answerAt = length + 1
+            F[20](parts) -- Answers.pushStates
+            if record then
+              local recordedPart = F[11](key.name, key.policy.rules, 0, answerAt) -- Records.encodePart
+              F[12](record, isGiven and 'A' or 'D', recordedPart) -- Records.write
+            end
           end
         else
-          F[100] = function(parts) -- Levels.ofParts
-            local levels = nil
-            for _2, part in ipairs(parts) do
-              if byKey[part.position].hasThresholds then
-                local key = F[21](part.position) -- Keys.forPeek
-                F[5](key, 0) -- KeyState.peek
-                levels = levels or {}
-                for index, limit in ipairs(key.limits) do
-                  levels[#levels + 1] = F[99](key, limit, key.states[index]) -- levelOf
-                end
-              end
-            end
-            return levels
+          F[103] = function(key, limit, state) -- levelOf
+            local since = limit.algorithm.hasPeriods and state[1] or 0
+            return math.max(limit.algorithm.consumed(limit, state) - F[55](key, since), 0) -- Holds.heldUnits
           end
         end
-      elseif n <= 104 then
-        if n <= 102 then
-          if n <= 101 then
-            F[101] = function(before, after) -- Levels.push
+      elseif n <= 107 then
+        if n <= 105 then
+          if n <= 104 then
+            F[104] = function(parts) -- Levels.ofParts
+              local levels = nil
+              for _2, part in ipairs(parts) do
+                if byKey[part.position].hasThresholds then
+                  local key = F[21](part.position) -- Keys.forPeek
+                  F[5](key, 0) -- KeyState.peek
+                  levels = levels or {}
+                  for index, limit in ipairs(key.limits) do
+                    levels[#levels + 1] = F[103](key, limit, key.states[index]) -- levelOf
+                  end
+                end
+              end
+              return levels
+            end
+          else
+            F[105] = function(before, after) -- Levels.push
               length = length + 1
               items[length] = '!'
               for _2, level in ipairs(before) do
@@ -3563,24 +3595,26 @@ if nextKey or list and list[commandAt] then
                 items[length] = level
               end
             end
-          else
-            F[102] = function(choice) -- Metadata.forChoice
-              return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
-            end
           end
-        elseif n <= 103 then
-          F[103] = function(key) -- unshare
+        elseif n <= 106 then
+          F[106] = function(choice) -- Metadata.forChoice
+            return { choice = choice, blockedUntil = 0, inactiveUntil = 0, isShared = true }
+          end
+        else
+          F[107] = function(key) -- unshare
             if key.metadata.isShared then key.metadata = { choice = key.metadata.choice, blockedUntil = 0, blockUs = 0, inactiveUntil = 0, inactiveText = '' } end
             return key.metadata
           end
-        else
-          F[104] = function(key) -- readBlockAndInactive
+        end
+      elseif n <= 109 then
+        if n <= 108 then
+          F[108] = function(key) -- readBlockAndInactive
             local value = key.value
             local head = #value > 33 and F[4](value, #'!' + 1, 4) -- Numbers.read
             if not head then return nil end
             local blockedUntil, blockUs, inactiveUntil, textBytes = unpack(head)
             if textBytes % 1 ~= 0 or textBytes > #value then return nil end
-            local metadata = F[103](key) -- unshare
+            local metadata = F[107](key) -- unshare
             if blockedUntil > now then metadata.blockedUntil, metadata.blockUs = math.min(blockedUntil, now + blockUs), blockUs end
             if inactiveUntil > now then
               metadata.inactiveUntil = inactiveUntil
@@ -3588,60 +3622,58 @@ if nextKey or list and list[commandAt] then
             end
             return 33 + textBytes + 1
           end
-        end
-      elseif n <= 106 then
-        if n <= 105 then
-          F[105] = function(key) -- Metadata.loadInactive
-            local metadata = F[103](key) -- unshare
+        else
+          F[109] = function(key) -- Metadata.loadInactive
+            local metadata = F[107](key) -- unshare
             if not metadata.inactive then
               local text = metadata.inactiveText
               local merged = #text > 24 and F[4](text, 1, 3) or { 0, 0, 0 } -- Numbers.read
               local units, from, ends = unpack(merged)
               metadata.merged = { units = units, from = from, ends = ends }
-              metadata.inactive = F[90](text, 25, key.name) or {} -- Counts.decode
+              metadata.inactive = F[94](text, 25, key.name) or {} -- Counts.decode
             end
             return metadata.inactive, metadata.merged
           end
-        else
-          F[106] = function(key) -- Metadata.encodeHeader
-            local metadata, policy = key.metadata, key.policy
-            local header = policy.header
-            if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
-            if metadata.blockedUntil == 0 and metadata.inactiveUntil == 0 then return header, 0 end
-            local text
-            repeat
-              local isLoaded = metadata.inactive and metadata.inactiveUntil > 0
-              if not isLoaded then
-                text = metadata.inactiveText
-                break
-              end
-              local merged = metadata.merged
-              text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[91](metadata.inactive) -- Counts.encode
-            until true
-            local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
-            return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
-          end
         end
-      elseif n <= 107 then
-        F[107] = function(key, blockUs) -- Metadata.block
-          local metadata = F[103](key) -- unshare
-          if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
+      elseif n <= 110 then
+        F[110] = function(key) -- Metadata.encodeHeader
+          local metadata, policy = key.metadata, key.policy
+          local header = policy.header
+          if metadata.choice ~= policy.choice then header = (metadata.choice == '' and '' or metadata.choice .. '@') .. policy.rules .. '|' end
+          if metadata.blockedUntil == 0 and metadata.inactiveUntil == 0 then return header, 0 end
+          local text
+          repeat
+            local isLoaded = metadata.inactive and metadata.inactiveUntil > 0
+            if not isLoaded then
+              text = metadata.inactiveText
+              break
+            end
+            local merged = metadata.merged
+            text = pack('<ddd', merged.units, merged.from, merged.ends) .. F[95](metadata.inactive) -- Counts.encode
+          until true
+          local head = pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
+          return '!' .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
         end
       else
-        F[108] = function(key) -- Metadata.storeChoice
-          if key.metadata.isShared then
-            key.metadata = key.policy.metadata
-          else
-            key.metadata.choice = key.policy.choice
-          end
+        F[111] = function(key, blockUs) -- Metadata.block
+          local metadata = F[107](key) -- unshare
+          if now + blockUs > metadata.blockedUntil then metadata.blockedUntil, metadata.blockUs = now + blockUs, blockUs end
         end
       end
-    elseif n <= 124 then
-      if n <= 116 then
-        if n <= 112 then
-          if n <= 110 then
-            if n <= 109 then
-              F[109] = function(fields) -- OldestWaiters.decodeWaiter
+    elseif n <= 127 then
+      if n <= 119 then
+        if n <= 115 then
+          if n <= 113 then
+            if n <= 112 then
+              F[112] = function(key) -- Metadata.storeChoice
+                if key.metadata.isShared then
+                  key.metadata = key.policy.metadata
+                else
+                  key.metadata.choice = key.policy.choice
+                end
+              end
+            else
+              F[113] = function(fields) -- OldestWaiters.decodeWaiter
                 local limiterId, waitedUs, headStartUs = unpack(fields, 1, 3)
                 local queues = {}
                 for index = 4, #fields, 2 do
@@ -3649,111 +3681,112 @@ if nextKey or list and list[commandAt] then
                 end
                 return { limiterId = limiterId, since = now - waitedUs, headStartUs = headStartUs, queues = queues }
               end
-            else
-              F[110] = function(queue) -- readOldest
-                local value = queue.entryPosition and values[queue.entryPosition]
-                if not value or #value < 24 then return nil end
-                local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
-                local isCurrent = ends > now and ends <= now + 10000000 + 250000
-                if not isCurrent then return nil end
-                return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
-              end
             end
-          elseif n <= 111 then
-            F[111] = function(waiter, keyIndex) -- OldestWaiters.isBehind
-              local oldest = F[110](waiter.queues[keyIndex]) -- readOldest
-              return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
+          elseif n <= 114 then
+            F[114] = function(queue) -- readOldest
+              local value = queue.entryPosition and values[queue.entryPosition]
+              if not value or #value < 24 then return nil end
+              local since, headStartUs, ends, idAt = unpackNumbers('<ddd', value)
+              local isCurrent = ends > now and ends <= now + 10000000 + 250000
+              if not isCurrent then return nil end
+              return { limiterId = string.sub(value, idAt), since = since, headStartUs = headStartUs, ends = ends }
             end
           else
-            F[112] = function(oldLimit, mark, limit) -- carryMark
-              if not F[132](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
+            F[115] = function(waiter, keyIndex) -- OldestWaiters.isBehind
+              local oldest = F[114](waiter.queues[keyIndex]) -- readOldest
+              return oldest and oldest.limiterId ~= waiter.limiterId and oldest.since <= waiter.since
+            end
+          end
+        elseif n <= 117 then
+          if n <= 116 then
+            F[116] = function(oldLimit, mark, limit) -- carryMark
+              if not F[136](oldLimit, limit) then return 2 ^ 1024 end -- SameLimit.hasSamePace
               local hasMoved = limit.kind == 'calendar-window' and oldLimit.rule ~= limit.rule
               return hasMoved and -mark or mark
             end
-          end
-        elseif n <= 114 then
-          if n <= 113 then
-            F[113] = function(passed) -- createRefunds
-              return { passed = passed, positions = {}, sizes = {} }
-            end
           else
-            F[114] = function(refunds) -- totalOf
-              local total = refunds.passed
-              for index = 1, #refunds.sizes do
-                total = total + refunds.sizes[index]
-              end
-              return total
+            F[117] = function(baseSum) -- createRefunds
+              return { baseSum = baseSum, positions = {}, sizes = {} }
             end
           end
-        elseif n <= 115 then
-          F[115] = function(refunds, instant) -- Refunds.positionOf
-            return instant + F[114](refunds) -- totalOf
+        elseif n <= 118 then
+          F[118] = function(refunds) -- totalOf
+            local total = refunds.baseSum
+            for index = 1, #refunds.sizes do
+              total = total + refunds.sizes[index]
+            end
+            return total
           end
         else
-          F[116] = function(refunds, fullAt) -- Refunds.markTaken
-            local position = F[115](refunds, fullAt) -- Refunds.positionOf
-            local lastPosition = refunds.positions[#refunds.positions]
-            if lastPosition and lastPosition > position then refunds.passed, refunds.positions, refunds.sizes = F[114](refunds), {}, {} end -- totalOf
-            return position
+          F[119] = function(refunds, instant) -- Refunds.positionOf
+            return instant + F[118](refunds) -- totalOf
           end
         end
-      elseif n <= 120 then
-        if n <= 118 then
-          if n <= 117 then
-            F[117] = function(policy) -- rulesIdOf
+      elseif n <= 123 then
+        if n <= 121 then
+          if n <= 120 then
+            F[120] = function(refunds, fullAt) -- Refunds.issueMark
+              local position = F[119](refunds, fullAt) -- Refunds.positionOf
+              local lastPosition = refunds.positions[#refunds.positions]
+              if lastPosition and lastPosition > position then refunds.baseSum, refunds.positions, refunds.sizes = F[118](refunds), {}, {} end -- totalOf
+              return position
+            end
+          else
+            F[121] = function(policy) -- rulesIdOf
               policy.rulesId = policy.rulesId or string.sub(redis.sha1hex(policy.rules), 1, 8)
               return policy.rulesId
             end
-          else
-            F[118] = function(numbers) -- splitByLimit
-              local byLimit, at = {}, 1
-              while true do
-                local passed, count = numbers[at], numbers[at + 1]
-                if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
+          end
+        elseif n <= 122 then
+          F[122] = function(numbers) -- splitByLimit
+            local byLimit, at = {}, 1
+            while true do
+              local baseSum, count = numbers[at], numbers[at + 1]
+              if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then return byLimit end
+              at = at + 2
+              local refunds = F[117](baseSum) -- createRefunds
+              for index = 1, count do
+                refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
                 at = at + 2
-                local refunds = F[113](passed) -- createRefunds
-                for index = 1, count do
-                  refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
-                  at = at + 2
-                end
-                byLimit[#byLimit + 1] = refunds
               end
+              byLimit[#byLimit + 1] = refunds
             end
           end
-        elseif n <= 119 then
-          F[119] = function(key, text) -- Refunds.decode
+        else
+          F[123] = function(key, text) -- Refunds.decode
             local count = (#text - 8) / 8
-            local stored = F[118](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
-            if #stored == #key.limits and string.sub(text, 1, 8) == F[117](key.policy) then return stored end -- rulesIdOf
+            local stored = F[122](count > 0 and F[4](text, 9, count) or {}) -- splitByLimit, Numbers.read
+            if #stored == #key.limits and string.sub(text, 1, 8) == F[121](key.policy) then return stored end -- rulesIdOf
+            local limitCount = #key.limits
             local largest = 0
             for _2, refunds in ipairs(stored) do
-              largest = math.max(largest, F[114](refunds)) -- totalOf
+              largest = math.max(largest, F[118](refunds)) -- totalOf
             end
             local byLimit = {}
-            for index = 1, #key.limits do
-              byLimit[index] = F[113](largest) -- createRefunds
+            for index = 1, limitCount do
+              byLimit[index] = F[117](largest) -- createRefunds
             end
             return byLimit
           end
-        else
-          F[120] = function(byLimit, policy) -- Refunds.encode
+        end
+      elseif n <= 125 then
+        if n <= 124 then
+          F[124] = function(byLimit, policy) -- Refunds.encode
             local text, hasAny = '', false
             for _2, refunds in ipairs(byLimit) do
-              local numbers = { refunds.passed, #refunds.positions }
+              local numbers = { refunds.baseSum, #refunds.positions }
               for index, position in ipairs(refunds.positions) do
                 numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
               end
-              text = text .. pack(F[59](#numbers), unpack(numbers)) -- Numbers.formatOf
-              hasAny = hasAny or refunds.passed > 0 or #refunds.positions > 0
+              text = text .. pack(F[60](#numbers), unpack(numbers)) -- Numbers.formatOf
+              hasAny = hasAny or refunds.baseSum > 0 or #refunds.positions > 0
             end
-            return hasAny and F[117](policy) .. text or '' -- rulesIdOf
+            return hasAny and F[121](policy) .. text or '' -- rulesIdOf
           end
-        end
-      elseif n <= 122 then
-        if n <= 121 then
-          F[121] = function(limit, state, clearsPrevious) -- clearLimit
+        else
+          F[125] = function(limit, state, clearsPrevious) -- clearLimit
             if limit.keepsPrevious and not clearsPrevious then
-              if now < state[6] then state[2], state[5], state[6] = state[2] - state[5], 0, 0 end
+              if now < state[6] then F[22](state) end -- freeEarlier
               if now < state[3] then state[2] = state[5] end
               local ends = limit.algorithm.unusedFrom(limit, state)
               if ends > now then return ends end
@@ -3763,59 +3796,59 @@ if nextKey or list and list[commandAt] then
             end
             return nil
           end
-        else
-          F[122] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
-            if onlyLimit then
-              do
-                local position = parts[1].position
-                local key = changed[position] or F[3](position, false) -- KeyReader.read
-                changed[position] = key
-                local limit = key.limits[onlyLimit]
-                F[121](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
-                if limit.entries then F[51](limit.entries) end -- Entries.delete
-              end
-            else
-              do
-                local position = parts[1].position
-                local key = changed[position] or F[3](position, false) -- KeyReader.read
-                changed[position] = key
-                local ledger = F[16](key) -- Ledger.open
-                ledger.resetAt = now
-                ledger.entries = ''
-                ledger.ends = math.max(ledger.ends, now + 86400000000)
-                values[position], changed[position] = false, nil
-                local key2 = changed[position] or F[3](position, false) -- KeyReader.read
-                changed[position] = key2
-                key2.ledger = ledger
-                if not clearsPrevious then
-                  do
-                    local inactive = F[105](key2) -- Metadata.loadInactive
-                    local oldInactive = F[105](key) -- Metadata.loadInactive
-                    for _2, count in ipairs(oldInactive) do
-                      local totalUntil = count.limit.keepsPrevious and F[121](count.limit, count.state) -- clearLimit
-                      if totalUntil then
-                        inactive[#inactive + 1] = count
-                        key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, totalUntil)
-                      end
-                    end
-                    local hasTotal = #inactive > 0
-                    for index, limit in ipairs(key.limits) do
-                      local totalUntil = F[121](limit, key.states[index]) -- clearLimit
-                      hasTotal = hasTotal or totalUntil ~= nil
-                    end
-                    if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
-                  end
-                end
-                call('DEL', key2.name)
-              end
-            end
-            length = length + 1
-            items[length] = 1
-            F[20](parts) -- Answers.pushStates
-          end
         end
-      elseif n <= 123 then
-        F[123] = function(durationUs) -- formatDuration
+      elseif n <= 126 then
+        F[126] = function(parts, onlyLimit, clearsPrevious) -- ResetKey.run
+          if onlyLimit then
+            do
+              local position = parts[1].position
+              local key = changed[position] or F[3](position, false) -- KeyReader.read
+              changed[position] = key
+              local limit = key.limits[onlyLimit]
+              F[125](limit, key.states[onlyLimit], clearsPrevious) -- clearLimit
+              if limit.entries then F[52](limit.entries) end -- Entries.delete
+            end
+          else
+            do
+              local position = parts[1].position
+              local key = changed[position] or F[3](position, false) -- KeyReader.read
+              changed[position] = key
+              local ledger = F[16](key) -- Ledger.open
+              ledger.resetAt = now
+              ledger.entries = ''
+              ledger.ends = math.max(ledger.ends, now + 86400000000)
+              values[position], changed[position] = false, nil
+              local key2 = changed[position] or F[3](position, false) -- KeyReader.read
+              changed[position] = key2
+              key2.ledger = ledger
+              if not clearsPrevious then
+                do
+                  local inactive = F[109](key2) -- Metadata.loadInactive
+                  local oldInactive = F[109](key) -- Metadata.loadInactive
+                  for _2, count in ipairs(oldInactive) do
+                    local totalUntil = count.limit.keepsPrevious and F[125](count.limit, count.state) -- clearLimit
+                    if totalUntil then
+                      inactive[#inactive + 1] = count
+                      key2.metadata.inactiveUntil = math.max(key2.metadata.inactiveUntil, totalUntil)
+                    end
+                  end
+                  local hasTotal = #inactive > 0
+                  for index, limit in ipairs(key.limits) do
+                    local totalUntil = F[125](limit, key.states[index]) -- clearLimit
+                    hasTotal = hasTotal or totalUntil ~= nil
+                  end
+                  if hasTotal then key2.states, key2.metadata.choice = key.states, key.metadata.choice end
+                end
+              end
+              call('DEL', key2.name)
+            end
+          end
+          length = length + 1
+          items[length] = 1
+          F[20](parts) -- Answers.pushStates
+        end
+      else
+        F[127] = function(durationUs) -- formatDuration
           local units = { { 'd', 86400000000 }, { 'h', 3600000000 }, { 'm', 60000000 }, { 's', 1000000 }, { 'ms', 1000 } }
           for _2, unit in ipairs(units) do
             local name, unitUs = unpack(unit)
@@ -3823,163 +3856,163 @@ if nextKey or list and list[commandAt] then
           end
           return nil
         end
-      else
-        F[124] = function(limit) -- impliedId
-          if limit.kind == 'calendar-window' then
-            return F[23](limit.rule) -- CalendarWindow.impliedId
-          elseif limit.kind == 'bucket' then
-            return '/1s'
-          elseif limit.kind == 'concurrency' then return '/concurrency' end
-          return '/' .. (limit.windowUs and F[123](limit.windowUs) or limit.rule) -- formatDuration
-        end
       end
-    elseif n <= 132 then
-      if n <= 128 then
-        if n <= 126 then
-          if n <= 125 then
-            F[125] = function(limit, text) -- setIdentity
+    elseif n <= 135 then
+      if n <= 131 then
+        if n <= 129 then
+          if n <= 128 then
+            F[128] = function(limit) -- impliedId
+              if limit.kind == 'calendar-window' then
+                return F[24](limit.rule) -- CalendarWindow.impliedId
+              elseif limit.kind == 'bucket' then
+                return '/1s'
+              elseif limit.kind == 'concurrency' then return '/concurrency' end
+              return '/' .. (limit.windowUs and F[127](limit.windowUs) or limit.rule) -- formatDuration
+            end
+          else
+            F[129] = function(limit, text) -- setIdentity
               limit.text = text
               limit.needsSameId = string.sub(text, 1, 1) == '~'
               limit.countId = limit.needsSameId and string.sub(text, 2) or text
               limit.rule = string.match(limit.countId, '[^=]*$')
-              limit.id = string.match(limit.countId, '^(.*)=') or F[124](limit) -- impliedId
-            end
-          else
-            F[126] = function(rule, pattern) -- numbersIn
-              local numbers = { string.match(rule, pattern) }
-              for index = 1, #numbers do
-                numbers[index] = tonumber(numbers[index])
-                if numbers[index] == 0 or numbers[index] >= 2 ^ 53 then return nil end
-              end
-              return numbers[1] and numbers
+              limit.id = string.match(limit.countId, '^(.*)=') or F[128](limit) -- impliedId
             end
           end
-        elseif n <= 127 then
-          F[127] = function(rule) -- createKnownLimit
+        elseif n <= 130 then
+          F[130] = function(rule, pattern) -- numbersIn
+            local numbers = { string.match(rule, pattern) }
+            for index = 1, #numbers do
+              numbers[index] = tonumber(numbers[index])
+              if numbers[index] == 0 or numbers[index] >= 2 ^ 53 then return nil end
+            end
+            return numbers[1] and numbers
+          end
+        else
+          F[131] = function(rule) -- createKnownLimit
             local code = find(rule, '^6c') and 'cw' or string.sub(rule, 1, 2)
             local algorithm = F[7](code) -- Algorithms.find
-            local arguments = algorithm and algorithm.parseRule(rule, F[126]) -- numbersIn
+            local arguments = algorithm and algorithm.parseRule(rule, F[130]) -- numbersIn
             if not arguments then return nil end
             local limit = algorithm.create(0, unpack(arguments))
             limit.algorithm = algorithm
             return limit
           end
-        else
-          F[128] = function(rule) -- createUnknownLimit
+        end
+      elseif n <= 133 then
+        if n <= 132 then
+          F[132] = function(rule) -- createUnknownLimit
             local width = string.match(rule, '^(%d%d?)%l')
             if not width then return nil end
             hasSkippedCount = true
             return { algorithm = { width = tonumber(width), mark = 1 } }
           end
-        end
-      elseif n <= 130 then
-        if n <= 129 then
-          F[129] = function(policy) -- Rules.nameLimits
+        else
+          F[133] = function(policy) -- Rules.nameLimits
             if policy.limits[1].rule then return end
             local nextText = string.gmatch(policy.rules, '[^;]+')
             for _2, limit in ipairs(policy.limits) do
-              F[125](limit, nextText()) -- setIdentity
+              F[129](limit, nextText()) -- setIdentity
             end
           end
-        else
-          F[130] = function(limit) -- familyOf
-            if limit.kind == 'bucket' then
-              return 'bucket'
-            elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
-              return limit.windowUs
-            elseif limit.kind == 'calendar-window' then return F[23](limit.rule) end -- CalendarWindow.impliedId
-            return limit.rule
-          end
         end
-      elseif n <= 131 then
-        F[131] = function(first, second) -- SameLimit.hasSameFamily
-          return F[130](first) == F[130](second) -- familyOf, familyOf
+      elseif n <= 134 then
+        F[134] = function(limit) -- familyOf
+          if limit.kind == 'bucket' then
+            return 'bucket'
+          elseif limit.kind == 'sliding-window' or limit.kind == 'sliding-log' then
+            return limit.windowUs
+          elseif limit.kind == 'calendar-window' then return F[24](limit.rule) end -- CalendarWindow.impliedId
+          return limit.rule
         end
       else
-        F[132] = function(first, second) -- SameLimit.hasSamePace
-          return F[131](first, second) and first.periodUs == second.periodUs and first.units == second.units -- SameLimit.hasSameFamily
-        end
-      end
-    elseif n <= 136 then
-      if n <= 134 then
-        if n <= 133 then
-          F[133] = function(limit) -- hasName
-            return not find(limit.id, '/', 1, true)
-          end
-        else
-          F[134] = function(oldCounts, limits) -- countUses
-            local byId, byUnit = {}, { permits = 0, units = 0 }
-            local addUse = function(limit)
-              byId[limit.id] = (byId[limit.id] or 0) + 1
-              byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] = byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] + 1
-            end
-            for _2, count in ipairs(oldCounts) do
-              addUse(count.limit)
-            end
-            for _2, limit in ipairs(limits) do
-              addUse(limit)
-            end
-            return { byId = byId, byUnit = byUnit }
-          end
-        end
-      elseif n <= 135 then
-        F[135] = function(old, new, uses) -- isSameLimit
-          if old.id == new.id then return true end
-          local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
-          if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.needsSameId or new.needsSameId then return false end
-          if F[133](old) and F[133](new) then return false end -- hasName, hasName
-          local onlyNameDiffers = (F[133](old) or F[133](new)) and F[132](old, new) -- hasName, hasName, SameLimit.hasSamePace
-          local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
-          return onlyNameDiffers or areAloneInUnit
-        end
-      else
-        F[136] = function(oldCounts, limit, uses) -- findSameCount
-          for _2, count in ipairs(oldCounts) do
-            if F[135](count.limit, limit, uses) then return count end -- isSameLimit
-          end
-          return nil
-        end
-      end
-    elseif n <= 138 then
-      if n <= 137 then
-        F[137] = function(oldCounts, limits) -- SameLimit.keptCounts
-          local kept, uses = {}, F[134](oldCounts, limits) -- countUses
-          for index, limit in ipairs(limits) do
-            local count = F[136](oldCounts, limit, uses) -- findSameCount
-            if count and F[131](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
-          end
-          return kept
-        end
-      else
-        F[138] = function(parts) -- TakeOrCharge.run
-          local replyLength = length
-          local isAllowed, delays = F[9](parts) -- Take.run
-          if not delays then return end
-          for index, part in ipairs(parts) do
-            local wasTaken = isAllowed and not (delays[index] and delays[index].waitUs > 0)
-            if not wasTaken and part.cost > 0 then
-              do
-                local position = part.position
-                local key = changed[position] or F[3](position, false) -- KeyReader.read
-                changed[position] = key
-                if key.policy.hasCounts then F[108](key) end -- Metadata.storeChoice
-                F[58](key, part.cost) -- KeyState.charge
-              end
-            end
-          end
-          if not isAllowed then
-            for index = replyLength + 1, length do
-              items[index] = nil
-            end
-            length = replyLength
-            length = length + 1
-            items[length] = 0
-            F[75](parts) -- Answers.pushPeeks
-          end
+        F[135] = function(first, second) -- SameLimit.hasSameFamily
+          return F[134](first) == F[134](second) -- familyOf, familyOf
         end
       end
     elseif n <= 139 then
-      F[139] = function(key, addition) -- Tallies.add
+      if n <= 137 then
+        if n <= 136 then
+          F[136] = function(first, second) -- SameLimit.hasSamePace
+            return F[135](first, second) and first.periodUs == second.periodUs and first.units == second.units -- SameLimit.hasSameFamily
+          end
+        else
+          F[137] = function(limit) -- hasName
+            return not find(limit.id, '/', 1, true)
+          end
+        end
+      elseif n <= 138 then
+        F[138] = function(oldCounts, limits) -- countUses
+          local byId, byUnit = {}, { permits = 0, units = 0 }
+          local addUse = function(limit)
+            byId[limit.id] = (byId[limit.id] or 0) + 1
+            byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] = byUnit[limit.kind == 'concurrency' and 'permits' or 'units'] + 1
+          end
+          for _2, count in ipairs(oldCounts) do
+            addUse(count.limit)
+          end
+          for _2, limit in ipairs(limits) do
+            addUse(limit)
+          end
+          return { byId = byId, byUnit = byUnit }
+        end
+      else
+        F[139] = function(old, new, uses) -- isSameLimit
+          if old.id == new.id then return true end
+          local hasOtherMatch = uses.byId[old.id] > 1 or uses.byId[new.id] > 1
+          if hasOtherMatch or (old.kind == 'concurrency' and 'permits' or 'units') ~= (new.kind == 'concurrency' and 'permits' or 'units') or old.needsSameId or new.needsSameId then return false end
+          if F[137](old) and F[137](new) then return false end -- hasName, hasName
+          local onlyNameDiffers = (F[137](old) or F[137](new)) and F[136](old, new) -- hasName, hasName, SameLimit.hasSamePace
+          local areAloneInUnit = uses.byUnit[new.kind == 'concurrency' and 'permits' or 'units'] == 2
+          return onlyNameDiffers or areAloneInUnit
+        end
+      end
+    elseif n <= 141 then
+      if n <= 140 then
+        F[140] = function(oldCounts, limit, uses) -- findSameCount
+          for _2, count in ipairs(oldCounts) do
+            if F[139](count.limit, limit, uses) then return count end -- isSameLimit
+          end
+          return nil
+        end
+      else
+        F[141] = function(oldCounts, limits) -- SameLimit.keptCounts
+          local kept, uses = {}, F[138](oldCounts, limits) -- countUses
+          for index, limit in ipairs(limits) do
+            local count = F[140](oldCounts, limit, uses) -- findSameCount
+            if count and F[135](count.limit, limit) then kept[index] = count end -- SameLimit.hasSameFamily
+          end
+          return kept
+        end
+      end
+    elseif n <= 142 then
+      F[142] = function(parts) -- TakeOrCharge.run
+        local replyLength = length
+        local isAllowed, delays = F[9](parts) -- Take.run
+        if not delays then return end
+        for index, part in ipairs(parts) do
+          local wasTaken = isAllowed and not (delays[index] and delays[index].waitUs > 0)
+          if not wasTaken and part.cost > 0 then
+            do
+              local position = part.position
+              local key = changed[position] or F[3](position, false) -- KeyReader.read
+              changed[position] = key
+              if key.policy.hasCounts then F[112](key) end -- Metadata.storeChoice
+              F[59](key, part.cost) -- KeyState.charge
+            end
+          end
+        end
+        if not isAllowed then
+          for index = replyLength + 1, length do
+            items[index] = nil
+          end
+          length = replyLength
+          length = length + 1
+          items[length] = 0
+          F[78](parts) -- Answers.pushPeeks
+        end
+      end
+    elseif n <= 143 then
+      F[143] = function(key, addition) -- Tallies.add
         local ledger = F[16](key) -- Ledger.open
         local ownName = string.format('%-8s', addition.name)
         local ownStart = now - now % addition.windowUs
@@ -3997,17 +4030,17 @@ if nextKey or list and list[commandAt] then
         return ownTotal
       end
     else
-      F[140] = function(parts) -- Usage.run
+      F[144] = function(parts) -- Usage.run
         local position = parts[1].position
         local key = F[21](position) -- Keys.forPeek
         local lastChoice = key.policy.choice == '' and key.metadata.choice or ''
-        F[76](key, 0, lastChoice) -- Answers.pushPrefix
+        F[79](key, 0, lastChoice) -- Answers.pushPrefix
         length = length + 1
         items[length] = 1
         F[20](parts) -- Answers.pushStates
         do
           local key2 = F[21](position) -- Keys.forPeek
-          local holds = F[53](key2) -- Holds.list
+          local holds = F[54](key2) -- Holds.list
           do
             local item = #holds
             length = length + 1
@@ -4052,4 +4085,4 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script 2d86595969c236da1f494d9d297e1f5188614d03 and "user_script:12", see line 12.
+-- If an error of Redis names the script ad9e392f7609d0bf210097fe17ff3733c5e99d15 and "user_script:12", see line 12.

@@ -27,9 +27,9 @@ export function extendTimeouts(): () => void {
   Object.assign(systemTimer, patientTimer);
 
   // The time to repeat a call, as after NOSCRIPT, is read from the clock.
-  const { requireTime } = ScriptCalls.prototype;
-  ScriptCalls.prototype.requireTime = function (call) {
-    requireTime.call(this, { ...call, timeoutMs: extend(call.timeoutMs) });
+  const { throwIfTimedOut } = ScriptCalls.prototype;
+  ScriptCalls.prototype.throwIfTimedOut = function (call) {
+    throwIfTimedOut.call(this, { ...call, timeoutMs: extend(call.timeoutMs) });
   };
 
   // So is the time for which a call may wait for a locked row.
@@ -46,7 +46,7 @@ export function extendTimeouts(): () => void {
     Object.assign(LockHolders.prototype, { findStuck });
     Object.assign(SqlStore.prototype, { patienceMs });
     Object.assign(systemTimer, { after });
-    Object.assign(ScriptCalls.prototype, { requireTime });
+    Object.assign(ScriptCalls.prototype, { throwIfTimedOut });
   };
 }
 

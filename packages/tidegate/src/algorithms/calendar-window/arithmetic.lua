@@ -5,6 +5,12 @@
 -- another time zone or billing day. The units in use then become "earlier" units: they count in the new window too, but
 -- return at the end of their own. Example: 30 units are used in a month that ends on the 31st, and the billing day
 -- becomes the 15th. After 5 more units, COUNT is 35. The 5 own units return on the 15th, and the 30 on the 31st.
+--
+-- So a unit is in one of three tallies:
+--
+--   own        taken in the stored window          becomes earlier in move(), or previous when that window ends
+--   earlier    taken before the boundaries moved   becomes previous at EARLIER_END
+--   previous   no longer in use, only reported     is replaced when the next window ends
 
 local Call = require('call')
 local Numbers = require('numbers')
@@ -43,7 +49,7 @@ local function isTooFarAhead(limit, state)
   return state[START] > now and state[START] ~= limit.ends
 end
 
--- Receives the boundaries of one window, or with `nextEnd` of two adjacent ones. The limit keeps that which has now.
+-- Near a boundary, the client cannot know which window Redis is in. It then sends the end of the following one too.
 local function create(capacity, start, ends, nextEnd, keepsPrevious)
   if nextEnd and now >= ends then
     start, ends = ends, nextEnd
@@ -64,13 +70,19 @@ local function endWindow(limit, state)
   state[COUNT] = state[EARLIER]
 end
 
+-- Removes the earlier units from the units in use.
+local function freeEarlier(state)
+  state[COUNT] = ownUnits(state)
+  state[EARLIER], state[EARLIER_END] = 0, 0
+end
+
 local function advanceEarlier(limit, state)
   if state[EARLIER_END] <= now then
-    -- If their window has ended within the current one, it is the last that has ended.
+    -- If they returned after the stored window began, no window has ended since. So they are the previous total.
     if limit.keepsPrevious and state[EARLIER_END] > state[START] then
       state[PREVIOUS] = state[EARLIER]
     end
-    state[COUNT], state[EARLIER], state[EARLIER_END] = ownUnits(state), 0, 0
+    freeEarlier(state)
   elseif state[EARLIER_END] > state[END] + maxWindowUs(state) then
     -- They end this far ahead only if the clock was stepped back. They become own units.
     state[EARLIER], state[EARLIER_END] = 0, 0
@@ -108,7 +120,8 @@ local function wait(limit, state, cost)
   return (missing <= ownUnits(state) and state[END] or state[EARLIER_END]) - now
 end
 
--- The mark of taken units is the start of their window. It is negated if the limit's boundaries have moved since.
+-- A receipt identifies its units by a mark: the start of their window. give() must also know whether the boundaries
+-- have moved since, but all algorithms receive only one number. So receipts.lua negates the mark in that case.
 function CalendarWindow.markAsMoved(mark)
   return -mark
 end
@@ -132,7 +145,8 @@ local function give(limit, state, units, mark)
 
   if isMarkedAsMoved(mark) and isEarlierWindow(state, start) then
     local given = math.min(units, state[EARLIER])
-    state[COUNT], state[EARLIER] = state[COUNT] - given, state[EARLIER] - given
+    state[COUNT] = state[COUNT] - given
+    state[EARLIER] = state[EARLIER] - given
   else
     -- This leaves the count alone if the units are from a past window.
     WindowCount.give(limit, state, units, start)
@@ -190,7 +204,7 @@ end
 -- are the previous total.
 function CalendarWindow.clear(state)
   if now < state[EARLIER_END] then
-    state[COUNT], state[EARLIER], state[EARLIER_END] = ownUnits(state), 0, 0
+    freeEarlier(state)
   end
   if now < state[END] then
     state[COUNT] = state[EARLIER]
@@ -221,10 +235,11 @@ function CalendarWindow.move(limit, oldState)
   local state = { unpack(oldState) }
   limit.algorithm.advance(limit, state)
 
-  local own = state[END] ~= limit.ends and ownUnits(state) or 0
-  local earlier = state[EARLIER_END] ~= limit.ends and state[EARLIER] or 0
-  state[EARLIER] = own + earlier
-  state[EARLIER_END] = math.max(own > 0 and state[END] or 0, earlier > 0 and state[EARLIER_END] or 0)
+  -- Units that return exactly at the new end need no tally of their own.
+  local movedOwn = state[END] ~= limit.ends and ownUnits(state) or 0
+  local stillEarlier = state[EARLIER_END] ~= limit.ends and state[EARLIER] or 0
+  state[EARLIER] = movedOwn + stillEarlier
+  state[EARLIER_END] = math.max(movedOwn > 0 and state[END] or 0, stillEarlier > 0 and state[EARLIER_END] or 0)
   state[START], state[END] = limit.start, limit.ends
   return state
 end

@@ -1,13 +1,16 @@
 -- The token bucket in Redis, as GCRA. The leaky bucket has the same arithmetic. Twin of arithmetic.ts.
 -- stores/redis/lua/algorithms.lua describes the members of an algorithm. All times are in microseconds.
 --
--- A bucket regains `units` every `periodUs`. Its state is the instant at which it is full again. Example: 100 units,
--- refilled at 10/s. With 30 in use, it is full in 3 s. A cost of 5 makes that 3.5 s. A cost that would make it more
--- than 10 s is denied.
+-- A bucket regains `rate` units every `periodUs`. Its state is the instant at which it is full again. Example: 100
+-- units, refilled at 10/s. With 30 in use, it is full in 3 s. A cost of 5 makes that 3.5 s. A cost that would make it
+-- more than 10 s is denied.
 --
--- All arithmetic is on integers, so a rate such as 3/s never drifts. A time is therefore whole microseconds and a rest,
--- which counts in 1 / `units` of a microsecond. One unit returns in `wholeUs` and a rest of `partUs`: at 3/s, in
--- 333,333 and 1/3. For speed, a time is passed as two values instead of a table.
+-- All arithmetic is on integers, so a rate such as 3/s never drifts. A time is therefore whole microseconds plus ticks,
+-- where `rate` ticks make one microsecond. At 3/s, a unit returns in 333,333 microseconds (`unitUs`) and 1 tick
+-- (`unitTicks`). For speed, a time is passed as two values instead of a table.
+--
+-- The two kinds of bucket differ only in what they take back, and in when a waiter may start. policies.lua tells them
+-- apart by setting `limit.isTokenBucket`.
 
 local Call = require('call')
 local Numbers = require('numbers')
@@ -18,11 +21,11 @@ local now = Call.now
 
 -- The state has three quantities in two numbers, since each stored number costs memory and time:
 --   FULL_AT   the whole microseconds of the instant at which the bucket is full
---   rest      the rest of that instant, from 0 to `units` - 1
+--   ticks     the ticks of that instant, from 0 to `rate` - 1
 --   ceiling   the most units that can be in use, as of the last take: the capacity, or more in debt
--- At 3/s, a ceiling of 10 and a rest of 2 are stored as 10 * 3 + 2.
+-- At 3/s, a ceiling of 10 and 2 ticks are stored as 10 * 3 + 2.
 local FULL_AT = 1
-local CEILING_AND_REST = 2
+local CEILING_AND_TICKS = 2
 TokenBucket.FULL_AT = FULL_AT
 
 -- Products above this are not exact in a double.
@@ -34,73 +37,75 @@ local MAX_FILL_US = 36500 * 86400000000
 -- More units than rounding can add to an estimate of the units in use.
 local ESTIMATE_MARGIN = 3
 
+-- More units than the ticks (less than one) and rounding can add to an estimate of the ceiling.
+local CEILING_MARGIN = 2
+
 -- A waiter whose cost takes less than FAST_US may start LEAD_US before its slot, as in leaky-bucket/arithmetic.ts.
 local FAST_US = 100000
 local LEAD_US = 5000
 
--- Only the next four functions know how the ceiling and the rest are packed.
+-- Only the next four functions know how the ceiling and the ticks are packed.
 
-local function joinCeilingAndRest(limit, ceiling, rest)
-  return ceiling * limit.units + rest
+local function joinCeilingAndTicks(limit, ceiling, ticks)
+  return ceiling * limit.rate + ticks
 end
 
-local function restOf(limit, state)
-  return state[CEILING_AND_REST] % limit.units
+local function ticksOf(limit, state)
+  return state[CEILING_AND_TICKS] % limit.rate
 end
 
 local function ceilingOf(limit, state)
-  return (state[CEILING_AND_REST] - restOf(limit, state)) / limit.units
+  return (state[CEILING_AND_TICKS] - ticksOf(limit, state)) / limit.rate
 end
 
--- A rough test, which spares most calls the exact one. The division gives the ceiling and less than one unit more, for
--- the rest. So a margin of two units covers that and any rounding.
+-- A rough test, which spares most calls the exact one. It estimates the ceiling without removing the ticks.
 local function isFarBelowCeiling(limit, state, untilFullUs)
-  return untilFullUs < (state[CEILING_AND_REST] / limit.units - 2) * limit.wholeUs
+  return untilFullUs < (state[CEILING_AND_TICKS] / limit.rate - CEILING_MARGIN) * limit.unitUs
 end
 
--- Returns a time in whole microseconds. Its rest may be negative, as in the difference of two times.
-local function roundUp(wholeUs, rest)
-  return rest > 0 and wholeUs + 1 or wholeUs
+-- Returns a time in whole microseconds. Its ticks may be negative, as in the difference of two times.
+local function roundUp(wholeUs, ticks)
+  return ticks > 0 and wholeUs + 1 or wholeUs
 end
 
-local function isLonger(wholeUs, rest, otherUs, otherRest)
-  return wholeUs > otherUs or (wholeUs == otherUs and rest > otherRest)
+local function isLonger(wholeUs, ticks, otherUs, otherTicks)
+  return wholeUs > otherUs or (wholeUs == otherUs and ticks > otherTicks)
 end
 
--- Returns the time in which `count` units return, as whole microseconds and a rest.
-local function refillTime(limit, count)
-  local restSum = count * limit.partUs
-  local rest = restSum % limit.units
-  return count * limit.wholeUs + (restSum - rest) / limit.units, rest
+-- Returns the time in which `units` return, as whole microseconds and ticks.
+local function refillTime(limit, units)
+  local allTicks = units * limit.unitTicks
+  local ticks = allTicks % limit.rate
+  return units * limit.unitUs + (allTicks - ticks) / limit.rate, ticks
 end
 
 -- Returns the most units in use that a state can hold exactly.
 local function maxUnits(limit)
-  local exact = math.floor(MAX_EXACT / limit.units)
-  local inTime = math.floor(MAX_FILL_US / (limit.periodUs / limit.units))
+  local exact = math.floor(MAX_EXACT / limit.rate)
+  local inTime = math.floor(MAX_FILL_US / (limit.periodUs / limit.rate))
   return math.max(limit.capacity, math.min(exact, inTime))
 end
 
--- `units` is false for one unit, because Redis reads that faster than a number.
-local function create(capacity, periodUs, units)
-  local wholeUs, partUs = periodUs, 0
-  if units then
-    partUs = periodUs % units
-    wholeUs = (periodUs - partUs) / units
+-- `rate` is false for 1, because Redis reads that faster than a number.
+local function create(capacity, periodUs, rate)
+  local unitUs, unitTicks = periodUs, 0
+  if rate then
+    unitTicks = periodUs % rate
+    unitUs = (periodUs - unitTicks) / rate
   else
-    units = 1
+    rate = 1
   end
   return {
     kind = 'bucket',
     capacity = capacity,
     periodUs = periodUs,
-    units = units,
-    wholeUs = wholeUs,
-    partUs = partUs,
+    rate = rate,
+    unitUs = unitUs,
+    unitTicks = unitTicks,
   }
 end
 
--- A rule names the stored format: "tb,<periodUs>,<units>,<capacity>", or "lb,..." for a leaky bucket.
+-- A rule names the stored format: "tb,<periodUs>,<rate>,<capacity>", or "lb,..." for a leaky bucket.
 local function parseRule(rule, numbersIn)
   return numbersIn(rule, '^[tl]b,(%d+),(%d+),%d+$')
 end
@@ -114,9 +119,9 @@ local function advance(limit, state)
   end
 
   local ceiling = ceilingOf(limit, state)
-  local maxUs, maxRest = refillTime(limit, ceiling)
-  if isLonger(untilFullUs, restOf(limit, state), maxUs, maxRest) then
-    state[FULL_AT], state[CEILING_AND_REST] = now + maxUs, joinCeilingAndRest(limit, ceiling, maxRest)
+  local maxUs, maxTicks = refillTime(limit, ceiling)
+  if isLonger(untilFullUs, ticksOf(limit, state), maxUs, maxTicks) then
+    state[FULL_AT], state[CEILING_AND_TICKS] = now + maxUs, joinCeilingAndTicks(limit, ceiling, maxTicks)
   end
 end
 
@@ -127,44 +132,44 @@ local function wait(limit, state, cost)
     return Numbers.NEVER
   end
 
-  -- A rough test, without the rests, spares most calls the exact one.
-  if untilFullUs < spare * limit.wholeUs or cost == 0 then
+  -- A rough test, without the ticks, spares most calls the exact one.
+  if untilFullUs < spare * limit.unitUs or cost == 0 then
     return 0
   end
 
-  local spareUs, spareRest = refillTime(limit, spare)
-  local waitUs = roundUp(untilFullUs - spareUs, restOf(limit, state) - spareRest)
+  local spareUs, spareTicks = refillTime(limit, spare)
+  local waitUs = roundUp(untilFullUs - spareUs, ticksOf(limit, state) - spareTicks)
   return waitUs > 0 and waitUs or 0
 end
 
-local function takeFromBucket(limit, state, count)
+local function takeFromBucket(limit, state, units)
   if state[FULL_AT] < now then
-    state[FULL_AT], state[CEILING_AND_REST] = now, 0
+    state[FULL_AT], state[CEILING_AND_TICKS] = now, 0
   end
 
-  -- Rests that add up to whole microseconds are carried over.
-  local restSum = count * limit.partUs + restOf(limit, state)
-  local rest = restSum % limit.units
-  state[FULL_AT] = state[FULL_AT] + count * limit.wholeUs + (restSum - rest) / limit.units
-  state[CEILING_AND_REST] = joinCeilingAndRest(limit, limit.capacity, rest)
+  -- Ticks that add up to whole microseconds are carried over.
+  local allTicks = units * limit.unitTicks + ticksOf(limit, state)
+  local ticks = allTicks % limit.rate
+  state[FULL_AT] = state[FULL_AT] + units * limit.unitUs + (allTicks - ticks) / limit.rate
+  state[CEILING_AND_TICKS] = joinCeilingAndTicks(limit, limit.capacity, ticks)
 end
 
 -- A partly refilled unit counts as in use.
 local function consumedOfBucket(limit, state)
-  local untilFullUs, rest = state[FULL_AT] - now, restOf(limit, state)
+  local untilFullUs, ticks = state[FULL_AT] - now, ticksOf(limit, state)
   if untilFullUs < 0 then
     return 0
   end
-  if limit.partUs == 0 then
-    return math.ceil(untilFullUs / limit.wholeUs)
+  if limit.unitTicks == 0 then
+    return math.ceil(untilFullUs / limit.unitUs)
   end
 
   -- Search the fewest units that take this long to return. Rounding may have raised the estimate, so begin below it.
-  local estimate = math.ceil((untilFullUs + rest / limit.units) / (limit.periodUs / limit.units))
+  local estimate = math.ceil((untilFullUs + ticks / limit.rate) / (limit.periodUs / limit.rate))
   local used = math.max(estimate - ESTIMATE_MARGIN, 0)
   while true do
-    local usedUs, usedRest = refillTime(limit, used)
-    if not isLonger(untilFullUs, rest, usedUs, usedRest) then
+    local usedUs, usedTicks = refillTime(limit, used)
+    if not isLonger(untilFullUs, ticks, usedUs, usedTicks) then
       return used
     end
     used = used + 1
@@ -172,65 +177,65 @@ local function consumedOfBucket(limit, state)
 end
 
 -- A bucket can go into debt by its capacity. The debt raises its ceiling.
-local function charge(limit, state, count)
+local function charge(limit, state, units)
   local used = consumedOfBucket(limit, state)
-  local charged = math.min(count, math.min(2 * limit.capacity, maxUnits(limit)) - used)
+  local charged = math.min(units, math.min(2 * limit.capacity, maxUnits(limit)) - used)
   if charged > 0 then
     takeFromBucket(limit, state, charged)
     local ceiling = math.max(used + charged, limit.capacity)
-    state[CEILING_AND_REST] = joinCeilingAndRest(limit, ceiling, restOf(limit, state))
+    state[CEILING_AND_TICKS] = joinCeilingAndTicks(limit, ceiling, ticksOf(limit, state))
   end
 end
 
 -- Makes a bucket full earlier by a time, but not before now. Returns the microseconds that it has gained, rounded up.
-local function refillBy(limit, state, givenUs, givenRest)
+local function refillBy(limit, state, givenUs, givenTicks)
   local oldFullAt = state[FULL_AT]
-  local fullAt, rest = oldFullAt - givenUs, restOf(limit, state) - givenRest
-  if rest < 0 then
+  local fullAt, ticks = oldFullAt - givenUs, ticksOf(limit, state) - givenTicks
+  if ticks < 0 then
     -- Borrow a microsecond: 10 and 1/3, less 2/3, is 9 and 2/3.
-    fullAt, rest = fullAt - 1, rest + limit.units
+    fullAt, ticks = fullAt - 1, ticks + limit.rate
   end
 
   if fullAt < now then
-    state[FULL_AT], state[CEILING_AND_REST] = 0, 0
-    -- The extra microsecond covers the old rest.
+    state[FULL_AT], state[CEILING_AND_TICKS] = 0, 0
+    -- The extra microsecond covers the old ticks.
     return oldFullAt > now and oldFullAt - now + 1 or 0
   end
 
-  state[FULL_AT], state[CEILING_AND_REST] = fullAt, joinCeilingAndRest(limit, ceilingOf(limit, state), rest)
-  return roundUp(oldFullAt - fullAt, givenRest)
+  state[FULL_AT], state[CEILING_AND_TICKS] = fullAt, joinCeilingAndTicks(limit, ceilingOf(limit, state), ticks)
+  return roundUp(oldFullAt - fullAt, givenTicks)
 end
 
 -- A leaky bucket is a queue: each request gets a slot, and is delayed until then. Later delays depend on the slots
 -- before them. So it takes back only the last slot, and only in a rollback, whose request never ran.
 local function isUnusedLastSlot(limit, state, mark, isRollback)
-  return isRollback and mark == state[FULL_AT] and limit.wholeUs > 0
+  return isRollback and mark == state[FULL_AT] and limit.unitUs > 0
 end
 
 -- Gives back units that would all have returned by themselves at the instant `mark`, as far as they have not yet.
 -- Example: at 10/s, 5 units are worth 500 ms. If their mark is only 200 ms ahead, 200 ms are given back.
 -- Returns the time given back, rounded up: units taken later return earlier by this much.
-local function give(limit, state, count, mark, isRollback)
+local function give(limit, state, units, mark, isRollback)
   if not (limit.isTokenBucket or isUnusedLastSlot(limit, state, mark, isRollback)) then
     return 0
   end
 
   -- maxUnits() is never below the capacity, so most calls can skip it.
-  local given = count <= limit.capacity and count or math.min(count, maxUnits(limit))
-  local givenUs, givenRest = refillTime(limit, given)
+  local given = units <= limit.capacity and units or math.min(units, maxUnits(limit))
+  local givenUs, givenTicks = refillTime(limit, given)
 
   -- Some of the units have returned already, so only the time up to their mark is left to give.
   if givenUs >= mark - now then
-    givenUs, givenRest = mark > now and mark - now or 0, 0
+    givenUs, givenTicks = mark > now and mark - now or 0, 0
   end
 
   -- As a statement of its own, this call can be inlined.
-  local gainedUs = refillBy(limit, state, givenUs, givenRest)
+  local gainedUs = refillBy(limit, state, givenUs, givenTicks)
   return gainedUs
 end
 
 local function unusedFrom(limit, state)
-  return roundUp(state[FULL_AT], restOf(limit, state))
+  return roundUp(state[FULL_AT], ticksOf(limit, state))
 end
 
 function TokenBucket.define()
@@ -252,7 +257,7 @@ end
 
 -- Whether a limit of any kind is a bucket whose units return after whole microseconds.
 function TokenBucket.hasNoFractions(limit)
-  return limit.partUs == 0
+  return limit.unitTicks == 0
 end
 
 function TokenBucket.isLeaky(limit)
@@ -261,8 +266,8 @@ end
 
 -- Returns the time until a waiter may take its slot in a leaky bucket.
 function TokenBucket.waitForSlot(limit, state, cost)
-  local delayUs = roundUp(state[FULL_AT] - now, restOf(limit, state))
-  local leadUs = cost * limit.wholeUs < FAST_US and LEAD_US or 0
+  local delayUs = roundUp(state[FULL_AT] - now, ticksOf(limit, state))
+  local leadUs = cost * limit.unitUs < FAST_US and LEAD_US or 0
   return math.max(delayUs - leadUs, 0)
 end
 
@@ -270,18 +275,18 @@ end
 
 -- Returns the units in use, with the fraction of a partly refilled one. The state need not be advanced.
 function TokenBucket.levelOf(limit, state)
-  local level = ((state[FULL_AT] - now) * limit.units + restOf(limit, state)) / limit.periodUs
+  local level = ((state[FULL_AT] - now) * limit.rate + ticksOf(limit, state)) / limit.periodUs
   return math.min(level, ceilingOf(limit, state))
 end
 
 -- Sets the units in use of an empty state, up to the capacity.
 function TokenBucket.setLevel(limit, state, level)
-  local count = math.min(math.ceil(level), limit.capacity)
-  takeFromBucket(limit, state, count)
+  local units = math.min(math.ceil(level), limit.capacity)
+  takeFromBucket(limit, state, units)
 
   -- If the fraction were rounded up, a bucket whose rates alternate would never refill.
-  local refilled = math.max(count - level, 0)
-  state[FULL_AT] = state[FULL_AT] - math.floor(refilled * limit.periodUs / limit.units + 0.5)
+  local refilled = math.max(units - level, 0)
+  state[FULL_AT] = state[FULL_AT] - math.floor(refilled * limit.periodUs / limit.rate + 0.5)
 end
 
 return TokenBucket

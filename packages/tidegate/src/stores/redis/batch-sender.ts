@@ -4,6 +4,8 @@
 // A batch leaves before the end of its tick in two cases:
 // - It is full, or the next command has one of its keys under other limits.
 // - Redis is idle, and the first half of the tick's commands has arrived: see earlySendThreshold().
+//
+// A batch is in flight from #sendNow() or #sendWhenConnected() until #call() has answered it or #fail() rejected it.
 
 import { isBug, OVERLOADED } from "../../errors.ts";
 import type { Policy } from "../../policy/policy.ts";
@@ -22,12 +24,18 @@ import type { Shards } from "./shards.ts";
 /** A tick with fewer commands is not sent in halves: the second call would cost Redis more than a tenth of its time. */
 const MIN_COMMANDS_TO_SPLIT = 20;
 
+/** The `endedAt` of a tick that still lasts. */
+const NOT_ENDED = 0;
+
 export interface BatchOptions {
   /** Returns the Redis key for a key of a policy. */
   readonly nameOf: KeyNames;
   /** Maximum number of commands in one call. */
   readonly maxBatch: number;
-  /** Whether a tick's commands may go out in two halves. The second must neither overtake the first nor wait for it. */
+  /**
+   * Whether a tick's commands may go out in two halves. Set it only if the connection keeps calls in order, and sends
+   * the second without waiting for the reply to the first.
+   */
   readonly splitsTicks?: boolean;
   readonly scheduler: Scheduler;
   /** This node's clock. Until the first reply it also serves as an estimate of Redis' time. */
@@ -52,7 +60,7 @@ export class BatchSender {
   #unsent = new Map<Group, ScriptBatch>();
   #isFlushScheduled = false;
   /** All calls of the present tick share this object. flush() sets its end, from which their timeouts count. */
-  #tick: Tick = { endedAt: 0 };
+  #tick: Tick = { endedAt: NOT_ENDED };
   /** Number of commands at which the batches leave before the end of their tick, if Redis is idle. */
   #earlySendThreshold = Number.POSITIVE_INFINITY;
 
@@ -88,7 +96,7 @@ export class BatchSender {
     const nowUs = clock.now();
     const tick = this.#tick;
     tick.endedAt = nowUs;
-    this.#tick = { endedAt: 0 };
+    this.#tick = { endedAt: NOT_ENDED };
 
     if (splitsTicks) this.#earlySendThreshold = earlySendThreshold(this.#inFlight.commands);
     this.#sendAll(tick, nowUs);
@@ -133,8 +141,7 @@ export class BatchSender {
     if (batches.size === 0) return;
 
     const releaseWrites = batches.size > 1 ? commands.holdWrites?.() : undefined;
-    // For speed, the map is replaced instead of cleared. V8 links the old table of a cleared map to its next one, so an
-    // old table would keep every later batch alive, and each collection of young garbage took 10 ms.
+    // Do not use clear(): in V8, a cleared map can keep later batches alive, and garbage collections then took 10 ms.
     this.#unsent = new Map();
 
     // For speed, the batches share one test of the connection and one reading of the clock.
@@ -173,11 +180,12 @@ export class BatchSender {
     try {
       if (!shards.isKnown) {
         const timeout = { askedAt: askedAtUs, timeoutMs: batch.timeoutMs, tick };
-        await shards.find().then(() => calls.requireTime(timeout));
+        await shards.find().then(() => calls.throwIfTimedOut(timeout));
       }
 
-      const isGroupedCorrectly = batch.groupOf === shards.groupOf;
-      if (isGroupedCorrectly) {
+      // A batch remembers the function that grouped its keys. Finding shards replaces that function.
+      const hasCurrentGrouping = batch.groupOf === shards.groupOf;
+      if (hasCurrentGrouping) {
         const reply = await calls.sendBatch(batch, askedAtUs, tick);
         shards.refresh(askedAtUs);
         batch.resolve(reply);

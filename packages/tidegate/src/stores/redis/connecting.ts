@@ -46,23 +46,24 @@ export class Connecting {
       return;
     }
 
-    this.pending = this.#runRounds({ isStart: !this.hasBegun });
+    this.pending = this.#runRounds({ isStoreStarting: !this.hasBegun });
     // If no call waits for it, a failure must not become an unhandled rejection.
     this.pending.catch(() => undefined);
     this.hasBegun = true;
   }
 
-  async #runRounds({ isStart }: { isStart: boolean }): Promise<void> {
+  async #runRounds({ isStoreStarting }: { isStoreStarting: boolean }): Promise<void> {
     const { connect, reconnect, timer, isCluster } = this.#options;
-    let attempt = this.#beginAttempt(isStart ? connect : reconnect);
+    let attempt = this.#beginAttempt(isStoreStarting ? connect : reconnect);
     let rounds = 0;
 
     while (true) {
-      // The attempt's ping has the same timeout, but started earlier. So it fails first, and its error has the reason.
+      // An attempt sends a ping (readiness.ts), whose timeout is as long as this one but began earlier. So a silent
+      // server fails the attempt first, with an error that has the reason.
       await waitAtMost(CALL_TIMEOUT_MS, timer, attempt.ended);
       rounds += 1;
 
-      const needsAnotherRound = this.#needsNewAttempt || (isStart && attempt.isConnecting);
+      const needsAnotherRound = this.#needsNewAttempt || (isStoreStarting && attempt.isConnecting);
       if (!needsAnotherRound || rounds === MAX_ROUNDS) break;
       if (this.#needsNewAttempt) attempt = this.#beginAttempt(reconnect);
     }
@@ -73,7 +74,7 @@ export class Connecting {
       : attempt.error;
     if (isBug(failure)) throw failure;
     // After the start, a failure may concern only one shard. So the calls go ahead, and each finds out for itself.
-    if (failure !== undefined && isStart) throw storeUnavailable(failure, isCluster);
+    if (failure !== undefined && isStoreStarting) throw storeUnavailable(failure, isCluster);
   }
 
   #beginAttempt(prepare: Prepare): Attempt {

@@ -93,7 +93,7 @@ export class ScriptCalls {
       // If Redis' time is outside of the windows, the script returns only that time. The next attempt uses it.
       const hasOnlyTime = reply.length <= 1;
       if (!hasOnlyTime || tries === CALENDAR_TRIES) return reply;
-      this.requireTime(call);
+      this.throwIfTimedOut(call);
     }
   }
 
@@ -105,7 +105,10 @@ export class ScriptCalls {
       const reply = await this.#send(call);
       this.#recordResult(call, "ok");
       // The ping that opens a connection brings the time, so that the first checks need not be repeated.
-      if (Array.isArray(reply)) this.#redisAheadUs = Number(reply[0]) - askedAt || 0;
+      if (Array.isArray(reply)) {
+        const aheadUs = Number(reply[0]) - askedAt;
+        this.#redisAheadUs = Number.isNaN(aheadUs) ? 0 : aheadUs;
+      }
       return reply;
     } catch (error) {
       throw isBug(error) ? error : storeUnavailable(error, this.#options.commands.cluster);
@@ -120,7 +123,7 @@ export class ScriptCalls {
   }
 
   /** Throws if the timeout has passed: the caller has given up, so the call must not run now. */
-  requireTime({ askedAt, timeoutMs, tick }: CallTimeout): void {
+  throwIfTimedOut({ askedAt, timeoutMs, tick }: CallTimeout): void {
     const elapsedUs = this.#options.clock.now() - Math.max(askedAt, tick?.endedAt ?? 0);
     if (elapsedUs >= 0 && elapsedUs < timeoutMs * 1_000) return;
     throw new Error(`the timeout of ${timeoutMs} ms passed before the call could be sent again`);
@@ -147,7 +150,7 @@ export class ScriptCalls {
       }
 
       // A late ping does no harm, and the process may have been frozen while it connected.
-      if (call.operation !== "ping") this.requireTime(call);
+      if (call.operation !== "ping") this.throwIfTimedOut(call);
 
       // If another call has brought the script to this server meanwhile, the hash is enough for the next attempt.
       const server = this.serverOf(firstKeyOf(call));

@@ -18,7 +18,7 @@ import { CALL_TIMEOUT_MS } from "./timeouts.ts";
 
 /** A proxy can get more servers while the connection to it stays open, so the test is repeated. */
 const TEST_INTERVAL_US = 60_000_000;
-/** A shard with a fifth of the keys gets none of this many hash tags in only one case of a thousand. */
+/** Enough hash tags to reach every shard: the chance to miss one of five equal shards is below 0.1 % for each. */
 const SPREAD_TAG_COUNT = 32;
 
 /** Returns a name for the server that runs it. The first call on a server leaves its own key there as that name. */
@@ -143,11 +143,11 @@ async function isSurelyOneServer(commands: RedisCommands, prefix: string): Promi
 
   const written = sendWithKeys("EVAL", SET_ALL, `${keys.length}`);
   if (!commands.ordered) await written;
-  const countOrError = await sendWithKeys("DEL");
+  const deletedOrError = await sendWithKeys("DEL");
 
-  const hasNoConnection = messageOf(countOrError).startsWith("no connection");
-  if (hasNoConnection) throw storeUnavailable(countOrError, false);
-  return Number(countOrError) === keys.length;
+  const hasNoConnection = messageOf(deletedOrError).startsWith("no connection");
+  if (hasNoConnection) throw storeUnavailable(deletedOrError, false);
+  return Number(deletedOrError) === keys.length;
 }
 
 /** Runs a script for each of many keys, which `keyFor` forms, and returns whether different servers have answered. */

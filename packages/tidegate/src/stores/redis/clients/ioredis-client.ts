@@ -43,7 +43,7 @@ const MAY_REPEAT = {
 
 export function adaptIoredis(ioredis: IoredisLike): RedisCommands {
   const sending = { ...createSendMethods(ioredis), holdWrites: () => corkAll(ioredis) };
-  rejectLostCalls(withInternals(ioredis));
+  rejectLostCalls(asIoredis(ioredis));
 
   if (ioredis.isCluster !== true) return { ...sending, cluster: false, ordered: true };
   const nodeOf = (slot: number) => ioredis.slots?.[slot]?.[0] ?? "";
@@ -57,7 +57,7 @@ export function findIoredisRisks(ioredis: IoredisLike): Warning[] {
   const { sentinels, failoverDetector } = asRecord(ioredis.options);
   if (sentinels && !failoverDetector) risks.push(MISSES_FAILOVERS);
 
-  const canGuardCommands = findCommandClass(ioredis) && exposesQueues(withInternals(ioredis));
+  const canGuardCommands = findCommandClass(ioredis) && exposesQueues(asIoredis(ioredis));
   if (!canGuardCommands) risks.push(MAY_REPEAT);
 
   return risks;
@@ -74,7 +74,7 @@ function createSendMethods(ioredis: IoredisLike): Pick<RedisCommands, "send" | "
     return { send: (_key, [name, ...args]) => ioredis.call(name!.toLowerCase(), ...args) };
   }
 
-  const client = withInternals(ioredis);
+  const client = asIoredis(ioredis);
   return {
     send: createSend(client, CommandClass, "utf8"),
     sendForBytes: createSend(client, CommandClass, null),
@@ -91,11 +91,12 @@ function createSend(
 
   return (key, args, waitMs) => {
     const command = createCommand(CommandClass, args, replyEncoding);
-    // ioredis 5 finds no key in a command in upper case, and would ask any node.
+    // ioredis 5 knows where the keys are only for names in lower case. It would send the other commands to any node.
     if (client.isCluster) command.getSlot = () => slotOf(key);
     // Without a connection, the client queues the command. It must not be sent after its caller has given up.
     expireInIoredis(client, command, waitMs);
 
+    // With automatic pipelines, a Cluster's own ASKING would wait in one, and this command would overtake it.
     const reply = hasAutoPipelining
       ? sendWithAsking(client as Cluster, command)
       : client.sendCommand(command);
@@ -107,7 +108,7 @@ function createSend(
  * IoredisLike is a public type, so it cannot import the types of ioredis, which is optional. This returns the client
  * with those types. A wrapper may lack any of their members; findIoredisRisks() warns of that.
  */
-function withInternals(ioredis: IoredisLike): Redis | Cluster {
+function asIoredis(ioredis: IoredisLike): Redis | Cluster {
   return ioredis as unknown as Redis | Cluster;
 }
 

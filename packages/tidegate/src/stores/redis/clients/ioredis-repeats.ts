@@ -62,8 +62,8 @@ export function exposesQueues(client: AnyClient): boolean {
 
 /**
  * Sends a command through a Cluster whose nodes use automatic pipelines. While a slot moves, Redis redirects a call
- * with ASK, and the new node accepts it only after an ASKING. That of ioredis waits in a pipeline and comes too late,
- * so this function sends one first:
+ * with ASK, and the new node accepts it only after an ASKING. ioredis sends one, but it waits in a pipeline and
+ * arrives after the call. So this function sends another one first:
  * 1. The old node answers "ASK 3999 10.0.0.2:6379", and ioredis passes that error to `command.reject`.
  * 2. Our replacement of `reject` writes ASKING to 10.0.0.2:6379 at once.
  * 3. It calls the original `reject`, which sends the command to the same node.

@@ -64,8 +64,7 @@ export class OwnConnection implements RedisCommands {
     for (let attempt = 1; !this.#isClosed; attempt += 1) {
       const sentAtUs = this.#clock.steady();
       const call = this.#createCall(key, args, encoding);
-      const mayMissItsWait =
-        this.#afterRepeat !== undefined && (attempt > 1 || this.#isNodeDisconnected(key));
+      const mayStayUnconfirmed = this.#mayStayUnconfirmed(key, attempt);
 
       this.#client.sendOrQueue(call);
       // The timer is set after the write, so that Redis works meanwhile.
@@ -76,7 +75,7 @@ export class OwnConnection implements RedisCommands {
         this.#client.resetBackoff();
 
         const wasRedirected = call.writes > 1;
-        if (mayMissItsWait || wasRedirected) await this.#runAfterRepeat(call, leftMs);
+        if (mayStayUnconfirmed || wasRedirected) await this.#runAfterRepeat(call, leftMs);
         return reply;
       } catch (error) {
         const elapsedMs = (this.#clock.steady() - sentAtUs) / 1_000;
@@ -97,8 +96,7 @@ export class OwnConnection implements RedisCommands {
       try {
         return await ping();
       } catch (error) {
-        const isTimeout = messageOf(error).endsWith(` within ${CALL_TIMEOUT_MS} ms`);
-        if (wasOpen || !isTimeout || pings === maxPings) throw error;
+        if (wasOpen || !isCallTimeout(error) || pings === maxPings) throw error;
       }
     }
   }
@@ -137,6 +135,12 @@ export class OwnConnection implements RedisCommands {
     return call;
   }
 
+  /** Whether replicas must confirm a call, but the WAIT command behind it may run too early or on another node. */
+  #mayStayUnconfirmed(key: string, attempt: number): boolean {
+    if (this.#afterRepeat === undefined) return false;
+    return attempt > 1 || this.#isNodeDisconnected(key);
+  }
+
   /** Whether a Cluster has lost the connection to the node of a key. It then sends to any node. */
   #isNodeDisconnected(key: string): boolean {
     if (!this.cluster) return false;
@@ -163,4 +167,9 @@ export class OwnConnection implements RedisCommands {
  */
 function mayRetry(error: unknown, elapsedMs: number, leftMs: number): boolean {
   return isSlotMoving(messageOf(error)) && 2 * elapsedMs + RETRY_MARGIN_MS < leftMs;
+}
+
+/** The errors of call-timeout.ts have no code, but their messages end with the time that has passed. */
+function isCallTimeout(error: unknown): boolean {
+  return messageOf(error).endsWith(` within ${CALL_TIMEOUT_MS} ms`);
 }

@@ -143,12 +143,9 @@ export class ReconnectingClient {
     } catch (error) {
       if (isNoConnection(error)) return;
 
-      // A user without the permission for PING may still run the script.
-      const reason = messageOf(error);
-      const isHarmless = !database && reason.startsWith("NOPERM");
-      if (!isHarmless) {
-        const failure = database ? new Error(`SELECT ${database} failed: ${reason}`) : error;
-        stream.destroy(failure as Error);
+      const failure = findHandshakeFailure(error, database);
+      if (failure !== undefined) {
+        stream.destroy(failure);
         return;
       }
     }
@@ -156,9 +153,7 @@ export class ReconnectingClient {
 
     stream.on("end", () => this.#onLost());
     stream.on("error", (error) => {
-      // A socket's errors, such as ECONNRESET, have a code. Tidegate's own timeout has none, and means an outage.
-      const isRoutineLoss = "code" in error;
-      if (isRoutineLoss) this.#onLost();
+      if (isSocketError(error)) this.#onLost();
     });
     this.#open();
   }
@@ -183,8 +178,8 @@ export class ReconnectingClient {
     if (this.isCluster && this.#state === "open") this.#events?.lost();
 
     // A busy process may time out although the server has accepted it. Its calls then wait for the next attempt.
-    const hasFailed = this.#state !== "lost" && !isConnectTimeout(this.#lastError);
-    if (hasFailed) this.#rejectWaiting();
+    const mayKeepWaiting = this.#state === "lost" || isConnectTimeout(this.#lastError);
+    if (!mayKeepWaiting) this.#rejectWaiting();
     this.#state = "connecting";
   }
 
@@ -194,6 +189,23 @@ export class ReconnectingClient {
     for (const call of this.#waiting) call.reject(error);
     this.#waiting.clear();
   }
+}
+
+/** Returns the error with which a failed SELECT or PING ends the connection; undefined if it is harmless. */
+function findHandshakeFailure(
+  error: unknown,
+  database: Login["address"]["database"],
+): Error | undefined {
+  const reason = messageOf(error);
+  if (database) return new Error(`SELECT ${database} failed: ${reason}`);
+
+  // A user without the permission for PING may still run the script.
+  return reason.startsWith("NOPERM") ? undefined : (error as Error);
+}
+
+/** Node gives a socket's errors a code, such as ECONNRESET. Tidegate's own timeout has none, and means an outage. */
+function isSocketError(error: Error): boolean {
+  return "code" in error;
 }
 
 /**

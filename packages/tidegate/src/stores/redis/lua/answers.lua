@@ -1,4 +1,4 @@
--- Writes the answers that take nothing: the current states of keys, and the answers to retries.
+-- Writes the answers that take nothing: the current states of keys, the prefix of an answer, and answers to retries.
 --
 -- A part is one key of a command, and a permit the units that a concurrency limit has granted under an id. A retry is a
 -- command whose id has a permit already, or a record: the stored first answer (records.lua). Its answer is:
@@ -58,13 +58,13 @@ local function pushRetryStatus(status, instant, permit)
   Reply.push(permit and permit.ends - Call.now or 0)
 end
 
-local function endsSooner(permit, other)
-  return permit and (not other or permit.ends < other.ends)
+-- In the next two, either permit may be nil.
+local function endsSooner(permit, firstSoFar)
+  return permit and (not firstSoFar or permit.ends < firstSoFar.ends)
 end
 
--- Either permit may be nil.
-local function firstToEnd(permit, other)
-  return endsSooner(other, permit) and other or permit
+local function firstToEnd(permit, firstSoFar)
+  return endsSooner(permit, firstSoFar) and permit or firstSoFar
 end
 
 -- Looks for the permit on each key to which the recorded take gave it. Returns the one that ends first, and whether
@@ -76,7 +76,8 @@ local function findRecordedPermit(parts, recordedParts, permitId)
     local hadPermit = PartAnswer.hasFlag(recordedParts[index].flags, PartAnswer.HAS_PERMIT)
     if hadPermit and Policies.byKey[position].hasPermits then
       local permit = Permits.find(Keys.forChange(position), permitId)
-      first, isLost = firstToEnd(first, permit), isLost or not permit
+      first = firstToEnd(permit, first)
+      isLost = isLost or not permit
     end
   end
   return first, isLost
@@ -89,6 +90,12 @@ local function pushRecordedParts(recordedParts)
       Reply.push(number)
     end
   end
+end
+
+-- Repeats the verdict of a record with its recorded states.
+local function repeatWholeAnswer(record, recordedParts, isAllowed, permit)
+  pushRetryStatus(isAllowed and Reply.RECORDED_DONE or Reply.RECORDED_DENIAL, record.answeredAt, permit)
+  pushRecordedParts(recordedParts)
 end
 
 -- Repeats only the verdict of a record. The current states of the keys take the place of the recorded ones.
@@ -107,14 +114,13 @@ local function repeatVerdict(parts, record, isAllowed, permit)
 end
 
 -- Answers a command from its record. Returns false if there is none.
--- `wanted` has the `position` of the record in KEYS, the `request`, which identifies what the command asks for, and the
--- `hash` of its limits. `permitId` is optional.
-function Answers.repeatRecorded(parts, wanted, permitId)
-  local record = Records.read(wanted.position)
+-- `reference` is from Records.fromArguments(). `permitId` is optional.
+function Answers.repeatRecorded(parts, reference, permitId)
+  local record = Records.read(reference.position)
   if not record then
     return false
   end
-  if record.request ~= wanted.request then
+  if record.request ~= reference.request then
     Reply.push(Reply.REUSED_ID)
     return true
   end
@@ -130,10 +136,9 @@ function Answers.repeatRecorded(parts, wanted, permitId)
   local isAllowed = not isRevoked and record.status ~= Records.DENIED
 
   -- The recorded states are of use only with the same verdict and the same limits.
-  local hasSameLimits = record.hash == wanted.hash
+  local hasSameLimits = record.hash == reference.hash
   if hasSameLimits and not isRevoked then
-    pushRetryStatus(isAllowed and Reply.RECORDED_DONE or Reply.RECORDED_DENIAL, record.answeredAt, permit)
-    pushRecordedParts(recordedParts)
+    repeatWholeAnswer(record, recordedParts, isAllowed, permit)
   else
     repeatVerdict(parts, record, isAllowed, permit)
   end
@@ -146,7 +151,7 @@ function Answers.repeatHeld(parts, permitId)
   for _, part in ipairs(parts) do
     if Policies.byKey[part.position].hasPermits then
       local permit = Permits.find(Keys.forChange(part.position), permitId)
-      first = firstToEnd(first, permit)
+      first = firstToEnd(permit, first)
     end
   end
   if not first then

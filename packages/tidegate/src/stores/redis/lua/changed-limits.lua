@@ -5,12 +5,17 @@
 -- limit, if both are of one family (same-limit.lua). Every other count becomes inactive: it stays until it expires, in
 -- case the change is undone.
 --
---   a key has used 80 of 100 a day, and gets    the limit starts with     the 80 then
---   150 a day                                   80                        are in use
---   50 an hour: another family                  0                         are inactive
---   the daily limit back                        its inactive count        are in use
---   a name for the limit                        80                        are also inactive, under the old id
---   a bucket of 50, if the 100 were a bucket    50                        are also inactive
+-- Example: a key has used 80 of 100 a day.
+--   - The limit becomes 150 a day. It continues the count, and starts with 80.
+--   - It becomes 50 an hour, which is another family. It starts with 0, and the count of 80 becomes inactive. If the
+--     daily limit comes back, it continues that count.
+--   - It gets a name. It starts with 80, and a copy stays inactive under the old id.
+--   - It was a bucket, and shrinks to 50. It starts with 50, and a copy with all 80 stays inactive.
+--
+-- carryOver() does this for each new limit:
+--   1. Find the counts that it may continue: its predecessor from just before the change, and inactive ones.
+--   2. Continue the fullest of them, or else start a new count.
+--   3. Note which of them are obsolete, because no undo will need them. All others that are in use become inactive.
 --
 -- The `id` of a limit is its name, or else its period. Its `rule` is its algorithm with the settings that give a state
 -- its meaning, and its `countId` joins both (rules.lua).
@@ -38,13 +43,17 @@ local function overflows(count, limit)
   return limit.kind == 'bucket' and count.limit.rule ~= limit.rule and Counts.usedOf(count) > limit.capacity
 end
 
--- Returns the counts in use that a changed limit may continue: the one from before the change (`kept`, if any), and
+local function wasLeftBy(count, limit)
+  return count.limit.id == limit.id and SameLimit.hasSameFamily(count.limit, limit)
+end
+
+-- Returns the counts in use that a changed limit may continue: its `predecessor`, if it has one, and
 -- those that it has left under its present id.
-local function findCandidates(counts, kept, limit)
+local function findCandidates(counts, predecessor, limit)
   local candidates = {}
   for _, count in ipairs(counts) do
-    local isOwn = count == kept or count.limit.id == limit.id and SameLimit.hasSameFamily(count.limit, limit)
-    if isOwn and isInUse(count) then
+    local belongsToLimit = count == predecessor or wasLeftBy(count, limit)
+    if belongsToLimit and isInUse(count) then
       candidates[#candidates + 1] = count
     end
   end
@@ -61,22 +70,21 @@ local function fullestOf(counts)
   return fullest
 end
 
--- Returns the count that a limit continues, if any. Also returns, for each candidate, whether the limit replaces it, so
--- that no undo will need it.
-local function chooseCount(counts, kept, limit)
-  local isUnchanged = kept and kept.limit.countId == limit.countId
+-- Returns the count that a limit continues, if any. Also returns, for each candidate, whether it is obsolete now.
+local function chooseCount(counts, predecessor, limit)
+  local isUnchanged = predecessor and predecessor.limit.countId == limit.countId
   if isUnchanged then
-    return kept, { [kept] = true }
+    return predecessor, { [predecessor] = true }
   end
 
-  local candidates = findCandidates(counts, kept, limit)
-  local fullest, replaces = fullestOf(candidates), {}
+  local candidates = findCandidates(counts, predecessor, limit)
+  local fullest, obsoleteByCandidate = fullestOf(candidates), {}
   for _, count in ipairs(candidates) do
     local isRenamed = count.limit.id ~= limit.id
     local losesUnits = count == fullest and overflows(count, limit)
-    replaces[count] = not (isRenamed or losesUnits)
+    obsoleteByCandidate[count] = not (isRenamed or losesUnits)
   end
-  return fullest, replaces
+  return fullest, obsoleteByCandidate
 end
 
 -- Returns the state with which a limit continues a count of its family.
@@ -99,7 +107,8 @@ local function continueCount(count, limit)
   return state
 end
 
--- Returns the state of a limit that has no count. It may have had one that was merged, so it starts with those units.
+-- Returns the state of a limit that has no count. A key keeps only so many inactive counts, and merges the others into
+-- one (counts.lua). This limit's may be among those, so it starts with the merged units.
 local function startCount(limit, merged)
   local state, units = Numbers.zeros(limit.algorithm.width), Counts.mergedUnits(merged)
   if units > 0 and limit.kind ~= 'concurrency' then
@@ -110,10 +119,10 @@ local function startCount(limit, merged)
 end
 
 -- Returns the counts that must stay beside the new states, in case the change is undone.
-local function findInactive(counts, isReplaced)
+local function findInactive(counts, isObsolete)
   local inactive = {}
   for _, count in ipairs(counts) do
-    if not isReplaced[count] and isInUse(count) then
+    if not isObsolete[count] and isInUse(count) then
       inactive[#inactive + 1] = count
     end
   end
@@ -128,19 +137,20 @@ function ChangedLimits.carryOver(key, rulesAt)
     return nil
   end
 
-  -- By limit, `kept` has the count that it had until now. A limit may also return to an inactive one.
+  -- A limit may continue its predecessor, or return to an inactive count.
   Rules.nameLimits(key.policy)
-  local kept = SameLimit.keptCounts(counts, key.limits)
+  local predecessors = SameLimit.keptCounts(counts, key.limits)
   local oldInactive, merged = Metadata.loadInactive(key)
   for _, count in ipairs(oldInactive) do
     counts[#counts + 1] = count
   end
 
-  local states, isReplaced = {}, {}
+  local states, isObsolete = {}, {}
   for index, limit in ipairs(key.limits) do
-    local count, replaces = chooseCount(counts, kept[index], limit)
-    for candidate, isReplacedByLimit in pairs(replaces) do
-      isReplaced[candidate] = isReplacedByLimit
+    local count, obsoleteByCandidate = chooseCount(counts, predecessors[index], limit)
+    -- If two limits share a candidate, the later one decides.
+    for candidate, isCandidateObsolete in pairs(obsoleteByCandidate) do
+      isObsolete[candidate] = isCandidateObsolete
     end
 
     if limit.entries then
@@ -149,7 +159,7 @@ function ChangedLimits.carryOver(key, rulesAt)
     states[index] = count and continueCount(count, limit) or startCount(limit, merged)
   end
 
-  local inactive = findInactive(counts, isReplaced)
+  local inactive = findInactive(counts, isObsolete)
   Counts.setInactive(key.metadata, inactive)
   return states, ledgerAt
 end

@@ -2,8 +2,9 @@
 -- HeldCommand in ports/store.ts is its contract, and memory/memory-reservations.ts its twin.
 --
 -- A reservation is a take of estimated costs. It leaves a record with its answer (records.lua), a hold on each key
--- (holds.lua), and a permit on each key with a concurrency limit (permits.lua). One of only permits has no record.
--- A `part` is one key of the present command, and `recorded` is what the record says of that key.
+-- (holds.lua), and a permit on each key with a concurrency limit (permits.lua). If all its limits are concurrency
+-- limits, it has no record.
+-- A `part` is one key of the present command, and `recordedPart` is what the record says of that key.
 
 local Answers = require('answers')
 local Call = require('call')
@@ -23,13 +24,13 @@ local Extend = {}
 local NOTHING_RESERVED, EXTENDED, LOST = 0, 1, 2
 
 -- Moves the hold of a recorded part to the new end of its record, and keeps its receipt usable until then.
-local function extendPart(record, recorded, part)
+local function extendPart(record, recordedPart, part)
   local position, ttlUs = part.position, record.ttlUs
 
-  local periodStart = Reservations.endHold(record, recorded, part)
+  local periodStart = Reservations.endHold(record, recordedPart, part)
   if periodStart then
     local hold = { periodStart = periodStart, ends = Call.now + ttlUs, ttlUs = ttlUs }
-    Holds.changeKey(Keys.forChange(position), hold, recorded.cost)
+    Holds.changeKey(Keys.forChange(position), hold, recordedPart.cost)
   end
 
   if Policies.byKey[position].hasTokenBucket then
@@ -37,8 +38,8 @@ local function extendPart(record, recorded, part)
   end
 end
 
-local function hasLostPermit(recorded, part, holdsPermit)
-  return PartAnswer.hasFlag(recorded.flags, PartAnswer.HAS_PERMIT)
+local function hasLostPermit(recordedPart, part, holdsPermit)
+  return PartAnswer.hasFlag(recordedPart.flags, PartAnswer.HAS_PERMIT)
     and Policies.byKey[part.position].hasPermits
     and not holdsPermit[part]
 end
@@ -52,25 +53,25 @@ local function extendRecord(position, parts, holdsPermit)
   end
 
   local recordedParts = Records.readParts(record)
-  local hasReserved, isLost = false, false
-  for index, recorded in ipairs(recordedParts) do
-    if Reservations.wasTaken(recorded) then
-      hasReserved = true
-      local part = Reservations.findPart(parts, recorded.keyName, index)
+  local hasTakenPart, isPermitLost = false, false
+  for index, recordedPart in ipairs(recordedParts) do
+    if Reservations.wasTaken(recordedPart) then
+      hasTakenPart = true
+      local part = Reservations.findPart(parts, recordedPart.keyName, index)
       if part and record.status == Records.ALLOWED then
-        extendPart(record, recorded, part)
-        isLost = isLost or hasLostPermit(recorded, part, holdsPermit)
+        extendPart(record, recordedPart, part)
+        isPermitLost = isPermitLost or hasLostPermit(recordedPart, part, holdsPermit)
       end
     end
   end
 
-  if not hasReserved then
+  if not hasTakenPart then
     return NOTHING_RESERVED
   elseif record.status == Records.SETTLED then
     return LOST
   end
   Records.setStatusAndEnd(position, Records.ALLOWED, Call.now + record.ttlUs)
-  return isLost and LOST or EXTENDED
+  return isPermitLost and LOST or EXTENDED
 end
 
 -- Like extendRecord(), for all records of a reservation. If one is lost, the whole reservation is.
@@ -92,7 +93,7 @@ local function hasAllPermits(parts, holdsPermit)
   local hasAny, lacksAny = false, false
   for _, part in ipairs(parts) do
     hasAny = hasAny or holdsPermit[part]
-    lacksAny = lacksAny or part.cost > 0 and not holdsPermit[part]
+    lacksAny = lacksAny or (part.cost > 0 and not holdsPermit[part])
   end
   return hasAny and not lacksAny
 end
@@ -107,7 +108,7 @@ function Extend.run(parts, permitId, hasOnlyPermits)
 
   local outcome = extendRecords(parts, holdsPermit)
   local holdsAllPermits = hasAllPermits(parts, holdsPermit)
-  local isDone = outcome == EXTENDED or outcome == NOTHING_RESERVED and hasOnlyPermits and holdsAllPermits
+  local isDone = outcome == EXTENDED or (outcome == NOTHING_RESERVED and hasOnlyPermits and holdsAllPermits)
   Reply.push(isDone and Reply.DONE or Reply.DENIED)
   Answers.pushStates(parts)
 end

@@ -9,7 +9,11 @@
 --   then      the refunds, if there are any
 --
 -- In memory it is { ends, resetAt, entries, refunds }, where the entries stay one string. Few commands need the
--- refunds, so they stay text too. Read them only after open(): they are then a list by limit, or false for none.
+-- refunds, so they are decoded late. Read them only after open():
+--
+--   false     there are none
+--   a string  their stored text, until open() has run
+--   a list    the refunds of each limit, after that
 
 local Call = require('call')
 local Numbers = require('numbers')
@@ -24,7 +28,7 @@ local HEAD_BYTES = 3 * Numbers.BYTES
 
 Ledger.ENTRY_FORMAT = '<ddddc8'
 Ledger.ENTRY_BYTES = 4 * Numbers.BYTES + 8
-Ledger.HOLD_NAME = '        '
+Ledger.HOLD_NAME = '        ' -- an entry with a blank name is a hold; any other is a tally
 
 -- In these functions, `offset` is the first byte of the ledger in a key's value.
 

@@ -6,6 +6,11 @@
 --   inactiveText             their stored form. It is decoded only if the limits change
 --   inactiveUntil            when they have all expired; or 0
 --
+-- For speed, the table grows in steps, as a command needs them:
+--   shared     many keys use one read-only table (`isShared`), with only a choice
+--   own        after unshare(), the key has a table that it may change
+--   loaded     after loadInactive(), `inactive` and `merged` take the place of `inactiveText`
+--
 -- It is stored at the start of the key's value. Only a key with a block or inactive counts has the piece from "!" on,
 -- which also keeps the first stage away from it. Numbers are doubles.
 --
@@ -21,8 +26,14 @@ local Metadata = {}
 local now = Call.now
 
 local MARKER = '!'
+
+-- blockedUntil, blockUs, inactiveUntil, and the bytes of inactiveText
+local HEAD_FORMAT = '<dddd'
 local HEAD_NUMBERS = 4
-local HEAD_BYTES = 1 + HEAD_NUMBERS * Numbers.BYTES
+local HEAD_BYTES = 1 + HEAD_NUMBERS * Numbers.BYTES -- with the marker
+
+-- units, from, ends
+local MERGED_FORMAT = '<ddd'
 local MERGED_NUMBERS = 3
 local MERGED_BYTES = MERGED_NUMBERS * Numbers.BYTES
 
@@ -104,7 +115,7 @@ local function encodeInactive(metadata)
     return metadata.inactiveText
   end
   local merged = metadata.merged
-  return struct.pack('<ddd', merged.units, merged.from, merged.ends) .. Counts.encode(metadata.inactive)
+  return struct.pack(MERGED_FORMAT, merged.units, merged.from, merged.ends) .. Counts.encode(metadata.inactive)
 end
 
 -- Returns the text before the states in a key's value, and the instant until which its metadata is needed, or 0.
@@ -119,7 +130,7 @@ function Metadata.encodeHeader(key)
   end
 
   local text = encodeInactive(metadata)
-  local head = struct.pack('<dddd', metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
+  local head = struct.pack(HEAD_FORMAT, metadata.blockedUntil, metadata.blockUs, metadata.inactiveUntil, #text)
   return MARKER .. head .. text .. header, math.max(metadata.blockedUntil, metadata.inactiveUntil)
 end
 

@@ -3,9 +3,9 @@
 --
 --   always          flags | the state of each limit
 --   with DETAILS    wait | rest of the block | for each limit: wait, units taken, their mark
---   with HAS_HOLD   if the cost was taken, the start of its period; otherwise the key's held units
---
--- take.lua appends that start, once it has added the hold.
+--   with HAS_HOLD   one more number, whose meaning depends on TAKEN:
+--                     taken       the start of the new hold's period. The caller adds the hold, and appends this
+--                     not taken   the units that reservations hold of the key
 --
 -- Without details, nothing had a wait, each limit gave the whole cost, and the marks are among the numbers of the
 -- states. A mark identifies the units just taken, for a refund. All times are in microseconds.
@@ -44,7 +44,7 @@ local function pushDetails(key, details)
   for index, limit in ipairs(key.policy.limits) do
     local mark = units and key.states[index][limit.algorithm.mark] or 0
     if details.refunds and limit.isTokenBucket then
-      mark = Refunds.markTaken(details.refunds[index], mark)
+      mark = Refunds.issueMark(details.refunds[index], mark)
     end
 
     Reply.pushWait(waits and waits[index] or 0)
@@ -53,14 +53,22 @@ local function pushDetails(key, details)
   end
 end
 
--- Appends an answer to the reply. Returns true if the part has a wait while reservations hold units of its key.
+local function needsDetails(details)
+  return details and (details.waitUs > 0 or details.waits or details.units)
+end
+
+local function mayWaitForHolds(key, details)
+  return details.waitUs > 0 and key.ledger
+end
+
+-- Appends an answer to the reply. Returns whether it reports held units, which shorten the record of a denial.
 -- `details` is optional. It is a delay of KeyState.peek(), and may have these fields too:
 --   units       by limit, the units taken
 --   refunds     by limit, the refunds so far, which shift the marks of token buckets
 --   blockedUs   the rest of a block that another key has started, in place of the key's own
 function PartAnswer.push(key, flags, details)
-  local hasDetails = details and (details.waitUs > 0 or details.waits or details.units)
-  local heldUnits = hasDetails and details.waitUs > 0 and key.ledger and Holds.heldUnits(key) or 0
+  local hasDetails = needsDetails(details)
+  local heldUnits = hasDetails and mayWaitForHolds(key, details) and Holds.heldUnits(key) or 0
   if hasDetails then
     flags = flags + PartAnswer.DETAILS + (heldUnits > 0 and PartAnswer.HAS_HOLD or 0)
   end
@@ -97,7 +105,8 @@ end
 -- Reads an answer that a record has kept as doubles. Returns, by limit, the marks, and how many units less than the
 -- cost it gave, if known. `limits` are those of its take, and `width` is the count of numbers in their states.
 function PartAnswer.readMarks(recordedPart, limits, width)
-  local value, marks = recordedPart.value, { nil }
+  local value = recordedPart.value
+  local marks = { nil } -- allocates room for one mark, which is faster than growing the table
 
   if PartAnswer.hasFlag(recordedPart.flags, PartAnswer.DETAILS) then
     local lacking = {}

@@ -4,7 +4,8 @@
 -- A permit is the units that concurrency limits have granted under an id. If the limits of a key have changed since,
 -- it may be in an inactive count: the state of a former limit, which the key keeps for a while (counts.lua).
 --
--- An `action` is find(), release() or extend() of concurrency/arithmetic.lua.
+-- A release or an extension that fails must write nothing. So each first searches a read-only view of the key, from
+-- Keys.forPeek(), and opens the key for a change only if it holds the permit.
 
 local Call = require('call')
 local Concurrency = require('concurrency/arithmetic')
@@ -14,9 +15,9 @@ local Numbers = require('numbers')
 
 local Permits = {}
 
--- Advances a key, and runs an action on its concurrency limits. Returns the units of the permit and its earliest end;
--- nil if no limit holds it.
-local function onActiveLimits(key, action, id)
+-- Advances all limits of a key to now, and runs Concurrency.find(), release() or extend() on the concurrency limits.
+-- Returns the units of the permit and its earliest end; nil if no limit holds it.
+local function advanceAndRun(key, action, id)
   local firstUnits, firstEnd = nil, Numbers.NEVER
   for index = 1, #key.limits do
     local limit, state = key.limits[index], key.states[index]
@@ -32,26 +33,18 @@ local function onActiveLimits(key, action, id)
   return firstUnits, firstEnd
 end
 
-local function onInactiveCount(count, action, id)
-  -- Advancing may write, and a search must change nothing.
-  if action ~= Concurrency.find then
-    count.limit.algorithm.advance(count.limit, count.state)
-  end
-  return action(count.limit, count.state, id)
+local function hasInactiveCounts(key)
+  return key.metadata.inactiveUntil > Call.now
 end
 
--- Runs an action on the active and the inactive limits of a key. Returns whether any of them held the permit.
-local function onAllLimits(key, action, id)
-  local isHeld = key.policy.hasPermits and onActiveLimits(key, action, id) ~= nil
-  if key.metadata.inactiveUntil <= Call.now then
-    return isHeld
-  end
-
+-- Runs an action on the inactive counts of concurrency limits. Returns whether any of them held the permit.
+local function runOnInactive(key, action, id)
+  local isHeld = false
   local inactive = Metadata.loadInactive(key)
   for _, count in ipairs(inactive) do
     if count.limit.kind == 'concurrency' then
       -- The client cannot declare this Redis key, so Kvrocks refuses to write it. The permit then ends with its ttl.
-      local hasSucceeded, units = pcall(onInactiveCount, count, action, id)
+      local hasSucceeded, units = pcall(action, count.limit, count.state, id)
       if hasSucceeded and units then
         isHeld = true
       end
@@ -60,18 +53,42 @@ local function onAllLimits(key, action, id)
   return isHeld
 end
 
+-- Inactive counts have no read-only view, and advancing may write. So they are searched as they are.
+local function isHeldAnywhere(key, id)
+  local isHeld = key.policy.hasPermits and advanceAndRun(key, Concurrency.find, id) ~= nil
+  if hasInactiveCounts(key) and runOnInactive(key, Concurrency.find, id) then
+    return true
+  end
+  return isHeld
+end
+
+local function releaseFromInactive(limit, state, id)
+  limit.algorithm.advance(limit, state)
+  return Concurrency.release(limit, state, id)
+end
+
+-- Returns whether any active limit or inactive count held the permit.
+local function releaseEverywhere(key, id)
+  local wasHeld = key.policy.hasPermits and advanceAndRun(key, Concurrency.release, id) ~= nil
+  if hasInactiveCounts(key) and runOnInactive(key, releaseFromInactive, id) then
+    return true
+  end
+  return wasHeld
+end
+
 -- A key with inactive counts always has metadata of its own (metadata.lua).
 local function mayHaveInactiveCounts(key)
   return not key.metadata.isShared
 end
 
 -- Whether a key was stored under the limits and the plan of its policy, without a block or inactive counts.
+-- All such keys share the metadata table of their policy.
 local function hasUsualValue(key)
   return key.metadata == key.policy.metadata
 end
 
--- Whether a key that was read for a peek can be changed as it is: none of its limits has entries to remove or convert.
-local function needsNoCleanup(key)
+-- Whether advancing a key would write nothing: none of its limits has entries to remove or convert.
+local function advancesWithoutWrites(key)
   if not hasUsualValue(key) then
     return false
   end
@@ -88,7 +105,7 @@ end
 
 -- Returns the `units` of a permit and the instant at which it `ends`; nil if no active limit of the key holds it.
 function Permits.find(key, id)
-  local units, ends = onActiveLimits(key, Concurrency.find, id)
+  local units, ends = advanceAndRun(key, Concurrency.find, id)
   return units and { units = units, ends = ends }
 end
 
@@ -100,28 +117,28 @@ function Permits.release(position, id)
     return false
   end
 
-  -- A failed release must write nothing, so the permit is searched first. But without a cleanup, only a successful
-  -- release writes. To skip the search then saves a fifth of the time.
-  if key.policy.hasPermits and needsNoCleanup(key) then
-    local isReleased = onActiveLimits(key, Concurrency.release, id) ~= nil
+  -- A shortcut that saves a fifth of the time. If advancing writes nothing, then only a successful release writes. So
+  -- the search can be skipped, and the view itself becomes the changed key.
+  if key.policy.hasPermits and advancesWithoutWrites(key) then
+    local isReleased = advanceAndRun(key, Concurrency.release, id) ~= nil
     if isReleased then
       Keys.keepChanges(position, key)
     end
     return isReleased
   end
 
-  if not onAllLimits(key, Concurrency.find, id) then
+  if not isHeldAnywhere(key, id) then
     return false
   end
-  return onAllLimits(Keys.forChange(position), Concurrency.release, id)
+  return releaseEverywhere(Keys.forChange(position), id)
 end
 
 -- Restarts the ttl of a permit of the key at a position in KEYS. Returns false if the key does not hold it.
 function Permits.extend(position, id)
-  if not onAllLimits(Keys.forPeek(position), Concurrency.find, id) then
+  if not isHeldAnywhere(Keys.forPeek(position), id) then
     return false
   end
-  return onActiveLimits(Keys.forChange(position), Concurrency.extend, id) ~= nil
+  return advanceAndRun(Keys.forChange(position), Concurrency.extend, id) ~= nil
 end
 
 return Permits

@@ -76,6 +76,7 @@ local function runCheck(key, policyAt, cost)
 end
 
 -- Returns the cost of a key's first check, and the list of all costs if it has several checks.
+-- Most keys have one check, for which no list is built.
 local function readCosts(costs)
   if costs == ONE_CHECK_OF_COST_1 then
     return 1, nil
@@ -110,16 +111,18 @@ end
 function PlainChecks.run(policyAtByKey)
   local nextKey = nil
   local policyAt = Call.FIRST_POLICY
-  local checksAt = Policies.firstChecksAt(Call.FIRST_POLICY)
+  local costsAt = Policies.firstChecksAt(Call.FIRST_POLICY)
 
+  -- Each policy is followed by one item for each of its keys: the costs, or false for a key without checks.
+  -- A separator comes before the next policy.
   for position = 1, #Call.values do
-    local costs = Call.policies[checksAt]
+    local costs = Call.policies[costsAt]
     if costs == Policies.SEPARATOR then
-      policyAt = checksAt + 1
-      checksAt = Policies.firstChecksAt(policyAt)
-      costs = Call.policies[checksAt]
+      policyAt = costsAt + 1
+      costsAt = Policies.firstChecksAt(policyAt)
+      costs = Call.policies[costsAt]
     end
-    checksAt = checksAt + 1
+    costsAt = costsAt + 1
 
     if policyAtByKey then
       policyAtByKey[position] = policyAt

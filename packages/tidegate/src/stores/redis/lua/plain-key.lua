@@ -6,18 +6,20 @@
 --
 --   header of the policy | state of each limit, as doubles | optionally a ledger of reservations, see ledger.lua
 --
+-- For each limit, decideLimit() reads the old state, advances it to now, takes the cost, and appends the new state to
+-- the reply and to the new value. The `result` collects the outcome, and the `cursor` walks along the policy's limits.
+--
 -- Any other key is deferred: it is left to the second stage.
 --
--- The linker inlines these functions and turns their tables into variables, so neither costs time. That needs fixed
--- indexes, so there are no loops over the numbers of a state.
+-- The linker inlines these functions and turns their tables into variables, so neither costs time.
 
 local CalendarWindow = require('calendar-window/arithmetic')
 local Call = require('call')
 local FixedWindow = require('fixed-window/arithmetic')
 local Ledger = require('ledger')
 local Numbers = require('numbers')
+local PlainState = require('plain-state')
 local Policies = require('policies')
-local Reply = require('reply')
 local SlidingWindow = require('sliding-window/arithmetic')
 local TokenBucket = require('token-bucket/arithmetic')
 local WindowCount = require('window-count')
@@ -27,25 +29,7 @@ local PlainKey = {}
 local now = Call.now
 local isInRange, later = Numbers.isInRange, Numbers.later
 
--- The width of a state is the count of its numbers.
-local PAIR_WIDTH = 2 -- buckets and fixed windows
-local SLIDING_WIDTH = 3
-local CALENDAR_WIDTH = 6
-
-local function isValid(state, width)
-  return (width < CALENDAR_WIDTH or isInRange(state[4]) and isInRange(state[5]) and isInRange(state[6]))
-    and (width < SLIDING_WIDTH or isInRange(state[3]))
-    and (isInRange(state[1]) and isInRange(state[2]))
-end
-
--- Reads the next `width` numbers of the old value into `state`.
-local function readState(result, oldValue, state, width)
-  state[1], state[2], state[3], state[4], state[5], state[6] =
-    struct.unpack('<' .. string.rep('d', width), oldValue, result.offset)
-  result.offset = result.offset + Numbers.BYTES * width
-end
-
--- A limit has several items in its policy. A single item that is left can only be the flag "watch" (policies.lua).
+-- A policy is a flat list (policies.lua), which may end with a flag. A limit has at least two items, a flag only one.
 local function hasMoreLimits(cursor)
   return cursor.limitAt < cursor.lastItemAt
 end
@@ -54,38 +38,14 @@ end
 -- the cursor, and is packed together with the next state. That saves 2,000 instructions.
 local function writeState(result, cursor, state, width)
   local format = string.rep('d', width)
-  if cursor.unwritten1 then
+  if cursor.pendingFirst then
     result.value =
-      struct.pack('<c0dd' .. format, result.value, cursor.unwritten1, cursor.unwritten2, unpack(state, 1, width))
-    cursor.unwritten1 = nil
-  elseif width == PAIR_WIDTH and hasMoreLimits(cursor) then
-    cursor.unwritten1, cursor.unwritten2 = state[1], state[2]
+      struct.pack('<c0dd' .. format, result.value, cursor.pendingFirst, cursor.pendingSecond, unpack(state, 1, width))
+    cursor.pendingFirst = nil
+  elseif width == PlainState.PAIR_WIDTH and hasMoreLimits(cursor) then
+    cursor.pendingFirst, cursor.pendingSecond = state[1], state[2]
   else
     result.value = struct.pack('<c0' .. format, result.value, unpack(state, 1, width))
-  end
-end
-
--- Appends a state to the reply. plain-checks.lua describes the short form, which checks use.
-local function replyWithState(limit, state, width, isShort)
-  if isShort then
-    Reply.push(2 * (state[1] - now))
-    if TokenBucket.hasNoFractions(limit) then
-      return
-    end
-  else
-    Reply.push(state[1])
-  end
-
-  Reply.push(state[2])
-  if width == SLIDING_WIDTH then
-    Reply.push(state[3])
-  elseif width == CALENDAR_WIDTH and isShort and CalendarWindow.endsWithZeros(state) then
-    Reply.push(-state[3])
-  elseif width == CALENDAR_WIDTH then
-    Reply.push(state[3])
-    Reply.push(state[4])
-    Reply.push(state[5])
-    Reply.push(state[6])
   end
 end
 
@@ -110,8 +70,9 @@ local function decideLimit(result, cursor, oldValue, cost, mode)
       result.isDeferred = true
       return
     end
-    readState(result, oldValue, state, algorithm.width)
-    if not isValid(state, algorithm.width) then
+    PlainState.read(state, algorithm.width, oldValue, result.offset)
+    result.offset = result.offset + Numbers.BYTES * algorithm.width
+    if not PlainState.isValid(state, algorithm.width) then
       result.isDeferred = true
       return
     end
@@ -138,7 +99,7 @@ local function decideLimit(result, cursor, oldValue, cost, mode)
     result.periodStart = later(state[WindowCount.START], result.periodStart)
   end
 
-  replyWithState(limit, state, algorithm.width, mode.isCheck)
+  PlainState.pushToReply(limit, state, algorithm.width, mode.isCheck)
   writeState(result, cursor, state, algorithm.width)
 end
 
@@ -181,8 +142,8 @@ function PlainKey.decide(policyAt, oldValue, cost, mode)
   local cursor = {
     limitAt = Policies.firstLimitAt(policyAt),
     lastItemAt = Policies.firstChecksAt(policyAt) - 1,
-    unwritten1 = nil, -- see writeState()
-    unwritten2 = nil,
+    pendingFirst = nil, -- see writeState()
+    pendingSecond = nil,
   }
   while hasMoreLimits(cursor) and not result.isDeferred do
     decideLimit(result, cursor, oldValue, cost, mode)

@@ -27,6 +27,7 @@ local PLAIN_TAKE = 'T'
 local RECORD_POSITION, RECORD_TTL_US, RECORD_REQUEST, RECORD_HASH = 3, 4, 5, 6
 
 -- The writes wait until all parts are allowed. They share one flat list, because a table for each would take time.
+-- `slot` is the index before the three items of a write.
 local NEW_VALUE, NEW_END, OLD_END = 1, 2, 3
 local WRITE_SIZE = 3
 
@@ -73,6 +74,7 @@ local function addHold(result, oldValue, cost, ttlUs)
   ledgerEnd = Numbers.later(hold.ends, ledgerEnd)
   result.newEnd = Numbers.later(ledgerEnd, result.newEnd)
 
+  -- Replace the old ledger, which begins at `offset`. The value of a new key has none.
   local states = oldValue and string.sub(result.value, 1, result.offset - 1) or result.value
   local ledgerHead = Ledger.encodeHead(ledgerEnd, resetAt, entries)
   result.value = states .. ledgerHead .. entries
@@ -112,6 +114,12 @@ local function decidePart(take, partAt, policyAtByKey)
   return result
 end
 
+local function queueWrite(writes, slot, result)
+  writes[slot + NEW_VALUE] = result.value
+  writes[slot + NEW_END] = result.newEnd
+  writes[slot + OLD_END] = result.oldEnd
+end
+
 local function writeKeys(take, writes)
   local slot = 0
   for partAt = take.partsAt, take.argumentsAt - 1, CommandList.PART_SIZE do
@@ -123,13 +131,13 @@ local function writeKeys(take, writes)
 end
 
 local function writeRecord(take)
-  local record = {
+  local reference = {
     position = take.recordPosition,
     ttlUs = argumentOf(take, RECORD_TTL_US),
     request = argumentOf(take, RECORD_REQUEST),
     hash = argumentOf(take, RECORD_HASH),
   }
-  Records.write(record, Records.ALLOWED, take.recordedParts)
+  Records.write(reference, Records.ALLOWED, take.recordedParts)
 end
 
 -- Takes all parts of a command. Returns false, and changes nothing, if a part is denied or needs the second stage.
@@ -145,9 +153,7 @@ local function takeParts(take, policyAtByKey)
       break
     end
 
-    writes[slot + NEW_VALUE] = result.value
-    writes[slot + NEW_END] = result.newEnd
-    writes[slot + OLD_END] = result.oldEnd
+    queueWrite(writes, slot, result)
     slot = slot + WRITE_SIZE
   end
 

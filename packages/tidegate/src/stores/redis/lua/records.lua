@@ -6,6 +6,8 @@
 --
 -- The status is one letter, and the times are doubles in microseconds. The request identifies what was asked, so that
 -- an id cannot be used for something else. The hash identifies the limits.
+--
+-- A command does not bring a record, but a reference: where its record is, and what it must match.
 
 local Call = require('call')
 local Expiry = require('expiry')
@@ -25,14 +27,20 @@ Records.UNDONE = 'U' -- its units were given back
 local HEAD_FORMAT = '<c1ddddss'
 local PART_FORMAT = '<Hc0sdH'
 
-local STATUS_BYTES = 1
+-- The first bytes of the fields that follow the status, and of those that follow the end.
+local AFTER_STATUS = 2
+local AFTER_END = AFTER_STATUS + Numbers.BYTES
 
 local function isStatus(letter)
   return letter == Records.ALLOWED or letter == Records.SETTLED or letter == Records.DENIED or letter == Records.UNDONE
 end
 
--- Names the four arguments with which a command describes its record. `position` is that in KEYS.
--- Returns nil for a command without a record.
+local function hasValidTimes(ends, ttlUs, answeredAt)
+  return ends < Numbers.LARGEST and ttlUs > 0 and Numbers.isInRange(answeredAt)
+end
+
+-- Returns the reference to a record, from the four arguments of a command; nil if it has no record.
+-- `position` is that in KEYS.
 function Records.fromArguments(position, ttlUs, request, hash)
   if not position then
     return nil
@@ -47,21 +55,24 @@ function Records.read(position)
     return nil
   end
 
+  -- struct.unpack() returns the fields of the head, and then the next byte. It throws if the value is too short.
   local isRead, status, ends, ttlUs, answeredAt, partsBytes, request, hash, partsAt =
     pcall(struct.unpack, HEAD_FORMAT, value)
   if not (isRead and isStatus(status)) then
     return nil
   end
-  if not (ends > now and ends < Numbers.LARGEST and ttlUs > 0 and Numbers.isInRange(answeredAt)) then
+  if not (ends > now and hasValidTimes(ends, ttlUs, answeredAt)) then
     return nil
   end
 
+  -- The parts should fill the rest of the value. If they are off by whole numbers, another version may have written
+  -- them. Any other difference is damage.
   local missingBytes = partsAt + partsBytes - (#value + 1)
   if missingBytes % Numbers.BYTES ~= 0 then
     return nil
   end
   if missingBytes ~= 0 then
-    -- A later version may store other numbers. Its verdict holds, and its parts are ignored.
+    -- The verdict still holds. The record counts as one without parts, whose hash matches no limits.
     partsAt, hash = #value + 1, ''
   end
 
@@ -94,7 +105,8 @@ function Records.readPart(value, offset)
 end
 
 function Records.readParts(record)
-  local parts, offset = { nil }, record.partsAt
+  local parts = { nil } -- allocates room for one part, which is faster than growing the table
+  local offset = record.partsAt
   while offset <= #record.value do
     local part = Records.readPart(record.value, offset)
     parts[#parts + 1], offset = part, part.nextAt
@@ -120,20 +132,21 @@ local function storeRecord(position, value, ttlUs)
   redis.call('SET', KEYS[position], value, 'PX', string.format('%d', ttlUs / 1000 + 1 + Expiry.SLACK_MS))
 end
 
--- Writes a new record, as fromArguments() describes it.
-function Records.write(record, status, encodedParts)
-  local ttlUs = record.ttlUs
-  local head = struct.pack(HEAD_FORMAT, status, now + ttlUs, ttlUs, now, #encodedParts, record.request, record.hash)
-  storeRecord(record.position, head .. encodedParts, ttlUs)
+-- Writes a new record for a reference of fromArguments().
+function Records.write(reference, status, encodedParts)
+  local ttlUs = reference.ttlUs
+  local head =
+    struct.pack(HEAD_FORMAT, status, now + ttlUs, ttlUs, now, #encodedParts, reference.request, reference.hash)
+  storeRecord(reference.position, head .. encodedParts, ttlUs)
 end
 
 function Records.setStatus(position, status)
-  values[position] = status .. string.sub(values[position], STATUS_BYTES + 1)
+  values[position] = status .. string.sub(values[position], AFTER_STATUS)
   redis.call('SETRANGE', KEYS[position], '0', status)
 end
 
 function Records.setStatusAndEnd(position, status, ends)
-  local rest = string.sub(values[position], STATUS_BYTES + Numbers.BYTES + 1)
+  local rest = string.sub(values[position], AFTER_END)
   storeRecord(position, status .. struct.pack('<d', ends) .. rest, ends - now)
 end
 

@@ -1,20 +1,29 @@
 -- Refunds: units given back to a token bucket while units taken later are in use. Twin of algorithms/state/refunds.ts.
 --
--- A receipt marks its units by the instant at which they will have returned. After a refund, later units return
--- earlier, and their receipts must allow for that, or they would free the units of other requests. So a mark is a
--- position on a timeline that refunds do not move: the position of an instant is the instant plus all refunds so far.
+-- A receipt identifies its units by a mark, which says when they will have returned. But a refund makes later units
+-- return earlier. If their receipts did not allow for that, they would free the units of other requests. So there are
+-- two timelines:
 --
--- Example, in seconds from now: A takes 3, and gets the mark 3. B takes 2, and gets the mark 5. A gives all back, which
--- is a refund of size 3 at position 3. The mark of B lies behind it, and now stands for the instant 5 - 3 = 2. If C
--- then takes 1, the bucket is full at the instant 3, and C gets the mark 3 + 3 = 6.
+--   instant    a time on the clock. A refund moves the instants of all units that were taken later
+--   position   an instant plus all refunds so far. It never moves, so marks are positions
+--
+-- Example, in seconds from now:
+--
+--                           refunds so far   the bucket is full at   mark
+--   A takes 3               0                3                       3
+--   B takes 2               0                5                       5
+--   A gives all back        3                2                       the refund has size 3 and A's position, 3
+--   C takes 1               3                3                       3 + 3 = 6
+--
+-- B's mark is after the position of the refund, so it now stands for the instant 5 - 3 = 2.
 --
 -- The refunds of one limit are a table. All its numbers are microseconds:
---   passed      the sum of the refunds whose position has passed, or is no longer kept
+--   baseSum     the sum of the old refunds, which apply to every mark and so need no position
 --   positions   the positions of the others, in ascending order
 --   sizes       their sizes
 --
 -- The refunds of a key are stored at the end of its ledger, as eight characters and then doubles:
---   id of the rules | for each limit: passed, number of the others, position, size, position, size ...
+--   id of the rules | for each limit: baseSum, number of the others, position, size, position, size ...
 
 local Call = require('call')
 local Numbers = require('numbers')
@@ -26,12 +35,12 @@ local MAX_REFUNDS = 64
 
 local ID_BYTES = 8
 
-local function createRefunds(passed)
-  return { passed = passed, positions = {}, sizes = {} }
+local function createRefunds(baseSum)
+  return { baseSum = baseSum, positions = {}, sizes = {} }
 end
 
 local function totalOf(refunds)
-  local total = refunds.passed
+  local total = refunds.baseSum
   for index = 1, #refunds.sizes do
     total = total + refunds.sizes[index]
   end
@@ -48,7 +57,7 @@ end
 
 -- Returns the current instant of a position, or an earlier one.
 function Refunds.instantOf(refunds, position)
-  local instant = position - refunds.passed
+  local instant = position - refunds.baseSum
   for index, refundPosition in ipairs(refunds.positions) do
     if refundPosition > position then
       break
@@ -59,15 +68,15 @@ function Refunds.instantOf(refunds, position)
 end
 
 -- Returns the mark of the units just taken, after which the bucket is full at the instant `fullAt`.
--- Forgets the positions if one lies behind that mark, which would be out of order.
-function Refunds.markTaken(refunds, fullAt)
+-- Marks must not go backwards. So if a refund has a later position, this first folds all refunds into `baseSum`.
+function Refunds.issueMark(refunds, fullAt)
   local position = Refunds.positionOf(refunds, fullAt)
 
   -- After a step back of the clock, a reset or a changed rate, all units return earlier than the refunds assume. Only
   -- their sum is still of use then.
   local lastPosition = refunds.positions[#refunds.positions]
   if lastPosition and lastPosition > position then
-    refunds.passed, refunds.positions, refunds.sizes = totalOf(refunds), {}, {}
+    refunds.baseSum, refunds.positions, refunds.sizes = totalOf(refunds), {}, {}
   end
   return position
 end
@@ -88,10 +97,10 @@ end
 
 -- Returns the instant at which all units before the first refund have returned. Its position then no longer matters.
 local function instantOfFirst(refunds)
-  return refunds.positions[1] - refunds.passed - refunds.sizes[1]
+  return refunds.positions[1] - refunds.baseSum - refunds.sizes[1]
 end
 
--- Adds a refund. The units behind its position return earlier by its size.
+-- Adds a refund. The units after its position return earlier by its size.
 function Refunds.add(refunds, position, size)
   local positions, sizes = refunds.positions, refunds.sizes
 
@@ -103,7 +112,7 @@ function Refunds.add(refunds, position, size)
   table.insert(sizes, index, size)
 
   while positions[1] and instantOfFirst(refunds) <= Call.now do
-    refunds.passed = refunds.passed + sizes[1]
+    refunds.baseSum = refunds.baseSum + sizes[1]
     table.remove(positions, 1)
     table.remove(sizes, 1)
   end
@@ -122,19 +131,34 @@ end
 local function splitByLimit(numbers)
   local byLimit, at = {}, 1
   while true do
-    local passed, count = numbers[at], numbers[at + 1]
+    local baseSum, count = numbers[at], numbers[at + 1]
     if not count or count % 1 ~= 0 or at + 1 + 2 * count > #numbers then
       return byLimit
     end
     at = at + 2
 
-    local refunds = createRefunds(passed)
+    local refunds = createRefunds(baseSum)
     for index = 1, count do
       refunds.positions[index], refunds.sizes[index] = numbers[at], numbers[at + 1]
       at = at + 2
     end
     byLimit[#byLimit + 1] = refunds
   end
+end
+
+-- After a change of limits, any new limit may continue any earlier one. Each gets the largest sum, because a smaller
+-- one would let a receipt give back units that have returned already.
+local function forChangedLimits(stored, limitCount)
+  local largest = 0
+  for _, refunds in ipairs(stored) do
+    largest = math.max(largest, totalOf(refunds))
+  end
+
+  local byLimit = {}
+  for index = 1, limitCount do
+    byLimit[index] = createRefunds(largest)
+  end
+  return byLimit
 end
 
 -- Returns the refunds of a key by limit, from their stored text. That may be empty.
@@ -145,31 +169,21 @@ function Refunds.decode(key, text)
     return stored
   end
 
-  -- The limits have changed, and any of them may continue any earlier one. Each gets the largest sum, because a smaller
-  -- one would let a receipt give back units that have returned already.
-  local largest = 0
-  for _, refunds in ipairs(stored) do
-    largest = math.max(largest, totalOf(refunds))
-  end
-
-  local byLimit = {}
-  for index = 1, #key.limits do
-    byLimit[index] = createRefunds(largest)
-  end
-  return byLimit
+  local converted = forChangedLimits(stored, #key.limits)
+  return converted
 end
 
 -- Returns the stored text for the refunds of all limits; '' if there are none.
 function Refunds.encode(byLimit, policy)
   local text, hasAny = '', false
   for _, refunds in ipairs(byLimit) do
-    local numbers = { refunds.passed, #refunds.positions }
+    local numbers = { refunds.baseSum, #refunds.positions }
     for index, position in ipairs(refunds.positions) do
       numbers[2 * index + 1], numbers[2 * index + 2] = position, refunds.sizes[index]
     end
 
     text = text .. struct.pack(Numbers.formatOf(#numbers), unpack(numbers))
-    hasAny = hasAny or refunds.passed > 0 or Refunds.hasPositions(refunds)
+    hasAny = hasAny or refunds.baseSum > 0 or Refunds.hasPositions(refunds)
   end
   return hasAny and rulesIdOf(policy) .. text or ''
 end

@@ -12,6 +12,8 @@ local TokenBucket = require('token-bucket/arithmetic')
 
 local ReturnUnits = {}
 
+local NO_STORED_REFUNDS = ''
+
 -- Returns the instant at which the units of a receipt would return to a token bucket by themselves. Their `mark` is
 -- that instant as of their take, and the bucket's `refunds` since then have brought it forward. Both are optional.
 local function returnInstantOf(mark, takenAt, refunds)
@@ -25,7 +27,7 @@ end
 -- Whether no units were taken after those with this mark. In a bucket whose units return within a microsecond, or after
 -- a refund in the middle, an equal mark does not prove that.
 local function areNewest(mark, newestMark, limit, refunds)
-  return mark == newestMark and limit.wholeUs > 0 and not (refunds and Refunds.hasPositions(refunds))
+  return mark == newestMark and limit.unitUs > 0 and not (refunds and Refunds.hasPositions(refunds))
 end
 
 -- Gives units back to a token bucket while other receipts may be open. Example: A and then B take 1 s of refill each.
@@ -35,15 +37,17 @@ local function giveToBucket(key, index, units, mark, takenAt)
   local limit, state = key.limits[index], key.states[index]
   local refunds = key.ledger.refunds and key.ledger.refunds[index]
 
+  -- `fullAt` and `returnsAt` are instants. Marks are positions: instants plus the refunds so far.
   local fullAt = Numbers.later(state[TokenBucket.FULL_AT], Call.now)
   local newestMark = refunds and Refunds.positionOf(refunds, fullAt) or fullAt
   local returnsAt = returnInstantOf(mark, takenAt, refunds)
   local givenUs = limit.algorithm.give(limit, state, units, returnsAt)
 
   if givenUs > 0 and not areNewest(mark, newestMark, limit, refunds) then
-    -- Units without a mark count as the newest. Their refund begins before them, since a receipt may cover some.
+    -- Units without a mark count as the newest, but an open receipt may cover some of those. So their refund is placed
+    -- at their start instead of their end, where it applies to that receipt too.
     local hasMark = mark and mark ~= Numbers.NEVER
-    key.ledger.refunds = key.ledger.refunds or Refunds.decode(key, '')
+    key.ledger.refunds = key.ledger.refunds or Refunds.decode(key, NO_STORED_REFUNDS)
     Refunds.add(key.ledger.refunds[index], hasMark and mark or newestMark - givenUs, givenUs)
   end
 end

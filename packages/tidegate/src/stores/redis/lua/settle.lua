@@ -2,7 +2,8 @@
 -- HeldCommand in ports/store.ts is its contract, and memory/memory-reservations.ts its twin.
 --
 -- A reservation is a take of estimated costs. It leaves a record with its answer (records.lua), a hold on each key
--- (holds.lua), and a permit on each key with a concurrency limit (permits.lua). One of only permits has no record.
+-- (holds.lua), and a permit on each key with a concurrency limit (permits.lua). If all its limits are concurrency
+-- limits, it has no record.
 -- A `part` is one key of the present command, and `recorded` is what the record says of that key.
 
 local Answers = require('answers')

@@ -51,16 +51,22 @@ local function answerRetry(parts, options)
   return permit and not options.isNewPermit and Answers.repeatHeld(parts, permit)
 end
 
+local function flagsOfTaken(hasPermit, isHeld)
+  return PartAnswer.TAKEN + (hasPermit and PartAnswer.HAS_PERMIT or 0) + (isHeld and PartAnswer.HAS_HOLD or 0)
+end
+
 -- Takes the cost of a part, and appends its answer. Only a soft limit gives an allowed part a `delay`.
 local function takePart(key, cost, delay, options)
   local permit = cost > 0 and key.policy.hasPermits and options.permit
+
+  -- Most answers need no details. Waits and refunds do, and KeyState.take() then fills in the units by limit.
   local refunds = options.receiptUs and Ledger.keepRefunds(key, options.receiptUs)
   local waits = delay and delay.waits
   local details = (waits or refunds) and { waitUs = 0, waits = waits, units = {}, refunds = refunds }
   KeyState.take(key, cost, permit, details and details.units)
 
   local isHeld = options.isReservation and cost > 0 and key.policy.hasCounts
-  local flags = PartAnswer.TAKEN + (permit and PartAnswer.HAS_PERMIT or 0) + (isHeld and PartAnswer.HAS_HOLD or 0)
+  local flags = flagsOfTaken(permit, isHeld)
   PartAnswer.push(key, flags, details)
 
   if isHeld then
@@ -73,7 +79,7 @@ end
 
 -- Appends the answer of a part that is not taken. Returns true if it has a wait while units of its key are held.
 -- A part without a `delay` is denied only because of another one.
-local function denyPart(key, index, delay, waiter)
+local function pushDenial(key, index, delay, waiter)
   local isBehind = waiter and KeyState.denies(delay) and OldestWaiters.isBehind(waiter, index)
   return PartAnswer.push(key, isBehind and PartAnswer.BEHIND or PartAnswer.NO_FLAGS, delay)
 end
@@ -110,7 +116,7 @@ function Take.run(parts, ...)
     if isAllowed and not KeyState.denies(delay) then
       takePart(key, part.cost, delay, options)
     else
-      local waitsForHeldUnits = denyPart(key, index, delay, waiter)
+      local waitsForHeldUnits = pushDenial(key, index, delay, waiter)
       hasHeldUnits = hasHeldUnits or waitsForHeldUnits
     end
     if record then

@@ -1,6 +1,9 @@
 -- Decides how long the parts of a take must wait, and starts the blocks that a denial causes.
 -- Twin of memory/memory-take.ts.
 --
+-- A `delay` is what KeyState.peek() returns for a part that must wait: its `waitUs`, and the `waits` of each limit.
+-- `blockUs` is the whole length of a policy's blocks, and `blockedUs` is what is left of a block.
+--
 -- A policy may count several units, such as requests and tokens. Each unit is then a part with a Redis key of its own,
 -- but they all belong to one caller, and so must share a denial in shadow mode, and a block.
 
@@ -50,20 +53,30 @@ local function tallyDenials(parts, delays, callers)
   end
 end
 
+-- In shadow mode, a denied unit does not stop the take. So its wait is passed on to the caller's other units.
+local function waitWithoutBlock(part, delay, caller)
+  return part.isShadow and caller.waitUs or delay.waitUs
+end
+
+local function sharesDenials(part, blockUs)
+  return part.isShadow or blockUs > 0
+end
+
 -- Lets the units of each caller share a denial, by extending their `delays`. In shadow mode, none of them is taken
 -- then. If the policy blocks, a certain excess of one unit blocks them all.
 local function shareDenials(parts, delays, callers)
   for index, part in ipairs(parts) do
     local key, caller = Keys.forChange(part.position), callers[index]
     local blockUs = key.policy.blockUs
-    if caller.waitUs > 0 and (part.isShadow or blockUs > 0) then
+    if caller.waitUs > 0 and sharesDenials(part, blockUs) then
       local delay = delays[index] or { waitUs = 0 }
       delay.blockedUs = caller.blockedUs
       if blockUs > 0 and caller.hasCertainExcess then
         Metadata.block(key, blockUs)
         delay.blockedUs = blockUs
       end
-      delay.waitUs = math.max(part.isShadow and caller.waitUs or delay.waitUs, delay.blockedUs)
+
+      delay.waitUs = math.max(waitWithoutBlock(part, delay, caller), delay.blockedUs)
       delays[index] = delay
     end
   end
@@ -104,7 +117,7 @@ function Waits.decide(parts, waiter)
     if delay then
       delays = delays or {}
       delays[index] = delay
-      hasSharedDenial = hasSharedDenial or delay.waitUs > 0 and (part.isShadow or key.policy.blockUs > 0)
+      hasSharedDenial = hasSharedDenial or (delay.waitUs > 0 and sharesDenials(part, key.policy.blockUs))
     end
   end
   if not delays then

@@ -155,7 +155,7 @@ function readRetry(
   const at = next(reply);
   const permitUnits = next(reply);
   const permitLeftUs = next(reply);
-  const held = permitUnits > 0 ? { units: permitUnits, leftUs: permitLeftUs } : undefined;
+  const permit = permitUnits > 0 ? { units: permitUnits, leftUs: permitLeftUs } : undefined;
 
   const hasRecordedStates = status === STATUS.recordedDenial || status === STATUS.recordedDone;
   const statesAtUs = hasRecordedStates ? at : nowOf(reply);
@@ -171,10 +171,10 @@ function readRetry(
   });
 
   if (hasRecordedStates && kind === "take") {
-    return { ...buildOutcome(parts, answers, at, "store"), held };
+    return { ...buildOutcome(parts, answers, at, "store"), held: permit };
   }
   const done = status !== STATUS.deniedBefore && status !== STATUS.recordedDenial;
-  return { ...buildUntakenOutcome(parts, answers, { done, at, source: "store" }), held };
+  return { ...buildUntakenOutcome(parts, answers, { done, at, source: "store" }), held: permit };
 }
 
 /** Reads the levels after an answer, if it has any, and adds the thresholds that the command has crossed. */

@@ -32,7 +32,7 @@ type LetterAndArguments = [letter: string, ...args: unknown[]];
 const LETTERS = {
   take: "t",
   /** A take that the fast path of the script can run. */
-  plainTake: "T",
+  fastTake: "T",
   takeOrCharge: "c",
   peek: "p",
   give: "g",
@@ -45,6 +45,9 @@ const LETTERS = {
 
 /** The `takenAt` of the units taken last, since JSON has no Infinity. */
 const TAKEN_LAST = -1;
+
+/** Begins the identity of a request for several keys. */
+const SEVERAL_KEYS = "m";
 
 /** Fills the place of a record's arguments if others follow them. */
 const NO_RECORD = [false, false, false, false];
@@ -148,8 +151,9 @@ function encodeArguments(command: Command, auxiliaryKeys: AuxiliaryKeys): Letter
 function encodeTake(command: TakeCommand, auxiliaryKeys: AuxiliaryKeys): LetterAndArguments {
   if (command.chargeDenied) return [LETTERS.takeOrCharge];
 
-  const letter = suitsFastPath(command) ? LETTERS.plainTake : LETTERS.take;
-  return isPlainTake(command) ? [letter] : [letter, ...encodeTakeOptions(command, auxiliaryKeys)];
+  const letter = suitsFastPath(command) ? LETTERS.fastTake : LETTERS.take;
+  const hasOptions = !isPlainTake(command);
+  return hasOptions ? [letter, ...encodeTakeOptions(command, auxiliaryKeys)] : [letter];
 }
 
 /** Whether lua/plain-takes.lua can run a take: one of plain limits, without options or as a simple reservation. */
@@ -214,21 +218,28 @@ function encodeGive(command: GiveCommand, auxiliaryKeys: AuxiliaryKeys): LetterA
  * A retry must have the same identity. If its limits have changed, it cannot use the recorded numbers.
  */
 function encodeRecord(command: TakeCommand | GiveCommand, auxiliaryKeys: AuxiliaryKeys): unknown[] {
-  const { kind, record } = command;
+  const { record } = command;
   if (record === undefined) return [];
 
   const parts = partsOf(command);
-  // If a list of requests was split among servers, each of its takes has the whole list.
-  const wholeList = kind === "take" ? command.whole : undefined;
-  const identity =
-    identifyRequest(kind, parts, undefined) +
-    (wholeList === undefined ? "" : hashOfList(wholeList));
-  // The identity of a request for several keys contains their names. Its hash has only letters and digits.
-  const request = parts.length === 1 && wholeList === undefined ? identity : `m${hashOf(identity)}`;
+  const identity = encodeIdentity(command, parts);
+  const limitsHash = hashOfAllLimits(parts);
+  return [auxiliaryKeys.placeRecord(parts[0]!, record.id), record.ttlUs, identity, limitsHash];
+}
 
+function encodeIdentity(command: TakeCommand | GiveCommand, parts: readonly Part[]): string {
+  const identity = identifyRequest(command.kind, parts, undefined);
+  // If a list of requests was split among servers, each of its takes has the whole list.
+  const wholeList = command.kind === "take" ? command.whole : undefined;
+
+  // The identity of a request for several keys contains their names. Its hash has only letters and digits.
+  if (wholeList !== undefined) return SEVERAL_KEYS + hashOf(identity + hashOfList(wholeList));
+  return parts.length === 1 ? identity : SEVERAL_KEYS + hashOf(identity);
+}
+
+function hashOfAllLimits(parts: readonly Part[]): string {
   const hashes = parts.map(({ policy }) => hashOfLimits(policy)).join("");
-  const limitsHash = parts.length === 1 ? hashes : hashOf(hashes);
-  return [auxiliaryKeys.placeRecord(parts[0]!, record.id), record.ttlUs, request, limitsHash];
+  return parts.length === 1 ? hashes : hashOf(hashes);
 }
 
 /** Twin of decodeWaiter() in lua/oldest-waiters.lua. A part without `keepUs` takes no turns. */
