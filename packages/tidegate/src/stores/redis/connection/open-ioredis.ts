@@ -82,7 +82,7 @@ function buildSocketOptions(login: Login) {
 
   return {
     username: address.username,
-    // A RotatingPassword passes for a string, because ioredis calls its toString() at each login.
+    // `login.password` is a RotatingPassword. ioredis expects a string, but only calls its toString() at each login.
     password: (login.password ?? address.password) as string | undefined,
     family: address.family,
     ...(needsConnector && { Connector: createConnector(loadIoredis(), login) }),
@@ -153,17 +153,22 @@ function requireIoredis(): typeof Ioredis {
   try {
     return nodeModule.createRequire(import.meta.url)("ioredis");
   } catch (cause) {
-    try {
-      // An ES module has no `require`, unless it is bundled. (webpack gets our CommonJS build: see package.json.)
-      if (typeof require === "undefined") throw cause;
+    return requireBundledIoredis(cause);
+  }
+}
 
-      // An application that is bundled into one file has no packages beside it. The bundler replaces this call with
-      // its copy of ioredis. The call must stand within `try`, or bundling would fail if ioredis is not installed.
-      return require("ioredis");
-    } catch (error) {
-      const [remark] = (error as Error).message.split("\n");
-      const wrong = "needs the package ioredis: run `npm install ioredis`, or pass a client";
-      throw invalid({ path: ["url"], wrong, remark }, "INVALID_OPTION", error);
-    }
+/** @param cause why ioredis was not found among the packages. */
+function requireBundledIoredis(cause: unknown): typeof Ioredis {
+  try {
+    // An ES module has no `require`, unless it is bundled. (webpack gets our CommonJS build: see package.json.)
+    if (typeof require === "undefined") throw cause;
+
+    // An application that is bundled into one file has no packages beside it. The bundler replaces this call with
+    // its copy of ioredis. The call must stand within `try`, or bundling would fail if ioredis is not installed.
+    return require("ioredis");
+  } catch (error) {
+    const [remark] = (error as Error).message.split("\n");
+    const wrong = "needs the package ioredis: run `npm install ioredis`, or pass a client";
+    throw invalid({ path: ["url"], wrong, remark }, "INVALID_OPTION", error);
   }
 }

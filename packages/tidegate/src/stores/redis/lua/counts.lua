@@ -27,6 +27,11 @@ local MAX_POLICY_WIDTH = 64
 -- The most inactive counts of a key. Further ones are merged.
 local MAX_INACTIVE = 16
 
+-- A later version of Tidegate may have stored a count of an algorithm that this one does not know.
+local function isUnknown(limit)
+  return not limit.kind
+end
+
 -- Returns the counts in a text from byte `offset` on, and the offset after them; nil if they are malformed.
 function Counts.decode(text, offset, keyName)
   local rules, stateAt = string.match(text, '^([%w,;/_+.=~-]*)|()', offset)
@@ -57,6 +62,7 @@ function Counts.decode(text, offset, keyName)
 end
 
 -- Returns unused counts for the rules of a policy; nil if they are malformed.
+-- An unused state is all zeros, and decode() ignores the zeros that are left over.
 function Counts.emptyOf(rules)
   local zeros = string.rep('\0', Numbers.BYTES * MAX_POLICY_WIDTH)
   return Counts.decode(rules .. '|' .. zeros, 1, '')
@@ -71,11 +77,10 @@ function Counts.encode(counts)
   return table.concat(texts, ';') .. '|' .. states
 end
 
--- Returns the instant from which a count is as if never used, but not one before now. A count of a later version has no
--- `kind`, and ends at once.
+-- Returns the instant from which a count is as if never used, but not one before now. An unknown count ends at once.
 function Counts.endOf(count)
   local limit = count.limit
-  if not limit.kind then
+  if isUnknown(limit) then
     return now
   end
   return math.max(limit.algorithm.unusedFrom(limit, count.state), now)
@@ -84,7 +89,7 @@ end
 -- Returns the units in use that another limit can take over. It neither changes the count nor reads its entries.
 function Counts.usedOf(count)
   local limit = count.limit
-  if not limit.kind or limit.kind == 'concurrency' then
+  if isUnknown(limit) or limit.kind == 'concurrency' then
     return 0
   elseif limit.kind == 'sliding-log' then
     return SlidingLog.lastingUnits(limit, count.state)
@@ -107,6 +112,7 @@ function Counts.mergedUnits(merged)
   return math.ceil(merged.units * ((merged.ends - now) / (merged.ends - merged.from)))
 end
 
+-- Returns a merged count that is never below the old one, nor below `count`.
 local function mergeCount(merged, count)
   local ends = Counts.endOf(count)
   -- The units of a bucket return evenly. Others may all stay until the end.
@@ -118,7 +124,8 @@ local function mergeCount(merged, count)
   }
 end
 
--- The counts that expire first are merged first. Permits come last, because the merged count cannot hold them.
+-- The counts that expire first are merged first. Those of concurrency limits are merged last, because that loses their
+-- permits.
 local function mergeRankOf(count)
   return count.limit.kind == 'concurrency' and Numbers.LARGEST or Counts.endOf(count)
 end

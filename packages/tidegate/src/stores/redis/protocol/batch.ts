@@ -15,7 +15,7 @@ import { addCheck, type CallKey, encodeCall } from "./encode-call.ts";
 import type { ListedCommand } from "./encode-command.ts";
 import type { KeyNames } from "./key.ts";
 
-/** The keys with the same limits. A policy has several such groups if overrides give its keys different limits. */
+/** The keys with the same limits. A policy has several such sections if overrides give its keys different limits. */
 interface KeysOfPolicy {
   readonly policy: Policy;
   keys: CallKey[];
@@ -26,7 +26,7 @@ interface KeysOfPolicy {
   laterKeys: Map<string, CallKey> | undefined;
 }
 
-/** Shared by keys without checks, and by answered groups, to save an allocation. Do not write to it. */
+/** Shared by keys without checks, and by answered sections, to save an allocation. Do not write to it. */
 const EMPTY: never[] = [];
 
 /** A batch is filled by `add`, and sent as the result of `write`. It ends with `resolve`, `reject` or `dissolve`. */
@@ -95,30 +95,31 @@ export class ScriptBatch {
 
   /** Returns undefined if the call has this key under other limits. */
   #findOrAddKey(policy: Policy, key: string): CallKey | undefined {
-    let ownGroup: KeysOfPolicy | undefined;
-    for (const group of this.#byPolicy) {
-      if (group.policy.name !== policy.name) continue;
+    let ownSection: KeysOfPolicy | undefined;
+    for (const section of this.#byPolicy) {
+      if (section.policy.name !== policy.name) continue;
 
-      const hasSameLimits = group.policy === policy || group.policy.identity === policy.identity;
+      const hasSameLimits =
+        section.policy === policy || section.policy.identity === policy.identity;
       if (hasSameLimits) {
-        ownGroup = group;
-      } else if (findKey(group, key)) {
+        ownSection = section;
+      } else if (findKey(section, key)) {
         return undefined;
       }
     }
 
-    const known = ownGroup && findKey(ownGroup, key);
+    const known = ownSection && findKey(ownSection, key);
     if (known !== undefined) return known;
 
     const name = this.nameOf(policy.name, key);
     const callKey = { key, name, checks: EMPTY, costsText: "", position: 0, isListed: false };
-    if (ownGroup === undefined) {
+    if (ownSection === undefined) {
       this.#byPolicy.push({ policy, keys: [callKey], laterKeys: undefined });
       this.timeoutMs = Math.max(this.timeoutMs, policy.timeoutMs);
     } else {
-      ownGroup.laterKeys ??= new Map();
-      ownGroup.laterKeys.set(key, callKey);
-      ownGroup.keys.push(callKey);
+      ownSection.laterKeys ??= new Map();
+      ownSection.laterKeys.set(key, callKey);
+      ownSection.keys.push(callKey);
     }
     return callKey;
   }
@@ -129,6 +130,7 @@ export class ScriptBatch {
    * @param mayPack whether the client can read a reply that is not text.
    */
   write(sha: string, nowUs: number, mayPack = false): string[] {
+    // The batch stands in for its `nameOf` and `groupOf`, which saves an object.
     return encodeCall(sha, this.#byPolicy, this.#listed, this, nowUs, mayPack);
   }
 
@@ -153,9 +155,9 @@ export class ScriptBatch {
   #dropReferences(): void {
     this.#waiting = [];
     this.#listed = [];
-    for (const group of this.#byPolicy) {
-      group.keys = EMPTY;
-      group.laterKeys = undefined;
+    for (const section of this.#byPolicy) {
+      section.keys = EMPTY;
+      section.laterKeys = undefined;
     }
   }
 

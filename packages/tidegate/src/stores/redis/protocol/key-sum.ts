@@ -40,6 +40,8 @@ interface KeyCounts {
   readonly inactive: readonly LimitCount[];
 }
 
+type Block = Pick<KeyMetadata, "blockedUntil" | "blockUs">;
+
 /** The key in memory. */
 interface SourceKey extends KeyCounts {
   readonly metadata: KeyMetadata;
@@ -145,17 +147,14 @@ function addCount(
     entries: [decodeLog(recorded?.log ?? "")],
   };
 
-  addCounts(
-    count.limit,
-    stateOfCount(sum, now),
-    stateOfCount(count, now),
-    stateOfCount(addedBefore, now),
-  );
+  // A state is a view of its count's numbers and entries. So adding to this one changes `sum`.
+  const viewOfSum = stateOfCount(sum, now);
+  addCounts(count.limit, viewOfSum, stateOfCount(count, now), stateOfCount(addedBefore, now));
   return sum;
 }
 
 /** The later block wins. A block that was added before is not added again, since it may have been lifted. */
-function chooseBlock(metadata: KeyMetadata, stored: StoredValue, marker: Marker) {
+function chooseBlock(metadata: Block, stored: Block, marker: Marker): Block {
   const isNew = metadata.blockedUntil > Math.max(stored.blockedUntil, marker.blockedUntil ?? 0);
   return isNew ? metadata : stored;
 }
