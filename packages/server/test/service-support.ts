@@ -1,5 +1,6 @@
-// Shared by the tests of the service: a service on free ports, a manual store and timers, and clients for HTTP and
-// gRPC.
+// What the tests of the service share. `startTestService()` starts a service in this process, on free ports, and
+// returns its log and clients for HTTP and gRPC. A test may give it a manual store, whose calls wait until the test
+// answers them, and manual timers, which move only on command.
 
 import { type ClientRequestArgs, request as httpRequest } from "node:http";
 import { createRequire } from "node:module";
@@ -17,7 +18,7 @@ import { type Service, type ServicePorts, startService } from "../src/service.ts
 
 const require = createRequire(import.meta.url);
 
-/** The protobufjs that reads the proto file: the oracle of the codec, and the client of the service's tests. */
+/** The tests encode gRPC messages with protobufjs, so that they do not depend on the codec of the service. */
 export const protobuf: typeof import("protobufjs") = require("protobufjs");
 
 export const PROTO_FILE = fileURLToPath(
@@ -35,7 +36,7 @@ export const POLICIES: Configuration["policies"] = {
   },
 };
 
-/** The same, waiting for the store as long as any may, so that a call stays in flight. */
+/** POLICIES with the longest possible timeout for the store, so that a test can keep a call in flight. */
 export const PATIENT_POLICIES: Configuration["policies"] = Object.fromEntries(
   Object.entries(POLICIES).map(([name, policy]) => [name, { ...policy, timeout: "1s" }]),
 );
@@ -47,12 +48,18 @@ export interface LogLines extends Logger {
 
 export function createLogLines(): LogLines {
   const lines: LogLines["lines"] = [];
-  const at = (level: string) => (fields: object, message: string) => {
+  const writerFor = (level: string) => (fields: object, message: string) => {
     // A line of JSON has no undefined fields.
     const written = Object.entries(fields).filter(([, value]) => value !== undefined);
     lines.push({ level, message, fields: Object.fromEntries(written) });
   };
-  return { lines, debug: at("debug"), info: at("info"), warn: at("warn"), error: at("error") };
+  return {
+    lines,
+    debug: writerFor("debug"),
+    info: writerFor("info"),
+    warn: writerFor("warn"),
+    error: writerFor("error"),
+  };
 }
 
 /** The defaults, with free ports. */
@@ -157,13 +164,13 @@ export function createGrpcClient(
   const channel = new Client(`127.0.0.1:${port}`, security);
   const callBytes = (method: string, bytes: Buffer, headers = {}) => {
     const metadata = Metadata.fromHttp2Headers(headers);
-    const same = (value: Buffer) => value;
+    const asBytes = (value: Buffer) => value;
     return new Promise<Buffer>((resolve, reject) => {
       const path = `/tidegate.v1.RateLimiter/${method}`;
       channel.makeUnaryRequest(
         path,
-        same,
-        same,
+        asBytes,
+        asBytes,
         bytes,
         metadata,
         (error: ServiceError | null, value) => {
@@ -216,16 +223,16 @@ export function decisionWith(fields: Partial<Decision> = {}): Decision {
 }
 
 /** A shared store whose results the test sets. */
-export type ManualStore = SharedTestStore & Controls;
+export type ManualStore = SharedTestStore & StoreControls;
 
-interface Controls {
+interface StoreControls {
   /** Decisions that wait, oldest first. */
   readonly waiting: {
     readonly key: string;
     readonly allow: () => void;
     readonly fail: (error: unknown) => void;
   }[];
-  /** Result of pings: resolve with undefined, reject with an error, or wait. */
+  /** Answers each ping. Without it, pings succeed at once. */
   pingAnswer: (() => Promise<void>) | undefined;
   /** How often the limiter has detached from the store. */
   released: number;
@@ -233,7 +240,7 @@ interface Controls {
 
 export function createManualStore(): ManualStore {
   const waiting: ManualStore["waiting"] = [];
-  return asShared<StandIn & Controls>({
+  return asShared<StandIn & StoreControls>({
     waiting,
     pingAnswer: undefined,
     released: 0,
@@ -259,6 +266,7 @@ export function createManualStore(): ManualStore {
   });
 }
 
+/** Returns the decision of a store that allows the first request of a key. */
 function decisionOf(policy: Policy, key: string, cost: number): Decision {
   const limit = policy.limits[0]!.limit;
   return decisionWith({
@@ -272,8 +280,9 @@ function decisionOf(policy: Policy, key: string, cost: number): Decision {
   });
 }
 
-/** Timers that move on command. */
+/** Timers that move on command. Their timestamps begin at noon UTC on 31 January 2027. */
 export interface ManualTimers extends Timers {
+  /** Moves the time on, and runs the jobs that come due, in order of time. */
   advance(ms: number): void;
 }
 
@@ -325,5 +334,6 @@ export function until(condition: () => boolean): Promise<void> {
   const attempt = () => {
     if (!condition()) throw new Error(`never came true: ${condition}`);
   };
-  return eventually(attempt, undefined, 1);
+  const pauseMs = 1;
+  return eventually(attempt, undefined, pauseMs);
 }

@@ -1,5 +1,6 @@
-// Service processes that share a Redis with a plain "hybrid": their allowed requests together, their calls to Redis,
-// and the debts of services that stop or are killed.
+// Service processes that share a Redis under the coordination "hybrid". A node allows some requests on credit, without
+// asking Redis, and pays that debt later. So the nodes together may exceed a limit by the default overshoot of a
+// quarter, but they call Redis far less often.
 
 import assert from "node:assert/strict";
 import type { Decision } from "tidegate";
@@ -18,13 +19,18 @@ coordination: hybrid
 policies:
   bucket: { timeout: 1s, onStoreFailure: deny, limits: [{ algorithm: token-bucket, capacity: 4000, refill: 200/s }] }
   plan: { timeout: 1s, onStoreFailure: deny, limits: [{ algorithm: fixed-window, limit: 3000, window: 36500d }] }
-  pair:
+  two-limits:
     timeout: 1s
     limits:
       - { algorithm: token-bucket, name: small, capacity: 100, refill: 2/s }
       - { algorithm: token-bucket, name: large, capacity: 1000, refill: 100/s }
 `;
 const POLICIES = ["bucket", "plan"] as const;
+
+// The limits of FILE.
+const BUCKET_CAPACITY = 4_000;
+const REFILL_EVERY_MS = 5;
+const PLAN_LIMIT = 3_000;
 
 /** Starts a service process, and waits until it gives credit. */
 async function start(context: TestContext, redis: RedisServer) {
@@ -46,7 +52,7 @@ async function start(context: TestContext, redis: RedisServer) {
 type Node = Awaited<ReturnType<typeof start>>;
 
 /** Sends 20 requests for one key of each policy, half over HTTP and half over gRPC. */
-async function send({ http, grpc }: Node): Promise<Decision[]> {
+async function sendBatch({ http, grpc }: Node): Promise<Decision[]> {
   const requests = POLICIES.flatMap((policy) => Array(10).fill({ policy, key: "a" }));
   const answers = await Promise.all([
     http("POST", "/v1/check-each", { requests }).then(({ json }) => json),
@@ -63,7 +69,7 @@ async function countCredit({ service }: Node): Promise<number> {
     .reduce((sum, [, count]) => sum + count, 0);
 }
 
-async function scriptCalls({ client }: RedisServer): Promise<number> {
+async function countScriptCalls({ client }: RedisServer): Promise<number> {
   const text = await client.info("commandstats");
   const counts = [...text.matchAll(/^cmdstat_eval(?:sha)?:calls=(\d+)/gm)];
   return counts.reduce((sum, [, calls]) => sum + Number(calls), 0);
@@ -79,35 +85,38 @@ describe("services with credit", { skip: withoutRedis }, () => {
 
   test("three services keep the bound and call Redis rarely, although one is killed", async (context) => {
     const nodes = await Promise.all([1, 2, 3].map(() => start(context, redis)));
-    const callsBefore = await scriptCalls(redis);
+    const callsBefore = await countScriptCalls(redis);
     const startMs = performance.now();
     const decisions: Decision[] = [];
-    const load = async (rounds: number) => {
+    const sendRounds = async (rounds: number) => {
       for (let round = 0; round < rounds; round += 1)
-        decisions.push(...(await Promise.all(nodes.map(send))).flat());
+        decisions.push(...(await Promise.all(nodes.map(sendBatch))).flat());
     };
     const onCredit = () => decisions.filter(({ source }) => source === "credit").length;
 
-    await load(25);
+    await sendRounds(25);
     let inMetrics = 0;
     for (const node of nodes) inMetrics += await countCredit(node);
-    assert.equal(inMetrics, onCredit() + nodes.length, "with one check of each start");
+    assert.equal(
+      inMetrics,
+      onCredit() + nodes.length,
+      "start() has made one check on credit on each node",
+    );
 
-    // SIGKILL comes right after an answer, so the service still has debts.
-    await load(5);
+    // stop() sends SIGKILL. It comes right after an answer, so the service still has debts.
+    await sendRounds(5);
     await nodes.pop()!.service.stop();
-    await load(500);
+    await sendRounds(500);
 
     const countAllowed = (name: string) =>
       decisions.filter(({ policy, allowed }) => allowed && policy === name).length;
-    const bucket = await eventually(async () => {
-      await load(10);
-      // The capacity, and a refill of one unit in 5 ms.
-      const limit = 4_000 + (performance.now() - startMs) / 5;
+    const bucketLimit = await eventually(async () => {
+      await sendRounds(10);
+      const limit = BUCKET_CAPACITY + (performance.now() - startMs) / REFILL_EVERY_MS;
       assert.ok(countAllowed("bucket") >= limit, "the survivors use the whole refill");
       return limit;
     });
-    for (const [name, limit] of Object.entries({ bucket, plan: 3_000 })) {
+    for (const [name, limit] of Object.entries({ bucket: bucketLimit, plan: PLAN_LIMIT })) {
       const passed = countAllowed(name);
       const bound = Math.ceil(limit * (1 + DEFAULT_OVERSHOOT));
       const result = `${name}: ${passed} allowed, limit ${Math.ceil(limit)}, bound ${bound}`;
@@ -115,7 +124,7 @@ describe("services with credit", { skip: withoutRedis }, () => {
       assert.ok(passed >= limit && passed <= bound, result);
     }
 
-    const calls = (await scriptCalls(redis)) - callsBefore;
+    const calls = (await countScriptCalls(redis)) - callsBefore;
     const result = `${decisions.length} requests, ${onCredit()} on credit, ${calls} calls to Redis`;
     context.annotate(result);
     assert.ok(onCredit() > 0 && calls <= 0.05 * decisions.length, result);
@@ -124,8 +133,8 @@ describe("services with credit", { skip: withoutRedis }, () => {
   test("explain shows every limit of a key that is denied for its debt", async (context) => {
     const { service, ask } = await start(context, redis);
     const explanation = await eventually(async () => {
-      for (let count = 0; count < 30; count += 1) await ask("check", "pair");
-      const found = await adminOf(service.adminPort).explain({ policy: "pair", key: "a" });
+      for (let count = 0; count < 30; count += 1) await ask("check", "two-limits");
+      const found = await adminOf(service.adminPort).explain({ policy: "two-limits", key: "a" });
       assert.equal(found.source, "credit");
       return found;
     });
@@ -140,6 +149,8 @@ describe("services with credit", { skip: withoutRedis }, () => {
   test("a stopping service pays its debts", async (context) => {
     const [leaving, other] = await Promise.all([start(context, redis), start(context, redis)]);
     let used = 0;
+
+    // The first checks of a key may go to Redis. Go on until one leaves a debt.
     await eventually(async () => {
       used += 1;
       assert.equal((await leaving.ask("check", "plan")).source, "credit");
@@ -148,6 +159,6 @@ describe("services with credit", { skip: withoutRedis }, () => {
     leaving.grpc.close();
     await leaving.service.drain();
 
-    assert.equal((await other.ask("peek", "plan")).remaining, 3_000 - used);
+    assert.equal((await other.ask("peek", "plan")).remaining, PLAN_LIMIT - used);
   });
 });

@@ -1,4 +1,6 @@
-// A service started from a file, tested through HTTP, gRPC and its metrics: behaviour that only the whole service has.
+// A service started from a file, and tested through HTTP, gRPC and its metrics. Every test runs twice, with the counts
+// in memory and in Redis, and gets a new service with empty counts. All limits are in FILE below. Most tests use the
+// policy "api", whose 10 units do not come back during a test.
 
 import assert from "node:assert/strict";
 import { status } from "@grpc/grpc-js";
@@ -14,6 +16,9 @@ import {
 } from "./service-support.ts";
 
 beforeAll(extendTimeouts);
+
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
 
 const FILE = `
 defaultPolicy: api
@@ -52,11 +57,11 @@ type Answer = Record<string, unknown> & Pick<HttpAnswer, "headers">;
 async function startFromFile(context: TestContext, store: string) {
   const { policies, defaultPolicy } = accepted(await load(FILE));
   // A busy machine may be late, and the policies would then allow without counting.
-  const patient = Object.entries(policies).map(([name, policy]) => {
+  const withLongTimeouts = Object.entries(policies).map(([name, policy]) => {
     return [name, { ...policy, timeout: "1s" }] as const;
   });
   const settings = {
-    policies: Object.fromEntries(patient),
+    policies: Object.fromEntries(withLongTimeouts),
     defaultPolicy: defaultPolicy!,
     store,
   };
@@ -70,7 +75,7 @@ async function startFromFile(context: TestContext, store: string) {
   const admin = createHttpClient(started.service.addresses.admin.port);
   const metric = async (series: string) => {
     const { text } = await admin("GET", "/metrics");
-    const line = text.split("\n").find((one) => one.startsWith(`${series} `));
+    const line = text.split("\n").find((sample) => sample.startsWith(`${series} `));
     return line === undefined ? undefined : Number(line.slice(series.length + 1));
   };
 
@@ -133,6 +138,7 @@ for (const source of ["local", "store"] as const) {
       const { post, grpc, metric } = await start(context);
       const softly = { policy: "softly", key: "a" };
 
+      // The soft limit marks all requests after the first, and the hard limit denies the fourth.
       const flags: unknown[] = [];
       for (let times = 0; times < 4; times += 1) {
         const { allowed, soft } = await post("check", softly);
@@ -145,11 +151,13 @@ for (const source of ["local", "store"] as const) {
         { allowed: false, soft: false },
       ]);
 
+      // The first request uses up the limit of 2. Shadow mode lets the second pass.
       const trial = { policy: "trial", key: "a", cost: 2 };
       assert.equal((await post("check", trial)).nearLimit, true);
       const denied = withDefaults(await grpc.call("CheckLimit", trial));
       assert.partialDeepStrictEqual(denied, { allowed: true, shadow: true, near_limit: true });
 
+      // A flag that a policy cannot set has no series. "Hits" are denials.
       const counts = {
         'rate_limiter_soft_limited_total{policy="softly"}': 2,
         'rate_limiter_soft_limited_total{policy="api"}': undefined,
@@ -175,7 +183,7 @@ for (const source of ["local", "store"] as const) {
       for (const hours of [1, 2]) {
         const { allowed, delayMs } = await post("check", mail);
         assert.equal(allowed, true);
-        assert.ok(Math.abs((delayMs as number) - hours * 3_600_000) < 60_000, `${delayMs}`);
+        assert.ok(Math.abs((delayMs as number) - hours * HOUR_MS) < MINUTE_MS, `${delayMs}`);
       }
 
       const full = await post("check", mail);
@@ -196,6 +204,7 @@ for (const source of ["local", "store"] as const) {
       const { post, grpc } = await start(context);
       const api = { policy: "api", key: "a" };
 
+      // Reserve 8 of the 10 units, and use only 3 of them.
       const { headers: _, ...reservation } = await post("reserve", { ...api, cost: 8, ttl: "30s" });
       assert.deepEqual(reservation.requests, [{ ...api, cost: 8 }]);
       assert.equal(reservation.ttlMs, 30_000);
@@ -210,13 +219,15 @@ for (const source of ["local", "store"] as const) {
       const refunded = await post("refund", { ...api, cost: 100 });
       assert.equal(refunded.remaining, 10, "never more than were taken");
 
+      // A denied reservation has nothing to settle.
       const denied = await grpc.call("Reserve", { ...api, cost: 11 });
       const settledDenial = await grpc.call("Settle", { ...denied, used: [{ cost: 5 }] });
       assert.equal(settledDenial.settled, undefined, "protobuf leaves out false");
 
+      // "jobs" has two permits. Take both, then extend the first and give it back.
       const jobs = { policy: "jobs", key: "a" };
       const permit = await grpc.call("Reserve", { requests: [jobs, api] });
-      assert.equal(permit.permit_ttl_ms, 3_600_000);
+      assert.equal(permit.permit_ttl_ms, HOUR_MS);
 
       await grpc.call("Reserve", jobs);
       const full = await post("reserve", jobs);
@@ -237,6 +248,7 @@ for (const source of ["local", "store"] as const) {
 
       assert.equal((await post("check", { requests })).allowed, true);
 
+      // The same again would bring "softly" to 4 units, above its hard limit of 3.
       const decision = await grpc.call("CheckLimit", { requests });
       assert.equal((decision.parts as { limit_name: string }[])[1]!.limit_name, "hard");
       assert.partialDeepStrictEqual(decision, { policy: "softly", key: "b", limit_name: "hard" });
@@ -249,9 +261,11 @@ for (const source of ["local", "store"] as const) {
       const { http, grpc } = await start(context);
       const api = { policy: "api", key: "a" };
       const cases: readonly (readonly [path: string, body: object, field: string])[] = [
+        // A single check.
         ["check", { policy: "api" }, "key"],
         ["check", { ...api, id: "" }, "id"],
         ["check", { ...api, id: "i".repeat(129) }, "id"],
+        // Reservations, refunds and permits.
         ["reserve", { ...api, ttl: "2d" }, "ttl"],
         ["reserve", { ...api, ttl: "soon" }, "ttl"],
         ["settle", { ...api, id: "", used: 1 }, "id"],
@@ -260,6 +274,7 @@ for (const source of ["local", "store"] as const) {
         ["refund", { ...api, cost: -1 }, "cost"],
         ["settle", { policy: "jobs", key: "", id: "i" }, "key"],
         ["extend", { policy: "jobs", key: "a", id: "" }, "id"],
+        // Lists.
         ["check", { requests: [] }, "requests"],
         ["check", { requests: [api, { ...api, cost: -1 }] }, "requests[1].cost"],
       ];

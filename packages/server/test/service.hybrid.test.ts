@@ -1,4 +1,6 @@
-// The calls and commands that need exact counts, in a service with a plain "hybrid".
+// Under the coordination "hybrid", a node decides on credit, so its counts are only estimates. These tests cover the
+// calls and commands that need exact counts: they work, mark their numbers, or are rejected with a remedy. The policy
+// "api" gets credit. "quota" is a calendar window, which gets none and so stays exact.
 
 import assert from "node:assert/strict";
 import { connectRedis } from "tidegate/internal/redis";
@@ -13,31 +15,32 @@ import { accepted, load, problemsOf } from "./config/support.ts";
 import { startNode } from "./frontends/admin/support.ts";
 import { TEST_CONFIGURATION } from "./service-support.ts";
 
-const fileOf = (url: string, setting = "timeout: 1s") => `
+const fileOf = (url: string, apiOption = "timeout: 1s") => `
 store: ${url}
 coordination: hybrid
 policies:
-  api: { ${setting}, limits: [{ algorithm: token-bucket, capacity: 100, refill: 10/s }] }
+  api: { ${apiOption}, limits: [{ algorithm: token-bucket, capacity: 100, refill: 10/s }] }
   quota: { timeout: 1s, limits: [{ algorithm: calendar-window, limit: 1000, per: month }] }
 `;
 
 /** Options that hybrid rejects. */
-const WRONG = [
+const REJECTED_OPTIONS = [
   { option: "syncInterval", value: "1s", message: /unknown \w+ "syncInterval" of policies.api/ },
   { option: "leaseFraction", value: 0.5, message: /unknown \w+ "leaseFraction" of policies.api/ },
   { option: "maxOvershoot", value: 0, message: /policies.api.maxOvershoot .*central/ },
   { option: "blockFor", value: "1m", message: /policies.api.blockFor .*central/ },
 ] as const;
 
-async function start(t: TestContext, more = "") {
+/** Starts a Redis and a service on it. `runCli` runs a command line, and returns its output. */
+async function start(context: TestContext, extraYaml = "") {
   const redis = await startRedis();
-  t.onTestFinished(() => redis.stop());
-  const node = await startNode(t, {
-    ...accepted(await load(fileOf(redis.url) + more)),
+  context.onTestFinished(() => redis.stop());
+  const node = await startNode(context, {
+    ...accepted(await load(fileOf(redis.url) + extraYaml)),
     ports: TEST_CONFIGURATION.ports,
   });
 
-  async function run(line: string, port = node.service.addresses.admin.port) {
+  async function runCli(line: string, port = node.service.addresses.admin.port) {
     const { code, stdout, stderr } = await runHere(
       [...line.split(" "), "--url", `http://127.0.0.1:${port}`],
       { USER: "ada" },
@@ -45,10 +48,10 @@ async function start(t: TestContext, more = "") {
     assert.equal(code, 0, stderr);
     return stdout;
   }
-  return { ...node, redis, run };
+  return { ...node, redis, runCli };
 }
 
-/** Saves a second change in Redis, as an older node would: it sets an option of "api" without checking it. */
+/** Writes revision 2 straight to Redis, as an older node might: it sets an option of "api" without checking it. */
 async function saveChange(url: string, option: string, value: string | number): Promise<void> {
   const node = { name: "older", report: () => Promise.reject(new Error("no service")) };
   const shared = new ThroughRedis(
@@ -80,13 +83,13 @@ async function saveChange(url: string, option: string, value: string | number): 
 }
 
 test("a file with an option that hybrid lacks is rejected", async () => {
-  for (const { option, value, message } of WRONG)
+  for (const { option, value, message } of REJECTED_OPTIONS)
     assert.match(String(await problemsOf(fileOf("redis://h", `${option}: ${value}`))), message);
 });
 
 describe("a service with hybrid", { skip: withoutRedis }, () => {
-  test("status and explain mark their numbers as estimates, except for a quota", async (t) => {
-    const { http, grpc, explain, run, service } = await start(t);
+  test("status and explain mark their numbers as estimates, except for a quota", async (context) => {
+    const { http, grpc, explain, runCli, service } = await start(context);
 
     for (const { policy, estimated } of [
       { policy: "api", estimated: true },
@@ -101,67 +104,77 @@ describe("a service with hybrid", { skip: withoutRedis }, () => {
         assert.equal(answer.estimated, estimated);
       }
 
-      const peeked = await run(`check ${policy} a --peek`, service.addresses.http.port);
-      const explained = await run(`explain ${policy} a`);
+      const peeked = await runCli(`check ${policy} a --peek`, service.addresses.http.port);
+      const explained = await runCli(`explain ${policy} a`);
       for (const text of [peeked, explained])
         assert.equal(text.includes("numbers are estimates"), policy === "api", text);
     }
   });
 
-  test("a quota has its usage and grants", async (t) => {
-    const { http, check, run } = await start(t);
+  test("a quota has its usage and grants", async (context) => {
+    const { http, check, runCli } = await start(context);
 
     await check("a", 7, "quota");
-    await run("grant quota a 500 --reason r");
+    await runCli("grant quota a 500 --reason r");
 
     const { json } = await http("POST", "/v1/usage", { policy: "quota", key: "a" });
-    assert.partialDeepStrictEqual(json, { usages: [{ limits: [{ used: 7, limit: 1_500 }] }] });
+    assert.partialDeepStrictEqual(json, {
+      usages: [{ limits: [{ used: 7, limit: 1_000 + 500 }] }],
+    });
   });
 
-  test("block, and usage on credit, are rejected with a remedy", async (t) => {
-    const { http } = await start(t, "access: { anonymous: { permissions: [check, block] } }");
+  test("block, and usage on credit, are rejected with a remedy", async (context) => {
+    const { http } = await start(context, "access: { anonymous: { permissions: [check, block] } }");
 
-    for (const [call, more] of [
+    for (const [call, fields] of [
       ["usage", {}],
       ["block", { duration: "1m" }],
     ] as const) {
       const { status, text } = await http("POST", `/v1/${call}`, {
         policy: "api",
         key: "a",
-        ...more,
+        ...fields,
       });
       assert.equal(status, 400);
       assert.match(text, /central/);
     }
   });
 
-  test("the commands block, unblock, reset and export work", async (t) => {
-    const { check, run } = await start(t);
+  test("the commands block, unblock, reset and export work", async (context) => {
+    const { check, runCli } = await start(context);
 
-    await run("block api a --reason r");
+    await runCli("block api a --reason r");
     assert.equal((await check("a")).allowed, false);
 
-    accepted(await load(`store: redis://h\ncoordination: hybrid\n${await run("policy export")}`));
+    // The export must load again as a file.
+    accepted(
+      await load(`store: redis://h\ncoordination: hybrid\n${await runCli("policy export")}`),
+    );
 
-    await run("unblock api a --reason r");
+    // A check of 100 needs the whole bucket, so the second one passes only thanks to the reset.
+    await runCli("unblock api a --reason r");
     assert.ok((await check("a", 100)).allowed);
 
-    await run("reset api a --reason r");
+    await runCli("reset api a --reason r");
     assert.ok((await check("a", 100)).allowed);
   });
 
-  for (const { option, value, message } of WRONG.slice(0, 3)) {
-    test(`a saved change with ${option}: ${value} is reported, and can be undone`, async (t) => {
-      const { redis, status, check, run } = await start(t);
-      await run("block api eve --reason r");
+  const savedOptions = REJECTED_OPTIONS.filter(({ option }) => option !== "blockFor");
+  for (const { option, value, message } of savedOptions) {
+    test(`a saved change with ${option}: ${value} is reported, and can be undone`, async (context) => {
+      const { redis, status, check, runCli } = await start(context);
+
+      // This is revision 1.
+      await runCli("block api eve --reason r");
       const problems = async () => (await status()).nodes.flatMap((node) => node.problems).join();
 
       await saveChange(redis.url, option, value);
       await eventually(async () => assert.match(await problems(), message));
       assert.equal((await check("a")).limit, 100);
 
+      // The commands must still work, so that an operator can find the change and undo it.
       for (const line of ["changes", "policy list", "policy export", "undo 2 --reason r"]) {
-        await run(line);
+        await runCli(line);
       }
       await eventually(async () => assert.equal(await problems(), ""));
     });

@@ -1,4 +1,8 @@
-// One key floods each frontend, under each coordination and failure policy.
+// A flood from one key must not look like an outage of the store, or the failure policy would decide in place of the
+// limit. The service sheds the calls that it cannot serve in time instead. The store here is "paced": it answers only
+// while the test advances virtual time. Each frontend has a small raw client, which sends hundreds of requests in one
+// write. `assertFloodIsLimited()` drives the flood, and asserts that the flooder gets just its limit while quiet keys
+// pass.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -40,21 +44,26 @@ const limits = [fixedWindow({ limit: FLOOD_LIMIT, window: "36500d" })];
 /** Encodes a field of protobuf with a short text or message. */
 function field(number: number, ...content: (string | Buffer)[]): Buffer {
   const bytes = Buffer.concat(content.map((part) => Buffer.from(part)));
+
+  // The tag has the number of the field and wire type 2, which means that a length follows.
   return Buffer.concat([Buffer.of((number << 3) | 2, bytes.length), bytes]);
 }
 
-/** Both protocols begin the response to an allowed request with a 1 in the first field. */
+/** A client for our gRPC API or Envoy's. In both, the first field of the response is 1 if a request was allowed. */
 function grpcFrontend(path: string, messageOf: (key: string) => Buffer[]): Frontend {
   return (context, { grpc }) =>
     async (keys) => {
       const { socket, frames } = await connectRaw(context, grpc.port);
+
+      // The streams of an HTTP/2 client have odd ids.
       const calls = keys.flatMap((key, index) => [
         head(2 * index + 1, path),
         data(2 * index + 1, Buffer.concat(messageOf(key))),
       ]);
-      socket.write(
-        Buffer.concat([frame(FRAME.windowUpdate, 0, 0, Buffer.of(1, 0, 0, 0)), ...calls]),
-      );
+
+      // Let the server send 16 MiB more, so that flow control holds no answer back.
+      const widenWindow = frame(FRAME.windowUpdate, 0, 0, Buffer.of(1, 0, 0, 0));
+      socket.write(Buffer.concat([widenWindow, ...calls]));
 
       const answers = () => frames.filter(({ type }) => type === FRAME.data);
       while (answers().length < keys.length) await once(socket, "data");
@@ -72,6 +81,7 @@ async function pipeline(port: number, requests: string, answer: RegExp): Promise
   return Array.from((await text(socket)).matchAll(answer), (match) => match[1] !== undefined);
 }
 
+/** A client that pipelines its requests. The last one of each connection closes it, which ends the reading. */
 function httpFrontend(requestOf: (key: string, head: string) => string, answer: RegExp): Frontend {
   const headOf = (isLast: boolean) =>
     `HTTP/1.1\r\nHost: a\r\n${isLast ? "Connection: close\r\n" : ""}`;
@@ -88,6 +98,7 @@ function httpFrontend(requestOf: (key: string, head: string) => string, answer: 
     };
 }
 
+/** Encodes a descriptor of Envoy with one entry. */
 const descriptor = (name: string, value: string) =>
   field(2, field(1, field(1, name), field(2, value)));
 
@@ -113,6 +124,8 @@ const FRONTENDS: Record<string, Frontend> = {
     (_context, { resp }) =>
     (keys) => {
       const commands = encode(...keys.map((key) => `TIDEGATE.CHECK api ${key}`), "QUIT");
+
+      // A reply is an array of 13 fields, and the first is 1 if the request was allowed.
       return pipeline(resp!.port, commands, /\*13\r\n:(?:(1)|0)/g);
     },
 };
@@ -120,7 +133,7 @@ const FRONTENDS: Record<string, Frontend> = {
 /** Starts a service whose store and timeouts run on virtual time. */
 async function start(context: TestContext, options: Partial<PolicyOptions>, timers = systemTimers) {
   const paced = createPacedStore();
-  const { after } = systemTimer;
+  const realAfter = systemTimer.after;
   const gossips = options.coordination === "gossip";
   const port = await freePort();
   const peers = {
@@ -156,9 +169,10 @@ async function start(context: TestContext, options: Partial<PolicyOptions>, time
     { store: paced.store, timers },
   );
 
-  // This runs before the service stops, which needs real time.
+  // The limiter takes its timeouts from `systemTimer`, so put that on virtual time. The hook undoes this before the
+  // service stops, which needs real time.
   context.onTestFinished(() => {
-    Object.assign(systemTimer, { after });
+    Object.assign(systemTimer, { after: realAfter });
     paced.stopPacing();
   });
   Object.assign(systemTimer, { after: paced.timer.after });
@@ -185,7 +199,9 @@ for (const [name, frontend] of Object.entries(FRONTENDS)) {
       tags,
     }, async (context) => {
       const { paced, service } = await start(context, options);
-      // The Redis protocol holds calls back, and without a store no key is seen. So the wait has an end.
+
+      // Wait until a key has reached the limiter, but not for ever: the Redis protocol holds calls back, and without
+      // a store no key is ever seen.
       const arrival = async (key: string) => {
         for (let turns = 0; turns < 200 && !paced.seen.has(key); turns += 1) await settled();
       };
@@ -203,8 +219,8 @@ for (const onStoreFailure of ["allow", "deny", "local"] as const) {
     });
     const url = `http://127.0.0.1:${service.addresses.http.port}`;
 
-    // Stands for a service that answers one batch of 100 in 25 ms.
-    const replies: (() => void)[] = [];
+    // The client sends its checks in batches of 100. Its `fetch` holds each reply back until the test releases it.
+    const heldReplies: (() => void)[] = [];
     let isPaced = false;
     let fetching = 0;
     const client = createClient({
@@ -217,7 +233,7 @@ for (const onStoreFailure of ["allow", "deny", "local"] as const) {
         const response = await fetch(to, init);
         const copy = new Response(await response.text());
         fetching -= 1;
-        if (isPaced) await new Promise<void>((resolve) => replies.push(resolve));
+        if (isPaced) await new Promise<void>((resolve) => heldReplies.push(resolve));
         return copy;
       },
     });
@@ -229,21 +245,23 @@ for (const onStoreFailure of ["allow", "deny", "local"] as const) {
     let isOver = false;
     const decisions = Promise.all(keys.map((key) => client.check({ policy: "api", key })));
     decisions.finally(() => (isOver = true));
-    await until(() => replies.length === 5);
+
+    // Once five batches are in flight, release one reply in every 25 ms, as a slow service would.
+    await until(() => heldReplies.length === 5);
     while (!isOver) {
       await until(() => fetching === 0);
-      replies.shift()?.();
+      heldReplies.shift()?.();
       await settled();
       await paced.advanceMs(25);
     }
     isPaced = false;
-    for (const reply of replies) reply();
+    for (const reply of heldReplies) reply();
 
-    const all = await decisions;
-    assert.deepEqual(new Set(all.map(({ source }) => source)), new Set(["local"]));
+    const decided = await decisions;
+    assert.deepEqual(new Set(decided.map(({ source }) => source)), new Set(["local"]));
     // The flooder's limit, and the quiet key.
-    assert.equal(all.filter(({ allowed }) => allowed).length, FLOOD_LIMIT + 1);
-    assert.equal(all.at(-1)!.allowed, true);
+    assert.equal(decided.filter(({ allowed }) => allowed).length, FLOOD_LIMIT + 1);
+    assert.equal(decided.at(-1)!.allowed, true);
   });
 }
 
@@ -252,6 +270,7 @@ test("trap 25: shed calls are denials with their own source, and are counted and
   const { paced, service, http, log } = await start(context, { coordination: "central" }, timers);
   const requests = Array.from({ length: 1_000 }, (_, key) => ({ policy: "api", key: `${key}` }));
 
+  // In 50 ms, the store answers 2 calls a millisecond. That makes 100, and the other 900 are shed.
   const answer = http("POST", "/v1/check-each", { requests });
   await until(() => paced.calls.length === 500);
   await paced.advanceMs(50, 2);
@@ -272,6 +291,7 @@ test("trap 25: shed calls are denials with their own source, and are counted and
   assert.match((await admin("GET", "/admin/v1/status")).text, /is overloaded/);
   assert.match((await admin("GET", "/admin/v1/history")).text, /"deniedBy":\{"\(overload\)":900\}/);
 
+  // The log has one line for the overload, and one for its end.
   for (let times = 0; times < 5; times += 1) timers.advance(10_000);
   const lines = log.lines.filter(({ message }) => message.includes("overloaded"));
   assert.deepEqual(

@@ -1,5 +1,7 @@
-// A service whose Redis is killed, frozen, missing at the start, or one of several: its responses, probes, metrics and
-// log during the outage, and its recovery.
+// A service whose Redis is killed, frozen, missing at the start, or one of several. After some failed calls, the
+// circuit to that Redis opens, and each policy answers by its `onStoreFailure`: "api" allows, "login" denies, and
+// "search" counts in memory. The tests follow the responses, /readyz, the metrics and the log through the outage and
+// the recovery.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -58,7 +60,7 @@ async function serve(context: TestContext, store: string, timeout = "1s") {
   };
   const metric = async (series: string) => {
     const { text } = await admin("GET", "/metrics");
-    const line = text.split("\n").find((one) => one.startsWith(`${series} `));
+    const line = text.split("\n").find((sample) => sample.startsWith(`${series} `));
     return line === undefined ? undefined : Number(line.slice(series.length + 1));
   };
   const readyz = async () => {
@@ -74,60 +76,79 @@ async function serve(context: TestContext, store: string, timeout = "1s") {
   return { ...started, ask, askAll, metric, readyz, circuitLines };
 }
 
-const STATE = 'rate_limiter_store_circuit_state{node=""}';
+const CIRCUIT_STATE = 'rate_limiter_store_circuit_state{node=""}';
+const CLOSED = 0;
+
 // The source and `allowed` of a decision, for each of POLICIES.
 const DEGRADED = ["fail-open true", "fail-closed false", "fallback true"];
 const HEALTHY = ["store true", "store true", "store true"];
+
+type TestService = Awaited<ReturnType<typeof serve>>;
+
+async function assertReadyWithOpenCircuit({ readyz }: TestService): Promise<void> {
+  const down = await eventually(async () => {
+    const answer = await readyz();
+    assert.notEqual(answer.circuits[0]!.state, "closed");
+    return answer;
+  });
+  assert.partialDeepStrictEqual(down, { status: 200, ready: true, store: "unavailable" });
+  assert.equal(down.circuits.length, 1);
+}
+
+/** Without Redis, a settlement is put off and a refund fails, unless the policy counts in memory. */
+async function assertOtherCallsDegrade({ http }: TestService): Promise<void> {
+  const settle = { policy: "api", key: "a", id: "i", used: 1 };
+  assert.match((await http("POST", "/v1/settle", settle)).text, /"settled":false,"pending":true/);
+  assert.equal((await http("POST", "/v1/refund", { policy: "api", key: "a" })).status, 503);
+  const countedLocally = { policy: "search", key: "b" };
+  assert.match((await http("POST", "/v1/refund", countedLocally)).text, /"source":"fallback"/);
+  assert.equal((await http("POST", "/v1/reset", countedLocally)).text, "{}");
+}
+
+async function assertDegradedDecisionsAreCounted({ metric }: TestService): Promise<void> {
+  for (const [policy, mode] of Object.entries({ api: "allow", login: "deny", search: "local" })) {
+    const count = await metric(`rate_limiter_degraded_total{policy="${policy}",mode="${mode}"}`);
+    assert.ok(count !== undefined && count >= 2, `${policy}: ${count}`);
+  }
+}
+
+async function assertRequestsAreNotLogged({ askAll, log }: TestService): Promise<void> {
+  // A thousand more requests, 18 in each round, add no line to the log.
+  const before = log.lines.length;
+  for (let times = 0; times < 56; times += 1) await askAll();
+  const added = log.lines.slice(before).filter(({ level }) => level !== "debug");
+  // These two lines come by the clock: after a second, and after five.
+  assert.match(
+    added.map(({ message }) => `${message}\n`).join(""),
+    /^((the store is unavailable|cannot sync limit changes).*\n){0,2}$/,
+  );
+}
 
 describe("store outage", { skip: withoutRedis }, () => {
   test("onStoreFailure answers while Redis is killed, and the service recovers", async (context) => {
     const redis = await startRedis();
     context.onTestFinished(() => redis.stop());
-    const { askAll, metric, readyz, circuitLines, log, http } = await serve(context, redis.url);
+    const service = await serve(context, redis.url);
+    const { askAll, metric, readyz, circuitLines } = service;
     // On a busy machine, the first connection may be too slow. That is an outage with lines of its own.
-    await eventuallyLike(askAll, HEALTHY);
-    assert.equal(await metric(STATE), 0);
+    await eventuallyEquals(askAll, HEALTHY);
+    assert.equal(await metric(CIRCUIT_STATE), CLOSED);
     const linesBefore = circuitLines().length;
 
     // The outage.
     await redis.stop();
-    assert.deepEqual(await eventuallyLike(askAll, DEGRADED), DEGRADED);
-    const down = await eventually(async () => {
-      const answer = await readyz();
-      assert.notEqual(answer.circuits[0]!.state, "closed");
-      return answer;
-    });
-    assert.partialDeepStrictEqual(down, { status: 200, ready: true, store: "unavailable" });
-    assert.equal(down.circuits.length, 1);
-
-    const settle = { policy: "api", key: "a", id: "i", used: 1 };
-    assert.match((await http("POST", "/v1/settle", settle)).text, /"settled":false,"pending":true/);
-    assert.equal((await http("POST", "/v1/refund", { policy: "api", key: "a" })).status, 503);
-    const own = { policy: "search", key: "b" };
-    assert.match((await http("POST", "/v1/refund", own)).text, /"source":"fallback"/);
-    assert.equal((await http("POST", "/v1/reset", own)).text, "{}");
-
-    for (const [policy, mode] of Object.entries({ api: "allow", login: "deny", search: "local" })) {
-      const count = await metric(`rate_limiter_degraded_total{policy="${policy}",mode="${mode}"}`);
-      assert.ok(count !== undefined && count >= 2, `${policy}: ${count}`);
-    }
-
-    // A thousand more requests, 18 in each round, add no line to the log.
-    const before = log.lines.length;
-    for (let times = 0; times < 56; times += 1) await askAll();
-    const added = log.lines.slice(before).filter(({ level }) => level !== "debug");
-    // These two lines come by the clock: after a second, and after five.
-    assert.match(
-      added.map(({ message }) => `${message}\n`).join(""),
-      /^((the store is unavailable|cannot sync limit changes).*\n){0,2}$/,
-    );
+    assert.deepEqual(await eventuallyEquals(askAll, DEGRADED), DEGRADED);
+    await assertReadyWithOpenCircuit(service);
+    await assertOtherCallsDegrade(service);
+    await assertDegradedDecisionsAreCounted(service);
+    await assertRequestsAreNotLogged(service);
 
     // The recovery.
-    const again = await startRedis({ port: redis.port });
-    context.onTestFinished(() => again.stop());
-    assert.deepEqual(await eventuallyLike(askAll, HEALTHY), HEALTHY);
+    const restarted = await startRedis({ port: redis.port });
+    context.onTestFinished(() => restarted.stop());
+    assert.deepEqual(await eventuallyEquals(askAll, HEALTHY), HEALTHY);
     await eventually(async () => {
-      assert.deepEqual(await metric(STATE), 0);
+      assert.deepEqual(await metric(CIRCUIT_STATE), CLOSED);
       const { store, circuits } = await readyz();
       assert.equal(store, "reachable");
       assert.equal(circuits[0]!.state, "closed");
@@ -170,7 +191,10 @@ describe("store outage", { skip: withoutRedis }, () => {
 
     const late = 'rate_limiter_late_answers_total{policy="api"}';
     await eventually(async () => assert.ok((await metric(late))! >= 1));
-    assert.ok((await remainingInRedis()) <= before - 2, "what it took stays taken");
+    assert.ok(
+      (await remainingInRedis()) <= before - 2,
+      "the late call and this one took a unit each",
+    );
   });
 
   test("a service starts without Redis, answers by onStoreFailure, and recovers", async (context) => {
@@ -232,11 +256,14 @@ describe("store outage", { skip: withoutRedis }, () => {
   }, async (context) => {
     const cluster = await startRedisCluster();
     context.onTestFinished(() => cluster.stop());
+
+    // By default, a Cluster that lacks one master refuses all keys.
     for (const { client } of cluster.nodes) {
       await client.config("SET", "cluster-require-full-coverage", "no");
     }
     const { ask, metric, readyz, circuitLines } = await serve(context, cluster.url);
 
+    // Enough keys that each master has some.
     const keys = Array.from({ length: 24 }, (_, index) => `user:${index}`);
     const sources = async () => {
       const answers = await Promise.all(keys.map((key) => ask("login", key)));
@@ -253,12 +280,12 @@ describe("store outage", { skip: withoutRedis }, () => {
     const { circuits } = await eventually(async () => {
       assert.deepEqual(await sources(), new Set(["store", "fail-closed"]));
       const answer = await readyz();
-      const state = answer.circuits.find((one) => one.node === node)?.state;
+      const state = answer.circuits.find((circuit) => circuit.node === node)?.state;
       assert.ok(state !== undefined && state !== "closed", `${state}`);
       return answer;
     });
     assert.deepEqual(
-      circuits.filter(({ state }) => state !== "closed").map((one) => one.node),
+      circuits.filter(({ state }) => state !== "closed").map((circuit) => circuit.node),
       [node],
     );
     assert.ok((await metric(`rate_limiter_store_circuit_state{node="${node}"}`))! > 0);
@@ -266,14 +293,14 @@ describe("store outage", { skip: withoutRedis }, () => {
       .slice(before)
       .map(({ fields }) => fields as { node: string; state: string });
     assert.deepEqual(
-      lines.map((one) => `${one.node} ${one.state}`),
+      lines.map((line) => `${line.node} ${line.state}`),
       [`${node} open`],
     );
   });
 });
 
 /** Asks until the answer is the expected one, and returns it. */
-function eventuallyLike<T>(ask: () => Promise<T>, expected: T): Promise<T> {
+function eventuallyEquals<T>(ask: () => Promise<T>, expected: T): Promise<T> {
   const attempt = async () => {
     const answer = await ask();
     assert.deepEqual(answer, expected);

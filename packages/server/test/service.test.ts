@@ -1,4 +1,6 @@
-// The start, the readiness and the drain of a service.
+// The life of a service: its start, its readiness, and its drain. A drain is the orderly stop: /readyz fails at once,
+// the ports close after `drain.delay`, and calls in flight get `drain.timeout` to finish. To keep a call in flight, a
+// test uses a manual store, where each call waits in `store.waiting` until the test allows it.
 
 import assert from "node:assert/strict";
 import { Agent } from "node:http";
@@ -20,6 +22,41 @@ import {
 
 const messages = (log: ReturnType<typeof createLogLines>) =>
   log.lines.map(({ message }) => message);
+
+const PING_EVERY_MS = 1_000;
+const PING_TIMEOUT_MS = 1_000;
+
+/** Sends the head of a request at once and its body on command, so that it stays in flight. */
+function slowRequest(port: number, body: object) {
+  const text = JSON.stringify(body);
+  let answer = "";
+  const socket = connect(port, "127.0.0.1");
+  const connected = new Promise<void>((resolve) => {
+    socket.on("connect", () => {
+      socket.write(
+        "POST /v1/check HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n" +
+          `Content-Length: ${text.length}\r\nExpect: 100-continue\r\n\r\n`,
+      );
+    });
+    // The server has read the head when it asks for the body.
+    socket.once("data", () => resolve());
+  });
+  connected.then(() => {
+    socket.on("data", (chunk) => {
+      answer += chunk;
+    });
+  });
+  const closed = new Promise<string>((resolve, reject) => {
+    socket.on("error", reject);
+    socket.on("close", () => resolve(answer));
+  });
+  return {
+    connected,
+    finish: () => socket.write(text),
+    leave: () => socket.destroy(),
+    answer: closed,
+  };
+}
 
 test("start and stop write one log line each, requests none", async (context) => {
   const { service, http, log } = await startTestService(context);
@@ -58,14 +95,14 @@ test("the service starts and is ready without its store, and reports the outage"
   assert.equal((await http("GET", "/healthz")).status, 200);
 
   store.pingAnswer = undefined;
-  timers.advance(1_000);
+  timers.advance(PING_EVERY_MS);
   await until(() => messages(log).includes("the store is available"));
   const back = await http("GET", "/readyz");
   assert.equal(back.status, 200);
   assert.deepEqual(back.json, { ...body, store: "reachable" });
 
   for (let second = 0; second < 5; second += 1) {
-    timers.advance(1_000);
+    timers.advance(PING_EVERY_MS);
     assert.equal(await service.storeAnswers(), true);
   }
   assert.deepEqual(messages(log), [
@@ -88,7 +125,7 @@ test("the service is starting until the first ping ends, and /readyz does not wa
   assert.deepEqual(starting.json, { ...body, ready: false, store: "unknown" });
 
   const ready = service.ready();
-  timers.advance(1_001);
+  timers.advance(PING_TIMEOUT_MS + 1);
   assert.equal(await ready, true);
   const hanging = await http("GET", "/readyz");
   assert.equal(hanging.status, 200);
@@ -110,6 +147,7 @@ test("a drain finishes the calls in flight and accepts no new ones", async (cont
   const overGrpc = grpc.call("CheckLimit", { policy: "api", key: "over grpc" });
   await until(() => store.waiting.length === 2);
 
+  // While the two calls wait, only the admin port still answers.
   let drained = false;
   const drain = service.drain().then(() => {
     drained = true;
@@ -127,14 +165,16 @@ test("a drain finishes the calls in flight and accepts no new ones", async (cont
   assert.equal(store.waiting.length, 2, "no new call reached the store");
   assert.equal(drained, false);
 
+  // Once they are answered, the drain ends.
   for (const { allow } of store.waiting) allow();
   const answer = await overHttp;
   assert.equal(answer.status, 200);
   assert.equal((answer.json as { key: string }).key, "over http");
   assert.equal(answer.headers.connection, "close");
   assert.equal((await overGrpc).key, "over grpc");
+
   await drain;
-  assert.equal(store.released, 1);
+  assert.equal(store.released, 1, "the limiter has let go of the store");
   await assert.rejects(admin("GET", "/healthz"), { code: "ECONNREFUSED" });
   assert.deepEqual(messages(log).slice(-2), ["draining", "stopped"]);
   assert.deepEqual(log.lines.at(-1)!.fields, { clean: true });
@@ -148,7 +188,7 @@ test("during a drain, a request on an open connection is answered, then the conn
     { store },
   );
   const request = { policy: "api", key: "a" };
-  const first = http("POST", "/v1/check", request);
+  const inFlight = http("POST", "/v1/check", request);
   await until(() => store.waiting.length === 1);
   const slow = slowRequest(service.addresses.http.port, request);
   await slow.connected;
@@ -161,7 +201,7 @@ test("during a drain, a request on an open connection is answered, then the conn
   const answer = await slow.answer;
   assert.match(answer, /^HTTP\/1.1 200 /);
   assert.match(answer, /connection: close/i);
-  assert.equal((await first).status, 200);
+  assert.equal((await inFlight).status, 200);
   await drain;
 });
 
@@ -229,12 +269,12 @@ test("a drain cuts off the calls after its timeout", async (context) => {
   const { service, http, grpc, log } = await startTestService(context, overrides, { store });
   const request = { policy: "api", key: "a" };
   const calls = [http("POST", "/v1/check", request), grpc.call("CheckLimit", request)];
-  const ends = Promise.allSettled(calls);
+  const outcomes = Promise.allSettled(calls);
   await until(() => store.waiting.length === 2);
 
   const drain = service.drain();
   assert.deepEqual(
-    (await ends).map((end) => end.status),
+    (await outcomes).map((outcome) => outcome.status),
     ["rejected", "rejected"],
   );
 
@@ -247,16 +287,16 @@ test("a drain cuts off the calls after its timeout", async (context) => {
     "stopped",
   ]);
   assert.deepEqual(log.lines.at(-1)!.fields, { clean: false });
-  assert.equal(store.released, 1);
+  assert.equal(store.released, 1, "the limiter has let go of the store");
 });
 
 test("the error names a port in use, and the other ports are closed again", async (context) => {
-  const taken = createServer();
-  await new Promise<void>((resolve) => taken.listen(0, "127.0.0.1", resolve));
+  const otherProgram = createServer();
+  await new Promise<void>((resolve) => otherProgram.listen(0, "127.0.0.1", resolve));
   context.onTestFinished(() => {
-    taken.close();
+    otherProgram.close();
   });
-  const { port } = taken.address() as { port: number };
+  const { port } = otherProgram.address() as { port: number };
 
   for (const field of ["http", "grpc", "admin"] as const) {
     const store = createManualStore();
@@ -275,6 +315,7 @@ test("the error names a port in use, and the other ports are closed again", asyn
 test("the service rejects policies that the limiter rejects", async () => {
   const configuration = {
     ...TEST_CONFIGURATION,
+    // "central" needs a shared store, and this configuration has none.
     coordination: "central" as const,
     policies: { api: { limits: [tokenBucket({ capacity: 1, refill: "1/s" })] } },
     log: { level: "silent" as const },
@@ -285,38 +326,6 @@ test("the service rejects policies that the limiter rejects", async () => {
     field: "coordination",
   });
 });
-
-/** Sends the head of a request at once and its body on command, so that it stays in flight. */
-function slowRequest(port: number, body: object) {
-  const text = JSON.stringify(body);
-  let answer = "";
-  const socket = connect(port, "127.0.0.1");
-  const connected = new Promise<void>((resolve) => {
-    socket.on("connect", () => {
-      socket.write(
-        "POST /v1/check HTTP/1.1\r\nHost: a\r\nContent-Type: application/json\r\n" +
-          `Content-Length: ${text.length}\r\nExpect: 100-continue\r\n\r\n`,
-      );
-    });
-    // The server has read the head when it asks for the body.
-    socket.once("data", () => resolve());
-  });
-  connected.then(() => {
-    socket.on("data", (chunk) => {
-      answer += chunk;
-    });
-  });
-  const closed = new Promise<string>((resolve, reject) => {
-    socket.on("error", reject);
-    socket.on("close", () => resolve(answer));
-  });
-  return {
-    connected,
-    finish: () => socket.write(text),
-    leave: () => socket.destroy(),
-    answer: closed,
-  };
-}
 
 test("a client that disconnects within its body causes no error log", async (context) => {
   const { service, http, log } = await startTestService(context);

@@ -1,4 +1,7 @@
-// Connections that have not authenticated get little time and may cost little, on every port.
+// A connection that has not authenticated gets little time and may cost little, on every port. After 10 s it is asked
+// to connect again, after 20 s it is closed, and it is cut off at once if it sends too much. A caller authenticates
+// with the token "shop", and a peer with a signed message. The tests write raw bytes under manual timers. In gRPC, the
+// numbers 1, 3 and 5 are the ids of the streams of a connection.
 
 import assert from "node:assert/strict";
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
@@ -50,6 +53,10 @@ const TOKEN = literal("authorization", "Bearer shop");
 const NOTHING = Buffer.alloc(0);
 const COMPRESSED = 1;
 
+// The two deadlines, each with a margin.
+const PAST_10_S = 11_000;
+const PAST_20_S = 22_000;
+
 /**
  * The timeouts of node:http ignore the manual timers, and could close a connection before the service does. For
  * example, a busy machine needs more than the 5 s of a peer's request to read 35 MB.
@@ -61,9 +68,11 @@ function disableHttpTimeouts(message: unknown): void {
 subscribe("http.server.request.start", disableHttpTimeouts);
 afterAll(() => unsubscribe("http.server.request.start", disableHttpTimeouts));
 
-async function start(context: TestContext, access = ACCESS, more = "") {
+/** Starts a service with all its ports. `open` and `openGrpc` make raw connections to it. */
+async function start(context: TestContext, { needsToken = true, extraYaml = "" } = {}) {
+  const access = needsToken ? ACCESS : "";
   const timers = createManualTimers();
-  const configuration = accepted(await load(POLICIES + PORTS + access + more));
+  const configuration = accepted(await load(POLICIES + PORTS + access + extraYaml));
   const { service } = await startTestService(context, configuration, { timers });
 
   // The connections end first. With manual timers, the service would wait for them for ever.
@@ -124,9 +133,9 @@ test("a connection without a token ends after 20 s, and one with a token stays",
   await Promise.all([http.ask(STATUS_REQUEST), resp.ask(encode("AUTH shop"))]);
   grpc.call(1, WATCH, NOTHING, TOKEN);
   watcher.call(1, WATCH, NOTHING);
-  await until(() => [grpc, watcher].every((one) => answerOf(one, 1).body.length > 0));
+  await until(() => [grpc, watcher].every((client) => answerOf(client, 1).body.length > 0));
 
-  timers.advance(22_000);
+  timers.advance(PAST_20_S);
   await Promise.all(unauthenticated.map(({ closed }) => closed));
   await until(() => watcher.isClosed);
 
@@ -144,7 +153,7 @@ test("after 10 s, probes are answered and asked to connect again", async (contex
   grpc.call(1, HEALTH, NOTHING);
   await grpc.statusOf(1);
 
-  timers.advance(11_000);
+  timers.advance(PAST_10_S);
   assert.match(await admin.ask(PROBE), /^HTTP\/1.1 200.*Connection: close/s);
   grpc.call(3, HEALTH, NOTHING);
   assert.equal(await grpc.statusOf(3), STATUS.ok);
@@ -152,7 +161,7 @@ test("after 10 s, probes are answered and asked to connect again", async (contex
 });
 
 test("if no token is needed, a pool's connection may wait long for its first call", async (context) => {
-  const { timers, open } = await start(context, "");
+  const { timers, open } = await start(context, { needsToken: false });
   const { ask } = await open("resp");
   await ask(encode("PING"));
 
@@ -160,28 +169,34 @@ test("if no token is needed, a pool's connection may wait long for its first cal
   assert.equal(await ask(encode("PING")), "+PONG\r\n");
 });
 
-test("a signed message lets the connection of a peer stay, and an unsigned one does not", async (context) => {
-  const first = await start(context);
-
-  // A second service gossips to a recorder, which so gets a message with a valid signature.
-  const kept: Uint8Array[] = [];
+/** Returns a gossip message with a valid signature. Another service with the same secret sends it to a recorder. */
+async function recordSignedMessage(context: TestContext): Promise<Buffer> {
+  const messages: Uint8Array[] = [];
   const recorder = await httpTransport({ listen: "127.0.0.1:0", members: ["sender:1"] });
   context.onTestFinished(() => recorder.close());
-  recorder.open((message) => kept.push(message), 65_536);
+  recorder.open((message) => messages.push(message), 65_536);
   const yaml =
     POLICIES + PORTS.replace('"127.0.0.1:1"]', `"${recorder.address}"], advertise: "sender:1"`);
   await startTestService(context, accepted(await load(yaml)));
-  const signed = Buffer.from(await eventually(() => kept[0] ?? assert.fail()));
+  return Buffer.from(await eventually(() => messages[0] ?? assert.fail()));
+}
+
+test("a signed message lets the connection of a peer stay, and an unsigned one does not", async (context) => {
+  const { open, timers } = await start(context);
+
+  const signed = await recordSignedMessage(context);
 
   const post = (body: Buffer) =>
     Buffer.concat([
       Buffer.from(`POST /gossip HTTP/1.1\r\nHost: a\r\nContent-Length: ${body.length}\r\n\r\n`),
       body,
     ]);
-  const [peer, unsigned] = await Promise.all([first.open("peers"), first.open("peers")]);
+  const [peer, unsigned] = await Promise.all([open("peers"), open("peers")]);
+
+  // Without its last byte, the message no longer matches its signature.
   await Promise.all([peer.ask(post(signed)), unsigned.ask(post(signed.subarray(0, -1)))]);
 
-  first.timers.advance(22_000);
+  timers.advance(PAST_20_S);
   await unsigned.closed;
   assert.match(await peer.ask(post(signed)), /^HTTP\/1.1 204.*keep-alive/s);
 });
@@ -189,10 +204,15 @@ test("a signed message lets the connection of a peer stay, and an unsigned one d
 test("trap 39: an unauthenticated client that costs much is disconnected, and a caller is not", async (context) => {
   const { service, open, openGrpc } = await start(context);
   const pings = encode("PING").repeat(3_000);
-  const body = (bytes: number) =>
+  const unfinishedPost = (bytes: number) =>
     `POST /healthz HTTP/1.1\r\nHost: a\r\nContent-Length: ${bytes + 1}\r\n\r\n${" ".repeat(bytes)}`;
   // The first request of a peer may be large.
-  const inputs = { http: body(3e6), admin: body(3e6), peers: body(4e7), resp: pings };
+  const inputs = {
+    http: unfinishedPost(3e6),
+    admin: unfinishedPost(3e6),
+    peers: unfinishedPost(4e7),
+    resp: pings,
+  };
 
   for (const port of ["http", "admin", "peers", "resp"] as const) {
     const { socket, closed } = await open(port);
@@ -204,8 +224,11 @@ test("trap 39: an unauthenticated client that costs much is disconnected, and a 
   grpc.socket.write(Buffer.concat([head(1, WATCH), frame(FRAME.data, 0, 1, Buffer.alloc(15_000))]));
   await until(() => grpc.isClosed);
   const metrics = await createHttpClient(service.addresses.admin.port)("GET", "/metrics");
+
+  // The four connections above, and that of gRPC.
   assert.match(metrics.text, /shed_total\{kind="connections"\} 5$/m);
 
+  // After AUTH, the same pings are all answered.
   const caller = await open("resp");
   let replies = "";
   caller.socket.on("data", (bytes) => {
@@ -219,10 +242,11 @@ test("trap 39: gRPC authenticates before it collects or decompresses a message",
   const { openGrpc } = await start(context);
   const grpc = await openGrpc();
   const notGzip = Buffer.from("not gzip");
-  const start100kB = prefixedWith(0, Buffer.alloc(100_000)).subarray(0, 100);
+  const startOfLargeMessage = prefixedWith(0, Buffer.alloc(100_000)).subarray(0, 100);
 
+  // Only the call with a token gets far enough for its broken gzip to be noticed.
   grpc.socket.write(Buffer.concat([head(1, CHECK, GZIP), data(1, notGzip, COMPRESSED)]));
-  grpc.socket.write(Buffer.concat([head(3, CHECK), frame(FRAME.data, 0, 3, start100kB)]));
+  grpc.socket.write(Buffer.concat([head(3, CHECK), frame(FRAME.data, 0, 3, startOfLargeMessage)]));
   grpc.socket.write(Buffer.concat([head(5, CHECK, GZIP, TOKEN), data(5, notGzip, COMPRESSED)]));
 
   assert.equal(await grpc.statusOf(1), STATUS.unauthenticated);
@@ -231,12 +255,13 @@ test("trap 39: gRPC authenticates before it collects or decompresses a message",
 });
 
 test("trap 39: a health check may be compressed, but not large, and is not echoed whole", async (context) => {
-  const { openGrpc } = await start(context, "");
+  const { openGrpc } = await start(context, { needsToken: false });
   const grpc = await openGrpc();
   /** A request for a service whose name has this length: the field's tag, the length as a varint, and the name. */
   const named = (bytes: number) =>
     Buffer.concat([Buffer.from([10, 0x80 | (bytes & 0x7f), bytes >> 7]), Buffer.alloc(bytes, "x")]);
 
+  // A name of 5,000 bytes is too large. One of 3,000 is only unknown, and the error must not repeat all of it.
   for (const [index, message] of [NOTHING, named(5_000), named(3_000)].entries()) {
     const id = 2 * index + 1;
     grpc.socket.write(
@@ -250,7 +275,10 @@ test("trap 39: a health check may be compressed, but not large, and is not echoe
 });
 
 test("a forward auth endpoint accepts 60 kB of cookies", async (context) => {
-  const { open } = await start(context, "", "forwardAuth: { site: { policy: api, key: ip } }");
+  const { open } = await start(context, {
+    needsToken: false,
+    extraYaml: "forwardAuth: { site: { policy: api, key: ip } }",
+  });
   const cookies = `Cookie: a=${"x".repeat(7_490)}\r\n`.repeat(8);
   const request = `GET /forward-auth/site HTTP/1.1\r\nHost: a\r\n${cookies}X-Forwarded-For: 192.0.2.1\r\n\r\n`;
   const proxy = await open("http");
@@ -259,7 +287,10 @@ test("a forward auth endpoint accepts 60 kB of cookies", async (context) => {
 });
 
 test("large headers of a proxy's clients end its connection in order, and never cut it", async (context) => {
-  const { open } = await start(context, "", "forwardAuth: { site: { policy: api, key: ip } }");
+  const { open } = await start(context, {
+    needsToken: false,
+    extraYaml: "forwardAuth: { site: { policy: api, key: ip } }",
+  });
   let proxy = await open("http");
   const large = "x".repeat(58_000);
 
@@ -277,10 +308,10 @@ test("large headers of a proxy's clients end its connection in order, and never 
 });
 
 test('with the host "::", every port accepts IPv6 and IPv4', async (context) => {
-  const { service } = await start(context, "", 'host: "::"');
+  const { service } = await start(context, { needsToken: false, extraYaml: 'host: "::"' });
   const hasIpv6 = Object.values(networkInterfaces())
     .flat()
-    .some((one) => one?.address === "::1");
+    .some((entry) => entry?.address === "::1");
 
   for (const { port } of Object.values(service.addresses)) {
     for (const host of hasIpv6 ? ["::1", "127.0.0.1"] : ["127.0.0.1"]) {

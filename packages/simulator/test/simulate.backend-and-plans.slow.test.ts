@@ -1,4 +1,6 @@
-// Scenarios with plans, overrides, units, permits and a backend.
+// Scenarios that use more of a policy than one limit: plans, overrides, costs in several units, and permits. With a
+// "backend", a request reserves its estimated cost, works for the backend's latency, and then settles what it has used.
+// Scenarios have three nodes, and their hourly windows do not end during a run.
 
 import assert from "node:assert/strict";
 import { concurrency, fixedWindow } from "tidegate";
@@ -22,21 +24,27 @@ function scenarioOf({ count = 3, ...setting }: Setting, policy: ConfigurationOpt
   return { name: "test", nodes: { count }, ...setting, configurations: { policy } };
 }
 
-/** Also asserts the simulator's own checks. */
-async function run(setting: Setting, policy: ConfigurationOptions): Promise<ConfigurationReport> {
+/** Simulates one policy, and asserts that the simulator's own checks held. */
+async function simulateChecked(
+  setting: Setting,
+  policy: ConfigurationOptions,
+): Promise<ConfigurationReport> {
   const [report] = (await simulate(scenarioOf(setting, policy))).configurations;
   for (const { held, detail } of report!.verdicts) assert.ok(held, detail);
   return report!;
 }
 
 const perHour = (limit: number, unit?: string) => fixedWindow({ limit, window: "1h", unit });
-const allowed = ({ traffic }: ConfigurationReport) => traffic.map((one) => one.allowedUnits);
+const allowedByStream = ({ traffic }: ConfigurationReport) =>
+  traffic.map((stream) => stream.allowedUnits);
 
 test("a warning about the requests comes once, not for each node", async () => {
   const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+
+  // No limit counts tokens, which causes the warning.
   const traffic = [{ rate: 50, keys: ["a"], cost: { tokens: 2 } }];
 
-  await run({ duration: "1s", traffic }, { limits: [perHour(10)] });
+  await simulateChecked({ duration: "1s", traffic }, { limits: [perHour(10)] });
 
   assert.equal(mock.calls.length, 1);
 });
@@ -61,13 +69,14 @@ for (const coordination of ["central", "hybrid"] as const) {
       coordination,
     };
 
-    const report = await run({ duration: "5s", traffic }, policy);
+    const report = await simulateChecked({ duration: "5s", traffic }, policy);
 
-    assert.deepEqual(allowed(report), [10, 20, 30, 249, 0]);
+    // The limits of the policy, the plan and the override; all requests of 5 s at 50 a second; and none.
+    assert.deepEqual(allowedByStream(report), [10, 20, 30, 249, 0]);
     assert.equal(report.allowedOverIdeal, 1);
     assert.deepEqual(
       report.timeline.streams.map((units) => sum(units)),
-      allowed(report),
+      allowedByStream(report),
     );
   });
 
@@ -77,16 +86,21 @@ for (const coordination of ["central", "hybrid"] as const) {
     const backend = { latency: "20ms", distribution: "constant" } as const;
     const limits = [perHour(500, "tokens"), perHour(40, "cents")];
 
-    const estimated = await run(
+    const estimated = await simulateChecked(
       { duration: "5s", backend, traffic: [stream] },
       { limits, coordination },
     );
-    assert.deepEqual(allowed(estimated), [5 * 100]);
+
+    // The 500 tokens run out first: after 5 requests.
+    assert.deepEqual(allowedByStream(estimated), [5 * 100]);
 
     // With only 10 tokens used by each request, the 40 cents run out first: after 20 requests.
     const traffic = [{ ...stream, used: { tokens: 10 } }];
-    const settled = await run({ duration: "5s", backend, traffic }, { limits, coordination });
-    assert.deepEqual(allowed(settled), [20 * 10]);
+    const settled = await simulateChecked(
+      { duration: "5s", backend, traffic },
+      { limits, coordination },
+    );
+    assert.deepEqual(allowedByStream(settled), [20 * 10]);
   });
 }
 
@@ -98,20 +112,24 @@ test("permits are held while the backend works, and those of a crashed node expi
   } as const;
   const policy = { limits: [concurrency({ limit: 5, ttl: "2s" })] };
 
-  const calm = await run(setting, policy);
+  // Five permits of 100 ms each serve at most 50 requests a second.
+  const calm = await simulateChecked(setting, policy);
   assert.ok(calm.allowedUnits > 450 && calm.allowedUnits <= 505, `${calm.allowedUnits}`);
 
-  const crashed = await run(
+  const crashed = await simulateChecked(
     { ...setting, faults: [{ fault: "crash", at: "3s", for: "1ms" }] },
     policy,
   );
+
+  // The crash blocks the permits for their ttl of 2 s, which costs about 100 requests.
   const missing = calm.allowedUnits - crashed.allowedUnits;
   assert.ok(missing > 70 && missing < 110, `${missing}`);
 });
 
 test("the bound counts permits while they are held", () => {
   const policy = createPolicy("p", { limits: [concurrency({ limit: 2, ttl: "1s" })] });
-  const holds = (endUs: number) => {
+  /** Three permits are taken at 0, 1 and 2 µs, and all end at `endUs`. */
+  const boundHolds = ({ endUs }: { endUs: number }) => {
     const history = [0, 1, 2].map((at) => ({
       policy,
       key: "a",
@@ -130,12 +148,12 @@ test("the bound counts permits while they are held", () => {
     return judge({ startUs: 0 } as RunSetup, bound).held;
   };
 
-  assert.equal(holds(2), true, "the first two permits end as the third is taken");
-  assert.equal(holds(3), false, "three permits are held at once");
+  assert.equal(boundHolds({ endUs: 2 }), true, "the first two permits end as the third is taken");
+  assert.equal(boundHolds({ endUs: 3 }), false, "three permits are held at once");
 });
 
 const PLANS = { limits: [perHour(1, "tokens")], plans: { pro: [perHour(2, "tokens")] } };
-const WRONG = [
+const INVALID_STREAMS = [
   { fields: { plan: "por" }, policy: PLANS, message: /^traffic\[0\].plan must be pro, got "por"/ },
   {
     fields: { cost: { token: 5 } },
@@ -159,7 +177,7 @@ const WRONG = [
   },
 ] as const;
 
-for (const { fields, policy, message } of WRONG) {
+for (const { fields, policy, message } of INVALID_STREAMS) {
   test(`a stream with ${JSON.stringify(fields)} is rejected: ${message.source}`, () => {
     const traffic = [{ rate: 1, keys: ["a"], ...fields }];
     const result = validateScenario(scenarioOf({ duration: "1s", traffic }, policy));

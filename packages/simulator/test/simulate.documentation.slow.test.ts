@@ -1,4 +1,5 @@
-// docs/simulation.md and docs/scenarios.md match the simulator.
+// docs/simulation.md and docs/scenarios.md must match the simulator. Their examples are read from the pages and run.
+// The pages must also list every shipped scenario, and name every key and fault that a scenario can have.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -14,6 +15,7 @@ const documentation = ["simulation.md", "scenarios.md"]
 
 /** Returns the first code block in a language that is marked as tested by the simulator. */
 function blockOf(language: string): string {
+  // From a fence such as "```yaml test=packages/simulator" to the next fence.
   const block = new RegExp(`^\`\`\`${language} test=packages/simulator[^\n]*\n(.*?)^\`\`\`$`, "ms");
   return block.exec(documentation)![1]!;
 }
@@ -32,6 +34,7 @@ test("the example of the docs prints the table below it", async () => {
 });
 
 test("the example with access logs is valid", () => {
+  // The example has only the key `traffic`, up to the end of its block. Put it into the complete scenario.
   const traffic = /^traffic:\n {2}- \{ log:[^`]*/m.exec(documentation)![0];
   const yaml = blockOf("yaml").replace(/^traffic:\n.*\n/m, traffic);
   const log = Buffer.from('{"ts":1700000000,"ip":"192.0.2.1","user":{"id":"a"},"tokens":2}\n');
@@ -42,13 +45,16 @@ test("the example with access logs is valid", () => {
 
 test("the docs list exactly the scenarios of the package", () => {
   const section = documentation.split("## Included scenarios")[1]!.split("\n## ")[0]!;
+
+  // Each row of the table begins with a name in backticks.
   const listed = [...section.matchAll(/^\| `([\w-]+)` \|/gm)].map(([, name]) => name!);
   assert.deepEqual(listed.sort(), listScenarios());
 });
 
-test("the docs explain every key and every fault", () => {
+/** Returns the keys and faults that a scenario can have, as the messages of the reader list them. */
+function listKnownNames(): string[] {
   // An unknown key `x` at every level makes the reader list the names that it knows there.
-  const asked = { limits: [], x: 1 };
+  const configuration = { limits: [], x: 1 };
   const probe = JSON.stringify({
     x: 1,
     nodes: { x: 1 },
@@ -57,7 +63,10 @@ test("the docs explain every key and every fault", () => {
       { x: 1, keys: { x: 1 }, burst: { x: 1 } },
       { log: "a", fields: { x: "b" } },
     ],
-    configurations: { a: asked, b: { ...asked, coordination: "gossip", gossip: { x: 1 } } },
+    configurations: {
+      a: configuration,
+      b: { ...configuration, coordination: "gossip", gossip: { x: 1 } },
+    },
     faults: [
       { fault: "x" },
       { fault: "partition", x: 1 },
@@ -69,12 +78,17 @@ test("the docs explain every key and every fault", () => {
   const read = readScenario("probe.yaml", new TextEncoder().encode(probe));
 
   assert.ok("problems" in read);
-  const known = read.problems.flatMap(({ message }) => {
+  return read.problems.flatMap(({ message }) => {
     const names =
       /; expected one of (.*)$/.exec(message)?.[1] ??
       /\.fault must be (.*), got/.exec(message)?.[1];
     return names?.split(/, | or /) ?? [];
   });
+}
+
+test("the docs explain every key and every fault", () => {
+  const known = listKnownNames();
+
   assert.ok(known.length > 40, known.join());
   for (const name of known) assert.ok(documentation.includes(name), `${name} is not explained`);
 });

@@ -1,3 +1,7 @@
+// The log of denials writes a sample once a second: at most `perSecond` lines of JSON, and then one line with the
+// number of denials that it skipped. In a full sample, a new key takes a line from a key that has several. The first
+// tests use the log alone, on a fake disk. The last ones start a service, whose policy "api" has a bucket of 100 units.
+
 import assert from "node:assert/strict";
 import { mkdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -12,9 +16,12 @@ import { accepted, load } from "../config/support.ts";
 import { startNode } from "../frontends/admin/support.ts";
 import { createManualTimers } from "../service-support.ts";
 
-const parse = (text: string) => text.split("\n").flatMap((line) => (line ? JSON.parse(line) : []));
+function parseLines(text: string) {
+  return text.split("\n").flatMap((line) => (line ? JSON.parse(line) : []));
+}
 
-function createLog(perSecond: number) {
+/** Creates a log whose disk records each write, and ends it with `disk.outcome()`. */
+function createLog({ perSecond }: { perSecond: number }) {
   const timers = createManualTimers();
   const disk = { writes: [] as string[], outcome: async (): Promise<void> => undefined };
   const log = new DenialLog({
@@ -25,6 +32,7 @@ function createLog(perSecond: number) {
     describe: (decision) => decision as unknown as DeniedRequest,
     idOf: () => "id",
     append(text) {
+      // The log begins with an empty write, to find a wrong path early.
       if (text !== "") disk.writes.push(text);
       return disk.outcome();
     },
@@ -40,7 +48,7 @@ function createLog(perSecond: number) {
     async nextSecond() {
       timers.advance(1_000);
       await nextTick(timers);
-      return parse(disk.writes.splice(0).join(""))
+      return parseLines(disk.writes.splice(0).join(""))
         .map(({ key, skipped }) => key ?? skipped)
         .join("");
     },
@@ -48,7 +56,7 @@ function createLog(perSecond: number) {
 }
 
 test("a flood from one key hides no other key, and the rest is counted", async () => {
-  const { log, deny, nextSecond } = createLog(4);
+  const { log, deny, nextSecond } = createLog({ perSecond: 4 });
 
   deny("aaaaaaabaac");
   assert.equal(await nextSecond(), "aabc7");
@@ -57,24 +65,27 @@ test("a flood from one key hides no other key, and the rest is counted", async (
   assert.equal(await nextSecond(), "abcd2");
   assert.equal(await nextSecond(), "");
 
+  // Envoy reports denials in bulk. Three reports get a line, and the other two count as 2 × 10 skipped denials.
   for (let report = 0; report < 5; report += 1) log.addQuota("api", "q", 10);
   deny("a");
   assert.equal(await nextSecond(), "qqqa20");
 });
 
 test("a disk that hangs gets one write, and every lost denial is counted afterwards", async () => {
-  const { disk, deny, nextSecond } = createLog(2);
+  const { disk, deny, nextSecond } = createLog({ perSecond: 2 });
   const hanging = Promise.withResolvers<void>();
   disk.outcome = () => hanging.promise;
 
   deny("a");
   assert.equal(await nextSecond(), "a");
 
+  // While the write of "a" hangs, no other one starts.
   for (const keys of ["bbb", "ccc"]) {
     deny(keys);
     assert.equal(await nextSecond(), "");
   }
 
+  // The write fails at last. Skipped are its "a", and four of the six denials since.
   disk.outcome = async () => undefined;
   hanging.reject(Object.assign(new Error("full"), { syscall: "write" }));
   await nextTick(createManualTimers());
@@ -88,6 +99,7 @@ test("a variable alone switches the log on", async () => {
 });
 
 test("each line has the id that its client got, or one that explain accepts", async (context) => {
+  // The folder of the file is missing at first, which the status reports as a problem.
   const directory = join(temporaryFolder("admin"), "later");
   const file = join(directory, "denials.jsonl");
   const node = await startNode(context, {
@@ -98,12 +110,14 @@ test("each line has the id that its client got, or one that explain accepts", as
   });
 
   mkdirSync(directory);
+
+  // A cost above 100 is always denied. An HTTP client gets the id of its denial in `problem.instance`.
   await node.check("allowed");
   const checks = await Promise.all([101, 102].map((cost) => node.check("a", cost)));
   await node.grpc.call("CheckLimit", { policy: "api", key: "b", cost: 103 });
 
   const lines = await eventually(() => {
-    const written = parse(readFileSync(file, "utf8")).sort((a, b) => a.cost - b.cost);
+    const written = parseLines(readFileSync(file, "utf8")).sort((a, b) => a.cost - b.cost);
     assert.equal(written.length, 3);
     return written;
   });
@@ -115,9 +129,10 @@ test("each line has the id that its client got, or one that explain accepts", as
   ]);
   assert.partialDeepStrictEqual(await node.explain({ id: lines[2].id }), { key: "b", cost: 103 });
 
+  // A drain writes the denials of the last second.
   await node.check("last", 101);
   await node.service.drain();
-  assert.equal(parse(readFileSync(file, "utf8")).at(-1).key, "last");
+  assert.equal(parseLines(readFileSync(file, "utf8")).at(-1).key, "last");
 });
 
 test("a line has the cost by unit, also if its client got no id", async (context) => {
@@ -134,5 +149,7 @@ test("a line has the cost by unit, also if its client got no id", async (context
   });
   await node.service.drain();
 
-  assert.partialDeepStrictEqual(parse(readFileSync(file, "utf8")), [{ cost: { tokens: 500 } }]);
+  assert.partialDeepStrictEqual(parseLines(readFileSync(file, "utf8")), [
+    { cost: { tokens: 500 } },
+  ]);
 });

@@ -1,4 +1,6 @@
-// What a node reports about its traffic: the lists of keys, and the explanation of a decision.
+// What a node reports about its traffic: the status lists the most used and most denied keys of the last minute, and
+// "explain" says why a request is or was denied. Unless a test sets others, the policies are "api", a bucket of 100
+// units, and "login", with the limits "short" (2) and "long" (5). None of them refills during a test.
 
 import assert from "node:assert/strict";
 import { tokenBucket } from "tidegate";
@@ -8,6 +10,9 @@ import { addKeys } from "../../../control/src/traffic/tally.ts";
 import { TopKeys } from "../../../control/src/traffic/top-keys.ts";
 import { startNode } from "../frontends/admin/support.ts";
 import { createHttpClient, createManualTimers, POLICIES } from "../service-support.ts";
+
+const MINUTE_MS = 60_000;
+const HOUR_MS = 60 * MINUTE_MS;
 
 test("heavy keys are found among 200,000 others, and never counted too high", () => {
   const top = new TopKeys();
@@ -27,6 +32,7 @@ test("heavy keys are found among 200,000 others, and never counted too high", ()
 });
 
 test("a key has the limit of most of its denials, over all intervals and nodes", () => {
+  // A tally keeps only its leading limit, and that limit's lead: "daily" leads by 4 − 3, then "burst" by 2 − 1.
   const deniedBy = (limitName: string, count: number) => ({
     key: "a",
     units: 0,
@@ -47,7 +53,8 @@ test("a key has the limit of most of its denials, over all intervals and nodes",
 test("keys leave the lists after a minute", async (context) => {
   const timers = createManualTimers();
   const node = await startNode(context, {}, { timers });
-  for (const cost of [70, 70]) await node.check("a", cost);
+  await node.check("a", 70);
+  await node.check("a", 70); // Denied, because only 30 units are left.
   await node.http("POST", "/v1/check", {
     requests: [
       { policy: "api", key: "b", cost: 5 },
@@ -55,12 +62,12 @@ test("keys leave the lists after a minute", async (context) => {
     ],
   });
 
-  const after = async (ms: number) => {
+  const trafficAfter = async (ms: number) => {
     timers.advance(ms);
     return (await node.status()).traffic[0]!;
   };
 
-  const recent = await after(60_000);
+  const recent = await trafficAfter(MINUTE_MS);
   assert.deepEqual(recent.mostUsed, [
     {
       key: "a",
@@ -76,7 +83,7 @@ test("keys leave the lists after a minute", async (context) => {
   ]);
   assert.partialDeepStrictEqual(recent, { allowed: 2, denied: 1 });
 
-  const { mostDenied, denied, distinctKeys } = await after(10_000);
+  const { mostDenied, denied, distinctKeys } = await trafficAfter(10_000);
   assert.deepEqual(
     { mostDenied, denied, distinctKeys },
     { mostDenied: [], denied: 0, distinctKeys: 0 },
@@ -88,6 +95,7 @@ test("explain has every limit and the author of the override, and takes nothing"
   await node.check("user:1", 1, "login");
   const query = { policy: "login", key: "user:1" };
 
+  // If this call took a unit, the next one would show it.
   await node.explain(query);
   const { limits, summary } = await node.explain({ ...query, cost: "2" });
 
@@ -116,7 +124,8 @@ test("explain has the limits of a key that a denial has blocked", async (context
   const node = await startNode(context, {
     policies: { api: { ...POLICIES.api!, blockFor: "1h" } },
   });
-  for (const cost of [70, 70]) await node.check("a", cost);
+  await node.check("a", 70);
+  await node.check("a", 70); // Denied, because only 30 units are left.
 
   const { summary, limits } = await node.explain({ policy: "api", key: "a" });
 
@@ -130,13 +139,17 @@ test("the id of a denial finds it an hour later, and does not show the key", asy
 
   assert.equal((await node.check("customer", 99)).problem, undefined);
   const { instance, status } = (await node.check("customer", 5)).problem;
+
+  // `instance` ends in the id, which is "tgd_" and then base64url.
   const id = instance.split(":").at(-1)!;
   assert.equal(status, 429);
   assert.ok(!Buffer.from(id.slice("tgd_".length), "base64url").includes("customer"));
 
-  timers.advance(3_600_000);
+  timers.advance(HOUR_MS);
+
+  // After a reset, the request would be allowed. `denial` still has the state of an hour ago.
   await node.call("POST", "/policies/api/reset", { key: "customer" });
-  const denial = { at: timers.timestamp(3_600_000), remaining: 1, revision: 0 };
+  const denial = { at: timers.timestamp(HOUR_MS), remaining: 1, revision: 0 };
   assert.partialDeepStrictEqual(await node.explain({ id }), {
     key: "customer",
     cost: 5,
@@ -155,6 +168,7 @@ test("metrics, explain and the status show the requests that a shadow policy in 
   const http = createHttpClient(node.service.addresses.http.port);
   const requests = ["api", "trial"].map((policy) => ({ policy, key: "a" }));
 
+  // A shadow policy denies nothing. With its capacity of 2, it would have denied 3 of these 5.
   for (let count = 0; count < 5; count += 1) {
     assert.equal((await http("POST", "/v1/check", { requests })).status, 200);
   }

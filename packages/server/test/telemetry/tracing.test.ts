@@ -1,4 +1,6 @@
-// A trace continues through the service to a collector.
+// Tracing: if a call has the header `traceparent` of a sampled trace, the service sends a span for it to an OTLP
+// collector. Each test has a fake collector. The policy "api" has 100 units, so a cost of 101 is denied. "hunter2"
+// stands for what a caller sends and no span may show.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -13,6 +15,7 @@ import { createManualStore, createManualTimers, startTestService } from "../serv
 
 const TRACE = "0af7651916cd43dd8448eb211c80319c";
 const PARENT = "b7ad6b7169203331";
+/** The last field of `traceparent` is 01 if the trace is sampled, and 00 if not. */
 const headers = { traceparent: `00-${TRACE}-${PARENT}-01`, tracestate: "shop=1" };
 const CHECK = { policy: "api", key: "hunter2" };
 
@@ -45,21 +48,22 @@ async function start(context: TestContext, settings: Partial<Configuration> = {}
   });
 
   /** Stops the service, and returns its spans with their attributes as fields. */
-  const spans = async () => {
+  const drainAndReadSpans = async () => {
     started.grpc.close();
     await started.service.drain();
     return collector.bodies
       .flatMap((body): Span[] => JSON.parse(body).resourceSpans[0].scopeSpans[0].spans)
       .map((span) => {
+        // OTLP wraps each value in an object that names its type, such as { stringValue: "api" }.
         const pairs = span.attributes.map(({ key, value }) => [key, Object.values(value)[0]]);
         return { ...span, ...Object.fromEntries(pairs) };
       });
   };
-  return { ...started, collector, spans };
+  return { ...started, collector, drainAndReadSpans };
 }
 
 test("each call is a child of the caller's span, with the decision and without the key", async (context) => {
-  const { http, grpc, spans, collector } = await start(context);
+  const { http, grpc, drainAndReadSpans, collector } = await start(context);
 
   await http("GET", "/v1/status?policy=api&key=hunter2", undefined, { headers });
   await grpc.call("CheckLimit", { ...CHECK, id: "hunter2", cost: 101 }, headers);
@@ -73,7 +77,7 @@ test("each call is a child of the caller's span, with the decision and without t
     traceState: "shop=1",
     kind: SPAN_KIND_SERVER,
   };
-  assert.partialDeepStrictEqual(await spans(), [
+  assert.partialDeepStrictEqual(await drainAndReadSpans(), [
     { ...child, name: "GET /v1/status", "tidegate.policy": "api", "tidegate.source": "local" },
     { ...child, name: "tidegate.v1.RateLimiter/CheckLimit", "tidegate.allowed": false },
     { ...child, "tidegate.batch.size": 2, "tidegate.batch.denied": 1 },
@@ -84,45 +88,55 @@ test("each call is a child of the caller's span, with the decision and without t
 });
 
 test("a fault of the service marks the span as an error", async (context) => {
-  const { http, grpc, spans } = await start(context, {}, { store: createManualStore() });
+  const { http, grpc, drainAndReadSpans } = await start(
+    context,
+    {},
+    { store: createManualStore() },
+  );
 
+  // The manual store throws on every call but a check or a peek.
   await http("POST", "/v1/refund", CHECK, { headers });
   await assert.rejects(grpc.call("Refund", CHECK, headers));
 
   assert.deepEqual(
-    (await spans()).map(({ status }) => status.code),
+    (await drainAndReadSpans()).map(({ status }) => status.code),
     [STATUS_CODE_ERROR, STATUS_CODE_ERROR],
   );
 });
 
 test("there is no span without a valid, sampled trace of an accepted caller", async (context) => {
-  const { http, grpc, spans } = await start(context, {
+  const { http, grpc, drainAndReadSpans } = await start(context, {
     access: { anonymous: { permissions: ["check"] }, callers: {} },
   });
 
-  for (const sent of [{}, { traceparent: "wrong" }, { traceparent: `00-${TRACE}-${PARENT}-00` }]) {
-    assert.equal((await http("POST", "/v1/check", CHECK, { headers: sent })).status, 200);
-    await grpc.call("CheckLimit", CHECK, sent);
+  for (const untraced of [
+    {},
+    { traceparent: "wrong" },
+    { traceparent: `00-${TRACE}-${PARENT}-00` },
+  ]) {
+    assert.equal((await http("POST", "/v1/check", CHECK, { headers: untraced })).status, 200);
+    await grpc.call("CheckLimit", CHECK, untraced);
   }
   await assert.rejects(
     grpc.call("CheckLimit", CHECK, { ...headers, authorization: "Bearer wrong" }),
   );
 
-  assert.deepEqual(await spans(), []);
+  assert.deepEqual(await drainAndReadSpans(), []);
 });
 
 test("a failing collector is logged once, and checks go on", {
   tags: "long",
 }, async (context) => {
-  const { grpc, collector, log, spans } = await start(context);
+  const { grpc, collector, log, drainAndReadSpans } = await start(context);
 
   for (const [index, status] of [404, 404, 200].entries()) {
     collector.status = status;
     await grpc.call("CheckLimit", CHECK, headers);
     await eventually(async () => assert.equal(collector.bodies.length, index + 1));
   }
-  await spans();
+  await drainAndReadSpans();
 
+  // One warning for the two failures, and one line for the recovery.
   const lines = log.lines.filter(({ message }) => message.includes("tracing.url"));
   assert.deepEqual(
     lines.map(({ level }) => level),

@@ -1,4 +1,7 @@
-// The check "bound" fails for a `hybrid` that is too generous: real limiters run another policy than the promised one.
+// The simulator's check "bound" fails if a key gets more units than its coordination promises. To show that it notices
+// a "hybrid" that is too generous, five nodes run with planted options, while the check expects the promised ones. The
+// promise is the default overshoot of a quarter. For a limit of 100, each node may so give a credit of 5 units, and
+// forgive 5 units a second.
 
 import assert from "node:assert/strict";
 import {
@@ -18,6 +21,7 @@ const FIXED = fixedWindow({ limit: 100, window: "1s" });
 const SLIDING = slidingWindow({ limit: 100, window: "1s" });
 const QUOTA = calendarWindow({ limit: 100, per: "day" });
 
+/** 300 requests in 10 ms, over all nodes. The traffic of each run begins at 4 s. */
 const BURST: TrafficOptions[] = [{ rate: 30_000, until: 4_010, spread: "round-robin" }];
 /** One node drains the store. The others get 8 requests a second each, of which they may forgive 5. */
 const TRICKLE: TrafficOptions[] = [
@@ -26,7 +30,11 @@ const TRICKLE: TrafficOptions[] = [
 ];
 
 /** Returns whether the bound of `limit` holds while the nodes run with the `planted` options. */
-async function holds(limit: Limit, traffic: TrafficOptions[], planted: Partial<PolicyOptions>) {
+async function boundHolds(
+  limit: Limit,
+  traffic: TrafficOptions[],
+  planted: Partial<PolicyOptions>,
+) {
   const scenario = requireScenario({
     name: "planted",
     duration: "10s",
@@ -88,8 +96,8 @@ const PLANTED_FAULTS: {
 
 for (const { name, limit, traffic, planted } of PLANTED_FAULTS) {
   test(`the check "bound" fails if ${name}`, async () => {
-    assert.equal(await holds(limit, traffic, {}), true);
-    assert.equal(await holds(limit, traffic, planted), false);
+    assert.equal(await boundHolds(limit, traffic, {}), true);
+    assert.equal(await boundHolds(limit, traffic, planted), false);
   });
 }
 
@@ -107,6 +115,8 @@ test("a late answer of a closed limiter does not count against its successor", a
   });
 
   const { allowedUnits, verdicts } = configurations[0]!;
-  assert.equal(allowedUnits, 200);
+
+  // The store hangs, so the limiter counts by itself. It has the quota of 100 before the restart, and again after it.
+  assert.equal(allowedUnits, 2 * 100);
   for (const { held, detail } of verdicts) assert.ok(held, detail);
 });

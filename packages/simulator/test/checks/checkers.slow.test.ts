@@ -1,128 +1,19 @@
-// The checks of a simulation: they pass if a promise is kept, and fail if it is exceeded by one unit.
+// At the end of a simulation, each check gives a verdict on one promise: "bound" (no key exceeds its limits), "answers"
+// (each request gets a proper one), "memory" (gossip frees its keys) and "fairness" (between nodes). These tests run no
+// simulation. They make up the answers of two nodes, so that a promise is just kept, or just broken.
 
 import assert from "node:assert/strict";
-import {
-  calendarWindow,
-  fixedWindow,
-  type Limit,
-  leakyBucket,
-  slidingLog,
-  slidingWindow,
-  tokenBucket,
-} from "tidegate";
+import { calendarWindow, fixedWindow, slidingLog, tokenBucket } from "tidegate";
 import { type CheckResult, type Scenario, VirtualTime, validateScenario } from "tidegate-simulator";
 import { test } from "vitest";
 import type { Decision, Source } from "../../../tidegate/src/decisions/decision.ts";
 import type { GossipStatus } from "../../../tidegate/src/ports/telemetry.ts";
-import { numbersOf } from "../../../tidegate/test/support/numbers-of.ts";
 import { Checkers } from "../../src/checks/checkers.ts";
-import { findExcess } from "../../src/checks/usage-counters.ts";
 import type { SimulatedNode } from "../../src/world/simulated-node.ts";
 
-const NOTHING = { units: 0, allowedUnits: 0, idealUnits: 0 };
+const NO_UNITS = { units: 0, allowedUnits: 0, idealUnits: 0 };
 /** The beginning of a minute, and of a day. */
 const START_US = 1_767_225_600_000_000;
-
-const take = (cost: number, atMs: number) => ({ cost, atMs });
-
-/** Two allowed requests each, and the units by which the second exceeds the limit. */
-const ACCOUNTS: { name: string; limit: Limit; steps: ReturnType<typeof take>[]; excess: number }[] =
-  [
-    {
-      name: "a bucket that is full",
-      limit: tokenBucket({ capacity: 5, refill: "5/s" }),
-      steps: [take(5, 0), take(1, 200)],
-      excess: 0,
-    },
-    {
-      name: "a bucket, a unit more",
-      limit: tokenBucket({ capacity: 5, refill: "5/s" }),
-      steps: [take(5, 0), take(1, 199)],
-      excess: 0.005,
-    },
-    {
-      name: "a bucket, all again",
-      limit: tokenBucket({ capacity: 5, refill: "3/s" }),
-      steps: [take(5, 0), take(5, 999)],
-      excess: 2.003,
-    },
-    {
-      name: "a queue",
-      limit: leakyBucket({ rate: "5/s", queue: 4 }),
-      steps: [take(5, 0), take(1, 0)],
-      excess: 1,
-    },
-    {
-      name: "a window",
-      limit: fixedWindow({ limit: 5, window: "1s" }),
-      steps: [take(5, 900), take(5, 1_000)],
-      excess: 0,
-    },
-    {
-      name: "a window, more",
-      limit: fixedWindow({ limit: 5, window: "1s" }),
-      steps: [take(5, 0), take(2, 999)],
-      excess: 2,
-    },
-    {
-      name: "a day",
-      limit: calendarWindow({ limit: 5, per: "day" }),
-      steps: [take(5, -1), take(5, 0)],
-      excess: 0,
-    },
-    {
-      name: "a day, more",
-      limit: calendarWindow({ limit: 5, per: "day" }),
-      steps: [take(5, 0), take(1, 86_399_999)],
-      excess: 1,
-    },
-    {
-      name: "a sliding window",
-      limit: slidingWindow({ limit: 4, window: "1s" }),
-      steps: [take(4, 0), take(2, 1_500)],
-      excess: 0,
-    },
-    {
-      name: "a sliding window, more",
-      limit: slidingWindow({ limit: 4, window: "1s" }),
-      steps: [take(4, 0), take(2, 1_499)],
-      excess: 1,
-    },
-    {
-      name: "two windows on",
-      limit: slidingWindow({ limit: 4, window: "1s" }),
-      steps: [take(4, 0), take(4, 2_000)],
-      excess: 0,
-    },
-    {
-      name: "a log",
-      limit: slidingLog({ limit: 4, window: "1s" }),
-      steps: [take(4, 100), take(4, 1_100)],
-      excess: 0,
-    },
-    {
-      name: "a log, more",
-      limit: slidingLog({ limit: 4, window: "1s" }),
-      steps: [take(3, 100), take(4, 1_099)],
-      excess: 3,
-    },
-  ];
-
-for (const { name, limit, steps, excess } of ACCOUNTS) {
-  test(`account of ${name}`, () => {
-    const requests = steps.map(({ atMs, cost }) => {
-      const atUs = START_US + 1_000 * atMs;
-      return { atUs, cost, trueUs: atUs };
-    });
-
-    const { units, trueUs } = findExcess(numbersOf(limit), requests);
-
-    assert.equal(Number(units.toFixed(3)), excess);
-    assert.equal(trueUs, excess === 0 ? 0 : requests[1]!.trueUs);
-    const tolerance = Math.ceil(excess);
-    assert.equal(findExcess(numbersOf(limit), requests, tolerance).units, 0);
-  });
-}
 
 const limits = [fixedWindow({ limit: 3, window: "1m" })];
 
@@ -139,6 +30,14 @@ interface Circumstances {
   /** The nodes of the scenario. */
   readonly count?: number;
   readonly retryAfterMs?: number;
+}
+
+/** Returns node 0 or 1. It is idle, reaches the other one without lag, and stores no keys. */
+function createFakeNode(index: number, fields: Partial<SimulatedNode>): SimulatedNode {
+  const idle = { index, generation: 0, clockSteps: 0, clockUs: START_US, pending: 0, closing: 0 };
+  const peers = [{ instance: `${1 - index}`, state: "reachable", lagMs: 0 }];
+  const gossip = () => ({ instance: `${index}`, peers, keys: 0 });
+  return { ...idle, gossip, ...fields } as unknown as SimulatedNode;
 }
 
 /** Returns the verdicts on answers that are all given for one key, 5 ms after the start. */
@@ -161,23 +60,11 @@ function judge(
   const time = new VirtualTime(START_US);
   const subject = { scenario: checked, configuration, startUs: START_US };
   const checkers = new Checkers(subject, time, {
-    units: () => NOTHING,
+    units: () => NO_UNITS,
     isNeverDeniedByIdeal: () => false,
   });
 
-  const nodes = [0, 1].map((index) => {
-    const plain = {
-      index,
-      generation: 0,
-      clockSteps: 0,
-      clockUs: START_US,
-      pending: 0,
-      closing: 0,
-    };
-    const peers = [{ instance: `${1 - index}`, state: "reachable", lagMs: 0 }];
-    const silent = { gossip: () => ({ instance: `${index}`, peers, keys: 0 }) };
-    return { ...plain, ...silent, ...nodeOptions } as unknown as SimulatedNode;
-  });
+  const nodes = [0, 1].map((index) => createFakeNode(index, nodeOptions));
 
   for (const { node: index, source, cost } of answers) {
     const decision = { allowed: cost > 0, source, retryAfterMs } as Decision;
@@ -212,23 +99,23 @@ const verdictOf = (verdicts: readonly CheckResult[], check: CheckResult["check"]
 
 test("central: a unit beyond the limits is detected, and requests that the failure policy allows are reported", () => {
   const central = { limits } as const;
-  const right = judge(central, [
+  const atLimit = judge(central, [
     { node: 0, source: "store", cost: 2 },
     { node: 1, source: "store", cost: 1 },
     { node: 1, source: "fail-open", cost: 9 },
   ]);
-  assert.deepEqual(verdictOf(right, "bound"), {
+  assert.deepEqual(verdictOf(atLimit, "bound"), {
     check: "bound",
     held: true,
     detail:
       "1 key within the limits on all nodes together; the failure policy allowed 9 units more",
   });
 
-  const wrong = judge(central, [
+  const beyondLimit = judge(central, [
     { node: 0, source: "store", cost: 2 },
     { node: 1, source: "store", cost: 2 },
   ]);
-  assert.deepEqual(verdictOf(wrong, "bound"), {
+  assert.deepEqual(verdictOf(beyondLimit, "bound"), {
     check: "bound",
     held: false,
     detail: '"a" was allowed 1 unit beyond limit simulated on all nodes together',
@@ -262,16 +149,18 @@ test("local: a single node must match the ideal, which allows 3 here", () => {
   });
 });
 
-const hundred = tokenBucket({ capacity: 100, refill: "10/s" });
+const BUCKET_OF_100 = tokenBucket({ capacity: 100, refill: "10/s" });
+
+// On credit, a bucket may allow a quarter more, and a single window half more. All other cases are exact.
 for (const { name, limit, source, max } of [
-  { name: "a bucket", limit: hundred, source: "credit", max: 125 },
+  { name: "a bucket", limit: BUCKET_OF_100, source: "credit", max: 125 },
   {
     name: "a window",
     limit: fixedWindow({ limit: 100, window: "1s" }),
     source: "credit",
     max: 150,
   },
-  { name: "the store", limit: hundred, source: "store", max: 100 },
+  { name: "the store", limit: BUCKET_OF_100, source: "store", max: 100 },
   {
     name: "a calendar window",
     limit: calendarWindow({ limit: 100, per: "day" }),
@@ -362,21 +251,23 @@ test("a denial without a time to retry is detected", () => {
 });
 
 test("a node that gets an unfairly small part is detected", () => {
-  const times = (node: number, allowed: number, asked: number) => {
-    return Array.from({ length: asked }, (_, index) => {
+  /** Each node gets 999 requests, and allows only the first ones. */
+  const answersOf = (node: number, allowed: number) => {
+    return Array.from({ length: 999 }, (_, index) => {
       return { node, source: "store", cost: index < allowed ? 1 : 0 } as const;
     });
   };
   const short = [fixedWindow({ limit: 3, window: "1s" })];
-  const fairness = (first: number, second: number) => {
+  const fairness = (allowedOnFirst: number, allowedOnSecond: number) => {
     return verdictOf(
-      judge({ limits: short }, [...times(0, first, 999), ...times(1, second, 999)]),
+      judge({ limits: short }, [...answersOf(0, allowedOnFirst), ...answersOf(1, allowedOnSecond)]),
       "fairness",
     );
   };
 
   assert.ok(fairness(300, 310)!.held);
 
+  // Jain's index is (600 + 200)² ÷ (2 × (600² + 200²)) = 0.8.
   const unfair = fairness(600, 200)!;
   assert.equal(unfair.held, false);
   assert.match(

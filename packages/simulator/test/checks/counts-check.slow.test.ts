@@ -1,4 +1,6 @@
-// Drawn sequences of joins, stops, crashes and partitions, and the check of the counts after them.
+// The check "counts": after joins, stops, crashes and partitions, all gossiping nodes must count exactly the allowed
+// units. Only what a node allowed just before its crash may be missing. The shipped scenario gossip-restarts draws such
+// faults from its seed. The first tests run it, and the others show that the check can fail.
 
 import assert from "node:assert/strict";
 import { calendarWindow, fixedWindow, type Limit } from "tidegate";
@@ -16,13 +18,13 @@ const read = readScenario("gossip-restarts", loadShippedScenario("gossip-restart
 assert.ok("scenario" in read);
 const shipped = read.scenario;
 
-for (let number = 0; number < sized(3); number += 1) {
-  test(`sequence ${number + 1}: all nodes end with the exact counts`, async () => {
+for (let sequence = 0; sequence < sized(3); sequence += 1) {
+  test(`sequence ${sequence + 1}: all nodes end with the exact counts`, async () => {
     const duration = `${sized(180, 40)}m`;
     const { faults, configurations } = await simulate({
       ...shipped,
       duration,
-      seed: SEED + number,
+      seed: SEED + sequence,
     });
 
     assert.ok(faults.length >= 8);
@@ -33,7 +35,7 @@ for (let number = 0; number < sized(3); number += 1) {
   });
 }
 
-/** A single node has no peer to keep its counts if it loses its files. */
+/** Returns the verdict on a single node, which has no peer to keep its counts when it loses its files. */
 async function countsOfOneNode(limit: Limit) {
   const scenario: Scenario = {
     ...shipped,
@@ -43,7 +45,7 @@ async function countsOfOneNode(limit: Limit) {
     nodes: { count: 1 },
     traffic: [{ rate: 1, keys: ["k"] }],
     configurations: {
-      one: { limits: [limit], coordination: "gossip", gossip: { interval: "2s" } },
+      gossip: { limits: [limit], coordination: "gossip", gossip: { interval: "2s" } },
     },
   };
 
@@ -55,6 +57,8 @@ test("the check fails if restarts hand out units", async () => {
   const verdict = await countsOfOneNode(calendarWindow({ limit: 1_000, per: "month" }));
 
   assert.equal(verdict?.held, false);
+
+  // Five minutes have about 300 requests, but the node has forgotten most of them.
   assert.match(verdict.detail, /^"k" has 9\d\d units left on the nodes, not 7\d\d to 8\d\d$/);
 });
 
@@ -68,11 +72,18 @@ function createSubject() {
 
 test("a crash excuses the last units of the crashed node, and no others", () => {
   const subject = createSubject();
+
+  // Node 0 crashes at 1,000 µs, and loses what it allowed from 500 µs on.
   const crashes = [{ node: 0, lostFromUs: 500, atUs: 1_000 }];
-  const unaware = { clockUs: 3_000, remaining: () => 1_000 } as unknown as SimulatedNode;
+
+  // This node has counted nothing, so the one allowed unit is missing.
+  const emptyNode = {
+    clockUs: 3_000,
+    remaining: () => 1_000,
+  } as unknown as SimulatedNode;
   const isExcused = ({ node, trueUs }: { node: number; trueUs: number }) => {
     const allowed = { node, key: "k", cost: 1, trueUs } as AllowedPart;
-    return checkCounts(subject, [allowed], [unaware], { crashes, operatedKeys: [] })?.held;
+    return checkCounts(subject, [allowed], [emptyNode], { crashes, operatedKeys: [] })?.held;
   };
 
   assert.equal(isExcused({ node: 0, trueUs: 500 }), true);
@@ -83,6 +94,8 @@ test("a crash excuses the last units of the crashed node, and no others", () => 
 
 test("the check fails if the nodes differ on a key of the operator", () => {
   const subject = createSubject();
+
+  // After an operator has reset a key, its count is unknown, but the nodes must still agree on it.
   const nodes = [0, 100].map(
     (left) => ({ clockUs: 0, remaining: () => left }) as unknown as SimulatedNode,
   );

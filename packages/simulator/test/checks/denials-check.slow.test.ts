@@ -1,4 +1,7 @@
-// The checks "denials" and "bound" find planted faults: the nodes run another policy than the one that was promised.
+// The simulator's check "denials" fails if nodes deny more than their coordination excuses, and "bound" if they allow
+// more. To show that both notice a fault, the nodes run with planted settings, while the checks expect the promised
+// ones. Unless a case says otherwise, the promise is a bucket of 100 on five nodes, so a node's share is 20. The
+// "ideal" is one exact limiter that gets all requests.
 
 import assert from "node:assert/strict";
 import { calendarWindow, tokenBucket } from "tidegate";
@@ -18,9 +21,15 @@ type Settings = Partial<ConfigurationOptions>;
 const bucket = (capacity: number) => ({ limits: [tokenBucket({ capacity, refill: "100/h" })] });
 const quota = (limit: number) => ({ limits: [calendarWindow({ limit, per: "day" })] });
 
-/** One key sends requests within 80 ms to five nodes, with a limit of 100. With `onStoreFailure`, Redis is down. */
-function createScenario(settings: Settings, requests: number, isSpread: boolean): Scenario {
-  const page = Array.from({ length: requests }, (_, index) => ({
+interface Burst {
+  readonly requests: number;
+  /** Whether the requests go to all nodes in turn, and not to one. */
+  readonly isSpread?: boolean | undefined;
+}
+
+/** One key sends a burst of 80 ms, at 4 s. If the settings have `onStoreFailure`, Redis is down at that time. */
+function createScenario(settings: Settings, { requests, isSpread }: Burst): Scenario {
+  const arrivals = Array.from({ length: requests }, (_, index) => ({
     key: "k",
     atMs: (80 * index) / requests,
   }));
@@ -28,15 +37,15 @@ function createScenario(settings: Settings, requests: number, isSpread: boolean)
     name: "a page",
     duration: "5s",
     nodes: { count: 5 },
-    traffic: [{ requests: page, from: "4s", spread: isSpread ? "round-robin" : "by-key" }],
+    traffic: [{ requests: arrivals, from: "4s", spread: isSpread ? "round-robin" : "by-key" }],
     configurations: { only: { ...bucket(100), ...settings } },
     faults: settings.onStoreFailure ? [{ fault: "store-refuses", at: "3s", for: "2s" }] : [],
   };
 }
 
 /** Runs the nodes with the `planted` settings, and checks their answers against the `promised` ones. */
-async function judge(promised: Settings, planted: Settings, requests: number, isSpread = false) {
-  const result = validateScenario(createScenario(promised, requests, isSpread));
+async function judge(promised: Settings, planted: Settings, burst: Burst) {
+  const result = validateScenario(createScenario(promised, burst));
   assert.ok("checked" in result);
   const scenario = result.checked;
   const subject = {
@@ -56,21 +65,21 @@ async function judge(promised: Settings, planted: Settings, requests: number, is
       bound.answered({ ...answer, parts: answer.parts.map((part) => ({ ...part, policy })) });
     },
   );
-  const report = await simulate(createScenario({ ...promised, ...planted }, requests, isSpread));
+  const report = await simulate(createScenario({ ...promised, ...planted }, burst));
   vi.restoreAllMocks();
 
-  const run = report.configurations[0]!;
+  const outcome = report.configurations[0]!;
   return {
-    run,
+    falseDenials: outcome.falseDenials,
     denials: denials.verdict(),
-    bound: bound.verdict({ ...run, lostUnits: new Map() }),
+    bound: bound.verdict({ ...outcome, lostUnits: new Map() }),
   };
 }
 
 const HYBRID = { coordination: "hybrid" } as const;
 const GOSSIP = { coordination: "gossip" } as const;
-const LOCAL = { onStoreFailure: "local" } as const;
-const SHARE = { onStoreFailure: "share" } as const;
+const LOCAL_IN_OUTAGE = { onStoreFailure: "local" } as const;
+const SHARE_IN_OUTAGE = { onStoreFailure: "share" } as const;
 
 interface PlantedFault {
   readonly name: string;
@@ -81,6 +90,7 @@ interface PlantedFault {
 }
 
 const TOO_STRICT: PlantedFault[] = [
+  // In normal operation.
   { name: "local lacks one unit", promised: { coordination: "local" }, planted: bucket(99) },
   { name: "central lacks one unit", promised: {}, planted: bucket(99), isSpread: true },
   {
@@ -112,43 +122,56 @@ const TOO_STRICT: PlantedFault[] = [
     promised: { ...GOSSIP, partition: "share" },
     planted: bucket(99),
   },
+  // During an outage. A bucket of 95 gives each node a share of 19.
   {
     name: '"allow" denies',
     promised: { onStoreFailure: "allow" },
     planted: { onStoreFailure: "deny" },
   },
-  { name: '"local" divides the limit', promised: LOCAL, planted: SHARE },
-  { name: '"local" lacks one unit', promised: LOCAL, planted: bucket(99) },
-  { name: '"share" lacks one unit', promised: SHARE, planted: bucket(95) },
+  { name: '"local" divides the limit', promised: LOCAL_IN_OUTAGE, planted: SHARE_IN_OUTAGE },
+  { name: '"local" lacks one unit', promised: LOCAL_IN_OUTAGE, planted: bucket(99) },
+  { name: '"share" lacks one unit', promised: SHARE_IN_OUTAGE, planted: bucket(95) },
 ];
 
 for (const { name, promised, planted, isSpread } of TOO_STRICT) {
   test(`the check "denials" fails if ${name}`, async () => {
-    const { denials: sound } = await judge(promised, {}, 100, isSpread);
-    assert.equal(sound.held, true, sound.detail);
+    const { denials: withoutFault } = await judge(promised, {}, { requests: 100, isSpread });
+    assert.equal(withoutFault.held, true, withoutFault.detail);
 
-    const { denials } = await judge(promised, planted, 100, isSpread);
+    const { denials } = await judge(promised, planted, { requests: 100, isSpread });
     assert.equal(denials.held, false);
     assert.match(denials.detail, /\d beyond the allowance; the first hit "k" on node \d/);
+
+    // The failure is dated within the burst.
     assert.ok(denials.atMs! > 3_999 && denials.atMs! < 4_100);
   });
 }
 
 const TOO_GENEROUS: PlantedFault[] = [
-  { name: '"local" allows one unit more than the limit', promised: LOCAL, planted: bucket(101) },
-  { name: '"share" allows one unit more than the share', promised: SHARE, planted: bucket(105) },
+  {
+    name: '"local" allows one unit more than the limit',
+    promised: LOCAL_IN_OUTAGE,
+    planted: bucket(101),
+  },
+  {
+    name: '"share" allows one unit more than the share',
+    promised: SHARE_IN_OUTAGE,
+    planted: bucket(105),
+  },
 ];
 
 for (const { name, promised, planted } of TOO_GENEROUS) {
   test(`the check "bound" fails if ${name}`, async () => {
-    assert.equal((await judge(promised, {}, 110)).bound.held, true);
-    assert.equal((await judge(promised, planted, 110)).bound.held, false);
+    assert.equal((await judge(promised, {}, { requests: 110 })).bound.held, true);
+    assert.equal((await judge(promised, planted, { requests: 110 })).bound.held, false);
   });
 }
 
 test("the report counts the denials of a key only if the ideal never denies it", async () => {
-  const count = async (requests: number) => (await judge(SHARE, {}, requests)).run.falseDenials;
+  const count = async (requests: number) =>
+    (await judge(SHARE_IN_OUTAGE, {}, { requests })).falseDenials;
 
+  // The node allows its share of 20. The ideal allows 100, so with 101 requests the key is no longer within its limit.
   assert.deepEqual(await count(20), { requests: 0, keys: 0, keysWithinLimit: 1 });
   assert.deepEqual(await count(100), { requests: 80, keys: 1, keysWithinLimit: 1 });
   assert.deepEqual(await count(101), { requests: 0, keys: 0, keysWithinLimit: 0 });

@@ -1,4 +1,7 @@
-// The check of gossip allows exactly what docs/measurements/bounds.md states, and gossip keeps that under floods.
+// The bound of gossip, as docs/measurements/bounds.md states it. A node decides before it has the latest counts of its
+// peers, and their age is its "lag". So its "side", the node and the peers that it reaches, may exceed the limit by
+// what those peers allowed within the lag. The first tests give made-up requests to the check, under limits of 30 a
+// second. The later ones simulate real gossip, which must keep the bound.
 
 import assert from "node:assert/strict";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
@@ -23,17 +26,20 @@ function scenarioOf(
   return { name: "gossip", duration: "2s", nodes: { count }, traffic, configurations };
 }
 
+/** A request that a node has allowed, and what the node knew at that time. */
 interface Step {
   readonly node: string;
   readonly atMs: number;
   readonly cost: number;
+  /** The state of all its peers. */
   readonly state?: string;
+  /** How far its clock is ahead. */
   readonly skewMs?: number;
   /** When the peers became reachable. */
   readonly reachedMs?: number;
 }
 
-/** Returns the excess over the bound. Each node's counts of the others are 90 ms old, so the lag is 200 ms. */
+/** Returns the units beyond the bound. The lag is 200 ms: 90 ms as the nodes report it, and about one round. */
 function excess(limit: Limit, steps: readonly Step[], credit = {}): number {
   const result = validateScenario(scenarioOf(limit, 2, [{ rate: 1, keys: ["k"] }], credit));
   assert.ok("checked" in result);
@@ -42,7 +48,7 @@ function excess(limit: Limit, steps: readonly Step[], credit = {}): number {
 
   const requests = steps.map(
     ({ node, atMs, cost, state = "reachable", skewMs = 0, reachedMs = -1_000 }) => {
-      const others = ["a", "b", "c"].filter((one) => one !== node);
+      const others = ["a", "b", "c"].filter((name) => name !== node);
       const peers = others.map((instance) => ({
         instance,
         state,
@@ -63,72 +69,98 @@ function excess(limit: Limit, steps: readonly Step[], credit = {}): number {
   );
 }
 
-// Requests that the nodes "a" and "b" allow.
-const a = (atMs: number, cost: number): Step => ({ node: "a", atMs, cost });
-const b = (atMs: number, cost: number, more = {}): Step => ({ node: "b", atMs, cost, ...more });
+type Circumstances = Omit<Step, "node" | "cost">;
+const allowedBy =
+  (node: string) =>
+  (cost: number, circumstances: Circumstances): Step => ({ node, cost, ...circumstances });
+const onA = allowedBy("a");
+const onB = allowedBy("b");
+const onC = allowedBy("c");
 
 // A bucket refills 15 units in 500 ms, and 6 in one lag. A last `+ 1` is the unit beyond the bound.
 for (const { name, limit, steps, units } of [
-  { name: "one node has the limit", limit: BUCKET, steps: [a(0, 30), a(0, 1)], units: 1 },
+  {
+    name: "one node has the limit",
+    limit: BUCKET,
+    steps: [onA(30, { atMs: 0 }), onA(1, { atMs: 0 })],
+    units: 1,
+  },
   {
     name: "units within the lag are allowed",
     limit: WINDOW,
-    steps: [a(0, 30), b(199, 30)],
+    steps: [onA(30, { atMs: 0 }), onB(30, { atMs: 199 })],
     units: 0,
   },
-  { name: "older units are not", limit: WINDOW, steps: [a(0, 30), b(201, 1)], units: 1 },
+  {
+    name: "older units are not",
+    limit: WINDOW,
+    steps: [onA(30, { atMs: 0 }), onB(1, { atMs: 201 })],
+    units: 1,
+  },
   {
     name: "a bucket has the refill of one lag more",
     limit: BUCKET,
-    steps: [a(0, 30), b(500, 15 + 6 + 1)],
+    steps: [onA(30, { atMs: 0 }), onB(15 + 6 + 1, { atMs: 500 })],
     units: 1,
   },
   {
     name: "a debt is repaid",
     limit: BUCKET,
-    steps: [a(0, 30), b(0, 30), a(1_000, 6 + 1)],
+    steps: [onA(30, { atMs: 0 }), onB(30, { atMs: 0 }), onA(6 + 1, { atMs: 1_000 })],
     units: 1,
   },
   {
     name: "each node's bucket is repaid",
     limit: BUCKET,
-    steps: [a(0, 30), b(0, 30), b(0, 30, { node: "c" }), a(2_000, 6 + 1)],
+    steps: [
+      onA(30, { atMs: 0 }),
+      onB(30, { atMs: 0 }),
+      onC(30, { atMs: 0 }),
+      onA(6 + 1, { atMs: 2_000 }),
+    ],
     units: 1,
   },
+  // Partitions and clocks.
   {
     name: "a bucket need not repay the other side",
     limit: BUCKET,
-    steps: [a(0, 30), b(500, 31, { reachedMs: 400 })],
+    steps: [onA(30, { atMs: 0 }), onB(31, { atMs: 500, reachedMs: 400 })],
     units: 1,
   },
   {
     name: "a window counts the other side",
     limit: WINDOW,
-    steps: [a(0, 30), b(500, 1, { reachedMs: 400 })],
+    steps: [onA(30, { atMs: 0 }), onB(1, { atMs: 500, reachedMs: 400 })],
     units: 1,
   },
   {
+    // At 1.9 s, a tenth of the 90 units still counts, which leaves 21.
     name: "a sliding window forgives nothing",
     limit: SLIDING,
-    steps: [a(0, 30), ...["b", "c"].map((node) => ({ ...a(0, 30), node })), a(1_900, 22)],
+    steps: [
+      onA(30, { atMs: 0 }),
+      onB(30, { atMs: 0 }),
+      onC(30, { atMs: 0 }),
+      onA(22, { atMs: 1_900 }),
+    ],
     units: 1,
   },
   {
     name: "each side has the limit",
     limit: WINDOW,
-    steps: [a(0, 30), b(500, 31, { state: "unreachable" })],
+    steps: [onA(30, { atMs: 0 }), onB(31, { atMs: 500, state: "unreachable" })],
     units: 1,
   },
   {
     name: "sides count together again",
     limit: WINDOW,
-    steps: [b(0, 20, { state: "unreachable" }), a(500, 11)],
+    steps: [onB(20, { atMs: 0, state: "unreachable" }), onA(11, { atMs: 500 })],
     units: 1,
   },
   {
     name: "a clock puts units into another window",
     limit: WINDOW,
-    steps: [b(0, 30, { skewMs: -1 }), a(500, 31)],
+    steps: [onB(30, { atMs: 0, skewMs: -1 }), onA(31, { atMs: 500 })],
     units: 1,
   },
 ]) {
@@ -136,10 +168,20 @@ for (const { name, limit, steps, units } of [
 }
 
 test("credit comes on top: its size once, and its rate", () => {
+  // A fifth of 30 is a credit of 6, and a rate of 6 a second. With `minCredit`, each of the two nodes has 5.
   const credit = { maxOvershoot: 0.2 };
-  assert.equal(excess(WINDOW, [a(0, 30), b(500, 6 + 6 + 1)], credit), 1);
-  assert.equal(excess(WINDOW, [a(0, 30), b(500, 2 * 5 + 6 + 1)], { ...credit, minCredit: 5 }), 1);
-  assert.equal(excess(BUCKET, [a(0, 30), b(500, 15 + 6 + 6 + 3 + 1)], credit), 1);
+  assert.equal(excess(WINDOW, [onA(30, { atMs: 0 }), onB(6 + 6 + 1, { atMs: 500 })], credit), 1);
+  assert.equal(
+    excess(WINDOW, [onA(30, { atMs: 0 }), onB(2 * 5 + 6 + 1, { atMs: 500 })], {
+      ...credit,
+      minCredit: 5,
+    }),
+    1,
+  );
+  assert.equal(
+    excess(BUCKET, [onA(30, { atMs: 0 }), onB(15 + 6 + 6 + 3 + 1, { atMs: 500 })], credit),
+    1,
+  );
 });
 
 test("gossip at an interval of one second is back at the ideal 70 s after a partition", async () => {
@@ -167,6 +209,8 @@ test("gossip at an interval of one second is back at the ideal 70 s after a part
 
 test("a burst on a new key exceeds the bucket by less than a fifth, and the verdict has the excess", async () => {
   const limit = tokenBucket({ capacity: 100, refill: "1/h" });
+
+  // About 300 requests in 330 ms.
   for (const seed of [1, 2, 3]) {
     const scenario = scenarioOf(limit, 3, [{ rate: 909, keys: ["k"], until: 330 }]);
     const { verdicts, allowedUnits } = (await simulate({ ...scenario, seed })).configurations[0]!;

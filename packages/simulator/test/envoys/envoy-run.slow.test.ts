@@ -1,4 +1,6 @@
-// The quota nodes with simulated Envoys.
+// With Envoy's quota protocol, the Envoys decide by themselves. They report their usage to the nodes, which assign each
+// a part of the limit. Here five simulated Envoys on three nodes share a limit of 200 a second, for a minute. Unless a
+// test says otherwise, one key asks for 300 a second.
 
 import assert from "node:assert/strict";
 import { fixedWindow, tokenBucket } from "tidegate";
@@ -7,27 +9,32 @@ import { isRelease } from "tidegate-test-support/size";
 import { test } from "vitest";
 
 const limits = [tokenBucket({ capacity: 200, refill: "200/s" })];
-const BASE = {
+const BASE_SCENARIO = {
   name: "quota",
   duration: "60s",
   nodes: { count: 3 },
   traffic: [{ rate: 300, keys: ["a"] }],
 };
-const SPAN = { at: "17s", for: "20s" };
+const FAULT_TIME = { at: "17s", for: "20s" };
 
-/** Faults, with the least and the most that pass in any five seconds from then on, as parts of the limit. */
+/** Faults, with the least and the most that pass in each five seconds from second 15 on, as multiples of the limit. */
 const FAULTS: readonly { fault: FaultOptions; min: number; max: number }[] = [
-  { fault: { fault: "crash", nodes: [1], ...SPAN }, min: 0.9, max: 1.03 },
+  { fault: { fault: "crash", nodes: [1], ...FAULT_TIME }, min: 0.9, max: 1.03 },
   { fault: { fault: "restart", at: "17s" }, min: 0.9, max: 1.03 },
-  { fault: { fault: "store-refuses", forgets: true, ...SPAN }, min: 0.9, max: 1.03 },
-  { fault: { fault: "store-hangs", loses: "1s", ...SPAN }, min: 0.9, max: 1.03 },
-  { fault: { fault: "store-freezes", ...SPAN }, min: 0.9, max: 1.03 },
-  { fault: { fault: "network", loss: 0.1, latencyMs: 40, ...SPAN }, min: 0.9, max: 1.03 },
-  { fault: { fault: "pause", nodes: [2], ...SPAN }, min: 0.6, max: 1.2 },
-  { fault: { fault: "partition", nodes: [2], ...SPAN }, min: 0.9, max: 1.4 },
+  { fault: { fault: "store-refuses", forgets: true, ...FAULT_TIME }, min: 0.9, max: 1.03 },
+  { fault: { fault: "store-hangs", loses: "1s", ...FAULT_TIME }, min: 0.9, max: 1.03 },
+  { fault: { fault: "store-freezes", ...FAULT_TIME }, min: 0.9, max: 1.03 },
+  { fault: { fault: "network", loss: 0.1, latencyMs: 40, ...FAULT_TIME }, min: 0.9, max: 1.03 },
+  { fault: { fault: "pause", nodes: [2], ...FAULT_TIME }, min: 0.6, max: 1.2 },
+  { fault: { fault: "partition", nodes: [2], ...FAULT_TIME }, min: 0.9, max: 1.4 },
 ];
 
 const LIMIT_IN_FIVE_SECONDS = 5 * 200;
+
+/** Sums a timeline, which has two entries for each second. */
+function unitsInFiveSeconds(timeline: readonly number[], fromSecond: number): number {
+  return timeline.slice(2 * fromSecond, 2 * (fromSecond + 5)).reduce((sum, units) => sum + units);
+}
 
 for (const { fault, min, max } of FAULTS) {
   test(`${fault.fault}: five Envoys allow ${min} to ${max} times the limit`, async () => {
@@ -35,15 +42,17 @@ for (const { fault, min, max } of FAULTS) {
       const configurations = {
         quota: { limits, envoys: { count: 5, distribution: "zipf" as const } },
       };
-      const report = await simulate({ ...BASE, seed, configurations, faults: [fault] });
+      const report = await simulate({ ...BASE_SCENARIO, seed, configurations, faults: [fault] });
 
       const { verdicts, timeline } = report.configurations[0]!;
       assert.ok(verdicts[0]!.held, verdicts[0]!.detail);
       for (let second = 15; second < 60; second += 5) {
-        // The timeline has two entries for each second.
-        const units = timeline.allowedUnits.slice(2 * second, 2 * (second + 5));
-        const part = units.reduce((a, b) => a + b) / LIMIT_IN_FIVE_SECONDS;
-        assert.ok(part >= min && part <= max, `seed ${seed}, second ${second}: ${part}`);
+        const timesLimit =
+          unitsInFiveSeconds(timeline.allowedUnits, second) / LIMIT_IN_FIVE_SECONDS;
+        assert.ok(
+          timesLimit >= min && timesLimit <= max,
+          `seed ${seed}, second ${second}: ${timesLimit}`,
+        );
       }
     }
   });
@@ -53,7 +62,7 @@ test("the number of messages does not grow with the requests", async () => {
   for (const rate of [30, 300, 3_000]) {
     const traffic = [{ rate, keys: ["a"] }];
     const report = await simulate({
-      ...BASE,
+      ...BASE_SCENARIO,
       traffic,
       configurations: { quota: { limits, envoys: { count: 5 } } },
     });
@@ -65,7 +74,7 @@ test("the number of messages does not grow with the requests", async () => {
 test("keys far below their limit are almost never denied, while their buckets come and go", async () => {
   const traffic = [{ rate: 30, keys: { count: 20 } }];
   const report = await simulate({
-    ...BASE,
+    ...BASE_SCENARIO,
     traffic,
     configurations: { quota: { limits, envoys: { count: 5 } } },
   });
@@ -76,8 +85,9 @@ test("keys far below their limit are almost never denied, while their buckets co
 });
 
 test("options that Envoys cannot follow are rejected", () => {
+  // Four mistakes: the coordination, a window as the limit, a cost of 2, and `stops` for the only Envoy.
   const scenario: Scenario = {
-    ...BASE,
+    ...BASE_SCENARIO,
     traffic: [{ rate: 1, keys: ["a"], cost: 2 }],
     configurations: {
       a: {

@@ -1,4 +1,7 @@
-// Which fields of a log are taken for the time and the caller, and when the user is warned or asked.
+// To replay a log, the reader needs a time and a caller from each line. Unless the user names those fields, it chooses
+// them by their values, since a name can mislead: a field "key" may have the names of files. If the choice may be
+// wrong, the log gets a warning in `doubts`. If it is ambiguous, the log is rejected with the candidates for --key or
+// --time.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -13,11 +16,13 @@ function read(text: string, fields?: LogFields) {
   return log;
 }
 
+/** Returns a log of ten lines of JSON. */
 const jsonLines = (line: (n: number) => object) =>
   Array.from({ length: 10 }, (_, n) => JSON.stringify(line(n))).join("\n");
 
 test("fields are chosen by their values", () => {
   const text = jsonLines((n) => ({
+    // Only `at` looks like a date. `key` has files and `host` never changes, which leaves `peer` as the caller.
     at: NOON_MS + n,
     ms: n % 3,
     key: `a/${n}.png`,
@@ -32,19 +37,23 @@ test("fields are chosen by their values", () => {
   assert.equal(durationMs, 9);
   assert.match(doubts.join(), /IP addresses in "peer"/);
   assert.equal(read(text, { key: "key" }).callers.size, 10);
+
+  // With "none", all requests count as one caller.
   assert.equal(read(text, { key: "none" }).callers.size, 1);
 });
 
 test("an ambiguous log is rejected with its candidates", () => {
   const time = NOON_MS;
   const cases: [line: (n: number) => object, expected: RegExp][] = [
+    // Which field is the caller? The message calls the field "ip" by its standard name, "address".
     [() => ({ time, key: "a", ip: "192.0.2.1" }), /--key: address \("192.0.2.1"\), key \("a"\)/],
     [(n) => ({ time, from: `192.0.2.${n}`, to: `10.0.0.${n}` }), /--key: from .*, to /],
     [() => ({ time, key: "a.pdf", user: "a" }), /--key: .*user \("a"\)/],
     [() => ({ ms: 0, user: "a" }), /--key: .*user/],
-    [(n) => ({ key: "a", ms: n % 3 }), /--time: ms \(0\)$/],
     [() => ({ time, key: "invoice-7", user: "a" }), /--key: .*key \("invoice-7"\), user/],
     [(n) => ({ time, ip: "10.0.0.1", peer: `192.0.2.${n}` }), /--key: address .*, peer /],
+    // Which field is the time?
+    [(n) => ({ key: "a", ms: n % 3 }), /--time: ms \(0\)$/],
     [() => ({ ip: "192.0.2.1", ms: 2, when: "noon" }), /--time: .*ms/],
     [() => ({ ip: "192.0.2.1", created: time, seen: time }), /--time: created .*, seen /],
   ];
@@ -56,6 +65,7 @@ test("an ambiguous log is rejected with its candidates", () => {
 });
 
 test("a guessed time gets a warning, unless the user has named it", () => {
+  // These numbers of accounts look like Unix times.
   const text = jsonLines((n) => ({ account: 1_000_000_000 + n, caller: "app.py:12", user: "a" }));
   assert.match(read(text, { key: "user" }).doubts.join(), /dates in "account"/);
   assert.deepEqual(read(text, { key: "caller", time: "account" }).doubts, []);
@@ -68,6 +78,7 @@ test("a table with an unusual time column asks for its name", () => {
   assert.equal(read(text, { time: "created_at" }).startMs, NOON_MS);
 });
 
+// The logger pino writes several lines for one request, with these fields.
 const req = { id: 1, remoteAddress: "::ffff:192.0.2.1" };
 const res = { statusCode: 500 };
 const completed = { res, responseTime: 1 };

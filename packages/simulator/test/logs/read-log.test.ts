@@ -1,4 +1,7 @@
-// Logs of each format: the requests in them, ignored lines, and rejected files.
+// Reading access logs, JSON lines and tables into requests that the simulator can replay. The reader detects the format
+// by itself. It skips up to 1 % of unreadable lines, and lists its guesses in `doubts`. A log that it rejects has the
+// reason in `wrong`. In the examples, 192.0.2.1 is the client, and other addresses mostly belong to servers and
+// proxies.
 
 import assert from "node:assert/strict";
 import { gzipSync } from "node:zlib";
@@ -10,6 +13,7 @@ import type { LogFields } from "../../src/logs/choose-fields.ts";
 import { readLog, streamLog } from "../../src/logs/read-log.ts";
 import { simulateLog } from "../../src/simulate-log.ts";
 
+/** Three requests in the "combined" format of Apache and nginx. The last is 2 s later, in another time zone. */
 const COMBINED = `192.0.2.1 - - [31/Jan/2026:12:00:00 +0100] "GET /a?x=1 HTTP/1.1" 200 512 "-" "agent \\"x\\""
 192.0.2.2 - jane doe [31/Jan/2026:12:00:00 +0100] "POST /b HTTP/1.1" 201 - "https://example.org/" "-"
 
@@ -27,6 +31,7 @@ const requestsOf = (log: ReturnType<typeof read>) => {
 };
 
 test("access log: callers of one second are spread, offsets apply, empty lines are skipped", () => {
+  // The log has only whole seconds, so each caller gets a fixed place within its second. Hence 605 and 231 ms.
   const log = read(COMBINED);
 
   assert.deepEqual(requestsOf(log), [
@@ -45,7 +50,8 @@ const ALB_END =
 const FIELDS = "date time x-edge-location sc-bytes c-ip cs-method cs(Host) cs-uri-stem sc-status";
 
 /** A line of each format, with the client 192.0.2.1. Some have the address of a server, too. */
-const servers: readonly (readonly [name: string, log: string])[] = [
+const SERVER_LOGS: readonly (readonly [name: string, log: string])[] = [
+  // Web servers and Traefik, as text.
   ["Apache common", `192.0.2.1 - - ${AT} ${REQUEST} 200 5`],
   ["Apache combined", `192.0.2.1 - jane ${AT} ${REQUEST} 200 5 "-" "curl/8"`],
   ["Apache vhost_combined", `example.org:443 192.0.2.1 - - ${AT} ${REQUEST} 200 5 "-" "curl/8"`],
@@ -59,6 +65,7 @@ const servers: readonly (readonly [name: string, log: string])[] = [
     "Traefik common",
     `192.0.2.1 - - ${AT} ${REQUEST} 200 5 "-" "curl/8" 17 "web" "http://198.51.100.1:80" 2ms`,
   ],
+  // The same as JSON.
   [
     "nginx JSON",
     '{"time_local":"31/Jan/2026:12:00:00 +0000","remote_addr":"192.0.2.1","http_x_forwarded_for":""}',
@@ -73,6 +80,7 @@ const servers: readonly (readonly [name: string, log: string])[] = [
     '{"ClientAddr":"192.0.2.1:632","ClientHost":"192.0.2.1","StartUTC":"2026-01-31T12:00:00.965891254Z",' +
       '"time":"2026-01-31T12:00:01Z"}',
   ],
+  // AWS.
   [
     "AWS Application Load Balancer",
     "h2 2026-01-31T12:00:00.361692Z app/a/6 192.0.2.1:50718 198.51.100.1:80 0.000 0.003 0.000 200 200 29 805 " +
@@ -92,6 +100,7 @@ const servers: readonly (readonly [name: string, log: string])[] = [
     `#Version: 1.0\n#Fields: ${FIELDS}\n` +
       "2026-01-31 12:00:00 KIX56 5 192.0.2.1 GET example.org /a 200".replaceAll(" ", "\t"),
   ],
+  // Proxies.
   [
     "Envoy",
     `[2026-01-31T12:00:00.310Z] ${REQUEST} 200 - 154 0 226 100 "203.0.113.9, 192.0.2.1" "curl/8" "cc21" ` +
@@ -111,6 +120,7 @@ const servers: readonly (readonly [name: string, log: string])[] = [
     "HAProxy for TCP",
     "192.0.2.1:333 [31/Jan/2026:12:00:00.655] in db/a 0/0/5007 212 -- 0/0/0/0/3 0/0",
   ],
+  // Exports and variants.
   [
     "Cloudflare",
     '{"ClientIP":"192.0.2.1","EdgeStartTimestamp":1769860800500000000,"OriginIP":"198.51.100.1"}',
@@ -126,14 +136,14 @@ const servers: readonly (readonly [name: string, log: string])[] = [
     '{"start_time":"2026-01-31T12:00:00.1Z","x_forwarded_for":null,"downstream_remote_address":"192.0.2.1:4"}',
   ],
 ];
-for (const [name, text] of servers) {
+for (const [name, text] of SERVER_LOGS) {
   test(`reads the client in a log of ${name}`, () => {
     assert.deepEqual([...read(text).callers], [["192.0.2.1", 1]]);
   });
 }
 
 test("reads IPv6 clients as the middleware counts them", () => {
-  for (const [name, text] of servers) {
+  for (const [name, text] of SERVER_LOGS) {
     // AWS writes no brackets before a port.
     const full = "2001:db8:1:2:3:4:5:6";
     const withPort = name.startsWith("AWS") ? `${full}:` : `[${full}]:`;
@@ -171,7 +181,8 @@ test("rejects other formats with a remedy, not with a wrong caller", () => {
 });
 
 test("warns if all requests come from a few private addresses, as behind two proxies", () => {
-  const notesFor = (network: string, hosts: number) => {
+  /** Returns the notes on a log of 200 requests, which come from so many hosts of one network. */
+  const notesFor = (network: string, { hosts }: { hosts: number }) => {
     const line = (index: number) =>
       `${network}.${index % hosts} - - ${AT} ${REQUEST} 200 5 "-" "-" "192.0.2.${index}"`;
     const log = Array.from({ length: 200 }, (_, index) => line(index)).join("\n");
@@ -184,25 +195,28 @@ test("warns if all requests come from a few private addresses, as behind two pro
     return notes.join();
   };
 
-  assert.match(notesFor("10.0.0", 2), /come from 10.0.0.0 or 10.0.0.1; if that is a proxy/);
-  assert.match(notesFor("198.51.100", 2), /if that is a proxy/);
-  assert.match(notesFor("172.70.1", 50), /100 % .* Cloudflare's proxies/);
-  assert.match(notesFor("198.51.100", 200), /a key of its own/);
-  assert.equal(notesFor("10.0.0", 20), "");
-  assert.equal(notesFor("198.51.100", 5), "");
+  assert.match(
+    notesFor("10.0.0", { hosts: 2 }),
+    /come from 10.0.0.0 or 10.0.0.1; if that is a proxy/,
+  );
+  assert.match(notesFor("198.51.100", { hosts: 2 }), /if that is a proxy/);
+  assert.match(notesFor("172.70.1", { hosts: 50 }), /100 % .* Cloudflare's proxies/);
+  assert.match(notesFor("198.51.100", { hosts: 200 }), /a key of its own/);
+  assert.equal(notesFor("10.0.0", { hosts: 20 }), "");
+  assert.equal(notesFor("198.51.100", { hosts: 5 }), "");
 });
 
 test("access log: other fields can be key and cost; the path has no query", () => {
-  const [first, second] = COMBINED.split("\n");
+  const [getLine, postLine] = COMBINED.split("\n");
   const keysOf = (text: string, key: string) => {
     return requestsOf(read(text, { key })).map((request) => request.key);
   };
 
-  assert.deepEqual(keysOf(`${first}\n${second}`, "path"), ["/a", "/b"]);
-  assert.deepEqual(keysOf(second!, "user"), ["jane doe"]);
-  assert.deepEqual(keysOf(`${first}\n${second}`, "method"), ["GET", "POST"]);
+  assert.deepEqual(keysOf(`${getLine}\n${postLine}`, "path"), ["/a", "/b"]);
+  assert.deepEqual(keysOf(postLine!, "user"), ["jane doe"]);
+  assert.deepEqual(keysOf(`${getLine}\n${postLine}`, "method"), ["GET", "POST"]);
 
-  const costs = read(`${first}\n${second}`, { cost: "bytes" });
+  const costs = read(`${getLine}\n${postLine}`, { cost: "bytes" });
   assert.deepEqual(
     [...costs.requests].map(({ cost }) => cost),
     [512, 1],
@@ -254,6 +268,7 @@ test("text that is not UTF-8 is read", () => {
 });
 
 test("a broken gzip file is rejected", () => {
+  // The magic number of gzip, and then nonsense.
   const broken = readLog(Uint8Array.of(0x1f, 0x8b, 1, 2));
 
   assert.match(
@@ -274,7 +289,7 @@ test("a few unreadable lines are skipped", () => {
 });
 
 test("too many unreadable lines are an error that names the first", () => {
-  const wrongs: readonly (readonly [text: string, expected: RegExp])[] = [
+  const cases: readonly (readonly [text: string, expected: RegExp])[] = [
     [
       `${goodLines(50)}{"time":1,"ke\n`,
       /^has 1 of 51 lines that cannot be read, more than 1 %; line 51 is ne/,
@@ -289,7 +304,7 @@ test("too many unreadable lines are an error that names the first", () => {
     ["", /^has no requests$/],
   ];
 
-  for (const [text, expected] of wrongs) {
+  for (const [text, expected] of cases) {
     const wrong = readLog(new TextEncoder().encode(text), { cost: "cost", key: "key" });
     assert.match("wrong" in wrong ? wrong.wrong : "nothing", expected);
   }
@@ -305,32 +320,42 @@ test("a row of a table must have the columns of its header", () => {
   }
 });
 
+const KUBERNETES_PREFIX = "2026-01-31T12:00:00.123456789Z stdout F ";
+const SYSLOG_PREFIX = "Jan  3 12:00:00 198.51.100.7 nginx: ";
 const PREFIXES = [
+  // Docker Compose, also with colours and times.
   "web-1  | ",
   "\x1b[36mshop_web_2  |\x1b[0m 2026-01-31T12:00:00.123456789Z ",
-  "Jan  3 12:00:00 198.51.100.7 nginx: ",
+  // Three formats of syslog.
+  SYSLOG_PREFIX,
   "2026-01-31T12:00:00.123456+00:00 web1 nginx[7]: ",
   "<190>1 2026-01-31T12:00:00Z web1 nginx 7 - - ",
-  "2026-01-31T12:00:00.123456789Z stdout F ",
+  // The files of a container runtime, and kubectl.
+  KUBERNETES_PREFIX,
   "[pod/web-5d8/nginx] ",
 ];
 
 test("the prefix of a runtime or of syslog never becomes the caller", () => {
-  const lines = servers.filter(([, text]) => !text.includes("\n"));
+  const lines = SERVER_LOGS.filter(([, text]) => !text.includes("\n"));
   for (const [name, line] of lines.slice(0, sized(lines.length))) {
-    const divided = `2026-01-31T12:00:00.1Z stdout P ${line.slice(0, 9)}\n${PREFIXES[5]}${line.slice(9)}`;
+    // A runtime may cut a line in two: P marks a part, and F the final one.
+    const divided = `2026-01-31T12:00:00.1Z stdout P ${line.slice(0, 9)}\n${KUBERNETES_PREFIX}${line.slice(9)}`;
     for (const text of [
       ...PREFIXES.map((prefix) => prefix + line),
       divided,
+      // The JSON file of Docker.
       JSON.stringify({ log: `${line}\n` }),
     ]) {
       assert.deepEqual([...read(text).callers], [["192.0.2.1", 1]], `${name}: ${text}`);
     }
   }
+});
 
-  const [, line] = servers[0]!;
+test("an unknown prefix is dropped, repeats are counted, and two containers with requests get a warning", () => {
+  const [, line] = SERVER_LOGS[0]!;
+
   assert.deepEqual([...read(`any other prefix ${line}`).callers], [["192.0.2.1", 1]]);
-  assert.equal(read(`${PREFIXES[2]}message repeated 3 times: [ ${line}]`).requests.length, 3);
+  assert.equal(read(`${SYSLOG_PREFIX}message repeated 3 times: [ ${line}]`).requests.length, 3);
   assert.deepEqual(read(`web-1 | ${line}\nweb-2 | ${line}\ndb-1 | ready`).doubts, []);
   assert.match(read(`web-1 | ${line}\nproxy-1 | ${line}`).doubts.join(), /web and proxy.* twice/);
 });
@@ -406,6 +431,7 @@ test("a stream may be cut at any byte, and each file has its own header", async 
 test("a wholly unsorted log of several runs is sorted stably, each time it is iterated", {
   tags: "long",
 }, () => {
+  // So many rows are sorted in several runs. The two primes scatter the times, and make each occur several times.
   const rows = Array.from(
     { length: 270_000 },
     (_, n) => [(n * 7_919) % 50_021, `k${n % 7}`, n] as const,

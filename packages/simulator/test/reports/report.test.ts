@@ -1,4 +1,6 @@
-// The page and the table of a report: they contain its figures, and escape all names.
+// The report of a simulation is shown as an HTML page and as a table for the terminal. Both must contain its figures,
+// and the page must escape all names. Most tests share one small simulation of two configurations, one central and one
+// local, with three faults. The "ideal" in a report is one exact limiter that gets all requests.
 
 import assert from "node:assert/strict";
 import { tokenBucket } from "tidegate";
@@ -12,19 +14,19 @@ import { createRows } from "../../src/reports/report-rows.ts";
 import { formatReport } from "../../src/reports/report-text.ts";
 
 const limits = [tokenBucket({ capacity: 10, refill: "10/s" })];
-const HOSTILE = `<b>"hot" & 'cold'</b>`;
+const HTML_NAME = `<b>"hot" & 'cold'</b>`;
 
-function run(): Promise<Report> {
+function simulateExample(): Promise<Report> {
   return simulate({
-    name: HOSTILE,
+    name: HTML_NAME,
     duration: "3s",
     nodes: { count: 2 },
     traffic: [
       { name: "one", rate: 50, keys: ["a"] },
-      { name: HOSTILE, rate: 20, keys: ["b"] },
+      { name: HTML_NAME, rate: 20, keys: ["b"] },
     ],
     configurations: {
-      [HOSTILE]: { limits },
+      [HTML_NAME]: { limits },
       local: { limits, coordination: "local" },
     },
     faults: [
@@ -36,13 +38,15 @@ function run(): Promise<Report> {
 }
 
 test("the HTML page is complete, loads no other file, and escapes names", async () => {
-  const report = await run();
+  const report = await simulateExample();
   const page = writePage(report);
 
   assert.ok(page.startsWith("<!doctype html>") && page.endsWith("</html>\n"));
   assert.ok(!page.includes("<b>"), "names are escaped");
   assert.ok(!/<script|<link|<img|url\((?!#)|https?:/.test(page), "no resources");
   assert.match(page, /prefers-color-scheme: dark/);
+
+  // Each configuration has a chart for wide screens, and one for narrow ones.
   for (const width of [960, 380]) {
     const charts = page.split(`<svg viewBox="0 0 ${width}`).length - 1;
     assert.equal(charts, 2, `charts of the width ${width}`);
@@ -51,12 +55,12 @@ test("the HTML page is complete, loads no other file, and escapes names", async 
   // Three faults, in two widths of the charts of two configurations.
   assert.equal(page.match(/<rect class="fault" x/g)!.length, 3 * 2 * 2);
   assert.match(page, /store refuses \(1 s to 1.5 s\); crash, node 2 \(2 s to 2.01 s\)/);
-  assert.ok(!/NaN|Infinity|undefined|null/.test(page), "all that is drawn is known");
+  assert.ok(!/NaN|Infinity|undefined|null/.test(page), "no figure is missing");
   assert.equal(page, writePage(report));
 });
 
 test("the table has a column for each configuration, and rare rows only if needed", async () => {
-  const report = await run();
+  const report = await simulateExample();
   const rows = createRows(report);
   const labels = rows.map(({ label }) => label);
   assert.ok(labels.includes("Decided by fail-open") && labels.includes("Allowed ÷ ideal, one"));
@@ -72,8 +76,10 @@ test("the table has a column for each configuration, and rare rows only if neede
 });
 
 test("figures are formatted: none as 0, large ones with separators", async () => {
-  const report = await run();
+  const report = await simulateExample();
   const [central, local] = report.configurations;
+
+  // The ideal allowed nothing in this second, so the excess is given in percent of one unit.
   const worstSecond = { second: 1, allowedUnits: 2_561, idealUnits: 0, over: 2_561 };
   const rows = createRows({ ...report, configurations: [{ ...central!, worstSecond }, local!] });
   const valuesOf = (label: string) => rows.find((row) => row.label === label)!.values;
@@ -84,7 +90,7 @@ test("figures are formatted: none as 0, large ones with separators", async () =>
 });
 
 test("a narrow terminal gets several tables", async () => {
-  const report = await run();
+  const report = await simulateExample();
   const linesIn = (columns: number) => formatReport(report, columns).split("\n");
   const whole = linesIn(Number.POSITIVE_INFINITY);
   const width = Math.max(...whole.map((line) => line.length));
@@ -92,25 +98,26 @@ test("a narrow terminal gets several tables", async () => {
 
   const narrow = linesIn(width - 1);
   assert.ok(narrow.every((line) => line.length < width));
+
+  // Only the head of a table begins with a blank label.
   const heads = narrow.filter((line) => line.startsWith(" ".repeat(20)));
   assert.deepEqual(
     heads.map((line) => line.trim()),
-    [HOSTILE, "local"],
+    [HTML_NAME, "local"],
   );
   const requests = narrow.filter((line) => line.startsWith("  Requests "));
   assert.equal(requests.length, 2);
   assert.deepEqual(linesIn(10), narrow, "one column is the least");
 });
 
-/** Returns the same report with a failed check. */
-function fail(report: Report): Report {
+function withFailedCheck(report: Report): Report {
   const [first, ...others] = report.configurations;
   const verdict = { check: "bound", held: false, detail: "too <much>", atMs: 1_500 } as const;
   return { ...report, configurations: [{ ...first!, verdicts: [verdict] }, ...others] };
 }
 
 test("the table and the page show each check and its failures", async () => {
-  const report = await run();
+  const report = await simulateExample();
 
   assert.match(formatReport(report), /Check: bound +held +held\n/);
   assert.ok(!formatReport(report).includes("FAILED"));
@@ -120,11 +127,11 @@ test("the table and the page show each check and its failures", async () => {
   );
   assert.ok(!writePage(report).includes('class="word failed"'));
 
-  const failed = fail(report);
+  const failed = withFailedCheck(report);
   const failedText = formatReport(failed);
   assert.match(failedText, /Check: bound +FAILED at 1\.5 s +held\n/);
   assert.match(failedText, /Check: answers +– +held\n/);
-  assert.ok(failedText.includes(`  FAILED ${HOSTILE}, bound: too <much>\n`));
+  assert.ok(failedText.includes(`  FAILED ${HTML_NAME}, bound: too <much>\n`));
   assert.match(
     writePage(failed),
     /<span class="word failed">failed<\/span> .*, bound: too &#60;much&#62;/,
@@ -132,13 +139,14 @@ test("the table and the page show each check and its failures", async () => {
 });
 
 test("the page has the conclusion first, then charts, then numbers", async () => {
-  const report = await run();
+  const report = await simulateExample();
   assert.match(
     writePage(report),
     /With \d+ requests to 2 nodes in 3 s and 3 faults, .*<figure>.*<table>/s,
   );
-  assert.match(writePage(fail(report)), /failed the check “bound”/);
+  assert.match(writePage(withFailedCheck(report)), /failed the check “bound”/);
 
+  /** Returns a page with a configuration "cN" for each N. It allows N units where the ideal allows 1,000. */
   const pageOf = (...allowed: number[]) => {
     const configurations = allowed.map((units) => ({
       ...report.configurations[0]!,
@@ -197,10 +205,10 @@ test("gossip messages are a row of the table", async () => {
 
   const { sent, sentBytes } = gossip!.messages;
   const rowOf = (label: string) => createRows(report).find((row) => row.label === label)!.values;
-  const number = (text: string) => Number(text.replaceAll(",", ""));
+  const parseFigure = (text: string) => Number(text.replaceAll(",", ""));
   const nodeSeconds = 3 * 2;
-  const messageRate = number(rowOf("Messages per node per second")[1]!);
-  const byteRate = number(rowOf("Bytes per node per second")[1]!);
+  const messageRate = parseFigure(rowOf("Messages per node per second")[1]!);
+  const byteRate = parseFigure(rowOf("Bytes per node per second")[1]!);
   assert.equal(rowOf("Messages per node per second")[0], "0");
   assert.ok(Math.abs(messageRate / (sent / nodeSeconds) - 1) < 0.01);
   assert.ok(Math.abs(byteRate / (sentBytes / nodeSeconds) - 1) < 0.01);
@@ -208,34 +216,35 @@ test("gossip messages are a row of the table", async () => {
 });
 
 test("the names of faults fit into the chart without overlap", () => {
+  // More names than the chart has room for: 30 faults near its start, 10 at its very end, and one with a long name.
   const faults = Array.from({ length: 40 }, (_, index) => {
     const fromMs = index < 30 ? 100 * index : 9_900 + index;
     return { fault: "partition", fromMs, untilMs: 10_000, nodes: [1, 3, 5, 7, index + 9] };
   });
-  const long = Array.from({ length: 100 }, (_, index) => 2 * index);
-  faults.push({ fault: "crash", fromMs: 0, untilMs: 1, nodes: long });
+  const manyNodes = Array.from({ length: 100 }, (_, index) => 2 * index);
+  faults.push({ fault: "crash", fromMs: 0, untilMs: 1, nodes: manyNodes });
 
   const names = placeNames(faults, { left: 60, right: 960, x: (ms) => 60 + ms * 0.09 });
 
   assert.equal(names.length, faults.length);
-  assert.equal(linesOf(names), 6);
+  assert.equal(linesOf(names), 6, "the most lines that names may take");
   const shown = names.filter(({ line }) => line !== undefined);
   assert.ok(shown.length > 10 && shown.length < faults.length);
 
   const characterWidth = 7;
-  for (const one of names) {
-    const right = one.x + characterWidth * one.words.length;
-    assert.ok(one.x >= 60 && right <= 960, one.words);
+  for (const name of names) {
+    const right = name.x + characterWidth * name.words.length;
+    assert.ok(name.x >= 60 && right <= 960, name.words);
     for (const other of shown) {
-      if (one === other || one.line !== other.line || other.x < one.x) continue;
-      assert.ok(other.x > right, `${one.words} at ${one.x}, ${other.x}`);
+      if (name === other || name.line !== other.line || other.x < name.x) continue;
+      assert.ok(other.x > right, `${name.words} at ${name.x}, ${other.x}`);
     }
   }
   assert.equal(placeNames(faults.slice(0, 1), { left: 60, right: 960, x: () => 60 })[0]!.line, 0);
 });
 
 test("requested units are in the chart, or their maximum is written there", async () => {
-  const draw = async (rate: number) => {
+  const noteAboveChart = async (rate: number) => {
     const page = writePage(
       await simulate({
         name: "asked",
@@ -249,8 +258,8 @@ test("requested units are in the chart, or their maximum is written there", asyn
     return /<text[^>]*>(↑ [^<]*)</.exec(page)?.[1];
   };
 
-  assert.equal(await draw(50), undefined);
-  assert.equal(await draw(2_000), "↑ requested: up to 2,000/s");
+  assert.equal(await noteAboveChart(50), undefined);
+  assert.equal(await noteAboveChart(2_000), "↑ requested: up to 2,000/s");
 });
 
 test("the options of a fault are described", async () => {

@@ -1,4 +1,5 @@
-// Saved counts on a real disk, without a service around them.
+// Saved counts on a real disk, without a service around them. A node keeps its counts in memory, and saves them to an
+// SQLite file from time to time. Here the test decides when, and the clock stands still, so that no count expires.
 
 import { join } from "node:path";
 import { DatabaseSync } from "node:sqlite";
@@ -10,16 +11,21 @@ import { SavedCounts } from "../../../src/node/counts/saved-counts.ts";
 import { Database } from "../../../src/node/database/database.ts";
 import { createLogLines } from "../../service-support.ts";
 
+/** The daily limit of the only policy, "api". */
 const LIMIT = 1_000;
+const MAX_BYTES = 128 * 1024 * 1024;
 
-/** Opens the counts in a directory, with a limiter on them. Nothing is saved unless the test asks for it. */
-export async function open(directory: string, name = "", base = systemTimers) {
+/**
+ * Opens the counts in a directory, with a limiter on them. Nothing is saved unless the test asks for it.
+ * @param name names the node to the database.
+ */
+export async function open(directory: string, name = "", timers = systemTimers) {
   const clock = manualClock();
   const logger = createLogLines();
 
   // The periodic save is not scheduled. The test runs it through `save()`.
   let periodicSave = (): unknown => undefined;
-  const every = (_: number, work: () => unknown) => {
+  const every = (_intervalMs: number, work: () => unknown) => {
     periodicSave = work;
     return () => undefined;
   };
@@ -27,9 +33,9 @@ export async function open(directory: string, name = "", base = systemTimers) {
   const database = await new Database(logger).open(directory, name);
   const counts = new SavedCounts({
     database,
-    maxBytes: 2 ** 27,
+    maxBytes: MAX_BYTES,
     clock,
-    timers: { ...base, every },
+    timers: { ...timers, every },
     logger,
   });
   await counts.load();
@@ -44,12 +50,15 @@ export async function open(directory: string, name = "", base = systemTimers) {
   const node = {
     database,
     counts,
+    /** What the counts have reported last. */
     problems: [] as readonly string[],
+    /** A test sets this to tell the counts that the node is stopping. */
     isStopping: false,
     log: logger.lines,
     save: async () => periodicSave(),
     close: () => counts.close().then(() => database.close()),
     take: (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!,
+    /** Returns the units that a key has used. A check of cost 0 only reads them. */
     used: (key: string) => LIMIT - node.take(key, 0).remaining,
   };
   counts.start({

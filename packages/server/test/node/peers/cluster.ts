@@ -1,4 +1,6 @@
-// Service processes that gossip on the loopback, and that a test starts, kills, freezes and queries like an operator.
+// A cluster of service processes that gossip on the loopback. `withCluster()` starts three that list each other as
+// members. A test then kills, freezes and restarts them, and watches them as an operator would: through /readyz, the
+// metrics and the log. All checks are for the key "k".
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -12,6 +14,7 @@ import { createHttpClient, type HttpAnswer, type HttpClient } from "../../servic
 export const SECRET = "the secret of this cluster";
 /** Each node listens for HTTP, gRPC, the admin API and its peers, in this order. */
 const PORTS_PER_NODE = 4;
+/** The three nodes of the start, and two that a test may add. */
 const MAX_NODES = 5;
 
 /** A line of the log. */
@@ -20,8 +23,9 @@ export type Line = Readonly<Record<string, unknown>> & {
   readonly msg: string;
 };
 
-/** A service of a cluster. */
+/** A service process. It starts as soon as it is constructed. */
 export class ClusterNode {
+  /** The address by which its peers know it. */
   readonly address: string;
   readonly http: HttpClient;
   readonly #admin: HttpClient;
@@ -74,7 +78,7 @@ export class ClusterNode {
     return this.#lines().filter(({ msg }) => msg === message);
   }
 
-  /** Returns the state of another node after each change, as logged. Throws if a line changes nothing. */
+  /** Returns the states that this node has logged for another one. Asserts that none is logged twice in a row. */
   changesOf(other: ClusterNode): string[] {
     const states = this.#lines().flatMap(({ msg, peer }) => {
       const state = /^peer is (reachable|unreachable)$/.exec(msg)?.[1];
@@ -104,7 +108,7 @@ export class ClusterNode {
     });
   }
 
-  /** Takes `cost`; answers whether it was allowed. */
+  /** Sends a check, and returns whether it was allowed. */
   async check(policy: string, cost = 1): Promise<boolean> {
     const { status, json } = await this.http("POST", "/v1/check", { policy, key: "k", cost });
     assert.equal(status, 200);
@@ -129,10 +133,11 @@ export class ClusterNode {
     assert.equal(status, 200);
   }
 
+  /** Returns the value of a series, which is given with its labels. */
   async metric(series: string): Promise<number | undefined> {
     const { text } = await this.#admin("GET", "/metrics");
-    const line = text.split("\n").find((one) => one.startsWith(`${series} `));
-    return line === undefined ? undefined : Number(line.slice(series.length + 1));
+    const sample = text.split("\n").find((line) => line.startsWith(`${series} `));
+    return sample === undefined ? undefined : Number(sample.slice(series.length + 1));
   }
 
   #lines(): Line[] {
@@ -148,25 +153,22 @@ export class ClusterNode {
 
 /**
  * Runs `work` with a cluster of three that is ready.
- * @param text the file of all of them, without `peers.members`.
+ * @param yaml the configuration of every node, without `peers.members`.
  */
 export async function withCluster(
   context: Scope,
-  text: string,
+  yaml: string,
   work: (nodes: readonly ClusterNode[], add: AddNode) => Promise<void>,
 ): Promise<void> {
-  const ports = new Set<number>();
-  while (ports.size < MAX_NODES * PORTS_PER_NODE) ports.add(await freePort());
-  const portsOf = (position: number) =>
-    [...ports].slice(position * PORTS_PER_NODE, (position + 1) * PORTS_PER_NODE);
-  const peerPorts = [0, 1, 2].map((position) => portsOf(position).at(-1));
+  const portsByNode = await findPorts();
+  const peerPorts = portsByNode.slice(0, 3).map((ports) => ports.at(-1));
   const members = peerPorts.map((port) => `127.0.0.1:${port}`).join(",");
 
-  await inDirectory({ "tidegate.yaml": text }, async (directory) => {
+  await inDirectory({ "tidegate.yaml": yaml }, async (directory) => {
     const nodes: ClusterNode[] = [];
     const add: AddNode = (environment = {}) => {
       const file = `${directory}/tidegate.yaml`;
-      const node = new ClusterNode(portsOf(nodes.length), file, {
+      const node = new ClusterNode(portsByNode[nodes.length]!, file, {
         TIDEGATE_PEERS_MEMBERS: members,
         ...environment,
       });
@@ -177,10 +179,20 @@ export async function withCluster(
       await Promise.all(nodes.map((node) => node.kill("SIGKILL")));
     });
 
-    const three = [add(), add(), add()];
-    for (const node of three) await node.waitForReachable(3);
-    await work(three, add);
+    const firstNodes = [add(), add(), add()];
+    for (const node of firstNodes) await node.waitForReachable(3);
+    await work(firstNodes, add);
   });
+}
+
+/** Returns the ports of each possible node. They are all different. */
+async function findPorts(): Promise<number[][]> {
+  const ports = new Set<number>();
+  while (ports.size < MAX_NODES * PORTS_PER_NODE) ports.add(await freePort());
+
+  return Array.from({ length: MAX_NODES }, (_, position) =>
+    [...ports].slice(position * PORTS_PER_NODE, (position + 1) * PORTS_PER_NODE),
+  );
 }
 
 /** Starts another node, two at most. */

@@ -1,4 +1,6 @@
-// Three real services that gossip: one count, killed and frozen nodes, strangers, and the log lines and metrics of it.
+// Three service processes that gossip: each decides alone, and sends its counts to the others every 200 ms. The tests
+// kill, stop and freeze nodes, and check the counts, the log and the metrics. Both policies allow 100 units. A node
+// that is cut off may use all 100 of "api", but only its third of "shared".
 
 import assert from "node:assert/strict";
 import { globSync } from "node:fs";
@@ -19,10 +21,19 @@ policies:
     limits: [{ algorithm: fixed-window, limit: 100, window: 365d }]
 `;
 
-const ALONE = "found no peers: counting alone until one connects";
+const NO_PEERS_MESSAGE = "found no peers: counting alone until one connects";
+
+/** Takes units of "api", and tries again until the node allows them. */
+function takeEventually(node: ClusterNode, cost: number): Promise<void> {
+  return eventually(async () => assert.equal(await node.check("api", cost), true));
+}
 
 /** Waits until all nodes have received the used units of a policy. */
-async function allKnow(nodes: readonly ClusterNode[], policy: string, used: number): Promise<void> {
+async function waitForUsed(
+  nodes: readonly ClusterNode[],
+  policy: string,
+  used: number,
+): Promise<void> {
   for (const node of nodes) {
     await eventually(async () => assert.equal(await node.used(policy), used));
   }
@@ -41,53 +52,64 @@ async function takeUpTo(node: ClusterNode, policy: string, units: number): Promi
   return allowed;
 }
 
-/** Returns the saved lines of gossip in the folder of a node, decoded. */
+/** Returns the gossip that a node has saved. In a page of its database, that is each line "gNUMBER WORD BASE64". */
 function savedIn(folder: string): string {
   const text = query(`${folder}/tidegate.db`, "SELECT page FROM counts").map(({ page }) => page);
   const lines = text.join("\n").matchAll(/^g\d+ \w+ (.+)$/gm);
   return Array.from(lines, ([, line]) => atob(line!)).join();
 }
 
+async function assertPeersInReadiness(node: ClusterNode): Promise<void> {
+  const { gossip } = await node.ready();
+  assert.partialDeepStrictEqual(gossip, { joined: true, address: node.address, nodes: 3 });
+  for (const { state, lagMs, since } of gossip.peers) {
+    assert.equal(state, "reachable");
+    assert.ok(lagMs !== null && lagMs >= 0);
+    assert.ok(Number.isFinite(Date.parse(since)));
+  }
+}
+
+/** Asserts the metrics of a node that has two peers and one key, and has rejected no message. */
+async function assertHealthyMetrics(node: ClusterNode): Promise<void> {
+  const metric = (name: string) => node.metric(`rate_limiter_gossip_${name}`);
+  assert.equal(await metric('peers{state="reachable"}'), 2);
+  assert.equal(await metric("keys"), 1);
+  assert.equal(await metric("keys_in_debt"), 0);
+  assert.equal(await metric("forgiven_units_total"), 0);
+  for (const name of ["rounds_total", 'messages_total{direction="received"}', "lag_seconds"]) {
+    assert.ok((await metric(name))! > 0, name);
+  }
+  for (const reason of ["malformed", "unsigned", "version", "too-large", "unlisted"]) {
+    assert.equal(await metric(`rejected_total{reason="${reason}"}`), 0);
+  }
+}
+
+/** Asserts that a node has logged one outcome of its join, and each other node as reachable. */
+function assertJoinIsLogged(node: ClusterNode, nodes: readonly ClusterNode[]): void {
+  const joined = node.log("joined: received the counts of the other nodes");
+  // A node that started long before the others found none. On a busy machine, their answers may also be late.
+  const late = node.log("lost the peers before all their counts had arrived");
+  assert.equal([...joined, ...node.log(NO_PEERS_MESSAGE), ...late].length, 1);
+  for (const other of nodes) {
+    if (other !== node) assert.equal(node.changesOf(other).at(-1), "reachable");
+  }
+}
+
 test("three services share one count and report their peers", async (context) => {
   await withCluster(context, FILE, async (nodes) => {
+    // The nodes take turns, until 5 × 20 units have used up the limit.
     let used = 0;
     for (const node of [...nodes, ...nodes].slice(0, 5)) {
-      await eventually(async () => assert.equal(await node.check("api", 20), true));
+      await takeEventually(node, 20);
       used += 20;
-      await allKnow(nodes, "api", used);
+      await waitForUsed(nodes, "api", used);
     }
     for (const node of nodes) assert.equal(await node.check("api"), false);
 
     const [first] = nodes;
-    const { gossip } = await first!.ready();
-    assert.partialDeepStrictEqual(gossip, { joined: true, address: first!.address, nodes: 3 });
-    for (const { state, lagMs, since } of gossip.peers) {
-      assert.equal(state, "reachable");
-      assert.ok(lagMs !== null && lagMs >= 0);
-      assert.ok(Number.isFinite(Date.parse(since)));
-    }
-
-    const metric = (name: string) => first!.metric(`rate_limiter_gossip_${name}`);
-    assert.equal(await metric('peers{state="reachable"}'), 2);
-    assert.equal(await metric("keys"), 1);
-    assert.equal(await metric("keys_in_debt"), 0);
-    assert.equal(await metric("forgiven_units_total"), 0);
-    for (const name of ["rounds_total", 'messages_total{direction="received"}', "lag_seconds"]) {
-      assert.ok((await metric(name))! > 0, name);
-    }
-    for (const reason of ["malformed", "unsigned", "version", "too-large", "unlisted"]) {
-      assert.equal(await metric(`rejected_total{reason="${reason}"}`), 0);
-    }
-
-    for (const node of nodes) {
-      const joined = node.log("joined: received the counts of the other nodes");
-      // A node that started long before the others found none. On a busy machine, their answers may also be late.
-      const late = node.log("lost the peers before all their counts had arrived");
-      assert.equal([...joined, ...node.log(ALONE), ...late].length, 1);
-      for (const other of nodes) {
-        if (other !== node) assert.equal(node.changesOf(other).at(-1), "reachable");
-      }
-    }
+    await assertPeersInReadiness(first!);
+    await assertHealthyMetrics(first!);
+    for (const node of nodes) assertJoinIsLogged(node, nodes);
   });
 });
 
@@ -96,8 +118,8 @@ test("a killed node is logged once, and receives the counts after its restart", 
 }, async (context) => {
   await withCluster(context, FILE, async (nodes) => {
     const [a, b, c] = nodes as [ClusterNode, ClusterNode, ClusterNode];
-    await eventually(async () => assert.equal(await b.check("api", 5), true));
-    await allKnow(nodes, "api", 5);
+    await takeEventually(b, 5);
+    await waitForUsed(nodes, "api", 5);
 
     await b.kill("SIGKILL");
     for (const node of [a, c]) {
@@ -115,10 +137,10 @@ test("a killed node is logged once, and receives the counts after its restart", 
       });
     }
 
-    await eventually(async () => assert.equal(await a.check("api", 5), true));
+    await takeEventually(a, 5);
     b.restart();
     for (const node of nodes) await node.waitForReachable(3);
-    await allKnow(nodes, "api", 10);
+    await waitForUsed(nodes, "api", 10);
     assert.deepEqual(a.changesOf(b).slice(-2), ["unreachable", "reachable"]);
     await eventually(async () =>
       assert.equal(await a.metric('rate_limiter_gossip_peers{state="unreachable"}'), 0),
@@ -131,12 +153,12 @@ test("nodes that are all killed get their counts back from their files, once", {
 }, async (context) => {
   const directory = temporaryFolder("admin");
   await withCluster(context, `${FILE}data: { directory: ${directory} }`, async (nodes) => {
-    const takeOnEach = async (total: number) => {
-      for (const node of nodes)
-        await eventually(async () => assert.equal(await node.check("api", 5), true));
-      await allKnow(nodes, "api", total);
+    const takeOnEach = async (expectedTotal: number) => {
+      for (const node of nodes) await takeEventually(node, 5);
+      await waitForUsed(nodes, "api", expectedTotal);
     };
 
+    // Three nodes take 5 units each.
     await takeOnEach(15);
 
     // Once all files have this key, they also have the counts before it.
@@ -163,12 +185,12 @@ test("nodes that are all killed get their counts back from their files, once", {
 test("a stopping node sends its remaining counts and leaves", async (context) => {
   await withCluster(context, FILE, async (nodes) => {
     const [a, b, c] = nodes as [ClusterNode, ClusterNode, ClusterNode];
-    await eventually(async () => assert.equal(await c.check("api", 7), true));
+    await takeEventually(c, 7);
 
     await c.kill("SIGTERM");
 
     assert.equal(c.log("stopped").length, 1);
-    await allKnow([a, b], "api", 7);
+    await waitForUsed([a, b], "api", 7);
     for (const node of [a, b]) {
       await eventually(() => assert.equal(node.log("peer left").length, 1));
       assert.equal(
@@ -189,18 +211,20 @@ test("a frozen node is unreachable; each side uses the whole limit or its share,
     for (const node of [b, c]) node.freeze();
     await a.waitForReachable(1);
     assert.match((await a.peer(b))!.reason!, /^no (answer|connection) (for|within)/);
-    assert.equal(await takeUpTo(a, "api", 100), 100, "the whole");
+    assert.equal(await takeUpTo(a, "api", 100), 100, "the whole limit");
     const share = await takeUpTo(a, "shared", 100);
     assert.ok(share >= 1 && share <= 34, `${share}, which is more than a third of 100`);
 
     for (const node of [b, c]) node.thaw();
     for (const node of nodes) await node.waitForReachable(3);
-    await allKnow(nodes, "api", 100);
+    await waitForUsed(nodes, "api", 100);
+
+    // Together again, the nodes use what is left of "shared".
     let allowed = share;
     for (const [index, node] of nodes.entries()) {
       allowed += await takeUpTo(node, "shared", 100);
       // A node that does not have the latest counts yet may allow a unit too many.
-      await allKnow(nodes.slice(index + 1), "shared", allowed);
+      await waitForUsed(nodes.slice(index + 1), "shared", allowed);
     }
     assert.ok(allowed <= 100, `${allowed} of 100`);
     for (const node of nodes) assert.equal(await node.check("api"), false);
@@ -211,16 +235,17 @@ test("messages with another secret are rejected, counted and logged", {
   tags: "long",
 }, async (context) => {
   await withCluster(context, FILE, async ([first, ...nodes]) => {
+    // One node comes back with a wrong secret. It counts alone, and its units must not reach the others.
     const stranger = first!;
     await stranger.kill("SIGKILL");
     stranger.restart({ TIDEGATE_PEERS_SECRET: "another secret that is as long" });
     await stranger.waitForReachable(1);
 
     await eventually(() => {
-      const [alone] = stranger.log(ALONE);
+      const [alone] = stranger.log(NO_PEERS_MESSAGE);
       assert.partialDeepStrictEqual(alone, { level: "warn", reachable: 1, nodes: 3 });
     });
-    await eventually(async () => assert.equal(await stranger.check("api", 100), true));
+    await takeEventually(stranger, 100);
 
     const [a] = nodes;
     for (const node of nodes) {

@@ -1,4 +1,6 @@
-// Real services with one secret: two clusters stay apart, and the list of members can change while they run.
+// Who belongs to a cluster of gossiping service processes. The secret is not enough: a node rejects an unknown sender
+// as "unlisted" until it finds it among its members, which come from a list or from DNS. So two clusters with one
+// secret stay apart, and the members can change without the loss of a count.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -17,29 +19,38 @@ policies:
     limits: [{ algorithm: fixed-window, limit: 100, window: 365d }]
 `;
 
-const REJECTED = "a peer does not list this node";
+const NOT_LISTED_MESSAGE = "a peer does not list this node";
+
+const UNLISTED_SERIES = 'rate_limiter_gossip_rejected_total{reason="unlisted"}';
 
 const portOf = (address: string) => address.split(":")[1]!;
+
+/** Takes units of "api", and tries again until the node allows them. */
+function takeEventually(node: ClusterNode, cost: number): Promise<void> {
+  return eventually(async () => assert.equal(await node.check("api", cost), true));
+}
 
 test("a node of staging at a dead node's address does not merge the clusters", async (context) => {
   await withCluster(context, FILE, async (nodes, add) => {
     // The dead node has the lowest address, so it had the primary copy of the changes.
     const [dead, ...production] = nodes.toSorted((a, b) => a.address.localeCompare(b.address));
-    await eventually(async () => assert.equal(await production[0]!.check("api", 5), true));
+    await takeEventually(production[0]!, 5);
     await dead!.kill("SIGKILL");
 
+    // A second cluster, staging, gets the address of the dead node, and blocks all its keys.
     const [address] = await freeAddresses(1);
     const members = { TIDEGATE_PEERS_MEMBERS: `${dead!.address},${address}` };
-    const heir = add({ ...members, TIDEGATE_PEERS_PORT: portOf(dead!.address) });
-    const other = add({ ...members, TIDEGATE_PEERS_PORT: portOf(address!) });
-    for (const node of [heir, other]) await node.waitForReachable(2);
-    await heir.blockAll("api");
-    await eventually(async () => assert.equal(await other.check("api"), false));
+    const stagingAtOldAddress = add({ ...members, TIDEGATE_PEERS_PORT: portOf(dead!.address) });
+    const stagingPeer = add({ ...members, TIDEGATE_PEERS_PORT: portOf(address!) });
+    for (const node of [stagingAtOldAddress, stagingPeer]) await node.waitForReachable(2);
+    await stagingAtOldAddress.blockAll("api");
+    await eventually(async () => assert.equal(await stagingPeer.check("api"), false));
 
     // Production goes on sending to the address.
-    const series = 'rate_limiter_gossip_rejected_total{reason="unlisted"}';
-    const before = (await heir.metric(series))!;
-    await eventually(async () => assert.ok((await heir.metric(series))! > before + 20));
+    const before = (await stagingAtOldAddress.metric(UNLISTED_SERIES))!;
+    await eventually(async () =>
+      assert.ok((await stagingAtOldAddress.metric(UNLISTED_SERIES))! > before + 20),
+    );
 
     for (const node of production) {
       await node.waitForReachable(2);
@@ -48,15 +59,17 @@ test("a node of staging at a dead node's address does not merge the clusters", a
         (await node.peer(dead!))!.reason!,
         /403: this node is not in the peer's member list/,
       );
-      const [line] = node.log(REJECTED);
+      const [line] = node.log(NOT_LISTED_MESSAGE);
       assert.partialDeepStrictEqual(line, { level: "warn", peer: dead!.address });
       assert.match(String(line!.remedy), /another cluster, remove it from peers.members/);
     }
 
+    // The block has not reached production, and staging still has only its two nodes.
     for (const node of production) await eventually(async () => assert.ok(await node.check("api")));
-    for (const node of [heir, other]) assert.equal((await node.ready()).gossip.nodes, 2);
+    for (const node of [stagingAtOldAddress, stagingPeer])
+      assert.equal((await node.ready()).gossip.nodes, 2);
 
-    const [line] = heir.log("rejected a gossip message");
+    const [line] = stagingAtOldAddress.log("rejected a gossip message");
     assert.equal(line!.reason, "unlisted");
     assert.ok(production.some(({ address }) => address === line!.peer));
   });
@@ -67,7 +80,7 @@ test("a new node waits until a member lists it, and a rolling change of the list
 }, async (context) => {
   await withCluster(context, FILE, async (nodes, add) => {
     const [a, b, removed] = nodes as [ClusterNode, ClusterNode, ClusterNode];
-    await eventually(async () => assert.equal(await a.check("api", 5), true));
+    await takeEventually(a, 5);
 
     const [address] = await freeAddresses(1);
     const members = { TIDEGATE_PEERS_MEMBERS: `${a.address},${b.address},${address}` };
@@ -77,18 +90,21 @@ test("a new node waits until a member lists it, and a rolling change of the list
       assert.ok((await added.metric("rate_limiter_gossip_rounds_total"))! > 20);
     });
     assert.equal((await added.ready()).status, 503);
-    assert.ok(added.log(REJECTED).length > 0);
+    assert.ok(added.log(NOT_LISTED_MESSAGE).length > 0);
 
+    // The nodes get the new list one by one. All four nodes then reach each other.
     for (const node of [a, b]) {
       await node.kill("SIGTERM");
       node.restart(members);
-      for (const one of [node, added]) await one.waitForReachable(4);
+      for (const member of [node, added]) await member.waitForReachable(4);
       assert.equal(await added.used("api"), 5);
     }
 
     // No other node lists it now, but it runs on, and still belongs to the cluster.
-    await eventually(async () => assert.equal(await removed.check("api", 7), true));
+    await takeEventually(removed, 7);
     await removed.kill("SIGTERM");
+
+    // The 5 units from before the change, and the last 7 of the removed node.
     for (const node of [a, b, added]) {
       await eventually(async () => assert.equal(await node.used("api"), 12));
     }
@@ -99,6 +115,7 @@ test("nodes that a DNS name gets later are ready only with the counts, and outla
   tags: "long",
   skip: process.platform !== "linux",
 }, async (context) => {
+  // hosts-file.ts makes the nodes resolve their DNS name from the file "hosts". At first, it has only one of them.
   const files = { "tidegate.yaml": FILE, hosts: "127.0.0.2" };
   await inDirectory(files, async (directory) => {
     const port = await freePort();
@@ -108,6 +125,7 @@ test("nodes that a DNS name gets later are ready only with the counts, and outla
     });
 
     for (const host of ["127.0.0.2", "127.0.0.3", "127.0.0.4"]) {
+      // With DNS, all nodes have the same port for their peers, each on its own host.
       const ports = [await freePort(), await freePort(), await freePort(), port];
       const node = new ClusterNode(ports, `${directory}/tidegate.yaml`, {
         NODE_OPTIONS: `--import=${new URL("./hosts-file.ts", import.meta.url)}`,
@@ -122,12 +140,12 @@ test("nodes that a DNS name gets later are ready only with the counts, and outla
       }
     }
 
+    // The first node rejects the other two, and they are not ready, until DNS has them.
     const [first, ...added] = nodes as [ClusterNode, ...ClusterNode[]];
     for (const node of added) {
       // The port of the peers opens before that of HTTP.
       await eventually(() => node.ready());
-      const rejected = async () =>
-        (await first.metric('rate_limiter_gossip_rejected_total{reason="unlisted"}')) ?? 0;
+      const rejected = async () => (await first.metric(UNLISTED_SERIES)) ?? 0;
       const before = await rejected();
       await eventually(async () => assert.ok((await rejected()) > before));
       assert.equal((await node.ready()).status, 503);
@@ -141,7 +159,7 @@ test("nodes that a DNS name gets later are ready only with the counts, and outla
 
     await first.kill("SIGTERM");
     for (const node of added) await node.waitForReachable(2);
-    await eventually(async () => assert.equal(await added[0]!.check("api", 7), true));
+    await takeEventually(added[0]!, 7);
     await eventually(async () => assert.equal(await added[1]!.used("api"), 12));
   });
 });

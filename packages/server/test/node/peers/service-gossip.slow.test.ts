@@ -1,4 +1,6 @@
-// A service that gossips, in this process: its readiness, its addresses and its log.
+// Services that gossip, inside the process of the test: their readiness, TLS and log. A service has "joined" when it
+// has received the counts of its peers, or has given up waiting for them. Only then is it ready. `startNode()` starts a
+// bare gossip node of the library, to serve as a peer.
 
 import assert from "node:assert/strict";
 import { Client, credentials } from "@grpc/grpc-js";
@@ -20,12 +22,12 @@ import {
 } from "../../service-support.ts";
 import { gossipWith } from "./support.ts";
 
-const GOSSIP = {
+const GOSSIP_SETTINGS = {
   coordination: "gossip" as const,
   policies: { login: { limits: [fixedWindow({ limit: 2, window: "365d" })] } },
 };
 
-async function ready(http: HttpClient) {
+async function readReadiness(http: HttpClient) {
   const { status, json } = await http("GET", "/readyz");
   return { status, gossip: (json as { gossip: GossipReadiness }).gossip };
 }
@@ -33,10 +35,10 @@ async function ready(http: HttpClient) {
 /** Returns whether the gRPC health status is SERVING. */
 function isServing(port: number): Promise<boolean> {
   const client = new Client(`127.0.0.1:${port}`, credentials.createInsecure());
-  const same = (bytes: Buffer) => bytes;
+  const asBytes = (bytes: Buffer) => bytes;
   return new Promise<boolean>((resolve, reject) => {
     const path = "/grpc.health.v1.Health/Check";
-    client.makeUnaryRequest(path, same, same, Buffer.alloc(0), (error, answer) => {
+    client.makeUnaryRequest(path, asBytes, asBytes, Buffer.alloc(0), (error, answer) => {
       client.close();
       // SERVING is the value 1 in field 1.
       if (error === null) resolve(answer!.equals(Buffer.from([8, 1])));
@@ -48,15 +50,16 @@ function isServing(port: number): Promise<boolean> {
 test("a service waits for a frozen peer, and is then ready over HTTP and gRPC with a warning", {
   tags: "long",
 }, async (context) => {
-  const silent = await startNode(context);
-  const proxy = await startFaultProxy({ target: silent.transport.port });
+  // Behind a mute proxy, the peer accepts connections, but never answers.
+  const frozenPeer = await startNode(context);
+  const proxy = await startFaultProxy({ target: frozenPeer.transport.port });
   context.onTestFinished(() => proxy.stop());
   await proxy.turn({ kind: "mute" });
-  const settings = { ...GOSSIP, ...gossipWith({ members: [`127.0.0.1:${proxy.port}`] }) };
+  const settings = { ...GOSSIP_SETTINGS, ...gossipWith({ members: [`127.0.0.1:${proxy.port}`] }) };
   const { http, service, log } = await startTestService(context, settings);
   const { grpc, peers } = service.addresses;
 
-  const starting = await ready(http);
+  const starting = await readReadiness(http);
   assert.equal(starting.status, 503);
   assert.equal(starting.gossip.joined, false);
   assert.equal(starting.gossip.address, `127.0.0.1:${peers!.port}`);
@@ -64,7 +67,7 @@ test("a service waits for a frozen peer, and is then ready over HTTP and gRPC wi
   assert.equal((await http("GET", "/healthz")).status, 200);
 
   assert.equal(await service.ready(), true);
-  const joined = await ready(http);
+  const joined = await readReadiness(http);
   assert.equal(joined.status, 200);
   assert.equal(joined.gossip.reachable, 1);
   assert.equal(joined.gossip.nodes, 2);
@@ -86,16 +89,26 @@ test("a service waits for a frozen peer, and is then ready over HTTP and gRPC wi
 test("a service can stop before it has joined, and a failed start closes everything", async (context) => {
   const node = await startNode(context);
   const members = [`127.0.0.1:${node.transport.port}`];
-  const { service } = await startTestService(context, { ...GOSSIP, ...gossipWith({ members }) });
+  const { service } = await startTestService(context, {
+    ...GOSSIP_SETTINGS,
+    ...gossipWith({ members }),
+  });
 
   await service.drain();
   assert.equal(await service.ready(), false);
 
-  const taken = { ...GOSSIP, ...gossipWith({ members, port: node.transport.port }) };
-  await assert.rejects(startTestService(context, taken), { field: "peers.port" });
+  const withPortInUse = {
+    ...GOSSIP_SETTINGS,
+    ...gossipWith({ members, port: node.transport.port }),
+  };
+  await assert.rejects(startTestService(context, withPortInUse), { field: "peers.port" });
 
-  const wrong = { ...GOSSIP, ...gossipWith({ members }), defaultPolicy: "none" };
-  await assert.rejects(startTestService(context, wrong), { field: "defaultPolicy" });
+  const withUnknownPolicy = {
+    ...GOSSIP_SETTINGS,
+    ...gossipWith({ members }),
+    defaultPolicy: "none",
+  };
+  await assert.rejects(startTestService(context, withUnknownPolicy), { field: "defaultPolicy" });
 });
 
 test("a service joins and is ready even if the store of other policies is unreachable", {
@@ -107,16 +120,19 @@ test("a service joins and is ready even if the store of other policies is unreac
   };
   const node = await startNode(context, { members: ["service:1"] });
   const gossip = gossipWith({ members: [node.transport.address], advertise: "service:1" });
-  const login: PolicyOptions = { ...GOSSIP.policies.login, coordination: "gossip" };
+  const login: PolicyOptions = { ...GOSSIP_SETTINGS.policies.login, coordination: "gossip" };
   const policies = { login, api: { limits: [fixedWindow({ limit: 2, window: "1m" })] } };
   const { http, service } = await startTestService(context, { ...gossip, policies }, { store });
 
   assert.equal(await service.ready(), true);
   const { status, json } = await http("GET", "/readyz");
-  const { store: storeState, gossip: shown } = json as { store: string; gossip: GossipReadiness };
+  const { store: storeState, gossip: gossipState } = json as {
+    store: string;
+    gossip: GossipReadiness;
+  };
   assert.equal(status, 200);
   assert.equal(storeState, "unavailable");
-  assert.equal(shown.joined, true);
+  assert.equal(gossipState.joined, true);
 
   const check = await http("POST", "/v1/check", { policy: "login", key: "k" });
   assert.equal((check.json as { allowed: boolean }).allowed, true);
@@ -126,10 +142,10 @@ test("the time of a peer's last change stays the same until its next change", as
   const ports = [await freePort(), await freePort()];
   const members = ports.map((port) => `127.0.0.1:${port}`);
   const start = (port: number) =>
-    startTestService(context, { ...GOSSIP, ...gossipWith({ members, port }) });
+    startTestService(context, { ...GOSSIP_SETTINGS, ...gossipWith({ members, port }) });
   const { http } = await start(ports[0]!);
   const peer = async () =>
-    (await ready(http)).gossip.peers.find(({ address }) => address === members[1])!;
+    (await readReadiness(http)).gossip.peers.find(({ address }) => address === members[1])!;
 
   const unreachable = await peer();
   for (let call = 0; call < 30; call += 1) assert.equal((await peer()).since, unreachable.since);
@@ -142,30 +158,32 @@ test("the time of a peer's last change stays the same until its next change", as
 test("mutual TLS needs no secret and rejects other certificates", async (context) => {
   const ports = [await freePort(), await freePort(), await freePort()];
   const members = ports.map((port) => `127.0.0.1:${port}`);
-  const start = async (place: number, folder: string) => {
+  const start = async (index: number, { folder }: { folder: string }) => {
     const tls = {
       cert: tlsFixture(`${folder}certificate.pem`),
       key: tlsFixture(`${folder}key.pem`),
       ca: tlsFixture("nodes/ca.pem"),
     };
-    const settings = gossipWith({ members, tls, port: ports[place]! });
+    const settings = gossipWith({ members, tls, port: ports[index]! });
     const { secret: _, ...peers } = settings.peers;
-    return startTestService(context, { ...GOSSIP, ...settings, peers });
+    return startTestService(context, { ...GOSSIP_SETTINGS, ...settings, peers });
   };
 
-  const a = await start(0, "nodes/");
-  const b = await start(1, "nodes/");
-  const stranger = await start(2, "");
+  // All trust the authority in nodes/, which has not signed the certificate of the stranger.
+  const a = await start(0, { folder: "nodes/" });
+  const b = await start(1, { folder: "nodes/" });
+  const stranger = await start(2, { folder: "" });
 
   await eventually(async () => {
-    const { gossip } = await ready(a.http);
+    const { gossip } = await readReadiness(a.http);
     assert.equal(gossip.reachable, 2);
     assert.equal(gossip.nodes, 3);
     const { reason } = gossip.peers.find(({ address }) => address === members[2])!;
     assert.match(reason!, /certificate/i);
   });
 
-  await eventually(async () => assert.equal((await ready(stranger.http)).status, 200));
+  // The stranger uses up the limit of 2, but the others must not learn of it. Only the unit from `a` reaches `b`.
+  await eventually(async () => assert.equal((await readReadiness(stranger.http)).status, 200));
   await stranger.http("POST", "/v1/check", { policy: "login", key: "k", cost: 2 });
   await eventually(async () => {
     const { json } = await a.http("POST", "/v1/check", { policy: "login", key: "k" });
@@ -190,6 +208,8 @@ test("changes of peers and DNS are logged; rejected messages at most every ten s
   change("a:1", "", "unreachable");
   change("b:1", "eu", "unreachable");
   change("b:1", "eu", "left");
+
+  // The first rejection of each reason is logged. The next line for "unsigned" says that four were left out.
   for (let times = 0; times < 5; times += 1) log.rejected("unsigned");
   log.rejected("version");
   timers.advance(10_000);

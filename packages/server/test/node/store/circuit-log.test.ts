@@ -1,3 +1,7 @@
+// Each node of the store has a circuit breaker. It opens when calls fail, is half-open during a probe, and closes when
+// the node answers. The log has a line when it opens or closes. If it flaps, only the first changes of a minute get a
+// line, and one more line sums up the rest when the minute ends.
+
 import assert from "node:assert/strict";
 import type { CircuitState } from "tidegate";
 import { test } from "vitest";
@@ -7,15 +11,22 @@ import { createLogLines, createManualTimers } from "../../service-support.ts";
 
 /** The lines that a circuit may write in a minute. */
 const LINES_AT_ONCE = 6;
+const MINUTE_MS = 60_000;
+/** The time at which the manual timers begin. */
+const START = "2027-01-31T12:00:00.000Z";
 
 function createLog() {
   const log = createLogLines();
   const timers = createManualTimers();
   const circuitLog = createCircuitLog(log, timers, "redis://redis:6379");
   const circuits = new StoreCircuits(timers, (change) => circuitLog.changed(change));
-  const change = (state: CircuitState, reason?: string, node = "") => {
+  const change = (
+    state: CircuitState,
+    { reason, node = "" }: { reason?: string; node?: string } = {},
+  ) => {
     circuits.change({ node, timeoutMs: 50, state, reason });
   };
+  /** Returns the lines above the level debug. */
   const lines = () => log.lines.filter(({ level }) => level !== "debug");
   return { log, timers, circuitLog, change, lines };
 }
@@ -23,11 +34,11 @@ function createLog() {
 test("opening and closing write one line each, probes none", () => {
   const { log, timers, change, lines } = createLog();
 
-  change("open", "connect ECONNREFUSED");
+  change("open", { reason: "connect ECONNREFUSED" });
   for (let probe = 0; probe < 100; probe += 1) {
     timers.advance(500);
     change("half-open");
-    change("open", "connect ECONNREFUSED");
+    change("open", { reason: "connect ECONNREFUSED" });
   }
   change("half-open");
   change("closed");
@@ -40,7 +51,7 @@ test("opening and closing write one line each, probes none", () => {
         node: "redis://redis:6379",
         state: "open",
         reason: "connect ECONNREFUSED",
-        since: "2027-01-31T12:00:00.000Z",
+        since: START,
       },
     },
     {
@@ -55,8 +66,8 @@ test("opening and closing write one line each, probes none", () => {
 test("each node of a Cluster has its own lines", () => {
   const { change, lines } = createLog();
 
-  change("open", "a", "10.0.0.1:7000");
-  change("open", "b", "10.0.0.2:7000");
+  change("open", { reason: "a", node: "10.0.0.1:7000" });
+  change("open", { reason: "b", node: "10.0.0.2:7000" });
 
   assert.deepEqual(
     lines().map(({ fields }) => (fields as { node: string }).node),
@@ -67,15 +78,16 @@ test("each node of a Cluster has its own lines", () => {
 test("a flapping circuit writes a few lines per minute, the last with its final state", () => {
   const { timers, change, lines } = createLog();
 
-  for (let time = 0; time < 50; time += 1) {
-    change("open", "slow");
+  // 101 changes: 50 pairs, and a last opening.
+  for (let flap = 0; flap < 50; flap += 1) {
+    change("open", { reason: "slow" });
     change("closed");
   }
-  change("open", "slower");
+  change("open", { reason: "slower" });
   assert.equal(lines().length, LINES_AT_ONCE);
-  assert.equal(lines().at(-1)!.level, "info");
+  assert.equal(lines().at(-1)!.level, "info", "the sixth change was a closing");
 
-  timers.advance(60_000);
+  timers.advance(MINUTE_MS);
   assert.equal(lines().length, LINES_AT_ONCE + 1);
   const { level, fields } = lines().at(-1)!;
   assert.equal(level, "warn");
@@ -84,10 +96,10 @@ test("a flapping circuit writes a few lines per minute, the last with its final 
     state: "open",
     leftOut: 101 - LINES_AT_ONCE,
     reason: "slower",
-    since: "2027-01-31T12:00:00.000Z",
+    since: START,
   });
 
-  timers.advance(60_000);
+  timers.advance(MINUTE_MS);
   assert.equal(lines().length, LINES_AT_ONCE + 1);
 
   change("closed");
@@ -100,13 +112,13 @@ test("a flapping circuit writes a few lines per minute, the last with its final 
 
 test("a stopped log writes nothing", () => {
   const { timers, circuitLog, change, lines } = createLog();
-  for (let time = 0; time < 10; time += 1) {
-    change("open", "slow");
+  for (let flap = 0; flap < 10; flap += 1) {
+    change("open", { reason: "slow" });
     change("closed");
   }
 
   circuitLog.stop();
-  timers.advance(120_000);
+  timers.advance(2 * MINUTE_MS);
 
   assert.equal(lines().length, LINES_AT_ONCE);
 });

@@ -1,7 +1,15 @@
+// The watch pings the store once a second, one ping at a time, and reports when the state changes between "reachable"
+// and "unavailable". A ping that takes more than a second counts as a failure. After five seconds it is abandoned, and
+// the next one is sent. The tests move the time and settle each ping by hand.
+
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { StoreWatch } from "../../../src/node/store/store-watch.ts";
 import { createManualTimers } from "../../service-support.ts";
+
+const PING_EVERY_MS = 1_000;
+const TIMEOUT_MS = 1_000;
+const ABANDON_MS = 5_000;
 
 /** Creates a watch whose pings the test settles. */
 function createWatch() {
@@ -16,8 +24,8 @@ function createWatch() {
   return { timers, pings, changes, watch };
 }
 
-/** Lets the watch see the result of a ping. */
-const nextTurn = () => new Promise((resolve) => setImmediate(resolve));
+/** Waits for one turn of the event loop, in which the watch sees the result of a ping. */
+const letWatchReact = () => new Promise((resolve) => setImmediate(resolve));
 
 test("the first ping is sent at once, and only changes are reported", async () => {
   const { timers, pings, changes, watch } = createWatch();
@@ -26,14 +34,14 @@ test("the first ping is sent at once, and only changes are reported", async () =
 
   for (let second = 0; second < 3; second += 1) {
     pings.at(-1)!.resolve();
-    await nextTurn();
-    timers.advance(1_000);
+    await letWatchReact();
+    timers.advance(PING_EVERY_MS);
   }
   assert.equal(pings.length, 4);
 
   const down = new Error("down");
   pings.at(-1)!.reject(down);
-  await nextTurn();
+  await letWatchReact();
   assert.deepEqual(changes, [
     { state: "reachable", cause: undefined },
     { state: "unavailable", cause: down },
@@ -42,13 +50,13 @@ test("the first ping is sent at once, and only changes are reported", async () =
 
 test("a ping times out after a second; a late answer still counts", async () => {
   const { timers, pings, changes, watch } = createWatch();
-  const asked = watch.check();
+  const answersInTime = watch.check();
 
-  timers.advance(1_000);
+  timers.advance(TIMEOUT_MS);
   assert.equal(watch.state, "unknown");
 
   timers.advance(1);
-  assert.equal(await asked, false);
+  assert.equal(await answersInTime, false);
   assert.equal(watch.state, "unavailable");
 
   timers.advance(2_500);
@@ -56,7 +64,7 @@ test("a ping times out after a second; a late answer still counts", async () => 
   assert.equal(await watch.check(), false);
 
   pings[0]!.resolve();
-  await nextTurn();
+  await letWatchReact();
   assert.equal(watch.state, "reachable");
   assert.equal(changes.length, 2);
 });
@@ -65,21 +73,24 @@ test("each reason of an outage is reported once, whatever details change", async
   const { timers, pings, changes } = createWatch();
   const fail = async (reason: string) => {
     pings.at(-1)!.reject(new Error(reason));
-    await nextTurn();
-    timers.advance(1_000);
+    await letWatchReact();
+    timers.advance(PING_EVERY_MS);
   };
   const reasons = () => changes.map(({ cause }) => (cause as Error | undefined)?.message);
 
-  timers.advance(1_001);
+  // The watch tells reasons apart by the reply code of Redis, such as WRONGPASS. The timeout has none.
+  timers.advance(TIMEOUT_MS + 1);
   for (const reason of ["WRONGPASS", "WRONGPASS", "OOM", "WRONGPASS"]) await fail(reason);
   assert.deepEqual(reasons(), ["no answer within 1000 ms", "WRONGPASS", "OOM"]);
 
+  // An error of the network has no reply code either, so it is no new reason.
   for (let ms = 0; ms < 20; ms += 1) await fail(`ECONNREFUSED; next probe in at most ${ms} ms`);
   assert.equal(changes.length, 3);
 
+  // After a recovery, which has no cause, an old reason is reported again.
   pings.at(-1)!.resolve();
-  await nextTurn();
-  timers.advance(1_000);
+  await letWatchReact();
+  timers.advance(PING_EVERY_MS);
   await fail("WRONGPASS");
   assert.deepEqual(reasons().slice(3), [undefined, "WRONGPASS"]);
 });
@@ -87,9 +98,9 @@ test("each reason of an outage is reported once, whatever details change", async
 test("an answer that arrives together with the timeout counts", async () => {
   const { timers, pings, changes } = createWatch();
 
-  timers.advance(1_000);
+  timers.advance(TIMEOUT_MS);
   pings[0]!.resolve();
-  await nextTurn();
+  await letWatchReact();
   timers.advance(1);
 
   assert.deepEqual(changes, [{ state: "reachable", cause: undefined }]);
@@ -98,13 +109,13 @@ test("an answer that arrives together with the timeout counts", async () => {
 test("a ping is abandoned after five seconds, and its answer ignored", async () => {
   const { timers, pings, watch } = createWatch();
 
-  timers.advance(5_000);
+  timers.advance(ABANDON_MS);
   assert.equal(pings.length, 2);
 
   pings[1]!.reject(new Error("still down"));
-  await nextTurn();
+  await letWatchReact();
   pings[0]!.resolve();
-  await nextTurn();
+  await letWatchReact();
   assert.equal(watch.state, "unavailable");
 });
 
@@ -127,7 +138,7 @@ test("after stop, no ping is sent and no change reported", async () => {
 
   watch.stop();
   pings[0]!.resolve();
-  await nextTurn();
+  await letWatchReact();
   timers.advance(10_000);
 
   assert.equal(pings.length, 1);
@@ -136,17 +147,20 @@ test("after stop, no ping is sent and no change reported", async () => {
 
 test("answered polls replace nine of ten pings, until they stop", async () => {
   const { timers, pings, watch } = createWatch();
+
+  // A poller is another part of the node that calls the store. Its answers show that the store is there.
   const poller = { answeredAtMs: 0 };
   watch.relyOn(poller);
 
   for (let second = 0; second < 21; second += 1) {
     pings.at(-1)!.resolve();
-    await nextTurn();
+    await letWatchReact();
     poller.answeredAtMs = timers.now() + 500;
-    timers.advance(1_000);
+    timers.advance(PING_EVERY_MS);
   }
   assert.equal(pings.length, 3, "at 0, 10 and 20 s");
 
-  timers.advance(1_000);
+  // A second without an answered poll brings the pings back.
+  timers.advance(PING_EVERY_MS);
   assert.equal(pings.length, 4);
 });

@@ -1,4 +1,6 @@
-// "tidegate/opentelemetry" reports the same series as the service, and keeps the warnings of the library.
+// The library has metrics of its own, in "tidegate/opentelemetry". They must equal those of the service, so that one
+// dashboard fits both. The tests send events straight to the telemetry, and read its instruments through a fake meter.
+// That telemetry also passes on the warnings of the library.
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
@@ -56,12 +58,14 @@ function createTelemetry() {
   return { meter, telemetry: telemetry as Required<InternalTelemetry>, warnings, scrape };
 }
 
-const change = (node: string, state: CircuitState, timeoutMs = 50) => {
+const circuitChange = (node: string, state: CircuitState, timeoutMs = 50) => {
   return { node, timeoutMs, state, reason: "no answer" };
 };
 
 /** Sends events of every kind, so that each metric has values. */
 function sendEvents(telemetry: InternalTelemetry): void {
+  // Decisions on both sides of each bound of the histogram. `slice` gives each source another count, and the flags are
+  // arbitrary, so that series which are mixed up would differ.
   for (const [index, source] of SOURCES.entries()) {
     for (const remaining of REMAINING_BOUNDS.flatMap((bound) => [bound, bound + 1]).slice(index)) {
       const flags = { allowed: remaining % 3 > 0, soft: remaining === 5, nearLimit: remaining < 3 };
@@ -77,11 +81,11 @@ function sendEvents(telemetry: InternalTelemetry): void {
   telemetry.count!("memory_overflow", "trial");
   telemetry.answeredLate!(decisionWith());
 
-  telemetry.onCircuitChange!(change("a:1", "open"));
-  telemetry.onCircuitChange!(change("a:1", "closed", 100));
-  telemetry.onCircuitChange!(change("b:1", "half-open"));
-  telemetry.onCircuitChange!(change("c:1", "open"));
-  telemetry.onCircuitChange!(change("c:1", "closed"));
+  telemetry.onCircuitChange!(circuitChange("a:1", "open"));
+  telemetry.onCircuitChange!(circuitChange("a:1", "closed", 100));
+  telemetry.onCircuitChange!(circuitChange("b:1", "half-open"));
+  telemetry.onCircuitChange!(circuitChange("c:1", "open"));
+  telemetry.onCircuitChange!(circuitChange("c:1", "closed"));
   telemetry.shed!();
 
   const status = {
@@ -99,6 +103,7 @@ function sendEvents(telemetry: InternalTelemetry): void {
   telemetry.gossipWatched!(() => status as unknown as GossipStatus);
 }
 
+/** Sends the events to the telemetry of the service, and returns its metrics as text. */
 async function scrapeService(): Promise<string> {
   const metrics = new MetricRegistry();
   const facts = collectPolicyFacts({ limits: [] }, "local");
@@ -117,21 +122,23 @@ test("the same events give the same names, types, labels and values as in the se
   const { telemetry, scrape } = createTelemetry();
 
   sendEvents(telemetry);
-  const own = await scrape();
-  const service = await scrapeService();
-  const ownSeries = readSeries(own);
-  const serviceSeries = readSeries(service);
+  const libraryText = await scrape();
+  const serviceText = await scrapeService();
+  const librarySeries = readSeries(libraryText);
+  const serviceSeries = readSeries(serviceText);
 
   // A series that only one of them has must be 0.
-  for (const [name, value] of ownSeries) assert.equal(value, serviceSeries.get(name) ?? 0, name);
+  for (const [name, value] of librarySeries)
+    assert.equal(value, serviceSeries.get(name) ?? 0, name);
 
-  const types = [...own.matchAll(/^# TYPE (\w+) \w+$/gm)];
-  assert.equal(types.length, 19);
+  const types = [...libraryText.matchAll(/^# TYPE (\w+) \w+$/gm)];
+  assert.equal(types.length, 19, "the metrics of the library");
   for (const [line, name] of types) {
     // The library reports a histogram of the service as three gauges.
-    assert.ok(service.includes(line.replace(/_(bucket|sum|count) gauge/, " histogram")), line);
+    assert.ok(serviceText.includes(line.replace(/_(bucket|sum|count) gauge/, " histogram")), line);
     for (const [series, value] of serviceSeries) {
-      if (series.split("{")[0] === name) assert.equal(ownSeries.get(series) ?? 0, value, series);
+      if (series.split("{")[0] === name)
+        assert.equal(librarySeries.get(series) ?? 0, value, series);
     }
   }
 });
@@ -139,9 +146,12 @@ test("the same events give the same names, types, labels and values as in the se
 test("policies and nodes beyond the first hundred share a label", async () => {
   const { telemetry, scrape } = createTelemetry();
 
+  // 150 policies and nodes get two events each. The last 50 share the label "(other)", which so counts 100.
   for (let index = 0; index < 300; index += 1) {
     telemetry.onDecision(decisionWith({ policy: `p${index % 150}`, allowed: false }), 1);
-    telemetry.onCircuitChange(change(`n${index % 150}:1`, index === 299 ? "open" : "closed"));
+    telemetry.onCircuitChange(
+      circuitChange(`n${index % 150}:1`, index === 299 ? "open" : "closed"),
+    );
   }
 
   const series = readSeries(await scrape());
@@ -179,9 +189,10 @@ test("a single ping starts no count, which the alert TidegateStoreDown would see
 test("each warning arrives once, and names Redis or the address of the service", () => {
   const { telemetry, warnings } = createTelemetry();
 
+  // The node "" is a single Redis, and a URL is a service. The failed probe in the middle causes no warning.
   for (const node of ["", "http://a:1", "unix:/b"]) {
     for (const state of ["open", "half-open", "open", "closed"] as const) {
-      telemetry.onCircuitChange(change(node, state));
+      telemetry.onCircuitChange(circuitChange(node, state));
     }
   }
   for (const policy of ["api", "login"]) {
@@ -210,7 +221,7 @@ test("each warning arrives once, and names Redis or the address of the service",
 test("warnings go to the process by default", () => {
   const emitWarning = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
 
-  openTelemetry({ meter: createTelemetry().meter }).onCircuitChange!(change("", "open"));
+  openTelemetry({ meter: createTelemetry().meter }).onCircuitChange!(circuitChange("", "open"));
 
   assert.match(String(emitWarning.mock.calls[0]?.[0]), /Limits are not enforced/);
 });

@@ -1,3 +1,8 @@
+// The metrics of a service's traffic, in the text format of Prometheus. Each series that a policy can produce must
+// exist at 0 from the start, or Prometheus would miss its first increase. No other series may appear. The tests
+// describe policies by their `PolicyFacts`, and send events straight to the telemetry. `decisionWith()` defaults to an
+// allowed, local decision of the policy "api".
+
 import assert from "node:assert/strict";
 import { fileURLToPath } from "node:url";
 import { SOURCES } from "tidegate/internal/options";
@@ -12,6 +17,7 @@ import { MetricRegistry } from "../../../src/telemetry/metric-registry.ts";
 import { createLogLines, decisionWith } from "../../service-support.ts";
 import { readSeries } from "../../telemetry/read-series.ts";
 
+/** A policy that counts in memory, and has neither soft limits nor shadow mode. */
 const LOCAL: PolicyFacts = {
   source: "local",
   soft: false,
@@ -31,6 +37,30 @@ function metricsOf(telemetry: ServiceTelemetry): Promise<string> {
   return metrics.write(systemTimers);
 }
 
+async function seriesMatching(
+  telemetry: ServiceTelemetry,
+  names: RegExp,
+): Promise<Record<string, number>> {
+  const series = readSeries(await metricsOf(telemetry));
+  return Object.fromEntries([...series].filter(([name]) => names.test(name)));
+}
+
+/** Returns the counters of denials ("hits"), and of the flags `soft`, `nearLimit` and `shadow`. */
+function flagSeries(telemetry: ServiceTelemetry) {
+  return seriesMatching(
+    telemetry,
+    /^rate_limiter_(hits|soft_limited|near_limit|shadow_denied)_total/,
+  );
+}
+
+/** Returns the series about an unavailable store. */
+function failureSeries(telemetry: ServiceTelemetry) {
+  return seriesMatching(
+    telemetry,
+    /^rate_limiter_(degraded|late_answers)_total|^rate_limiter_store_circuit_state/,
+  );
+}
+
 test("a name with quotes, backslashes and line breaks stays one label", async () => {
   const telemetry = new ServiceTelemetry({ 'a"b\\c\nd': LOCAL });
   assert.match(
@@ -41,15 +71,15 @@ test("a name with quotes, backslashes and line breaks stays one label", async ()
 
 test("the expiry of a certificate is a metric", async () => {
   const tls = { cert: fileURLToPath(CERTIFICATE) };
-  const around = { metrics: new MetricRegistry(), timers: systemTimers, logger: createLogLines() };
+  const ports = { metrics: new MetricRegistry(), timers: systemTimers, logger: createLogLines() };
 
   watchCertificates(
     { tls: { clientCertificate: "required" }, peers: { tls } },
     undefined,
-    around as never,
+    ports as never,
   ).stop();
 
-  const series = readSeries(await around.metrics.write(systemTimers));
+  const series = readSeries(await ports.metrics.write(systemTimers));
   const end = series.get('rate_limiter_certificate_expiry_timestamp_seconds{port="peers"}')!;
   assert.equal(new Date(1_000 * end).toISOString(), "2126-10-28T04:44:52.000Z");
 });
@@ -74,20 +104,13 @@ test("calls to Redis are counted by operation and status", async () => {
   );
 });
 
-/** Returns the counters of all decision flags but `allowed`. */
-async function flagSeries(telemetry: ServiceTelemetry): Promise<Record<string, number>> {
-  const series = readSeries(await metricsOf(telemetry));
-  const names = /^rate_limiter_(hits|soft_limited|near_limit|shadow_denied)_total/;
-  return Object.fromEntries([...series].filter(([name]) => names.test(name)));
-}
-
 test("flags that a policy can set have a series from the start", async () => {
   const telemetry = new ServiceTelemetry({
     api: LOCAL,
     softly: { ...LOCAL, soft: true },
     trial: { ...LOCAL, shadow: true },
   });
-  const start = {
+  const atStart = {
     'rate_limiter_hits_total{policy="api"}': 0,
     'rate_limiter_hits_total{policy="softly"}': 0,
     'rate_limiter_hits_total{policy="trial"}': 0,
@@ -97,14 +120,14 @@ test("flags that a policy can set have a series from the start", async () => {
     'rate_limiter_near_limit_total{policy="trial"}': 0,
     'rate_limiter_shadow_denied_total{policy="trial"}': 0,
   };
-  assert.deepEqual(await flagSeries(telemetry), start);
+  assert.deepEqual(await flagSeries(telemetry), atStart);
 
   telemetry.onDecision(decisionWith({ soft: true, nearLimit: true }));
   telemetry.onDecision(decisionWith({ allowed: false, nearLimit: true }));
   telemetry.onDecision(decisionWith({ shadow: true, nearLimit: true, policy: "trial" }));
   telemetry.onDecision(decisionWith({ policy: "trial" }));
   assert.deepEqual(await flagSeries(telemetry), {
-    ...start,
+    ...atStart,
     'rate_limiter_hits_total{policy="api"}': 1,
     'rate_limiter_soft_limited_total{policy="api"}': 1,
     'rate_limiter_near_limit_total{policy="api"}': 2,
@@ -130,7 +153,7 @@ test("a hybrid policy has the series of all sources from the start", async () =>
     const name = `rate_limiter_request_total{policy="hot",allowed="true",source="${source}"}`;
     assert.equal(series.get(name), 0);
   }
-  assert.ok(telemetry.storeCalls.has("announce"), "its nodes count each other");
+  assert.ok(telemetry.storeCalls.has("announce"), "hybrid nodes announce themselves in the store");
 });
 
 test("a policy that is added later has its series at once, also under the label of all others", async () => {
@@ -142,6 +165,8 @@ test("a policy that is added later has its series at once, also under the label 
   }
 
   const text = await metricsOf(telemetry);
+
+  // Only a policy that uses the store has the source "cache". Find the policy label before each such series.
   const policiesWithCache = text.match(/[^"]+(?=",allowed="false",source="cache"\} 0)/g);
   assert.deepEqual(policiesWithCache, ["p0", "(other)"]);
 });
@@ -187,13 +212,6 @@ test("the possible sources have a series before the first request", async () => 
   assert.ok(zeros.every(([, value]) => value === 0));
 });
 
-/** Returns the series about an unavailable store. */
-async function failureSeries(telemetry: ServiceTelemetry): Promise<Record<string, number>> {
-  const series = readSeries(await metricsOf(telemetry));
-  const names = /^rate_limiter_(degraded|late_answers)_total|^rate_limiter_store_circuit_state/;
-  return Object.fromEntries([...series].filter(([name]) => names.test(name)));
-}
-
 test("store failures have a series from the start, only for possible modes", async () => {
   const stored: PolicyFacts = { ...LOCAL, source: "store" };
   const circuits = new StoreCircuits();
@@ -207,7 +225,7 @@ test("store failures have a series from the start, only for possible modes", asy
     },
     { circuits },
   );
-  const start = {
+  const atStart = {
     'rate_limiter_store_circuit_state{node=""}': CIRCUIT.closed,
     'rate_limiter_degraded_total{policy="api",mode="allow"}': 0,
     'rate_limiter_degraded_total{policy="login",mode="deny"}': 0,
@@ -216,13 +234,18 @@ test("store failures have a series from the start, only for possible modes", asy
     'rate_limiter_late_answers_total{policy="login"}': 0,
     'rate_limiter_late_answers_total{policy="search"}': 0,
   };
-  assert.deepEqual(await failureSeries(telemetry), start);
-  assert.ok(telemetry.storeCalls.has("announce"), "nodes that share are counted");
+  assert.deepEqual(await failureSeries(telemetry), atStart);
+  assert.ok(
+    telemetry.storeCalls.has("announce"),
+    "to share a limit, nodes announce themselves in the store",
+  );
 
   telemetry.onDecision(decisionWith({ source: "fail-open" }));
   telemetry.onDecision(decisionWith({ source: "fail-open", allowed: false }));
   telemetry.onDecision(decisionWith({ source: "fail-closed", allowed: false, policy: "login" }));
   telemetry.onDecision(decisionWith({ source: "fallback", policy: "search" }));
+
+  // These three are not counted: the first two are no failures, and the policy "nope" is unknown.
   telemetry.onDecision(decisionWith({ source: "cache", allowed: false }));
   telemetry.onDecision(decisionWith({ source: "store" }));
   telemetry.onDecision(decisionWith({ source: "fail-open", policy: "nope" }));
@@ -230,7 +253,7 @@ test("store failures have a series from the start, only for possible modes", asy
   telemetry.answeredLate(decisionWith({ policy: "nope" }));
   telemetry.onCircuitChange({ node: "", timeoutMs: 50, state: "open", reason: "refused" });
   assert.deepEqual(await failureSeries(telemetry), {
-    ...start,
+    ...atStart,
     'rate_limiter_store_circuit_state{node=""}': CIRCUIT.open,
     'rate_limiter_degraded_total{policy="api",mode="allow"}': 2,
     'rate_limiter_degraded_total{policy="login",mode="deny"}': 1,
