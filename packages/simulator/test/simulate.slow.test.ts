@@ -1,4 +1,9 @@
 // Simulations reproduce the documented behaviour of each coordination, and the same seed gives the same result.
+//
+// A simulation sends the same requests to each "configuration" of a policy, in virtual time. Its report compares the
+// allowed units with the "ideal": what one limiter that sees every request would allow. Unless a test says otherwise,
+// three nodes get 500 requests a second for 6 s. These go to five keys, each with a bucket of 50 a second, so the load
+// is twice the limit.
 
 import assert from "node:assert/strict";
 import { fixedWindow, type Limit, slidingLog, slidingWindow, tokenBucket } from "tidegate";
@@ -30,22 +35,29 @@ function scenarioOf(
 }
 
 /** Simulates a scenario with only one configuration, and returns the report of that. */
-async function only(...args: Parameters<typeof scenarioOf>): Promise<ConfigurationReport> {
+async function simulateOne(...args: Parameters<typeof scenarioOf>): Promise<ConfigurationReport> {
   const { configurations } = await simulate(scenarioOf(...args));
   assert.equal(configurations.length, 1);
   return configurations[0]!;
 }
 
-const sum = (numbers: readonly number[]) => numbers.reduce((total, one) => total + one, 0);
+const sum = (numbers: readonly number[]) => numbers.reduce((total, number) => total + number, 0);
 
-/** Units of a timeline from one second to another. */
-function between(
+/** Sums one series of a report's timeline, from one second of the simulation to another. */
+function unitsBetween(
   { timeline }: ConfigurationReport,
   what: "allowedUnits" | "idealUnits" | "units",
   [from, until]: readonly [number, number],
 ): number {
   const { intervalMs } = timeline;
   return sum(timeline[what].slice((from * 1_000) / intervalMs, (until * 1_000) / intervalMs));
+}
+
+/** The allowed units between two seconds, divided by those of the ideal. */
+function ratioToIdeal(report: ConfigurationReport, seconds: readonly [number, number]): number {
+  return (
+    unitsBetween(report, "allowedUnits", seconds) / unitsBetween(report, "idealUnits", seconds)
+  );
 }
 
 const EVERY_FAULT: readonly FaultOptions[] = [
@@ -60,6 +72,8 @@ const EVERY_FAULT: readonly FaultOptions[] = [
   { fault: "reload", at: "4200ms" },
   { fault: "partition", at: "4500ms", for: "500ms", nodes: [1, 2], lost: "answers" },
 ];
+
+// Reproducibility
 
 test("the same seed gives the same report to the byte, and another seed a different one", {
   tags: "long",
@@ -80,17 +94,19 @@ test("the same seed gives the same report to the byte, and another seed a differ
 
 test("all configurations receive the same requests", async () => {
   const { configurations } = await simulate(
-    scenarioOf({ one: { limits }, other: { limits, coordination: "hybrid" } }, EVERY_FAULT),
+    scenarioOf({ central: { limits }, hybrid: { limits, coordination: "hybrid" } }, EVERY_FAULT),
   );
 
-  const [one, other] = configurations;
-  assert.deepEqual(one!.timeline.units, other!.timeline.units);
-  assert.deepEqual(one!.timeline.idealUnits, other!.timeline.idealUnits);
-  assert.equal(one!.requests, sum(one!.timeline.units));
+  const [central, hybrid] = configurations;
+  assert.deepEqual(central!.timeline.units, hybrid!.timeline.units);
+  assert.deepEqual(central!.timeline.idealUnits, hybrid!.timeline.idealUnits);
+  assert.equal(central!.requests, sum(central!.timeline.units));
 });
 
+// Coordinations without faults
+
 test("a single node in memory matches the ideal", async () => {
-  const local = await only({ local: { limits, coordination: "local" } }, [], {
+  const local = await simulateOne({ local: { limits, coordination: "local" } }, [], {
     nodes: { count: 1 },
   });
 
@@ -125,31 +141,38 @@ test("three nodes in memory allow up to three times the limit, central the limit
 });
 
 test("the latency of a decision is the network's round trip", async () => {
-  const { latencyMs } = await only({ central: { limits } }, [], {
+  const { latencyMs } = await simulateOne({ central: { limits } }, [], {
     network: { latencyMs: 2, jitterMs: 0 },
     traffic: [{ rate: 50, keys: { count: 5 } }],
   });
 
-  // Within 1 %. A response that arrives before an earlier one waits for it.
+  // 2 ms each way. Quantiles come from a histogram, which is exact within 1 %.
   assert.ok(Math.abs(latencyMs.p50 - 4) < 0.05, `${latencyMs.p50} ms`);
   assert.equal(latencyMs.max, 4);
 });
 
+// Faults of the store, the nodes and the network
+
 for (const fault of ["store-refuses", "store-hangs", "store-freezes"] as const) {
   test(`${fault}: the failure policy answers, and the store after its return`, async () => {
     const faults = [{ fault, at: "2s", for: "2s" }] as const;
-    const open = await only({ open: { limits } }, faults, { duration: "9s" });
+    const open = await simulateOne({ open: { limits } }, faults, { duration: "9s" });
     assert.equal(open.unansweredRequests, 0);
+    // The outage meets 1,000 requests. Allowing them all comes to about twice the ideal.
     assert.ok(open.sources["fail-open"]! > 500);
     assert.ok([2, 3].includes(open.worstSecond.second), `second ${open.worstSecond.second}`);
     assert.ok(
-      between(open, "allowedUnits", [2.5, 4]) > 1.6 * between(open, "idealUnits", [2.5, 4]),
+      unitsBetween(open, "allowedUnits", [2.5, 4]) >
+        1.6 * unitsBetween(open, "idealUnits", [2.5, 4]),
     );
-    const back = between(open, "allowedUnits", [7, 9]) / between(open, "idealUnits", [7, 9]);
-    assert.ok(Math.abs(back - 1) < 0.02, `after it, ${back} of the ideal is allowed`);
+    const ratioAfterOutage = ratioToIdeal(open, [7, 9]);
+    assert.ok(
+      Math.abs(ratioAfterOutage - 1) < 0.02,
+      `after it, ${ratioAfterOutage} of the ideal is allowed`,
+    );
 
-    const closed = await only({ closed: { limits, onStoreFailure: "deny" } }, faults);
-    assert.equal(between(closed, "allowedUnits", [2.5, 4]), 0);
+    const closed = await simulateOne({ closed: { limits, onStoreFailure: "deny" } }, faults);
+    assert.equal(unitsBetween(closed, "allowedUnits", [2.5, 4]), 0);
     assert.ok(closed.sources["fail-closed"]! > 0);
     assert.ok(closed.deniedEarlyUnits > 200, "what the ideal allowed meanwhile is missed");
   });
@@ -160,28 +183,31 @@ test("a store that loses its data allows its capacity again", async () => {
   const faults = [{ fault: "store-refuses", at: "2s", for: "1s" }] as const;
   const policy = { limits: window, onStoreFailure: "deny" } as const;
 
-  const kept = await only({ kept: policy }, faults);
-  const forgot = await only({ forgot: policy }, [{ ...faults[0], forgets: true }]);
+  const kept = await simulateOne({ kept: policy }, faults);
+  const forgot = await simulateOne({ forgot: policy }, [{ ...faults[0], forgets: true }]);
 
+  // Five keys get 20 units each, and 20 more from a store that has forgotten them.
   assert.equal(kept.allowedUnits, 100);
   assert.equal(forgot.allowedUnits, 200);
 });
 
 test("a node that crashes loses its requests, and later ones go to other nodes", async () => {
-  const report = await only({ central: { limits } }, [
+  const report = await simulateOne({ central: { limits } }, [
     { fault: "crash", at: "2s", for: "2s", nodes: [1, 2] },
   ]);
   assert.ok(report.lostRequests < 10, "no more than are on their way");
   const answered = sum(Object.values(report.sources));
   assert.equal(answered + report.lostRequests, report.requests);
 
-  const none = await only({ central: { limits } }, [{ fault: "crash", at: "2s", for: "2s" }]);
-  assert.ok(none.lostRequests > 900, "with no node up all are lost");
+  const allCrashed = await simulateOne({ central: { limits } }, [
+    { fault: "crash", at: "2s", for: "2s" },
+  ]);
+  assert.ok(allCrashed.lostRequests > 900, "with no node up all are lost");
 });
 
 test("a paused node answers when it resumes", async () => {
   const pause = [{ fault: "pause", at: "2s", for: "1s", nodes: [1] }] as const;
-  const { latencyMs, unansweredRequests } = await only(
+  const { latencyMs, unansweredRequests } = await simulateOne(
     { local: { limits, coordination: "local" } },
     pause,
   );
@@ -192,9 +218,10 @@ test("a paused node answers when it resumes", async () => {
 
 test("a partitioned node uses its failure policy, and the others the store", async () => {
   for (const lost of ["both", "questions", "answers"] as const) {
-    const report = await only({ central: { limits } }, [
+    const report = await simulateOne({ central: { limits } }, [
       { fault: "partition", at: "1s", for: "4s", nodes: [1], lost },
     ]);
+    // The 4 s of the partition meet 2,000 requests, and a third of them reach the isolated node.
     const open = report.sources["fail-open"]!;
     assert.ok(open > 500 && open < 800, `${lost}: a third of 2,000, ${open}`);
   }
@@ -212,19 +239,20 @@ test("nodes that are partitioned from the store use their failure policy, and th
 });
 
 test("nodes in another region have a longer latency to the store", async () => {
-  const { latencyMs } = await only({ central: { limits, timeout: "500ms" } }, [], {
+  const { latencyMs } = await simulateOne({ central: { limits, timeout: "500ms" } }, [], {
     nodes: { regions: { eu: 2, us: 2 } },
     network: { latencyMs: 1, jitterMs: 0, betweenRegions: { latencyMs: 50, jitterMs: 0 } },
     traffic: [{ rate: 50, keys: { count: 5 }, spread: "round-robin" }],
   });
 
+  // The store is in the first region: 1 ms each way from there, and 50 ms from the other.
   assert.ok(Math.abs(latencyMs.p50 - 2) < 0.1, `${latencyMs.p50} ms`);
   assert.equal(latencyMs.max, 100);
 });
 
 test("a clock that is set forward starts a window in memory, but fills no bucket", async () => {
   const step = [{ fault: "clock-step", at: "3s", stepMs: 3_600_000 }] as const;
-  const one = { nodes: { count: 1 } };
+  const singleNode = { nodes: { count: 1 } };
 
   // Five keys get 10 units each, and 10 more if the step renews their limit.
   for (const { limit, units } of [
@@ -232,14 +260,19 @@ test("a clock that is set forward starts a window in memory, but fills no bucket
     { limit: fixedWindow({ limit: 10, window: "1h" }), units: 100 },
   ]) {
     const local = { limits: [limit], coordination: "local" } as const;
-    assert.equal((await only({ local }, [], one)).allowedUnits, 50);
-    assert.equal((await only({ local }, step, one)).allowedUnits, units);
-    assert.equal((await only({ central: { limits: [limit] } }, step, one)).allowedUnits, 50);
+    assert.equal((await simulateOne({ local }, [], singleNode)).allowedUnits, 50);
+    assert.equal((await simulateOne({ local }, step, singleNode)).allowedUnits, units);
+    assert.equal(
+      (await simulateOne({ central: { limits: [limit] } }, step, singleNode)).allowedUnits,
+      50,
+    );
   }
 });
 
+// Shapes of traffic
+
 test("bursts arrive at once and repeat, and streams start and end", async () => {
-  const report = await only(
+  const report = await simulateOne(
     { central: { limits: [slidingLog({ limit: 30, window: "1s" })] } },
     [],
     {
@@ -255,6 +288,7 @@ test("bursts arrive at once and repeat, and streams start and end", async () => 
     },
   );
 
+  // Three bursts of 40 requests fit into the 6 s, and the log allows 30 of each.
   const [bursts, late] = report.traffic;
   assert.deepEqual(bursts, {
     name: "bursts",
@@ -263,7 +297,7 @@ test("bursts arrive at once and repeat, and streams start and end", async () => 
     idealUnits: 90,
   });
   assert.partialDeepStrictEqual(late, { units: 9, allowedUnits: 9 });
-  assert.equal(between(report, "units", [1, 2]), 0);
+  assert.equal(unitsBetween(report, "units", [1, 2]), 0);
 });
 
 test("requests are replayed in order of time, with their costs, up to the end", async () => {
@@ -274,20 +308,23 @@ test("requests are replayed in order of time, with their costs, up to the end", 
     { atMs: 11_000, key: "a" },
   ];
   const traffic = [{ requests, from: "1s", spread: "by-key" }] as const;
-  const replayed = await only({ central: { limits } }, [], { traffic });
+  const replayed = await simulateOne({ central: { limits } }, [], { traffic });
 
+  // The request at 11 s lies beyond the end. The others cost 1 + 40 + 20.
   assert.partialDeepStrictEqual(replayed, { requests: 3, units: 61, allowedUnits: 61 });
-  assert.equal(between(replayed, "units", [1, 2]), 1, "it begins with the stream");
-  assert.equal(between(replayed, "units", [2, 3]), 40);
-  assert.equal(between(replayed, "units", [5, 6]), 20);
+  assert.equal(unitsBetween(replayed, "units", [1, 2]), 1, "it begins with the stream");
+  assert.equal(unitsBetween(replayed, "units", [2, 3]), 40);
+  assert.equal(unitsBetween(replayed, "units", [5, 6]), 20);
 });
+
+// Gossip and regions
 
 const GOSSIP = { limits, coordination: "gossip" } as const;
 
 test("nodes with gossip keep the limit without a store, and their messages are counted", {
   tags: "long",
 }, async () => {
-  const report = await only({ GOSSIP }, [], { network: { duplication: 0.1 } });
+  const report = await simulateOne({ GOSSIP }, [], { network: { duplication: 0.1 } });
   assert.ok(Math.abs(report.allowedOverIdeal! - 1) < 0.05, `${report.allowedOverIdeal}`);
   assert.deepEqual(Object.keys(report.sources), ["local"]);
   assert.equal(report.storeCalls, 0);
@@ -297,7 +334,7 @@ test("nodes with gossip keep the limit without a store, and their messages are c
   assert.ok(sent > 500 && sentBytes > 10 * sent, `${sent} messages of ${sentBytes} bytes`);
   assert.ok(arrived > 1.05 * sent && arrivedBytes > 1.05 * sentBytes, "a tenth comes twice");
 
-  const seldom = await only({ seldom: { ...GOSSIP, gossip: { interval: "1s" } } });
+  const seldom = await simulateOne({ seldom: { ...GOSSIP, gossip: { interval: "1s" } } });
   assert.ok(seldom.messages.sent < sent / 5, `${seldom.messages.sent}`);
   const memory = seldom.verdicts.find(({ check }) => check === "memory");
   assert.deepEqual(memory?.held, true, memory?.detail);
@@ -322,15 +359,16 @@ test("each side of a partition has the limit or its share of it", { tags: "long"
     traffic: [{ rate: 1_600, keys: { count: 16 } }],
   } as const;
 
-  const full = await only({ full: GOSSIP }, partition, longer);
-  const share = await only({ share: { ...GOSSIP, partition: "share" } }, partition, longer);
+  const full = await simulateOne({ full: GOSSIP }, partition, longer);
+  const share = await simulateOne({ share: { ...GOSSIP, partition: "share" } }, partition, longer);
 
-  const meanwhile = (report: ConfigurationReport) => {
-    return between(report, "allowedUnits", [7, 13]) / between(report, "idealUnits", [7, 13]);
-  };
+  const ratioDuringPartition = (report: ConfigurationReport) => ratioToIdeal(report, [7, 13]);
   // The isolated node gets fewer requests than the whole limit.
-  assert.ok(meanwhile(full) > 1.4, `full: ${meanwhile(full)}`);
-  assert.ok(meanwhile(share) > 0.95 && meanwhile(share) < 1.02, `share: ${meanwhile(share)}`);
+  assert.ok(ratioDuringPartition(full) > 1.4, `full: ${ratioDuringPartition(full)}`);
+  assert.ok(
+    ratioDuringPartition(share) > 0.95 && ratioDuringPartition(share) < 1.02,
+    `share: ${ratioDuringPartition(share)}`,
+  );
   for (const { name, verdicts } of [full, share]) {
     assert.deepEqual(
       verdicts.map(({ check }) => check),
@@ -347,21 +385,25 @@ test("convergence is checked only for limits that guarantee it", {
   tags: "release",
 }, async () => {
   const cut = [{ fault: "partition", at: "1s", for: "1s", sides: [[1], [2, 3]] }] as const;
-  const isJudged = async (limit: Limit, interval = "100ms") => {
+  const checksConvergence = async (limit: Limit, interval = "100ms") => {
     const gossip = { limits: [limit], coordination: "gossip", gossip: { interval } } as const;
     const load = { duration: "20s", traffic: [{ rate: 2_000, keys: ["a"] }] } as const;
-    const { verdicts } = await only({ gossip }, cut, load);
+    const { verdicts } = await simulateOne({ gossip }, cut, load);
     return verdicts.some(({ check }) => check === "convergence");
   };
 
   const bucket = tokenBucket({ capacity: 900, refill: "900/s" });
-  assert.equal(await isJudged(bucket), true);
-  assert.equal(await isJudged(bucket, "1100ms"), false, "it fills within an interval");
+  assert.equal(await checksConvergence(bucket), true);
+  assert.equal(await checksConvergence(bucket, "1100ms"), false, "it fills within an interval");
 
-  const small = (capacity: number) => tokenBucket({ capacity, refill: "900/s" });
-  assert.equal(await isJudged(small(30), "20ms"), true);
-  assert.equal(await isJudged(small(29), "20ms"), false, "it is a few units for each node");
-  assert.equal(await isJudged(slidingWindow({ limit: 500, window: "1s" })), false);
+  const bucketOf = (capacity: number) => tokenBucket({ capacity, refill: "900/s" });
+  assert.equal(await checksConvergence(bucketOf(30), "20ms"), true);
+  assert.equal(
+    await checksConvergence(bucketOf(29), "20ms"),
+    false,
+    "it is a few units for each node",
+  );
+  assert.equal(await checksConvergence(slidingWindow({ limit: 500, window: "1s" })), false);
 });
 
 test("a limit split by weights is kept in each region, with gossip or with a store in each", {

@@ -1,4 +1,8 @@
 // `hybrid` serves a small limit as `central` does, and still saves calls on a large one and in a flood.
+//
+// A hybrid node decides from "credit": units that it may allow before it tells the store. Credit must not cause denials
+// that `central` would not make. Each case sends the same three seconds of requests for one key to both coordinations,
+// and compares the units that they allow. A `rate` counts the requests a second of all nodes together.
 
 import assert from "node:assert/strict";
 import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
@@ -10,8 +14,11 @@ const bucket = (capacity: number, perSecond: number, unit?: string) =>
 const fixed = (limit: number, window = "1s") => fixedWindow({ limit, window });
 const sliding = (limit: number, window = "1s") => slidingWindow({ limit, window });
 
-/** By then, nodes give credit. */
+/** New nodes give no credit until they know their number, so the traffic starts after that. */
 const START_MS = 4_000;
+const TRAFFIC_MS = 3_000;
+/** So many cases at the start of the table run in the quick suite. */
+const QUICK_CASES = 2;
 
 interface Case {
   readonly name: string;
@@ -20,17 +27,18 @@ interface Case {
   /** Their times count from `START_MS`. */
   readonly streams: TrafficOptions[];
   /** The most updates of the key in the store, for each request. */
-  readonly maxUpdates?: number;
+  readonly maxUpdatesPerRequest?: number;
 }
 
 const CASES: Case[] = [
+  // Buckets that are small for their rate
   // The credit of five units runs out before it is due, so the sixth request goes to the store with the payment.
   {
     name: "a burst of 100 at 2,000/s",
     nodes: 5,
     limits: [bucket(100, 2_000)],
     streams: [{ rate: 1_600 }],
-    maxUpdates: 2 / 6,
+    maxUpdatesPerRequest: 2 / 6,
   },
   { name: "a burst of 10 at 100/s", nodes: 3, limits: [bucket(10, 100)], streams: [{ rate: 80 }] },
   { name: "20 nodes", nodes: 20, limits: [bucket(25, 500)], streams: [{ rate: 400 }] },
@@ -40,6 +48,8 @@ const CASES: Case[] = [
     limits: [bucket(3, 500)],
     streams: [{ rate: 400, spread: "by-key" }],
   },
+
+  // Loads above the limit
   {
     name: "a caller slightly over its limit",
     nodes: 5,
@@ -51,8 +61,10 @@ const CASES: Case[] = [
     nodes: 3,
     limits: [bucket(50, 500)],
     streams: [{ rate: 3_000 }],
-    maxUpdates: 0.1,
+    maxUpdatesPerRequest: 0.1,
   },
+
+  // Uneven costs and arrivals
   {
     name: "large costs",
     nodes: 5,
@@ -86,6 +98,8 @@ const CASES: Case[] = [
       { from: 120, burst: { every: "1m", requests: 1 }, cost: 190 },
     ],
   },
+
+  // Small windows
   {
     name: "a short fixed window",
     nodes: 5,
@@ -98,41 +112,47 @@ const CASES: Case[] = [
     limits: [sliding(100)],
     streams: [{ rate: 95 }],
   },
+
+  // Large limits, where credit saves nearly all updates
   {
     name: "a large bucket that fills quickly",
     nodes: 2,
     limits: [bucket(50_000, 1e6)],
     streams: [{ rate: 1_000 }],
-    maxUpdates: 0.015,
+    maxUpdatesPerRequest: 0.015,
   },
   {
     name: "a large window",
     nodes: 2,
     limits: [sliding(1e6)],
     streams: [{ rate: 1_000 }],
-    maxUpdates: 0.015,
+    maxUpdatesPerRequest: 0.015,
   },
 ];
 
-for (const [index, { name, nodes, limits, streams, maxUpdates }] of CASES.entries()) {
-  test(`hybrid allows 98 % of central: ${name}`, { tags: index > 1 ? "long" : [] }, async () => {
+for (const [index, { name, nodes, limits, streams, maxUpdatesPerRequest }] of CASES.entries()) {
+  test(`hybrid allows 98 % of central: ${name}`, {
+    tags: index >= QUICK_CASES ? "long" : [],
+  }, async () => {
     const { configurations } = await simulate({
       name,
-      duration: START_MS + 3_000,
+      duration: START_MS + TRAFFIC_MS,
       nodes: { count: nodes },
       traffic: streams.map((stream) => ({
         ...stream,
         keys: ["k"],
         from: START_MS + Number(stream.from ?? 0),
-        until: START_MS + Number(stream.until ?? 3_000),
+        until: START_MS + Number(stream.until ?? TRAFFIC_MS),
       })),
       configurations: { central: { limits }, hybrid: { limits, coordination: "hybrid" } },
     });
 
-    const { allowedUnits, keyUpdates, requests, verdicts } = configurations[1]!;
-    const share = allowedUnits / configurations[0]!.allowedUnits;
+    const [central, hybrid] = configurations;
+    const { allowedUnits, keyUpdates, requests, verdicts } = hybrid!;
+    const share = allowedUnits / central!.allowedUnits;
     assert.ok(share >= 0.98, `${share} of central`);
     for (const { check, held, detail } of verdicts) assert.ok(held, `${check}: ${detail}`);
-    if (maxUpdates) assert.ok(keyUpdates <= maxUpdates * requests, `${keyUpdates} updates`);
+    if (maxUpdatesPerRequest)
+      assert.ok(keyUpdates <= maxUpdatesPerRequest * requests, `${keyUpdates} updates`);
   });
 }

@@ -1,5 +1,8 @@
 // Without faults, `hybrid` allows nearly as much as one limiter that sees every request, on all nodes alike, and asks
 // the store rarely.
+//
+// That one limiter is the "ideal" of a report. Each load is a token bucket and a steady rate of requests. Unless it
+// says otherwise, it has five nodes and one key, and lasts 20 simulated seconds.
 
 import assert from "node:assert/strict";
 import { tokenBucket } from "tidegate";
@@ -24,6 +27,10 @@ interface Load {
   readonly costs?: readonly number[];
 }
 
+const DEFAULT_NODES = 5;
+const DEFAULT_SECONDS = 20;
+
+/** A busy key at about twice its limit. */
 const HOT = { capacity: 7_000, refill: "7000/s", rate: 15_000 };
 
 /** Loads above the limit: at least 99 % of the ideal is allowed. */
@@ -68,17 +75,23 @@ const BELOW: readonly Load[] = [
   { name: "login, 5 a minute", capacity: 5, refill: "5/m", rate: 0.03, seconds: 3_600 },
 ];
 
-/** By then, nodes give credit. */
+/** New nodes give no credit until they know their number, so the traffic starts after that. */
 const START_S = 4;
-/** A simulation has no more streams of requests. */
+/** The most streams of requests that a simulation accepts. */
 const MAX_STREAMS = 16;
 
-/** Also asserts the simulator's own checks. */
-async function run(
+/** Simulates a load, asserts that the simulator's own checks held, and returns the report. */
+async function simulateLoad(
   load: Load,
   coordination: "hybrid" | "central" = "hybrid",
 ): Promise<ConfigurationReport> {
-  const { nodes = 5, keys = 1, latencyMs = 0.5, seconds = 20, costs = [1] } = load;
+  const {
+    nodes = DEFAULT_NODES,
+    keys = 1,
+    latencyMs = 0.5,
+    seconds = DEFAULT_SECONDS,
+    costs = [1],
+  } = load;
   const { firstPart = 1 / nodes, minCredit } = load;
   const stream = { keys: { count: keys, distribution: "zipf" }, from: `${START_S}s` } as const;
   // One stream for each node, so that the report has the units of each.
@@ -104,8 +117,15 @@ async function run(
   return report;
 }
 
-/** Returns Jain's index of the nodes' parts, and the smallest part divided by that of all nodes together. */
-function fairnessOf({ traffic, verdicts, units, allowedUnits }: ConfigurationReport, count = 5) {
+/**
+ * Measures how evenly the nodes were served. A node's part is its allowed units divided by its asked ones.
+ * `index` is Jain's index of the parts, which is 1 if all are equal. `smallestShare` is the smallest part, divided by
+ * that of all nodes together.
+ */
+function fairnessOf(
+  { traffic, verdicts, units, allowedUnits }: ConfigurationReport,
+  nodeCount = DEFAULT_NODES,
+) {
   const nodes = new Map<string, { asked: number; allowed: number }>();
   for (const stream of traffic) {
     const { asked, allowed } = nodes.get(stream.name) ?? { asked: 0, allowed: 0 };
@@ -118,35 +138,35 @@ function fairnessOf({ traffic, verdicts, units, allowedUnits }: ConfigurationRep
   const squares = parts.reduce((all, part) => all + part ** 2, 0);
 
   // If there are more nodes than streams, only the simulator's own check has the index.
-  const said = verdicts.find(({ check }) => check === "fairness")?.detail;
-  const index = Number(/index of the nodes is ([\d.]+)/.exec(said ?? "")?.[1]);
+  const fairnessDetail = verdicts.find(({ check }) => check === "fairness")?.detail;
+  const index = Number(/index of the nodes is ([\d.]+)/.exec(fairnessDetail ?? "")?.[1]);
   return {
-    index: count > MAX_STREAMS ? index : sum ** 2 / (parts.length * squares),
-    min: (Math.min(...parts) * units) / allowedUnits,
+    index: nodeCount > MAX_STREAMS ? index : sum ** 2 / (parts.length * squares),
+    smallestShare: (Math.min(...parts) * units) / allowedUnits,
   };
 }
 
-/** A simulation takes time for each request and for each node. */
-function tagsOf({ rate, seconds = 20, nodes = 5 }: Load) {
-  return rate * seconds > 10_000 || nodes > 5 ? "release" : [];
+/** Leaves the loads with many requests or nodes to a release, because they take long to simulate. */
+function tagsOf({ rate, seconds = DEFAULT_SECONDS, nodes = DEFAULT_NODES }: Load) {
+  return rate * seconds > 10_000 || nodes > DEFAULT_NODES ? "release" : [];
 }
 
 for (const load of ABOVE) {
   test(`above the limit: ${load.name}`, { tags: tagsOf(load) }, async () => {
-    const report = await run(load);
+    const report = await simulateLoad(load);
     const ratio = report.allowedOverIdeal!;
     assert.ok(ratio >= 0.99, `allowed ${ratio} of the ideal`);
 
-    const { index, min } = fairnessOf(report, load.nodes);
+    const { index, smallestShare } = fairnessOf(report, load.nodes);
     if (load.firstPart === undefined) {
       assert.ok(index >= 0.95, `Jain's index is ${index}`);
     } else {
       // A node with few requests finds units by chance, half as many as a node that asks all the time.
-      assert.ok(min >= 0.5, `one node got ${min} of its part`);
+      assert.ok(smallestShare >= 0.5, `one node got ${smallestShare} of its part`);
     }
 
     if (load.isSmall) {
-      const ofCentral = report.keyUpdates / (await run(load, "central")).keyUpdates;
+      const ofCentral = report.keyUpdates / (await simulateLoad(load, "central")).keyUpdates;
       assert.ok(ofCentral <= 1.02, `${ofCentral} times the updates of central`);
     } else {
       const updates = report.keyUpdates / report.requests;
@@ -157,7 +177,7 @@ for (const load of ABOVE) {
 
 for (const load of BELOW) {
   test(`below the limit: ${load.name}`, { tags: tagsOf(load) }, async () => {
-    const { units, allowedUnits } = await run(load);
+    const { units, allowedUnits } = await simulateLoad(load);
     const denied = 1 - allowedUnits / units;
     assert.ok(denied <= 0.001, `denied ${denied} of the requests`);
   });

@@ -1,4 +1,8 @@
 // The simulated network between nodes loses, repeats, reorders and blocks messages, and counts them.
+//
+// It runs in virtual time, and a message takes 1 ms unless a test says otherwise. Nodes are indexed from 0, and
+// addressed from "node-1". The network also carries the calls to the store: `travelUs` returns their time in one
+// direction, or undefined if they are lost.
 
 import assert from "node:assert/strict";
 import {
@@ -22,6 +26,7 @@ function createNodes(count: number, options: Options = {}) {
     const transport = new SimulatedTransport({ network, node, address, members });
     const received: { readonly message: number; readonly atUs: number }[] = [];
     transport.open((message) => received.push({ message: message[0]!, atUs: time.nowUs }));
+    /** Sends three bytes to the node with this index. The first byte is the number `message`. */
     const send = (to: number, message: number) => {
       transport.send(addresses[to]!, Uint8Array.of(message, 0, 0));
     };
@@ -56,12 +61,13 @@ test("messages are lost and duplicated at the given rates", async () => {
   assert.equal(sent, 10_000);
   assert.equal(sentBytes, 3 * sent);
   assert.equal(arrivedBytes, 3 * arrived);
+  // 80 % are not lost, and a tenth of those arrive twice.
   assert.ok(Math.abs(arrived - 0.8 * 1.1 * 10_000) < 200, `${arrived} of 10,000`);
   assert.equal(nodes[1]!.received.length, arrived);
 });
 
 test("only messages that are held back are overtaken", async () => {
-  const overtakes = async (options: Options) => {
+  const countOvertaken = async (options: Options) => {
     const { time, nodes } = createNodes(2, options);
     for (let turn = 0; turn < 200; turn += 1) {
       nodes[0]!.send(1, turn);
@@ -73,15 +79,15 @@ test("only messages that are held back are overtaken", async () => {
     return order.filter((message, index) => message < (order[index - 1] ?? 0)).length;
   };
 
-  assert.equal(await overtakes({}), 0);
-  assert.ok((await overtakes({ reordering: 0.1, reorderingMs: 50 })) > 10);
-  assert.ok((await overtakes({ jitterMs: 5 })) > 10, "jitter alone does it as well");
+  assert.equal(await countOvertaken({}), 0);
+  assert.ok((await countOvertaken({ reordering: 0.1, reorderingMs: 50 })) > 10);
+  assert.ok((await countOvertaken({ jitterMs: 5 })) > 10, "jitter alone does it as well");
 });
 
 /** The side of each node. Node 3 is with the store, and node 4 belongs to neither side. */
 const HALVES: readonly (number | undefined)[] = [0, 0, 1, undefined];
 
-// "1>3" is a message from node 1 to node 3.
+// "1>3" is a message from node 1 to node 3. "forward" is the direction from side 0 to side 1.
 for (const { lost, blocked } of [
   { lost: "both", blocked: ["1>3", "2>3", "3>1", "3>2"] },
   { lost: "forward", blocked: ["1>3", "2>3"] },
@@ -91,7 +97,7 @@ for (const { lost, blocked } of [
     const { time, network, nodes } = createNodes(4);
     const partition: NetworkPartition = { sideOf: HALVES, storeSide: 1, lost };
     /** Sends a message between all pairs of nodes, and returns those that do not arrive. */
-    const missing = async () => {
+    const findLostMessages = async () => {
       for (const node of nodes) node.received.length = 0;
       for (const [from, node] of nodes.entries()) {
         for (const to of nodes.keys()) node.send(to, from);
@@ -105,7 +111,7 @@ for (const { lost, blocked } of [
     };
 
     network.partitions.add(partition);
-    assert.deepEqual(await missing(), blocked);
+    assert.deepEqual(await findLostMessages(), blocked);
 
     const isCutFromStore = (node: number, direction: "request" | "response") => {
       return network.travelUs(node, direction) === undefined;
@@ -116,7 +122,7 @@ for (const { lost, blocked } of [
     assert.equal(isCutFromStore(3, "response"), false);
 
     network.partitions.delete(partition);
-    assert.deepEqual(await missing(), []);
+    assert.deepEqual(await findLostMessages(), []);
   });
 }
 
@@ -144,6 +150,7 @@ test("messages to closed or unknown nodes are lost", async () => {
   await time.runUntil(SECOND_US);
 
   assert.deepEqual(nodes[1]!.received, []);
+  // Two messages of three bytes, and one of a single byte.
   assert.deepEqual(network.messages, { sent: 3, sentBytes: 7, arrived: 0, arrivedBytes: 0 });
 });
 
@@ -158,6 +165,7 @@ test("a paused node receives its messages when it resumes", async () => {
     transport.open((message) => received.push(message[0]!));
     return transport;
   };
+  // A transport hands each delivery to `run`. The paused node puts it aside instead of running it.
   const sender = open(0, (work) => work());
   open(1, (work) => waiting.push(work));
 
@@ -170,7 +178,8 @@ test("a paused node receives its messages when it resumes", async () => {
 });
 
 test("the same seed gives the same network, and a partition changes no message of other nodes", async () => {
-  const run = async (seed: number, isCut: boolean) => {
+  /** Node 1 sends to the nodes 2 and 3. Returns what node 3 receives. A cut separates only the first two. */
+  const receivedByThird = async ({ seed, isCut }: { seed: number; isCut: boolean }) => {
     const { time, network, nodes } = createNodes(3, { seed, jitterMs: 2, loss: 0.1 });
     if (isCut) network.partitions.add({ sideOf: [0, 1], storeSide: undefined, lost: "both" });
     for (let turn = 0; turn < 50; turn += 1) {
@@ -180,10 +189,10 @@ test("the same seed gives the same network, and a partition changes no message o
     return nodes[2]!.received;
   };
 
-  const first = await run(1, false);
-  assert.deepEqual(await run(1, false), first);
-  assert.deepEqual(await run(1, true), first);
-  assert.notDeepEqual(await run(2, false), first);
+  const first = await receivedByThird({ seed: 1, isCut: false });
+  assert.deepEqual(await receivedByThird({ seed: 1, isCut: false }), first);
+  assert.deepEqual(await receivedByThird({ seed: 1, isCut: true }), first);
+  assert.notDeepEqual(await receivedByThird({ seed: 2, isCut: false }), first);
 });
 
 test("a cut in one direction between a node and the store leaves the other open", () => {

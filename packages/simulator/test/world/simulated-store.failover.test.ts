@@ -1,5 +1,9 @@
 // A store that fails over returns exactly to an earlier state, to the microsecond. The checks allow the units that this
 // may cost.
+//
+// In a failover a replica takes over, which lacks the latest writes. The first tests compare such a store with one that
+// never got those writes. Then whole simulations show that the lost units are allowed again. The last tests feed
+// invented decisions to the check "bound", which must tolerate exactly that many.
 
 import assert from "node:assert/strict";
 import { fixedWindow, tokenBucket } from "tidegate";
@@ -20,7 +24,7 @@ import { SimulatedStore } from "../../src/world/simulated-store.ts";
 import type { SimulatedStoreState } from "../../src/world/simulated-store-state.ts";
 import { connect } from "../../src/world/store-connection.ts";
 
-const START_US = 1_767_225_600_000_000;
+const START_US = Date.UTC(2026, 0, 1) * 1_000;
 
 interface Fixture {
   readonly time: VirtualTime;
@@ -28,8 +32,8 @@ interface Fixture {
   readonly store: SimulatedStore;
 }
 
-/** @param keptMs for each failover, the time of the last write that it keeps. */
-function storeOf(keptMs: readonly number[]): Fixture {
+/** `keptMs` has an entry for each failover to come: the time of the last write that the replica has. */
+function createStore({ keptMs }: { keptMs: readonly number[] }): Fixture {
   const time = new VirtualTime(START_US);
   const network = new SimulatedNetwork({ time, latencyMs: 1, jitterMs: 0 });
   const failovers = keptMs.map((ms) => ({ keptUs: START_US + 1_000 * ms }));
@@ -63,18 +67,19 @@ function failOver(fixture: Fixture, atMs: number): void {
 }
 
 test("the promoted replica has all writes up to an instant, and none after it", () => {
-  const failing = storeOf([2_500]);
-  const whole = storeOf([]);
+  const failing = createStore({ keptMs: [2_500] });
+  const expected = createStore({ keptMs: [] });
   for (let atMs = 0; atMs <= 3_000; atMs += 10) {
     take(failing, atMs, atMs % 20 === 0 ? "a" : "b");
-    if (atMs <= 2_500) take(whole, atMs, atMs % 20 === 0 ? "a" : "b");
+    if (atMs <= 2_500) take(expected, atMs, atMs % 20 === 0 ? "a" : "b");
   }
 
   failOver(failing, 3_000);
 
   for (const key of ["a", "b", "c"]) {
-    assert.deepEqual(peek(failing, 3_001, key), peek(whole, 3_001, key));
+    assert.deepEqual(peek(failing, 3_001, key), peek(expected, 3_001, key));
   }
+  // The last 500 ms had a write every 10 ms, to each key in turn.
   assert.deepEqual(
     [...failing.store.lostUnits],
     [
@@ -85,19 +90,19 @@ test("the promoted replica has all writes up to an instant, and none after it", 
 });
 
 test("several failovers lose the right writes, even after the store lost all its data", () => {
-  const failing = storeOf([1_800, 1_100, 2_200, 2_100]);
+  const failing = createStore({ keptMs: [1_800, 1_100, 2_200, 2_100] });
 
   // The first failover loses the write at 1,900 ms.
   for (const atMs of [100, 900, 1_000, 1_700, 1_900]) take(failing, atMs);
   failOver(failing, 2_000);
-  const afterFirst = storeOf([]);
+  const afterFirst = createStore({ keptMs: [] });
   for (const atMs of [100, 900, 1_000, 1_700]) take(afterFirst, atMs);
   assert.deepEqual(peek(failing, 2_000), peek(afterFirst, 2_000));
 
   // The second goes back further than the first.
   take(failing, 2_050);
   failOver(failing, 2_100);
-  const afterSecond = storeOf([]);
+  const afterSecond = createStore({ keptMs: [] });
   for (const atMs of [100, 900, 1_000]) take(afterSecond, atMs);
   assert.deepEqual(peek(failing, 2_100), peek(afterSecond, 2_100));
 
@@ -107,7 +112,7 @@ test("several failovers lose the right writes, even after the store lost all its
   failing.store.endOutage("empty");
   take(failing, 2_200);
   failOver(failing, 2_300);
-  const afterThird = storeOf([]);
+  const afterThird = createStore({ keptMs: [] });
   take(afterThird, 2_200);
   assert.deepEqual(peek(failing, 2_300), peek(afterThird, 2_300));
 
@@ -118,14 +123,16 @@ test("several failovers lose the right writes, even after the store lost all its
 });
 
 test("registrations of nodes are lost in a failover too", () => {
-  const failing = storeOf([500]);
+  const failing = createStore({ keptMs: [500] });
   const { store, time } = failing;
   /** Returns the number of nodes that the store then knows. */
   const announce = (atMs: number, name: string) => {
     time.nowUs = START_US + 1_000 * atMs;
+    // The registration lasts 5 s. The answer has a row for each list of policies, with the number of nodes second.
     return store.execute((state) => state.announce(name, 5_000, "api"))[0]![1];
   };
 
+  // The replica has the writes up to 500 ms, so it knows "first", but not "second".
   announce(0, "first");
   assert.equal(announce(800, "second"), 2);
 
@@ -134,9 +141,10 @@ test("registrations of nodes are lost in a failover too", () => {
 });
 
 test("the promoted server needs the scripts again, which costs a call and a round trip", async () => {
-  const { store, time } = storeOf([500]);
+  const { store, time } = createStore({ keptMs: [500] });
   const connection = connect(store, 0, (work) => work());
-  const ask = async () => {
+  /** Sends a check, and returns its calls to the store and its duration. A round trip takes 2 ms. */
+  const measureCheck = async () => {
     const startUs = time.nowUs;
     const before = store.calls;
     let answeredUs = 0;
@@ -146,19 +154,19 @@ test("the promoted server needs the scripts again, which costs a call and a roun
     await time.runUntil(startUs + 100_000);
     return { calls: store.calls - before, tookMs: (answeredUs - startUs) / 1_000 };
   };
-  assert.deepEqual(await ask(), { calls: 1, tookMs: 2 });
+  assert.deepEqual(await measureCheck(), { calls: 1, tookMs: 2 });
 
   store.beginOutage("store-hangs");
   store.endOutage("replica");
 
-  assert.deepEqual(await ask(), { calls: 2, tookMs: 4 });
-  assert.deepEqual(await ask(), { calls: 1, tookMs: 2 });
+  assert.deepEqual(await measureCheck(), { calls: 2, tookMs: 4 });
+  assert.deepEqual(await measureCheck(), { calls: 1, tookMs: 2 });
 });
 
-const window = [fixedWindow({ limit: 100, window: "1h" })];
+const hundredAnHour = [fixedWindow({ limit: 100, window: "1h" })];
 
 /** Fifty requests a second of one key, so that a window of a hundred is full after two seconds. */
-async function run(
+async function simulateFaults(
   configuration: Scenario["configurations"][string],
   faults: readonly FaultOptions[],
 ): Promise<ConfigurationReport> {
@@ -176,8 +184,9 @@ async function run(
 test("central: a failover repeats exactly the allowed requests of the lost time", async () => {
   const failover = { fault: "store-refuses", at: "1500ms", for: "500ms", loses: "1s" } as const;
 
-  const { allowedUnits, verdicts } = await run({ limits: window }, [failover]);
+  const { allowedUnits, verdicts } = await simulateFaults({ limits: hundredAnHour }, [failover]);
 
+  // The limit of 100, and the 50 requests of the lost second.
   assert.equal(allowedUnits, 150);
   assert.deepEqual(verdicts[0], {
     check: "bound",
@@ -188,9 +197,9 @@ test("central: a failover repeats exactly the allowed requests of the lost time"
 
 test("hybrid: a failover repeats at most the units debited in the lost time", async () => {
   const failover = { fault: "store-hangs", at: "1500ms", for: "500ms", loses: "1s" } as const;
-  const hybrid = { limits: window, coordination: "hybrid" } as const;
+  const hybrid = { limits: hundredAnHour, coordination: "hybrid" } as const;
 
-  const { allowedUnits, verdicts } = await run(hybrid, [failover]);
+  const { allowedUnits, verdicts } = await simulateFaults(hybrid, [failover]);
 
   const { held, detail } = verdicts[0]!;
   const lost = Number(/plus (\d+) units lost in a failover/.exec(detail)![1]);
@@ -200,7 +209,7 @@ test("hybrid: a failover repeats at most the units debited in the lost time", as
 });
 
 /** Judges units of one key, allowed by a store that fails over after 5 s without its last second. */
-function judge(
+function judgeBound(
   coordination: "central" | "hybrid",
   allowed: readonly { readonly atMs: number; readonly units: number }[],
   lostUnits: ReadonlyMap<string, number> = new Map(),
@@ -210,7 +219,7 @@ function judge(
     duration: "10s",
     nodes: { count: 1 },
     traffic: [{ rate: 10, keys: ["a"] }],
-    configurations: { one: { limits: window, coordination } },
+    configurations: { one: { limits: hundredAnHour, coordination } },
     faults: [{ fault: "store-refuses", at: "5s", for: "1s", loses: "1s" }],
   });
   assert.ok("checked" in result, JSON.stringify(result));
@@ -223,6 +232,7 @@ function judge(
 
   for (const { atMs, units: cost } of allowed) {
     const source = coordination === "central" ? "store" : "credit";
+    // The checks read only these fields of a decided request.
     checkers.answered({
       request: { atUs: 1_000 * atMs, stream: 0, key: "a", units: cost, node: 0 },
       parts: [{ policy: subject.configuration.policy, key: "a", cost }],
@@ -238,14 +248,15 @@ function judge(
 }
 
 test("central: one unit more than the lost ones is detected, before and after the failover", () => {
+  // The replica has the writes up to 4,000 ms, so it lacks the 40 units.
   const before = [
     { atMs: 4_000, units: 60 },
     { atMs: 4_001, units: 40 },
   ];
 
-  const onlyLostUnits = judge("central", [...before, { atMs: 7_000, units: 40 }]);
-  const oneMoreAfter = judge("central", [...before, { atMs: 7_000, units: 41 }]);
-  const oneMoreBefore = judge("central", [...before, { atMs: 5_000, units: 1 }]);
+  const onlyLostUnits = judgeBound("central", [...before, { atMs: 7_000, units: 40 }]);
+  const oneMoreAfter = judgeBound("central", [...before, { atMs: 7_000, units: 41 }]);
+  const oneMoreBefore = judgeBound("central", [...before, { atMs: 5_000, units: 1 }]);
 
   assert.ok(onlyLostUnits.held);
   assert.equal(
@@ -256,12 +267,13 @@ test("central: one unit more than the lost ones is detected, before and after th
 });
 
 test("hybrid: the allowance is the lost units of the same key, and of no other", () => {
+  // The bound tolerates the first 150 units anyway. The later 30 pass only if as many were lost.
   const asked = [
     { atMs: 4_500, units: 150 },
     { atMs: 7_000, units: 30 },
   ];
 
-  assert.ok(judge("hybrid", asked, new Map([["simulated:a", 30]])).held);
-  assert.ok(!judge("hybrid", asked, new Map([["simulated:a", 29]])).held);
-  assert.ok(!judge("hybrid", asked, new Map([["simulated:b", 30]])).held);
+  assert.ok(judgeBound("hybrid", asked, new Map([["simulated:a", 30]])).held);
+  assert.ok(!judgeBound("hybrid", asked, new Map([["simulated:a", 29]])).held);
+  assert.ok(!judgeBound("hybrid", asked, new Map([["simulated:b", 30]])).held);
 });

@@ -1,4 +1,8 @@
-// Virtual time: events in their order, each with all that follows from it, and timers of a process that may be down.
+// Virtual time lets a simulation skip its waits: `runUntil` jumps from event to event, and lets the promises of each
+// finish before the next. It counts microseconds. A "loop" offers a node timers in milliseconds on top of it, which
+// fire late if the node is down.
+//
+// The last tests cover two more tools of a simulation: seeded random numbers, and the histogram of latencies.
 
 import assert from "node:assert/strict";
 import { createLimiter, tokenBucket } from "tidegate";
@@ -6,6 +10,8 @@ import { createLoop, VirtualTime } from "tidegate-simulator";
 import { test } from "vitest";
 import { LatencyHistogram } from "../../src/measure/latency-histogram.ts";
 import { createSeededRandom, createWeighted } from "../../src/world/seeded-random.ts";
+
+const HOUR_US = 3_600_000_000;
 
 test("events run in order of time, and simultaneous ones in the order they were scheduled", async () => {
   const time = new VirtualTime(1_000);
@@ -32,25 +38,27 @@ test("events run in order of time, and simultaneous ones in the order they were 
 
 test("the consequences of an event run before the next event", async () => {
   const time = new VirtualTime(0);
-  const told: string[] = [];
+  const happened: string[] = [];
   time.at(1, () => {
     void (async () => {
+      // A chain of promises, which needs several microtasks to finish.
       for (let step = 0; step < 5; step += 1) await undefined;
-      told.push("first");
-      time.at(1, () => told.push("of the same instant"));
+      happened.push("first");
+      time.at(1, () => happened.push("of the same instant"));
     })();
   });
-  time.at(2, () => told.push("second"));
+  time.at(2, () => happened.push("second"));
 
   await time.runUntil(2);
 
-  assert.deepEqual(told, ["first", "of the same instant", "second"]);
+  assert.deepEqual(happened, ["first", "of the same instant", "second"]);
 });
 
 test("a timer can be cancelled, even if its process was paused when it was due", async () => {
   const time = new VirtualTime(0);
   const waiting: (() => void)[] = [];
   let isDown = false;
+  // While the process is down, its due timers are put aside.
   const loop = createLoop(time, (work) => {
     if (isDown) waiting.push(work);
     else work();
@@ -85,7 +93,7 @@ test("a limiter uses virtual time", async () => {
   assert.equal(await isAllowed(), true);
   assert.equal(await isAllowed(), false);
 
-  await time.runUntil(3_600_000_000);
+  await time.runUntil(HOUR_US);
   assert.equal(await isAllowed(), true);
 });
 
@@ -114,6 +122,7 @@ test("quantiles are correct within 1 %, and never exceed the maximum", () => {
   const histogram = new LatencyHistogram();
   assert.deepEqual(histogram.report(), { p50: 0, p99: 0, p999: 0, max: 0 });
 
+  // Latencies spread evenly from 0 to 10 ms. The report is in milliseconds.
   for (let latencyUs = 0; latencyUs < 10_000; latencyUs += 1) histogram.add(latencyUs);
   const { p50, p99, p999, max } = histogram.report();
   for (const { found, exact } of [

@@ -1,15 +1,19 @@
 // Every decision of every algorithm, and of policies that mix them: `remaining` is the largest cost that is allowed,
 // `retryAfterMs` and `resetAfterMs` are exact, and a peek returns the answer of the check after it.
+//
+// The properties replay random "traffic": bursts of requests whose pauses and costs are scaled to the limit. Each ends
+// by asserting that it met the interesting cases often enough. A peek with a cost of 0 reads the state of a key. An
+// "open key" runs an algorithm without a store, and shows its state and its waits in microseconds.
 
 import assert from "node:assert/strict";
-import { type Decision, fixedWindow, type Limit, tokenBucket } from "tidegate";
+import { type AlgorithmName, type Decision, fixedWindow, type Limit, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { nameTwins } from "tidegate-test-support/name-twins";
 import { test } from "vitest";
 import { ALGORITHMS, checkedLimit, hardLimit, limitArbitraries } from "../support/any-limit.ts";
 import { numbersOf } from "../support/numbers-of.ts";
 import { runSteps } from "../support/step-table.ts";
-import { createOpenKey, createTestKey } from "../support/test-key.ts";
+import { createOpenKey, createTestKey, type TestKey } from "../support/test-key.ts";
 import {
   type Burst,
   costOf,
@@ -19,11 +23,14 @@ import {
   trafficArbitrary,
 } from "../support/traffic.ts";
 
+/** Random limits of one algorithm that deny, unlike soft ones. */
+const hardLimitOf = (algorithm: AlgorithmName) => limitArbitraries(false)[algorithm];
+
 /** Limits of a policy: each algorithm alone, then mixes. */
 const POLICIES: { name: string; limitsArbitrary: fc.Arbitrary<Limit[]>; numRuns: number }[] = [
   ...ALGORITHMS.map((algorithm) => ({
     name: algorithm,
-    limitsArbitrary: limitArbitraries(false)[algorithm].map((limit) => [limit]),
+    limitsArbitrary: hardLimitOf(algorithm).map((limit) => [limit]),
     numRuns: 150,
   })),
   {
@@ -33,22 +40,21 @@ const POLICIES: { name: string; limitsArbitrary: fc.Arbitrary<Limit[]>; numRuns:
   },
 ];
 
-// Each test ends by checking that its random histories met the interesting cases often enough.
 for (const { name, limitsArbitrary, numRuns } of POLICIES) {
   test(`${name}: allowed exactly at retryAfterMs, denied one millisecond before`, async () => {
     let waited = 0;
-    let never = 0;
+    let impossibleCosts = 0;
     await fc.assert(
       fc.property(limitsArbitrary, trafficArbitrary, (limits, traffic) => {
         const key = createTestKey(limits);
-        const smallest = Math.min(...limits.map(numbersOf).map(({ limit }) => limit));
+        const smallestLimit = Math.min(...limits.map(numbersOf).map(({ limit }) => limit));
         replay(traffic, limits[0]!, key.clock, (cost) => {
           const decision = key.check(cost);
           assert.equal(decision.retryAfterMs === 0, decision.allowed);
-          assert.equal(decision.retryAfterMs === null, cost > smallest);
+          assert.equal(decision.retryAfterMs === null, cost > smallestLimit);
           if (decision.allowed) return;
           if (decision.retryAfterMs === null) {
-            never += 1;
+            impossibleCosts += 1;
             return;
           }
 
@@ -63,11 +69,11 @@ for (const { name, limitsArbitrary, numRuns } of POLICIES) {
     );
 
     assert.ok(waited > numRuns, `${waited} denials were waited for`);
-    assert.ok(never > numRuns / 4, `${never} costs were above the limit`);
+    assert.ok(impossibleCosts > numRuns / 4, `${impossibleCosts} costs were above the limit`);
   });
 
   test(`${name}: a peek returns the same decision as a check, and takes nothing`, async () => {
-    const seen = { allowed: 0, denied: 0 };
+    const coverage = { allowed: 0, denied: 0 };
     await fc.assert(
       fc.property(limitsArbitrary, trafficArbitrary, (limits, traffic) => {
         const key = createTestKey(limits);
@@ -80,7 +86,7 @@ for (const { name, limitsArbitrary, numRuns } of POLICIES) {
           const checked = key.check(cost);
           if (!peeked.allowed) {
             assert.deepEqual(checked, peeked);
-            seen.denied += 1;
+            coverage.denied += 1;
             return;
           }
 
@@ -92,21 +98,21 @@ for (const { name, limitsArbitrary, numRuns } of POLICIES) {
             checked,
             "the state after the check",
           );
-          seen.allowed += 1;
+          coverage.allowed += 1;
         });
       }),
       { numRuns: numRuns / 2 },
     );
 
-    assert.ok(seen.allowed > numRuns && seen.denied > numRuns, JSON.stringify(seen));
+    assert.ok(coverage.allowed > numRuns && coverage.denied > numRuns, JSON.stringify(coverage));
   });
 }
 
 for (const algorithm of ALGORITHMS) {
   test(`${algorithm}: allows exactly the costs up to the remaining units of a peek`, async () => {
-    const seen = { allowed: 0, denied: 0 };
+    const coverage = { allowed: 0, denied: 0 };
     await fc.assert(
-      fc.property(limitArbitraries(false)[algorithm], trafficArbitrary, (limit, traffic) => {
+      fc.property(hardLimitOf(algorithm), trafficArbitrary, (limit, traffic) => {
         const key = createTestKey([limit]);
         replay(traffic, limit, key.clock, (cost) => {
           if (cost === 0) return;
@@ -114,19 +120,19 @@ for (const algorithm of ALGORITHMS) {
           const decision = key.check(cost);
           assert.equal(decision.allowed, cost <= remaining);
           assert.equal(decision.remaining, decision.allowed ? remaining - cost : remaining);
-          seen[decision.allowed ? "allowed" : "denied"] += 1;
+          coverage[decision.allowed ? "allowed" : "denied"] += 1;
         });
       }),
       { numRuns: 150 },
     );
 
-    assert.ok(seen.allowed > 300 && seen.denied > 300, JSON.stringify(seen));
+    assert.ok(coverage.allowed > 300 && coverage.denied > 300, JSON.stringify(coverage));
   });
 
   test(`${algorithm}: waits are exact to the microsecond`, async () => {
     let waited = 0;
     await fc.assert(
-      fc.property(limitArbitraries(false)[algorithm], trafficArbitrary, (limit, traffic) => {
+      fc.property(hardLimitOf(algorithm), trafficArbitrary, (limit, traffic) => {
         const key = createOpenKey(limit);
         let now = START_US;
         traffic.forEach((burst, index) => {
@@ -150,50 +156,53 @@ for (const algorithm of ALGORITHMS) {
   });
 
   test(`${algorithm}: a key is as unused exactly at resetAfterMs, and lacks a unit a millisecond before`, async () => {
-    let reset = 0;
-    let again = 0;
-    const used = fc.tuple(trafficArbitrary, trafficArbitrary);
+    let usedKeys = 0;
+    let allowedAfterReset = 0;
+    const historiesArbitrary = fc.tuple(trafficArbitrary, trafficArbitrary);
     await fc.assert(
-      fc.property(limitArbitraries(false)[algorithm], used, (limit, [before, later]) => {
+      fc.property(hardLimitOf(algorithm), historiesArbitrary, (limit, [before, later]) => {
         const key = createTestKey([limit]);
-        replay(before, limit, key.clock, (cost) => cost > 0 && key.check(cost));
+        replay(before, limit, key.clock, (cost) => {
+          if (cost > 0) key.check(cost);
+        });
+
         const { resetAfterMs, remaining } = key.peek(0);
         assert.equal(resetAfterMs === 0, remaining === numbersOf(limit).limit);
         if (resetAfterMs === 0) return;
-        reset += 1;
+        usedKeys += 1;
 
         key.clock.advanceMs(resetAfterMs - 1);
         assert.ok(key.peek(0).remaining < numbersOf(limit).limit, "1 ms before");
         key.clock.advanceMs(1);
         const fresh = key.sibling("fresh");
-        assert.deepEqual(unnamed(key.peek(0)), unnamed(fresh.peek(0)));
-        again += sameAnswers(limit, later, key, fresh);
+        assert.deepEqual(withoutKey(key.peek(0)), withoutKey(fresh.peek(0)));
+        allowedAfterReset += assertSameAnswers(limit, later, key, fresh);
       }),
       { numRuns: 100 },
     );
 
-    assert.ok(reset > 70, `${reset} keys were used`);
-    assert.ok(again > 70, `${again} were allowed afterwards`);
+    assert.ok(usedKeys > 70, `${usedKeys} keys were used`);
+    assert.ok(allowedAfterReset > 70, `${allowedAfterReset} were allowed afterwards`);
   });
 }
 
 /** Blanks the key, so that the decisions of two keys can be compared. */
-function unnamed(decision: Decision): Decision {
+function withoutKey(decision: Decision): Decision {
   return { ...decision, key: "" };
 }
 
 /** Checks that two keys return the same decisions for a history. Returns the number of allowed requests. */
-function sameAnswers(
+function assertSameAnswers(
   limit: Limit,
   traffic: readonly Burst[],
-  one: ReturnType<typeof createTestKey>,
-  other: ReturnType<typeof createTestKey>,
+  key: TestKey,
+  freshKey: TestKey,
 ): number {
   let allowed = 0;
-  replay(traffic, limit, one.clock, (cost) => {
+  replay(traffic, limit, key.clock, (cost) => {
     if (cost === 0) return;
-    const answer = unnamed(one.check(cost));
-    assert.deepEqual(unnamed(other.check(cost)), answer);
+    const answer = withoutKey(key.check(cost));
+    assert.deepEqual(withoutKey(freshKey.check(cost)), answer);
     if (answer.allowed) allowed += 1;
   });
   return allowed;
@@ -202,20 +211,20 @@ function sameAnswers(
 test("mixed: after the longest reset of all limits, a key decides like an unused one", async () => {
   let allowed = 0;
   const mixed = fc.array(checkedLimit, { minLength: 2, maxLength: 4 }).map(nameTwins);
-  const used = fc.tuple(trafficArbitrary, trafficArbitrary);
+  const historiesArbitrary = fc.tuple(trafficArbitrary, trafficArbitrary);
   await fc.assert(
-    fc.property(mixed, used, (limits, [before, later]) => {
+    fc.property(mixed, historiesArbitrary, (limits, [before, later]) => {
       const key = createTestKey(limits);
       // All limits take the same units, so each limit alone gives its own reset time.
-      const alone = limits.map((limit) => createOpenKey(limit));
+      const singleLimitKeys = limits.map((limit) => createOpenKey(limit));
       replay(before, limits[0]!, key.clock, (cost) => {
         if (!key.check(cost).allowed) return;
-        for (const one of alone) assert.ok(one.take(key.clock.now(), cost));
+        for (const single of singleLimitKeys) assert.ok(single.take(key.clock.now(), cost));
       });
 
       const now = key.clock.now();
-      key.clock.setUs(now + Math.max(...alone.map((one) => one.resetUs(now))));
-      allowed += sameAnswers(limits[0]!, later, key, key.sibling("fresh"));
+      key.clock.setUs(now + Math.max(...singleLimitKeys.map((single) => single.resetUs(now))));
+      allowed += assertSameAnswers(limits[0]!, later, key, key.sibling("fresh"));
     }),
     { numRuns: 200 },
   );
@@ -230,9 +239,11 @@ runSteps(
     // atMs, cost, allowed, remaining, retryAfterMs, resetAfterMs
     [0, 3, true, 0, 0, 3_000],
     [0, 1, false, 0, 1_000, 3_000],
+    // The bucket is full again, but the window has only one unit left.
     [3_000, 2, false, 1, 57_000, 57_000],
     [3_000, 1, true, 0, 0, 57_000],
     [4_000, 1, false, 0, 56_000, 56_000],
+    // No wait helps a cost above the capacity of the bucket.
     [4_000, 4, false, 3, null, 0],
     [60_000, 3, true, 0, 0, 3_000],
   ],

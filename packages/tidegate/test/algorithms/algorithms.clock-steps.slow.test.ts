@@ -1,5 +1,9 @@
-// Trap 15, a clock that steps back or forward, or a paused process. For each algorithm: the most units that it then
-// allows (no flood), and the longest time that it denies (no lock-out beyond one more window).
+// A clock may step back or forward, and a paused process sees a step forward too. No algorithm may then allow a flood
+// of units, or lock a key out for more than one further window.
+//
+// The properties replay random bursts of requests with random steps between them. "True time" is the time without the
+// steps. Each counts the interesting cases in `coverage`, and fails if it met too few. An "open key" runs an algorithm
+// without a store, and shows its state and its waits in microseconds. The examples at the end reach the bounds.
 
 import assert from "node:assert/strict";
 import {
@@ -27,12 +31,18 @@ import {
   trafficArbitrary,
 } from "../support/traffic.ts";
 
+/** Random limits of one algorithm that deny, unlike soft ones. */
+const hardLimitOf = (algorithm: AlgorithmName) => limitArbitraries(false)[algorithm];
+
+const HOUR_US = 3_600_000_000;
+
 /** Size of a clock step: thousandths of a window, and microseconds. */
 interface Step {
   readonly thousandths: number;
   readonly us: number;
 }
 
+/** A step for each of the at most 30 bursts. Three in four are 0, and the others reach three windows. */
 const stepsArbitrary = fc.array(
   fc.oneof(
     { arbitrary: fc.constant({ thousandths: 0, us: 0 }), weight: 3 },
@@ -55,7 +65,7 @@ const stepUs = ({ thousandths, us }: Step, limit: Limit) => {
   return Math.floor((windowUs / 1_000) * thousandths) + us;
 };
 
-interface Event {
+interface HistoryEvent {
   readonly trueUs: number;
   /** Units allowed; 0 for steps. */
   readonly cost: number;
@@ -66,35 +76,36 @@ interface Event {
 /**
  * Runs a history on a clock that sometimes steps. Returns the events in true time. Checks that a store makes the same
  * decisions.
- * @param peeked called with the key before and after each step, and after each request.
+ * @param observe called with the key before and after each step, and after each request.
  */
 function runHistory(
   limit: Limit,
   traffic: readonly Burst[],
   steps: readonly Step[],
-  peeked?: (key: ReturnType<typeof createOpenKey>, now: number, step: number) => void,
-): Event[] {
+  observe?: (key: ReturnType<typeof createOpenKey>, now: number, step: number) => void,
+): HistoryEvent[] {
   const key = createOpenKey(limit);
   const stored = createTestKey([limit]);
   // The open key moves its state with every call. In a store a peek does not, but a denial does.
   const advanceStored = (to: number) => {
     stored.clock.setUs(to);
-    stored.check(numbersOf(limit).limit + 1);
+    const impossibleCost = numbersOf(limit).limit + 1;
+    stored.check(impossibleCost);
   };
 
-  const events: Event[] = [];
+  const events: HistoryEvent[] = [];
   let now = START_US;
   let trueUs = 0;
   traffic.forEach((burst, index) => {
-    const then = instantOf(burst, limit, now);
-    trueUs += then - now;
-    if (peeked !== undefined) advanceStored(then);
-    peeked?.(key, then, 0);
+    const beforeStepUs = instantOf(burst, limit, now);
+    trueUs += beforeStepUs - now;
+    if (observe !== undefined) advanceStored(beforeStepUs);
+    observe?.(key, beforeStepUs, 0);
 
     const step = stepUs(steps[index]!, limit);
-    now = then + step;
+    now = beforeStepUs + step;
     if (step !== 0) events.push({ trueUs, cost: 0, step });
-    peeked?.(key, now, step);
+    observe?.(key, now, step);
 
     const cost = costOf(burst, limit);
     advanceStored(now);
@@ -103,14 +114,14 @@ function runHistory(
       const retryAfterMs = wait === Number.POSITIVE_INFINITY ? null : Math.ceil(wait / 1_000);
       assert.equal(stored.check(cost).retryAfterMs, retryAfterMs);
       if (key.take(now, cost, `p${index}.${time}`)) events.push({ trueUs, cost, step: 0 });
-      peeked?.(key, now, 0);
+      observe?.(key, now, 0);
     }
   });
   return events;
 }
 
 /** The longest time for which a cost within the limit is denied: without clock steps, and with them. */
-const LONGEST: Record<
+const LONGEST_WAITS: Record<
   AlgorithmName,
   (limit: CompiledLimit, now: number) => { usual: number; max: number }
 > = {
@@ -121,6 +132,7 @@ const LONGEST: Record<
   "sliding-log": ({ windowUs }) => ({ usual: windowUs, max: 2 * windowUs }),
   "calendar-window": (limit, now) => {
     assert.ok(limit.algorithm === "calendar-window");
+    // The current window ends at index 2, and the next at index 3.
     const boundaries = limit.calendar.boundariesAround(now);
     return { usual: boundaries[2]! - now, max: boundaries[3]! - now };
   },
@@ -129,20 +141,20 @@ const LONGEST: Record<
 
 for (const algorithm of ALGORITHMS) {
   test(`${algorithm}: no lockout: clock steps lengthen a wait by at most one window`, async () => {
-    const seen = { denied: 0, longer: 0, never: 0 };
+    const coverage = { denied: 0, longer: 0 };
     await fc.assert(
       fc.property(
-        limitArbitraries(false)[algorithm],
+        hardLimitOf(algorithm),
         trafficArbitrary,
         stepsArbitrary,
         (limit, traffic, steps) => {
           runHistory(limit, traffic, steps, (key, now) => {
-            const { usual, max } = LONGEST[algorithm](numbersOf(limit), now);
+            const { usual, max } = LONGEST_WAITS[algorithm](numbersOf(limit), now);
             for (const cost of [1, numbersOf(limit).limit]) {
               const wait = key.waitUs(now, cost);
               assert.ok(wait <= max, `${wait} of ${max}`);
-              if (wait > 0) seen.denied += 1;
-              if (wait > usual) seen.longer += 1;
+              if (wait > 0) coverage.denied += 1;
+              if (wait > usual) coverage.longer += 1;
             }
           });
         },
@@ -150,20 +162,24 @@ for (const algorithm of ALGORITHMS) {
       { numRuns: 300 },
     );
 
-    assert.ok(seen.denied > 500, `${seen.denied} were denied`);
+    assert.ok(coverage.denied > 500, `${coverage.denied} were denied`);
     const mayBeLonger = !["token-bucket", "leaky-bucket", "concurrency"].includes(algorithm);
-    assert.equal(seen.longer > 0, mayBeLonger, `${seen.longer} waited for longer than ever`);
+    assert.equal(
+      coverage.longer > 0,
+      mayBeLonger,
+      `${coverage.longer} waited for longer than ever`,
+    );
   });
 }
 
 for (const algorithm of ALGORITHMS) {
-  const what =
+  const freed =
     algorithm === "sliding-window" ? "at most some units of the previous window" : "nothing";
-  test(`${algorithm}: no flood: a clock step back frees ${what}`, async () => {
-    const seen = { stepped: 0, far: 0 };
+  test(`${algorithm}: no flood: a clock step back frees ${freed}`, async () => {
+    const coverage = { stepped: 0, far: 0 };
     await fc.assert(
       fc.property(
-        limitArbitraries(false)[algorithm],
+        hardLimitOf(algorithm),
         trafficArbitrary,
         stepsArbitrary,
         (limit, traffic, steps) => {
@@ -172,11 +188,13 @@ for (const algorithm of ALGORITHMS) {
           let start = 0;
           let count = 0;
           runHistory(limit, traffic, steps, (key, now, step) => {
-            const far = algorithm === "sliding-window" && start - now > numbersOf(limit).windowUs;
-            const stays = far ? count : used;
+            // After a step back of more than a window, a sliding window need keep only its current count.
+            const isFarBack =
+              algorithm === "sliding-window" && start - now > numbersOf(limit).windowUs;
+            const minUsed = isFarBack ? count : used;
             if (step < 0) {
-              assert.ok(key.used(now) >= stays, `${key.used(now)} in use, and before ${stays}`);
-              if (stays > 0) seen[far ? "far" : "stepped"] += 1;
+              assert.ok(key.used(now) >= minUsed, `${key.used(now)} in use, and before ${minUsed}`);
+              if (minUsed > 0) coverage[isFarBack ? "far" : "stepped"] += 1;
             }
 
             used = key.used(now);
@@ -188,8 +206,8 @@ for (const algorithm of ALGORITHMS) {
       { numRuns: 300 },
     );
 
-    assert.ok(seen.stepped > 100, JSON.stringify(seen));
-    assert.ok(algorithm !== "sliding-window" || seen.far > 50, JSON.stringify(seen));
+    assert.ok(coverage.stepped > 100, JSON.stringify(coverage));
+    assert.ok(algorithm !== "sliding-window" || coverage.far > 50, JSON.stringify(coverage));
   });
 }
 
@@ -197,14 +215,14 @@ for (const algorithm of COUNTING.filter((name) => name !== "token-bucket")) {
   test(`${algorithm}: a fully refunded key is like an unused one, even after a clock step back`, async () => {
     const stepArbitrary = fc.integer({ min: -2_500, max: 0 });
     await fc.assert(
-      fc.property(limitArbitraries(false)[algorithm], stepArbitrary, (limit, thousandths) => {
+      fc.property(hardLimitOf(algorithm), stepArbitrary, (limit, thousandths) => {
         const key = createOpenKey(limit);
         const fresh = createOpenKey(limit);
         assert.ok(key.take(START_US, numbersOf(limit).limit));
         key.give(START_US, numbersOf(limit).limit);
 
         const now = START_US + stepUs({ thousandths, us: 0 }, limit);
-        for (const one of [key, fresh]) assert.ok(one.take(now, numbersOf(limit).limit));
+        for (const each of [key, fresh]) assert.ok(each.take(now, numbersOf(limit).limit));
         assert.equal(
           key.waitUs(now, numbersOf(limit).limit),
           fresh.waitUs(now, numbersOf(limit).limit),
@@ -214,6 +232,26 @@ for (const algorithm of COUNTING.filter((name) => name !== "token-bucket")) {
       { numRuns: 100 },
     );
   });
+}
+
+/** For each event, sums the units and counts the clock steps in the `spanUs` of true time that end with it. */
+function* spansOf(events: readonly HistoryEvent[], spanUs: number) {
+  const span = { cost: 0, forward: 0, back: 0 };
+  const count = ({ cost, step }: HistoryEvent, sign: 1 | -1) => {
+    span.cost += sign * cost;
+    if (step > 0) span.forward += sign;
+    if (step < 0) span.back += sign;
+  };
+
+  let oldest = 0;
+  for (const event of events) {
+    count(event, 1);
+    while (events[oldest]!.trueUs <= event.trueUs - spanUs) {
+      count(events[oldest]!, -1);
+      oldest += 1;
+    }
+    yield { ...span };
+  }
 }
 
 /** The most units allowed within the true time of one window, by the number of steps in it. */
@@ -237,43 +275,30 @@ const FLOODS: {
 
 for (const { algorithm, maxOf } of FLOODS) {
   test(`${algorithm}: no flood: within a window, each clock step allows at most the normal amount more`, async () => {
-    const seen = { steps: 0, beyond: 0 };
+    const coverage = { steps: 0, beyond: 0 };
     await fc.assert(
       fc.property(
-        limitArbitraries(false)[algorithm],
+        hardLimitOf(algorithm),
         trafficArbitrary,
         stepsArbitrary,
         (limit, traffic, steps) => {
           const events = runHistory(limit, traffic, steps);
           // Daylight saving time can shorten a calendar day by an hour.
           const spanUs =
-            numbersOf(limit).windowUs - (algorithm === "calendar-window" ? 3_600_000_000 : 0);
-          const span = { cost: 0, forward: 0, back: 0 };
-          const count = ({ cost, step }: Event, sign: number) => {
-            span.cost += sign * cost;
-            if (step > 0) span.forward += sign;
-            if (step < 0) span.back += sign;
-          };
-
-          let first = 0;
-          for (const event of events) {
-            count(event, 1);
-            for (; events[first]!.trueUs <= event.trueUs - spanUs; first += 1) {
-              count(events[first]!, -1);
-            }
-            const { cost, forward, back } = span;
+            numbersOf(limit).windowUs - (algorithm === "calendar-window" ? HOUR_US : 0);
+          for (const { cost, forward, back } of spansOf(events, spanUs)) {
             const max = maxOf(numbersOf(limit).limit, forward, back);
             assert.ok(cost <= max, `${cost} of ${max}, ${forward} forward, ${back} back`);
-            seen.steps += forward + back;
-            if (cost > maxOf(numbersOf(limit).limit, 0, 0)) seen.beyond += 1;
+            coverage.steps += forward + back;
+            if (cost > maxOf(numbersOf(limit).limit, 0, 0)) coverage.beyond += 1;
           }
         },
       ),
       { numRuns: 300 },
     );
 
-    assert.ok(seen.steps > 500, `${seen.steps} steps were in spans`);
-    assert.ok(seen.beyond > 0, `${seen.beyond} spans held more than without steps`);
+    assert.ok(coverage.steps > 500, `${coverage.steps} steps were in spans`);
+    assert.ok(coverage.beyond > 0, `${coverage.beyond} spans held more than without steps`);
   });
 }
 
@@ -283,7 +308,8 @@ const LOG = slidingLog({ limit: 10, window: "1m" });
 const DAILY = calendarWindow({ limit: 10, per: "day" });
 
 /** A limit of 10, the step back right after all units were taken, and the wait for the next unit. */
-const WITNESSES: { name: string; limit: Limit; steppedMs: number; waitMs: number }[] = [
+const WORST_CASES: { name: string; limit: Limit; steppedMs: number; waitMs: number }[] = [
+  // A bucket stays empty, and a unit returns in a tenth of a minute.
   {
     name: "token bucket",
     limit: tokenBucket({ capacity: 10, refill: "10/m" }),
@@ -296,6 +322,8 @@ const WITNESSES: { name: string; limit: Limit; steppedMs: number; waitMs: number
     steppedMs: -3_600_000,
     waitMs: 6_000,
   },
+  // A step of up to one window is waited out. After a farther one, the count moves to the new time: a window that ends
+  // a microsecond later, or log entries of that instant.
   { name: "fixed window", limit: FIXED, steppedMs: -60_000, waitMs: 120_000 },
   { name: "fixed window, farther", limit: FIXED, steppedMs: -60_000.001, waitMs: 0.001 },
   { name: "sliding window", limit: SLIDING, steppedMs: -60_000, waitMs: 126_000 },
@@ -305,7 +333,7 @@ const WITNESSES: { name: string; limit: Limit; steppedMs: number; waitMs: number
   { name: "day, farther", limit: DAILY, steppedMs: -86_400_000.001, waitMs: 0.001 },
 ];
 
-for (const { name, limit, steppedMs, waitMs } of WITNESSES) {
+for (const { name, limit, steppedMs, waitMs } of WORST_CASES) {
   test(`tight bound: ${name}: a full window at its start, and a clock step back of ${-steppedMs} ms`, () => {
     const key = createOpenKey(limit);
     const day = calendarWindow({ limit: 1, per: "day" });
@@ -328,6 +356,7 @@ test("tight bound: fixed window: 4 × the limit within microseconds with a step 
     { minutes: -5, allowed: 3 },
   ]) {
     const key = createOpenKey(limit);
+    // Take the whole limit on both sides of a boundary, step the clock, and try the same at another boundary.
     let batches = 0;
     for (const now of [before(0), boundary, before(minutes), before(minutes) + 1]) {
       if (key.take(now, 10)) batches += 1;

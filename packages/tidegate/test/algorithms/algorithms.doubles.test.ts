@@ -1,5 +1,9 @@
-// Trap 19: at today's 1.7e15 microseconds, doubles lie a quarter apart. Here 999 trillion units, windows of a century
-// and long runs are compared with exact integers, and nothing drifts. The tests of the buckets do the same for them.
+// The algorithms calculate in doubles, which lie a quarter apart at today's 1.7e15 microseconds. These tests look for
+// rounding errors with the largest limit (999 trillion units), windows of a century, and long runs. The tests of the
+// buckets do the same for them.
+//
+// A sliding window is most at risk, because it "weighs" the previous window: units × time left / window, rounded up. An
+// "open key" runs an algorithm without a store, and shows its state and its waits in microseconds.
 
 import assert from "node:assert/strict";
 import {
@@ -19,9 +23,11 @@ import { numbersOf } from "../support/numbers-of.ts";
 import { createOpenKey, createTestKey, type OpenKey } from "../support/test-key.ts";
 import { boundaryFrom, START_US } from "../support/traffic.ts";
 
-const CENTURY_MS = 36_500 * 86_400_000;
+const DAY_MS = 86_400_000;
+const CENTURY_MS = 36_500 * DAY_MS;
 /** Three windows of these 95 years end before 2^53 microseconds. */
 const LONGEST_MS = 3_000_000_000_000;
+/** Up to this product of units and microseconds, a weight has no rounding error. */
 const EXACT_BELOW = 2 ** 52;
 
 /** Sets the counts of a sliding window. The current window is the second since the epoch. Returns its end. */
@@ -32,10 +38,10 @@ function setCounts(key: OpenKey, windowUs: number, counts: { current: number; pr
 }
 
 /** A counter with units in the previous window, and the remaining time of its window. */
-const weighedArbitrary = fc
+const previousWindowArbitrary = fc
   .record({
     windowMs: fc.oneof(
-      fc.constantFrom(1, 1_000, 60_000, 3_600_000, 86_400_000, LONGEST_MS),
+      fc.constantFrom(1, 1_000, 60_000, 3_600_000, DAY_MS, LONGEST_MS),
       fc.integer({ min: 1, max: LONGEST_MS }),
       fc.integer({ min: 1, max: 10_000_000 }),
     ),
@@ -48,22 +54,22 @@ const weighedArbitrary = fc
     /** The share of the window that is left, in trillionths. */
     part: fc.bigInt({ min: 0n, max: 1_000_000_000_000n }),
     /** Distance from an instant at which a whole number of units counts. Rounding errors show there. */
-    beside: fc.option(fc.integer({ min: -2, max: 2 })),
+    offsetUs: fc.option(fc.integer({ min: -2, max: 2 })),
   })
-  .map(({ windowMs, units, part, beside }) => {
+  .map(({ windowMs, units, part, offsetUs }) => {
     const windowUs = windowMs * 1_000;
     const leftUs = (BigInt(windowUs) * part) / 1_000_000_000_000n;
-    if (beside === null) return { windowMs, units, leftUs: Number(leftUs) };
-    const whole = (BigInt(units) * leftUs) / BigInt(windowUs);
-    const there = Number((whole * BigInt(windowUs)) / BigInt(units)) + beside;
-    return { windowMs, units, leftUs: Math.min(Math.max(there, 0), windowUs) };
+    if (offsetUs === null) return { windowMs, units, leftUs: Number(leftUs) };
+    const wholeUnits = (BigInt(units) * leftUs) / BigInt(windowUs);
+    const nearWholeUs = Number((wholeUnits * BigInt(windowUs)) / BigInt(units)) + offsetUs;
+    return { windowMs, units, leftUs: Math.min(Math.max(nearWholeUs, 0), windowUs) };
   });
 
 test("sliding window: weights are exact up to units × microseconds = 2^52, and off by at most one above", async () => {
-  const seen = { exact: 0, large: 0, off: 0 };
+  const coverage = { exact: 0, large: 0, off: 0 };
 
   await fc.assert(
-    fc.property(weighedArbitrary, ({ windowMs, units, leftUs }) => {
+    fc.property(previousWindowArbitrary, ({ windowMs, units, leftUs }) => {
       const limit = slidingWindow({ limit: MAX_UNITS, window: `${windowMs}ms` });
       const { windowUs } = numbersOf(limit);
       const key = createOpenKey(limit);
@@ -77,10 +83,10 @@ test("sliding window: weights are exact up to units × microseconds = 2^52, and 
       assert.ok(used > 0 && used <= units, "never nothing before the window is over, never more");
       if (units * windowUs < EXACT_BELOW) {
         assert.equal(used, exact);
-        seen.exact += 1;
+        coverage.exact += 1;
       } else {
-        seen.large += 1;
-        if (used !== exact) seen.off += 1;
+        coverage.large += 1;
+        if (used !== exact) coverage.off += 1;
       }
     }),
     {
@@ -91,8 +97,8 @@ test("sliding window: weights are exact up to units × microseconds = 2^52, and 
   );
 
   assert.ok(
-    seen.exact > sized(1_000) && seen.large > sized(1_000) && seen.off > 0,
-    JSON.stringify(seen),
+    coverage.exact > sized(1_000) && coverage.large > sized(1_000) && coverage.off > 0,
+    JSON.stringify(coverage),
   );
 });
 
@@ -108,30 +114,34 @@ test("sliding window: waits are exact to the microsecond, for all numbers", asyn
   });
 
   await fc.assert(
-    fc.property(weighedArbitrary, askedArbitrary, (weighed, { cost, taken, more }) => {
-      const { windowMs, units, leftUs } = weighed;
-      const limit = slidingWindow({
-        limit: Math.min(units + more, MAX_UNITS),
-        window: `${windowMs}ms`,
-      });
-      const key = createOpenKey(limit);
-      const counts = { current: Math.floor((units * taken) / 4), previous: units };
-      const endUs = setCounts(key, numbersOf(limit).windowUs, counts);
-      const now = endUs - Math.max(leftUs, 1);
+    fc.property(
+      previousWindowArbitrary,
+      askedArbitrary,
+      (previousWindow, { cost, taken, more }) => {
+        const { windowMs, units, leftUs } = previousWindow;
+        const limit = slidingWindow({
+          limit: Math.min(units + more, MAX_UNITS),
+          window: `${windowMs}ms`,
+        });
+        const key = createOpenKey(limit);
+        const counts = { current: Math.floor((units * taken) / 4), previous: units };
+        const endUs = setCounts(key, numbersOf(limit).windowUs, counts);
+        const now = endUs - Math.max(leftUs, 1);
 
-      // Check the first of two costs that has to wait.
-      const part = Math.min(Math.ceil((units * cost) / 1_000), units);
-      for (const asked of [part, Math.max(limit.limit - units, 1)]) {
-        const wait = key.waitUs(now, asked);
-        assert.ok(wait >= 0);
-        if (wait === 0) continue;
-        assert.notEqual(key.waitUs(now + wait - 1, asked), 0, "a microsecond before");
-        assert.equal(key.waitUs(now + wait, asked), 0);
-        assert.ok(key.used(now + wait) + asked <= limit.limit);
-        waited += 1;
-        return;
-      }
-    }),
+        // Check the first of two costs that has to wait.
+        const part = Math.min(Math.ceil((units * cost) / 1_000), units);
+        for (const asked of [part, Math.max(limit.limit - units, 1)]) {
+          const wait = key.waitUs(now, asked);
+          assert.ok(wait >= 0);
+          if (wait === 0) continue;
+          assert.notEqual(key.waitUs(now + wait - 1, asked), 0, "a microsecond before");
+          assert.equal(key.waitUs(now + wait, asked), 0);
+          assert.ok(key.used(now + wait) + asked <= limit.limit);
+          waited += 1;
+          return;
+        }
+      },
+    ),
     {
       numRuns: sized(3_000, 750),
       // The estimate of the remaining time comes out a microsecond too high.
@@ -147,20 +157,21 @@ test("sliding window: waits are exact to the microsecond, for all numbers", asyn
   assert.ok(waited > sized(1_000), `${waited} denials were waited for`);
 });
 
-const LARGE: [name: string, limit: Limit, maxResetDays: number][] = [
+const LARGEST_LIMITS: [name: string, limit: Limit, maxResetDays: number][] = [
   ["fixed window", fixedWindow({ limit: MAX_UNITS, window: `${CENTURY_MS}ms` }), 36_500],
   ["sliding window", slidingWindow({ limit: MAX_UNITS, window: `${CENTURY_MS}ms` }), 2 * 36_500],
   ["sliding log", slidingLog({ limit: 1_000_000, window: `${CENTURY_MS}ms` }), 36_500],
   ["calendar window", calendarWindow({ limit: MAX_UNITS, per: "month" }), 31],
 ];
 
-for (const [name, limit, days] of LARGE) {
+for (const [name, limit, maxResetDays] of LARGEST_LIMITS) {
   test(`${name}: the largest limit is filled exactly by a thousand uneven requests`, () => {
     const key = createTestKey([limit]);
     let left = numbersOf(limit).limit;
 
     for (let part = 1; part < 1_000; part += 1) {
       key.clock.setUs(key.clock.now() + 1);
+      // Between 0 and 0.6 % of what is left, plus one unit.
       const cost = Math.floor((left * (part % 7)) / 1_000) + 1;
       left -= cost;
       const decision = key.check(cost);
@@ -172,7 +183,7 @@ for (const [name, limit, days] of LARGE) {
     const last = key.check(left);
     assert.equal(last.remaining, 0);
     assert.equal(key.check(1).allowed, false);
-    assert.ok(last.resetAfterMs <= days * 86_400_000, `${last.resetAfterMs}`);
+    assert.ok(last.resetAfterMs <= maxResetDays * DAY_MS, `${last.resetAfterMs}`);
 
     key.clock.advanceMs(last.resetAfterMs - 1);
     assert.ok(key.peek(0).remaining < numbersOf(limit).limit, "1 ms before");
@@ -185,21 +196,23 @@ const WINDOWS = 10_000;
 const WINDOW_US = 7_000;
 
 /** Limits under constant load, and the units that each allows in all those windows. */
-const LONG: [name: string, limit: Limit, total: number][] = [
+const LONG_RUNS: [name: string, limit: Limit, total: number][] = [
   ["fixed window", fixedWindow({ limit: 3, window: "7ms" }), 3 * WINDOWS],
+  // After the first window, the previous one always holds back a unit.
   ["sliding window", slidingWindow({ limit: 3, window: "7ms" }), 3 + 2 * (WINDOWS - 1)],
   ["sliding log", slidingLog({ limit: 3, window: "7ms" }), 3 * WINDOWS],
   // Two at once, and then 3 in each 7 ms.
   ["leaky bucket", leakyBucket({ queue: 1, rate: "3/7ms" }), 2 + 3 * WINDOWS - 1],
 ];
 
-for (const [name, limit, total] of LONG) {
+for (const [name, limit, total] of LONG_RUNS) {
   test(`${name}: no drift over ten thousand windows of seven milliseconds`, () => {
     const key = createOpenKey(limit);
     const start = boundaryFrom(fixedWindow({ limit: 1, window: "7ms" }), START_US);
     const end = start + WINDOWS * WINDOW_US;
 
     let allowed = 0;
+    // Take every unit as soon as it is available. The bound by `total` ends the loop if a limit never denies.
     for (let now = start; now < end; now += Math.max(key.waitUs(now, 1), 1)) {
       while (allowed <= total && key.take(now, 1)) allowed += 1;
     }

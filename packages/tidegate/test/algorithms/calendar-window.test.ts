@@ -1,5 +1,8 @@
 // The calendar window: tables of answers, then properties beside the dates of `Intl`. Each day, week or month allows at
 // most the limit, days of 23 and 25 hours included, so any span no longer than a window allows at most twice that.
+//
+// A calendar window counts from one local midnight to another. In the tables a row is one check of the same key, and
+// the clock jumps to its time, also backwards. A `retryAfterMs` of null means that no wait helps.
 
 import assert from "node:assert/strict";
 import { calendarWindow, type Limit } from "tidegate";
@@ -42,6 +45,7 @@ runSteps(
     [31 * DAY - 1, 1, false, 0, 1, 1],
     [31 * DAY, 3, true, 0, 0, 30 * DAY],
     [61 * DAY - 1, 1, false, 0, 1, 1],
+    // 1 February 2027, 1 March 2027 and 1 February 2028.
     [337 * DAY, 1, true, 2, 0, 28 * DAY],
     [365 * DAY, 1, true, 2, 0, 31 * DAY],
     [702 * DAY, 1, true, 2, 0, 29 * DAY],
@@ -120,6 +124,7 @@ const formats = new Map<string, Intl.DateTimeFormat>();
 
 /** Names the date that a zone's wall clock shows, "2024-03-31". */
 function dateOf(zone: string, us: number): string {
+  // The Canadian format is year-month-day. Formats are cached because they are slow to create.
   const format = formats.get(zone) ?? new Intl.DateTimeFormat("en-CA", { timeZone: zone });
   formats.set(zone, format);
   return format.format(Math.floor(us / 1_000));
@@ -143,7 +148,7 @@ const ruleArbitrary = fc.record({
 test("calendar window: a local day, week or month allows at most the limit, any such span twice that", {
   tags: "long",
 }, async () => {
-  let beyond = 0;
+  let historiesAboveLimit = 0;
   let withClockChange = 0;
 
   await fc.assert(
@@ -153,7 +158,7 @@ test("calendar window: a local day, week or month allows at most the limit, any 
       trafficArbitrary,
       (rule, start, traffic) => {
         const limit = calendarWindow(rule);
-        const allowed = allowedFrom(limit, start, traffic);
+        const allowed = replayFrom(limit, start, traffic);
 
         const perWindow = new Map<string, number>();
         for (const { at, cost } of allowed) {
@@ -164,14 +169,17 @@ test("calendar window: a local day, week or month allows at most the limit, any 
 
         const max = busiestSpan(allowed, SHORTEST_US[rule.per]);
         assert.ok(max <= 2 * rule.limit);
-        if (max > rule.limit) beyond += 1;
+        if (max > rule.limit) historiesAboveLimit += 1;
         if (allowed.some(({ at }) => hasClockChange(numbersOf(limit), at))) withClockChange += 1;
       },
     ),
     { numRuns: sized(400, 100) },
   );
 
-  assert.ok(beyond > sized(40), `${beyond} histories had more than the limit in a window's length`);
+  assert.ok(
+    historiesAboveLimit > sized(40),
+    `${historiesAboveLimit} histories had more than the limit in a window's length`,
+  );
   assert.ok(withClockChange > sized(40), `${withClockChange} histories met a clock change`);
 });
 
@@ -181,7 +189,8 @@ function hasClockChange(limit: CalendarWindowLimit, us: number): boolean {
   return (endUs! - startUs!) % DAY_US !== 0;
 }
 
-function allowedFrom(limit: Limit, start: number, traffic: Parameters<typeof replay>[0]) {
+/** Replays traffic from the instant `start` on, and returns the allowed requests. */
+function replayFrom(limit: Limit, start: number, traffic: Parameters<typeof replay>[0]) {
   const key = createTestKey([limit]);
   key.clock.setUs(start);
   const allowed: AllowedRequest[] = [];
@@ -192,14 +201,17 @@ function allowedFrom(limit: Limit, start: number, traffic: Parameters<typeof rep
 }
 
 const WINDOWS: [timeZone: string, per: Period, start: string, end: string, hours: number][] = [
+  // Days
   ["Europe/Berlin", "day", "2024-03-30T23:00:00Z", "2024-03-31T22:00:00Z", 23],
   ["Europe/Berlin", "day", "2024-10-26T22:00:00Z", "2024-10-27T23:00:00Z", 25],
   ["America/New_York", "day", "2024-03-10T05:00:00Z", "2024-03-11T04:00:00Z", 23],
   ["America/New_York", "day", "2024-11-03T04:00:00Z", "2024-11-04T05:00:00Z", 25],
   ["Australia/Lord_Howe", "day", "2024-04-06T13:00:00Z", "2024-04-07T13:30:00Z", 24.5],
   ["UTC", "day", "2024-06-01T00:00:00Z", "2024-06-02T00:00:00Z", 24],
+  // Weeks
   ["Europe/Berlin", "week", "2024-03-24T23:00:00Z", "2024-03-31T22:00:00Z", 167],
   ["America/New_York", "week", "2024-10-28T04:00:00Z", "2024-11-04T05:00:00Z", 169],
+  // Months
   ["UTC", "month", "2023-02-01T00:00:00Z", "2023-03-01T00:00:00Z", 28 * 24],
   ["UTC", "month", "2024-02-01T00:00:00Z", "2024-03-01T00:00:00Z", 29 * 24],
   ["Europe/Berlin", "month", "2024-02-29T23:00:00Z", "2024-03-31T22:00:00Z", 31 * 24 - 1],

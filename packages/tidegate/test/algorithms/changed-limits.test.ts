@@ -25,6 +25,7 @@ runSteps(
     [bucket(5)],
     [0, 2, true, 0, 0, 5_000],
     [bucket(2)],
+    // Four units are still in use, but the smaller bucket can lack only its two.
     [1_000, 1, false, 0, 1_000, 2_000],
     [1_999, 1, false, 0, 1, 1_001],
     [2_000, 1, true, 0, 0, 2_000],
@@ -61,16 +62,17 @@ runSteps(
   ],
 );
 
-const counter = (limit: number) => slidingWindow({ limit, window: "1m" });
+const sliding = (limit: number) => slidingWindow({ limit, window: "1m" });
 
 runSteps(
   "sliding window: raised, then lowered",
-  [counter(6)],
+  [sliding(6)],
   [
     [0, 6, true, 0, 0, 120_000],
-    [counter(8)],
+    [sliding(8)],
     [0, 2, true, 0, 0, 120_000],
-    [counter(4)],
+    [sliding(4)],
+    // Five of the previous 8 units must return to leave room under 4: 5/8 of a minute.
     [60_000, 1, false, 0, 37_500, 60_000],
     [97_500, 1, true, 0, 0, 82_500],
   ],
@@ -86,6 +88,7 @@ runSteps(
     [log(5)],
     [10_000, 2, true, 0, 0, 60_000],
     [log(2)],
+    // The 3 units of the first check return at 60 s, but the 2 of the second fill the new limit until 70 s.
     [20_000, 1, false, 0, 50_000, 50_000],
     [60_000, 1, false, 0, 10_000, 10_000],
     [70_000, 2, true, 0, 0, 60_000],
@@ -178,6 +181,7 @@ runSteps(
   [
     [0, 10, true, 0, 0, 10_000],
     [tokenBucket({ capacity: 10, refill: "1/m" })],
+    // Three quarters of a unit have returned. The last quarter now takes 15 s, and the other nine units 9 minutes.
     [750, 1, false, 0, 15_000, 555_000],
   ],
 );
@@ -190,6 +194,7 @@ runSteps(
     [minutely(8), daily(100)],
     [0, 2, true, 6, 0, 60_000],
     [daily(100)],
+    // The daily limit has moved to the first position, and still has its 2 units in use.
     [0, 0, true, 98, 0, DAY],
   ],
 );

@@ -1,5 +1,8 @@
-// Concurrency: tables of answers, then properties. At most the limit is held at any instant. A permit that is neither
+// A concurrency limit hands out permits, and at most the limit is held at any instant. A permit that is neither
 // released nor extended returns when its ttl ends, and within one ttl even if the clock steps.
+//
+// In the tables a row is one call for the same key, and the clock jumps to its time, also backwards. `done` says
+// whether the call succeeded. The properties run random calls beside a model: a map of the held permits.
 
 import assert from "node:assert/strict";
 import { concurrency, type Decision, type Limit } from "tidegate";
@@ -30,6 +33,7 @@ runPermitSteps(
     [12_000, "release", "b", 0, false, 2, 0, 28_000],
     [12_000, "acquire", "c", 2, true, 0, 0, 30_000],
     [39_999.999, "acquire", "d", 1, false, 0, 1, 2_001],
+    // "a" was extended at 10 s, so its ttl has just ended.
     [40_000, "extend", "a", 0, false, 1, 0, 2_000],
     [40_000, "acquire", "d", 1, true, 0, 0, 30_000],
     [42_000, "acquire", "e", 2, true, 0, 0, 30_000],
@@ -121,7 +125,8 @@ interface Held {
   endsUs: number;
 }
 
-function createHolders(limit: Limit) {
+/** Creates the calls for one key of a store in memory. Permits are named by numbers. */
+function createPermitKey(limit: Limit) {
   const clock = createServerClock(START_US);
   const store = new InMemory({ clock });
   const policy = createPolicy("jobs", { limits: [limit] });
@@ -133,6 +138,7 @@ function createHolders(limit: Limit) {
     },
     change: (kind: "release" | "extend", id: number) => {
       return store.run({
+        // To the store, a release is a settlement.
         kind: kind === "release" ? "settle" : kind,
         parts: [part(0)],
         id: `p${id}`,
@@ -149,11 +155,12 @@ const unitsOf = (held: ReadonlyMap<number, Held>) => {
 /** Picks the id of a held permit, or sometimes one that may not be held. */
 function pickId(held: ReadonlyMap<number, Held>, id: number): number {
   const ids = [...held.keys()];
+  // Ids are drawn from 0 to 11, so a quarter of them is used as it is.
   return id < 9 && ids.length > 0 ? ids[id % ids.length]! : id;
 }
 
 /** Returns when `missing` units are back if no permit is released. */
-function backAt(held: ReadonlyMap<number, Held>, missing: number): number {
+function whenUnitsReturn(held: ReadonlyMap<number, Held>, missing: number): number {
   let left = missing;
   const ends = [...held.values()].sort((a, b) => a.endsUs - b.endsUs);
   for (const { cost, endsUs } of ends) {
@@ -172,73 +179,86 @@ function dropExpired(held: Map<number, Held>, nowUs: number): number {
   return sizeBefore - held.size;
 }
 
+/** Asserts that a peek reports the units of the held permits, and the end of the last one. */
+function assertStatusMatches(
+  status: Decision,
+  held: ReadonlyMap<number, Held>,
+  limit: number,
+  nowUs: number,
+): void {
+  assert.equal(status.remaining, limit - unitsOf(held));
+  const lastEndUs = Math.max(nowUs, ...[...held.values()].map(({ endsUs }) => endsUs));
+  assert.equal(status.resetAfterMs, Math.ceil((lastEndUs - nowUs) / 1_000));
+}
+
 /** Asserts that the random histories have met each situation often enough. */
-function assertOftenSeen(seen: Record<string, number>): void {
-  for (const [what, count] of Object.entries(seen)) {
+function assertCovered(coverage: Record<string, number>): void {
+  for (const [what, count] of Object.entries(coverage)) {
     assert.ok(count > sized(150), `${what} ${count} times`);
   }
 }
 
 test("concurrency: a permit is held until its release or the end of its ttl; never more than the limit", async () => {
-  const seen = { denied: 0, expired: 0, extended: 0, full: 0 };
+  const coverage = { denied: 0, expired: 0, extended: 0, full: 0 };
 
   await fc.assert(
     fc.property(ruleArbitrary, stepsArbitrary, (rule, steps) => {
       const limit = concurrency({ ...rule, ttl: `${rule.ttl}ms` });
       const ttlUs = numbersOf(limit).windowUs;
-      const { clock, acquire, change, peek } = createHolders(limit);
+      const { clock, acquire, change, peek } = createPermitKey(limit);
       const held = new Map<number, Held>();
 
       for (const { thousandths, us, act, id, cost } of steps) {
         clock.setUs(clock.now() + Math.floor((thousandths * ttlUs) / 1_000) + us);
         const now = clock.now();
-        seen.expired += dropExpired(held, now);
+        coverage.expired += dropExpired(held, now);
 
         const endsUs = now + ttlUs;
         if (act === "acquire") {
-          const again = held.has(id);
+          const isAlreadyHeld = held.has(id);
           const missing = unitsOf(held) + cost - rule.limit;
           const { decision, done } = acquire(id, cost);
-          assert.equal(done, again || missing <= 0);
-          if (done && !again) held.set(id, { cost, endsUs });
+          assert.equal(done, isAlreadyHeld || missing <= 0);
+          if (done && !isAlreadyHeld) held.set(id, { cost, endsUs });
           else if (!done && cost <= rule.limit) {
-            const waitUs = backAt(held, missing) - now;
+            const waitUs = whenUnitsReturn(held, missing) - now;
             assert.equal(decision.retryAfterMs, Math.ceil(waitUs / 1_000));
-            seen.denied += 1;
+            coverage.denied += 1;
           }
         } else if (act !== "pass") {
-          const which = pickId(held, id);
-          const { done } = change(act, which);
-          assert.equal(done, held.has(which));
-          if (act === "release") held.delete(which);
+          const permitId = pickId(held, id);
+          const { done } = change(act, permitId);
+          assert.equal(done, held.has(permitId));
+          if (act === "release") held.delete(permitId);
           else if (done) {
-            held.get(which)!.endsUs = endsUs;
-            seen.extended += 1;
+            held.get(permitId)!.endsUs = endsUs;
+            coverage.extended += 1;
           }
         }
 
-        const { remaining, resetAfterMs } = peek(0);
-        assert.equal(remaining, rule.limit - unitsOf(held));
-        const last = Math.max(now, ...[...held.values()].map((one) => one.endsUs));
-        assert.equal(resetAfterMs, Math.ceil((last - now) / 1_000));
-        if (remaining === 0) seen.full += 1;
+        const status = peek(0);
+        assertStatusMatches(status, held, rule.limit, now);
+        if (status.remaining === 0) coverage.full += 1;
       }
     }),
     { numRuns: sized(600, 150) },
   );
 
-  assertOftenSeen(seen);
+  assertCovered(coverage);
 });
 
 test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends no ttl early", async () => {
-  const seen = { steppedBack: 0, kept: 0, waited: 0 };
+  const coverage = { steppedBack: 0, kept: 0, waited: 0 };
 
   await fc.assert(
-    fc.property(ruleArbitrary, stepsArbitrary, fc.boolean(), (rule, steps, forward) => {
+    fc.property(ruleArbitrary, stepsArbitrary, fc.boolean(), (rule, steps, allowsStepsForward) => {
       const limit = concurrency({ ...rule, ttl: `${rule.ttl}ms` });
       const ttlUs = numbersOf(limit).windowUs;
-      const { clock, acquire, change, peek } = createHolders(limit);
+      const { clock, acquire, change, peek } = createPermitKey(limit);
       const held = new Map<number, Held>();
+      // A denial, unlike a peek, brings the stored state up to the time of the clock.
+      const remainingAfterDenial = () => acquire(0, rule.limit + 1).decision.remaining;
+      // The time that has really passed, without the steps of the clock.
       let trueUs = 0;
       let lastId = 0;
 
@@ -247,13 +267,12 @@ test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends
         trueUs += passedUs;
         clock.setUs(clock.now() + passedUs);
 
-        // A denial, unlike a peek, brings the state to now.
-        const before = acquire(0, rule.limit + 1).decision.remaining;
+        const before = remainingAfterDenial();
         const stepUs = Math.floor((stepped * ttlUs) / 1_000);
-        if (stepUs < 0 || forward) clock.setUs(clock.now() + stepUs);
-        const { remaining } = acquire(0, rule.limit + 1).decision;
+        if (stepUs < 0 || allowsStepsForward) clock.setUs(clock.now() + stepUs);
+        const remaining = remainingAfterDenial();
         if (stepUs <= 0) assert.equal(remaining, before, "a step back frees nothing");
-        if (stepUs < 0 && remaining < rule.limit) seen.steppedBack += 1;
+        if (stepUs < 0 && remaining < rule.limit) coverage.steppedBack += 1;
 
         dropExpired(held, trueUs);
         if (act === "acquire") {
@@ -261,20 +280,20 @@ test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends
           const { done } = acquire(lastId, cost);
           if (done) held.set(lastId, { cost, endsUs: trueUs + ttlUs });
         } else if (act === "release") {
-          const which = pickId(held, id);
-          change("release", which);
-          held.delete(which);
+          const permitId = pickId(held, id);
+          change("release", permitId);
+          held.delete(permitId);
         }
 
         // A step forward ends ttls early, since they are counted on that clock. A step back never does.
-        if (!forward) {
+        if (!allowsStepsForward) {
           assert.ok(peek(0).remaining <= rule.limit - unitsOf(held));
-          seen.kept += held.size;
+          coverage.kept += held.size;
         }
         for (let units = 1; units <= rule.limit; units += 1) {
           const { retryAfterMs } = peek(units);
           assert.ok(retryAfterMs !== null && retryAfterMs <= rule.ttl, `${retryAfterMs} ms`);
-          if (retryAfterMs > 0) seen.waited += 1;
+          if (retryAfterMs > 0) coverage.waited += 1;
         }
         assert.ok(peek(0).resetAfterMs <= rule.ttl);
       }
@@ -285,12 +304,12 @@ test("concurrency: after clock steps no wait exceeds a ttl, and a step back ends
     { numRuns: sized(400, 100) },
   );
 
-  assertOftenSeen(seen);
+  assertCovered(coverage);
 });
 
 test("concurrency: lost permits return after exactly one ttl, also after a step back of an hour", () => {
   for (const stepMs of [0, -10, -3_600_000]) {
-    const { clock, acquire, peek } = createHolders(concurrency({ limit: 5, ttl: "30s" }));
+    const { clock, acquire, peek } = createPermitKey(concurrency({ limit: 5, ttl: "30s" }));
     for (let id = 0; id < 5; id += 1) assert.ok(acquire(id, 1).done);
     assert.equal(acquire(5, 1).done, false);
 

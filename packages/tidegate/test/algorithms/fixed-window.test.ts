@@ -1,5 +1,9 @@
-// The fixed window: tables of answers, then properties. Each window allows at most the limit, so any span as long as n
-// windows allows at most n + 1 times the limit. Two bursts beside a boundary do reach twice the limit.
+// A fixed window counts units from one multiple of its length to the next, and then starts again at 0. So any span as
+// long as n windows allows at most n + 1 times the limit.
+//
+// In the tables a row is one check of the same key, and the clock jumps to its time, also backwards. `resetAfterMs` is
+// the time until the key is as unused, and a `retryAfterMs` of null means that no wait helps. The properties replay
+// random bursts of requests, and end by asserting that they met the interesting cases often enough.
 
 import assert from "node:assert/strict";
 import { fixedWindow } from "tidegate";
@@ -11,12 +15,12 @@ import { runSteps } from "../support/step-table.ts";
 import { allowedRequestsOf, createTestKey } from "../support/test-key.ts";
 import { boundaryFrom, busiestSpan, START_US, trafficArbitrary } from "../support/traffic.ts";
 
-const window = fixedWindow({ limit: 3, window: "1m" });
+const threeAMinute = fixedWindow({ limit: 3, window: "1m" });
 
 // Columns: time in ms, cost, then the expected allowed, remaining, retryAfterMs and resetAfterMs.
 runSteps(
   "fixed window: at most the limit from one boundary to the next",
-  [window],
+  [threeAMinute],
   [
     [30_000, 2, true, 1, 0, 30_000],
     [30_000, 2, false, 1, 30_000, 30_000],
@@ -30,7 +34,7 @@ runSteps(
 
 runSteps(
   "fixed window: a cost of 0 peeks, a cost above the limit is never allowed",
-  [window],
+  [threeAMinute],
   [
     [0, 0, true, 3, 0, 0],
     [0, 4, false, 3, null, 0],
@@ -41,9 +45,10 @@ runSteps(
 
 runSteps(
   "fixed window: a clock that jitters at the boundary allows nothing twice",
-  [window],
+  [threeAMinute],
   [
     [60_000, 3, true, 0, 0, 60_000],
+    // The clock is back in the previous window, but the count of the later one holds until 120 s.
     [59_990, 1, false, 0, 60_010, 60_010],
     [60_001, 1, false, 0, 59_999, 59_999],
   ],
@@ -51,7 +56,7 @@ runSteps(
 
 runSteps(
   "fixed window: after a clock step back of an hour, no wait is longer than a window",
-  [window],
+  [threeAMinute],
   [
     [3_600_000, 3, true, 0, 0, 60_000],
     [30_000, 1, false, 0, 30_000, 30_000],

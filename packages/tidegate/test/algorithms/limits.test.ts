@@ -1,4 +1,6 @@
-// A limit is plain data, and one table describes the options of all algorithms.
+// A limit is plain data: a factory such as tokenBucket() returns its options with the name of the algorithm. So a
+// "literal", the same object written by hand or read from JSON, must work wherever a limit does. The table ALGORITHMS
+// describes the options of each algorithm, and must agree with the validation.
 
 import assert from "node:assert/strict";
 import { burst, createLimiter, type Limit, manualClock, tokenBucket } from "tidegate";
@@ -13,6 +15,7 @@ test("a factory returns its options with the algorithm, and JSON keeps them", as
   const options = { capacity: 100, refill: "10/s" };
   assert.deepEqual(tokenBucket(options), { algorithm: "token-bucket", ...options });
 
+  // Policies with the same limits have the same identity.
   const identityOf = (limit: Limit) => createPolicy("api", { limits: [limit] }).identity;
   await fc.assert(
     fc.property(fc.oneof(...Object.values(limitArbitraries())), (limit) => {
@@ -22,16 +25,22 @@ test("a factory returns its options with the algorithm, and JSON keeps them", as
 });
 
 test("a literal works in a policy, an override, a plan, a request and setPolicy", async () => {
-  const of = (limit: number): Limit[] => [{ algorithm: "fixed-window", limit, window: "1m" }];
-  const api = { limits: of(1), plans: { pro: of(2) }, overrides: [{ key: "vip", limits: of(3) }] };
+  const perMinute = (limit: number): Limit[] => [
+    { algorithm: "fixed-window", limit, window: "1m" },
+  ];
+  const api = {
+    limits: perMinute(1),
+    plans: { pro: perMinute(2) },
+    overrides: [{ key: "vip", limits: perMinute(3) }],
+  };
   const limiter = createLimiter({ policies: { api }, defaultPolicy: "api", clock: manualClock() });
 
   assert.equal((await limiter.check({ key: "a" })).limit, 1);
   assert.equal((await limiter.check({ key: "b", plan: "pro" })).limit, 2);
   assert.equal((await limiter.check({ key: "vip" })).limit, 3);
-  assert.equal((await limiter.check({ key: "a", limits: of(4) })).limit, 4);
+  assert.equal((await limiter.check({ key: "a", limits: perMinute(4) })).limit, 4);
 
-  limiter.setPolicy("api", { limits: of(5) });
+  limiter.setPolicy("api", { limits: perMinute(5) });
   assert.equal((await limiter.check({ key: "a" })).limit, 5);
 });
 
@@ -66,6 +75,7 @@ for (const [algorithm, { options }] of Object.entries(ALGORITHMS)) {
   test(`${algorithm}: the examples make a limit, and exactly the required options are needed`, () => {
     const examples = Object.entries(options).map(([name, { example }]) => [name, example]);
     const limit = { algorithm, ...Object.fromEntries(examples) };
+    // A description begins with a number, or with "about" or "burst of" before it.
     assert.match(describeLimit(limit), /^(about |burst of )?\d/);
 
     for (const [field, { required, min, max }] of Object.entries(options)) {

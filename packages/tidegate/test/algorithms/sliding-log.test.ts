@@ -1,5 +1,11 @@
-// The sliding log: tables of answers, then properties. Any span [t, t + W) allows at most the limit, and a request is
-// denied only if it would go beyond that. The log never has more entries than the limit has units, plus one for debt.
+// A sliding log records when units were taken, and each returns exactly one window later. So no span of that length
+// allows more than the limit. The log has at most one entry for each unit, and one more in "debt": when later charges
+// have put more than the limit in use.
+//
+// In the tables a row is one check of the same key, and the clock jumps to its time, also backwards. `resetAfterMs` is
+// the time until the key is as unused, and a `retryAfterMs` of null means that no wait helps. The properties replay
+// random bursts of requests, and end by asserting that they met the interesting cases often enough. An "open key" runs
+// an algorithm without a store, and shows its state and its waits in microseconds.
 
 import assert from "node:assert/strict";
 import { createLimiter, type Limit, memoryStore, slidingLog } from "tidegate";
@@ -22,12 +28,12 @@ import {
   unitsBetween,
 } from "../support/traffic.ts";
 
-const log = slidingLog({ limit: 3, window: "1m" });
+const threeAMinute = slidingLog({ limit: 3, window: "1m" });
 
 // Columns: time in ms, cost, then the expected allowed, remaining, retryAfterMs and resetAfterMs.
 runSteps(
   "sliding log: each unit returns after a window",
-  [log],
+  [threeAMinute],
   [
     [0, 1, true, 2, 0, 60_000],
     [10_000, 2, true, 0, 0, 60_000],
@@ -44,7 +50,7 @@ runSteps(
 
 runSteps(
   "sliding log: a cost of 0 peeks, a cost above the limit is never allowed",
-  [log],
+  [threeAMinute],
   [
     [0, 0, true, 3, 0, 0],
     [0, 4, false, 3, null, 0],
@@ -56,7 +62,7 @@ runSteps(
 
 runSteps(
   "sliding log: after a small clock step back, time stands still until the clock has caught up",
-  [log],
+  [threeAMinute],
   [
     [60_000, 2, true, 1, 0, 60_000],
     [59_000, 1, true, 0, 0, 61_000],
@@ -68,7 +74,7 @@ runSteps(
 
 runSteps(
   "sliding log: after a clock step back of an hour, no wait is longer than a window",
-  [log],
+  [threeAMinute],
   [
     [3_600_000, 2, true, 1, 0, 60_000],
     [3_610_000, 1, true, 0, 0, 60_000],
@@ -80,7 +86,7 @@ runSteps(
 
 runSteps(
   "sliding log: a clock stepped forward gives one limit, no more",
-  [log],
+  [threeAMinute],
   [
     [0, 3, true, 0, 0, 60_000],
     [3_600_000, 3, true, 0, 0, 60_000],
@@ -100,7 +106,7 @@ const ruleArbitrary = fc.record({
 
 test("sliding log: any span allows at most the limit, and a request within it is never denied", async () => {
   let denied = 0;
-  let full = 0;
+  let fullHistories = 0;
 
   await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
@@ -120,13 +126,16 @@ test("sliding log: any span allows at most the limit, and a request within it is
 
       const max = busiestSpan(allowed, numbersOf(limit).windowUs);
       assert.ok(max <= rule.limit, `${max} of ${rule.limit}`);
-      if (max === rule.limit) full += 1;
+      if (max === rule.limit) fullHistories += 1;
     }),
     { numRuns: sized(600, 150) },
   );
 
   assert.ok(denied > sized(600), `${denied} were denied for now`);
-  assert.ok(full > sized(300), `${full} histories had a span that held the whole limit`);
+  assert.ok(
+    fullHistories > sized(300),
+    `${fullHistories} histories had a span that held the whole limit`,
+  );
 });
 
 test("sliding log: allows the whole limit again in every window, exactly when each unit is a window old", async () => {
@@ -161,6 +170,8 @@ test("sliding log: allows the whole limit again in every window, exactly when ea
   );
 });
 
+// Besides taking and returning units, a history may make the limit soft for one take, change it, or step the clock
+// back.
 type Act = "take" | "charge" | "give" | "give-last" | "soft" | "raise" | "lower" | "step-back";
 
 const actsArbitrary = fc.array(
@@ -171,8 +182,8 @@ const actsArbitrary = fc.array(
   { minLength: 30, maxLength: 30 },
 );
 
-/** Checks the invariants of a log. */
-function checkLog({ log, numbers }: OpenKey, max: number) {
+/** Asserts that a log has at most `max` entries, in order of time, and that its three summary numbers match them. */
+function assertLogConsistent({ log, numbers }: OpenKey, max: number) {
   assert.ok(log.size <= max, `${log.size} entries of ${max}`);
   let sum = 0;
   for (let index = 0; index < log.size; index += 1) {
@@ -190,22 +201,23 @@ function checkLog({ log, numbers }: OpenKey, max: number) {
 }
 
 /** Runs one operation on a log. */
-function act(
+function applyAct(
   key: OpenKey & { limit: Limit },
   kind: Act,
   now: number,
   cost: number,
-  taken: number[],
+  takenAtUs: number[],
 ) {
   switch (kind) {
     case "take":
-      if (key.take(now, cost)) taken.push(now);
+      if (key.take(now, cost)) takenAtUs.push(now);
       break;
     case "charge":
       key.charge(now, cost);
       break;
     case "give":
-      key.give(now, cost, taken.at(-2) ?? now);
+      // Give back units of the last take but one, which lie inside the log.
+      key.give(now, cost, takenAtUs.at(-2) ?? now);
       break;
     case "give-last":
       key.give(now, cost);
@@ -225,6 +237,7 @@ function act(
       });
       break;
     case "step-back":
+      // The caller has already moved the time.
       break;
   }
 }
@@ -248,7 +261,7 @@ test("sliding log: never more entries than units, plus one for debt, for random 
       actsArbitrary,
       (rule, traffic, acts) => {
         const key = createOpenKey(slidingLog(rule));
-        const taken: number[] = [];
+        const takenAtUs: number[] = [];
         let now = START_US;
         let previousSize = 0;
         traffic.forEach((burst, index) => {
@@ -259,14 +272,14 @@ test("sliding log: never more entries than units, plus one for debt, for random 
           }
 
           for (let time = 0; time < burst.times; time += 1) {
-            act(key, kind, now, costOf(burst, key.limit), taken);
+            applyAct(key, kind, now, costOf(burst, key.limit), takenAtUs);
 
             // A log in debt has one entry more. Under a lowered limit it still has the entries of the old one, and
             // loses them over time.
             const { limit } = numbersOf(key.limit);
             const used = key.numbers[0]!;
             const isInDebt = used > limit;
-            checkLog(key, Math.max(isInDebt ? limit + 1 : limit, previousSize));
+            assertLogConsistent(key, Math.max(isInDebt ? limit + 1 : limit, previousSize));
 
             previousSize = key.log.size;
             if (key.log.size === limit) filled += 1;
@@ -294,21 +307,26 @@ test("sliding log: units taken at one instant share an entry", () => {
 });
 
 test("sliding log: all charges beyond the limit share one more entry", () => {
-  const full = createOpenKey(slidingLog({ limit: 3, window: "1s" }));
-  for (let time = 0; time < 3; time += 1) assert.ok(full.take(START_US + time, 1));
+  const fullLog = createOpenKey(slidingLog({ limit: 3, window: "1s" }));
+  for (let time = 0; time < 3; time += 1) assert.ok(fullLog.take(START_US + time, 1));
 
-  for (const after of [400_000, 500_000]) full.charge(START_US + after, 1);
+  for (const after of [400_000, 500_000]) fullLog.charge(START_US + after, 1);
 
-  assert.equal(full.log.size, 4);
-  assert.equal(full.log.timeAt(3), START_US + 500_000, "of the later instant, for all its units");
-  assert.equal(full.log.unitsAt(3), 2);
+  assert.equal(fullLog.log.size, 4);
+  assert.equal(
+    fullLog.log.timeAt(3),
+    START_US + 500_000,
+    "of the later instant, for all its units",
+  );
+  assert.equal(fullLog.log.unitsAt(3), 2);
 });
 
 test("sliding log: its ring buffer keeps order while it grows, wraps, and drops entries anywhere", async () => {
-  let grown = 0;
+  let timesGrown = 0;
   const stepArbitrary = fc.oneof(
     { arbitrary: fc.constant("push"), weight: 6 },
     { arbitrary: fc.constant("oldest"), weight: 3 },
+    // The index of an entry to drop.
     { arbitrary: fc.nat(20), weight: 1 },
     { arbitrary: fc.constant("clear"), weight: 1 },
   );
@@ -333,23 +351,23 @@ test("sliding log: its ring buffer keeps order while it grows, wraps, and drops 
           model.push({ at: index, units });
         }
 
-        const seen = model.map((_, entry) => ({
+        const entries = model.map((_, entry) => ({
           at: log.timeAt(entry),
           units: log.unitsAt(entry),
         }));
-        assert.deepEqual(seen, model);
+        assert.deepEqual(entries, model);
         assert.equal(log.size, model.length);
-        if (model.length > 16) grown += 1;
+        if (model.length > 16) timesGrown += 1;
       });
     }),
     { numRuns: sized(300, 75) },
   );
 
-  assert.ok(grown > sized(300), `${grown} times it held more than 16`);
+  assert.ok(timesGrown > sized(300), `${timesGrown} times it held more than 16`);
 });
 
 /** Creates a limiter whose calls lie 1 ms apart, so each has its own entry. `settle` returns the remaining units. */
-function createCounted(limit: number) {
+function createLogLimiter(limit: number) {
   const clock = createManualClock();
   const limiter = createLimiter({
     store: memoryStore({ clock }),
@@ -370,7 +388,7 @@ function createCounted(limit: number) {
 }
 
 test("sliding log: in debt, it still returns the unused part of its newest reservation", async () => {
-  const { reserve, settle } = createCounted(3);
+  const { reserve, settle } = createLogLimiter(3);
   const first = await reserve();
   const second = await reserve();
   const third = await reserve();
@@ -381,7 +399,7 @@ test("sliding log: in debt, it still returns the unused part of its newest reser
 });
 
 test("sliding log: in debt after several charges, it still returns unused reservations", async () => {
-  const { reserve, settle } = createCounted(5);
+  const { reserve, settle } = createLogLimiter(5);
   const reservations = [];
   for (let index = 0; index < 5; index += 1) reservations.push(await reserve());
 
@@ -391,6 +409,7 @@ test("sliding log: in debt after several charges, it still returns unused reserv
     remaining.push(await settle(reservations[index]!, actual));
   }
 
+  // Of the limit of 5, these leave 6, 7, 6, 5 and 4 units in use.
   assert.deepEqual(remaining, [0, 0, 0, 0, 1]);
 });
 
@@ -398,6 +417,7 @@ test("sliding log: beyond a soft limit, it has one entry for each hundredth of i
   const key = createOpenKey(slidingLog({ limit: 3, window: "1s", soft: true }));
   for (let ms = 1; ms <= 3_000; ms += 1) {
     key.charge(START_US + 1_000 * ms, 1);
+    // The 3 entries of the limit, 100 hundredths, and a partial one at each end of the window.
     assert.ok(key.log.size <= 3 + 102, `${key.log.size} entries`);
   }
 });

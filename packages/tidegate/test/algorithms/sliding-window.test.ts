@@ -1,7 +1,11 @@
-// The sliding window: tables of answers, then properties. Take a limit L and windows of length W. A span [t, t + W)
-// begins at the fraction f of an aligned window that allowed P units, A of them inside the span. The span allows at
-// most L + A - ceil(P (1 - f)). That is L if the earlier window was evenly busy, at most L + floor(P f), and so at
-// most 2 L - 1. A denied request may have to wait up to W longer than with an exact log.
+// A sliding window counts units in aligned windows. Those of the previous window still count, but return evenly during
+// the current one. In the tables a row is one check of the same key, and the clock jumps to its time, also backwards.
+// `resetAfterMs` is the time until the key is as unused, and a `retryAfterMs` of null means that no wait helps.
+//
+// The properties bound the error of this estimate, for a limit L and windows of length W. A span [t, t + W) begins at
+// the fraction f of an aligned window that allowed P units, A of them inside the span. The span allows at most L + A -
+// ceil(P (1 - f)). That is L if the earlier window was evenly busy, and never more than L + floor(P f) or 2 L - 1. An
+// "open key" runs an algorithm without a store, and shows its state and its waits in microseconds.
 
 import assert from "node:assert/strict";
 import { slidingWindow } from "tidegate";
@@ -22,13 +26,13 @@ import {
   unitsBetween,
 } from "../support/traffic.ts";
 
-// Six units of the window before: one comes back every 10 seconds.
-const counter = slidingWindow({ limit: 6, window: "1m" });
+// After a full window, one of its six units returns every 10 seconds.
+const sixAMinute = slidingWindow({ limit: 6, window: "1m" });
 
 // Columns: time in ms, cost, then the expected allowed, remaining, retryAfterMs and resetAfterMs.
 runSteps(
   "sliding window: units of the previous window return gradually",
-  [counter],
+  [sixAMinute],
   [
     [0, 6, true, 0, 0, 120_000],
     [59_999, 1, false, 0, 10_001, 60_001],
@@ -42,6 +46,7 @@ runSteps(
     [80_000, 1, true, 0, 0, 100_000],
     [119_999, 4, false, 3, 1, 60_001],
     [119_999, 3, true, 0, 0, 60_001],
+    // The window that has just ended took 5 units, so one returns every 12 seconds.
     [120_000, 2, false, 1, 12_000, 60_000],
     [120_000, 1, true, 0, 0, 120_000],
     [240_000, 6, true, 0, 0, 120_000],
@@ -50,7 +55,7 @@ runSteps(
 
 runSteps(
   "sliding window: a cost of 0 peeks, a cost above the limit is never allowed",
-  [counter],
+  [sixAMinute],
   [
     [0, 0, true, 6, 0, 0],
     [0, 7, false, 6, null, 0],
@@ -62,7 +67,7 @@ runSteps(
 
 runSteps(
   "sliding window: one less than twice the limit fits into a window's length",
-  [counter],
+  [sixAMinute],
   [
     [59_999, 6, true, 0, 0, 60_001],
     [119_998, 5, true, 0, 0, 60_002],
@@ -72,7 +77,7 @@ runSteps(
 
 runSteps(
   "sliding window: a clock that jitters at the boundary allows nothing twice",
-  [counter],
+  [sixAMinute],
   [
     [60_000, 6, true, 0, 0, 120_000],
     [59_990, 1, false, 0, 70_010, 120_010],
@@ -83,7 +88,7 @@ runSteps(
 
 runSteps(
   "sliding window: a clock step back of an hour keeps the counts",
-  [counter],
+  [sixAMinute],
   [
     [3_600_000, 6, true, 0, 0, 120_000],
     [30_000, 1, false, 0, 40_000, 90_000],
@@ -93,7 +98,7 @@ runSteps(
 
 runSteps(
   "sliding window: a clock stepped forward two windows gives one limit, no more",
-  [counter],
+  [sixAMinute],
   [
     [0, 6, true, 0, 0, 120_000],
     [119_999, 5, true, 0, 0, 60_001],
@@ -113,8 +118,8 @@ const ruleArbitrary = fc.record({
 });
 
 test("sliding window: a span exceeds the limit only if the end of the earlier window was busier", async () => {
-  let beyond = 0;
-  let unevenly = 0;
+  let spansAboveLimit = 0;
+  let unevenSpans = 0;
 
   await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
@@ -122,34 +127,36 @@ test("sliding window: a span exceeds the limit only if the end of the earlier wi
       const { windowUs } = numbersOf(limit);
       const allowed = allowedRequestsOf([limit], traffic);
       for (const { at } of allowed) {
-        // The longest span that ends with this request is [t, t + W). `before` is P, and `late` is A.
-        const t = at - windowUs + 1;
+        // The longest span that ends with this request is [t, t + W). `previousUnits` is P, `previousInSpan` A.
+        const spanStartUs = at - windowUs + 1;
         const start = at - (at % windowUs);
-        const before = unitsBetween(allowed, start - windowUs, start);
-        const late = unitsBetween(allowed, t, start);
-        const sum = late + unitsBetween(allowed, start, at + 1);
-        assert.ok(sum - late <= rule.limit, "in the aligned window at most the limit");
+        const previousUnits = unitsBetween(allowed, start - windowUs, start);
+        const previousInSpan = unitsBetween(allowed, spanStartUs, start);
+        const sum = previousInSpan + unitsBetween(allowed, start, at + 1);
+        assert.ok(sum - previousInSpan <= rule.limit, "in the aligned window at most the limit");
 
         // The span covers 1 - f of the earlier window, so this is ceil(P (1 - f)).
-        const average = Number(ceilDivide(BigInt(before) * BigInt(start - t), BigInt(windowUs)));
-        const bound = rule.limit + late - average;
+        const evenShare = Number(
+          ceilDivide(BigInt(previousUnits) * BigInt(start - spanStartUs), BigInt(windowUs)),
+        );
+        const bound = rule.limit + previousInSpan - evenShare;
         assert.ok(sum <= bound, `${sum} of ${bound}`);
         assert.ok(bound <= 2 * rule.limit);
         assert.ok(sum <= 2 * rule.limit - 1);
 
-        if (sum > rule.limit) beyond += 1;
-        if (bound > rule.limit) unevenly += 1;
+        if (sum > rule.limit) spansAboveLimit += 1;
+        if (bound > rule.limit) unevenSpans += 1;
       }
     }),
     { numRuns: sized(1_000, 250) },
   );
 
-  assert.ok(beyond > sized(100), `${beyond} spans held more than the limit`);
-  assert.ok(unevenly > sized(300), `${unevenly} spans had to allow for that`);
+  assert.ok(spansAboveLimit > sized(100), `${spansAboveLimit} spans held more than the limit`);
+  assert.ok(unevenSpans > sized(300), `${unevenSpans} spans had to allow for that`);
 });
 
 test("sliding window: a span can reach L + floor(P f) to the microsecond, and so 2 L - 1", async () => {
-  let reachedMost = 0;
+  let reachedMaximum = 0;
 
   await fc.assert(
     fc.property(
@@ -162,27 +169,29 @@ test("sliding window: a span can reach L + floor(P f) to the microsecond, and so
         const key = createOpenKey(limit);
         const boundary = boundaryFrom(limit, START_US);
         const intoUs = (windowUs / 1_000) * thousandths;
-        const t = boundary - windowUs + intoUs;
-        const before = Math.ceil((rule.limit * tenths) / 10);
-        assert.ok(key.take(t, before));
+        const spanStartUs = boundary - windowUs + intoUs;
+        const previousUnits = Math.ceil((rule.limit * tenths) / 10);
+        assert.ok(key.take(spanStartUs, previousUnits));
 
         // The last instant of [t, t + W) is a microsecond less far into its window than t is.
-        const last = t + windowUs - 1;
-        const gone = Number((BigInt(before) * BigInt(intoUs - 1)) / BigInt(windowUs));
-        const rest = rule.limit - before + gone;
+        const last = spanStartUs + windowUs - 1;
+        const returnedUnits = Number(
+          (BigInt(previousUnits) * BigInt(intoUs - 1)) / BigInt(windowUs),
+        );
+        const rest = rule.limit - previousUnits + returnedUnits;
         if (rest !== 0) assert.ok(key.take(last, rest));
         assert.equal(key.take(last, 1), false, "and no more");
-        if (before + rest === 2 * rule.limit - 1) reachedMost += 1;
+        if (previousUnits + rest === 2 * rule.limit - 1) reachedMaximum += 1;
       },
     ),
     { numRuns: sized(1_000, 250) },
   );
 
-  assert.ok(reachedMost > sized(40), `${reachedMost} histories reached 2 L - 1`);
+  assert.ok(reachedMaximum > sized(40), `${reachedMaximum} histories reached 2 L - 1`);
 });
 
 test("sliding window: after even traffic any span allows at most the limit", async () => {
-  let full = 0;
+  let fullSpans = 0;
 
   await fc.assert(
     fc.property(
@@ -219,14 +228,14 @@ test("sliding window: after even traffic any span allows at most the limit", asy
         for (const { at } of allowed) {
           const sum = unitsBetween(allowed, at - windowUs + 1, at + 1);
           assert.ok(sum <= rule.limit, `${sum} of ${rule.limit}`);
-          if (at >= next && sum === rule.limit) full += 1;
+          if (at >= next && sum === rule.limit) fullSpans += 1;
         }
       },
     ),
     { numRuns: sized(800, 200) },
   );
 
-  assert.ok(full > sized(80), `${full} spans across the boundary held the whole limit`);
+  assert.ok(fullSpans > sized(80), `${fullSpans} spans across the boundary held the whole limit`);
 });
 
 /** Returns when an exact log of the allowed requests has at most `max` units in use. */
@@ -238,18 +247,18 @@ function logAllowsAt(
 ) {
   let at = now;
   let used = unitsBetween(allowed, now - windowUs + 1, now + 1);
-  for (const one of allowed) {
+  for (const request of allowed) {
     if (used <= max) break;
-    if (one.at <= now - windowUs) continue;
-    used -= one.cost;
-    at = one.at + windowUs;
+    if (request.at <= now - windowUs) continue;
+    used -= request.cost;
+    at = request.at + windowUs;
   }
   return at;
 }
 
 test("sliding window: of n units the m-th returns at m / n of the next window", async () => {
-  let later = 0;
-  let earlier = 0;
+  let laterThanLog = 0;
+  let earlierThanLog = 0;
 
   await fc.assert(
     fc.property(ruleArbitrary, trafficArbitrary, (rule, traffic) => {
@@ -270,28 +279,28 @@ test("sliding window: of n units the m-th returns at m / n of the next window", 
 
         // The wait ends when the last missing unit returns. It is one of the earlier window, or else of this one.
         const start = now - (now % windowUs);
-        const before = unitsBetween(allowed, start - windowUs, start);
+        const previousUnits = unitsBetween(allowed, start - windowUs, start);
         const count = unitsBetween(allowed, start, now + 1);
-        const missing = before + count + cost - rule.limit;
+        const missing = previousUnits + count + cost - rule.limit;
         const { from, units, index } =
-          missing <= before
-            ? { from: start, units: before, index: missing }
-            : { from: start + windowUs, units: count, index: missing - before };
+          missing <= previousUnits
+            ? { from: start, units: previousUnits, index: missing }
+            : { from: start + windowUs, units: count, index: missing - previousUnits };
         const share = Number(ceilDivide(BigInt(index) * BigInt(windowUs), BigInt(units)));
         assert.equal(now + wait, from + share);
 
         const logAt = logAllowsAt(allowed, rule.limit - cost, now, windowUs);
         assert.ok(now + wait - logAt <= share, `${now + wait - logAt} us later`);
         assert.ok(logAt - now - wait < windowUs, `${logAt - now - wait} us earlier`);
-        if (now + wait > logAt) later += 1;
-        if (now + wait < logAt) earlier += 1;
+        if (now + wait > logAt) laterThanLog += 1;
+        if (now + wait < logAt) earlierThanLog += 1;
       }
     }),
     { numRuns: sized(1_000, 250) },
   );
 
-  assert.ok(later > sized(300), `${later} were denied for longer than by a log`);
-  assert.ok(earlier > sized(100), `${earlier} were denied for a shorter time`);
+  assert.ok(laterThanLog > sized(300), `${laterThanLog} were denied for longer than by a log`);
+  assert.ok(earlierThanLog > sized(100), `${earlierThanLog} were denied for a shorter time`);
 });
 
 test("sliding window: units taken at the start of a window can return a whole window later than in a log", () => {
@@ -315,6 +324,7 @@ test("sliding window: constant load gets L - 1 per window in the long run, or 1 
     const boundary = boundaryFrom(limit, START_US);
     const perWindow = Array.from({ length: 8 }, () => 0);
 
+    // For eight windows, take every unit as soon as it is available.
     for (let now = boundary; now < boundary + 8_000_000; ) {
       const window = Math.floor((now - boundary) / 1_000_000);
       while (perWindow[window]! <= units && key.take(now, 1)) perWindow[window]! += 1;

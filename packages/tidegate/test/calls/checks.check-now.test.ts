@@ -1,16 +1,17 @@
-// checkNow(): decisions without a promise.
+// checkNow() decides without a promise if the node can do so alone: in memory, from the credit of a hybrid node, or
+// from a cached denial. If it would have to ask the store, it returns undefined and takes nothing.
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow } from "tidegate";
 import { test } from "vitest";
-import { createHybridNodes } from "../coordination/hybrid/hybrid-nodes.ts";
+import { COUNT_NODES_MS, createHybridNodes } from "../coordination/hybrid/hybrid-nodes.ts";
 
-const LIMITS = [fixedWindow({ limit: 2, window: "1h" })];
+const TWO_AN_HOUR = [fixedWindow({ limit: 2, window: "1h" })];
 
 test("checkNow decides at once in memory, like check", async () => {
   const decided: boolean[] = [];
   const limiter = createLimiter({
-    policies: { api: { limits: LIMITS, overrides: [{ key: "staff", unlimited: true }] } },
+    policies: { api: { limits: TWO_AN_HOUR, overrides: [{ key: "staff", unlimited: true }] } },
     telemetry: { onDecision: ({ allowed }) => void decided.push(allowed) },
   });
   const request = { policy: "api", key: "k" };
@@ -23,7 +24,7 @@ test("checkNow decides at once in memory, like check", async () => {
 });
 
 test("checkNow decides a list as one", () => {
-  const limiter = createLimiter({ policies: { api: { limits: LIMITS } } });
+  const limiter = createLimiter({ policies: { api: { limits: TWO_AN_HOUR } } });
   const list = [1, 2].map((cost) => ({ policy: "api", key: `k${cost}`, cost }));
 
   assert.equal(limiter.checkNow(list)?.allowed, true);
@@ -32,7 +33,7 @@ test("checkNow decides a list as one", () => {
 });
 
 test("checkNow throws where check rejects", async () => {
-  const limiter = createLimiter({ policies: { api: { limits: LIMITS } } });
+  const limiter = createLimiter({ policies: { api: { limits: TWO_AN_HOUR } } });
 
   assert.throws(() => limiter.checkNow({ policy: "x" as string, key: "k" }), {
     code: "UNKNOWN_POLICY",
@@ -44,6 +45,7 @@ test("checkNow throws where check rejects", async () => {
 });
 
 test("hybrid: checkNow spends credit, and takes nothing without it", async () => {
+  // One node with a bucket of 1,000 units. It gives no credit until it has counted the nodes.
   const nodes = createHybridNodes();
   const { limiter, store } = nodes;
   const request = { policy: "api", key: "k" };
@@ -52,7 +54,7 @@ test("hybrid: checkNow spends credit, and takes nothing without it", async () =>
   assert.equal(store.calls.length, 0);
   assert.equal(await nodes.left(), 1_000);
 
-  await nodes.timer.advanceMs(3_500);
+  await nodes.timer.advanceMs(COUNT_NODES_MS);
   const decision = limiter.checkNow(request);
   assert.partialDeepStrictEqual(decision, { allowed: true, source: "credit", remaining: 999 });
   assert.equal(limiter.checkNow({ ...request, cost: 1_001 }), undefined);
@@ -60,7 +62,7 @@ test("hybrid: checkNow spends credit, and takes nothing without it", async () =>
 });
 
 test("central: checkNow knows recent denials, and what an unavailable store means", async () => {
-  const nodes = createHybridNodes(LIMITS, {}, { coordination: "central" });
+  const nodes = createHybridNodes(TWO_AN_HOUR, {}, { coordination: "central" });
   const { limiter, store } = nodes;
   const request = { policy: "api", key: "k" };
 

@@ -1,4 +1,6 @@
-// Flags of decisions that do not deny: soft limits, nearly used-up limits, shadow policies.
+// Three flags of a decision warn without denying. `soft` is set if the request exceeds a soft limit. `nearLimit` is set
+// once a share of any limit is used. `shadow` is set if a policy in shadow mode, which allows everything, would have
+// denied. Each test has a limiter in memory on a manual clock.
 
 import assert from "node:assert/strict";
 import {
@@ -12,7 +14,7 @@ import {
 import { test } from "vitest";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
-const a = { policy: "api", key: "a" };
+const request = { policy: "api", key: "a" };
 
 test("a soft limit flags the excess, and never denies", async () => {
   const soft: Limit[] = [
@@ -32,14 +34,14 @@ test("a soft limit flags the excess, and never denies", async () => {
     ];
 
     for (const { cost, flagged, remaining } of table) {
-      const decision = await limiter.check({ ...a, cost });
+      const decision = await limiter.check({ ...request, cost });
       assert.partialDeepStrictEqual(
         decision,
         { allowed: true, soft: flagged, remaining, retryAfterMs: 0 },
         `${limit.algorithm}, ${cost}`,
       );
     }
-    assert.equal((await limiter.peek(a)).soft, true, "a peek flags too");
+    assert.equal((await limiter.peek(request)).soft, true, "a peek flags too");
   }
 });
 
@@ -50,7 +52,7 @@ test("if a hard limit denies, the soft limits beside it take and flag nothing", 
   ];
   const { limiter } = createTestLimiter({ api: { limits } });
   const check = async (cost: number) => {
-    const { allowed, soft, limitName, remaining } = await limiter.check({ ...a, cost });
+    const { allowed, soft, limitName, remaining } = await limiter.check({ ...request, cost });
     return { allowed, soft, limitName, remaining };
   };
 
@@ -78,10 +80,12 @@ test("a leaky bucket in shadow mode reports denials that the real one would not 
 
     let denials = 0;
     for (let time = 0; time < 10; time += 1) {
-      const decision = await limiter.check(a);
+      const decision = await limiter.check(request);
       if (decision.shadow || !decision.allowed) denials += 1;
       clock.advanceMs(decision.delayMs);
     }
+    // A caller that obeys the delays never fills the queue. Shadow mode gives no delays, so only three of ten fit: one
+    // that leaves, and two that wait.
     assert.equal(denials, shadow ? 7 : 0);
   }
 });
@@ -92,28 +96,29 @@ test("an excess over a soft bucket is not refunded to it", async () => {
     fixedWindow({ limit: 1_000, window: "1h", name: "hard" }),
   ];
   const { limiter } = createTestLimiter({ api: { limits } });
-  const left = async () => (await limiter.peek({ ...a, cost: 0 })).remaining;
+  const remainingUnits = async () => (await limiter.peek({ ...request, cost: 0 })).remaining;
 
-  await limiter.check({ ...a, cost: 8 });
-  const across = await limiter.reserve({ ...a, cost: 50 });
-  const beyond = await limiter.reserve({ ...a, cost: 50 });
-  assert.equal(across.soft, true);
-  assert.equal(beyond.soft, true);
-  assert.equal(await left(), 0);
+  await limiter.check({ ...request, cost: 8 });
+  const partlyBeyond = await limiter.reserve({ ...request, cost: 50 });
+  const whollyBeyond = await limiter.reserve({ ...request, cost: 50 });
+  assert.equal(partlyBeyond.soft, true);
+  assert.equal(whollyBeyond.soft, true);
+  assert.equal(await remainingUnits(), 0);
 
-  await limiter.settle(beyond, 10);
-  assert.equal(await left(), 0, "it took none of it");
+  await limiter.settle(whollyBeyond, 10);
+  assert.equal(await remainingUnits(), 0, "it took none of it");
 
-  await limiter.settle(across, 1);
-  assert.equal(await left(), 1, "it took 2, of which 1 was needed");
+  await limiter.settle(partlyBeyond, 1);
+  assert.equal(await remainingUnits(), 1, "it took 2, of which 1 was needed");
 
-  const short = await limiter.reserve({ ...a, cost: 1 });
-  const settlement = await limiter.settle(short, 900);
+  const underestimated = await limiter.reserve({ ...request, cost: 1 });
+  const settlement = await limiter.settle(underestimated, 900);
   assert.partialDeepStrictEqual(settlement, { limitName: "plan", remaining: 0 });
 
-  await limiter.settle(await limiter.reserve({ ...a, cost: 0 }), 0);
+  // `remaining` stops at 0, so raise the capacity by 2 to see whether the charge of 900 left a debt.
+  await limiter.settle(await limiter.reserve({ ...request, cost: 0 }), 0);
   limiter.setPolicy("api", { limits: [tokenBucket({ capacity: 12, refill: "10/h" }), limits[1]!] });
-  assert.equal(await left(), 2, "it is in no debt");
+  assert.equal(await remainingUnits(), 2, "it is in no debt");
 });
 
 test("nearLimit is set from four fifths of a limit, or from the policy's share", async () => {
@@ -135,11 +140,12 @@ test("nearLimit is set from four fifths of a limit, or from the policy's share",
     const { limiter } = createTestLimiter({ api: { limits, ...settings } });
 
     const flags: boolean[] = [];
-    for (let used = 1; used <= limit; used += 1) flags.push((await limiter.check(a)).nearLimit);
+    for (let used = 1; used <= limit; used += 1)
+      flags.push((await limiter.check(request)).nearLimit);
 
     const expected = flags.map((_flag, index) => index + 1 >= flaggedFrom);
     assert.deepEqual(flags, expected, `${nearLimit} of ${limit}`);
-    assert.equal((await limiter.check(a)).nearLimit, true, "denied");
+    assert.equal((await limiter.check(request)).nearLimit, true, "denied");
   }
 });
 
@@ -151,16 +157,17 @@ test("nearLimit considers all limits, not only the one that decided", async () =
   const { limiter, clock } = createTestLimiter({ api: { limits, nearLimit: "90%" } });
 
   for (let minute = 0; minute < 30; minute += 1) {
-    const { nearLimit } = await limiter.check({ ...a, cost: minute < 29 ? 1 : 9 });
+    const { nearLimit } = await limiter.check({ ...request, cost: minute < 29 ? 1 : 9 });
     assert.equal(nearLimit, minute === 29);
     clock.advanceMs(60_000);
   }
 
+  // The hour has 29 + 9 units in use. That is near a limit of 40, while the minute is unused again.
   limiter.setPolicy("api", {
     limits: [fixedWindow({ limit: 40, window: "1h", name: "large" }), limits[1]!],
     nearLimit: "90%",
   });
-  const status = await limiter.peek({ ...a, cost: 0 });
+  const status = await limiter.peek({ ...request, cost: 0 });
   assert.partialDeepStrictEqual(status, { limitName: "large", nearLimit: true }, "38 of 40");
 });
 
@@ -190,25 +197,25 @@ test("invalid flags are rejected by name", () => {
 
 test("a shadow policy decides, counts and reports, and always allows", async () => {
   const limits = [fixedWindow({ limit: 3, window: "1h" })];
-  const { limiter, told } = createTestLimiter({ api: { limits, shadow: true } });
+  const { limiter, told: reported } = createTestLimiter({ api: { limits, shadow: true } });
   const fits = { allowed: true, shadow: false, retryAfterMs: 0 };
   const wouldDeny = { allowed: true, shadow: true, retryAfterMs: 0 };
 
-  assert.partialDeepStrictEqual(await limiter.check({ ...a, cost: 2 }), fits);
+  assert.partialDeepStrictEqual(await limiter.check({ ...request, cost: 2 }), fits);
   assert.partialDeepStrictEqual(
-    await limiter.check({ ...a, cost: 2 }),
+    await limiter.check({ ...request, cost: 2 }),
     { ...wouldDeny, remaining: 1, limitName: "api" },
     "nothing was taken",
   );
-  assert.partialDeepStrictEqual(await limiter.check({ ...a, cost: 4 }), wouldDeny);
-  assert.partialDeepStrictEqual(await limiter.peek({ ...a, cost: 2 }), wouldDeny);
-  assert.partialDeepStrictEqual(await limiter.check({ ...a, cost: 1 }), fits);
+  assert.partialDeepStrictEqual(await limiter.check({ ...request, cost: 4 }), wouldDeny);
+  assert.partialDeepStrictEqual(await limiter.peek({ ...request, cost: 2 }), wouldDeny);
+  assert.partialDeepStrictEqual(await limiter.check({ ...request, cost: 1 }), fits);
   assert.deepEqual(
-    told.map(({ shadow }) => shadow),
+    reported.map(({ shadow }) => shadow),
     [false, true, true, false],
   );
 
-  const reservation = await limiter.reserve({ ...a, cost: 5 });
+  const reservation = await limiter.reserve({ ...request, cost: 5 });
   assert.partialDeepStrictEqual(reservation, wouldDeny);
   const settlement = await limiter.settle(reservation, 1);
   assert.equal(settlement.settled, false, "it reserved nothing");
@@ -219,6 +226,6 @@ test("a shadow queue delays no request, and reports those that it would deny", a
   const { limiter } = createTestLimiter({ api: { limits, shadow: true } });
 
   for (const shadow of [false, false, true, true]) {
-    assert.partialDeepStrictEqual(await limiter.check(a), { delayMs: 0, shadow });
+    assert.partialDeepStrictEqual(await limiter.check(request), { delayMs: 0, shadow });
   }
 });

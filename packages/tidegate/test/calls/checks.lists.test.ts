@@ -1,4 +1,6 @@
-// A list in one store: several policies and keys decided as one.
+// A check can take a list of requests, for several policies and keys. The list is decided as one: either all requests
+// get their units, or none does. The decision is that of the request that binds most, with the flags of all. Here all
+// policies share one store in memory, on a manual clock.
 
 import assert from "node:assert/strict";
 import {
@@ -13,31 +15,36 @@ import {
 import { test } from "vitest";
 import { createTestLimiter } from "../support/test-limiter.ts";
 
-const hour = (limit: number) => [fixedWindow({ limit, window: "1h" })];
+const HOUR_MS = 3_600_000;
+
+const perHour = (limit: number) => [fixedWindow({ limit, window: "1h" })];
 const policies = {
   user: { limits: [tokenBucket({ capacity: 5, refill: "5/h" })] },
   organisation: { limits: [slidingLog({ limit: 8, window: "1h" })] },
-  endpoint: { limits: [slidingWindow({ name: "sliding", limit: 100, window: "1h" }), ...hour(50)] },
-  trial: { limits: hour(2), shadow: true },
+  endpoint: {
+    limits: [slidingWindow({ name: "sliding", limit: 100, window: "1h" }), ...perHour(50)],
+  },
+  trial: { limits: perHour(2), shadow: true },
   plan: { limits: [fixedWindow({ limit: 3, window: "1h", soft: true })] },
   queue: { limits: [leakyBucket({ rate: "1/s", queue: 3 })] },
+  // An allow list and a deny list, and then a deny list in shadow mode.
   lists: {
-    limits: hour(10),
+    limits: perHour(10),
     overrides: [
       { key: "free", unlimited: true },
       { key: "bad", blocked: true },
     ],
   },
-  marked: { limits: hour(10), shadow: true, overrides: [{ key: "bad", blocked: true }] },
+  marked: { limits: perHour(10), shadow: true, overrides: [{ key: "bad", blocked: true }] },
   job: { limits: [concurrency({ limit: 1, ttl: "1m" })] },
 };
 
-function create() {
+function setUp() {
   const fixture = createTestLimiter(policies);
-  const left = async (policy: string, key: string) => {
+  const remainingOf = async (policy: string, key: string) => {
     return (await fixture.limiter.peek({ policy, key, cost: 0 })).remaining;
   };
-  return { ...fixture, left };
+  return { ...fixture, remainingOf };
 }
 
 const user = { policy: "user", key: "u" };
@@ -45,11 +52,11 @@ const organisation = { policy: "organisation", key: "o" };
 const endpoint = { policy: "endpoint", key: "e" };
 
 test("all or nothing: if one request is denied, no units are taken", async () => {
-  const { limiter, left } = create();
+  const { limiter, remainingOf } = setUp();
   const leftOfEach = async () => ({
-    user: await left("user", "u"),
-    organisation: await left("organisation", "o"),
-    endpoint: await left("endpoint", "e"),
+    user: await remainingOf("user", "u"),
+    organisation: await remainingOf("organisation", "o"),
+    endpoint: await remainingOf("endpoint", "e"),
   });
   const checkAll = (cost: number) => {
     return limiter.check([{ ...user, cost }, organisation, { ...endpoint, cost: 10 }]);
@@ -57,6 +64,7 @@ test("all or nothing: if one request is denied, no units are taken", async () =>
 
   const allowed = await checkAll(2);
   assert.partialDeepStrictEqual(allowed, { allowed: true, ...user, remaining: 3 });
+  // 5 - 2, 8 - 1, and 50 - 10 of the smaller limit of the endpoint.
   assert.deepEqual(await leftOfEach(), { user: 3, organisation: 7, endpoint: 40 });
 
   await limiter.check({ ...organisation, cost: 7 });
@@ -68,7 +76,7 @@ test("all or nothing: if one request is denied, no units are taken", async () =>
 });
 
 test("the decision is that of the request with the longest wait, in any order", async () => {
-  const { limiter, clock } = create();
+  const { limiter, clock } = setUp();
   await limiter.check({ ...user, cost: 5 });
   clock.advanceMs(60_000);
   await limiter.check({ ...organisation, cost: 8 });
@@ -78,7 +86,7 @@ test("the decision is that of the request with the longest wait, in any order", 
     [endpoint, organisation, user],
   ]) {
     const denied = await limiter.check(requests);
-    assert.partialDeepStrictEqual(denied, { policy: "organisation", retryAfterMs: 3_600_000 });
+    assert.partialDeepStrictEqual(denied, { policy: "organisation", retryAfterMs: HOUR_MS });
 
     clock.advanceMs(denied.retryAfterMs! - 1);
     assert.equal((await limiter.check(requests)).allowed, false);
@@ -92,29 +100,34 @@ test("the decision is that of the request with the longest wait, in any order", 
     await limiter.check({ ...organisation, cost: 8 });
   }
 
-  const never = await limiter.check([organisation, { ...user, cost: 6 }]);
-  assert.partialDeepStrictEqual(never, { policy: "user", retryAfterMs: null }, "no wait helps");
+  const impossible = await limiter.check([organisation, { ...user, cost: 6 }]);
+  assert.partialDeepStrictEqual(
+    impossible,
+    { policy: "user", retryAfterMs: null },
+    "no wait helps",
+  );
 });
 
 test("requests for the same key are merged, with the sum of their costs", async () => {
-  const { limiter, left } = create();
+  const { limiter, remainingOf } = setUp();
   const twice = await limiter.check([user, organisation, { ...user, cost: 3 }]);
   assert.equal(twice.allowed, true);
-  assert.equal(await left("user", "u"), 1);
+  assert.equal(await remainingOf("user", "u"), 1);
 
   assert.equal((await limiter.check([user, user])).allowed, false, "each would fit alone");
-  assert.equal(await left("user", "u"), 1);
+  assert.equal(await remainingOf("user", "u"), 1);
 });
 
 test("a merged cost that is too large is rejected", async () => {
-  const { limiter } = create();
+  const { limiter } = setUp();
+  // A cost must be below 1e15. This one is, but twice it is not.
   const large = { ...user, cost: 6e14 };
 
   await assert.rejects(limiter.check([large, large]), { field: "requests[1].cost" });
 });
 
 test("a key is not merged with another that begins with it and a colon", async () => {
-  const { limiter, left } = create();
+  const { limiter, remainingOf } = setUp();
   const colons: CheckRequest[] = [
     { policy: "user", key: "a:b" },
     { policy: "user", key: "a" },
@@ -122,12 +135,12 @@ test("a key is not merged with another that begins with it and a colon", async (
 
   await limiter.check(colons);
 
-  assert.equal(await left("user", "a:b"), 4);
-  assert.equal(await left("user", "a"), 4);
+  assert.equal(await remainingOf("user", "a:b"), 4);
+  assert.equal(await remainingOf("user", "a"), 4);
 });
 
 test("requests of 0 units take nothing, and 1 to 256 requests are accepted", async () => {
-  const { limiter, left } = create();
+  const { limiter, remainingOf } = setUp();
   const requests = Array.from({ length: 256 }, (_, index) => ({
     policy: "endpoint",
     key: `e${index}`,
@@ -135,8 +148,8 @@ test("requests of 0 units take nothing, and 1 to 256 requests are accepted", asy
   }));
 
   assert.equal((await limiter.check(requests)).allowed, true);
-  assert.equal(await left("endpoint", "e1"), 49);
-  assert.equal(await left("endpoint", "e2"), 50);
+  assert.equal(await remainingOf("endpoint", "e1"), 49);
+  assert.equal(await remainingOf("endpoint", "e2"), 50);
 
   assert.equal((await limiter.check([user])).remaining, 4);
   const zero = await limiter.check([
@@ -155,7 +168,7 @@ test("requests of 0 units take nothing, and 1 to 256 requests are accepted", asy
 });
 
 test("an unlimited key is ignored; if all keys are unlimited, the request is allowed", async () => {
-  const { limiter, left } = create();
+  const { limiter, remainingOf } = setUp();
   const free = { policy: "lists", key: "free", cost: 1_000_000 };
 
   const mixed = await limiter.check([free, user]);
@@ -165,11 +178,11 @@ test("an unlimited key is ignored; if all keys are unlimited, the request is all
   assert.partialDeepStrictEqual(alone, { allowed: true, limitName: "unlimited" });
 
   assert.equal((await limiter.check([free, { ...user, cost: 5 }])).allowed, false);
-  assert.equal(await left("user", "u"), 4);
+  assert.equal(await remainingOf("user", "u"), 4);
 });
 
 test("a blocked key denies everything, unless its policy is a shadow, which is reported", async () => {
-  const { limiter, left, told } = create();
+  const { limiter, remainingOf, told: reported } = setUp();
   const denied = await limiter.check([user, { policy: "lists", key: "bad" }, organisation]);
   assert.partialDeepStrictEqual(denied, {
     allowed: false,
@@ -177,50 +190,54 @@ test("a blocked key denies everything, unless its policy is a shadow, which is r
     limitName: "blocked",
     retryAfterMs: null,
   });
-  assert.equal(await left("user", "u"), 5);
-  assert.equal(await left("organisation", "o"), 8);
+  assert.equal(await remainingOf("user", "u"), 5);
+  assert.equal(await remainingOf("organisation", "o"), 8);
 
-  const marked = { policy: "marked", key: "bad" };
-  const allowed = await limiter.check([user, marked]);
+  const shadowBlocked = { policy: "marked", key: "bad" };
+  const allowed = await limiter.check([user, shadowBlocked]);
   assert.partialDeepStrictEqual(allowed, { allowed: true, shadow: true });
-  assert.equal((await limiter.check([marked])).shadow, true);
-  assert.equal((await limiter.check([{ policy: "lists", key: "free" }, marked])).shadow, true);
-  assert.equal(await left("user", "u"), 4);
-  assert.equal(told.length, 4, "one decision each");
+  assert.equal((await limiter.check([shadowBlocked])).shadow, true);
+  assert.equal(
+    (await limiter.check([{ policy: "lists", key: "free" }, shadowBlocked])).shadow,
+    true,
+  );
+  assert.equal(await remainingOf("user", "u"), 4);
+  assert.equal(reported.length, 4, "one decision each");
 });
 
 test("a shadow policy denies nothing, and takes nothing if it would deny", async () => {
-  const { limiter, left } = create();
+  const { limiter, remainingOf } = setUp();
   const trial = { policy: "trial", key: "t", cost: 2 };
   assert.equal((await limiter.check([trial, user])).shadow, false);
 
   const beyond = await limiter.check([trial, user]);
   assert.partialDeepStrictEqual(beyond, { allowed: true, shadow: true });
-  assert.equal(await left("trial", "t"), 0);
-  assert.equal(await left("user", "u"), 3);
+  assert.equal(await remainingOf("trial", "t"), 0);
+  assert.equal(await remainingOf("user", "u"), 3);
 
   const denied = await limiter.check([
     { policy: "trial", key: "other" },
     { ...user, cost: 4 },
   ]);
   assert.partialDeepStrictEqual(denied, { allowed: false, policy: "user", shadow: false });
-  assert.equal(await left("trial", "other"), 2, "nothing is taken anywhere");
+  assert.equal(await remainingOf("trial", "other"), 2, "nothing is taken anywhere");
 });
 
 test("flags and delay combine those of all requests", async () => {
-  const { limiter } = create();
+  const { limiter } = setUp();
   const plan = { policy: "plan", key: "p", cost: 4 };
   const queue = { policy: "queue", key: "q" };
 
-  const first = await limiter.check([plan, { ...queue, cost: 2 }]);
-  assert.partialDeepStrictEqual(first, { soft: true, nearLimit: true, delayMs: 0 });
+  const overPlan = await limiter.check([plan, { ...queue, cost: 2 }]);
+  assert.partialDeepStrictEqual(overPlan, { soft: true, nearLimit: true, delayMs: 0 });
 
-  const second = await limiter.check([queue, endpoint]);
-  assert.partialDeepStrictEqual(second, { soft: false, delayMs: 2_000 });
+  // The two units before it leave at one a second.
+  const behindQueue = await limiter.check([queue, endpoint]);
+  assert.partialDeepStrictEqual(behindQueue, { soft: false, delayMs: 2_000 });
 });
 
 test("an invalid request is rejected with its index, before any units are taken", async () => {
-  const { limiter, left } = create();
+  const { limiter, remainingOf } = setUp();
   const table: [request: unknown, code: string, field: string, message?: RegExp][] = [
     [{ policy: "user", key: "" }, "INVALID_REQUEST", "requests[1].key"],
     [{ policy: "user", key: "x".repeat(1e6) }, "INVALID_REQUEST", "requests[1].key"],
@@ -234,17 +251,17 @@ test("an invalid request is rejected with its index, before any units are taken"
     const call = limiter.check([user, request as CheckRequest]);
     await assert.rejects(call, { code, field, message });
   }
-  await assert.rejects(limiter.check("all" as never), { field: "request" });
+  await assert.rejects(limiter.check("all" as impossible), { field: "request" });
   await assert.rejects(limiter.check([user], { id: "" }), { field: "id" });
   await assert.rejects(limiter.check([user], { id: "x".repeat(129) }), { field: "id" });
-  assert.equal(await left("user", "u"), 5);
+  assert.equal(await remainingOf("user", "u"), 5);
 });
 
 test("a list whose signal is already aborted takes nothing", async () => {
-  const { limiter, left } = create();
+  const { limiter, remainingOf } = setUp();
   const reason = new Error("gone");
   const signal = AbortSignal.abort(reason);
 
   await assert.rejects(limiter.check([user], { signal }), reason);
-  assert.equal(await left("user", "u"), 5);
+  assert.equal(await remainingOf("user", "u"), 5);
 });

@@ -1,13 +1,37 @@
-// withDefaultTimeout gives a view of a limiter that waits longer for the store, unless the policy has a timeout.
+// withDefaultTimeout() returns a "view" of a limiter: it shares the state of the limiter, but waits longer for the
+// store. It replaces only the default timeout of the coordination, never a timeout that the policy sets. The nodes run
+// on a manual timer, with a bucket of 1,000 units.
 
 import assert from "node:assert/strict";
 import { withDefaultTimeout } from "tidegate/internal/service";
 import { test } from "vitest";
 import { BUCKET, createHybridNodes } from "../coordination/hybrid/hybrid-nodes.ts";
-import { settled } from "../support/manual-timer.ts";
+import { type ManualTimer, settled } from "../support/manual-timer.ts";
 
 const KEY = { policy: "api", key: "k" };
 const VIEW_TIMEOUT_MS = 800;
+
+const STEP_MS = 50;
+const LAST_STEP_MS = 900;
+
+/** Advances the timer in steps, and returns for each call the time of the step in which it ended. */
+async function measureEnds(calls: Record<string, Promise<unknown>>, timer: ManualTimer) {
+  const endedAtMs: Record<string, number> = {};
+  let nowMs = 0;
+  for (const [name, call] of Object.entries(calls)) {
+    void call.then(() => {
+      endedAtMs[name] = nowMs;
+    });
+  }
+
+  // settled() lets pending promises run, so that the calls have started their timeouts before time passes.
+  await settled();
+  for (nowMs = STEP_MS; nowMs <= LAST_STEP_MS; nowMs += STEP_MS) {
+    await timer.advanceMs(STEP_MS).then(settled);
+  }
+
+  return endedAtMs;
+}
 
 for (const { coordination, defaultMs } of [
   { coordination: "central", defaultMs: 50 },
@@ -32,15 +56,7 @@ for (const { coordination, defaultMs } of [
         viewPeek: view.peek(KEY),
         limiterCheck: limiter.check(KEY),
       };
-      const endedAtMs: Record<string, number> = {};
-      let nowMs = 0;
-      for (const [name, call] of Object.entries(calls)) {
-        void call.then(() => {
-          endedAtMs[name] = nowMs;
-        });
-      }
-      await settled();
-      for (nowMs = 50; nowMs <= 900; nowMs += 50) await timer.advanceMs(50).then(settled);
+      const endedAtMs = await measureEnds(calls, timer);
 
       assert.deepEqual(endedAtMs, {
         viewCheck: viewMs,
@@ -53,6 +69,7 @@ for (const { coordination, defaultMs } of [
 
   test(`${coordination}: a view shares the cached denials of its limiter`, async () => {
     const nodes = createHybridNodes([BUCKET], { coordination });
+    // The second check is denied, and the limiter caches that.
     await nodes.check("k", 900);
     await nodes.check("k", 900);
 

@@ -1,4 +1,6 @@
-// Grants: additional units on top of a calendar window, for one period.
+// A grant adds units to the calendar window of one key, for one period: the one that contains its time `at`, or up to
+// its `periodEnd`. Its id makes it safe to repeat. The tests start on 30 January 2027, two days before a month ends,
+// and most have a quota of 100 a month. They see a grant in the `limit` of a decision.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -16,58 +18,60 @@ const quota = calendarWindow({ name: "quota", limit: 100, per: "month" });
 const request = { policy: "api", key: "acme" };
 
 /** Creates a limiter whose clock stands at the start of 30 January 2027. */
-function prepare(limits: Limit[] = [quota], plans = {}) {
+function setUp(limits: Limit[] = [quota], plans = {}) {
   const clock = manualClock(Date.UTC(2027, 0, 30));
   const limiter: Limiter = createLimiter({ clock, policies: { api: { limits, plans } } });
-  const limitNow = async (more = {}) => (await limiter.check({ ...request, ...more })).limit;
-  return { clock, limiter, limitNow };
+  const checkLimit = async (fields = {}) => (await limiter.check({ ...request, ...fields })).limit;
+  return { clock, limiter, checkLimit };
 }
 
 test("grants add up, and an id grants once, also if it is repeated in the next period", async () => {
-  const { clock, limiter, limitNow } = prepare();
+  const { clock, limiter, checkLimit } = setUp();
   for (const id of ["a", "b", "a"]) limiter.addGrant(request, { id, units: 5 });
-  assert.equal(await limitNow(), 110);
+  assert.equal(await checkLimit(), 110);
   assert.throws(
     () => limiter.addGrant(request, { id: "a", units: 6 }),
     /this id has granted 5 units/,
   );
 
+  // On 1 February none of these counts: two belong to January, and one to March.
   clock.advanceMs(2 * DAY_MS);
   limiter.addGrant(request, { id: "saved", units: 5, at: "2027-01-30T00:00Z" });
   limiter.addGrant(request, { id: "a", units: 5 });
   limiter.addGrant(request, { id: "march", units: 7, at: "2027-03-01T00:00Z" });
-  assert.equal(await limitNow(), 100);
+  assert.equal(await checkLimit(), 100);
 
   clock.advanceMs(28 * DAY_MS);
-  assert.equal(await limitNow(), 107);
+  assert.equal(await checkLimit(), 107);
 });
 
 test("a grant lies on top of an override, and follows a limit that gets a name", async () => {
-  const { limiter, limitNow } = prepare([calendarWindow({ limit: 10, per: "month" })]);
+  const { limiter, checkLimit } = setUp([calendarWindow({ limit: 10, per: "month" })]);
   limiter.addGrant(request, { id: "a", units: 5 });
 
   limiter.setPolicy("api", { limits: [quota] });
-  assert.equal(await limitNow(), 105);
+  assert.equal(await checkLimit(), 105);
 
   limiter.setOverride("api", "ac*", { limits: [{ ...quota, limit: 200 }] });
-  assert.equal(await limitNow(), 205);
+  assert.equal(await checkLimit(), 205);
 });
 
 test("a grant can be repeated after the key has got a second window", async () => {
-  const { limiter, limitNow } = prepare();
+  const { limiter, checkLimit } = setUp();
   limiter.addGrant(request, { id: "a", units: 5 });
   limiter.setOverride("api", "acme", {
     limits: [calendarWindow({ name: "day", limit: 900, per: "day" })],
   });
 
   limiter.addGrant(request, { id: "a", units: 5 });
-  assert.equal(await limitNow(), 105);
+  assert.equal(await checkLimit(), 105);
 });
 
 test("a key keeps the same limits, and so its cached denial, while many others have different grants", {
   tags: "long",
 }, () => {
-  const { limiter } = prepare();
+  const { limiter } = setUp();
+  // More distinct grants than a cache of 10,000 entries would hold.
   const described = Array.from({ length: 10_010 }, (_, index) => {
     limiter.addGrant({ policy: "api", key: `${index}` }, { id: "a", units: index + 1 });
     return limiter.describe("api", `${index}`);
@@ -83,7 +87,8 @@ const daily = { plan: "day" };
 const monthly = { plan: "month" };
 const yearly = { plan: "year" };
 
-// `granted` is added to the request of the grant on 30 January, and `checked` to those of the later checks.
+// `granted` is added to the request of the grant, and `checked` to those of the later checks.
+// From 30 January it is 2 days to February, 16 to its 15th, and 336 to the next year.
 for (const [name, granted, periodEnd, checked, days] of [
   ["an unknown plan that is daily", {}, undefined, daily, 1],
   ["an unknown plan that is monthly", {}, undefined, monthly, 2],
@@ -99,7 +104,7 @@ for (const [name, granted, periodEnd, checked, days] of [
   ["another rule that checks bring", monthly, undefined, { limits: [year] }, 0],
 ] as const) {
   test(`a grant lasts ${days} days with ${name}`, async () => {
-    const { clock, limiter, limitNow } = prepare([day], {
+    const { clock, limiter, checkLimit } = setUp([day], {
       day: [day],
       month: [quota],
       year: [year],
@@ -109,7 +114,7 @@ for (const [name, granted, periodEnd, checked, days] of [
     // Look more than a month beyond the end, to see that the grant does not return.
     for (let passed = 0; passed < days + 35; passed += 1) {
       assert.equal(
-        await limitNow({ ...checked, cost: 0 }),
+        await checkLimit({ ...checked, cost: 0 }),
         passed < days ? 105 : 100,
         `day ${passed}`,
       );
@@ -120,12 +125,13 @@ for (const [name, granted, periodEnd, checked, days] of [
 
 // The grant is made on 30 January. A row has the plans, the `limit`, the latest possible end, and the longest period.
 for (const [name, plans, limit, latest, period] of [
+  // The longest month has 31 days and the longest year 366, each plus an hour for a clock change.
   ["a monthly limit", {}, undefined, "2027-03-02T01:00Z", "month"],
   ["a limit that is yearly in a plan", { pro: [year] }, undefined, "2028-01-31T01:00Z", "year"],
   ["a month beside a year", { pro: [quota, year] }, "quota", "2027-03-02T01:00Z", "month"],
 ] as const) {
   test(`a periodEnd more than a ${period} away is rejected for ${name}`, async () => {
-    const { limiter, limitNow } = prepare([quota], plans);
+    const { limiter, checkLimit } = setUp([quota], plans);
     const add = (periodEnd: number) =>
       limiter.addGrant(request, { id: "a", units: 5, limit, periodEnd });
 
@@ -133,15 +139,15 @@ for (const [name, plans, limit, latest, period] of [
       field: "periodEnd",
       message: new RegExp(`at most a ${period} after the time of the grant`),
     });
-    assert.equal(await limitNow(), 100);
+    assert.equal(await checkLimit(), 100);
 
     add(Date.parse(latest));
-    assert.equal(await limitNow(), 105);
+    assert.equal(await checkLimit(), 105);
   });
 }
 
 test("a grant needs a limit if any plan has several windows, whichever plan the key has", async () => {
-  const { clock, limiter } = prepare([day], { free: [day], paid: [day, quota] });
+  const { clock, limiter } = setUp([day], { free: [day], paid: [day, quota] });
   for (const plan of [undefined, "free", "paid"]) {
     assert.throws(() => limiter.addGrant({ ...request, plan }, { id: "a", units: 5_000 }), {
       field: "limit",
@@ -156,7 +162,7 @@ test("a grant needs a limit if any plan has several windows, whichever plan the 
 });
 
 test("an expired grant can be added again, although the plans have changed since", async () => {
-  const { limiter } = prepare([day, quota]);
+  const { limiter } = setUp([day, quota]);
   const ofYearlyPlan = { at: "2026-02-01T00:00Z", periodEnd: "2027-01-15T00:00Z" };
 
   limiter.addGrant(request, { id: "a", units: 5, ...ofYearlyPlan });
@@ -165,7 +171,7 @@ test("an expired grant can be added again, although the plans have changed since
 });
 
 test("a grant raises only the successor of its window", () => {
-  const { limiter } = prepare([quota, day]);
+  const { limiter } = setUp([quota, day]);
   limiter.addGrant(request, { id: "a", units: 5, limit: "quota" });
 
   for (const { limits, expected } of [
@@ -183,9 +189,10 @@ test("a grant raises only the successor of its window", () => {
 });
 
 test("a grant starts a job that waits for the next month", async () => {
-  const { limiter, limitNow } = prepare();
-  await limitNow({ cost: 100 });
+  const { limiter, checkLimit } = setUp();
+  await checkLimit({ cost: 100 });
   const job = limiter.schedule(request);
+  // Let the job be denied and start to wait.
   await new Promise(setImmediate);
 
   limiter.addGrant(request, { id: "a", units: 1 });
@@ -194,7 +201,7 @@ test("a grant starts a job that waits for the next month", async () => {
 
 test("a wrong grant is rejected with its field", () => {
   const burst = tokenBucket({ name: "burst", capacity: 5, refill: "1/s" });
-  const { limiter } = prepare([burst, quota, { ...quota, name: "day", per: "day" }]);
+  const { limiter } = setUp([burst, quota, { ...quota, name: "day", per: "day" }]);
 
   for (const [wrong, expected] of [
     [{ limit: undefined }, /limit must be a calendar window: quota or day/],

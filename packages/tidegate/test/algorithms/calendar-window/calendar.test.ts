@@ -1,7 +1,8 @@
 // Calendar windows: days that clock changes make longer or shorter, with instants calculated from the tz database by
 // another program (Python's zoneinfo). Then properties of every zone and instant, compared with the offsets of Intl.
 //
-// boundariesAround() returns five instants. The window of the given instant lies between those at the indexes 1 and 2.
+// boundariesAround() returns five instants: the start of the previous window, the start and the end of the current one
+// (indexes 1 and 2), and the ends of the next two. Instants are microseconds since the epoch.
 
 import assert from "node:assert/strict";
 import { fc } from "tidegate-test-support/fast-check";
@@ -106,7 +107,7 @@ const YEARS: Window[] = [
 ];
 
 /** Windows that start on another day than the usual one. */
-const STARTS: [period: CalendarPeriod, startsOn: CalendarStart, window: Window][] = [
+const UNUSUAL_STARTS: [period: CalendarPeriod, startsOn: CalendarStart, window: Window][] = [
   ["week", "sunday", ["America/New_York", "2024-03-10T05:00:00Z", "2024-03-17T04:00:00Z", 167]],
   ["week", "sunday", ["UTC", "2024-12-29T00:00:00Z", "2025-01-05T00:00:00Z", 168]],
   ["week", "saturday", ["Africa/Cairo", "2024-04-19T22:00:00Z", "2024-04-26T21:00:00Z", 167]],
@@ -137,9 +138,11 @@ const TABLES: Readonly<Record<CalendarPeriod, Window[]>> = {
 for (const period of CALENDAR_PERIODS) {
   test(`${period}s with clock changes and calendar exceptions`, () => {
     const usual = TABLES[period].map((window) => ({ startsOn: undefined, window }));
-    const others = STARTS.filter(([one]) => one === period).map(([, startsOn, window]) => {
-      return { startsOn, window };
-    });
+    const others = UNUSUAL_STARTS.filter(([periodOfRow]) => periodOfRow === period).map(
+      ([, startsOn, window]) => {
+        return { startsOn, window };
+      },
+    );
 
     for (const { startsOn, window } of [...usual, ...others]) {
       const [zone, start, end, hours] = window;
@@ -148,8 +151,8 @@ for (const period of CALENDAR_PERIODS) {
       assert.equal((endUs - startUs) / HOUR_US, hours, `the table's row ${zone} ${start}`);
 
       for (const nowUs of [startUs, startUs + 1, (startUs + endUs) / 2, endUs - 1]) {
-        const seen = createCalendar(period, zone, startsOn).boundariesAround(nowUs);
-        assert.deepEqual(iso(seen.slice(1, 3)), iso([startUs, endUs]), `${zone} at ${nowUs}`);
+        const boundaries = createCalendar(period, zone, startsOn).boundariesAround(nowUs);
+        assert.deepEqual(iso(boundaries.slice(1, 3)), iso([startUs, endUs]), `${zone} at ${nowUs}`);
       }
       const after = createCalendar(period, zone, startsOn).boundariesAround(endUs);
       assert.deepEqual(iso(after.slice(0, 2)), iso([startUs, endUs]), `${zone} after ${end}`);
@@ -177,16 +180,16 @@ const placeArbitrary = fc.oneof(
         fc.integer({ min: -5, max: 5 }).map((halves) => halves * 1_800 * SECOND_US),
       ),
     )
-    .map(([[zone, , end], aside]) => ({ zone, nowUs: instant(end) + aside })),
+    .map(([[zone, , end], offsetUs]) => ({ zone, nowUs: instant(end) + offsetUs })),
 );
 
 const startArbitrary = fc.oneof(
   fc.constantFrom(...CALENDAR_PERIODS).map((period) => [period, USUAL_STARTS[period]] as const),
-  fc.constantFrom(...STARTS).map(([period, startsOn]) => [period, startsOn] as const),
+  fc.constantFrom(...UNUSUAL_STARTS).map(([period, startsOn]) => [period, startsOn] as const),
 );
 
 /** Checks a property for random calendars, zones and instants. */
-async function everywhere(
+async function forAnyCalendar(
   holds: (
     period: CalendarPeriod,
     zone: string,
@@ -224,10 +227,11 @@ const LENGTHS_DAYS: Readonly<Record<CalendarPeriod, { min: number; max: number }
 };
 
 test("the second window contains the instant; all have their nominal length, except for clock changes", async () => {
-  await everywhere((period, zone, nowUs, startsOn) => {
+  await forAnyCalendar((period, zone, nowUs, startsOn) => {
     const boundaries = createCalendar(period, zone, startsOn).boundariesAround(nowUs);
     assert.ok(boundaries[1]! <= nowUs && nowUs < boundaries[2]!);
 
+    // A zone that crosses the date line gains or loses a day, so allow 25 hours either way.
     const { min, max } = LENGTHS_DAYS[period];
     for (let index = 1; index < 5; index += 1) {
       const lengthUs = boundaries[index]! - boundaries[index - 1]!;
@@ -239,22 +243,28 @@ test("the second window contains the instant; all have their nominal length, exc
 });
 
 test("windows tile: neighbouring windows have the same boundaries", async () => {
-  await everywhere((period, zone, nowUs, startsOn) => {
+  await forAnyCalendar((period, zone, nowUs, startsOn) => {
     const calendar = createCalendar(period, zone, startsOn);
-    const here = [...calendar.boundariesAround(nowUs)];
+    const current = [...calendar.boundariesAround(nowUs)];
     const around = (us: number) => [...calendar.boundariesAround(us)];
 
-    assert.deepEqual(around(here[2]!).slice(0, 4), here.slice(1), "in the next window");
-    assert.deepEqual(around(here[1]! - 1).slice(1), here.slice(0, 4), "in the previous window");
-    assert.deepEqual(around(here[2]! - 1), here, "at the end of this window");
-    assert.deepEqual(around(here[3]!).slice(0, 3), here.slice(2), "two windows later");
+    assert.deepEqual(around(current[2]!).slice(0, 4), current.slice(1), "in the next window");
+    assert.deepEqual(
+      around(current[1]! - 1).slice(1),
+      current.slice(0, 4),
+      "in the previous window",
+    );
+    assert.deepEqual(around(current[2]! - 1), current, "at the end of this window");
+    assert.deepEqual(around(current[3]!).slice(0, 3), current.slice(2), "two windows later");
   });
 });
 
 function isFirstDay(period: CalendarPeriod, startsOn: CalendarStart | undefined, date: Date) {
   if (period === "day") return true;
+  // WEEKDAYS begins with Monday, and getUTCDay() with Sunday.
   if (period === "week") return WEEKDAYS[(date.getUTCDay() + 6) % 7] === startsOn;
   if (period === "year") return date.toISOString().slice(5, 10) === startsOn;
+  // A month that lacks the day `startsOn` starts on its last day.
   const isLast = new Date(date.getTime() + DAY_MS).getUTCDate() === 1;
   return date.getUTCDate() === startsOn || (isLast && date.getUTCDate() < Number(startsOn));
 }
@@ -262,7 +272,7 @@ function isFirstDay(period: CalendarPeriod, startsOn: CalendarStart | undefined,
 test("a window starts when the wall clock first shows 00:00 of its first date, or skips it", {
   tags: "long",
 }, async () => {
-  await everywhere((period, zone, nowUs, startsOn) => {
+  await forAnyCalendar((period, zone, nowUs, startsOn) => {
     for (const startUs of createCalendar(period, zone, startsOn).boundariesAround(nowUs)) {
       const shownUs = wallUs(zone, startUs);
       const midnightUs = Math.floor(shownUs / DAY_US) * DAY_US;
@@ -270,6 +280,7 @@ test("a window starts when the wall clock first shows 00:00 of its first date, o
       const skipped = secondBefore < midnightUs && shownUs - secondBefore > SECOND_US;
       assert.ok(shownUs === midnightUs || skipped, `${new Date(shownUs / 1_000).toJSON()}`);
 
+      // The clock had not reached this midnight at any quarter of the last 26 hours.
       for (let earlier = startUs - 26 * HOUR_US; earlier < startUs; earlier += HOUR_US / 4) {
         assert.ok(wallUs(zone, earlier) < midnightUs, "shown before");
       }
@@ -324,13 +335,16 @@ test("time zones: every name of the platform in any case, and offsets from UTC; 
 
   const rejected = [
     "",
+    // Offsets without "UTC" or "GMT", the last with a typographic minus.
     "+02:00",
     "-0200",
     "+02",
     "\u221202:00",
+    // Offsets that are too large or malformed.
     "UTC+15",
     "UTC+1:5",
     "UTC+0530",
+    // Abbreviations.
     "Z",
     "PST",
     "bst",

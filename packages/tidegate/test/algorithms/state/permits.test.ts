@@ -1,4 +1,5 @@
-// The permits of one key give the same answers as a plain list that is searched, in any order of calls.
+// `Permits` holds the permits of one key of a concurrency limit: their ids, their units, and the instants at which they
+// expire. Random calls are applied to it and to a plain list, and both must give the same answers.
 
 import assert from "node:assert/strict";
 import { fc } from "tidegate-test-support/fast-check";
@@ -12,65 +13,71 @@ interface Held {
   expiresAt: number;
 }
 
-const step = fc.record({
+const stepArbitrary = fc.record({
   act: fc.constantFrom("add", "add", "add", "remove", "extend", "expire", "endBy"),
   id: fc.nat(8).map((number) => `p${number}`),
   units: fc.integer({ min: 1, max: 3 }),
   instant: fc.nat(12),
   /** Whether instants only move forward, as without clock steps and changed ttls. */
-  follows: fc.boolean(),
+  isInOrder: fc.boolean(),
 });
 
 test("the ends of ttls match a simple list, for random histories", async () => {
-  const seen = new Set<string>();
+  const coveredCases = new Set<string>();
 
   await fc.assert(
-    fc.property(fc.array(step, { minLength: 1, maxLength: 60, size: "max" }), (steps) => {
+    fc.property(fc.array(stepArbitrary, { minLength: 1, maxLength: 60, size: "max" }), (steps) => {
       const permits = new Permits();
       let list: Held[] = [];
       let now = 0;
 
-      for (const { act, id, units, instant, follows } of steps) {
-        const known = list.find((held) => held.id === id);
+      for (const { act, id, units, instant, isInOrder } of steps) {
+        const listed = list.find((held) => held.id === id);
         const found = permits.find(id);
-        assert.equal(found?.units, known?.units);
-        assert.equal(found?.expiresAt, known?.expiresAt);
+        assert.equal(found?.units, listed?.units);
+        assert.equal(found?.expiresAt, listed?.expiresAt);
 
-        if (follows) now += instant;
-        const at = follows ? now : instant;
-        seen.add(`${act} ${known !== undefined}`);
-        if (act === "add" && known === undefined) {
+        if (isInOrder) now += instant;
+        const at = isInOrder ? now : instant;
+        coveredCases.add(`${act} ${listed !== undefined}`);
+        if (act === "add" && listed === undefined) {
           permits.add(id, units, at);
           list.push({ id, units, expiresAt: at });
         } else if (act === "remove") {
-          assert.equal(permits.remove(id), known?.units ?? 0);
-          list = list.filter((held) => held !== known);
+          assert.equal(permits.remove(id), listed?.units ?? 0);
+          list = list.filter((held) => held !== listed);
         } else if (act === "extend") {
-          assert.equal(permits.extend(id, at), known !== undefined);
-          if (known !== undefined) known.expiresAt = at;
+          assert.equal(permits.extend(id, at), listed !== undefined);
+          if (listed !== undefined) listed.expiresAt = at;
         } else if (act === "expire") {
           const ended = list.filter(({ expiresAt }) => expiresAt <= at);
           assert.equal(permits.expire(at), unitsOf(ended));
           list = list.filter(({ expiresAt }) => expiresAt > at);
         } else if (act === "endBy") {
+          // After a clock step back, this caps every expiry at an instant.
           permits.endBy(at);
           for (const held of list) held.expiresAt = Math.min(held.expiresAt, at);
         }
 
-        assertSame(permits, list);
+        assertSameExpiries(permits, list);
       }
     }),
     { numRuns: sized(2_000) },
   );
 
-  assert.equal(seen.size, 5 * 2, `each act with a known and an unknown id: ${[...seen].join()}`);
+  assert.equal(
+    coveredCases.size,
+    5 * 2,
+    `each act with a known and an unknown id: ${[...coveredCases].join()}`,
+  );
 });
 
 function unitsOf(list: readonly Held[]): number {
   return list.reduce((sum, { units }) => sum + units, 0);
 }
 
-function assertSame(permits: Permits, list: readonly Held[]): void {
+/** Compares the first and the last expiry, and the instant by which each number of units is free. */
+function assertSameExpiries(permits: Permits, list: readonly Held[]): void {
   const ends = list.map(({ expiresAt }) => expiresAt);
   assert.equal(permits.earliest(), list.length === 0 ? 0 : Math.min(...ends));
   assert.equal(permits.latest(), Math.max(0, ...ends));

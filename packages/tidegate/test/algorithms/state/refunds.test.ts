@@ -1,4 +1,7 @@
-// Refunds to a bucket, compared with a queue of all units taken: the order in which units return, and when.
+// Units return to a token bucket in the order in which they were taken, so a refund lets all later units return
+// earlier. The receipt of a take therefore holds a "position" instead of an instant, and instantOf() turns it into the
+// instant by which its units are back. The tests compare that with a queue of all takes. Amounts are measured in the
+// microseconds that they need to refill.
 
 import assert from "node:assert/strict";
 import { fc } from "tidegate-test-support/fast-check";
@@ -22,7 +25,7 @@ interface Taken {
  * Creates the refunds under test, and a model beside them: a queue of all takes, each measured in the microseconds that
  * its units need to return. The clock starts at 1,000.
  */
-function createBoth() {
+function createModelledBucket() {
   const refunds = createRefunds();
   const queue: Taken[] = [];
   let now = 1_000;
@@ -50,8 +53,8 @@ function createBoth() {
     /** Gives back the rest of a take, as far as the refunds still track it. Returns that amount. */
     give(index: number) {
       const taken = queue[index]!;
-      const known = Math.max(instantOf(refunds, taken.position) - now, 0);
-      const given = Math.min(taken.left, known);
+      const trackedUs = Math.max(instantOf(refunds, taken.position) - now, 0);
+      const given = Math.min(taken.left, trackedUs);
       taken.left -= given;
       addRefund(refunds, taken.position, given, now);
       return given;
@@ -59,7 +62,7 @@ function createBoth() {
   };
 }
 
-const steps = fc.array(
+const historyArbitrary = fc.array(
   fc.record({
     act: fc.constantFrom("take", "take", "give", "pass"),
     us: fc.integer({ min: 1, max: 50 }),
@@ -69,19 +72,20 @@ const steps = fc.array(
 
 test("units return when their receipt says, whatever was refunded for others", async () => {
   await fc.assert(
-    fc.property(steps, (history) => {
-      const both = createBoth();
+    fc.property(historyArbitrary, (history) => {
+      const bucket = createModelledBucket();
       for (const { act, us } of history) {
-        if (act === "take") both.take(us);
-        else if (act === "pass") both.pass(us);
-        else if (both.queue.length > 0) {
-          const index = us % both.queue.length;
-          const { left } = both.queue[index]!;
-          assert.equal(both.give(index), left, "all of what has not returned");
+        if (act === "take") bucket.take(us);
+        else if (act === "pass") bucket.pass(us);
+        else if (bucket.queue.length > 0) {
+          // The drawn number also picks the take to refund.
+          const index = us % bucket.queue.length;
+          const { left } = bucket.queue[index]!;
+          assert.equal(bucket.give(index), left, "all of what has not returned");
         }
 
-        for (const [index, { position, left }] of both.queue.entries()) {
-          if (left > 0) assert.equal(instantOf(both.refunds, position), both.endOf(index));
+        for (const [index, { position, left }] of bucket.queue.entries()) {
+          if (left > 0) assert.equal(instantOf(bucket.refunds, position), bucket.endOf(index));
         }
       }
     }),
@@ -92,45 +96,47 @@ test("units return when their receipt says, whatever was refunded for others", a
 test("at most 64 refunds are stored, and beyond that units never return later than promised", () => {
   // 211 and 500 have no common factor, so this shuffles the indexes.
   const order = Array.from({ length: 500 }, (_, index) => (index * 211) % 500);
-  const both = createBoth();
-  for (const index of order) both.take(1 + (index % 7));
+  const bucket = createModelledBucket();
+  for (const index of order) bucket.take(1 + (index % 7));
 
-  let kept = 0;
+  let notGivenBack = 0;
   for (const index of order) {
-    const { left } = both.queue[index]!;
-    kept += left - both.give(index);
+    const { left } = bucket.queue[index]!;
+    notGivenBack += left - bucket.give(index);
 
-    assert.ok(both.refunds.positions.length <= 64);
-    assert.equal(both.refunds.positions.length, both.refunds.sizes.length);
-    for (const [at, { position, left: rest }] of both.queue.entries()) {
-      if (rest > 0) assert.ok(instantOf(both.refunds, position) <= both.endOf(at));
+    assert.ok(bucket.refunds.positions.length <= 64);
+    assert.equal(bucket.refunds.positions.length, bucket.refunds.sizes.length);
+    for (const [at, { position, left: rest }] of bucket.queue.entries()) {
+      if (rest > 0) assert.ok(instantOf(bucket.refunds, position) <= bucket.endOf(at));
     }
   }
-  assert.ok(kept <= 200, `${kept} of 1,996 units were not given back`);
+  // Beyond 64 refunds the nearest are merged, which may lose some units: here at most a tenth.
+  assert.ok(notGivenBack <= 200, `${notGivenBack} of 1,996 units were not given back`);
 });
 
 test("the positions of refunds are dropped when their time has passed", () => {
-  const both = createBoth();
-  for (let index = 0; index < 40; index += 1) both.take(10);
-  for (let index = 0; index < 39; index += 2) both.give(index);
-  assert.ok(both.refunds.positions.length >= 19);
+  const bucket = createModelledBucket();
+  for (let index = 0; index < 40; index += 1) bucket.take(10);
+  for (let index = 0; index < 39; index += 2) bucket.give(index);
+  assert.ok(bucket.refunds.positions.length >= 19);
 
-  both.pass(190);
-  both.give(39);
+  // Twenty takes of 10 µs are left. After 190 µs only the last is in use, and all refunds lie before it.
+  bucket.pass(190);
+  bucket.give(39);
 
-  assert.deepEqual(both.refunds.positions, []);
-  assert.equal(instantOf(both.refunds, both.queue[39]!.position), 1_190);
+  assert.deepEqual(bucket.refunds.positions, []);
+  assert.equal(instantOf(bucket.refunds, bucket.queue[39]!.position), 1_190);
 });
 
 test("after a reset the positions of refunds are dropped", () => {
-  const both = createBoth();
-  both.take(1_000);
-  both.take(1_000);
-  both.give(1);
+  const bucket = createModelledBucket();
+  bucket.take(1_000);
+  bucket.take(1_000);
+  bucket.give(1);
 
   // After a reset no units are in use, so the next ones begin before the refund.
-  const position = recordTake(both.refunds, 1_005);
+  const position = recordTake(bucket.refunds, 1_005);
 
-  assert.deepEqual(both.refunds.positions, []);
-  assert.equal(instantOf(both.refunds, position), 1_005);
+  assert.deepEqual(bucket.refunds.positions, []);
+  assert.equal(instantOf(bucket.refunds, position), 1_005);
 });

@@ -1,4 +1,6 @@
-// setOverride: overrides that change one at a time while the limiter runs.
+// An override gives the keys that match a pattern other limits, a plan or a block. setOverride() changes one override
+// while the limiter runs, and `undefined` removes it. The policy has a bucket of 2 units, and its plan "pro" one of 5.
+// The clock is manual.
 
 import assert from "node:assert/strict";
 import { createLimiter, manualClock, type PolicyOptions, tokenBucket } from "tidegate";
@@ -11,18 +13,19 @@ const bucket = (capacity: number, unit?: string) => [
 ];
 const API = { limits: bucket(2), plans: { pro: bucket(5) } };
 
-function start(options: Partial<PolicyOptions> = {}) {
+function setUp(options: Partial<PolicyOptions> = {}) {
   const clock = manualClock();
   const limiter = createLimiter({ clock, policies: { api: { ...API, ...options } } });
   const check = (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!;
-  return { clock, limiter, check, inMs: (ms: number) => clock.now() / 1_000 + ms };
+  return { clock, limiter, check, timeAfterMs: (ms: number) => clock.now() / 1_000 + ms };
 }
 
 test("an override applies at once to its keys only, until it is removed", () => {
-  const { limiter, check } = start();
+  const { limiter, check } = setUp();
   check("vip-1");
 
   limiter.setOverride("api", "vip-*", { plan: "pro" });
+  // The unit taken before the override still counts: 5 - 2.
   assert.equal(check("vip-1").remaining, 3);
   assert.equal(check("other").limit, 2);
 
@@ -31,13 +34,14 @@ test("an override applies at once to its keys only, until it is removed", () => 
 });
 
 test("a dry run and a wrong override change nothing", () => {
-  const { limiter, check } = start({ overrides: [{ key: "a", plan: "pro" }] });
+  const { limiter, check } = setUp({ overrides: [{ key: "a", plan: "pro" }] });
 
   limiter.setOverride("api", "a", { blocked: true }, { dryRun: true });
   for (const dryRun of [true, false]) {
     assert.throws(() => limiter.setOverride("api", "a", { plan: "gold" }, { dryRun }), {
       field: "policies.api.overrides.a.plan",
     });
+    // This range is wrong because it has bits set beyond its prefix.
     assert.throws(() => limiter.setOverride("api", "10.0.0.1/8", { blocked: true }, { dryRun }));
   }
 
@@ -45,8 +49,8 @@ test("a dry run and a wrong override change nothing", () => {
 });
 
 test("a plan applies from the instant at which a block ends", () => {
-  const { clock, limiter, check, inMs } = start();
-  limiter.setOverride("api", "a", [{ blocked: true, until: inMs(500) }, { plan: "pro" }]);
+  const { clock, limiter, check, timeAfterMs } = setUp();
+  limiter.setOverride("api", "a", [{ blocked: true, until: timeAfterMs(500) }, { plan: "pro" }]);
   assert.partialDeepStrictEqual(check("a", 3), { allowed: false, retryAfterMs: 500 });
 
   clock.advanceMs(500);
@@ -54,7 +58,7 @@ test("a plan applies from the instant at which a block ends", () => {
 });
 
 test("no override makes the limiter compile a policy again", () => {
-  const { limiter } = start();
+  const { limiter } = setUp();
   const before = limiter.describe("api");
 
   limiter.setOverride("api", "b", { limits: bucket(3) });
@@ -65,7 +69,7 @@ test("no override makes the limiter compile a policy again", () => {
 });
 
 test("the error for an override that is no object shows the given value", () => {
-  const { limiter } = start();
+  const { limiter } = setUp();
   for (const value of ["pro", 5, null]) {
     assert.throws(() => limiter.setOverride("api", "a", value as never), {
       code: "INVALID_OPTION",
@@ -75,7 +79,7 @@ test("the error for an override that is no object shows the given value", () => 
 });
 
 test("a reset clears a unit that only a removed override had", async () => {
-  const { limiter, check } = start();
+  const { limiter, check } = setUp();
   const tokens = { limits: bucket(3, "tokens"), only: true };
   limiter.setOverride("api", "a", tokens);
   check("a", 3);
@@ -88,7 +92,7 @@ test("a reset clears a unit that only a removed override had", async () => {
 });
 
 test("setPolicy replaces the option, and keeps the overrides of setOverride", () => {
-  const { limiter, check } = start({ overrides: [{ key: "a", blocked: true }] });
+  const { limiter, check } = setUp({ overrides: [{ key: "a", blocked: true }] });
   limiter.setOverride("api", "b", { plan: "pro" });
   assert.throws(() => limiter.setPolicy("api", { limits: bucket(3) }), /overrides\.b\.plan/);
 
@@ -98,12 +102,13 @@ test("setPolicy replaces the option, and keeps the overrides of setOverride", ()
 });
 
 test("overrides that have ended do not pile up", () => {
-  const { clock, limiter, inMs } = start();
+  const { clock, limiter, timeAfterMs } = setUp();
+  // Install a policy that the test has compiled itself, to see the size of its table of overrides.
   const compiled = compilePolicy("api", API, { coordination: "local", region: "" });
   contextOf(limiter).entries.setCompiled("api", compiled);
 
   for (let index = 0; index < 1_000; index += 1) {
-    limiter.setOverride("api", `key-${index}`, { blocked: true, until: inMs(10) });
+    limiter.setOverride("api", `key-${index}`, { blocked: true, until: timeAfterMs(10) });
     clock.advanceMs(1);
   }
 
@@ -113,13 +118,13 @@ test("overrides that have ended do not pile up", () => {
 test("a later change of the caller's object changes no override", () => {
   for (const isOption of [false, true]) {
     const limit = { algorithm: "token-bucket" as const, capacity: 7, refill: "1/d" };
-    const closed = { key: "a", blocked: true, unlimited: false };
-    const raised = { key: "b", limits: [limit] };
-    const { limiter, check } = start(isOption ? { overrides: [closed] } : {});
-    if (!isOption) limiter.setOverride("api", "a", closed);
-    limiter.setOverride("api", "b", raised);
+    const blocking = { key: "a", blocked: true, unlimited: false };
+    const raising = { key: "b", limits: [limit] };
+    const { limiter, check } = setUp(isOption ? { overrides: [blocking] } : {});
+    if (!isOption) limiter.setOverride("api", "a", blocking);
+    limiter.setOverride("api", "b", raising);
 
-    Object.assign(closed, { key: "c", blocked: false, unlimited: true });
+    Object.assign(blocking, { key: "c", blocked: false, unlimited: true });
     limit.capacity = 9;
 
     assert.equal(check("a").allowed, false);
