@@ -200,7 +200,7 @@ function createLimitsLookup({ limits, plans, overrides }: CompiledPolicy) {
     if (override === undefined) return ofPlan;
 
     // An override has no `effect` if it blocks its keys, or makes them unlimited.
-    return override.effect?.over(ofPlan);
+    return override.effect?.limitsFor(ofPlan);
   };
 }
 

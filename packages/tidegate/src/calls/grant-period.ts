@@ -1,41 +1,23 @@
-// Decides which calendar window a new grant raises, and until when. A grant gives one key extra units for one period,
-// such as 500 more requests this month.
+// Decides how long a new grant lasts. A grant gives one key extra units for one period of a calendar window, such as
+// 500 more requests this month. The period ends with the calendar, unless the caller passes the key's "billing end".
 //
-// A period ends with the calendar, or at the "billing end" that the caller passes as the option `periodEnd`.
+// The key may change its plan meanwhile, and the window may be daily in one plan and monthly in another. These are its
+// "counterparts". So a grant stores two times. For a grant on 10 May to a key whose plan is unknown, they are:
 //
-// The key may change its plan meanwhile, and the same window may be daily in one plan and monthly in another. So a
-// grant stores two ends. For a grant on 10 May to a key whose plan is unknown, they are:
-//
-//   period.end   11 May   the "window end", of the daily window in which it was given
-//   periodEnd    1 June   the "latest end", of that window's monthly counterpart in another plan
+//   the window end   11 May   the end of the daily window in which it was given
+//   the expiry       1 June   the last end of any counterpart, after which no plan has the units
 
 import type { CalendarWindowLimit } from "../algorithms/calendar-window/arithmetic.ts";
-import { DAYS_MAX } from "../algorithms/calendar-window/calendar.ts";
 import { formatInstant } from "../algorithms/state/state.ts";
-import { joinWords, optionError } from "../options/options.ts";
-import { HOUR_US } from "../platform/time-units.ts";
-import type { GrantOptions } from "../policy/grants/grant-options.ts";
-import {
-  findGrantedWindow,
-  type Grant,
-  idPairOf,
-  windowsOf,
-} from "../policy/grants/granted-window.ts";
+import type { Grant } from "../policy/grants/granted-window.ts";
 import type { LimitSet } from "../policy/limit-set.ts";
-
-/** The parsed options of a grant. Times are in microseconds since the epoch. */
-export interface GrantTerms {
-  readonly options: GrantOptions;
-  readonly units: number;
-  readonly atUs: number;
-  /** The end of the key's billing period, if the caller has passed it as `periodEnd`. */
-  readonly billingEndUs: number | undefined;
-  /**
-   * Whether that end has passed. Applications add their saved grants again after each restart. An expired one raises
-   * nothing, so it need not fit the plans, which may have changed since.
-   */
-  readonly isExpired: boolean;
-}
+import {
+  type FoundWindow,
+  type GrantTerms,
+  identifyWindow,
+  listCounterparts,
+  longestPeriodUs,
+} from "./grant-window.ts";
 
 /** The sets of limits that a key has, or may get. */
 export interface KeyLimits {
@@ -46,69 +28,22 @@ export interface KeyLimits {
   readonly isPlanKnown: boolean;
 }
 
-/** A calendar window, and the set of limits in which it was found. */
-interface FoundWindow {
-  readonly set: LimitSet;
-  readonly window: ReturnType<typeof windowsOf>[number];
-}
-
-type WindowIdentity = Pick<Grant, "limit" | "ids">;
-
-/**
- * Returns the window that a new grant raises.
- * @throws TidegateError INVALID_OPTION if there is none, if it is ambiguous, or if `periodEnd` does not fit it.
- */
-export function chooseWindowToRaise(sets: readonly LimitSet[], terms: GrantTerms): FoundWindow {
-  const { options, atUs, billingEndUs, isExpired } = terms;
-  const at = formatInstant(atUs);
-  if (billingEndUs !== undefined && billingEndUs <= atUs) {
-    throw optionError("periodEnd", `after the time of the grant, ${at}`, options.periodEnd);
-  }
-  if (isExpired) return lookUpWindow(sets, options.limit);
-
-  // The key may change its plan. Units that were bought for a month must not go to its daily window by default.
-  if (options.limit === undefined && sets.some((set) => windowsOf(set).length > 1)) {
-    throw limitError(sets, undefined, "the policy or a plan has several, so name the one to raise");
-  }
-
-  const found = lookUpWindow(sets, options.limit);
-  if (billingEndUs !== undefined) {
-    const windows = [found.window, ...listCounterparts(sets, found)];
-    rejectDistantEnd(windows, billingEndUs - atUs, options);
-  }
-  return found;
-}
-
-/** Returns the grant as it is stored, with the two ends that the header describes. */
+/** Returns the grant as it is stored, with the two times that the header describes. */
 export function buildGrant(
   { units, atUs, billingEndUs }: GrantTerms,
   limits: KeyLimits,
   found: FoundWindow,
   windowEndUs: number,
 ): Grant {
-  const latestEndUs = billingEndUs ?? findLatestCalendarEnd(limits, found, atUs);
+  const expiryUs = billingEndUs ?? findLatestCalendarEnd(limits, found, atUs);
 
   return {
     ...identifyWindow(found),
     units,
     at: formatInstant(atUs),
     period: { per: found.window.period, end: formatInstant(windowEndUs) },
-    periodEnd: formatInstant(latestEndUs),
+    periodEnd: formatInstant(expiryUs),
   };
-}
-
-/** Finds a calendar window, preferring earlier sets. Without a name or id, it returns the first one. */
-export function lookUpWindow(sets: readonly LimitSet[], nameOrId: string | undefined): FoundWindow {
-  const candidates = listWindows(sets);
-  const found =
-    nameOrId === undefined
-      ? candidates[0]
-      : candidates.find((each) => nameOf(each) === nameOrId || each.window.id === nameOrId);
-
-  if (found === undefined) {
-    throw limitError(sets, nameOrId, "to raise another kind of limit, use an override");
-  }
-  return found;
 }
 
 /**
@@ -132,52 +67,4 @@ function findLatestCalendarEnd(limits: KeyLimits, found: FoundWindow, atUs: numb
   const possibleSets = limits.isPlanKnown ? [limits.current, found.set] : limits.all;
   const windows = listCounterparts(possibleSets, found);
   return Math.max(...windows.map((window) => findCalendarEnd(window, atUs)));
-}
-
-function longestPeriodUs({ period }: CalendarWindowLimit): number {
-  // A period in which daylight saving time ends is an hour longer.
-  return (24 * DAYS_MAX[period] + 1) * HOUR_US;
-}
-
-/** Rejects a billing end that is more than one period away. Any nearer one is possible, with the right billing day. */
-function rejectDistantEnd(
-  windows: readonly CalendarWindowLimit[],
-  distanceUs: number,
-  { periodEnd }: GrantOptions,
-): void {
-  const longest = windows.reduce((a, b) => (longestPeriodUs(b) > longestPeriodUs(a) ? b : a));
-  if (distanceUs <= longestPeriodUs(longest)) return;
-
-  throw optionError(
-    "periodEnd",
-    `at most a ${longest.period} after the time of the grant`,
-    periodEnd,
-    "a grant lasts for one period of its limit, so pass the end of that period or leave it out",
-  );
-}
-
-/** The key's limits may change later. These ids let findGrantedWindow() recognise the window among the new ones. */
-function identifyWindow({ set, window }: FoundWindow): WindowIdentity {
-  const withSameUnit = windowsOf(set).filter(({ unit }) => unit === window.unit);
-  return { limit: window.id, ids: withSameUnit.map(idPairOf) };
-}
-
-/** Returns the "counterparts" of a window: in each of these sets, the one that a grant for `found` would raise. */
-function listCounterparts(sets: readonly LimitSet[], found: FoundWindow) {
-  const identity = identifyWindow(found);
-  return sets.flatMap((set) => findGrantedWindow(set, identity) ?? []);
-}
-
-function listWindows(sets: readonly LimitSet[]): FoundWindow[] {
-  return sets.flatMap((set) => windowsOf(set).map((window) => ({ set, window })));
-}
-
-function nameOf({ set, window }: FoundWindow): string {
-  return set.names[set.limits.indexOf(window)]!;
-}
-
-function limitError(sets: readonly LimitSet[], nameOrId: string | undefined, remedy: string) {
-  const names = new Set(listWindows(sets).map(nameOf));
-  const choices = names.size > 0 ? `: ${joinWords([...names])}` : ", and the policy has none";
-  return optionError("limit", `a calendar window${choices}`, nameOrId, remedy);
 }

@@ -1,7 +1,7 @@
 // Adds and revokes grants. A grant gives one key extra units for one period of a calendar window, such as 500 more
 // requests this month. Its id is an idempotency key, because the webhook of a purchase may be delivered twice.
 //
-// grant-period.ts decides which window a new grant raises, and until when. policy/grants/ applies it to requests.
+// grant-window.ts decides which window a new grant raises, and grant-period.ts until when. policy/grants/ applies it.
 
 import type { KeyRequest } from "../limiter.ts";
 import { readInstant } from "../options/instant.ts";
@@ -16,13 +16,11 @@ import { validateId } from "../policy/request.ts";
 import type { CallContext } from "./call-context.ts";
 import {
   buildGrant,
-  chooseWindowToRaise,
   findBillingOrCalendarEnd,
   findCalendarEnd,
-  type GrantTerms,
   type KeyLimits,
-  lookUpWindow,
 } from "./grant-period.ts";
+import { chooseWindowToRaise, type GrantTerms, lookUpWindow } from "./grant-window.ts";
 import { type Resolved, resolve } from "./requests/resolve-request.ts";
 
 /** The service's records of a key. */
@@ -121,6 +119,7 @@ function readTimeUs(field: string, value: GrantOptions["at"]): number | undefine
   if (value === undefined) return undefined;
 
   const timeUs = readInstant(field, value);
+  // Microseconds since 1970 exceed 2^53 in the year 2255, and are inexact from then on.
   if (!Number.isSafeInteger(timeUs)) {
     throw optionError(field, "before the year 2255", value);
   }

@@ -3,8 +3,8 @@
 // A key has a counter, or part, for each unit of its limits, such as requests and tokens. The key may have had another
 // plan before, so these calls change the parts of every unit of its policy, whichever limits are in force.
 //
-// A store converts a key's counts to the limits of each command. Operators rarely name the key's plan, so a command
-// that leaves any count behind first looks up the limits of the key's last charge, and uses those.
+// A store converts a key's counts to the limits of a command, and operators rarely name the key's plan. So unblock(),
+// and a reset that leaves any count behind, first look up the limits of the key's last charge, and use those.
 
 import { MEMORY_FULL, TidegateError } from "../errors.ts";
 import type { KeyRequest } from "../limiter.ts";
@@ -49,7 +49,8 @@ function rejectBlockUnderHybrid({ entry }: Resolved): void {
 
 /** The block in the store has ended. But the caller must not believe that the key is free if an override blocks it. */
 function rejectIfStillBlocked({ target }: Resolved): void {
-  if (target.fixed === undefined || target.fixed.allowed) return;
+  const { fixed: decisionOfOverride } = target;
+  if (decisionOfOverride === undefined || decisionOfOverride.allowed) return;
 
   const wrong = `is still blocked by the override ${show(target.override)}`;
   const remedy = "remove that override where it was set, or with `tidegate unblock`";
@@ -70,6 +71,7 @@ export async function findPartsOfLastCharge(requested: PartList): Promise<PartLi
   return reading?.list ?? requested;
 }
 
+/** Completes `list` with the parts of the policy's other units, and runs a command on each part. */
 export async function changeAllUnits(
   list: PartList,
   createCommand: (part: Part) => Command,

@@ -39,36 +39,9 @@ export async function reset(
 
   // A reset usually leaves no count behind, so any limits will do. But unless `previous` is set, a calendar window may
   // keep last month's total, which must stay under the limits of its charge.
-  const mayLeaveCount = hasCalendarWindow(resolved) && !previous;
-  const list = mayLeaveCount ? await findPartsOfLastCharge(requested) : requested;
+  const mayKeepPreviousTotal = hasCalendarWindow(resolved) && !previous;
+  const list = mayKeepPreviousTotal ? await findPartsOfLastCharge(requested) : requested;
   return changeAllUnits(list, (part) => ({ kind: "reset", part, previous }));
-}
-
-/** Like `limiter.reset`, for the service: rejects with STORE_UNAVAILABLE if only this node's fallback was cleared. */
-export async function resetInStore(
-  limiter: Limiter,
-  request: KeyRequest,
-  options: ResetOptions = {},
-): Promise<void> {
-  const outcomes = await reset(contextOf(limiter), request, options);
-  if (outcomes.some(({ decision }) => decision.source === "fallback")) {
-    throw new TidegateError("STORE_UNAVAILABLE", "the store did not confirm the reset");
-  }
-}
-
-/**
- * Rejects if `reset` would reject these options, and changes nothing.
- * @param coordination that of the nodes that will run the reset.
- */
-export async function validateReset(
-  limiter: Limiter,
-  request: KeyRequest,
-  options: ResetOptions,
-  coordination: string,
-): Promise<void> {
-  const requested = createKeyParts(contextOf(limiter), request, { withFixed: true });
-  validateResetOptions(requested.firstRequest, options, coordination);
-  if (options.limit !== undefined) await findLimit(requested, options.limit);
 }
 
 function validateResetOptions(
@@ -110,4 +83,33 @@ async function findLimit(
 
   const ids = parts.flatMap(({ policy }) => policy.limits.map(({ id }) => show(id)));
   throw requestError("limit", `one of the key's limits (${ids.join(", ")})`, nameOrId);
+}
+
+// The variants for the service.
+
+/** Like `limiter.reset`, for the service: rejects with STORE_UNAVAILABLE if only this node's fallback was cleared. */
+export async function resetInStore(
+  limiter: Limiter,
+  request: KeyRequest,
+  options: ResetOptions = {},
+): Promise<void> {
+  const outcomes = await reset(contextOf(limiter), request, options);
+  if (outcomes.some(({ decision }) => decision.source === "fallback")) {
+    throw new TidegateError("STORE_UNAVAILABLE", "the store did not confirm the reset");
+  }
+}
+
+/**
+ * Rejects if `reset` would reject these options, and changes nothing.
+ * @param coordination that of the nodes that will run the reset.
+ */
+export async function validateReset(
+  limiter: Limiter,
+  request: KeyRequest,
+  options: ResetOptions,
+  coordination: string,
+): Promise<void> {
+  const requested = createKeyParts(contextOf(limiter), request, { withFixed: true });
+  validateResetOptions(requested.firstRequest, options, coordination);
+  if (options.limit !== undefined) await findLimit(requested, options.limit);
 }

@@ -33,7 +33,7 @@ export interface WaiterHint {
   readonly id: string;
   /** Its age, by which waiters are ordered. */
   readonly waitedMs: number;
-  /** By request: if the call is denied, the time until the next one. With 0, it keeps no position at that key. */
+  /** For each request of the call: how long the store should keep its position after a denial; 0 for not at all. */
   readonly keepMs: readonly number[];
   /** The time since its first denial, if it had one. */
   readonly deniedMs?: number | undefined;
@@ -41,9 +41,12 @@ export interface WaiterHint {
   readonly waitsFor?: string | undefined;
   /** How much longer it may wait. Default: for ever. */
   readonly leftMs?: number | undefined;
-  /** The request has given up behind others that wait for this limit. The call takes nothing, and reports a denial. */
+
+  // Only a waiter that has given up behind others has these two. Its call takes nothing, and reports a denial.
+
+  /** The name of the limit for which the others wait. */
   readonly deniedBy?: string | undefined;
-  /** With `deniedBy`: the time until its turn would have come. */
+  /** The time until its turn would have come. */
   readonly turnMs?: number | undefined;
 }
 
@@ -57,7 +60,7 @@ export function createGivenUpHint(deniedBy: string, turnMs: number): WaiterHint 
  * would leave permits idle after each job.
  */
 export const HEAD_START_MS = 250;
-/** A waiter that asks again later than it has stated keeps its position for this long. */
+/** A store keeps a position this much longer than `keepMs`, because the next call may be delayed. */
 export const LATE_MS = 250;
 /** The longest time between two tries for which a waiter can keep its position. */
 export const MAX_KEEP_MS = 10_000;

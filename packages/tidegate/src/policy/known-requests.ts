@@ -11,6 +11,14 @@
 //   Default                the name of the default policy; `never` if there is none
 //   Policy, Plan, Limits   the types of these fields in one request; `never` if it leaves them out
 //
+// KnownRequest is the entry point. It picks one of three shapes, so that hovers and errors show no more than is needed:
+//
+//   RequestFor<policy>                no policy of the limiter has plans or units
+//   RequestWith<policy, plan, cost>   some policy has
+//   OpenRequest                       also accepted if the request brings `limits`, or its plan is a `string`
+//
+// KnownKey and KeyWith are the same for calls without a cost, such as `reset`.
+//
 // Two idioms recur. `string extends T` holds if T is not a literal. `[T] extends [never]` tests for `never`: without
 // the brackets, the condition would apply to each member of a union, of which `never` has none.
 
@@ -48,6 +56,7 @@ type UsualRequest<Names extends KnownNames, Default, Policy extends string> = [
       NamesIn<Names, Policy>["cost"]
     >;
 
+/** The plans and the cost of a limiter that has neither plans nor units. One tuple compares both at once. */
 type NoPlansOrUnits = [never, Required<CostIn<never>>];
 
 /**
@@ -127,5 +136,8 @@ export type RequestFor<Policy> = RequestWith<Policy, never, CostIn<never>>;
 /** A value, or a list of such values. */
 export type OneOrMany<T> = T | readonly T[];
 
-/** Lets the compiler infer `T` from a value, but adds no member to its type. So a misspelt option stays an error. */
+/**
+ * Lets the compiler infer `T` from a value, but adds no member to its type. So a misspelt option stays an error. The
+ * first half is always `never`, and only mentions `T` for the inference. The second half accepts the value.
+ */
 export type Inferred<T> = ([T] extends [never] ? T : never) | NonNullable<unknown>;

@@ -84,6 +84,7 @@ export interface SharedStore {
 /** Lets tidegate-dashboard-agent use the Redis of a store. */
 export interface StoreLink {
   readonly prefix: string;
+  /** Whether the option `hashTag` is set. */
   readonly hasHashTag: boolean;
   /**
    * Returns a new connection for a `url`, or else the application's client. The result is a RedisCommands, a type that

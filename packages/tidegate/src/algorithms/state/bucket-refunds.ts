@@ -5,9 +5,13 @@
 //   | A A A A A   | B B B B B   |      the bucket is full at 10 s
 //   | B B B B B   |                    after a refund of A, it is full at 5 s
 //
-// A refund closes a gap in the line, so the instant by which a request's units return is no lasting name for them.
-// A receipt has their "position" instead: that instant as if no gap had ever been closed. B's stays 10 s. `Refunds`
-// records the position and the size of each gap, to convert between the two. All numbers are microseconds.
+// A refund closes a gap in the line, and moves the units behind it forward. So there are two scales, in microseconds:
+//
+//   instant    the time by which some units will have returned     for B: 10 s, and 5 s after the refund
+//   position   the same time, as if no gap had ever been closed    for B: always 10 s
+//
+// The bucket works with instants. The receipt of a request has a position, which stays valid. `Refunds` lists the
+// closed gaps, to convert between the two.
 
 import { giveTokenBucket } from "../token-bucket/arithmetic.ts";
 import type { BucketLimit } from "../token-bucket/bucket-limit.ts";
@@ -16,17 +20,17 @@ import { addRefund, instantOf, positionOf, type Refunds } from "./refunds.ts";
 import type { State } from "./state.ts";
 
 /**
- * A leaky bucket takes units back only if no later request has received a delay that rests on them.
- * @param mark the instant at which the bucket was to be full, just after they were taken.
+ * Gives units back to a leaky bucket, but only those of its last request. A later request has already been told when
+ * to start, and cannot move forward. So this bucket never has gaps, and its receipts have instants.
  */
 export function refundIfLastInQueue(
   limit: BucketLimit,
   state: State,
   units: number,
-  mark: number,
+  instant: number,
 ): void {
-  const isLastInQueue = hasUniqueInstants(limit) && mark === fullAtOf(state);
-  if (isLastInQueue) giveTokenBucket(limit, state, units, mark);
+  const isLastInQueue = hasUniqueInstants(limit) && instant === fullAtOf(state);
+  if (isLastInQueue) giveTokenBucket(limit, state, units, instant);
 }
 
 /** Gives the units at a position back to a token bucket, and records that those behind them return earlier. */
@@ -38,26 +42,30 @@ export function refundAtPosition(
   refunds: Refunds,
 ): void {
   const isLast = position === lastPositionOf(state, refunds) && hasUniqueInstants(limit);
-  const sizeUs = giveTokenBucket(limit, state, units, instantOf(refunds, position));
+  const instant = instantOf(refunds, position);
+  const gapUs = giveTokenBucket(limit, state, units, instant);
 
-  // No receipt lies behind the units taken last, so their refund needs no record. Most keys then never get one.
-  if (isLast && refunds.positions.length === 0) return;
-  addRefund(refunds, position, sizeUs, state.now);
+  // A gap at the end of the line moves nobody. Unless the key has a list of gaps already, we avoid starting one.
+  const hasGaps = refunds.positions.length > 0;
+  if (isLast && !hasGaps) return;
+  addRefund(refunds, position, gapUs, state.now);
 }
 
-/** Gives the units taken last back to a token bucket, but at most as many as return by the instant `returnedBy`. */
+/** Gives the units taken last back to a token bucket, but at most as many as return by `latestInstant`. */
 export function refundLastUnits(
   limit: BucketLimit,
   state: State,
   units: number,
-  returnedBy: number,
+  latestInstant: number,
   refunds: Refunds,
 ): void {
   const lastPosition = lastPositionOf(state, refunds);
-  const sizeUs = giveTokenBucket(limit, state, units, returnedBy);
+  const gapUs = giveTokenBucket(limit, state, units, latestInstant);
 
-  // Other receipts may cover some of these units. So the refund lies at their start, and counts for those too.
-  addRefund(refunds, lastPosition - sizeUs, sizeUs, state.now);
+  // We do not know whose units these were: the last 7 would be all of B's and 2 of A's. A gap moves only the receipts
+  // at or behind its position. So we record it at its start, where it moves both, and no unit is given back twice.
+  const gapStart = lastPosition - gapUs;
+  addRefund(refunds, gapStart, gapUs, state.now);
 }
 
 /** Returns the position of the units taken last. */

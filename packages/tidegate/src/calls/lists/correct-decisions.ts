@@ -22,9 +22,9 @@ export function correctDecisions(
   groups: readonly AnsweredGroup[],
   standing: readonly StandingCrossings[],
 ): Map<CallPart, Decision> {
-  const afterRefund = new Map(standing.map(({ part, crossed }) => [part, crossed]));
-  const stillCrossed = allParts.flatMap(
-    (part) => afterRefund.get(part) ?? part.decision?.crossed ?? [],
+  const standingByPart = new Map(standing.map(({ part, crossed }) => [part, crossed]));
+  const allStanding = allParts.flatMap(
+    (part) => standingByPart.get(part) ?? part.decision?.crossed ?? [],
   );
 
   // Thresholds that stay crossed must still be reported, once: the first denial gets them all.
@@ -35,21 +35,23 @@ export function correctDecisions(
   const corrected = new Map<CallPart, Decision>();
   for (const part of current) {
     if (part.decision === undefined) continue;
-    corrected.set(part, withCrossed(part.decision, part === firstDenied ? stillCrossed : []));
+    corrected.set(part, withCrossed(part.decision, part === firstDenied ? allStanding : []));
   }
   return corrected;
 }
 
 /** Only the groups that denied still have true numbers. A degraded decision stays too, because it shows an outage. */
 function findStaleParts(groups: readonly AnsweredGroup[]): Set<CallPart> {
-  const denying = groups.filter(({ parts }) => parts.some(denies));
-
-  // A replayed denial may not be the true reason for this one, so a new denial is preferred.
-  const newlyDenying = denying.filter((group) => !replaysRollback(group));
-  const upToDate = new Set(newlyDenying.length > 0 ? newlyDenying : denying);
-
+  const upToDate = new Set(findDecidingGroups(groups));
   const others = groups.filter((group) => !upToDate.has(group)).flatMap(({ parts }) => parts);
   return new Set(others.filter(({ decision }) => !isDegraded(decision)));
+}
+
+/** Returns the groups that are the reason for the denial. A replayed denial counts only if there is no new one. */
+function findDecidingGroups(groups: readonly AnsweredGroup[]): AnsweredGroup[] {
+  const denying = groups.filter(({ parts }) => parts.some(denies));
+  const newlyDenying = denying.filter((group) => !replaysRollback(group));
+  return newlyDenying.length > 0 ? newlyDenying : denying;
 }
 
 /**

@@ -23,7 +23,7 @@ import { isShadow } from "../requests/target.ts";
 
 /** Returns the decision of a call, from those that its stores have left in its parts. */
 export function buildListDecision(list: PartList): Decision {
-  const decision = list.isList ? combineRequests(list) : combineParts(list.firstRequest, list)!;
+  const decision = list.isList ? decisionOfList(list) : decisionOfRequest(list.firstRequest, list)!;
   return withCrossed(decision, collectCrossings(list));
 }
 
@@ -35,23 +35,24 @@ export function lacksPermit(policy: Policy, decision: Decision | undefined): boo
   return limit?.algorithm === "concurrency";
 }
 
-function combineRequests(list: PartList): Decision {
+function decisionOfList(list: PartList): Decision {
   const { requests } = list;
-  const decisions = requests.map((request) => combineParts(request, list));
+  const decisions = requests.map((request) => decisionOfRequest(request, list));
 
   // The request with the least remaining supplies the numbers. Clients must not see those of a policy in shadow mode.
   const rank = (decision: Decision, index: number) =>
     isShadow(requests[index]!.target.limits) ? Number.MAX_VALUE : decision.remaining;
+  // In the public decision, `parts` has one element for each request.
   return { ...combineListParts(decisions, rank), parts: decisions };
 }
 
 /** Returns undefined if the request was not decided, because another one of its list was denied. */
-function combineParts(resolved: Resolved, list: PartList): Decision | undefined {
+function decisionOfRequest(resolved: Resolved, list: PartList): Decision | undefined {
   const { entry, target, parts } = resolved;
   // An override that blocks the key, or makes it unlimited, has fixed the decision.
   if (target.fixed !== undefined) return target.fixed;
 
-  const ofParts = parts.length === 1 ? publicDecisionOf(parts[0]!) : combineUnits(parts);
+  const ofParts = parts.length === 1 ? publicDecisionOf(parts[0]!) : mostRestrictiveUnit(parts);
   const decision = ofParts ?? findDenialOfKey(resolved, list);
   if (decision === undefined) return undefined;
 
@@ -63,7 +64,7 @@ function combineParts(resolved: Resolved, list: PartList): Decision | undefined 
   return decision.policy === entry.name ? decision : { ...decision, policy: entry.name };
 }
 
-function combineUnits(parts: readonly CallPart[]): Decision | undefined {
+function mostRestrictiveUnit(parts: readonly CallPart[]): Decision | undefined {
   const decisions = parts.map(publicDecisionOf);
   const isDenied = decisions.some((decision) => decision?.allowed === false);
   if (!isDenied && decisions.includes(undefined)) return undefined;

@@ -71,14 +71,14 @@ function createTake(parts: Group, allParts: Group, options: TakeOptions): Comman
  */
 function mustAskEveryGroup(options: TakeOptions): boolean {
   const { chargeDenied = false, waiter } = options;
-  return mayBeRetry(options) || chargeDenied || waiter !== undefined;
+  return mayFollowEarlierAttempt(options) || chargeDenied || waiter !== undefined;
 }
 
 /**
  * Whether the caller has chosen the id of the take, and so may have sent it before. A reservation of permits alone has
  * no record that could show this, and sets `isOnce` to false instead.
  */
-function mayBeRetry(options: TakeOptions): boolean {
+function mayFollowEarlierAttempt(options: TakeOptions): boolean {
   return mayBeRecorded(options) || options.isOnce === false;
 }
 
@@ -87,8 +87,8 @@ function needsRollback(allParts: Group, errors: readonly unknown[], options: Tak
   if (allParts.some(denies)) return true;
 
   // After a failure, a retry under the same id charges only the groups that are missing. Keep the others for it.
-  const canRetry = mayBeRecorded(options) && !errors.some(isIdConflict);
-  return errors.length > 0 && !canRetry;
+  const keepsChargesForRetry = mayBeRecorded(options) && !errors.some(isIdConflict);
+  return errors.length > 0 && !keepsChargesForRetry;
 }
 
 /** Whether a store rejected the id because a different request has used it. No retry can succeed after that. */

@@ -81,9 +81,9 @@ async function refund(
   if (record !== undefined) {
     // The take's id must now answer with a denial. Otherwise a retry could be allowed without a charge, because the
     // group that denied may have no record of it.
-    const undoes = { first: parts[0]!, id: record.id, deniedUs, ttlUs: record.ttlUs };
+    const takeToDeny = { first: parts[0]!, id: record.id, deniedUs, ttlUs: record.ttlUs };
     const id = createRefundId(record.id, part, outcome);
-    give = { ...give, undoes, record: { ...record, id } };
+    give = { ...give, undoes: takeToDeny, record: { ...record, id } };
   }
 
   // `levels` shows how much of the limits is in use after the refund.

@@ -110,7 +110,7 @@ export class TargetFinder {
     const { overrides, plans } = policy;
     const { key, chosen, cost, nowUs } = query;
     const found = overrides.size > 0 ? overrides.find(key, nowUs) : undefined;
-    const overridden = found?.effect?.over(chosen) ?? chosen;
+    const overridden = found?.effect?.limitsFor(chosen) ?? chosen;
     const limits = this.#grants.raise(overridden, key, nowUs);
     if (found === undefined) return targetWithoutOverride(limits);
 
@@ -121,17 +121,27 @@ export class TargetFinder {
     }
     if (options.blocked) return createBlockedTarget(policy, limits, found, query);
 
-    // An override applies its plan, and then its own limits. If those replace none and add none, the result is still
-    // the same object. That is probably a mistake in the override.
-    const underPlan = options.plan ? plans.get(options.plan)!.assigned : chosen;
-    const hasNoEffect = options.limits !== undefined && overridden === underPlan;
-    if (hasNoEffect) this.#warnOfUnmatchedOverride(policy);
+    if (replacesNothing(found, overridden, chosen, plans)) this.#warnOfUnmatchedOverride(policy);
 
     const msUntilCostFits = couldAllow(limits, cost)
       ? undefined
       : findMsUntilCostFits(policy, found, query);
     return { limits, fixed: undefined, override: options.key, msUntilCostFits };
   }
+}
+
+/**
+ * Whether the limits of an override replace none and add none, which is probably a mistake. Its result is then the very
+ * set to which they were applied: that of its plan, or else the chosen one.
+ */
+function replacesNothing(
+  { options }: FoundOverride,
+  result: LimitSet,
+  chosen: LimitSet,
+  plans: Plans,
+): boolean {
+  const appliedTo = options.plan ? plans.get(options.plan)!.assigned : chosen;
+  return options.limits !== undefined && result === appliedTo;
 }
 
 export function targetWithoutOverride(limits: LimitSet): CountedTarget {

@@ -3,6 +3,11 @@
 //
 // A store starts a block in the same step in which it denies. So we first ask it without `blockFor`. If another limit
 // denies the request, that is final, and we ask again to start the block.
+//
+//   the first answer                 what follows
+//   allowed                          it is reported and returned
+//   denied only for lack of permits  it is returned as provisional
+//   denied by another limit          it is reported and returned; under `blockFor`, the attempt is repeated instead
 
 import { holdsNothing } from "../../decisions/holdings.ts";
 import type { Reservation } from "../../limiter.ts";
@@ -32,12 +37,14 @@ export function reserveProvisionally(attempt: Attempt): Awaitable<Reservation> {
   return runAttempt(attempt, concludeOrStartBlock);
 }
 
+/** Handles the first answer if no block has to be started. */
 const concludeProvisionally: Conclude = (attempt, terms, outcomes) => {
   const { list, parts, id } = attempt;
   if (!lacksOnlyPermits(parts)) return reportAndBuild(attempt, terms, outcomes);
   return { ...buildEmptyReservation(list, buildListDecision(list), id), provisional: true };
 };
 
+/** Handles the first answer of an attempt whose `blockFor` was turned off. */
 const concludeOrStartBlock: Conclude = (attempt, terms, outcomes) => {
   const { parts } = attempt;
   const isFinalDenial = parts.some(denies) && !lacksOnlyPermits(parts);
@@ -54,16 +61,22 @@ function repeatWithBlockFor(first: Attempt): Awaitable<Reservation> {
 
   // If we have generated the first id, nobody knows it, and the second attempt simply replaces the first.
   if (first.idSource === "limiter") return runAttempt(second, reportAndBuild);
+  return runAttempt(second, concludeAsDenialOf(first));
+}
 
-  return runAttempt(second, (_second, terms, outcomes) => {
+/**
+ * Handles the second answer if the caller has chosen the first id. It could never end a reservation under our new id
+ * if the answer were lost. So the result is always a denial under its own id.
+ */
+function concludeAsDenialOf(first: Attempt): Conclude {
+  return ({ list }, terms, outcomes) => {
     const decision = buildListDecision(list);
     if (!decision.allowed) return buildEmptyReservation(list, reportDecision(list), first.id);
 
-    // The limit has got room meanwhile. But if our answer is lost, the caller knows only its own id, and could never
-    // end this reservation. So we give it back, and the first denial stands.
+    // The limit has got room meanwhile. We give the units back, and the first denial stands.
     release(list.context, buildReservation(list, decision, terms, outcomes));
     return buildEmptyReservation(first.list, reportDecision(first.list), first.id);
-  });
+  };
 }
 
 /** Nobody awaits the release, so its errors are dropped. The reservation then expires by itself. */

@@ -63,9 +63,9 @@ async function readUnderRememberedChoice(
     const underChoice = counters.find(({ name }) => name === candidate.name);
 
     // The count may show under either limits. After an upgrade, only that under the policy's own may be left.
-    const isAlive =
+    const hasCountToShow =
       hasAnyCount(candidate) || (underChoice !== undefined && hasAnyCount(underChoice));
-    if (isAlive) return { list, counters };
+    if (hasCountToShow) return { list, counters };
   }
   return undefined;
 }

@@ -40,7 +40,8 @@ export async function awaitPermit<Result extends MaybeProvisional>(
   requests: Requests,
   ask: (hints?: ReserveHints, stopWaiting?: () => void) => Promise<Result>,
 ): Promise<Result> {
-  // A Cloudflare Worker may cancel a request without notice, which would stay counted. So there, each counts alone.
+  // A Cloudflare Worker may cancel a request without notice, which would then stay counted for ever. So in a
+  // Worker, requests do not share the count.
   const waiting = IS_WORKER ? new WaitingRequests() : waitingRequestsOf(limiter);
   if (waiting.isAnyKeyFull(requests)) return ask();
 
@@ -86,8 +87,8 @@ export function scheduleSoon(
 }
 
 /**
- * Counts the waiting requests of each key. A client that keeps to its limit has no more requests in flight than that.
- * So any further ones are a flood, and need not wait.
+ * Counts the waiting requests of each key. A client that keeps to its limit of 5 permits never has more than 5
+ * requests waiting. Any further ones are a flood, and get their answer without a wait.
  */
 class WaitingRequests {
   readonly #byKey = new Map<string, { count: number; readonly limit: number }>();

@@ -56,12 +56,17 @@ export function requeue(
       : history.planPauseForUnits(denial, hint);
   const dueMs = Math.min(pauseMs, queue.pacer.msUntilNextCall(reply.answeredUs));
 
+  const sleepMs = boundPauseMs(dueMs, reply, algorithm);
+  const wholeMs = Math.ceil(Math.min(sleepMs, timeLeftMs(waiter, clock)));
+  return { queueName: queue.name, sleepMs: Math.max(wholeMs, 1) };
+}
+
+function boundPauseMs(dueMs: number, { answer }: Reply, algorithm: string | undefined): number {
   // If the job had to yield to an older one, its answer demands a minimum pause.
-  const minMs = reply.answer.restMs ?? 0;
+  const minMs = answer.restMs ?? 0;
   // Even an exact wait has a maximum, because a reset or a raised limit may end it early.
   const maxMs = algorithm === "leaky-bucket" ? MAX_PACED_PAUSE_MS : MAX_KEEP_MS;
-  const sleepMs = Math.min(Math.max(dueMs, minMs), maxMs, timeLeftMs(waiter, clock));
-  return { queueName: queue.name, sleepMs: Math.max(Math.ceil(sleepMs), 1) };
+  return Math.min(Math.max(dueMs, minMs), maxMs);
 }
 
 function findDenyingAlgorithm({ calls }: RequeueContext, request: CheckRequest, denial: Decision) {

@@ -5,6 +5,9 @@
 //   2. Ask. An allowed answer ends the wait, and so does a denial that lasts too long.
 //   3. Join the queue of the key that has denied the job, and sleep. A settlement in this limiter wakes it early.
 //
+// The queue acts on a sleeping job in two ways. It wakes the job when its turn may have come. And it sets `waiter.late`
+// once it knows that the turn would come after `maxWait`; the job then gives up with the denial of a job ahead.
+//
 // Jobs with the same requests are "equal". If several of them ask at once, the oldest gets the first reservation.
 
 import type { Decision } from "../../decisions/decision.ts";
@@ -63,7 +66,8 @@ async function askInTurn(context: TurnContext, job: Job, history: WaitHistory): 
   if (isFull && queues.findOlderHead(waiter)) return createOverloadDenial(job.requests);
 
   for (;;) {
-    const isLastTry = isFull || (await awaitSendTime(context, job)) === "too-late";
+    const verdict = isFull ? "last-try" : await awaitSendTime(context, job);
+    const isLastTry = verdict === "last-try";
     if (isLastTry) {
       const denialAhead = findDenialAhead(waiter);
       if (denialAhead !== undefined) return giveUp(context, job, denialAhead);
@@ -71,6 +75,7 @@ async function askInTurn(context: TurnContext, job: Job, history: WaitHistory): 
       queues.leave(waiter);
     }
 
+    // This call sees every change so far. Only a wake-up from now on should cut the next sleep short.
     waiter.sleeper.clearWakeUp();
     const hint = history.createHint({ isLastTry });
     const reply = await askThroughQueue(context, job, hint);
@@ -114,13 +119,13 @@ function passOnLastReply(waiter: Waiter, reply: Reply, decision: Decision): void
 }
 
 /** Waits until the older jobs of its keys let the job ask, or until its `maxWait` proves too short for that. */
-async function awaitSendTime(context: TurnContext, job: Job): Promise<"may-ask" | "too-late"> {
+async function awaitSendTime(context: TurnContext, job: Job): Promise<"may-ask" | "last-try"> {
   const { queues, jobs, clock, timer } = context;
   const { waiter } = job;
 
   for (;;) {
     jobs.throwIfCancelled(job);
-    if (waiter.late) return "too-late";
+    if (waiter.late) return "last-try";
 
     // The oldest job waits only for the best moment to send. Any other waits for those ahead: Infinity until woken.
     const nowUs = clock.now();
@@ -130,7 +135,8 @@ async function awaitSendTime(context: TurnContext, job: Job): Promise<"may-ask" 
     const sleepMs = Math.min(waitMs, timeLeftMs(waiter, clock));
 
     // No sleep remains if the job is due, or if its `maxWait` has ended. It may ask unless others still hold it up.
-    if (sleepMs <= 0) return behindOthersMs === 0 ? "may-ask" : "too-late";
+    const isHeldUp = behindOthersMs !== 0;
+    if (sleepMs <= 0) return isHeldUp ? "last-try" : "may-ask";
 
     await waiter.sleeper.sleep(timer, Number.isFinite(sleepMs) ? Math.ceil(sleepMs) : undefined);
   }
@@ -157,9 +163,13 @@ async function giveUp(context: TurnContext, job: Job, denial: Decision): Promise
     ? Math.max(Math.ceil((waiter.late.turnUs - context.clock.now()) / 1_000), 1)
     : denial.retryAfterMs!;
 
-  // The telemetry may be that of the service, so the denial is reported through a call. It takes nothing.
-  await reserve(context, job, request, { waiter: createGivenUpHint(denial.limitName, turnMs) });
+  await reportGivenUp(context, job, request, createGivenUpHint(denial.limitName, turnMs));
   return copyDenial(denial, turnMs);
+}
+
+/** The telemetry may be that of the service, which only a call can reach. With this hint, the call takes nothing. */
+function reportGivenUp(context: TurnContext, job: Job, request: Requests, hint: WaiterHint) {
+  return reserve(context, job, request, { waiter: hint });
 }
 
 function reserve({ calls, jobs }: TurnContext, job: Job, requests: Requests, hints?: ReserveHints) {

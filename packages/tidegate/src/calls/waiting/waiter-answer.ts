@@ -24,7 +24,7 @@ import { measureRoom, type Room } from "./queues/room.ts";
 // A job that had to yield to an older one backs off. Three numbers bound that pause:
 
 /** At most a sixth of its wait so far, so that younger jobs rarely pass it. */
-const WAIT_PER_BACKOFF = 6;
+const MIN_RATIO_OF_WAIT_TO_BACKOFF = 6;
 /** At most 20 times the denial's time to retry, so that it does not slow down a fast limit. */
 const MAX_BACKOFF_IN_RETRIES = 20;
 const MAX_BACKOFF_MS = 1_000;
@@ -48,7 +48,8 @@ export function answerWaiter(
 
   // A waiter has no id if nobody shares its counts. Those are then in memory, where asking together saves no time.
   const reservation = buildReservation(list, decision, terms, outcomes);
-  if (!waiter.id) return reservation;
+  const sharesCounts = Boolean(waiter.id);
+  if (!sharesCounts) return reservation;
   return { ...reservation, room: list.requests.map(({ parts }) => measureRoom(parts)) };
 }
 
@@ -100,7 +101,7 @@ function hasOlderWaiter({ decision }: CallPart): boolean {
  */
 function drawBackoffMs({ waitedMs }: WaiterHint, denial: Decision, random: Random): number {
   const maxMs = Math.min(
-    Math.max(waitedMs, 0) / WAIT_PER_BACKOFF,
+    Math.max(waitedMs, 0) / MIN_RATIO_OF_WAIT_TO_BACKOFF,
     MAX_BACKOFF_IN_RETRIES * (denial.retryAfterMs ?? 0),
     MAX_BACKOFF_MS,
   );

@@ -49,7 +49,7 @@ export function findRaised(set: LimitSet, grant: GrantEntry, nowUs: number): num
   if (grant.isUndone || hasExpired) return -1;
 
   const window = windowFinderOf(set)(grant);
-  if (window === null || !appliesNow(grant, window, nowUs)) return -1;
+  if (window === null || !isInCurrentPeriod(grant, window, nowUs)) return -1;
   return set.limits.indexOf(window);
 }
 
@@ -59,7 +59,7 @@ const windowFinderOf = memoize((set: LimitSet) =>
 );
 
 /** A grant applies in the period of `window` that contains its time. */
-function appliesNow(grant: GrantEntry, window: CalendarLimit, nowUs: number): boolean {
+function isInCurrentPeriod(grant: GrantEntry, window: CalendarLimit, nowUs: number): boolean {
   const boundaries = window.calendar.boundariesAround(nowUs);
   const isForEarlierPeriod = grant.atUs < boundaries[WINDOW_START]!;
   if (isForEarlierPeriod) return hasBillingDayMoved(grant, window, nowUs);

@@ -75,7 +75,8 @@ function replaceLimits(set: LimitSet, { items, policyLimits }: Replacements): Na
     const { compiled } = replacement;
     const place = placeReplacement(replacement, target);
     if (place === "added") {
-      // An added limit has its name as its id. Decisions may already show that name for a limit that has none.
+      // Decisions show an added limit under its name, which is its id. But they may already show an unnamed limit
+      // under that name, as "api" for the only limit of the policy "api". The new one then appears as "api-override".
       limits.push(compiled);
       names.push(names.includes(compiled.id) ? `${compiled.id}-override` : compiled.id);
     } else if (place !== "unused") {

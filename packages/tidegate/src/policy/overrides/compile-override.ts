@@ -3,6 +3,12 @@
 // The limits of an override do not replace the whole list. Each replaces only its counterpart, the limit with the same
 // id, and the others stay in force. Example: a policy has the limits "burst" and "month". An override with a larger
 // "month" leaves "burst" as the policy, or the plan of each request, has it.
+//
+//   the override has        a request is decided by
+//   a plan                  that plan
+//   limits, with `only`     those limits alone
+//   a plan and limits       that plan, with these replacements
+//   just limits             what the request has chosen, with these replacements
 
 import { type FieldName, pathOf } from "../../options/problem.ts";
 import { memoize } from "../../platform/memoize.ts";
@@ -19,12 +25,15 @@ export interface OverrideLimits {
   /** The limits in force for a request that chooses none. */
   readonly limits: LimitSet;
   /** Returns the limits in force for any request. `chosen` are those of the request, or else of the policy. */
-  readonly over: (chosen: LimitSet) => LimitSet;
+  readonly limitsFor: (chosen: LimitSet) => LimitSet;
 
   // Only an override that replaces single limits has these two.
   /** The ids of the limits that it replaces, in the policy or in a plan. */
   readonly replaced?: readonly string[];
-  /** Returns its limits, each named after the limit that it replaces. `field` is the path of the override. */
+  /**
+   * "Pins" its limits: names each after its counterpart, so that a later version of the policy cannot redirect it.
+   * @param field the path of the override. It serves only for errors, so equal overrides share one result.
+   */
   readonly pin?: (field: FieldName) => PinnedLimits;
 }
 
@@ -37,16 +46,15 @@ export function compileOverride(
   policyLimits: LimitSet,
   plans: Plans,
 ): OverrideLimits {
-  const planLimits =
-    plan === undefined ? undefined : findPlan(plans, pathOf(field, "plan"), plan).assigned;
+  const namedPlan = plan === undefined ? undefined : findPlan(plans, pathOf(field, "plan"), plan);
+  // A plan has two forms: as a request chooses it, and as an override assigns it.
+  const planLimits = namedPlan?.assigned;
   if (limits === undefined) return forEveryRequest(planLimits ?? policyLimits);
 
   const limitsField = pathOf(field, "limits");
-  // With `only`, they do replace the whole list.
   if (only) {
-    return forEveryRequest(
-      createLimitSet(policyLimits, readLimits(policyLimits.base.name, limitsField, limits)),
-    );
+    const wholeList = readLimits(policyLimits.base.name, limitsField, limits);
+    return forEveryRequest(createLimitSet(policyLimits, wholeList));
   }
 
   const replacements = readReplacements(limitsField, limits, policyLimits);
@@ -56,13 +64,18 @@ export function compileOverride(
 }
 
 function forEveryRequest(limits: LimitSet): OverrideLimits {
-  return { limits, over: () => limits };
+  return { limits, limitsFor: () => limits };
 }
 
-/** The plan of an override wins over the choice of a request, so all requests get the same limits. */
+/** The plan of an override wins limitsFor the choice of a request, so all requests get the same limits. */
 function replaceInPlan(replacements: Replacements, plan: LimitSet): OverrideLimits {
   const limits = applyTo(plan, replacements);
-  return { ...forEveryRequest(limits), ...describeCounterparts([plan], replacements) };
+  return {
+    limits,
+    limitsFor: () => limits,
+    replaced: listReplacedIds([plan], replacements),
+    pin: createPin([plan], replacements),
+  };
 }
 
 /** Without a plan, an override applies to the limits that each request chooses. */
@@ -75,29 +88,28 @@ function replaceInChosenLimits(replacements: Replacements, plans: Plans): Overri
   const applyToChosen = memoize((chosen: LimitSet) => applyTo(chosen, replacements));
   return {
     limits,
-    over(chosen) {
+    limitsFor(chosen) {
+      // `choice` is empty unless the request has named a plan or brought its own limits.
       const isChosenByRequest = chosen.choice !== "";
       return isChosenByRequest ? applyToChosen(chosen) : limits;
     },
-    ...describeCounterparts(sets, replacements),
+    replaced: listReplacedIds(sets, replacements),
+    pin: createPin(sets, replacements),
   };
 }
 
-/** Returns the two members of OverrideLimits that tell which limits of these sets the replacements refer to. */
-function describeCounterparts(
-  sets: readonly LimitSet[],
-  { source, items }: Replacements,
-): Required<Pick<OverrideLimits, "replaced" | "pin">> {
-  const replaced = items
+/** Returns the ids of the replacements that have a counterpart in any of these sets. */
+function listReplacedIds(sets: readonly LimitSet[], { items }: Replacements): string[] {
+  return items
     .filter(({ compiled }) => sets.some((set) => findCounterpart(set.limits, compiled) >= 0))
     .map(({ compiled }) => compiled.id);
+}
 
-  // To "pin" a limit is to name it after its counterpart. Only a new override needs that, and it may throw, so it is
-  // done on demand. Equal overrides share the result.
+/** Only a new override is pinned, and that may throw, so it is done on demand. */
+function createPin(sets: readonly LimitSet[], { source }: Replacements) {
   let pinned: PinnedLimits | undefined;
-  function pin(field: FieldName): PinnedLimits {
-    pinned ??= pinLimits(pathOf(field, "limits"), source, sets);
+  return (fieldForErrors: FieldName): PinnedLimits => {
+    pinned ??= pinLimits(pathOf(fieldForErrors, "limits"), source, sets);
     return pinned;
-  }
-  return { replaced, pin };
+  };
 }

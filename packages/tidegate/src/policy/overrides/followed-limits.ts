@@ -31,7 +31,7 @@ function readIdPairs(limits: readonly Limit[]): IdPair[] {
 }
 
 /**
- * Returns an override whose limits have their present ids as names. Their numbers and periods stay. If no id has
+ * Returns an override whose limits have their new ids as names. Their numbers and periods stay. If no id has
  * changed, it returns `override` itself.
  */
 export function followLimits(
@@ -44,28 +44,28 @@ export function followLimits(
   if (!refersToIds || hasSameIds(oldIds, newIds)) return override;
 
   const written = override.limits.flatMap(validateLimit);
-  const byPresentId = renameLimits(written, (id) => followId(id, oldIds, newIds, override.plan));
-  const isUnchanged = isSameList([...byPresentId.keys()], written.map(readLimitId));
-  return isUnchanged ? override : { ...override, limits: [...byPresentId.values()] };
+  const byNewId = renameLimits(written, (id) => followId(id, oldIds, newIds, override.plan));
+  const isUnchanged = isSameList([...byNewId.keys()], written.map(readLimitId));
+  return isUnchanged ? override : { ...override, limits: [...byNewId.values()] };
 }
 
-/** Returns the limits by their present ids. If two arrive at one id, the one that had it all along wins. */
+/** Returns the limits by their new ids. If two arrive at one id, the one that had it all along wins. */
 function renameLimits(
   limits: readonly Limit[],
-  presentIdsOf: (oldId: string) => string[],
+  newIdsOf: (oldId: string) => string[],
 ): Map<string, Limit> {
-  const byPresentId = new Map<string, Limit>();
+  const byNewId = new Map<string, Limit>();
   for (const limit of limits) {
     const oldId = readLimitId(limit);
-    for (const id of presentIdsOf(oldId)) {
+    for (const id of newIdsOf(oldId)) {
       if (id === oldId) {
-        byPresentId.set(id, limit);
-      } else if (!byPresentId.has(id)) {
-        byPresentId.set(id, { ...limit, name: id });
+        byNewId.set(id, limit);
+      } else if (!byNewId.has(id)) {
+        byNewId.set(id, { ...limit, name: id });
       }
     }
   }
-  return byPresentId;
+  return byNewId;
 }
 
 /** Ids are plain data, so their JSON can be compared. */
@@ -78,7 +78,7 @@ function isSameList(a: readonly string[], b: readonly string[]): boolean {
 }
 
 /**
- * Returns the present ids of a limit: several if it has changed in only some plans, and its old id if it is gone.
+ * Returns the new ids of a limit: several if it has changed in only some plans, and its old id if it is gone.
  * @param onlyPlan restricts the search to the limits of one plan.
  */
 export function followId(
@@ -88,11 +88,11 @@ export function followId(
   onlyPlan?: string,
 ): string[] {
   const changes = changesByPlan(oldIds, newIds, onlyPlan);
-  const presentIds = changes.flatMap((change) => findSameLimit(id, change)?.id ?? []);
-  const usable = presentIds.filter(
-    (present) => present === id || !wasOneOfSeveral(present, changes),
+  const candidates = changes.flatMap((change) => findSameLimit(id, change)?.id ?? []);
+  const unambiguous = candidates.filter(
+    (newId) => newId === id || !wasOneOfSeveral(newId, changes),
   );
-  return usable.length > 0 ? [...new Set(usable)] : [id];
+  return unambiguous.length > 0 ? [...new Set(unambiguous)] : [id];
 }
 
 /**

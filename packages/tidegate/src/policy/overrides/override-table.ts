@@ -84,7 +84,7 @@ export class OverrideTable {
 
       // An override has an effect, its compiled limits, unless it blocks its keys or makes them unlimited.
       const { effect, options } = next;
-      const allows = effect ? couldAllow(effect.over(chosen), cost) : options.unlimited;
+      const allows = effect ? couldAllow(effect.limitsFor(chosen), cost) : options.unlimited;
       if (allows) return fromUs;
       fromUs = next.untilUs;
     }

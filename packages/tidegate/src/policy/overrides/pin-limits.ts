@@ -9,6 +9,9 @@
 //   500 a minute, named "api"   with name: "/1m"    decisions show that name
 //   5,000 an hour               with name: "/1m"    no other limit can be meant
 //   5,000 an hour, named "x"    as it is            a new name adds a limit
+//
+// So a `name` that has the form of an id, such as "/1m", only sets the id. It shows in the limit as `written`, but the
+// `compiled` limit has a name only if it is a real one, such as "x".
 
 import type { Limit } from "../../algorithms/algorithms.ts";
 import { type CompiledLimit, isPermits } from "../../algorithms/dispatch.ts";

@@ -60,7 +60,8 @@ function findInRequestList(
   // An unnamed hourly limit can have the id "/1m", to replace that limit of the policy (see pin-limits.ts). But it must
   // not turn a request's own limit per minute into an hourly one. So here it matches by its real period.
   const { name, unit } = compiled;
-  const index = findCounterpart(limits, { id: name ?? unnamedId(written), unit });
+  const realId = name ?? unnamedId(written);
+  const index = findCounterpart(limits, { id: realId, unit });
   if (index >= 0) return index;
 
   // If the policy has a single limit, a request can bring its own version of that under the name of the policy.

@@ -76,8 +76,8 @@ function divideLimit(
   const isWindowOrLog = isQuota(part);
   if (!isWindowOrLog) return { part: fits ? part : withCapacity(part, neededUnits) };
 
-  // A window gets room to spare, and leaves the decision to its debt bucket. With just `neededUnits` it would
-  // have to be empty, which takes a sliding window up to two lengths.
+  // With a limit of just 1,500, a cost of 1,500 would pass only in an empty window, and a sliding window takes up to
+  // two lengths to empty. So the window gets 1,500 + 1,250, and leaves the decision to its debt bucket.
   const window = fits ? part : { ...part, limit: neededUnits + part.limit };
   return { part: window, debtBucket: buildDebtBucket(part, neededUnits) };
 }

@@ -50,7 +50,14 @@ function resetAllLimits(steps: KeySteps, command: ResetCommand, now: number): vo
   steps.space.remove(policy, key);
   if (totals !== undefined) steps.space.insert(policy, key, totals);
 
-  // Units taken before the reset must not be given back after it. So remember it for as long as a reservation can last.
+  recordReset(steps, command, now);
+}
+
+/**
+ * Units taken before a reset must not be given back after it. So the key's ledger, which keeps its history beside the
+ * counts, remembers the reset for as long as a reservation can last. It forgets the held units and tallied denials.
+ */
+function recordReset(steps: KeySteps, { part }: ResetCommand, now: number): void {
   const ledger = { ...steps.ledgers.open(part, now), resetAt: now, holds: [], tallies: [] };
   const maxReservationUs = 1_000 * MAX_RECORD_MS;
   steps.ledgers.keep(ledger, maxReservationUs, now);
@@ -59,27 +66,33 @@ function resetAllLimits(steps: KeySteps, command: ResetCommand, now: number): vo
 /** Clears a copy of a key's state except for its previous totals. Returns undefined if it has none. */
 function reduceToPreviousTotals(policy: Policy, copy: State): State | undefined {
   const metadata = metadataOf(copy);
-
-  // Limits that are no longer in force keep their counts in the metadata, and may have previous totals too.
-  const inactive = [];
-  for (const count of metadata.inactive) {
-    const cleared = { ...count, numbers: count.numbers.slice(), entries: undefined };
-    const state = stateOfCount(cleared, copy.now);
-    clearCurrentPeriod(cleared.limit, state);
-    if (hasPreviousTotal(cleared.limit, state)) inactive.push(cleared);
-  }
+  const inactive = keepInactiveTotals(metadata.inactive, copy.now);
 
   mapLimits(policy.limits, copy, clearCurrentPeriod);
   const hasTotalByLimit = mapLimits(policy.limits, copy, hasPreviousTotal);
   if (!hasTotalByLimit.includes(true) && inactive.length === 0) return undefined;
 
-  // The key keeps its choice of limits, because `usage` needs that to read the totals.
+  // The key still remembers the plan or limits that it chose, because `usage` needs them to read the totals.
   advanceState(policy, copy);
   const inactiveUntil = Math.max(0, ...inactive.map(endOf));
   return {
     ...copy,
     metadata: { ...NO_METADATA, choice: metadata.choice, inactive, inactiveUntil },
   };
+}
+
+type InactiveCounts = ReturnType<typeof metadataOf>["inactive"];
+
+/** A key also has counts of limits that are no longer in force. Returns cleared copies of those with a total. */
+function keepInactiveTotals(counts: InactiveCounts, now: number) {
+  const kept = [];
+  for (const count of counts) {
+    const cleared = { ...count, numbers: count.numbers.slice(), entries: undefined };
+    const state = stateOfCount(cleared, now);
+    clearCurrentPeriod(cleared.limit, state);
+    if (hasPreviousTotal(cleared.limit, state)) kept.push(cleared);
+  }
+  return kept;
 }
 
 /** Clears a limit, except for its previous total if it has one. */

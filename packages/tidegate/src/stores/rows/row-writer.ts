@@ -1,5 +1,8 @@
 // Saves data of a memory store as pages of rows; saved-row.ts describes them. Add rows until `isFull`, and then take
 // the page. A page takes less than a millisecond, so that a large store can be saved between requests.
+//
+// Besides the states of keys, a store has ledgers (the refunds, holds and last reset of a key) and records (the answers
+// that it repeats for a retry). The methods lookUpAndAdd…() find one of those by its name, and also save its absence.
 
 import { metadataOf } from "../../algorithms/state/metadata.ts";
 import { type State, widthOf } from "../../algorithms/state/state.ts";
@@ -98,27 +101,19 @@ export class RowWriter {
         continue;
       }
 
-      const limits = table.limitsOf(slot);
-      let plain = plainByLimits.get(limits);
-      if (plain === undefined) {
-        plain = { width: widthOf(limits), keys: [], numbers: [], slotSteps: [], lastSlot: 0 };
-        plainByLimits.set(limits, plain);
-      }
+      const plain = plainKeysFor(plainByLimits, table.limitsOf(slot));
       appendPlainKey(plain, key, slot, state);
       this.#weight += WEIGHT.plainNumber * plain.width;
     }
 
-    for (const [limits, { keys, numbers, slotSteps }] of plainByLimits) {
-      const packed = new Float64Array(numbers);
-      this.#add({ kind: "plain keys", policy, limits, keys, numbers: packed, slotSteps });
-    }
+    this.#addPlainRows(policy, plainByLimits);
     return index;
   }
 
   /** Adds the ledger of a key, or its absence. */
-  addLedgerOf(policy: Policy, key: string): void {
+  lookUpAndAddLedger(policy: Policy, key: string): void {
     const name = nameOfLedger(policy, key);
-    const ledger = this.#memory.commands.steps.ledgers.records.findEvenIfExpired(name);
+    const ledger = this.#ledgers.records.findEvenIfExpired(name);
     if (ledger === undefined) {
       this.#add({ kind: "ledger", name, ledger: undefined });
     } else {
@@ -131,7 +126,7 @@ export class RowWriter {
   }
 
   /** Adds a record, or its absence. An expired record is saved too: it counts again if the clock steps back. */
-  addRecordAt({ first, id }: RecordLocation): void {
+  lookUpAndAddRecord({ first, id }: RecordLocation): void {
     const name = nameOfRecord(first, id);
     const record = this.#memory.commands.records.findEvenIfExpired(name);
     if (record === undefined) {
@@ -161,8 +156,12 @@ export class RowWriter {
   /** Adds the numbers that belong to the whole store. */
   addStoreRow(): void {
     const { hashSeed } = this.#memory.keys;
-    const { initialRefundsUs } = this.#memory.commands.steps.ledgers;
+    const { initialRefundsUs } = this.#ledgers;
     this.#add({ kind: "store", hashSeed, initialRefundsUs });
+  }
+
+  get #ledgers() {
+    return this.#memory.commands.steps.ledgers;
   }
 
   #add(row: SavedRow, weight: number = WEIGHT.row): void {
@@ -170,11 +169,27 @@ export class RowWriter {
     this.#weight += weight;
   }
 
+  #addPlainRows(policy: string, plainByLimits: ReadonlyMap<Limits, PlainKeys>): void {
+    for (const [limits, { keys, numbers, slotSteps }] of plainByLimits) {
+      const packed = new Float64Array(numbers);
+      this.#add({ kind: "plain keys", policy, limits, keys, numbers: packed, slotSteps });
+    }
+  }
+
   #addState(policy: string, key: CountName, { table, slot }: KeyLocation): void {
     const state = table.stateWithMetadata(slot, ANY_TIME);
     const saved = saveState(table.limitsOf(slot), state, this.#pieces);
     this.#add({ kind: "key", policy, key, state: saved }, weightOfKey(state));
   }
+}
+
+function plainKeysFor(byLimits: Map<Limits, PlainKeys>, limits: Limits): PlainKeys {
+  let plain = byLimits.get(limits);
+  if (plain === undefined) {
+    plain = { width: widthOf(limits), keys: [], numbers: [], slotSteps: [], lastSlot: 0 };
+    byLimits.set(limits, plain);
+  }
+  return plain;
 }
 
 function appendPlainKey(plain: PlainKeys, key: CountName, slot: number, state: State): void {

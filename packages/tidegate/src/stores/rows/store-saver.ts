@@ -85,12 +85,12 @@ export class StoreSaver {
     for (const { policy, keys, hasCommands } of policies) {
       for (const key of keys) {
         if (this.#options.savesKeys) writer.addKey(policy, key);
-        if (hasCommands) writer.addLedgerOf(policy, key);
+        if (hasCommands) writer.lookUpAndAddLedger(policy, key);
         if (writer.isFull) yield* this.#takePages();
       }
     }
     for (const record of records) {
-      writer.addRecordAt(record);
+      writer.lookUpAndAddRecord(record);
       if (writer.isFull) yield* this.#takePages();
     }
   }

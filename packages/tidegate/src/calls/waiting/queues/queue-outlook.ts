@@ -10,7 +10,7 @@ import type { QueuedJob } from "./calls-in-flight.ts";
 import { Forecast, type Step } from "./forecast.ts";
 
 /** A forecast visits every waiter. To bound that work, the next one is delayed by this much for each of them. */
-const PAUSE_PER_WAITER_US = 100;
+const COOLDOWN_PER_WAITER_US = 100;
 
 /** A job with the time that it may wait. */
 export interface WaitingJob extends QueuedJob {
@@ -37,8 +37,8 @@ export class QueueOutlook {
   #denial: Decision | undefined;
   /** Follows from the denial, and is valid only with it. */
   #forecast: Forecast | undefined;
-  /** The end of the pause after the last forecast; see PAUSE_PER_WAITER_US. */
-  #pausedUntilUs = 0;
+  /** The end of the cooldown after the last forecast; see COOLDOWN_PER_WAITER_US. */
+  #cooldownEndUs = 0;
 
   constructor(queueName: string) {
     this.#queueName = queueName;
@@ -57,19 +57,19 @@ export class QueueOutlook {
     // Held units and permits may come back at any time, so they allow no forecast.
     if (denial.onlyHeld) return;
 
-    // If the job asks again within the pause, a later denial will do for the forecast.
+    // If the job asks again within the cooldown, a later denial will do for the forecast.
     const dueUs = askedUs + 1_000 * denial.retryAfterMs!;
-    if (dueUs < this.#pausedUntilUs) return;
+    if (dueUs < this.#cooldownEndUs) return;
 
     const cost = plainCostOf(denied, this.#queueName);
     this.#forecast = new Forecast({ dueUs, cost }, step);
     this.#forecast.add(denied, cost);
 
-    this.#pausedUntilUs = askedUs;
+    this.#cooldownEndUs = askedUs;
     for (let job = denied.after; job; job = job.after) {
       const late = this.#addToForecast(job);
       if (late !== undefined) markLate(job, late);
-      this.#pausedUntilUs += PAUSE_PER_WAITER_US;
+      this.#cooldownEndUs += COOLDOWN_PER_WAITER_US;
     }
   }
 
@@ -95,7 +95,7 @@ export class QueueOutlook {
     if (late === undefined) return "waits";
 
     // A reset, a refund or a raised limit may have come since the forecast. So we prefer a new one, if there is time.
-    const mayForecastAgain = job.sinceUs >= this.#pausedUntilUs;
+    const mayForecastAgain = job.sinceUs >= this.#cooldownEndUs;
     const canAwaitCall = job.untilUs - job.sinceUs > roundTripUs;
     if (mayForecastAgain && canAwaitCall) return "needs-new-denial";
 

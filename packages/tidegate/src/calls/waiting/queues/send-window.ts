@@ -22,12 +22,16 @@ import { MAX_ROOM, type Room, relativeCost } from "./room.ts";
  */
 const CATCH_UP_US = 2_000;
 
+/** Two send times that are no instants. */
+const AT_ONCE = Number.NEGATIVE_INFINITY;
+const AFTER_NEXT_ANSWER = Number.POSITIVE_INFINITY;
+
 export class SendWindow {
   readonly #queueName: string;
   readonly #inFlight = new CallsInFlight();
-  /** The size of the window: how many jobs may ask at once. It may have a fraction while it grows slowly. */
+  /** How many jobs may ask at once; the first may ask even at 0. It has a fraction while it grows slowly. */
   #maxInFlight = 0;
-  /** Whether jobs that asked together were denied, as happens if other processes take the same room. */
+  /** Whether jobs that asked together were ever denied, as happens if other processes take the same room. */
   #hasOvershot = false;
   /** How many more jobs fit after the last answer, with the cost of such a job. Undefined after a denial. */
   #room: (Room & { readonly cost: Cost | undefined }) | undefined;
@@ -42,14 +46,14 @@ export class SendWindow {
   findSendTimeUs(job: QueuedJob): number {
     const room = this.#room;
     const isFull = this.#inFlight.size + 1 > this.#maxInFlight;
-    if (room === undefined || isFull) return Number.POSITIVE_INFINITY;
+    if (room === undefined || isFull) return AFTER_NEXT_ANSWER;
 
     // The room is counted in jobs with the cost of the last allowed one. A larger job counts as several.
     let needed = relativeCost(this.#costOf(job), room.cost);
     for (const other of this.#inFlight.jobs) {
       needed += relativeCost(this.#costOf(other), room.cost);
     }
-    return needed <= room.jobs ? this.#nextSlotUs : Number.POSITIVE_INFINITY;
+    return needed <= room.jobs ? this.#nextSlotUs : AFTER_NEXT_ANSWER;
   }
 
   /** Makes the call of a job. Resolves with its reply, or with undefined if it must ask again; see CallsInFlight. */
@@ -95,7 +99,7 @@ export class SendWindow {
   /** The earliest time of the next call: one gap of the leaky bucket after the last one. */
   get #nextSlotUs(): number {
     const room = this.#room;
-    if (!room?.gapUs || this.#lastCall === undefined) return Number.NEGATIVE_INFINITY;
+    if (!room?.gapUs || this.#lastCall === undefined) return AT_ONCE;
     return this.#lastCall.dueUs + room.gapUs * relativeCost(this.#lastCall.cost, room.cost);
   }
 

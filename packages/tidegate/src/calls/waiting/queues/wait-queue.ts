@@ -48,11 +48,11 @@ export class WaitQueue {
 
   /** Inserts a waiter by its arrival. One that comes from another queue may be older than the last one here. */
   insert(waiter: Waiter): void {
-    let before = this.#waiters.last;
-    while (before !== undefined && before.arrival > waiter.arrival) {
-      before = before.before;
+    let older = this.#waiters.last;
+    while (older !== undefined && older.arrival > waiter.arrival) {
+      older = older.before;
     }
-    this.#waiters.insertAfter(before, waiter);
+    this.#waiters.insertAfter(older, waiter);
     waiter.queue = this;
 
     // The forecast can only be continued at the end of the queue.

@@ -4,6 +4,12 @@
 // oldest waiter, and briefly denies younger ones. With each call, a job states how long it will pause if it is denied,
 // and the store keeps that record, its "position", only for so long. A job that dies thus holds up the others for
 // about one pause. See docs/design/waiting.md.
+//
+//   the job waits for               its pause
+//   units, with an exact wait       that wait, split so that its position does not expire
+//   units that reservations hold    grows by a quarter of the wait
+//   a permit of this limiter        doubles
+//   a permit of another process     grows with the square root of the wait
 
 import type { Decision } from "../../../decisions/decision.ts";
 import type { CheckRequest } from "../../../limiter.ts";
@@ -18,12 +24,12 @@ export interface Poll {
 
 const MIN_PAUSE_MS = 3;
 /** The longest pause for units that may come back at any time, as permits do. */
-const MAX_PAUSE_MS = 1_000;
+const MAX_INTERVAL_MS = 1_000;
 /** The pause at the start of such a wait, while a quick answer is not urgent yet. */
 const RELAXED_PAUSE_MS = 20;
 
 /** If a large job dies, smaller ones that would fit yield to it until its position expires. So its pauses are short. */
-const MAX_LARGE_PAUSE_MS = 1_000;
+const MAX_PAUSE_OF_LARGE_JOB_MS = 1_000;
 /** The store keeps a position for LATE_MS longer than stated. A pause may use most of that. */
 const GRACE_MS = 0.8 * LATE_MS;
 
@@ -43,7 +49,7 @@ export function pollForUnits(
   requests: readonly CheckRequest[],
 ): Poll {
   const waitMs = denial.retryAfterMs!;
-  const maxMs = isLarge(requests) ? MAX_LARGE_PAUSE_MS : MAX_KEEP_MS;
+  const maxMs = isLarge(requests) ? MAX_PAUSE_OF_LARGE_JOB_MS : MAX_KEEP_MS;
   const positionLastsMs = last.nextPauseMs + GRACE_MS;
 
   const pauseMs = Math.min(waitMs, positionLastsMs, maxMs);
@@ -84,7 +90,7 @@ export function pollForPermit(denial: Decision, { waitedMs, deniedMs = 0 }: Wait
 }
 
 function pollEvery(intervalMs: number, { retryAfterMs }: Decision): Poll {
-  const pauseMs = Math.min(intervalMs, retryAfterMs!, MAX_PAUSE_MS);
+  const pauseMs = Math.min(intervalMs, retryAfterMs!, MAX_INTERVAL_MS);
   return { pauseMs, nextPauseMs: pauseMs };
 }
 

@@ -34,8 +34,8 @@ export function prepareWaiterTake({ requests, context }: PartList, hint: WaiterH
 function toTakeWaiter(hint: WaiterHint, requests: PartList["requests"]): TakeWaiter {
   const { id, waitedMs, deniedMs = 0 } = hint;
 
-  // Waiters with the same id do not yield to each other. Jobs with other units stand in another queue of their
-  // limiter, so they need another id, for the store to keep their order.
+  // The store keeps no order among waiters with the same id, and a limiter keeps it only within each of its queues. A
+  // job for tokens and a job for images stand in different queues. So the id includes the units.
   const units = new Set(requests.flatMap(({ request }) => unitsNeededBy(request)));
 
   // Strict turns would leave permits idle after each job. So at first, a waiter yields to this one only if it is

@@ -114,7 +114,7 @@ export class WaitHistory {
     return this.#poll.pauseMs;
   }
 
-  /** Gives up the job's positions in the queues that it has left. */
+  /** Gives up the job's places in the local queues that it has left. */
   releasePositions(): void {
     this.#keptPositions?.release();
   }

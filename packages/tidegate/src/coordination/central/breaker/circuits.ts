@@ -31,16 +31,9 @@ export class Circuits {
 
   /** Returns the circuit for a call about a key, and prepares it for that call. This may start a probe. */
   route(policy: Policy, key: string, timeoutMs = policy.timeoutMs): Circuit {
-    const { store } = this.#options;
-    if (store.isCluster || this.#lastRouted?.timeoutMs !== timeoutMs) {
-      this.#lastRouted = this.#findOrCreate(store.nodeOf(policy, key), timeoutMs);
-    }
-
-    if (store.isServerless) this.#lastRouted.beginTrialIfDue();
-    this.#lastRouted.wake();
-    // In a Cloudflare Worker, no request may wait for the timers or calls of another.
-    if (IS_WORKER) this.#lastRouted.channel.separate();
-    return this.#lastRouted;
+    const circuit = this.#lookUp(policy, key, timeoutMs);
+    this.#prepareForCall(circuit);
+    return circuit;
   }
 
   /** Like route(), for a call about one or more keys on the same server. It gets the shortest of their timeouts. */
@@ -70,6 +63,25 @@ export class Circuits {
   stop(): void {
     this.#isStopped = true;
     for (const circuit of this.#all) circuit.stop();
+  }
+
+  #lookUp(policy: Policy, key: string, timeoutMs: number): Circuit {
+    const { store } = this.#options;
+    if (store.isCluster || this.#lastRouted?.timeoutMs !== timeoutMs) {
+      this.#lastRouted = this.#findOrCreate(store.nodeOf(policy, key), timeoutMs);
+    }
+    return this.#lastRouted;
+  }
+
+  #prepareForCall(circuit: Circuit): void {
+    // A serverless process cannot probe on a timer. When a probe is due, an open circuit lets real calls try instead.
+    if (this.#options.store.isServerless) circuit.beginTrialIfDue();
+
+    // Probes slow down while there is no traffic. A call brings them back to their usual pace.
+    circuit.wake();
+
+    // In a Cloudflare Worker, no request may wait for the timers or calls of another. So each call gets its own.
+    if (IS_WORKER) circuit.channel.separate();
   }
 
   #findOrCreate(server: string, timeoutMs: number): Circuit {

@@ -3,8 +3,12 @@
 // A Redis that is 80 ms away misses each timeout of 50 ms, so its circuit breaker opens as in an outage. But background
 // calls have a longer timeout and can go on, and the operator needs another remedy: a longer timeout, not a restart.
 //
-// An answer is *late* if it misses its timeout. It is *slow* if it still meets that of background calls. One slow
-// answer shows that the server is alive, but only several late ones in a row show that the problem lasts.
+// An answer is *late* if it misses its timeout. It is *slow* if it still meets that of background calls. There are two
+// independent pieces of evidence:
+//
+//                         shows that            grows by             is cleared by
+//   the last slow answer  the server is alive   each slow answer     a success, a reset, an error, or its age
+//   the late streak       the problem lasts     each late answer     a success or a reset
 
 import { MAX_TIMEOUT_MS } from "../../../policy/policy-settings.ts";
 import type { Clock } from "../../../ports/clock.ts";
@@ -20,9 +24,7 @@ export class Slowness {
   readonly #clock: Clock;
   /** The latest answer that was too late for a request, but in time for a background call. */
   #slowAnswer: { readonly atUs: number; readonly tookMs: number } | undefined;
-  /** The late answers since the last one in time, and when the first of them arrived. */
-  #lateInARow = 0;
-  #firstLateAtUs = 0;
+  readonly #lateStreak = new LateStreak();
   #wasEverInTime = false;
 
   constructor(timeoutMs: number, clock: Clock) {
@@ -39,20 +41,15 @@ export class Slowness {
     return ageUs < PROOF_OF_LIFE_US ? this.#slowAnswer.tookMs : undefined;
   }
 
-  /**
-   * Whether the late answer to a call shows lasting slowness. After an outage, a client sends all the calls that it has
-   * queued, and all are answered late. So only a call that began after the first late answer counts.
-   */
+  /** Whether the late answer to a call that began at this time shows lasting slowness. */
   isConfirmedBy(startedAtUs: number): boolean {
-    return this.#lateInARow >= MIN_LATE_IN_A_ROW && startedAtUs >= this.#firstLateAtUs;
+    return this.#lateStreak.isConfirmedBy(startedAtUs);
   }
 
   recordLateAnswer(tookMs: number, nowUs: number): void {
     const isSlow = tookMs > this.#timeoutMs && tookMs <= MAX_TIMEOUT_MS;
     if (isSlow) this.#slowAnswer = { atUs: nowUs, tookMs };
-
-    if (this.#lateInARow === 0) this.#firstLateAtUs = nowUs;
-    this.#lateInARow += 1;
+    this.#lateStreak.add(nowUs);
   }
 
   /**
@@ -75,7 +72,30 @@ export class Slowness {
   }
 
   reset(): void {
-    this.#lateInARow = 0;
+    this.#lateStreak.clear();
     this.#slowAnswer = undefined;
+  }
+}
+
+/** The late answers since the last one in time. */
+class LateStreak {
+  #length = 0;
+  #firstAtUs = 0;
+
+  add(nowUs: number): void {
+    if (this.#length === 0) this.#firstAtUs = nowUs;
+    this.#length += 1;
+  }
+
+  /**
+   * After an outage, a client sends all the calls that it has queued, and all are answered late. So only a call that
+   * began after the first late answer confirms the streak.
+   */
+  isConfirmedBy(startedAtUs: number): boolean {
+    return this.#length >= MIN_LATE_IN_A_ROW && startedAtUs >= this.#firstAtUs;
+  }
+
+  clear(): void {
+    this.#length = 0;
   }
 }
