@@ -251,7 +251,7 @@ test("an invalid request is rejected with its index, before any units are taken"
     const call = limiter.check([user, request as CheckRequest]);
     await assert.rejects(call, { code, field, message });
   }
-  await assert.rejects(limiter.check("all" as impossible), { field: "request" });
+  await assert.rejects(limiter.check("all" as never), { field: "request" });
   await assert.rejects(limiter.check([user], { id: "" }), { field: "id" });
   await assert.rejects(limiter.check([user], { id: "x".repeat(129) }), { field: "id" });
   assert.equal(await remainingOf("user", "u"), 5);

@@ -103,7 +103,7 @@ test("an override of a limit or unit that does not exist is reported, also after
     (await override({ key, limits: [burst(50, more)] })).summary;
 
   assert.match(await overrideBurst("a", { name: "bust" }), /but the policy has no limit "bust"/);
-  await assert.rejects(set("b", { unit: "token" }), /unit must be left out/);
+  await assert.rejects(overrideBurst("b", { unit: "token" }), /unit must be left out/);
   assert.match(
     await overrideBurst("b", { name: "more", unit: "token" }),
     /but the policy has no unit "token"/,
