@@ -1,7 +1,10 @@
-// Permits with reserve, settle and extend: the holders of units, and the end of their ttls.
+// A concurrency limit hands out permits. reserve() acquires one, settle() releases it, and extend() restarts its ttl. A
+// permit that is not released expires with its ttl.
+//
+// Unless a test sets its own limits, the policy "job" has `limit` permits with a ttl of 10 s.
 
 import assert from "node:assert/strict";
-import { concurrency, fixedWindow, type Held, tokenBucket } from "tidegate";
+import { concurrency, fixedWindow, type Held, type Limit, tokenBucket } from "tidegate";
 import { InMemory, wrapStore } from "tidegate/internal";
 import { test } from "vitest";
 import { createManualClock } from "../../support/manual-clock.ts";
@@ -13,23 +16,31 @@ const job = { policy: "job", key: "j" };
 /** A permit may be released at any time, so a denial suggests this short wait instead of the rest of the ttl. */
 const RETRY_HINT_MS = 1_000;
 
-function create(limit = 3, more: ReturnType<typeof fixedWindow>[] = []) {
-  const limits = [concurrency({ limit, ttl: "10s" }), ...more];
-  const fixture = createTestLimiter({
-    job: { limits },
-    api: { limits: more.length ? more : limits },
-  });
-  const held = async () => limit - (await fixture.limiter.peek({ ...job, cost: 0 })).remaining;
-  return { ...fixture, held };
+const TTL_MS = 10_000;
+
+/** Creates the limiter. `countHeld` is `limit` minus the permits that are free. */
+function createWithPermits({
+  limit = 3,
+  otherLimits = [],
+}: {
+  limit?: number;
+  otherLimits?: Limit[];
+} = {}) {
+  const limits = [concurrency({ limit, ttl: "10s" }), ...otherLimits];
+  const fixture = createTestLimiter({ job: { limits } });
+  const countHeld = async () => limit - (await fixture.limiter.peek({ ...job, cost: 0 })).remaining;
+  return { ...fixture, countHeld };
 }
 
+// Acquiring, extending and releasing
+
 test("permits are held until they are released, each once", async () => {
-  const { limiter, held } = create(2);
+  const { limiter, countHeld } = createWithPermits({ limit: 2 });
   const first = await limiter.reserve(job);
   assert.partialDeepStrictEqual(first, {
     allowed: true,
-    permitTtlMs: 10_000,
-    ttlMs: 10_000,
+    permitTtlMs: TTL_MS,
+    ttlMs: TTL_MS,
     remaining: 1,
     limitName: "job",
   });
@@ -38,57 +49,60 @@ test("permits are held until they are released, each once", async () => {
   assert.notEqual(first.id, second.id);
   const denied = await limiter.reserve(job);
   assert.partialDeepStrictEqual(denied, { allowed: false, retryAfterMs: RETRY_HINT_MS });
-  assert.equal((await limiter.peek(job)).retryAfterMs, 10_000, "a peek has the end of the ttl");
+  assert.equal((await limiter.peek(job)).retryAfterMs, TTL_MS, "a peek has the end of the ttl");
 
   assert.equal((await limiter.settle(first)).settled, true);
   assert.equal((await limiter.settle(first)).settled, false, "it is held no more");
   assert.equal((await limiter.settle(denied)).settled, false, "it never was");
-  assert.equal(await held(), 1);
+  assert.equal(await countHeld(), 1);
 
   assert.equal((await limiter.reserve(job)).allowed, true);
   assert.equal((await limiter.settle({ ...job, key: "other", id: second.id })).settled, false);
-  assert.equal(await held(), 2);
+  assert.equal(await countHeld(), 2);
 });
 
 test("a permit expires with its ttl, unless it is extended", async () => {
-  const { limiter, clock, held } = create(2);
+  const { limiter, clock, countHeld } = createWithPermits({ limit: 2 });
   const kept = await limiter.reserve(job);
   const abandoned = await limiter.reserve(job);
 
-  clock.advanceMs(9_999);
+  clock.advanceMs(TTL_MS - 1);
   assert.equal(await limiter.extend(kept), true);
   const denied = await limiter.reserve(job);
   assert.partialDeepStrictEqual(denied, { allowed: false, retryAfterMs: 1 });
 
   clock.advanceMs(1);
-  assert.equal(await held(), 1, "the ttl of one has ended");
+  assert.equal(await countHeld(), 1, "the ttl of one has ended");
   assert.equal(await limiter.extend(abandoned), false, "an expired permit cannot be extended");
   assert.equal((await limiter.settle(abandoned)).settled, false);
 
-  clock.advanceMs(9_998);
-  assert.equal(await held(), 1);
+  // The extension was 1 ms ago, so this is the last millisecond of the new ttl.
+  clock.advanceMs(TTL_MS - 2);
+  assert.equal(await countHeld(), 1);
   clock.advanceMs(1);
-  assert.equal(await held(), 0);
+  assert.equal(await countHeld(), 0);
   assert.equal(await limiter.extend(kept), false);
 });
 
 test("a permit can take several units, or none", async () => {
-  const { limiter, held } = create(5);
-  const three = await limiter.reserve({ ...job, cost: 3 });
-  assert.partialDeepStrictEqual(three, { allowed: true, remaining: 2 });
+  const { limiter, countHeld } = createWithPermits({ limit: 5 });
+  const threeUnits = await limiter.reserve({ ...job, cost: 3 });
+  assert.partialDeepStrictEqual(threeUnits, { allowed: true, remaining: 2 });
   assert.equal((await limiter.reserve({ ...job, cost: 3 })).allowed, false);
   assert.equal((await limiter.reserve({ ...job, cost: 2 })).allowed, true);
-  const never = await limiter.reserve({ ...job, cost: 6 });
-  assert.partialDeepStrictEqual(never, { allowed: false, retryAfterMs: null });
+  const aboveLimit = await limiter.reserve({ ...job, cost: 6 });
+  assert.partialDeepStrictEqual(aboveLimit, { allowed: false, retryAfterMs: null });
 
-  assert.equal(await limiter.extend(three), true);
-  assert.equal((await limiter.settle(three)).settled, true);
-  assert.equal(await held(), 2);
+  assert.equal(await limiter.extend(threeUnits), true);
+  assert.equal((await limiter.settle(threeUnits)).settled, true);
+  assert.equal(await countHeld(), 2);
   assert.equal((await limiter.reserve({ ...job, cost: 0 })).permitTtlMs, 0);
 });
 
+// Permits under an id of the caller
+
 test("acquiring again under the same id holds one permit", async () => {
-  const { limiter, held } = create(2);
+  const { limiter, countHeld } = createWithPermits({ limit: 2 });
   const acquire = () => limiter.reserve(job, { id: "worker-1" });
   const reference = { ...job, id: "worker-1" };
 
@@ -101,17 +115,17 @@ test("acquiring again under the same id holds one permit", async () => {
 
   assert.equal((await limiter.settle(reference)).settled, true);
   assert.equal((await limiter.settle(reference)).settled, false);
-  assert.equal(await held(), 1);
+  assert.equal(await countHeld(), 1);
   assert.equal((await acquire()).allowed, true, "free to be taken again");
 });
 
 test("acquiring again under the same id returns the units and the rest of the ttl", async () => {
-  const { limiter, clock, held } = create(5);
+  const { limiter, clock, countHeld } = createWithPermits({ limit: 5 });
   const acquire = (cost: number) => limiter.reserve({ ...job, cost }, { id: "worker-1" });
   const threeHeld = (ttlMs: number) => ({ allowed: true, remaining: 2, ttlMs });
 
-  assert.partialDeepStrictEqual(await acquire(3), { remaining: 2, ttlMs: 10_000 });
-  assert.partialDeepStrictEqual(await acquire(3), threeHeld(10_000));
+  assert.partialDeepStrictEqual(await acquire(3), { remaining: 2, ttlMs: TTL_MS });
+  assert.partialDeepStrictEqual(await acquire(3), threeHeld(TTL_MS));
 
   clock.advanceMs(4_000);
   assert.partialDeepStrictEqual(await acquire(3), threeHeld(6_000));
@@ -120,18 +134,18 @@ test("acquiring again under the same id returns the units and the rest of the tt
 
   clock.setUs(clock.now() + 1);
   assert.partialDeepStrictEqual(await acquire(3), threeHeld(5_999), "rounded down");
-  assert.equal(await held(), 3);
+  assert.equal(await countHeld(), 3);
 
   assert.equal(await limiter.extend({ ...job, id: "worker-1" }), true);
-  assert.partialDeepStrictEqual(await acquire(3), threeHeld(10_000), "only extending renews it");
+  assert.partialDeepStrictEqual(await acquire(3), threeHeld(TTL_MS), "only extending renews it");
 
-  clock.setUs(clock.now() + 9_999_999);
+  clock.setUs(clock.now() + TTL_MS * 1_000 - 1);
   assert.partialDeepStrictEqual(await acquire(3), threeHeld(1), "0 would mean no permit");
 
   // The permit expires, so the id acquires a new one.
   clock.setUs(clock.now() + 1);
-  assert.partialDeepStrictEqual(await acquire(2), { allowed: true, remaining: 3, ttlMs: 10_000 });
-  assert.equal(await held(), 2);
+  assert.partialDeepStrictEqual(await acquire(2), { allowed: true, remaining: 3, ttlMs: TTL_MS });
+  assert.equal(await countHeld(), 2);
 });
 
 test("with several concurrency limits, ttlMs is the shortest ttl", async () => {
@@ -153,8 +167,13 @@ test("with several concurrency limits, ttlMs is the shortest ttl", async () => {
   assert.deepEqual(await acquire(), { heldOfLong: 2, ttlMs: 3_000 }, "only the short one is new");
 });
 
+// Permits beside other limits and settings
+
 test("the other limits of the policy are charged as by a check, and not refunded", async () => {
-  const { limiter } = create(2, [fixedWindow({ limit: 3, window: "1h", name: "hourly" })]);
+  const { limiter } = createWithPermits({
+    limit: 2,
+    otherLimits: [fixedWindow({ limit: 3, window: "1h", name: "hourly" })],
+  });
   for (let count = 0; count < 3; count += 1) {
     const permit = await limiter.reserve(job);
     assert.equal(permit.allowed, true);
@@ -179,11 +198,13 @@ test("a check needs a free permit, and holds none; it charges the other limits",
 
   await limiter.reserve(job);
   assert.deepEqual(await allowedBy(), { check: false, list: false, checkNow: false });
+
+  // 9 - 3 allowed checks - 1 reservation.
   assert.equal((await limiter.peek(job)).limits[1]!.remaining, 5);
 });
 
 test("an invalid reference to a permit is rejected by field", async () => {
-  const { limiter } = create();
+  const { limiter } = createWithPermits();
   const table: [held: unknown, field: string][] = [
     [null, "request"],
     [{ ...job }, "id"],
@@ -204,7 +225,9 @@ test("an invalid reference to a permit is rejected by field", async () => {
 });
 
 test("the id of a permit can be any string of 128 characters", async () => {
-  const { limiter } = create();
+  const { limiter } = createWithPermits();
+
+  // A null character, a line break and half of a surrogate pair.
   const id = "\0\n\ud800".padEnd(128, "x");
 
   assert.equal((await limiter.reserve(job, { id })).id, id);
@@ -235,30 +258,30 @@ test("unlimited and blocked keys hold no permits", async () => {
 });
 
 test("changed limits and ttls apply to new permits", async () => {
-  const { limiter, clock, held } = create(3);
+  const { limiter, clock, countHeld } = createWithPermits({ limit: 3 });
   const old = await limiter.reserve({ ...job, cost: 3 });
 
   limiter.setPolicy("job", { limits: [concurrency({ limit: 1, ttl: "2s" })] });
   const denied = await limiter.reserve(job);
   assert.partialDeepStrictEqual(denied, { allowed: false, remaining: 0, ttlMs: 0 });
-  assert.partialDeepStrictEqual(denied, { retryAfterMs: RETRY_HINT_MS, resetAfterMs: 10_000 });
+  assert.partialDeepStrictEqual(denied, { retryAfterMs: RETRY_HINT_MS, resetAfterMs: TTL_MS });
 
   assert.equal((await limiter.settle(old)).settled, true);
   const permit = await limiter.reserve(job);
   assert.partialDeepStrictEqual(permit, { allowed: true, ttlMs: 2_000 });
 
   clock.advanceMs(2_000);
-  assert.equal(await held(), 2, "held() counts from the old limit of 3, and 1 is free");
+  assert.equal(await countHeld(), 2, "countHeld() counts from the old limit of 3, and 1 is free");
 });
 
 test("reset releases all permits", async () => {
-  const { limiter, held } = create(2);
+  const { limiter, countHeld } = createWithPermits({ limit: 2 });
   const permit = await limiter.reserve(job);
   await limiter.reserve(job);
 
   await limiter.reset(job);
 
-  assert.equal(await held(), 0);
+  assert.equal(await countHeld(), 0);
   assert.equal((await limiter.settle(permit)).settled, false);
   assert.equal(await limiter.extend(permit), false);
 });
@@ -269,7 +292,7 @@ test("a shadow policy grants more permits than its limit, and reports it", async
   const permit = await limiter.reserve(job);
   const beyond = await limiter.reserve(job);
 
-  assert.partialDeepStrictEqual(permit, { shadow: false, ttlMs: 10_000 });
+  assert.partialDeepStrictEqual(permit, { shadow: false, ttlMs: TTL_MS });
   assert.partialDeepStrictEqual(beyond, { allowed: true, shadow: true, ttlMs: 0 });
   assert.equal((await limiter.settle(beyond)).settled, false, "there is nothing to release");
   assert.equal((await limiter.settle(permit)).settled, true);
@@ -288,6 +311,8 @@ test("an aborted acquisition is released, unless the caller gave it an id", asyn
   };
 
   await giveUp();
+
+  // By the answer to this call, the release in the background has reached the store.
   await limiter.ping();
   assert.equal((await limiter.peek(job)).allowed, true);
 
@@ -296,64 +321,8 @@ test("an aborted acquisition is released, unless the caller gave it an id", asyn
   assert.equal((await limiter.peek(job)).allowed, false);
 });
 
-/** Creates a store with room for one key. The keys "second" and "k143076" share a count in it. */
-function createTinyStore() {
-  const clock = createManualClock();
-  return { clock, store: new InMemory({ clock, maxBytes: 1, random: { next: () => 0 } }) };
-}
-
-test("keys that share a count get their permits back", async () => {
-  const { clock, store } = createTinyStore();
-  const limits = [
-    concurrency({ limit: 1, ttl: "10s" }),
-    concurrency({ name: "more", limit: 9, ttl: "10s" }),
-  ];
-  const { limiter } = createTestLimiter({ job: { limits } }, { clock, store: wrapStore(store) });
-
-  const room = await limiter.reserve({ policy: "job", key: "first" });
-  const shared = await limiter.reserve({ policy: "job", key: "second" });
-  assert.equal(room.allowed, true);
-  assert.equal(shared.allowed, true);
-  assert.equal(store.size, 2);
-  assert.equal((await limiter.reserve({ policy: "job", key: "k143076" })).allowed, false);
-
-  await limiter.settle(room);
-  clock.advanceMs(1_000);
-  const fourth = await limiter.reserve({ policy: "job", key: "fourth" });
-  assert.equal(fourth.allowed, true, "room again");
-  assert.equal((await limiter.settle(shared)).settled, true);
-  assert.equal((await limiter.settle(shared)).settled, false);
-});
-
-test("a permit of a key that shared a count is found by its id, even after the key has its own", async () => {
-  const { clock, store } = createTinyStore();
-  const limits = [concurrency({ limit: 2, ttl: "10s" })];
-  const { limiter } = createTestLimiter({ job: { limits } }, { clock, store: wrapStore(store) });
-  const room = await limiter.reserve({ policy: "job", key: "first" });
-  const acquire = (key: string) => limiter.reserve({ policy: "job", key }, { id: "run-1" });
-
-  const second = await acquire("second");
-  assert.partialDeepStrictEqual(second, { allowed: true, remaining: 1, ttlMs: 10_000 });
-  const third = await acquire("k143076");
-  assert.partialDeepStrictEqual(third, { allowed: true, remaining: 0 }, "not that of another key");
-  assert.equal((await limiter.settle(third)).settled, true);
-
-  clock.advanceMs(1_000);
-  assert.partialDeepStrictEqual(await acquire("second"), { allowed: true, ttlMs: 9_000 });
-
-  // This makes room for the key to get a count of its own.
-  await limiter.settle(room);
-  assert.partialDeepStrictEqual(await acquire("second"), { allowed: true, ttlMs: 9_000 });
-  assert.equal((await limiter.settle(second)).settled, true);
-  assert.equal((await limiter.settle(second)).settled, false, "it was held once");
-
-  const fresh = await acquire("second");
-  assert.partialDeepStrictEqual(fresh, { remaining: 1, ttlMs: 10_000 });
-  assert.equal(store.size, 1);
-});
-
 test("trap 40: only a denial for lack of permits has a short hint instead of its wait", async () => {
-  const { limiter } = create();
+  const { limiter } = createWithPermits();
   const limits = [
     concurrency({ limit: 1, ttl: "1h" }),
     tokenBucket({ capacity: 1, refill: "1/m" }),
@@ -379,4 +348,70 @@ test("a reservation is settled, and stays so, after a change to limits with only
     assert.equal((await limiter.settle(reservation)).settled, true);
     assert.equal((await limiter.settle(reservation)).settled, true);
   }
+});
+
+// In a full store
+
+// Keys that a full store has no room for share a count if their hashes collide, as those of these two do.
+const CROWDED_KEY = "second";
+const COLLIDING_KEY = "k143076";
+
+/** Creates a store with room for one key. */
+function createTinyStore() {
+  const clock = createManualClock();
+  return { clock, store: new InMemory({ clock, maxBytes: 1, random: { next: () => 0 } }) };
+}
+
+test("keys that share a count get their permits back", async () => {
+  const { clock, store } = createTinyStore();
+  const limits = [
+    concurrency({ limit: 1, ttl: "10s" }),
+    concurrency({ name: "more", limit: 9, ttl: "10s" }),
+  ];
+  const { limiter } = createTestLimiter({ job: { limits } }, { clock, store: wrapStore(store) });
+
+  const occupant = await limiter.reserve({ policy: "job", key: "first" });
+  const shared = await limiter.reserve({ policy: "job", key: CROWDED_KEY });
+  assert.equal(occupant.allowed, true);
+  assert.equal(shared.allowed, true);
+  assert.equal(store.size, 2);
+  assert.equal((await limiter.reserve({ policy: "job", key: COLLIDING_KEY })).allowed, false);
+
+  await limiter.settle(occupant);
+  clock.advanceMs(1_000);
+  const newcomer = await limiter.reserve({ policy: "job", key: "fourth" });
+  assert.equal(newcomer.allowed, true, "room again");
+  assert.equal((await limiter.settle(shared)).settled, true);
+  assert.equal((await limiter.settle(shared)).settled, false);
+});
+
+test("a permit of a key that shared a count is found by its id, even after the key has its own", async () => {
+  const { clock, store } = createTinyStore();
+  const limits = [concurrency({ limit: 2, ttl: "10s" })];
+  const { limiter } = createTestLimiter({ job: { limits } }, { clock, store: wrapStore(store) });
+  const occupant = await limiter.reserve({ policy: "job", key: "first" });
+  const acquire = (key: string) => limiter.reserve({ policy: "job", key }, { id: "run-1" });
+
+  const crowded = await acquire(CROWDED_KEY);
+  assert.partialDeepStrictEqual(crowded, { allowed: true, remaining: 1, ttlMs: TTL_MS });
+  const colliding = await acquire(COLLIDING_KEY);
+  assert.partialDeepStrictEqual(
+    colliding,
+    { allowed: true, remaining: 0 },
+    "not that of another key",
+  );
+  assert.equal((await limiter.settle(colliding)).settled, true);
+
+  clock.advanceMs(1_000);
+  assert.partialDeepStrictEqual(await acquire(CROWDED_KEY), { allowed: true, ttlMs: 9_000 });
+
+  // This makes room for the key to get a count of its own.
+  await limiter.settle(occupant);
+  assert.partialDeepStrictEqual(await acquire(CROWDED_KEY), { allowed: true, ttlMs: 9_000 });
+  assert.equal((await limiter.settle(crowded)).settled, true);
+  assert.equal((await limiter.settle(crowded)).settled, false, "it was held once");
+
+  const fresh = await acquire(CROWDED_KEY);
+  assert.partialDeepStrictEqual(fresh, { remaining: 1, ttlMs: TTL_MS });
+  assert.equal(store.size, 1);
 });

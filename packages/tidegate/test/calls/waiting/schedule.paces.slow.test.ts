@@ -1,4 +1,8 @@
-// Under a leaky bucket, a job of schedule takes nothing until it can start.
+// A leaky bucket sets a pace: an even gap between jobs. A job of schedule() takes nothing until it can start. So a job
+// that gives up wastes no slot, and a job that waits for one limit holds nothing of another.
+//
+// Jobs ask for the key COMMON, and some also for the key of a host, which has a policy of its own. Each job works for
+// 100 ms.
 
 import assert from "node:assert/strict";
 import {
@@ -16,45 +20,70 @@ import { createSharedStore } from "../../support/shared-store.ts";
 import { createTestLimiter } from "../../support/test-limiter.ts";
 
 const pace = (rate: string) => leakyBucket({ rate, queue: 100 });
-const FIVE = concurrency({ limit: 5, ttl: "30s" });
-const ALL = { policy: "all", key: "k" };
-const each = (key: number) => ({ policy: "each", key: `${key}` });
+const FIVE_PERMITS = concurrency({ limit: 5, ttl: "30s" });
+const COMMON = { policy: "common", key: "k" };
+const host = (key: number) => ({ policy: "host", key: `${key}` });
 
-/** Creates a limiter. `run` schedules a job of 100 ms, and `starts` has the millisecond at which each began. */
-function create(where: string, all: Limit[], own = [pace("1/s")]) {
+/** In "several slots", the store decides the keys of a list apart, as a Cluster does. */
+const STORAGES = ["memory", "one slot", "several slots"] as const;
+
+/** Creates a limiter. `starts` has the millisecond at which each job of `schedule` began. */
+function create(
+  storage: (typeof STORAGES)[number],
+  commonLimits: Limit[],
+  hostLimits = [pace("1/s")],
+) {
   const clock = createManualClock();
   const store =
-    where === "memory" ? undefined : createSharedStore(clock, { slots: where === "several slots" });
+    storage === "memory"
+      ? undefined
+      : createSharedStore(clock, { slots: storage === "several slots" });
   const { limiter, timer } = createTestLimiter(
-    { all: { limits: all, ...(store && { timeout: "1s" }) }, each: { limits: own } },
+    {
+      common: { limits: commonLimits, ...(store && { timeout: "1s" }) },
+      host: { limits: hostLimits },
+    },
     { clock, store: store && wrapStore(store) },
   );
 
   const startUs = clock.now();
   const starts: number[] = [];
   const sleep = (ms: number) => new Promise<void>((resolve) => timer.after(ms, resolve));
-  const run = (requests: Requests, signal = new AbortController().signal) => {
+  const schedule = (requests: Requests, signal = new AbortController().signal) => {
     const work = () => {
       starts.push((clock.now() - startUs) / 1_000);
       return sleep(100);
     };
     return limiter.schedule(requests, work, { signal });
   };
-  return { limiter, store, timer, starts, sleep, run };
+
+  /** Schedules a job for COMMON that gives up after this time. */
+  const scheduleWithTimeout = (timeoutMs: number) => {
+    const timeout = new AbortController();
+    timer.after(timeoutMs, () => timeout.abort());
+    schedule(COMMON, timeout.signal).catch(() => undefined);
+  };
+
+  /** Lets each further command take this long to reach the shared store. */
+  const delayCommands = (delayMs: number) => {
+    const send = store!.run;
+    store!.run = (command) => sleep(delayMs).then(() => send(command));
+  };
+  return { limiter, store, timer, starts, sleep, schedule, scheduleWithTimeout, delayCommands };
 }
 
-for (const where of ["memory", "one slot", "several slots"]) {
-  describe(`in ${where}`, () => {
+for (const storage of STORAGES) {
+  describe(`in ${storage}`, () => {
     test("trap 65: jobs that time out use up no slots", async () => {
-      const { timer, starts, run } = create(where, [pace("10/s"), FIVE]);
+      const { timer, starts, scheduleWithTimeout } = create(storage, [pace("10/s"), FIVE_PERMITS]);
 
+      // 15 jobs a second arrive for 10 s, which is more than the pace.
       for (let count = 0; count < 150; count += 1) {
-        const timeout = new AbortController();
-        timer.after(1_000, () => timeout.abort());
-        run(ALL, timeout.signal).catch(() => undefined);
+        scheduleWithTimeout(1_000);
         await timer.advanceMs(67);
       }
 
+      // The last 5 s still have the full 10 starts a second.
       assert.equal(starts.filter((ms) => ms > 5_000).length, 50);
     });
 
@@ -64,11 +93,9 @@ for (const where of ["memory", "one slot", "several slots"]) {
       { perSecond: 500, gapMs: 1 },
     ]) {
       test(`jobs that time out do not stall a pace of ${perSecond}/s`, async () => {
-        const { timer, starts, run } = create(where, [pace(`${perSecond}/s`)]);
+        const { timer, starts, scheduleWithTimeout } = create(storage, [pace(`${perSecond}/s`)]);
         for (let ms = 0; ms < 1_000; ms += gapMs) {
-          const timeout = new AbortController();
-          timer.after(100, () => timeout.abort());
-          run(ALL, timeout.signal).catch(() => undefined);
+          scheduleWithTimeout(100);
           await timer.advanceMs(gapMs);
         }
 
@@ -77,37 +104,42 @@ for (const where of ["memory", "one slot", "several slots"]) {
     }
 
     test("jobs that wait for their own pace hold no common permits", async () => {
-      const { timer, starts, run } = create(where, [FIVE], [pace("1/10s")]);
-      for (let page = 0; page < 40; page += 1) run([each(Math.floor(page / 4)), ALL]);
+      const { timer, starts, schedule } = create(storage, [FIVE_PERMITS], [pace("1/10s")]);
+
+      // Ten hosts have four pages each, which start 10 s apart.
+      for (let page = 0; page < 40; page += 1) schedule([host(Math.floor(page / 4)), COMMON]);
       await timer.advanceMs(31_000);
 
       assert.equal(starts.length, 40);
     });
 
     test("a common log counts a job when it starts", async () => {
-      const { timer, starts, run } = create(where, [slidingLog({ limit: 5, window: "1s" })]);
-      for (let message = 0; message < 40; message += 1) run([each(Math.floor(message / 4)), ALL]);
+      const { timer, starts, schedule } = create(storage, [slidingLog({ limit: 5, window: "1s" })]);
+      for (let message = 0; message < 40; message += 1) {
+        schedule([host(Math.floor(message / 4)), COMMON]);
+      }
       await timer.advanceMs(15_000);
 
       assert.equal(starts.length, 40);
       assert.ok(
-        starts.slice(5).every((ms, at) => ms - starts[at]! >= 1_000),
+        // Each start is at least a window after the fifth before it.
+        starts.slice(5).every((ms, index) => ms - starts[index]! >= 1_000),
         starts.join(),
       );
     });
 
     test("maxWait also bounds a job with a cost of 0", async () => {
-      const { limiter } = create(where, [pace("1/h")]);
-      await limiter.check(ALL);
-      const job = limiter.schedule({ ...ALL, cost: 0 }, undefined, { maxWait: "1m" });
+      const { limiter } = create(storage, [pace("1/h")]);
+      await limiter.check(COMMON);
+      const job = limiter.schedule({ ...COMMON, cost: 0 }, undefined, { maxWait: "1m" });
       assert.equal((await job).allowed, false);
     });
 
     test("a list of two paces starts when both are due", async () => {
-      const { limiter, timer, starts, run } = create(where, [pace("1/s")]);
-      await limiter.check(ALL);
+      const { limiter, timer, starts, schedule } = create(storage, [pace("1/s")]);
+      await limiter.check(COMMON);
       await timer.advanceMs(500);
-      run([each(0), ALL]);
+      schedule([host(0), COMMON]);
       await timer.advanceMs(5_000);
 
       assert.deepEqual(starts, [1_000]);
@@ -115,24 +147,24 @@ for (const where of ["memory", "one slot", "several slots"]) {
 
     for (const limitOf of [pace, (refill: string) => tokenBucket({ capacity: 1, refill })]) {
       test(`a waiting job notices the raised rate of a ${limitOf("1/m").algorithm}`, async () => {
-        const { limiter, timer, starts, run } = create(where, [limitOf("1/m")]);
-        run(ALL);
-        run(ALL);
+        const { limiter, timer, starts, schedule } = create(storage, [limitOf("1/m")]);
+        schedule(COMMON);
+        schedule(COMMON);
         await timer.advanceMs(2_000);
 
-        limiter.setPolicy("all", { limits: [limitOf("10/s")] });
+        limiter.setPolicy("common", { limits: [limitOf("10/s")] });
         await timer.advanceMs(1_000);
 
         assert.equal(starts.length, 2);
       });
 
       test(`an override wakes a job that waits under a ${limitOf("1/m").algorithm}`, async () => {
-        const { limiter, timer, starts, run } = create(where, [limitOf("1/m")]);
-        run(ALL);
-        run(ALL);
+        const { limiter, timer, starts, schedule } = create(storage, [limitOf("1/m")]);
+        schedule(COMMON);
+        schedule(COMMON);
         await timer.advanceMs(2_500);
 
-        limiter.setOverride("all", ALL.key, { unlimited: true });
+        limiter.setOverride("common", COMMON.key, { unlimited: true });
         await timer.advanceMs(1);
 
         assert.equal(starts.length, 2);
@@ -142,11 +174,10 @@ for (const where of ["memory", "one slot", "several slots"]) {
 }
 
 test("a fast pace is reached, at most 5 ms early, with a store that is a millisecond away", async () => {
-  const { store, timer, starts, sleep, run } = create("one slot", [pace("500/s")]);
-  const send = store!.run;
-  store!.run = (command) => sleep(1).then(() => send(command));
+  const { timer, starts, schedule, delayCommands } = create("one slot", [pace("500/s")]);
+  delayCommands(1);
 
-  for (let count = 0; count < 100; count += 1) run(ALL);
+  for (let count = 0; count < 100; count += 1) schedule(COMMON);
   await timer.advanceMs(400);
 
   assert.equal(starts.length, 100);
@@ -168,34 +199,36 @@ for (const { perSecond, tripMs } of [
   { perSecond: 40, tripMs: 20 },
 ]) {
   test(`a pace of ${perSecond}/s is kept with a store that is ${tripMs} ms away`, async () => {
-    const { store, timer, starts, sleep, run } = create("one slot", [pace(`${perSecond}/s`)]);
+    const { store, timer, starts, sleep, schedule } = create("one slot", [pace(`${perSecond}/s`)]);
     const send = store!.run;
     store!.run = (command) =>
       sleep(tripMs / 2)
         .then(() => send(command))
         .finally(() => sleep(tripMs / 2));
 
-    for (let count = 0; count <= 3 * perSecond; count += 1) run(ALL);
+    for (let count = 0; count <= 3 * perSecond; count += 1) schedule(COMMON);
     await timer.advanceMs(6_000);
 
+    // At the exact pace, the last job starts 3 s after the first.
     const spanMs = starts[3 * perSecond]! - starts[0]!;
     assert.ok(spanMs >= 2_995 && spanMs <= 3_200, starts.join());
   });
 }
 
 test("equal jobs that cannot wait are denied together, and a smaller one still asks", async () => {
-  const { limiter, store, timer, sleep } = create("one slot", [
+  const { limiter, timer, delayCommands } = create("one slot", [
     slidingLog({ limit: 3, window: "1h" }),
   ]);
-  await limiter.check({ ...ALL, cost: 2 });
-  const send = store!.run;
-  store!.run = (command) => sleep(20).then(() => send(command));
+  await limiter.check({ ...COMMON, cost: 2 });
+  delayCommands(20);
 
+  // One unit is left. Twenty jobs want 2, and the last one wants 1.
   const ends: boolean[] = [];
-  for (const cost of [...Array(20).fill(2), 1])
+  for (const cost of [...Array(20).fill(2), 1]) {
     limiter
-      .schedule({ ...ALL, cost }, undefined, { maxWait: "1m" })
+      .schedule({ ...COMMON, cost }, undefined, { maxWait: "1m" })
       .then(({ allowed }) => ends.push(allowed));
+  }
   await timer.advanceMs(100);
 
   assert.deepEqual(ends, [...Array(20).fill(false), true]);

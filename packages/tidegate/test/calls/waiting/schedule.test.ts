@@ -1,4 +1,8 @@
-// schedule: waits for a turn under any limits, first come, first served.
+// schedule() waits until the limits allow a job, and then runs its work. The jobs of a key are served first come, first
+// served, unless `maxWait`, an abort or close() ends their wait.
+//
+// Each job is named by a letter, and the tests compare a log of their starts: "b 100" means that job b started after
+// 100 ms. The leaky bucket of `queue` and the token bucket of `bucket` both gain a unit every 100 ms.
 
 import assert from "node:assert/strict";
 import {
@@ -17,9 +21,12 @@ import { settled } from "../../support/manual-timer.ts";
 import { createSharedStore } from "../../support/shared-store.ts";
 import { createTestLimiter } from "../../support/test-limiter.ts";
 
+const HOUR_MS = 3_600_000;
+
 const queue = { policy: "queue", key: "k" };
 const bucket = { policy: "bucket", key: "k" };
-const slots = { policy: "slots", key: "k" };
+const hourly = { policy: "hour", key: "k" };
+const permits = { policy: "permits", key: "k" };
 
 const POLICIES: Record<string, PolicyOptions> = {
   queue: {
@@ -28,8 +35,10 @@ const POLICIES: Record<string, PolicyOptions> = {
   },
   bucket: { limits: [tokenBucket({ capacity: 3, refill: "10/s" })] },
   hour: { limits: [fixedWindow({ limit: 1, window: "1h" })] },
-  slots: { limits: [concurrency({ limit: 2, ttl: "1m" })] },
-  both: { limits: [concurrency({ limit: 5, ttl: "1m" }), leakyBucket({ rate: "1/s", queue: 10 })] },
+  permits: { limits: [concurrency({ limit: 2, ttl: "1m" })] },
+  pacedPermits: {
+    limits: [concurrency({ limit: 5, ttl: "1m" }), leakyBucket({ rate: "1/s", queue: 10 })],
+  },
 };
 
 /**
@@ -65,10 +74,12 @@ function create({ isShared = false, workMs = 0 } = {}) {
   return { ...fixture, store, log, schedule };
 }
 
-for (const isShared of [false, true]) {
-  const position = isShared ? "in a shared store" : "in memory";
+// Order and pace
 
-  test(`a leaky bucket spaces the work, also beyond its queue, ${position}`, async () => {
+for (const isShared of [false, true]) {
+  const storage = isShared ? "in a shared store" : "in memory";
+
+  test(`a leaky bucket spaces the work, also beyond its queue, ${storage}`, async () => {
     const { timer, log, schedule } = create({ isShared });
 
     schedule("abcdefgh", queue);
@@ -81,7 +92,7 @@ for (const isShared of [false, true]) {
     assert.equal(timer.size, 0);
   });
 
-  test(`a small request does not overtake a large one; other keys do not wait, ${position}`, async () => {
+  test(`a small request does not overtake a large one; other keys do not wait, ${storage}`, async () => {
     const { timer, log, schedule } = create({ isShared });
 
     schedule("ab", { ...bucket, cost: 2 });
@@ -90,20 +101,21 @@ for (const isShared of [false, true]) {
     schedule("e", { ...bucket, key: "other" });
     await timer.advanceMs(1_000);
 
+    // After a, 1 of 3 units is left. Job b lacks 1, and then c needs 3, and d needs 1.
     assert.deepEqual(log, ["a 0", "e 0", "b 100", "c 400", "d 500"]);
   });
 
-  test(`work starts as soon as this limiter releases a permit, ${position}`, async () => {
+  test(`work starts as soon as this limiter releases a permit, ${storage}`, async () => {
     const { timer, log, schedule } = create({ isShared, workMs: 1_234 });
 
-    schedule("abcde", slots);
+    schedule("abcde", permits);
     await timer.advanceMs(5_000);
 
     assert.deepEqual(log, ["a 0", "b 0", "c 1234", "d 1234", "e 2468"]);
     assert.equal(timer.size, 0);
   });
 
-  test(`a block also holds up a job that waits for its slot, ${position}`, async () => {
+  test(`a block also holds up a job that waits for its slot, ${storage}`, async () => {
     const { limiter, timer, log, schedule } = create({ isShared });
     schedule("abc", queue);
     await timer.advanceMs(50);
@@ -117,9 +129,13 @@ for (const isShared of [false, true]) {
 
 test("workers that block their key after a 429 start no call once the first 429 has arrived", async () => {
   const { clock, store, timer } = create({ isShared: true });
+
+  // An upstream API answers 429 from second 1 to second 5. Each call to it takes 250 ms.
   const banUs = clock.now() + 1_000_000;
   const isBanned = () => clock.now() >= banUs && clock.now() < banUs + 4_000_000;
   const calls = { made: 0, banned: 0 };
+
+  // Four workers schedule 20 calls each, at a common pace of 10 a second.
   const workers = [0, 1, 2, 3].flatMap(() => {
     const { limiter } = createTestLimiter(POLICIES, {
       clock,
@@ -149,6 +165,7 @@ test("after a busy moment, jobs keep their distance", async () => {
   schedule("abcd", queue);
   await settled();
 
+  // Moving the clock without the timer stands for a busy event loop: due timers fire late.
   clock.advanceMs(900);
   await timer.advanceMs(1_000);
 
@@ -161,6 +178,7 @@ test("a late job holds back only its own key, for the time of its cost, and a bl
   schedule("abc", { ...queue, cost: 3 });
   await settled();
 
+  // Job b starts late, at 900 ms, so c is due 300 ms later. The block from 1,100 to 2,100 ms comes before that.
   clock.advanceMs(900);
   await timer.advanceMs(0);
   schedule("d", { ...queue, key: "other" });
@@ -174,17 +192,18 @@ test("a late job holds back only its own key, for the time of its cost, and a bl
 test("permits and a leaky bucket of one policy both apply", async () => {
   const { timer, log, schedule } = create({ workMs: 60_000 });
 
-  schedule("abcdef", { policy: "both", key: "k" });
+  schedule("abcdef", { policy: "pacedPermits", key: "k" });
   await timer.advanceMs(130_000);
 
+  // The pace is 1 a second, and the sixth job also needs the permit of the first.
   assert.deepEqual(log, ["a 0", "b 1000", "c 2000", "d 3000", "e 4000", "f 60000"]);
 });
 
 test("a permit that another node releases is found within a second", async () => {
   const { clock, store, timer, log, schedule } = create({ isShared: true });
   const other = createTestLimiter(POLICIES, { clock, store: store && wrapStore(store) }).limiter;
-  const held = await other.reserve({ ...slots, cost: 2 });
-  schedule("a", slots);
+  const held = await other.reserve({ ...permits, cost: 2 });
+  schedule("a", permits);
   await timer.advanceMs(10_000);
 
   await other.settle(held);
@@ -195,10 +214,9 @@ test("a permit that another node releases is found within a second", async () =>
 
 test("a job rejects at once if the policy for which it waits is deleted", async () => {
   const { limiter } = createTestLimiter(POLICIES);
-  const request = { policy: "hour", key: "k" };
-  await limiter.check(request);
+  await limiter.check(hourly);
   const codes: string[] = [];
-  limiter.schedule(request).catch(({ code }) => codes.push(code));
+  limiter.schedule(hourly).catch(({ code }) => codes.push(code));
   await settled();
 
   limiter.deletePolicy("hour");
@@ -209,12 +227,14 @@ test("a job rejects at once if the policy for which it waits is deleted", async 
 test("only the head of a wait queue asks the store", async () => {
   const { timer, store, log, schedule } = create({ isShared: true });
 
-  schedule("x".repeat(1_000), { policy: "hour", key: "k" });
+  schedule("x".repeat(1_000), hourly);
   await timer.advanceMs(60_000);
 
   assert.equal(log.length, 1);
   assert.ok(store!.works.length < 12, `${store!.works.length} calls`);
 });
+
+// Lists of several keys
 
 test("an exhausted key does not hold up other lists that share a key with it", async () => {
   const { timer, log, schedule } = create();
@@ -222,14 +242,14 @@ test("an exhausted key does not hold up other lists that share a key with it", a
 
   schedule("ab", listOf("ann"));
   schedule("c", listOf("bob"));
-  await timer.advanceMs(3_600_000);
+  await timer.advanceMs(HOUR_MS);
 
   assert.deepEqual(log, ["a 0", "c 0", "b 3600000"]);
 });
 
 for (const [kind, request] of Object.entries({
   buckets: { ...bucket, cost: 3 },
-  permits: { ...slots, cost: 2 },
+  permits: { ...permits, cost: 2 },
 })) {
   test(`a list gets its turn although later requests keep both of its ${kind} busy`, async () => {
     const { timer, log, schedule } = create({ isShared: true, workMs: 300 });
@@ -244,6 +264,7 @@ for (const [kind, request] of Object.entries({
     schedule("y".repeat(30), right);
     await timer.advanceMs(20_000);
 
+    // The list starts after a and b, and long before the 60 later jobs are through.
     const position = log.findIndex((line) => line.startsWith("L"));
     assert.ok(position >= 2 && position <= 5, log.join());
     assert.equal(log.length, 3 + 30 + 30);
@@ -260,18 +281,20 @@ test("a list holds up a key only for as long as it has waited for it", async () 
 
   await limiter.check(hour);
   schedule("a", bucket);
-  await timer.advanceMs(3_600_000);
+  await timer.advanceMs(HOUR_MS);
 
   assert.deepEqual(log, ["a 200", "L 3600000"]);
 });
 
+// maxWait, and `retry: false`
+
 test("maxWait denies at once if the wait is known to be longer, and else when it ends", async () => {
   const { timer, log, schedule } = create({ workMs: 1_000 });
 
-  schedule("ab", { policy: "hour", key: "k" }, { maxWait: "1m" });
-  schedule("cdef", slots, { maxWait: "300ms" });
+  schedule("ab", hourly, { maxWait: "1m" });
+  schedule("cdef", permits, { maxWait: "300ms" });
   await timer.advanceMs(5_000);
-  schedule("g", { policy: "hour", key: "k" }, { maxWait: "1m" });
+  schedule("g", hourly, { maxWait: "1m" });
   await timer.advanceMs(1_000);
 
   // Until the work of "a" ends, its unit might still be given back. Only then is the wait of "b" known.
@@ -289,8 +312,8 @@ test("maxWait denies at once if the wait is known to be longer, and else when it
 test("a short maxWait ends behind a long one, and a turn that is too late is not taken", async () => {
   const { limiter, timer, log, schedule } = create();
 
-  schedule("ab", { policy: "hour", key: "k" });
-  schedule("c", { policy: "hour", key: "k" }, { maxWait: "250ms" });
+  schedule("ab", hourly);
+  schedule("c", hourly, { maxWait: "250ms" });
   schedule("de", queue, { maxWait: "50ms" });
   await settled();
   assert.equal((await limiter.peek(queue)).delayMs, 100);
@@ -351,6 +374,8 @@ test("without retries, maxWait is rejected", async () => {
   );
 });
 
+// Other ends of a wait
+
 test("an abort ends the wait, and the others move up", async () => {
   const { timer, log, schedule } = create();
   const controller = new AbortController();
@@ -370,7 +395,7 @@ test("an abort ends the wait, and the others move up", async () => {
 test("when the limiter closes, waiting jobs are rejected", async () => {
   const { limiter, timer, log, schedule } = create();
   schedule("ab", queue);
-  schedule("cde", { policy: "hour", key: "k" });
+  schedule("cde", hourly);
   await settled();
 
   await limiter.close();
@@ -385,13 +410,12 @@ test("beyond 50,000 waiting requests, one more is denied, but a key with room is
   tags: "long",
 }, async () => {
   const { limiter } = create();
-  const request = { policy: "hour", key: "k" };
-  await limiter.check(request);
+  await limiter.check(hourly);
   const waiting = Promise.allSettled(
-    Array.from({ length: 50_000 }, () => limiter.schedule(request)),
+    Array.from({ length: 50_000 }, () => limiter.schedule(hourly)),
   );
 
-  assert.partialDeepStrictEqual(await limiter.schedule(request), {
+  assert.partialDeepStrictEqual(await limiter.schedule(hourly), {
     allowed: false,
     source: "overload",
   });

@@ -1,4 +1,8 @@
-// The work of schedule: its reservation is held while it runs, and its signal aborts if that is lost.
+// schedule() holds a reservation while its work runs: it extends the permit three times in each ttl, and releases it
+// afterwards. The work gets a signal, which aborts if the permit is lost.
+//
+// There is one permit with a ttl of 9 s, so it is extended every 3 s. An entry of `store.endings` decides the next
+// command: "ok" succeeds, and "lost" fails without effect.
 
 import assert from "node:assert/strict";
 import { getEventListeners } from "node:events";
@@ -13,29 +17,32 @@ import { createTestLimiter } from "../../support/test-limiter.ts";
 
 const job = { policy: "job", key: "j" };
 
-function create({
-  ttl = "9s",
-  shadow = false,
-  overrides = [{ key: "free", unlimited: true }],
-  bare = false,
-} = {}) {
+const TTL_MS = 9_000;
+const EXTEND_EVERY_MS = 3_000;
+
+/**
+ * Creates the limiter. `commands()` lists what the store has been sent, as in "take extend settle".
+ * @param isUnguarded whether calls to the store have no timeout and no failure policy.
+ */
+function create({ shadow = false, isUnguarded = false } = {}) {
   const clock = createManualClock();
   const store = createSharedStore(clock);
-  const policies = { job: { limits: [concurrency({ limit: 1, ttl })], shadow, overrides } };
+  const overrides = [{ key: "free", unlimited: true }];
+  const policies = { job: { limits: [concurrency({ limit: 1, ttl: "9s" })], shadow, overrides } };
   const fixture = createTestLimiter(policies, {
     clock,
-    store: bare ? wrapStore(bareStore(store)) : wrapStore(store),
+    store: isUnguarded ? wrapStore(bareStore(store)) : wrapStore(store),
   });
   const isHeld = async () => (await fixture.limiter.peek(job)).allowed === false;
-  const kinds = () => store.works.map(({ kind }) => kind).join(" ");
+  const commands = () => store.works.map(({ kind }) => kind).join(" ");
   const assertReleased = async () => {
     assert.equal(await isHeld(), false, "the permit is released");
     assert.equal(fixture.timer.size, 0, "no timer is left");
   };
-  return { ...fixture, store, isHeld, kinds, assertReleased };
+  return { ...fixture, store, isHeld, commands, assertReleased };
 }
 
-/** Work that a test ends. */
+/** Creates work that lasts until the test calls `resolve`. `aborted` and `reason` are those of its signal. */
 function createWork<Value>() {
   const work = Promise.withResolvers<Value>();
   const signals: AbortSignal[] = [];
@@ -58,7 +65,7 @@ test("returns the result of the callback, and releases the permit", async () => 
   const { limiter, isHeld, assertReleased } = create();
 
   const result = await limiter.schedule(job, async (permit, signal) => {
-    assert.partialDeepStrictEqual(permit, { allowed: true, ttlMs: 9_000 });
+    assert.partialDeepStrictEqual(permit, { allowed: true, ttlMs: TTL_MS });
     assert.equal(signal.aborted, false);
     assert.equal(await isHeld(), true);
     return 42;
@@ -97,25 +104,25 @@ test("if the callback throws, the permit is released and the error is passed on"
 });
 
 test("the permit is extended three times per ttl while the callback runs, and not afterwards", async () => {
-  const { limiter, timer, isHeld, kinds } = create();
+  const { limiter, timer, isHeld, commands } = create();
   const work = createWork<string>();
 
   const call = limiter.schedule(job, work.run);
-  await timer.advanceMs(60_000);
+  await timer.advanceMs(20 * EXTEND_EVERY_MS);
   assert.equal(work.aborted, false);
   assert.equal(await isHeld(), true);
-  assert.equal(kinds(), `take${" extend".repeat(20)}`);
+  assert.equal(commands(), `take${" extend".repeat(20)}`);
 
   work.resolve("done");
   assert.equal((await call).allowed, true);
   await timer.advanceMs(60_000);
-  assert.equal(kinds(), `take${" extend".repeat(20)} settle`);
+  assert.equal(commands(), `take${" extend".repeat(20)} settle`);
   assert.equal(timer.size, 0);
   assert.equal(await isHeld(), false);
 });
 
 test("work that settles by itself is neither extended nor settled again, and its signal stays quiet", async () => {
-  const { limiter, timer, kinds } = create();
+  const { limiter, timer, commands } = create();
   const work = createWork<string>();
   const call = limiter.schedule(job, async (reservation, signal) => {
     await limiter.settle(reservation);
@@ -126,7 +133,7 @@ test("work that settles by itself is neither extended nor settled again, and its
   work.resolve("done");
   await call;
 
-  assert.equal(kinds(), "take settle");
+  assert.equal(commands(), "take settle");
   assert.equal(work.aborted, false);
   assert.equal(timer.size, 0);
 });
@@ -146,6 +153,7 @@ test("if the settlement of the work is rejected, the permit is still extended an
   await call;
   await assertReleased();
 
+  // The same holds if an aborted signal is why the settlement is rejected.
   const signal = AbortSignal.abort();
   await assert.rejects(limiter.schedule(job, (held) => limiter.settle(held, 1, { signal })));
   await assertReleased();
@@ -168,20 +176,21 @@ test("calls with the same signal share one listener, and leave none", async () =
 });
 
 test("if the permit is lost, the signal aborts and the extensions stop", async () => {
-  const { limiter, timer, kinds } = create();
+  const { limiter, timer, commands } = create();
   const work = createWork<string>();
   const call = limiter.schedule(job, work.run);
   await settled();
 
+  // The reset drops the permit, which the next extension finds out.
   await limiter.reset(job);
-  await timer.advanceMs(2_999);
+  await timer.advanceMs(EXTEND_EVERY_MS - 1);
   assert.equal(work.aborted, false);
   await timer.advanceMs(1);
   assert.equal(work.aborted, true);
   assert.match(String(work.reason), /the reservation "[^"]+" is not held any more/);
 
   await timer.advanceMs(60_000);
-  assert.equal(kinds(), "take reset extend");
+  assert.equal(commands(), "take reset extend");
   work.resolve("ended anyhow");
   assert.equal((await call).allowed, true);
 });
@@ -207,25 +216,25 @@ test("one failed extension is harmless; if all fail, the signal aborts at the en
 });
 
 test("a ttl starts when the call that extends it is sent", async () => {
-  const { limiter, timer, store } = create({ bare: true });
+  const { limiter, timer, store } = create({ isUnguarded: true });
   const work = createWork<string>();
-  const gate = Promise.withResolvers<void>();
+  const slowAnswer = Promise.withResolvers<void>();
   const run = store.run.bind(store);
   const call = limiter.schedule(job, work.run);
   await settled();
 
   // Redis extends at once, but responds after five seconds. Later calls are lost.
-  store.run = async (one) => {
-    const outcome = await run(one);
+  store.run = async (command) => {
+    const outcome = await run(command);
     store.run = async () => Promise.reject(new Error("gone"));
-    await gate.promise;
+    await slowAnswer.promise;
     return outcome;
   };
 
-  await timer.advanceMs(3_000);
+  await timer.advanceMs(EXTEND_EVERY_MS);
   await timer.advanceMs(5_000);
-  gate.resolve();
-  await timer.advanceMs(3_999);
+  slowAnswer.resolve();
+  await timer.advanceMs(TTL_MS - 5_000 - 1);
   assert.equal(work.aborted, false);
   await timer.advanceMs(1);
   assert.equal(work.aborted, true, "12 s after the start, 9 s after the extension was sent");
@@ -252,23 +261,26 @@ test("the caller's signal is passed to the callback, and ends the call while it 
   assert.equal(await isHeld(), false);
   await assert.rejects(limiter.schedule(job, work.run, { signal }), /stop/);
 
+  // An abort before the permit has arrived.
   const early = new AbortController();
-  const never = limiter.schedule(job, () => assert.fail("begun"), { signal: early.signal });
+  const neverStarted = limiter.schedule(job, () => assert.fail("begun"), { signal: early.signal });
   early.abort(new Error("early"));
-  await assert.rejects(never, /early/);
+  await assert.rejects(neverStarted, /early/);
   await settled();
   await assertReleased();
 });
 
 test("a failed release hides neither the result nor the error", async () => {
   const { limiter, store, isHeld, clock } = create();
+
+  // For each of the two jobs, the take succeeds and the settlement is lost.
   store.endings.push("ok", "lost", "ok", "lost");
 
   const result = await limiter.schedule(job, async () => "value");
   assert.equal(result.allowed && result.value, "value");
   assert.equal(await isHeld(), true, "until the settlement is sent again");
 
-  clock.advanceMs(9_000);
+  clock.advanceMs(TTL_MS);
   await assert.rejects(
     limiter.schedule(job, async () => {
       throw new Error("broken");

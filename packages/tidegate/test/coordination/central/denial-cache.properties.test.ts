@@ -1,4 +1,8 @@
-// The denial cache beside a naive model, which keeps every denial and drop and goes through all of them.
+// The denial cache is compared with a naive model, which keeps the whole history and searches it for each lookup.
+//
+// A random step adds a denial of the store, drops a key (as after a refund), or finds the denial for a cost. A denial
+// answers its own cost and larger ones, until its time to retry, and only for 0.9 s unless the store is down. Instants
+// are in microseconds.
 
 import assert from "node:assert/strict";
 import { fixedWindow } from "tidegate";
@@ -26,6 +30,7 @@ interface Step {
   readonly policy: number;
   readonly key: (typeof KEYS)[number];
   readonly cost: number;
+  /** The time to retry of an added denial; null if it is permanent. */
   readonly retryMs: number | null;
   /** Time between the request of an added denial and now. */
   readonly flightMs: number;
@@ -52,33 +57,41 @@ interface Entry extends Step {
 }
 
 /** Returns the latest entry for a key. A denial that was requested before a drop does not count. */
-function lastOf(history: readonly Entry[], { policy, key }: Step): Entry | undefined {
+function latestEntryOf(history: readonly Entry[], { policy, key }: Step): Entry | undefined {
   const { name } = POLICIES[policy]!;
-  const own = history.filter((one) => POLICIES[one.policy]!.name === name && one.key === key);
+  const ofKey = history.filter(
+    (entry) => POLICIES[entry.policy]!.name === name && entry.key === key,
+  );
 
   let last: Entry | undefined;
   let droppedAt = 0;
-  for (const one of own) {
-    if (one.kind === "drop") droppedAt = one.askedAt;
-    if (one.kind === "drop" || one.askedAt > droppedAt) last = one;
+  for (const entry of ofKey) {
+    if (entry.kind === "drop") droppedAt = entry.askedAt;
+    if (entry.kind === "drop" || entry.askedAt > droppedAt) last = entry;
   }
   return last;
 }
 
 /** Returns the model's retry time for a cost; undefined if it has no denial. */
-function retryOf(history: readonly Entry[], step: Step, now: number): number | null | undefined {
-  const last = lastOf(history, step);
-  if (last?.kind !== "add" || last.policy !== step.policy || last.cost > step.cost)
-    return undefined;
+function modelRetryMs(
+  history: readonly Entry[],
+  step: Step,
+  nowUs: number,
+): number | null | undefined {
+  const last = latestEntryOf(history, step);
+  if (last?.kind !== "add") return undefined;
 
-  const ageMs = (now - last.askedAt) / 1_000;
+  const isSameDefinition = last.policy === step.policy;
+  if (!isSameDefinition || step.cost < last.cost) return undefined;
+
+  const ageMs = (nowUs - last.askedAt) / 1_000;
   if (!step.down && ageMs >= FRESH_MS) return undefined;
   if (last.retryMs !== null && ageMs >= last.retryMs) return undefined;
   return last.retryMs === null || step.cost > LIMIT ? null : Math.ceil(last.retryMs - ageMs);
 }
 
-function findInCache(cache: DenialCache, { policy, key, cost, down }: Step, now: number) {
-  return cache.find(POLICIES[policy]!, key, cost, now, down ? "any age" : "fresh");
+function findInCache(cache: DenialCache, { policy, key, cost, down }: Step, nowUs: number) {
+  return cache.find(POLICIES[policy]!, key, cost, nowUs, down ? "any age" : "fresh");
 }
 
 /** Applies an "add" or a "drop" to the cache. */
@@ -89,56 +102,57 @@ function applyToCache(cache: DenialCache, entry: Entry): void {
   else cache.add(policy, key, cost, denialOf(policy, key, retryMs), askedAt);
 }
 
-test("gives the same answers as a model without a size limit", async () => {
-  await fc.assert(
-    fc.property(fc.array(stepArbitrary, { maxLength: 60, size: "max" }), (steps) => {
-      const cache = new DenialCache();
-      const history: Entry[] = [];
-      let now = START_US;
+/** Runs the steps, and asserts that each lookup has the answer of the model. */
+function assertEqualsModel(steps: readonly Step[]): void {
+  const cache = new DenialCache();
+  const history: Entry[] = [];
+  let nowUs = START_US;
 
-      for (const step of steps) {
-        now += step.passMs * 1_000;
-        if (step.kind === "find") {
-          const found = findInCache(cache, step, now);
-          assert.equal(found?.retryAfterMs, retryOf(history, step, now));
-          assert.ok(found === undefined || (found.key === step.key && !found.allowed));
-        } else {
-          const askedAt = step.kind === "add" ? now - step.flightMs * 1_000 : now;
-          const entry = { ...step, askedAt };
-          history.push(entry);
-          applyToCache(cache, entry);
-        }
-      }
-    }),
-    { numRuns: sized(300) },
-  );
+  for (const step of steps) {
+    nowUs += step.passMs * 1_000;
+    if (step.kind === "find") {
+      const found = findInCache(cache, step, nowUs);
+      assert.equal(found?.retryAfterMs, modelRetryMs(history, step, nowUs));
+      assert.ok(found === undefined || (found.key === step.key && !found.allowed));
+    } else {
+      const askedAt = step.kind === "add" ? nowUs - step.flightMs * 1_000 : nowUs;
+      const entry = { ...step, askedAt };
+      history.push(entry);
+      applyToCache(cache, entry);
+    }
+  }
+}
+
+/** Runs the steps in a cache of `maxSize` entries. A lookup may miss, but a hit must have the answer of the model. */
+function assertAgreesWithModel(steps: readonly Step[], maxSize: number): void {
+  const cache = new DenialCache(maxSize);
+  const history: Entry[] = [];
+  let nowUs = START_US;
+
+  for (const step of steps) {
+    nowUs += step.passMs * 1_000;
+    if (step.kind === "find") {
+      const found = findInCache(cache, step, nowUs);
+      if (found !== undefined) assert.equal(found.retryAfterMs, modelRetryMs(history, step, nowUs));
+    } else {
+      // Nothing is in flight, so a dropped entry can be forgotten completely.
+      const entry = { ...step, askedAt: step.kind === "drop" ? nowUs - 1 : nowUs };
+      history.push(entry);
+      applyToCache(cache, entry);
+    }
+    assert.ok(cache.size <= maxSize, `${cache.size} of ${maxSize}`);
+  }
+}
+
+const stepsArbitrary = fc.array(stepArbitrary, { maxLength: 60, size: "max" });
+
+test("gives the same answers as a model without a size limit", async () => {
+  await fc.assert(fc.property(stepsArbitrary, assertEqualsModel), { numRuns: sized(300) });
 });
 
 test("a small cache drops denials, and never contradicts the model", async () => {
-  await fc.assert(
-    fc.property(
-      fc.array(stepArbitrary, { maxLength: 60, size: "max" }),
-      fc.integer({ min: 1, max: 6 }),
-      (steps, room) => {
-        const cache = new DenialCache(room);
-        const history: Entry[] = [];
-        let now = START_US;
-
-        for (const step of steps) {
-          now += step.passMs * 1_000;
-          if (step.kind === "find") {
-            const found = findInCache(cache, step, now);
-            if (found !== undefined) assert.equal(found.retryAfterMs, retryOf(history, step, now));
-          } else {
-            // Nothing is in flight, so a dropped entry can be forgotten completely.
-            const entry = { ...step, askedAt: step.kind === "drop" ? now - 1 : now };
-            history.push(entry);
-            applyToCache(cache, entry);
-          }
-          assert.ok(cache.size <= room, `${cache.size} of ${room}`);
-        }
-      },
-    ),
-    { numRuns: sized(300) },
-  );
+  const maxSizeArbitrary = fc.integer({ min: 1, max: 6 });
+  await fc.assert(fc.property(stepsArbitrary, maxSizeArbitrary, assertAgreesWithModel), {
+    numRuns: sized(300),
+  });
 });

@@ -1,4 +1,10 @@
-// Reservations, refunds, permits and several keys as one request, through a limiter whose store fails.
+// Reservations, refunds, permits and lists while the shared store fails. "allow", "deny" and "share" can decide a
+// request, but not a change such as a refund, which therefore rejects. What "share" takes in memory is settled in
+// memory, and a permit that the store grants after the timeout is given back.
+//
+// Unless a test sets its own, each policy allows 10 units an hour and is named after its `onStoreFailure`. Two nodes
+// share the store, so a share is 5. The timeout is 50 ms, and the first probe follows 50 ms after `goDown()` has opened
+// the circuit. A "hung" store keeps its calls until `thaw()` runs them or `lose()` rejects them.
 
 import assert from "node:assert/strict";
 import { concurrency, type Limiter } from "tidegate";
@@ -6,17 +12,35 @@ import { sized } from "tidegate-test-support/size";
 import { test, vi } from "vitest";
 import type { Reservations } from "../../../src/calls/reservations/reservations.ts";
 import { settled } from "../../support/manual-timer.ts";
-import { ANSWERS, brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
+import {
+  ANSWERS,
+  allowedBy,
+  brief,
+  createGuardedLimiter,
+  deniedBy,
+  limits,
+  POLICIES,
+  startGuardedLimiter,
+} from "./guarded-limiter.ts";
 
 const DOWN = { name: "TidegateError", code: "STORE_UNAVAILABLE", transient: true };
 const MAX_PERMITS = 4;
 const permits = [concurrency({ limit: MAX_PERMITS, ttl: "1m" })];
-const WITH_JOBS = {
+/** Adds a policy of 4 permits for each failure policy. The share of a node is 2. */
+const WITH_PERMITS = {
   ...POLICIES,
   "job-allow": { limits: permits, onStoreFailure: "allow" },
   "job-deny": { limits: permits, onStoreFailure: "deny" },
   "job-share": { limits: permits, onStoreFailure: "share" },
 } as const;
+
+/** Returns how many permits of a key are held. */
+async function countHeld(limiter: Limiter, request: { policy: string; key: string }) {
+  const { remaining } = await limiter.peek({ ...request, cost: 0 });
+  return MAX_PERMITS - remaining;
+}
+
+// Changes that need the store
 
 /** Calls for which no failure policy can decide. */
 const CHANGES: Record<string, (limiter: Limiter, policy: string) => Promise<unknown>> = {
@@ -29,13 +53,12 @@ const CHANGES: Record<string, (limiter: Limiter, policy: string) => Promise<unkn
 for (const [name, change] of Object.entries(CHANGES)) {
   test(`${name} rejects at the timeout, and at once if the store is known to be unavailable`, async () => {
     for (const answer of ANSWERS) {
-      const { limiter, store, timer, expire, goDown } = createGuardedLimiter(WITH_JOBS);
-      await settled();
+      const { limiter, store, timer, expire, goDown } = await startGuardedLimiter(WITH_PERMITS);
 
       store.set("hung");
-      let rejected = false;
+      let isRejected = false;
       const asked = change(limiter, answer).catch((error: Error) => {
-        rejected = true;
+        isRejected = true;
         throw error;
       });
       const outcome = assert.rejects(asked, {
@@ -44,27 +67,27 @@ for (const [name, change] of Object.entries(CHANGES)) {
           "the store gave no answer within the timeout of 50 ms; it may still process the request",
       });
       await timer.advanceMs(49);
-      assert.equal(rejected, false);
+      assert.equal(isRejected, false);
 
       await expire();
       await outcome;
 
+      // With an open circuit, the store is not even called.
       store.thaw();
       await goDown();
-      const calls = store.calls.length;
+      const callsBefore = store.calls.length;
       await assert.rejects(change(limiter, answer), {
         ...DOWN,
         message:
           "the store is unavailable (Redis gave no answer: test); next probe in at most 50 ms",
       });
-      assert.equal(store.calls.length, calls);
+      assert.equal(store.calls.length, callsBefore);
     }
   });
 }
 
 test("an error that reports an unavailable store is passed on with its message", async () => {
-  const { limiter, store } = createGuardedLimiter();
-  await settled();
+  const { limiter, store } = await startGuardedLimiter();
   store.set("down");
 
   const message = "Redis gave no answer: test";
@@ -72,31 +95,31 @@ test("an error that reports an unavailable store is passed on with its message",
   await assert.rejects(limiter.ping(), { ...DOWN, message });
 });
 
+// Reservations and permits in an outage
+
 test("share: a reservation made in memory is settled there, during and after the outage", async () => {
-  const { limiter, store, goDown, comeBack } = createGuardedLimiter();
-  await settled();
+  const { limiter, store, goDown, comeBack } = await startGuardedLimiter();
   await goDown();
 
-  const during = await limiter.reserve({ policy: "share", key: "k", cost: 3 });
-  const after = await limiter.reserve({ policy: "share", key: "k", cost: 2 });
-  assert.equal(during.source, "fallback");
-  assert.equal(after.remaining, 0);
+  const settledInOutage = await limiter.reserve({ policy: "share", key: "k", cost: 3 });
+  const settledAfterOutage = await limiter.reserve({ policy: "share", key: "k", cost: 2 });
+  assert.equal(settledInOutage.source, "fallback");
+  assert.equal(settledAfterOutage.remaining, 0);
 
-  const settlement = await limiter.settle(during, 1);
+  const settlement = await limiter.settle(settledInOutage, 1);
   assert.partialDeepStrictEqual(settlement, { settled: true, remaining: 2, source: "fallback" });
 
   await comeBack();
-  const calls = store.calls.length;
-  assert.equal((await limiter.settle(after, 1)).settled, true);
-  assert.equal(store.calls.length, calls);
+  const callsBefore = store.calls.length;
+  assert.equal((await limiter.settle(settledAfterOutage, 1)).settled, true);
+  assert.equal(store.calls.length, callsBefore);
 
   const unknown = await limiter.settle({ policy: "share", key: "k", id: "unknown" }, 1);
   assert.partialDeepStrictEqual(unknown, { settled: false, source: "store" });
 });
 
 test("share: a reservation in the store is settled there, after the outage", async () => {
-  const { limiter, timer, goDown, comeBack } = createGuardedLimiter();
-  await settled();
+  const { limiter, timer, goDown, comeBack } = await startGuardedLimiter();
   const reservation = await limiter.reserve({ policy: "share", key: "k", cost: 8 });
 
   await goDown();
@@ -108,21 +131,18 @@ test("share: a reservation in the store is settled there, after the outage", asy
 });
 
 test("share: a failed reset keeps the counts in memory, and a successful one drops them", async () => {
-  const { limiter, store, expire, goDown, comeBack } = createGuardedLimiter();
-  await settled();
+  const { limiter, store, expire, goDown, comeBack } = await startGuardedLimiter();
   const request = { policy: "share", key: "k" };
-  const left = async () => (await limiter.peek({ ...request, cost: 0 })).remaining;
+  const peekRemaining = async () => (await limiter.peek({ ...request, cost: 0 })).remaining;
 
   await goDown();
-  assert.deepEqual(brief(await limiter.check({ ...request, cost: 5 })), {
-    allowed: true,
-    remaining: 0,
-    retryAfterMs: 0,
-    source: "fallback",
-  });
+  assert.deepEqual(
+    brief(await limiter.check({ ...request, cost: 5 })),
+    allowedBy("fallback", { remaining: 0 }),
+  );
 
   await assert.rejects(limiter.reset(request), DOWN);
-  assert.equal(await left(), 0, "the store was known to be down");
+  assert.equal(await peekRemaining(), 0, "the store was known to be down");
 
   await comeBack();
   store.set("hung");
@@ -131,17 +151,16 @@ test("share: a failed reset keeps the counts in memory, and a successful one dro
   await asked;
   store.lose();
   await goDown();
-  assert.equal(await left(), 0, "the store did not answer");
+  assert.equal(await peekRemaining(), 0, "the store did not answer");
 
   await comeBack();
   await limiter.reset(request);
   await goDown();
-  assert.equal(await left(), 5);
+  assert.equal(await peekRemaining(), 5);
 });
 
 test("share: permits are this node's share in memory, and are extended and released there", async () => {
-  const { limiter, goDown, comeBack } = createGuardedLimiter(WITH_JOBS);
-  await settled();
+  const { limiter, goDown, comeBack } = await startGuardedLimiter(WITH_PERMITS);
   await goDown();
   const request = { policy: "job-share", key: "k" };
 
@@ -163,106 +182,97 @@ test("share: permits are this node's share in memory, and are extended and relea
 });
 
 test("allow and deny: an uncounted permit has no ttl, and a denial grants none", async () => {
-  const { limiter, goDown } = createGuardedLimiter(WITH_JOBS);
+  const { limiter, goDown } = createGuardedLimiter(WITH_PERMITS);
   await goDown();
 
-  const open = await limiter.reserve({ policy: "job-allow", key: "k" });
-  assert.partialDeepStrictEqual(open, { allowed: true, ttlMs: 0, source: "fail-open" });
+  const failedOpen = await limiter.reserve({ policy: "job-allow", key: "k" });
+  assert.partialDeepStrictEqual(failedOpen, { allowed: true, ttlMs: 0, source: "fail-open" });
 
-  const closed = await limiter.reserve({ policy: "job-deny", key: "k" });
-  assert.partialDeepStrictEqual(closed, { allowed: false, source: "fail-closed" });
+  const failedClosed = await limiter.reserve({ policy: "job-deny", key: "k" });
+  assert.partialDeepStrictEqual(failedClosed, { allowed: false, source: "fail-closed" });
 
   const result = await limiter.schedule({ policy: "job-allow", key: "k" }, async () => "done");
   assert.ok(result.allowed && result.value === "done");
 });
 
 test("a callback with an uncounted permit is not aborted for a lost permit", async () => {
-  const { limiter, goDown, timer } = createGuardedLimiter(WITH_JOBS);
+  const { limiter, goDown, timer } = createGuardedLimiter(WITH_PERMITS);
   await goDown();
   const { promise, resolve } = Promise.withResolvers<void>();
-  let lost: AbortSignal | undefined;
+  let workSignal: AbortSignal | undefined;
   const working = limiter.schedule({ policy: "job-allow", key: "k" }, (_permit, signal) => {
-    lost = signal;
+    workSignal = signal;
     return promise;
   });
 
   await timer.advanceMs(sized(3_600_000, 180_000));
-  assert.equal(lost?.aborted, false);
+  assert.equal(workSignal?.aborted, false);
 
   resolve();
   assert.equal((await working).allowed, true);
 });
 
+// Lists, and callers that give up
+
 test("several policies together: each uses its own failure policy, and one denial takes nothing", async () => {
-  const { limiter, goDown } = createGuardedLimiter();
-  await settled();
+  const { limiter, goDown } = await startGuardedLimiter();
   await goDown();
-  const part = (policy: string, cost = 1) => ({ policy, key: "k", cost });
-  const checkTogether = async (...parts: ReturnType<typeof part>[]) =>
+  const request = (policy: string, cost = 1) => ({ policy, key: "k", cost });
+  const checkTogether = async (...parts: ReturnType<typeof request>[]) =>
     brief(await limiter.check(parts));
 
-  assert.deepEqual(await checkTogether(part("allow"), part("share", 2)), {
-    allowed: true,
-    remaining: 3,
-    retryAfterMs: 0,
-    source: "fallback",
-  });
-  assert.deepEqual(await checkTogether(part("share"), part("deny")), {
-    allowed: false,
-    remaining: 0,
-    retryAfterMs: 50,
-    source: "fail-closed",
-  });
-  assert.deepEqual(await checkTogether(part("share"), part("allow", 11)), {
-    allowed: false,
-    remaining: 10,
-    retryAfterMs: null,
-    source: "fail-open",
-  });
-  assert.deepEqual(await checkTogether(part("share", 11), part("deny")), {
-    allowed: false,
-    remaining: 3,
-    retryAfterMs: null,
-    source: "fallback",
-  });
-  assert.deepEqual(await checkTogether(part("share", 4)), {
-    allowed: false,
-    remaining: 3,
-    retryAfterMs: 3_600_000,
-    source: "fallback",
-  });
+  // This list takes 2 of the share of 5. All later ones are denied, and leave the other 3 alone.
+  assert.deepEqual(
+    await checkTogether(request("allow"), request("share", 2)),
+    allowedBy("fallback", { remaining: 3 }),
+  );
+  assert.deepEqual(
+    await checkTogether(request("share"), request("deny")),
+    deniedBy("fail-closed", { remaining: 0, retryAfterMs: 50 }),
+  );
+  assert.deepEqual(
+    await checkTogether(request("share"), request("allow", 11)),
+    deniedBy("fail-open", { remaining: 10, retryAfterMs: null }),
+  );
+  assert.deepEqual(
+    await checkTogether(request("share", 11), request("deny")),
+    deniedBy("fallback", { remaining: 3, retryAfterMs: null }),
+  );
+  assert.deepEqual(
+    await checkTogether(request("share", 4)),
+    deniedBy("fallback", { remaining: 3, retryAfterMs: 3_600_000 }),
+  );
   assert.equal((await limiter.peek({ policy: "share", key: "k" })).remaining, 3);
 });
 
 test("units of a local policy are refunded if another policy denies", async () => {
-  const { limiter, goDown, comeBack } = createGuardedLimiter({
+  const { limiter, goDown, comeBack } = await startGuardedLimiter({
     ...POLICIES,
-    own: { limits, coordination: "local" },
+    inMemory: { limits, coordination: "local" },
   });
-  await settled();
   await goDown();
-  const part = (policy: string) => ({ policy, key: "k" });
-  const left = async () => (await limiter.peek({ ...part("own"), cost: 0 })).remaining;
+  const request = (policy: string) => ({ policy, key: "k" });
+  const peekRemaining = async () =>
+    (await limiter.peek({ ...request("inMemory"), cost: 0 })).remaining;
 
-  assert.equal((await limiter.check([part("own"), part("allow")])).allowed, true);
-  assert.equal(await left(), 9);
+  assert.equal((await limiter.check([request("inMemory"), request("allow")])).allowed, true);
+  assert.equal(await peekRemaining(), 9);
 
-  assert.equal((await limiter.check([part("own"), part("deny")])).allowed, false);
-  assert.equal(await left(), 9);
+  assert.equal((await limiter.check([request("inMemory"), request("deny")])).allowed, false);
+  assert.equal(await peekRemaining(), 9);
 
-  await limiter.check({ ...part("own"), cost: 9 });
-  assert.equal((await limiter.check([part("own"), part("share")])).allowed, false);
-  const share = await limiter.peek({ ...part("share"), cost: 0 });
+  await limiter.check({ ...request("inMemory"), cost: 9 });
+  assert.equal((await limiter.check([request("inMemory"), request("share")])).allowed, false);
+  const share = await limiter.peek({ ...request("share"), cost: 0 });
   assert.partialDeepStrictEqual(share, { remaining: 5, source: "fallback" });
 
   await comeBack();
-  assert.equal((await limiter.check([part("own"), part("share")])).allowed, false);
-  assert.equal((await limiter.peek({ ...part("share"), cost: 0 })).remaining, 10);
+  assert.equal((await limiter.check([request("inMemory"), request("share")])).allowed, false);
+  assert.equal((await limiter.peek({ ...request("share"), cost: 0 })).remaining, 10);
 });
 
 test("a permit in memory is released if its caller has aborted", async () => {
-  const { limiter, goDown } = createGuardedLimiter(WITH_JOBS);
-  await settled();
+  const { limiter, goDown } = await startGuardedLimiter(WITH_PERMITS);
   await goDown();
 
   const gone = new AbortController();
@@ -274,45 +284,43 @@ test("a permit in memory is released if its caller has aborted", async () => {
   assert.equal((await limiter.peek({ policy: "job-share", key: "k" })).remaining, 2);
 });
 
+// Takes that the store answers after the timeout
+
 for (const answer of ANSWERS) {
   test(`${answer}: a permit that arrives too late is released, unless the caller gave its id`, async () => {
-    const { limiter, store, expire, late } = createGuardedLimiter(WITH_JOBS);
-    await settled();
+    const { limiter, store, expire, late } = await startGuardedLimiter(WITH_PERMITS);
     const request = { policy: `job-${answer}`, key: "k" };
-    const heldPermits = async () =>
-      MAX_PERMITS - (await limiter.peek({ ...request, cost: 0 })).remaining;
 
     store.set("hung");
-    const nameless = limiter.reserve(request);
+    const withoutId = limiter.reserve(request);
     await expire();
-    assert.notEqual((await nameless).source, "store");
+    assert.notEqual((await withoutId).source, "store");
 
     store.set("up");
     store.thaw();
     await settled();
-    assert.equal(await heldPermits(), 0);
+    assert.equal(await countHeld(limiter, request), 0);
     assert.equal(late.length, 1);
 
     // Redis may have granted the permit already. It is still held once.
     store.set("hung");
-    const named = limiter.reserve(request, { id: "mine" });
+    const withId = limiter.reserve(request, { id: "mine" });
     await expire();
-    await named;
+    await withId;
     store.set("up");
     store.thaw();
     await settled();
-    assert.equal(await heldPermits(), 1);
+    assert.equal(await countHeld(limiter, request), 1);
     assert.equal(late.length, 2);
   });
 }
 
 test("a late permit under the new id of a client is released, and a duplicate is held once", async () => {
-  const { limiter, store, expire } = createGuardedLimiter(WITH_JOBS);
-  await settled();
+  const { limiter, store, expire } = await startGuardedLimiter(WITH_PERMITS);
   const request = { policy: "job-allow", key: "k" };
-  const reserve = () => (limiter as Reservations).reserve(request, {}, { newId: "drawn" });
-  const heldPermits = async () =>
-    MAX_PERMITS - (await limiter.peek({ ...request, cost: 0 })).remaining;
+
+  // `newId` is an internal hint: an id that a client of the service has generated, and its caller has not chosen.
+  const reserve = () => (limiter as Reservations).reserve(request, {}, { newId: "client-id" });
 
   store.set("hung");
   const asked = reserve();
@@ -322,18 +330,18 @@ test("a late permit under the new id of a client is released, and a duplicate is
   store.set("up");
   store.thaw();
   await settled();
-  assert.equal(await heldPermits(), 0);
+  assert.equal(await countHeld(limiter, request), 0);
 
   await Promise.all([reserve(), reserve()]);
-  assert.equal(await heldPermits(), 1);
+  assert.equal(await countHeld(limiter, request), 1);
 });
 
 // Redis's reply is read by the parts of the take. With one more, all calls of its batch would fail.
 test("a settlement adds no part to a take that is still in flight", async () => {
+  // The plan has a unit of its own, for which a settlement adds a part.
   const plans = { pro: limits.map((limit) => ({ ...limit, unit: "tokens" })) };
   const policies = { share: { ...POLICIES.share, plans } };
-  const { limiter, store, expire } = createGuardedLimiter(policies);
-  await settled();
+  const { limiter, store, expire } = await startGuardedLimiter(policies);
   const run = vi.spyOn(store, "run");
 
   store.set("hung");
@@ -346,8 +354,7 @@ test("a settlement adds no part to a take that is still in flight", async () => 
 });
 
 test("if a late permit cannot be released, no caller gets an error", async () => {
-  const { limiter, store, expire, late } = createGuardedLimiter(WITH_JOBS);
-  await settled();
+  const { limiter, store, expire, late } = await startGuardedLimiter(WITH_PERMITS);
   store.set("hung");
   const asked = limiter.reserve({ policy: "job-deny", key: "k" });
   await expire();
@@ -362,8 +369,7 @@ test("if a late permit cannot be released, no caller gets an error", async () =>
 });
 
 test("a late estimate is given back if the caller was denied, and stays if it was allowed", async () => {
-  const { limiter, store, expire } = createGuardedLimiter(WITH_JOBS);
-  await settled();
+  const { limiter, store, expire } = await startGuardedLimiter(WITH_PERMITS);
   const requests = ["deny", "allow"].map((policy) => ({ policy, key: "k", cost: 3 }));
 
   store.set("hung");
@@ -386,14 +392,16 @@ test("a late estimate is given back if the caller was denied, and stays if it wa
 });
 
 test("a list of share and other policies is settled in the fallback memory", async () => {
-  const { limiter, goDown } = createGuardedLimiter(WITH_JOBS);
+  const { limiter, goDown } = createGuardedLimiter(WITH_PERMITS);
   await goDown();
   const requests = ["allow", "share", "job-share"].map((policy) => ({ policy, key: "m", cost: 2 }));
   const reservation = await limiter.reserve(requests);
 
   assert.equal(await limiter.extend(reservation), true);
   const { settled: isSettled, parts } = await limiter.settle(reservation, 1);
-  const used = parts!.map((one) => one!.limit - one!.remaining);
+  const used = parts!.map((decision) => decision!.limit - decision!.remaining);
   assert.equal(isSettled, true);
+
+  // "allow" counts nothing, "share" keeps the true cost of 1, and the permits are released.
   assert.deepEqual(used, [0, 1, 0]);
 });

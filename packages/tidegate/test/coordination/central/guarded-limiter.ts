@@ -1,4 +1,8 @@
-// A limiter on a manual clock over a store that fails on command, with a record of its telemetry.
+// The set-up for tests of outages: a limiter on a manual clock, over a shared store that fails on command.
+//
+// The limiter guards such a store with a timeout and a circuit breaker. Five failures in a row open the circuit. Each
+// policy's `onStoreFailure` then answers instead of the store, until a probe (a ping) succeeds. Jitter is fixed at its
+// minimum, so the pauses before the probes are 50, 100, 200, and then always 250 ms.
 
 import {
   type CircuitChange,
@@ -15,7 +19,6 @@ import { createFaultyStore, type FaultyStore, type Mode } from "../../support/fa
 import { createManualClock, type ManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, type ManualTimer, settled } from "../../support/manual-timer.ts";
 
-/** The limiter and its environment. */
 export interface GuardedLimiter {
   readonly limiter: Limiter;
   readonly store: FaultyStore;
@@ -28,9 +31,9 @@ export interface GuardedLimiter {
   readonly warnings: Warning[];
   /** Lets the timeout of the calls in flight pass. */
   expire(): Promise<void>;
-  /** Takes the store down, and opens the circuit by checks of a policy and a key. */
+  /** Takes the store down, and opens the circuit by failing checks. In a cluster, only the node of the key fails. */
   goDown(policy?: string, key?: string): Promise<void>;
-  /** Brings the store back, and lets a probe detect it. */
+  /** Brings the store back, and lets 500 ms pass, in which a probe detects it. */
   comeBack(): Promise<void>;
 }
 
@@ -49,11 +52,11 @@ export const POLICIES = {
 /** The failure policies under which only the store refunds and resets. */
 export const ANSWERS = ["allow", "deny", "share"] as const;
 
-/** Options of the limiter. */
+/** The options of the store, beside those of the limiter. An `internal` replaces the manual timer, too. */
 export interface GuardedLimiterOptions extends Partial<LimiterOptions> {
   /** Whether the store has several nodes. The first letter of a key names its node. */
   readonly cluster?: boolean;
-  /** Number of nodes that the store reports. */
+  /** How many limiters share the store, by its own report. "share" divides a limit by this number. */
   readonly nodes?: number;
   /** State of the store at the start. */
   readonly mode?: Mode;
@@ -61,6 +64,7 @@ export interface GuardedLimiterOptions extends Partial<LimiterOptions> {
   readonly connecting?: () => Promise<void> | undefined;
 }
 
+/** The default timeout of a policy. */
 const TIMEOUT_MS = 50;
 const FAILURES_TO_OPEN = 5;
 /** The longest wait between two probes of an open circuit. */
@@ -71,7 +75,7 @@ export function createGuardedLimiter(
   policies: Readonly<Record<string, PolicyOptions>> = POLICIES,
   options: GuardedLimiterOptions = {},
 ): GuardedLimiter {
-  const { cluster = false, nodes = 2, mode = "up", connecting, ...rest } = options;
+  const { cluster = false, nodes = 2, mode = "up", connecting, ...limiterOptions } = options;
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const store = createFaultyStore(clock, { cluster });
@@ -96,7 +100,7 @@ export function createGuardedLimiter(
       onWarning: (warning) => void warnings.push(warning),
     } as InternalTelemetry,
     policies,
-    ...rest,
+    ...limiterOptions,
   });
 
   return {
@@ -124,7 +128,30 @@ export function createGuardedLimiter(
   };
 }
 
-/** Returns the important fields of a decision. */
+/** Creates the limiter, and waits until its first announcement to the store has told it the number of nodes. */
+export async function startGuardedLimiter(
+  policies?: Readonly<Record<string, PolicyOptions>>,
+  options?: GuardedLimiterOptions,
+): Promise<GuardedLimiter> {
+  const guarded = createGuardedLimiter(policies, options);
+  await settled();
+  return guarded;
+}
+
+/** Returns the fields of a decision that `allowedBy` and `deniedBy` describe. */
 export function brief({ allowed, remaining, retryAfterMs, source }: Decision) {
   return { allowed, remaining, retryAfterMs, source };
+}
+
+/** Returns the expected `brief` of an allowed request. */
+export function allowedBy(source: Decision["source"], { remaining }: Pick<Decision, "remaining">) {
+  return { allowed: true, remaining, retryAfterMs: 0, source };
+}
+
+/** Returns the expected `brief` of a denied request. A `retryAfterMs` of null means that no wait would help. */
+export function deniedBy(
+  source: Decision["source"],
+  { remaining, retryAfterMs }: Pick<Decision, "remaining" | "retryAfterMs">,
+) {
+  return { allowed: false, remaining, retryAfterMs, source };
 }

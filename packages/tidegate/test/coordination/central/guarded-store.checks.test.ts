@@ -1,49 +1,53 @@
-// Checks and peeks through a limiter whose store hangs, fails, stays down, and comes back.
+// Checks and peeks while the shared store hangs, fails, stays down, and comes back. If the store gives no answer,
+// `onStoreFailure` decides: "allow" and "deny" count nothing, and "share" counts in memory.
+//
+// Unless a test sets its own, each policy allows 10 units an hour and is named after its `onStoreFailure`. Two nodes
+// share the store, so a share is 5. The timeout is 50 ms, and the first probe follows 50 ms after `goDown()` has opened
+// the circuit. A "hung" store keeps its calls until `thaw()` runs them or `lose()` rejects them.
 
 import assert from "node:assert/strict";
 import { fixedWindow } from "tidegate";
 import { test } from "vitest";
 import { settled } from "../../support/manual-timer.ts";
-import { splitId } from "../../support/split-id.ts";
-import { ANSWERS, brief, createGuardedLimiter, limits, POLICIES } from "./guarded-limiter.ts";
+import {
+  ANSWERS,
+  allowedBy,
+  brief,
+  createGuardedLimiter,
+  deniedBy,
+  limits,
+  POLICIES,
+  startGuardedLimiter,
+} from "./guarded-limiter.ts";
 
-/** Decision of each policy about one unit of an unused key, if two nodes share the store. */
-const EXPECTED = {
-  allow: { allowed: true, remaining: 10, retryAfterMs: 0, source: "fail-open" },
-  deny: { allowed: false, remaining: 0, retryAfterMs: 1_000, source: "fail-closed" },
-  share: { allowed: true, remaining: 4, retryAfterMs: 0, source: "fallback" },
+/** What each policy answers for one unit of an unused key. Until a probe is planned, "deny" suggests a second. */
+const FAILURE_ANSWER = {
+  allow: allowedBy("fail-open", { remaining: 10 }),
+  deny: deniedBy("fail-closed", { remaining: 0, retryAfterMs: 1_000 }),
+  share: allowedBy("fallback", { remaining: 4 }),
 } as const;
 
 test("the store decides while it answers", async () => {
-  const { limiter, store, timer } = createGuardedLimiter();
-  await settled();
+  const { limiter, store, timer } = await startGuardedLimiter();
 
   for (const policy of ANSWERS) {
     const request = { policy, key: "k" };
-    assert.deepEqual(brief(await limiter.check(request)), {
-      allowed: true,
-      remaining: 9,
-      retryAfterMs: 0,
-      source: "store",
-    });
-    assert.deepEqual(brief(await limiter.peek(request)), {
-      allowed: true,
-      remaining: 9,
-      retryAfterMs: 0,
-      source: "store",
-    });
+    assert.deepEqual(brief(await limiter.check(request)), allowedBy("store", { remaining: 9 }));
+    assert.deepEqual(brief(await limiter.peek(request)), allowedBy("store", { remaining: 9 }));
   }
 
+  // The first call was the announcement of this node.
   assert.deepEqual(store.calls.slice(1, 3), ["check", "peek"]);
   assert.equal(timer.size, 1, "the next announcement");
 });
+
+// What holds under each failure policy
 
 for (const policy of ANSWERS) {
   const request = { policy, key: "k" };
 
   test(`${policy}: a hanging store is replaced at the timeout, not before`, async () => {
-    const { limiter, store, timer, expire } = createGuardedLimiter();
-    await settled();
+    const { limiter, store, timer, expire } = await startGuardedLimiter();
     store.set("hung");
 
     let answered = 0;
@@ -54,44 +58,44 @@ for (const policy of ANSWERS) {
     assert.equal(answered, 0);
 
     await expire();
-    for (const call of calls) assert.deepEqual(brief(await call), EXPECTED[policy]);
+    for (const call of calls) assert.deepEqual(brief(await call), FAILURE_ANSWER[policy]);
   });
 
   test(`${policy}: a store that reports a failure is replaced at once, in every call`, async () => {
-    const { limiter, store } = createGuardedLimiter();
-    await settled();
+    const { limiter, store } = await startGuardedLimiter();
     store.set("down");
 
+    // A peek takes nothing, so the whole share remains.
     const peeked =
-      policy === "share"
-        ? { allowed: true, remaining: 5, retryAfterMs: 0, source: "fallback" }
-        : EXPECTED[policy];
+      policy === "share" ? allowedBy("fallback", { remaining: 5 }) : FAILURE_ANSWER[policy];
     const status = await limiter.peek(request);
     assert.deepEqual(brief(status), peeked);
     assert.deepEqual(status.limits, []);
     await assert.rejects(limiter.usage(request), { code: "STORE_UNAVAILABLE" });
 
-    assert.deepEqual(brief(await limiter.check(request)), EXPECTED[policy]);
-    const [all] = await limiter.checkEach([{ ...request, key: "a" }]);
-    assert.deepEqual(brief(all!), EXPECTED[policy]);
-    const named = await limiter.check({ ...request, key: "b" }, { id: "i" });
-    assert.deepEqual(brief(named), EXPECTED[policy]);
-    const every = await limiter.check([{ ...request, key: "c" }]);
-    assert.deepEqual(brief(every), EXPECTED[policy]);
+    assert.deepEqual(brief(await limiter.check(request)), FAILURE_ANSWER[policy]);
+
+    // Each further kind of call gets an unused key, so that all have the same answer.
+    const [ofBatch] = await limiter.checkEach([{ ...request, key: "a" }]);
+    assert.deepEqual(brief(ofBatch!), FAILURE_ANSWER[policy]);
+    const withId = await limiter.check({ ...request, key: "b" }, { id: "i" });
+    assert.deepEqual(brief(withId), FAILURE_ANSWER[policy]);
+    const ofList = await limiter.check([{ ...request, key: "c" }]);
+    assert.deepEqual(brief(ofList), FAILURE_ANSWER[policy]);
     const reservation = await limiter.reserve({ ...request, key: "d" });
-    assert.deepEqual(brief(reservation), EXPECTED[policy]);
+    assert.deepEqual(brief(reservation), FAILURE_ANSWER[policy]);
     const scheduled = await limiter.schedule({ ...request, key: "e" }, undefined, { maxWait: 0 });
-    assert.deepEqual(brief(scheduled), EXPECTED[policy]);
+    assert.deepEqual(brief(scheduled), FAILURE_ANSWER[policy]);
   });
 
   test(`${policy}: an unavailable store is not called until a probe succeeds`, async () => {
-    const { limiter, store, timer, goDown } = createGuardedLimiter();
-    await settled();
+    const { limiter, store, timer, goDown } = await startGuardedLimiter();
     await goDown();
     const callsBefore = store.calls.length;
 
     // A denial lasts until the first probe.
-    const expected = policy === "deny" ? { ...EXPECTED.deny, retryAfterMs: 50 } : EXPECTED[policy];
+    const expected =
+      policy === "deny" ? { ...FAILURE_ANSWER.deny, retryAfterMs: 50 } : FAILURE_ANSWER[policy];
     assert.deepEqual(brief(await limiter.check(request)), expected);
     assert.equal(store.calls.length, callsBefore);
 
@@ -101,24 +105,18 @@ for (const policy of ANSWERS) {
 
     await timer.advanceMs(1);
     assert.equal(store.calls.at(-1), "ping");
-    assert.deepEqual(brief(await limiter.check(request)), {
-      allowed: true,
-      remaining: 9,
-      retryAfterMs: 0,
-      source: "store",
-    });
+    assert.deepEqual(brief(await limiter.check(request)), allowedBy("store", { remaining: 9 }));
   });
 
   test(`${policy}: a cost above the limit is never allowed, and a cost of 0 always`, async () => {
-    const { limiter, store } = createGuardedLimiter();
-    await settled();
+    const { limiter, store } = await startGuardedLimiter();
     store.set("down");
 
-    const never = await limiter.check({ ...request, cost: 11 });
-    assert.partialDeepStrictEqual(never, { allowed: false, retryAfterMs: null });
+    const aboveLimit = await limiter.check({ ...request, cost: 11 });
+    assert.partialDeepStrictEqual(aboveLimit, { allowed: false, retryAfterMs: null });
 
-    const nothing = await limiter.check({ ...request, cost: 0 });
-    assert.partialDeepStrictEqual(nothing, { allowed: true, retryAfterMs: 0 });
+    const costless = await limiter.check({ ...request, cost: 0 });
+    assert.partialDeepStrictEqual(costless, { allowed: true, retryAfterMs: 0 });
   });
 
   test(`${policy}: unlimited and blocked keys, shadow policies and soft limits work without the store`, async () => {
@@ -127,7 +125,7 @@ for (const policy of ANSWERS) {
       { key: "bad", blocked: true },
       { key: "more", limits: [fixedWindow({ limit: 100, window: "1h" })] },
     ];
-    const { limiter, store } = createGuardedLimiter({
+    const { limiter, store } = await startGuardedLimiter({
       api: { limits, onStoreFailure: policy, overrides },
       shadow: { limits, onStoreFailure: policy, shadow: true },
       soft: {
@@ -135,7 +133,6 @@ for (const policy of ANSWERS) {
         onStoreFailure: policy,
       },
     });
-    await settled();
     store.set("down");
     const check = async (name: string, key: string, cost = 1) => {
       return limiter.check({ policy: name, key, cost });
@@ -152,14 +149,16 @@ for (const policy of ANSWERS) {
   });
 }
 
+// The course of an outage
+
 test("deny returns the time of the next probe, for each step of the backoff", async () => {
   const { limiter, timer, goDown } = createGuardedLimiter();
   await goDown();
 
-  for (const wait of [50, 100, 200, 250, 250]) {
+  for (const untilProbeMs of [50, 100, 200, 250, 250]) {
     const { retryAfterMs } = await limiter.check({ policy: "deny", key: "k" });
-    assert.equal(retryAfterMs, wait);
-    await timer.advanceMs(wait);
+    assert.equal(retryAfterMs, untilProbeMs);
+    await timer.advanceMs(untilProbeMs);
   }
 });
 
@@ -175,8 +174,7 @@ test("requests that the failure policy allows are not counted in the store after
 });
 
 test("in an outage, memory still counts allowed requests of the previous one, within the window", async () => {
-  const { limiter, clock, goDown, comeBack } = createGuardedLimiter();
-  await settled();
+  const { limiter, clock, goDown, comeBack } = await startGuardedLimiter();
   const takeAll = async () => {
     let allowed = 0;
     while ((await limiter.check({ policy: "share", key: "k" })).allowed) allowed += 1;
@@ -198,6 +196,8 @@ test("the circuit reports each change with node, timeout, state and reason", asy
   const { changes, goDown, timer, comeBack } = createGuardedLimiter();
 
   await goDown();
+
+  // The first probe fails, and the second one succeeds.
   await timer.advanceMs(50);
   await comeBack();
 
@@ -215,6 +215,8 @@ test("the circuit reports each change with node, timeout, state and reason", asy
   assert.ok(changes.every(({ node, timeoutMs }) => node === "" && timeoutMs === 50));
 });
 
+// Answers that arrive after the timeout
+
 test("a request that is allowed late is reported once; late denials and peeks are not", async () => {
   const { limiter, store, late, expire } = createGuardedLimiter({
     ...POLICIES,
@@ -226,8 +228,10 @@ test("a request that is allowed late is reported once; late denials and peeks ar
 
   store.set("hung");
   const asked = [
+    // These two take units in the store, and are reported: 10 - 2 = 8, and 8 - 1 = 7 remain.
     limiter.check({ policy: "allow", key: "k", cost: 2 }),
     limiter.check({ policy: "allow", key: "k" }, { id: "i" }),
+    // The others take none.
     limiter.check({ policy: "allow", key: "full" }),
     limiter.check({ policy: "allow", key: "full" }, { id: "i" }),
     limiter.check({ policy: "allow", key: "k", cost: 0 }),
@@ -251,61 +255,45 @@ test("a request that is allowed late is reported once; late denials and peeks ar
 });
 
 test("an id that the failure policy answered is charged once when the request is repeated", async () => {
-  const { limiter, store, expire } = createGuardedLimiter();
-  await settled();
+  const { limiter, store, expire } = await startGuardedLimiter();
   store.set("hung");
-  const request = { policy: "allow", key: "k", id: "i", cost: 4 };
+  const request = { policy: "allow", key: "k", cost: 4 };
 
-  const first = limiter.check(...splitId(request));
+  const first = limiter.check(request, { id: "i" });
   await expire();
   assert.equal((await first).source, "fail-open");
 
   store.set("up");
   store.thaw();
   for (let time = 0; time < 3; time += 1) {
-    assert.deepEqual(brief(await limiter.check(...splitId(request))), {
-      allowed: true,
-      remaining: 6,
-      retryAfterMs: 0,
-      source: "store",
-    });
+    assert.deepEqual(
+      brief(await limiter.check(request, { id: "i" })),
+      allowedBy("store", { remaining: 6 }),
+    );
   }
 });
 
+// Other settings and other errors
+
 test("a policy that changes during an outage uses its new settings", async () => {
-  const { limiter, goDown } = createGuardedLimiter();
-  await settled();
+  const { limiter, goDown } = await startGuardedLimiter();
   await goDown();
   const check = async () => brief(await limiter.check({ policy: "allow", key: "k" }));
 
-  assert.deepEqual(await check(), {
-    allowed: true,
-    remaining: 10,
-    retryAfterMs: 0,
-    source: "fail-open",
-  });
+  assert.deepEqual(await check(), allowedBy("fail-open", { remaining: 10 }));
 
   limiter.setPolicy("allow", { limits, onStoreFailure: "deny" });
-  assert.deepEqual(await check(), {
-    allowed: false,
-    remaining: 0,
-    retryAfterMs: 50,
-    source: "fail-closed",
-  });
+  assert.deepEqual(await check(), deniedBy("fail-closed", { remaining: 0, retryAfterMs: 50 }));
 
   limiter.setPolicy("allow", { limits, onStoreFailure: "share" });
-  assert.deepEqual(await check(), {
-    allowed: true,
-    remaining: 4,
-    retryAfterMs: 0,
-    source: "fallback",
-  });
+  assert.deepEqual(await check(), allowedBy("fallback", { remaining: 4 }));
 
+  // The share grows to 10, of which this check and the last one have taken 2.
   const raised = [fixedWindow({ limit: 20, window: "1h" })];
   limiter.setPolicy("allow", { limits: raised, onStoreFailure: "share" });
   assert.deepEqual(
     await check(),
-    { allowed: true, remaining: 8, retryAfterMs: 0, source: "fallback" },
+    allowedBy("fallback", { remaining: 8 }),
     "what was taken stays taken",
   );
 });
@@ -336,6 +324,7 @@ test("an invalid request that the store detects rejects, and opens no circuit", 
   const { limiter, changes } = createGuardedLimiter();
   await limiter.check({ policy: "deny", key: "k" }, { id: "i" });
 
+  // The id is used again with another cost, far more often than the five failures that would open the circuit.
   for (let time = 0; time < 30; time += 1) {
     await assert.rejects(limiter.check({ policy: "deny", key: "k", cost: 2 }, { id: "i" }), {
       code: "INVALID_REQUEST",

@@ -1,29 +1,40 @@
-// A closed limiter leaves nothing behind, whatever its store does: no timer, no pending promise, no unhandled error. An
-// unhandled error fails the test that runs at the time.
+// A closed limiter leaves nothing behind, whatever its store does: no timer, no pending promise, no unhandled error.
+// Such an error would fail the test that runs at the time.
+//
+// A "hung" store keeps its calls until `thaw()` runs them or `lose()` rejects them. `expire()` lets the timeout of 50
+// ms pass, and `goDown()` opens the circuit, which starts its probes.
 
 import assert from "node:assert/strict";
 import { concurrency } from "tidegate";
 import { test, vi } from "vitest";
 import { settled } from "../../support/manual-timer.ts";
-import { createGuardedLimiter, type GuardedLimiter, POLICIES } from "./guarded-limiter.ts";
+import {
+  createGuardedLimiter,
+  type GuardedLimiter,
+  POLICIES,
+  startGuardedLimiter,
+} from "./guarded-limiter.ts";
+
+const MINUTE_MS = 60_000;
+const MAX_CLOSE_WAIT_MS = 10_000;
 
 const policies = {
   ...POLICIES,
   job: { limits: [concurrency({ limit: 4, ttl: "1m" })], onStoreFailure: "local" },
 } as const;
 
-/** Makes every kind of call, and counts the settled ones. */
+/** Makes every kind of call without awaiting it. Returns live counts of the calls that were made, and have settled. */
 function makeEveryCall({ limiter }: GuardedLimiter) {
-  const state = { settled: 0, asked: 0 };
-  const count = (call: Promise<unknown>) => {
-    state.asked += 1;
+  const callCounts = { settled: 0, made: 0 };
+  const track = (call: Promise<unknown>) => {
+    callCounts.made += 1;
     const done = () => {
-      state.settled += 1;
+      callCounts.settled += 1;
     };
     call.then(done, done);
   };
 
-  count(limiter.ping());
+  track(limiter.ping());
   for (const policy of ["allow", "deny", "local"]) {
     const request = { policy, key: "k" };
     const calls: Promise<unknown>[] = [
@@ -41,16 +52,15 @@ function makeEveryCall({ limiter }: GuardedLimiter) {
       limiter.settle({ policy: "job", key: "k", id: "p" }),
       limiter.schedule({ policy: "job", key: "l" }, async () => 1),
     ];
-    for (const call of calls) count(call);
+    for (const call of calls) track(call);
   }
-  return state;
+  return callCounts;
 }
 
 test("all calls to a hanging store settle within their timeout, and close() leaves no timer", async () => {
-  const guarded = createGuardedLimiter(policies);
-  await settled();
+  const guarded = await startGuardedLimiter(policies);
   guarded.store.set("hung");
-  const state = makeEveryCall(guarded);
+  const callCounts = makeEveryCall(guarded);
 
   const closing = guarded.limiter.close();
   await guarded.expire();
@@ -58,24 +68,24 @@ test("all calls to a hanging store settle within their timeout, and close() leav
   // Follow-up calls, such as the release of a permit, have their own timeout.
   await guarded.expire();
 
-  assert.equal(state.settled, state.asked);
+  assert.equal(callCounts.settled, callCounts.made);
   assert.equal(guarded.timer.size, 0);
 });
 
-for (const end of ["thaw", "lose"] as const) {
-  test(`answers after close() are ignored: ${end}`, async () => {
-    const guarded = createGuardedLimiter(policies);
-    await settled();
+for (const ending of ["thaw", "lose"] as const) {
+  test(`answers after close() are ignored: ${ending}`, async () => {
+    const guarded = await startGuardedLimiter(policies);
     guarded.store.set("hung");
-    const state = makeEveryCall(guarded);
+    const callCounts = makeEveryCall(guarded);
 
     await Promise.all([guarded.limiter.close(), guarded.expire()]);
-    guarded.store[end]();
+    guarded.store[ending]();
     await guarded.expire();
-    guarded.store[end]();
-    await guarded.timer.advanceMs(60_000);
+    // Ends the follow-up calls, too.
+    guarded.store[ending]();
+    await guarded.timer.advanceMs(MINUTE_MS);
 
-    assert.equal(state.settled, state.asked);
+    assert.equal(callCounts.settled, callCounts.made);
     assert.equal(guarded.timer.size, 0);
   });
 }
@@ -83,8 +93,7 @@ for (const end of ["thaw", "lose"] as const) {
 test("close() ends an open circuit, and a probe in flight", async () => {
   // The first probe is sent after 50 ms.
   for (const waitMs of [0, 50, 60]) {
-    const guarded = createGuardedLimiter(policies);
-    await settled();
+    const guarded = await startGuardedLimiter(policies);
     await guarded.goDown();
     guarded.store.set("hung");
     await guarded.timer.advanceMs(waitMs);
@@ -95,31 +104,31 @@ test("close() ends an open circuit, and a probe in flight", async () => {
 
     const changesBefore = guarded.changes.length;
     guarded.store.thaw();
-    await guarded.timer.advanceMs(60_000);
+    await guarded.timer.advanceMs(MINUTE_MS);
     assert.equal(guarded.timer.size, 0);
     assert.equal(guarded.changes.length, changesBefore);
   }
 });
 
 test("a limiter that closes during a registration stops registering", async () => {
-  for (const end of ["thaw", "lose", undefined] as const) {
-    const guarded = createGuardedLimiter(policies);
-    await settled();
+  for (const ending of ["thaw", "lose", undefined] as const) {
+    const guarded = await startGuardedLimiter(policies);
     guarded.store.set("hung");
+
+    // The node registers about once a second, so its next call now hangs.
     await guarded.timer.advanceMs(1_000);
     assert.equal(guarded.store.hanging, 1);
 
     await guarded.limiter.close();
-    if (end !== undefined) guarded.store[end]();
-    await guarded.timer.advanceMs(60_000);
+    if (ending !== undefined) guarded.store[ending]();
+    await guarded.timer.advanceMs(MINUTE_MS);
 
     assert.equal(guarded.timer.size, 0);
   }
 });
 
 test("close() waits for ten seconds at most, and calls that fail later start no probes", async () => {
-  const guarded = createGuardedLimiter(policies);
-  await settled();
+  const guarded = await startGuardedLimiter(policies);
   guarded.store.set("hung");
   for (let time = 0; time < 10; time += 1) {
     void guarded.limiter.check({ policy: "allow", key: "k" });
@@ -128,9 +137,10 @@ test("close() waits for ten seconds at most, and calls that fail later start no 
 
   const timers = vi.spyOn(guarded.timer, "after");
   const closing = guarded.limiter.close();
-  // Only this timer fires, as if an edge runtime had cancelled those of the calls.
+
+  // An edge runtime may cancel the timers of the calls. So fire only the one that close() has just set, by hand.
   const [ms, giveUp] = timers.mock.calls[0]!;
-  assert.equal(ms, 10_000);
+  assert.equal(ms, MAX_CLOSE_WAIT_MS);
 
   giveUp();
   await closing;
@@ -141,8 +151,9 @@ test("close() waits for ten seconds at most, and calls that fail later start no 
 });
 
 test("a list that refunds during close() settles, and leaves nothing behind", async () => {
-  const guarded = createGuardedLimiter(policies, { cluster: true });
-  await settled();
+  const guarded = await startGuardedLimiter(policies, { cluster: true });
+
+  // The first letter of a key names its node. "b" is used up and denies the list, while "a" hangs.
   await guarded.limiter.check({ policy: "allow", key: "b", cost: 10 });
   guarded.store.set("hung", "a");
   const asked = guarded.limiter.check([
@@ -173,8 +184,7 @@ test("after close() every call is rejected, in any state of the circuit", async 
 test("an outage of an hour under load has a bounded number of timers, and one probe per step", {
   tags: "long",
 }, async () => {
-  const guarded = createGuardedLimiter(policies);
-  await settled();
+  const guarded = await startGuardedLimiter(policies);
   await guarded.goDown();
   guarded.store.calls.length = 0;
 
@@ -186,12 +196,12 @@ test("an outage of an hour under load has a bounded number of timers, and one pr
         return guarded.limiter.check({ policy, key: `k${minute}-${index}` });
       }),
     );
-    await guarded.timer.advanceMs(60_000);
+    await guarded.timer.advanceMs(MINUTE_MS);
     assert.equal(guarded.timer.size, 2, "the next probe and the next announcement");
   }
 
   assert.deepEqual(new Set(guarded.store.calls), new Set(["ping"]));
   // The first three probes take 50 + 100 + 200 ms, and then there is one every 250 ms.
-  const probes = 3 + Math.floor((minutes * 60_000 - 350) / 250);
+  const probes = 3 + Math.floor((minutes * MINUTE_MS - 350) / 250);
   assert.equal(guarded.store.calls.length, probes);
 });

@@ -1,32 +1,38 @@
-// A store of several nodes, one of which is down. Calls to the others continue, and a call that spans nodes takes all
-// its units or none. The first letter of a key names its node.
+// A store of several nodes, of which "a" fails. Each node has its own circuit, so calls to the others continue. A list
+// that spans nodes still takes all its units or none.
+//
+// The first letter of a key names its node. Each policy allows 10 units an hour, and is named after its
+// `onStoreFailure`. Under "share", this limiter has half of that in its memory.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
-import { settled } from "../../support/manual-timer.ts";
-import { brief, createGuardedLimiter } from "./guarded-limiter.ts";
+import {
+  allowedBy,
+  brief,
+  createGuardedLimiter,
+  POLICIES,
+  startGuardedLimiter,
+} from "./guarded-limiter.ts";
 
-const part = (policy: string, key: string, cost = 1) => ({ policy, key, cost });
+const CLUSTER = { cluster: true };
+const KEY_ON_FAILED_NODE = "a";
+
+const request = (policy: string, key: string, cost = 1) => ({ policy, key, cost });
 
 test("keys of available nodes are decided there, and only the unavailable node is probed", async () => {
-  const { limiter, store, timer, goDown, changes } = createGuardedLimiter(undefined, {
-    cluster: true,
-  });
+  const { limiter, store, timer, goDown, changes } = createGuardedLimiter(POLICIES, CLUSTER);
 
-  await goDown("opener", "a");
-  assert.deepEqual(brief(await limiter.check(part("allow", "a1"))), {
-    allowed: true,
-    remaining: 10,
-    retryAfterMs: 0,
-    source: "fail-open",
-  });
-  assert.deepEqual(brief(await limiter.check(part("allow", "b1"))), {
-    allowed: true,
-    remaining: 9,
-    retryAfterMs: 0,
-    source: "store",
-  });
+  await goDown("opener", KEY_ON_FAILED_NODE);
+  assert.deepEqual(
+    brief(await limiter.check(request("allow", "a1"))),
+    allowedBy("fail-open", { remaining: 10 }),
+  );
+  assert.deepEqual(
+    brief(await limiter.check(request("allow", "b1"))),
+    allowedBy("store", { remaining: 9 }),
+  );
 
+  // A probe is listed as "ping:NODE".
   store.calls.length = 0;
   await timer.advanceMs(2_000);
   const pings = store.calls.filter((call) => call.startsWith("ping"));
@@ -36,25 +42,22 @@ test("keys of available nodes are decided there, and only the unavailable node i
 
   store.set("up", "a");
   await timer.advanceMs(500);
-  assert.deepEqual(brief(await limiter.check(part("allow", "a1"))), {
-    allowed: true,
-    remaining: 9,
-    retryAfterMs: 0,
-    source: "store",
-  });
+  assert.deepEqual(
+    brief(await limiter.check(request("allow", "a1"))),
+    allowedBy("store", { remaining: 9 }),
+  );
 });
 
 test("each request of a batch is answered by its node or the failure policy, in order", async () => {
-  const { limiter, goDown } = createGuardedLimiter(undefined, { cluster: true });
-  await settled();
-  await goDown("opener", "a");
+  const { limiter, goDown } = await startGuardedLimiter(POLICIES, CLUSTER);
+  await goDown("opener", KEY_ON_FAILED_NODE);
 
   const decisions = await limiter.checkEach([
-    part("allow", "a"),
-    part("allow", "b"),
-    part("share", "a"),
-    part("deny", "a"),
-    part("deny", "b"),
+    request("allow", "a"),
+    request("allow", "b"),
+    request("share", "a"),
+    request("deny", "a"),
+    request("deny", "b"),
   ]);
 
   assert.deepEqual(
@@ -64,41 +67,42 @@ test("each request of a batch is answered by its node or the failure policy, in 
 });
 
 test("several keys on several nodes: units of one are refunded if another one denies", async () => {
-  const { limiter, goDown } = createGuardedLimiter(undefined, { cluster: true });
-  await settled();
-  await goDown("opener", "a");
-  const left = async (policy: string, key: string) => {
-    return (await limiter.peek(part(policy, key, 0))).remaining;
+  const { limiter, goDown } = await startGuardedLimiter(POLICIES, CLUSTER);
+  await goDown("opener", KEY_ON_FAILED_NODE);
+  const remainingOf = async (policy: string, key: string) => {
+    return (await limiter.peek(request(policy, key, 0))).remaining;
   };
 
-  const denied = await limiter.check([part("allow", "b", 4), part("deny", "a")]);
+  // The failed node denies, so the healthy one gets its 4 units back.
+  const denied = await limiter.check([request("allow", "b", 4), request("deny", "a")]);
   assert.partialDeepStrictEqual(denied, { allowed: false, source: "fail-closed" });
-  assert.equal(await left("allow", "b"), 10);
+  assert.equal(await remainingOf("allow", "b"), 10);
 
-  await limiter.check(part("allow", "c", 10));
-  const full = await limiter.check([part("share", "a", 4), part("allow", "c")]);
-  assert.partialDeepStrictEqual(full, { allowed: false, policy: "allow" });
-  assert.equal(await left("share", "a"), 5, "given back in memory");
+  // A healthy node denies, so the share in memory gets its 4 units back.
+  await limiter.check(request("allow", "c", 10));
+  const deniedByStore = await limiter.check([request("share", "a", 4), request("allow", "c")]);
+  assert.partialDeepStrictEqual(deniedByStore, { allowed: false, policy: "allow" });
+  assert.equal(await remainingOf("share", "a"), 5, "given back in memory");
 
-  const both = await limiter.check([part("share", "a", 4), part("allow", "b", 4)]);
-  assert.equal(both.allowed, true);
-  assert.equal(await left("share", "a"), 1);
-  assert.equal(await left("allow", "b"), 6);
+  // Neither denies, so both keep the 4 units.
+  const withRoom = await limiter.check([request("share", "a", 4), request("allow", "b", 4)]);
+  assert.equal(withRoom.allowed, true);
+  assert.equal(await remainingOf("share", "a"), 1);
+  assert.equal(await remainingOf("allow", "b"), 6);
 });
 
 test("a hanging node delays no caller beyond the timeout, even with keys of other nodes", async () => {
-  const { limiter, store, expire } = createGuardedLimiter(undefined, { cluster: true });
-  await settled();
+  const { limiter, store, expire } = await startGuardedLimiter(POLICIES, CLUSTER);
   store.set("hung", "a");
 
-  const together = limiter.check([part("allow", "a"), part("deny", "b")]);
-  const each = limiter.checkEach([part("share", "a"), part("allow", "b")]);
-  assert.equal((await limiter.check(part("deny", "b"))).source, "store");
+  const list = limiter.check([request("allow", "a"), request("deny", "b")]);
+  const batch = limiter.checkEach([request("share", "a"), request("allow", "b")]);
+  assert.equal((await limiter.check(request("deny", "b"))).source, "store");
 
   await expire();
-  assert.equal((await together).allowed, true);
+  assert.equal((await list).allowed, true);
   assert.deepEqual(
-    (await each).map(({ source }) => source),
+    (await batch).map(({ source }) => source),
     ["fallback", "store"],
   );
 });

@@ -1,5 +1,8 @@
-// timeout, onStoreFailure and expectedNodes in an application's options: each takes effect over a shared store, and
-// wrong values are rejected.
+// The options for the failure of a shared store: `timeout`, `onStoreFailure` and `expectedNodes`. Each takes effect,
+// and wrong values are rejected.
+//
+// `limits` allows 10 units an hour. Under "share", a node has that limit divided by the number of nodes, but at least
+// 1. An entry of `store.endings` makes the next call fail: "lost" before the store has run it, and "late" afterwards.
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow, memoryStore, TidegateError } from "tidegate";
@@ -8,7 +11,7 @@ import { test } from "vitest";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer, settled } from "../../support/manual-timer.ts";
 import { createSharedStore } from "../../support/shared-store.ts";
-import { brief, createGuardedLimiter, limits } from "./guarded-limiter.ts";
+import { allowedBy, brief, createGuardedLimiter, deniedBy, limits } from "./guarded-limiter.ts";
 
 test("if a shared store does not answer, the failure policy of the limiter's policy does", async () => {
   const clock = createManualClock();
@@ -23,26 +26,26 @@ test("if a shared store does not answer, the failure policy of the limiter's pol
       local: { limits, onStoreFailure: "local" },
     },
   });
-  const ask = async (policy: string) => {
+  const checkWithLostCall = async (policy: string) => {
     store.endings.push("lost");
+
+    // Only a check with an id is a command, to which `endings` apply.
     return brief(await limiter.check({ policy, key: "k" }, { id: policy }));
   };
 
   assert.deepEqual(
-    await ask("standard"),
-    { allowed: true, remaining: 10, retryAfterMs: 0, source: "fail-open" },
+    await checkWithLostCall("standard"),
+    allowedBy("fail-open", { remaining: 10 }),
     "the default is allow",
   );
-  assert.deepEqual(await ask("deny"), {
-    allowed: false,
-    remaining: 0,
-    retryAfterMs: 1_000,
-    source: "fail-closed",
-  });
   assert.deepEqual(
-    await ask("local"),
-    { allowed: true, remaining: 9, retryAfterMs: 0, source: "fallback" },
-    "the default is one node",
+    await checkWithLostCall("deny"),
+    deniedBy("fail-closed", { remaining: 0, retryAfterMs: 1_000 }),
+  );
+  assert.deepEqual(
+    await checkWithLostCall("local"),
+    allowedBy("fallback", { remaining: 9 }),
+    "the whole limit is in memory",
   );
 
   store.endings.push("late");
@@ -75,30 +78,31 @@ test("the timeout is the policy's, 50 ms by default; several policies use the sh
     slow: { limits, timeout: 1_000 },
   };
   const table = [
-    { asked: ["standard"], timeoutMs: 50 },
-    { asked: ["quick"], timeoutMs: 10 },
-    { asked: ["slow"], timeoutMs: 1_000 },
-    { asked: ["slow", "standard"], timeoutMs: 50 },
-    { asked: ["standard", "quick", "slow"], timeoutMs: 10 },
+    { names: ["standard"], timeoutMs: 50 },
+    { names: ["quick"], timeoutMs: 10 },
+    { names: ["slow"], timeoutMs: 1_000 },
+    { names: ["slow", "standard"], timeoutMs: 50 },
+    { names: ["standard", "quick", "slow"], timeoutMs: 10 },
   ];
-  for (const { asked, timeoutMs } of table) {
+  for (const { names, timeoutMs } of table) {
     const { limiter, store, timer } = createGuardedLimiter(policies);
     store.set("hung");
 
-    let answered = false;
-    const every = limiter.check(asked.map((policy) => ({ policy, key: "k" })));
-    void every.then(() => (answered = true));
+    let isAnswered = false;
+    const decision = limiter.check(names.map((policy) => ({ policy, key: "k" })));
+    void decision.then(() => (isAnswered = true));
 
     await timer.advanceMs(timeoutMs - 1);
-    assert.equal(answered, false, asked.join());
+    assert.equal(isAnswered, false, names.join());
 
     await timer.advanceMs(1);
-    assert.equal(answered, true, asked.join());
+    assert.equal(isAnswered, true, names.join());
     assert.equal(timer.size, 1, "only the report of the failure waits");
   }
 });
 
 test("expectedNodes divides the limits until the store has reported the number of nodes", async () => {
+  // The shares are 10, 10, 2 and 1, of which the check takes 1.
   for (const { expectedNodes, remaining } of [
     { expectedNodes: undefined, remaining: 9 },
     { expectedNodes: 1, remaining: 9 },
@@ -115,24 +119,25 @@ test("expectedNodes divides the limits until the store has reported the number o
 });
 
 test("the number of nodes that the store reports replaces expectedNodes", async () => {
+  // The shares are 1 and 5, of which the check takes 1. The 5 expected nodes would have 2 each.
   for (const { nodes, remaining } of [
     { nodes: 10, remaining: 0 },
     { nodes: 2, remaining: 4 },
   ]) {
-    const counted = createGuardedLimiter(
+    const guarded = createGuardedLimiter(
       { api: { limits, onStoreFailure: "share" } },
       { nodes, expectedNodes: 5 },
     );
     // A lower count is accepted only after missing nodes had time to return.
-    await counted.timer.advanceMs(10_000);
-    await counted.goDown("api", "other");
+    await guarded.timer.advanceMs(10_000);
+    await guarded.goDown("api", "other");
 
-    const decision = await counted.limiter.check({ policy: "api", key: "k" });
+    const decision = await guarded.limiter.check({ policy: "api", key: "k" });
     assert.equal(decision.remaining, remaining, `${nodes} nodes`);
   }
 });
 
-test("a limiter registers as a node only if a policy is local on failure, even if set later", async () => {
+test("a limiter registers as a node only if a policy has a share on failure, even if set later", async () => {
   const { limiter, store, timer } = createGuardedLimiter({ api: { limits } });
   await timer.advanceMs(10_000);
   assert.equal(store.announced.length, 0);
@@ -164,14 +169,18 @@ test("a store in memory has no circuit breaker: it cannot fail, and is always ca
   await limiter.close();
 });
 
+// Validation
+
 test("invalid options are rejected by name", () => {
   const local = { coordination: "local" };
   const table = [
+    // Wrong values. The longest timeout is a second.
     { options: { timeout: "0ms" }, field: "timeout" },
     { options: { timeout: "1001ms" }, field: "timeout" },
     { options: { timeout: "soon" }, field: "timeout" },
     { options: { onStoreFailure: "open" }, field: "onStoreFailure" },
     { options: { onStoreFailure: null }, field: "onStoreFailure" },
+    // Valid values, but the policy uses no shared store.
     { options: { ...local, timeout: "1ms" }, field: "timeout" },
     { options: { ...local, onStoreFailure: "deny" }, field: "onStoreFailure" },
   ];
@@ -187,10 +196,12 @@ test("invalid options are rejected by name", () => {
 test("expectedNodes is rejected if it is invalid, or if no store is shared", () => {
   const policies = { api: { limits } };
   for (const options of [
+    // No whole number from 1 to 10,000.
     { expectedNodes: 0 },
     { expectedNodes: 1.5 },
     { expectedNodes: 10_001 },
     { expectedNodes: "2" },
+    // A valid number, but no shared store.
     { expectedNodes: 2 },
     { store: memoryStore(), expectedNodes: 2 },
   ]) {

@@ -1,4 +1,7 @@
-// Which jobs share a queue, and so wait for each other: that depends on their limits and their units.
+// In schedule(), a job waits only behind jobs of the same queue. A key has a queue for each plan or list of limits, and
+// for each combination of units. So a job that waits for an image holds up no job that needs only tokens.
+//
+// The policy has 100 tokens a second, but only one image a day; the plan "pro" has room for ten.
 
 import assert from "node:assert/strict";
 import { type CheckRequest, tokenBucket } from "tidegate";
@@ -18,7 +21,7 @@ const api = { limits: limitsWith(1), plans: { pro: limitsWith(10) } };
 const SETUPS = ["in memory", "in one process", "in two processes"] as const;
 
 /** Returns two functions that schedule a named job, each with its own limiter if there are two processes. */
-function prepare(setup: (typeof SETUPS)[number]) {
+function createSchedulers(setup: (typeof SETUPS)[number]) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const shared = setup === "in memory" ? {} : { store: wrapStore(createSharedStore(clock)) };
@@ -29,35 +32,39 @@ function prepare(setup: (typeof SETUPS)[number]) {
       limiter.schedule({ policy: "api", key: "k", ...terms }, () => started.push(name));
   };
 
-  const first = createScheduler();
-  const second = setup === "in two processes" ? createScheduler() : first;
-  return { timer, started, first, second };
+  const scheduleHere = createScheduler();
+  const scheduleThere = setup === "in two processes" ? createScheduler() : scheduleHere;
+  return { timer, started, scheduleHere, scheduleThere };
 }
 
 for (const setup of SETUPS) {
   test(`${setup}, a job passes those with other limits, and those that lack another unit`, async () => {
-    const { timer, started, first, second } = prepare(setup);
+    const { timer, started, scheduleHere, scheduleThere } = createSchedulers(setup);
     const cost = { tokens: 1, images: 1 };
-    first("today", { cost });
-    first("tomorrow", { cost });
+
+    // The first job takes the only image, so the second one waits for a day.
+    scheduleHere("today", { cost });
+    scheduleHere("tomorrow", { cost });
     await timer.advanceMs(3_000);
 
-    second("pro", { cost, plan: "pro" });
-    second("own", { cost, limits: limitsWith(5) });
-    second("text", { cost: { tokens: 1 } });
-    second("later", { cost });
+    // Only the last of these has the limits and the units of the waiting job.
+    scheduleThere("pro", { cost, plan: "pro" });
+    scheduleThere("custom", { cost, limits: limitsWith(5) });
+    scheduleThere("text", { cost: { tokens: 1 } });
+    scheduleThere("later", { cost });
     await timer.advanceMs(1);
 
-    assert.deepEqual(started.sort(), ["own", "pro", "text", "today"]);
+    assert.deepEqual(started.sort(), ["custom", "pro", "text", "today"]);
   });
 
   test(`${setup}, small jobs do not starve a large one that needs a further unit`, async () => {
-    const { timer, started, first, second } = prepare(setup);
-    const loop = (): unknown => first("small", { cost: { tokens: 10 } }).then(loop);
-    loop();
+    const { timer, started, scheduleHere, scheduleThere } = createSchedulers(setup);
+    const keepSchedulingSmallJobs = (): unknown =>
+      scheduleHere("small", { cost: { tokens: 10 } }).then(keepSchedulingSmallJobs);
+    keepSchedulingSmallJobs();
     await timer.advanceMs(1_000);
 
-    second("large", { cost: { tokens: 90, images: 1 } });
+    scheduleThere("large", { cost: { tokens: 90, images: 1 } });
     await timer.advanceMs(2_000);
 
     assert.ok(started.includes("large"));

@@ -1,4 +1,9 @@
-// While the limits have room, the jobs of a queue do not wait for each other's round trips to the store.
+// While the limits have room, the jobs of schedule() do not wait for each other's round trips to the store. Several ask
+// at once, within a "send window" that each allowed answer widens and each denial halves. They must still start in
+// order, and must not ask for units that are not there.
+//
+// A round trip takes 20 ms. Jobs are numbered as they are scheduled. `limits` apply to the common key MAIL, and each
+// user has 3 units an hour.
 
 import assert from "node:assert/strict";
 import {
@@ -23,10 +28,13 @@ const MAIL = { policy: "mail", key: "smtp" };
 const user = (id: number) => ({ policy: "user", key: `${id}` });
 const range = (length: number) => Array.from({ length }, (_, index) => index);
 
+const ROUND_TRIP_MS = 20;
 const ROOMY_BUCKET = tokenBucket({ capacity: 10_000, refill: "10000/s" });
 
 interface Options extends Partial<PolicyOptions> {
+  /** Whether the store decides the keys of a list apart, as a Cluster does. */
   readonly hasSlots?: boolean;
+  /** The number of limiters. They get the jobs in turn. */
   readonly processes?: number;
   /** The time that the nth call takes to reach the store. The answer always takes 10 ms. */
   readonly outboundMs?: (call: number) => number;
@@ -41,11 +49,11 @@ function createWorkers(limits: Limit[], options: Options = {}) {
 
   const store = createSharedStore(clock, { slots: hasSlots });
   const counts = { takes: 0 };
-  const run = store.run;
+  const runInStore = store.run;
   store.run = async (command) => {
     if (command.kind === "take") counts.takes += 1;
     await sleep(outboundMs(counts.takes));
-    const outcome = await run(command);
+    const outcome = await runInStore(command);
     await sleep(10);
     return outcome;
   };
@@ -62,18 +70,24 @@ function createWorkers(limits: Limit[], options: Options = {}) {
   /** The numbers of the jobs, in the order of their starts. */
   const started: number[] = [];
   let scheduled = 0;
-  function schedule(requests: Requests = MAIL, options: ScheduleOptions = {}, workMs = 0) {
+  function schedule(requests: Requests = MAIL, options: ScheduleOptions = {}) {
     const job = scheduled++;
     const work = async () => {
       started.push(job);
-      if (workMs > 0) await sleep(workMs);
     };
     return limiters[job % processes]!.schedule(requests, work, options);
   }
-  return { timer, counts, started, schedule, limiter: limiters[0]! };
+
+  /** Schedules this many jobs for MAIL at once. */
+  function scheduleMany(count: number): void {
+    for (let job = 0; job < count; job += 1) schedule();
+  }
+  return { timer, counts, started, schedule, scheduleMany, limiter: limiters[0]! };
 }
 
-const JOBS: [name: string, limits: Limit[], requestsOf: (job: number) => Requests][] = [
+// Throughput
+
+const WORKLOADS: [name: string, limits: Limit[], requestsOf: (job: number) => Requests][] = [
   ["a token bucket", [ROOMY_BUCKET], () => MAIL],
   ["a window", [fixedWindow({ limit: 10_000, window: "1h" })], () => MAIL],
   ["permits", [concurrency({ limit: 1_000, ttl: "30s" })], () => MAIL],
@@ -88,12 +102,12 @@ const JOBS: [name: string, limits: Limit[], requestsOf: (job: number) => Request
 
 for (const hasSlots of [false, true]) {
   describe(hasSlots ? "on a Cluster" : "on one server", () => {
-    for (const [name, limits, requestsOf] of JOBS) {
+    for (const [name, limits, requestsOf] of WORKLOADS) {
       test(`500 jobs start in order within 25 round trips, with ${name}`, async () => {
         const { timer, started, schedule } = createWorkers(limits, { hasSlots });
 
         for (const job of range(500)) schedule(requestsOf(job));
-        await timer.advanceMs(500);
+        await timer.advanceMs(25 * ROUND_TRIP_MS);
 
         assert.deepEqual(started, range(500));
       });
@@ -110,7 +124,7 @@ test("a steady stream of jobs below the limit builds no backlog", async () => {
     schedule();
     await timer.advanceMs(10);
   }
-  await timer.advanceMs(20);
+  await timer.advanceMs(ROUND_TRIP_MS);
 
   assert.equal(started.length, 100);
 });
@@ -138,15 +152,15 @@ for (const { name, limits, perSecond } of [
   },
 ] as const) {
   test(`a backlog drains at the full rate of ${name}, with one call for each job`, async () => {
-    const { timer, started, counts, schedule } = createWorkers([...limits]);
-    for (const _ of range(2 * perSecond)) schedule();
+    const { timer, started, counts, scheduleMany } = createWorkers([...limits]);
+    scheduleMany(2 * perSecond);
     await timer.advanceMs(500);
-    const before = { jobs: started.length, takes: counts.takes };
+    const afterWarmUp = { jobs: started.length, takes: counts.takes };
 
     await timer.advanceMs(1_000);
 
-    const jobs = started.length - before.jobs;
-    const takes = counts.takes - before.takes;
+    const jobs = started.length - afterWarmUp.jobs;
+    const takes = counts.takes - afterWarmUp.takes;
     assert.ok(Math.abs(jobs - perSecond) <= 0.03 * perSecond, `${jobs} jobs`);
     assert.ok(takes <= 1.03 * jobs, `${takes} calls for ${jobs} jobs`);
     assert.deepEqual(started, range(started.length));
@@ -157,21 +171,25 @@ test("lists drain at the pace of their common key, wherever it stands in the lis
   const { timer, started, schedule } = createWorkers([leakyBucket({ rate: "100/s", queue: 10 })]);
 
   for (const job of range(100)) schedule([user(job), MAIL]);
+
+  // 100 jobs at 100 a second, and a few round trips for the start.
   await timer.advanceMs(1_150);
 
   assert.deepEqual(started, range(100));
 });
 
+// Order
+
 test("jobs keep their order if the network delays some calls, so that others come too early", async () => {
-  const { timer, started, counts, schedule } = createWorkers(
+  const { timer, started, counts, scheduleMany } = createWorkers(
     [leakyBucket({ rate: "100/s", queue: 10 })],
     { outboundMs: (call) => (call % 9 === 0 ? 25 : 10) },
   );
 
-  for (const _ of range(60)) schedule();
+  scheduleMany(60);
   await timer.advanceMs(1_200);
 
-  assert.ok(counts.takes > 60, "no call was denied");
+  assert.ok(counts.takes > 60, "some calls must have been denied and repeated");
   assert.deepEqual(started, range(60));
 });
 
@@ -207,12 +225,14 @@ test("small jobs do not pass a large one that the room cannot hold", async () =>
   assert.deepEqual(started, range(80));
 });
 
+// Limits without room
+
 test("jobs beyond the limit do not ask", async () => {
-  const { timer, started, counts, schedule } = createWorkers([
+  const { timer, started, counts, scheduleMany } = createWorkers([
     slidingLog({ limit: 20, window: "1h" }),
   ]);
 
-  for (const _ of range(100)) schedule();
+  scheduleMany(100);
   await timer.advanceMs(130);
 
   assert.equal(started.length, 20);
@@ -221,12 +241,12 @@ test("jobs beyond the limit do not ask", async () => {
 
 test("competing processes waste fewer calls than they start jobs", async () => {
   const processes = 10;
-  const { timer, started, counts, schedule } = createWorkers(
+  const { timer, started, counts, scheduleMany } = createWorkers(
     [slidingLog({ limit: 200, window: "1h" })],
     { processes },
   );
 
-  for (const _ of range(2_000)) schedule();
+  scheduleMany(2_000);
   await timer.advanceMs(140);
 
   assert.equal(started.length, 200);
@@ -235,6 +255,8 @@ test("competing processes waste fewer calls than they start jobs", async () => {
 
 test("a list that its user's limit denies holds up no other", async () => {
   const { timer, started, schedule, limiter } = createWorkers([ROOMY_BUCKET]);
+
+  // Uses up the limit of the user of job 50.
   limiter.reserve({ ...user(50), cost: 3 });
 
   for (const job of range(200)) schedule([MAIL, user(job)]);
@@ -254,6 +276,8 @@ test("a shadow policy and an unlimited key leave room for all jobs", async () =>
   assert.equal(started.length, 200);
 });
 
+// Jobs that end while they ask
+
 test("an abort ends only its own job, and returns its permit", async () => {
   const permits = concurrency({ limit: 100, ttl: "30s" });
   // The calls overtake each other, so an aborted job may have used the answer to another job's call.
@@ -267,6 +291,8 @@ test("an abort ends only its own job, and returns its permit", async () => {
     schedule(MAIL, { signal: controller.signal }).catch(() => aborted.push(job));
   }
   await timer.advanceMs(600);
+
+  // The peek is answered while the timer advances.
   const usage = limiter.peek(MAIL);
   await timer.advanceMs(50);
 

@@ -1,9 +1,15 @@
-// The circuits of a store: one for each node and timeout, independent of each other and limited in number.
+// A store has a circuit breaker for each of its nodes and each timeout, so that neither a failed node nor an impatient
+// policy affects the others. `Circuits.route` returns the circuit for a call, and `down` returns an open one if none is
+// closed.
+//
+// In a cluster, the first letter of a key names its node. An open circuit sends its first probe after 50 ms, which
+// times out after another 50 ms. A "hung" store keeps its calls until `thaw()` runs them or `lose()` rejects them.
 
 import assert from "node:assert/strict";
 import { type CircuitChange, fixedWindow } from "tidegate";
 import type { Scheduler } from "tidegate/internal";
 import { test } from "vitest";
+import type { Circuit } from "../../../../src/coordination/central/breaker/circuit.ts";
 import { Circuits } from "../../../../src/coordination/central/breaker/circuits.ts";
 import { createPolicy } from "../../../../src/policy/policy.ts";
 import { createFaultyStore } from "../../../support/faulty-store.ts";
@@ -22,6 +28,11 @@ const FAILURES_TO_OPEN = 5;
 const MAX_CIRCUITS = 10_000;
 const MAX_UNANSWERED_PROBES = 8;
 
+/** Reports failed calls to a circuit; by default, just enough to open it. */
+function reportFailures(circuit: Circuit, { times = FAILURES_TO_OPEN, reason = "gone" } = {}) {
+  for (let time = 0; time < times; time += 1) circuit.countFailure(circuit.generation, reason);
+}
+
 function createTestCircuits({ cluster = false, scheduler = realTicks } = {}) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
@@ -39,8 +50,7 @@ function createTestCircuits({ cluster = false, scheduler = realTicks } = {}) {
   /** Opens the circuit of a key. */
   const open = (key: string) => {
     const circuit = circuits.route(policy, key);
-    for (let time = 0; time < FAILURES_TO_OPEN; time += 1)
-      circuit.countFailure(circuit.generation, "gone");
+    reportFailures(circuit);
     return circuit;
   };
 
@@ -101,6 +111,8 @@ test("all circuits are open only if there is at least one and none is closed", a
   assert.equal(areAllOpen(), false);
 });
 
+// Probes
+
 test("a probe is sent to the node itself, and fails at its timeout", async () => {
   const { open, timer, store, changes } = createTestCircuits({ cluster: true });
   store.set("hung");
@@ -131,6 +143,8 @@ test("a probe's answer that arrived within the timeout counts, even after a paus
   const { open, timer, store, changes } = createTestCircuits({ scheduler });
   store.set("hung");
   open("a");
+
+  // The timeout of the probe fires, but takes effect only at the end of the tick. The answer comes before that.
   await timer.advanceMs(100);
 
   store.thaw();
@@ -163,6 +177,8 @@ test("trap 8: unanswered probes are bounded, and an answer to one allows the nex
   assert.equal(timer.size, 0);
 });
 
+// The error of an open circuit
+
 test("the error names the unavailable node and the time of the next probe", () => {
   const cluster = createTestCircuits({ cluster: true });
 
@@ -182,7 +198,9 @@ test("the error names the unavailable node and the time of the next probe", () =
     cluster.circuits.route(policy, "a").createOpenError().message,
     "the store's node a is unavailable (gone); next probe in at most 50 ms",
   );
+});
 
+test("the error of a store with one node names none", () => {
   const single = createTestCircuits();
   single.open("a");
   assert.equal(
@@ -202,6 +220,8 @@ test("the error reports a probe in flight", async () => {
     "the store is unavailable (gone); probe in flight",
   );
 });
+
+// Stopping
 
 test("stop() ends all timers, including that of a probe in flight, whose result is ignored", async () => {
   for (const end of ["thaw", "lose", undefined] as const) {
@@ -233,12 +253,14 @@ test("a call that opens a circuit after stop() starts no probes", () => {
   assert.equal(timer.size, 0);
 });
 
+// The bound on their number
+
 /** Returns the circuits of this many nodes, and creates those that are missing. Each node's name is one letter. */
 function routeToNodes(
   { circuits }: ReturnType<typeof createTestCircuits>,
-  count: number,
-  from = 0,
+  { count = 1, from = 0 },
 ) {
+  // The letters begin beyond Latin-1, so that none is the "a", "b" or "c" of a test.
   const keys = Array.from({ length: count }, (_, index) => String.fromCharCode(256 + from + index));
   return keys.map((key) => circuits.route(policy, key));
 }
@@ -248,29 +270,29 @@ test("trap 8: of 10,000 circuits, the closed ones are dropped and stopped", () =
   const { circuits, timer } = cluster;
   const closed = circuits.route(policy, "a");
   const open = cluster.open("b");
-  const others = routeToNodes(cluster, MAX_CIRCUITS - 2);
-  assert.equal(routeToNodes(cluster, 1)[0], others[0], "there is room for them");
+  const others = routeToNodes(cluster, { count: MAX_CIRCUITS - 2 });
+  assert.equal(routeToNodes(cluster, { from: 0 })[0], others[0], "there is room for them");
 
+  // One circuit too many. A dropped circuit shows in that its node gets a new object.
   circuits.route(policy, "c");
-  assert.notEqual(routeToNodes(cluster, 1)[0], others[0]);
+  assert.notEqual(routeToNodes(cluster, { from: 0 })[0], others[0]);
   assert.notEqual(circuits.route(policy, "a"), closed);
   assert.equal(circuits.route(policy, "b"), open, "the open circuit is kept");
 
-  for (let time = 0; time < 9; time += 1) closed.countFailure(closed.generation, "late");
+  reportFailures(closed, { times: 9, reason: "late" });
   assert.equal(timer.size, 1, "a dropped circuit starts no probes");
 });
 
 test("trap 8: if all of 10,000 circuits are open, the oldest is dropped and no longer probed", () => {
   const cluster = createTestCircuits({ cluster: true });
-  const all = routeToNodes(cluster, MAX_CIRCUITS);
+  const all = routeToNodes(cluster, { count: MAX_CIRCUITS });
   for (const circuit of all) {
-    for (let time = 0; time < FAILURES_TO_OPEN; time += 1)
-      circuit.countFailure(circuit.generation, "gone");
+    reportFailures(circuit);
   }
   assert.equal(cluster.timer.size, MAX_CIRCUITS);
 
   // Only the first new circuit displaces an open one. The four others are closed, and make room for each other.
-  routeToNodes(cluster, 5, MAX_CIRCUITS);
+  routeToNodes(cluster, { count: 5, from: MAX_CIRCUITS });
   assert.equal(cluster.timer.size, MAX_CIRCUITS - 1);
-  assert.equal(routeToNodes(cluster, 1, 1)[0], all[1]);
+  assert.equal(routeToNodes(cluster, { from: 1 })[0], all[1]);
 });

@@ -1,4 +1,10 @@
-// The circuit breaker: when it opens, probes and closes, and which calls it ignores.
+// A circuit breaker is "closed" while calls go to the store. It opens after five failures in a row, or if half of at
+// least twenty recent calls fail. After a pause it sends a probe (a ping), and is "half-open" until that ends. The
+// pause doubles from 100 to 500 ms, and jitter shortens it by up to half: by default, it is 50, 100, 200 and then 250
+// ms here.
+//
+// A call reports its result with the circuit's `generation` from its start, so that results from before an opening can
+// be ignored.
 
 import assert from "node:assert/strict";
 import { type CircuitChange, memoryStore } from "tidegate";
@@ -11,13 +17,18 @@ const HOUR_MS = 3_600_000;
 /** Long, so that each test ends the probes itself. */
 const TIMEOUT_MS = 24 * HOUR_MS;
 
+const FAILURES_TO_OPEN = 5;
+const FIRST_PAUSE_MS = 50;
+/** With this random number, jitter does not shorten the pauses. */
+const FULL_PAUSES = { random: 1 };
+
 /** Creates a breaker with a fixed random number. The test ends each probe. */
-function createTestBreaker(random = 0) {
+function createTestBreaker({ random = 0 } = {}) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const changes: Pick<CircuitChange, "state" | "reason">[] = [];
   const probes: { readonly atMs: number; resolve(): void; reject(error: unknown): void }[] = [];
-  const start = clock.now();
+  const startUs = clock.now();
   const store = Object.assign(memoryStore(), {
     isServerless: false,
     restsWhenIdle: false,
@@ -25,7 +36,7 @@ function createTestBreaker(random = 0) {
     connecting: () => undefined,
     ping() {
       const { promise, resolve, reject } = Promise.withResolvers<void>();
-      probes.push({ atMs: (clock.now() - start) / 1_000, resolve, reject });
+      probes.push({ atMs: (clock.now() - startUs) / 1_000, resolve, reject });
       return promise;
     },
   });
@@ -46,7 +57,7 @@ function createTestBreaker(random = 0) {
   };
 
   /** Counts pairs of a success and a failure. */
-  const alternate = (pairs: number) => {
+  const succeedAndFail = (pairs: number) => {
     for (let pair = 0; pair < pairs; pair += 1) {
       succeed();
       fail();
@@ -58,8 +69,10 @@ function createTestBreaker(random = 0) {
     else probes.at(-1)!.reject(error);
     await settled();
   };
-  return { breaker, clock, timer, changes, probes, fail, succeed, alternate, endProbe };
+  return { breaker, clock, timer, changes, probes, fail, succeed, succeedAndFail, endProbe };
 }
+
+// When it opens
 
 test("opens after five consecutive failures with the reason, not after four", () => {
   const { breaker, changes, fail, succeed } = createTestBreaker();
@@ -76,9 +89,9 @@ test("opens after five consecutive failures with the reason, not after four", ()
 });
 
 test("opens if half of twenty calls fail, even without five in a row", () => {
-  const { breaker, fail, succeed, alternate } = createTestBreaker();
+  const { breaker, fail, succeed, succeedAndFail } = createTestBreaker();
 
-  alternate(9);
+  succeedAndFail(9);
   succeed();
   assert.equal(breaker.state, "closed", "19 calls");
 
@@ -107,19 +120,20 @@ test("counts the calls of the last 5 to 10 s: older ones are dropped, even after
     { pauseMs: HOUR_MS, state: "closed" },
   ];
   for (const { pauseMs, state } of table) {
-    const { breaker, timer, alternate } = createTestBreaker();
+    const { breaker, timer, succeedAndFail } = createTestBreaker();
 
-    alternate(9);
+    // The last pair makes 10 failures of 20 calls, but only if the first 18 calls still count.
+    succeedAndFail(9);
     await timer.advanceMs(pauseMs);
-    alternate(1);
+    succeedAndFail(1);
 
     assert.equal(breaker.state, state, `${pauseMs} ms`);
   }
 });
 
 test("a call late in the second period of 5 s does not keep the calls of the first", async () => {
-  const { breaker, timer, fail, succeed, alternate } = createTestBreaker();
-  alternate(9);
+  const { breaker, timer, fail, succeed, succeedAndFail } = createTestBreaker();
+  succeedAndFail(9);
 
   await timer.advanceMs(9_999);
   succeed();
@@ -129,21 +143,23 @@ test("a call late in the second period of 5 s does not keep the calls of the fir
   assert.equal(breaker.state, "closed");
 });
 
+// Probes
+
 test("probes after 100 ms, doubling up to 500 ms, with jitter down to half, once for each step", async () => {
   const table = [
-    { random: 0, waits: [50, 100, 200, 250, 250, 250] },
-    { random: 0.5, waits: [75, 150, 300, 375, 375, 375] },
-    { random: 1, waits: [100, 200, 400, 500, 500, 500] },
+    { random: 0, pausesMs: [50, 100, 200, 250, 250, 250] },
+    { random: 0.5, pausesMs: [75, 150, 300, 375, 375, 375] },
+    { random: 1, pausesMs: [100, 200, 400, 500, 500, 500] },
   ];
-  for (const { random, waits } of table) {
-    const { breaker, timer, probes, fail, endProbe } = createTestBreaker(random);
-    fail(5);
+  for (const { random, pausesMs } of table) {
+    const { breaker, timer, probes, fail, endProbe } = createTestBreaker({ random });
+    fail(FAILURES_TO_OPEN);
 
     let atMs = 0;
-    for (const [index, wait] of waits.entries()) {
-      atMs += wait;
-      await timer.advanceMs(wait - 1);
-      assert.equal(probes.length, index, `not before ${wait} ms`);
+    for (const [index, pauseMs] of pausesMs.entries()) {
+      atMs += pauseMs;
+      await timer.advanceMs(pauseMs - 1);
+      assert.equal(probes.length, index, `not before ${pauseMs} ms`);
       assert.equal(breaker.state, "open");
 
       await timer.advanceMs(1);
@@ -158,19 +174,19 @@ test("probes after 100 ms, doubling up to 500 ms, with jitter down to half, once
 
 test("an unanswered probe is the only one in flight", async () => {
   const { breaker, timer, probes, fail } = createTestBreaker();
-  fail(5);
+  fail(FAILURES_TO_OPEN);
 
   await timer.advanceMs(HOUR_MS);
   assert.equal(probes.length, 1);
-  assert.equal(breaker.state, "half-open", "the timer of its timeout");
+  assert.equal(breaker.state, "half-open");
   assert.equal(timer.size, 1, "the timer of its timeout");
 });
 
 test("a successful probe closes it, a failed one opens it again with its reason", async () => {
   const { timer, changes, fail, endProbe } = createTestBreaker();
-  fail(5);
+  fail(FAILURES_TO_OPEN);
 
-  await timer.advanceMs(50);
+  await timer.advanceMs(FIRST_PAUSE_MS);
   await endProbe(new Error("refused"));
   await timer.advanceMs(100);
   await endProbe("no error at all");
@@ -191,8 +207,8 @@ test("a successful probe closes it, a failed one opens it again with its reason"
 
 test("earlier failures are dropped when it closes", async () => {
   const { breaker, timer, fail, succeed, endProbe } = createTestBreaker();
-  fail(5);
-  await timer.advanceMs(50);
+  fail(FAILURES_TO_OPEN);
+  await timer.advanceMs(FIRST_PAUSE_MS);
   await endProbe();
 
   fail(4);
@@ -205,43 +221,45 @@ test("earlier failures are dropped when it closes", async () => {
 });
 
 test("a store that answers probes but no calls is probed less and less, until a call succeeds", async () => {
-  const { breaker, timer, fail, succeed, endProbe } = createTestBreaker(1);
-  for (const wait of [100, 200, 400, 500]) {
-    fail(5);
-    await timer.advanceMs(wait - 1);
-    assert.equal(breaker.state, "open", `${wait} ms`);
+  const { breaker, timer, fail, succeed, endProbe } = createTestBreaker(FULL_PAUSES);
+  for (const pauseMs of [100, 200, 400, 500]) {
+    fail(FAILURES_TO_OPEN);
+    await timer.advanceMs(pauseMs - 1);
+    assert.equal(breaker.state, "open", `${pauseMs} ms`);
 
     await timer.advanceMs(1);
     await endProbe();
-    assert.equal(breaker.state, "closed", `${wait} ms`);
+    assert.equal(breaker.state, "closed", `${pauseMs} ms`);
   }
 
   succeed();
-  fail(5);
+  fail(FAILURES_TO_OPEN);
   await timer.advanceMs(100);
   assert.equal(breaker.state, "half-open");
 });
 
+// Calls that end late
+
 test("the results of calls that started before it opened are ignored", async () => {
   const { breaker, timer, fail, changes, endProbe } = createTestBreaker();
-  const before = breaker.generation;
-  fail(5);
+  const oldGeneration = breaker.generation;
+  fail(FAILURES_TO_OPEN);
 
-  breaker.countFailure(before, "late");
-  breaker.countSuccess(before);
+  breaker.countFailure(oldGeneration, "late");
+  breaker.countSuccess(oldGeneration);
   assert.equal(breaker.state, "open");
 
-  await timer.advanceMs(50);
-  breaker.countFailure(before, "late");
-  breaker.countSuccess(before);
+  await timer.advanceMs(FIRST_PAUSE_MS);
+  breaker.countFailure(oldGeneration, "late");
+  breaker.countSuccess(oldGeneration);
   assert.equal(breaker.state, "half-open");
 
   await endProbe();
-  for (let time = 0; time < 50; time += 1) breaker.countFailure(before, "late");
+  for (let time = 0; time < 50; time += 1) breaker.countFailure(oldGeneration, "late");
   assert.equal(breaker.state, "closed");
 
   fail(4);
-  breaker.countSuccess(before);
+  breaker.countSuccess(oldGeneration);
   fail();
   assert.equal(breaker.state, "open", "an old success does not end a row");
   assert.equal(changes.filter(({ state }) => state === "open").length, 2);
@@ -255,11 +273,24 @@ test("calls that end while it is open do not open it again", () => {
   assert.equal(timer.size, 1);
 });
 
+test("a background call that succeeds while the circuit is open does not restart the backoff", async () => {
+  const { breaker, timer, fail, succeed, endProbe } = createTestBreaker();
+  fail(FAILURES_TO_OPEN);
+
+  succeed();
+  await timer.advanceMs(FIRST_PAUSE_MS);
+  await endProbe(new Error("gone"));
+
+  assert.equal(breaker.untilProbeMs, 100, "the second step of the backoff");
+});
+
+// Steps of the clock
+
 test("returns the time until the next probe, or 0 if none is scheduled", async () => {
-  const { breaker, clock, timer, fail, endProbe } = createTestBreaker(1);
+  const { breaker, clock, timer, fail, endProbe } = createTestBreaker(FULL_PAUSES);
   assert.equal(breaker.untilProbeMs, 0);
 
-  fail(5);
+  fail(FAILURES_TO_OPEN);
   assert.equal(breaker.untilProbeMs, 100);
 
   await timer.advanceMs(40);
@@ -284,14 +315,14 @@ test("returns the time until the next probe, or 0 if none is scheduled", async (
 
 test("a clock step of an hour neither opens it nor keeps it closed", () => {
   for (const stepMs of [-HOUR_MS, HOUR_MS]) {
-    const { breaker, clock, alternate } = createTestBreaker();
-    alternate(9);
+    const { breaker, clock, succeedAndFail } = createTestBreaker();
+    succeedAndFail(9);
 
     clock.advanceMs(stepMs);
-    alternate(1);
+    succeedAndFail(1);
     assert.equal(breaker.state, "closed", "2 calls since the step");
 
-    alternate(9);
+    succeedAndFail(9);
     assert.equal(breaker.state, "open", `20 calls since the step by ${stepMs} ms`);
   }
 });
@@ -308,9 +339,11 @@ test("a clock step of an hour does not interrupt five failures in a row", () => 
   }
 });
 
+// Stopping
+
 test("stop() ends the timers", () => {
   const { breaker, timer, fail } = createTestBreaker();
-  fail(5);
+  fail(FAILURES_TO_OPEN);
 
   breaker.stop();
 
@@ -320,8 +353,8 @@ test("stop() ends the timers", () => {
 test("after stop(), a probe in flight schedules nothing more", async () => {
   for (const error of [undefined, new Error("still gone")]) {
     const { breaker, timer, changes, fail, endProbe } = createTestBreaker();
-    fail(5);
-    await timer.advanceMs(50);
+    fail(FAILURES_TO_OPEN);
+    await timer.advanceMs(FIRST_PAUSE_MS);
     breaker.stop();
     const changesBefore = changes.length;
 
@@ -340,15 +373,4 @@ test("after stop(), failures do not open it", () => {
 
   assert.equal(timer.size, 0);
   assert.equal(changes.length, 0);
-});
-
-test("a background call that succeeds while the circuit is open does not restart the backoff", async () => {
-  const { breaker, timer, fail, succeed, endProbe } = createTestBreaker();
-  fail(5);
-
-  succeed();
-  await timer.advanceMs(50);
-  await endProbe(new Error("gone"));
-
-  assert.equal(breaker.untilProbeMs, 100, "the second step of the backoff");
 });

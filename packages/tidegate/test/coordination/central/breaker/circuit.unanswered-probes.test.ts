@@ -1,5 +1,6 @@
-// Custom stores. A client that queues unsent calls must not fill up with probes during a long outage. Pings that never
-// settle, or that throw, must not end the probing.
+// An open circuit breaker probes its store with pings, here every 500 ms or so. A custom client may queue these
+// throughout an outage. So once eight are unanswered, only one probe in sixty is sent: about two a minute. Pings that
+// never settle, or that throw, must not end the probing.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -12,7 +13,10 @@ import { createManualTimer } from "../../../support/manual-timer.ts";
 
 const policy = createPolicy("api", { limits: [tokenBucket({ capacity: 1, refill: "1/s" })] });
 
+const FAILURES_TO_OPEN = 5;
 const MAX_UNANSWERED_PROBES = 8;
+const MAX_PROBE_PAUSE_MS = 500;
+const HOUR_MS = 3_600_000;
 
 /** Creates an open circuit to a store with this ping. */
 function createOpenCircuit(ping: () => void | Promise<void>) {
@@ -28,36 +32,42 @@ function createOpenCircuit(ping: () => void | Promise<void>) {
     clock,
     timer,
     scheduler: { afterTick: (work) => void timer.after(0, work) },
+    // Jitter does not shorten the pauses.
     random: { next: () => 1 },
   });
 
   const circuit = circuits.route(policy, "a");
-  for (let call = 0; call < 5; call += 1) circuit.countFailure(circuit.generation, "down");
+  for (let call = 0; call < FAILURES_TO_OPEN; call += 1) {
+    circuit.countFailure(circuit.generation, "down");
+  }
   return { circuits, circuit, timer };
 }
 
 test("unanswered probes are few, and probing restarts when they are answered", async () => {
   const unanswered: (() => void)[] = [];
-  let sent = 0;
+  let pings = 0;
   let isBack = false;
   const { circuits, circuit, timer } = createOpenCircuit(() => {
-    sent += 1;
+    pings += 1;
     return isBack ? Promise.resolve() : new Promise<void>((resolve) => unanswered.push(resolve));
   });
 
   await timer.advanceMs(10_000);
-  assert.equal(sent, MAX_UNANSWERED_PROBES);
+  assert.equal(pings, MAX_UNANSWERED_PROBES);
 
-  await timer.advanceMs(3_590_000);
-  const extra = sent - MAX_UNANSWERED_PROBES;
-  assert.ok(extra > 0 && extra <= 120, `two a minute for the rest of the hour: ${extra}`);
+  await timer.advanceMs(HOUR_MS - 10_000);
+  const pingsBeyondBound = pings - MAX_UNANSWERED_PROBES;
+  assert.ok(
+    pingsBeyondBound > 0 && pingsBeyondBound <= 120,
+    `two a minute for the rest of the hour: ${pingsBeyondBound}`,
+  );
   assert.equal(circuit.state, "open");
 
   isBack = true;
-  const before = sent;
+  const pingsBefore = pings;
   for (const resolve of unanswered) resolve();
-  await timer.advanceMs(500);
-  assert.equal(sent, before + 1);
+  await timer.advanceMs(MAX_PROBE_PAUSE_MS);
+  assert.equal(pings, pingsBefore + 1);
   assert.equal(circuit.state, "closed");
   circuits.stop();
 });
@@ -68,7 +78,7 @@ test("if probes are neither answered nor rejected, a recovered store is detected
     return isBack ? undefined : new Promise<void>(() => {});
   });
 
-  await timer.advanceMs(3_600_000);
+  await timer.advanceMs(HOUR_MS);
   assert.equal(circuit.state, "open");
 
   isBack = true;
@@ -88,7 +98,7 @@ test("a ping that throws is a failed probe", async () => {
   assert.equal(circuit.reason, "not connected");
 
   isBack = true;
-  await timer.advanceMs(500);
+  await timer.advanceMs(MAX_PROBE_PAUSE_MS);
   assert.equal(circuit.state, "closed");
   circuits.stop();
 });

@@ -1,18 +1,29 @@
-// A store that answers after the timeout looks as if it were down. The warning names the cause and the remedy.
+// A store that answers after the timeout looks as if it were down, but needs another remedy. So the limiter warns with
+// TIDEGATE_STORE_SLOW, and suggests a longer timeout. Single late answers, and the late answers after an outage, are no
+// reason for that.
+//
+// The timeout is 50 ms. A "hung" store keeps its calls until `thaw()` runs them or `lose()` rejects them.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { createGuardedLimiter, type GuardedLimiter, POLICIES } from "../guarded-limiter.ts";
 
-// Has more units than the tests take, since denials are cached.
+const SLOW_ANSWER_MS = 60;
+
+/** The tests never reach the limit of this policy. A denial would be cached, and spare the store its calls. */
 const request = { policy: "opener", key: "k" };
 
+const warningCodesOf = ({ warnings }: GuardedLimiter) => warnings.map(({ code }) => code);
+
 /** Sends checks to a store that answers each after 60 ms; the timeout is 50 ms. */
-async function askSlowly({ limiter, store, timer }: GuardedLimiter, times: number): Promise<void> {
+async function checkWithLateAnswers(
+  { limiter, store, timer }: GuardedLimiter,
+  { times }: { times: number },
+): Promise<void> {
   store.set("hung");
   for (let time = 0; time < times; time += 1) {
     const asked = limiter.check(request);
-    await timer.advanceMs(60);
+    await timer.advanceMs(SLOW_ANSWER_MS);
     store.thaw();
     assert.equal((await asked).source, "fail-open");
     await timer.advanceMs(0);
@@ -22,12 +33,9 @@ async function askSlowly({ limiter, store, timer }: GuardedLimiter, times: numbe
 test("a store that is always slower than the timeout causes one warning, with the remedy", async () => {
   const guarded = createGuardedLimiter(POLICIES);
 
-  await askSlowly(guarded, 20);
+  await checkWithLateAnswers(guarded, { times: 20 });
 
-  assert.deepEqual(
-    guarded.warnings.map(({ code }) => code),
-    ["TIDEGATE_STORE_SLOW"],
-  );
+  assert.deepEqual(warningCodesOf(guarded), ["TIDEGATE_STORE_SLOW"]);
   assert.match(
     guarded.warnings[0]!.message,
     /answered after 60 ms\. The timeout is 50 ms, .* set the policy's timeout to "120ms"/,
@@ -40,7 +48,7 @@ test("calls that a client has queued during an outage cause no warning", async (
   store.set("hung");
   for (let time = 0; time < 10; time += 1) {
     const asked = limiter.check(request);
-    await timer.advanceMs(60);
+    await timer.advanceMs(SLOW_ANSWER_MS);
     await asked;
   }
 
@@ -65,6 +73,7 @@ test("trap 24: a probe that ends after its timeout names the reason", async () =
   await timer.advanceMs(200);
   assert.equal(lastReason(), "an answer after 60 ms, and the timeout is 50 ms");
 
+  // The next probe is rejected, which replaces the reason.
   store.lose();
   await timer.advanceMs(200);
   assert.equal(lastReason(), "Redis gave no answer: test");
@@ -72,6 +81,7 @@ test("trap 24: a probe that ends after its timeout names the reason", async () =
   await limiter.close();
 });
 
+// Each late answer is followed by `answersInTime` others. The warning needs a tenth of the calls to fail.
 for (const { name, answersInTime, codes } of [
   { name: "single late answers cause no warning", answersInTime: 19, codes: [] },
   {
@@ -84,18 +94,15 @@ for (const { name, answersInTime, codes } of [
     const guarded = createGuardedLimiter(POLICIES);
 
     for (let time = 0; time < 10; time += 1) {
-      await askSlowly(guarded, 1);
+      await checkWithLateAnswers(guarded, { times: 1 });
       guarded.store.set("up");
-      for (let good = 0; good < answersInTime; good += 1) {
+      for (let answer = 0; answer < answersInTime; answer += 1) {
         assert.equal((await guarded.limiter.check(request)).source, "store");
         await guarded.timer.advanceMs(0);
       }
     }
 
-    assert.deepEqual(
-      guarded.warnings.map(({ code }) => code),
-      codes,
-    );
+    assert.deepEqual(warningCodesOf(guarded), codes);
     await guarded.limiter.close();
   });
 }

@@ -1,4 +1,8 @@
-// A degraded answer shows as one, even if it is a part of another, and its reason is logged.
+// An answer is degraded if `onStoreFailure` gave it instead of the store. Its `source` shows that, even if it is only
+// one part of a list. The operator learns the reason from the circuit if that opens, and otherwise from a warning.
+//
+// The policies "allow", "deny" and "local" are named after their `onStoreFailure`. "opener" has the default, "allow",
+// and a limit that no test reaches. A "hung" store keeps its calls until `thaw()` runs them or `lose()` rejects them.
 
 import assert from "node:assert/strict";
 import { fixedWindow } from "tidegate";
@@ -10,7 +14,7 @@ const policies = {
   ...POLICIES,
   shadow: { limits, onStoreFailure: "deny", shadow: true },
   // The larger limit, so that the store is asked first.
-  own: { limits: [fixedWindow({ limit: 100, window: "1h" })], coordination: "local" },
+  inMemory: { limits: [fixedWindow({ limit: 100, window: "1h" })], coordination: "local" },
   hybrid: { limits, coordination: "hybrid", timeout: 50 },
 } as const;
 
@@ -24,22 +28,29 @@ for (const { policy, source, allowed } of [
     const { limiter, goDown } = createGuardedLimiter(policies);
     await goDown();
 
-    const ways = {
-      together: (key: string) =>
-        limiter.check([policy, "own"].map((one) => ({ policy: one, key }))),
-      reserve: (key: string) =>
-        limiter.reserve([policy, "own"].map((one) => ({ policy: one, key }))),
+    const listOf = (key: string) => [
+      { policy, key },
+      { policy: "inMemory", key },
+    ];
+    // The name of each call is also its key, so that they do not share a count.
+    const calls = {
+      together: (key: string) => limiter.check(listOf(key)),
+      reserve: (key: string) => limiter.reserve(listOf(key)),
     };
-    for (const [key, ask] of Object.entries(ways)) {
+    for (const [key, ask] of Object.entries(calls)) {
       const first = (await ask(key))!;
       assert.partialDeepStrictEqual(first, { allowed, source }, key);
 
-      // Uses up the limit of 100 in memory.
-      await limiter.check({ policy: "own", key, cost: allowed ? 99 : 100 });
+      // Uses up the limit of 100 in memory, of which an allowed list has taken 1.
+      await limiter.check({ policy: "inMemory", key, cost: allowed ? 99 : 100 });
       const denied = (await ask(key))!;
       // A shadow policy goes last, so the denial does not need its store.
-      const deniedBy = policy === "shadow" ? "local" : source;
-      assert.partialDeepStrictEqual(denied, { allowed: false, source: deniedBy }, `${key}, denied`);
+      const denialSource = policy === "shadow" ? "local" : source;
+      assert.partialDeepStrictEqual(
+        denied,
+        { allowed: false, source: denialSource },
+        `${key}, denied`,
+      );
       assert.equal(denialProblem(denied).status, policy === "deny" ? 503 : 429);
     }
     await limiter.close();
@@ -72,6 +83,7 @@ for (const policy of ["opener", "hybrid"]) {
 test("failures are reported every ten seconds at most, and the last ones on close", async () => {
   const { limiter, store, timer, warnings } = createGuardedLimiter(policies);
 
+  // One call in four fails, once a second. That is too few to open the circuit.
   for (let second = 0; second < 15; second += 1) {
     for (const mode of ["down", "up", "up", "up"] as const) {
       store.set(mode);
@@ -81,7 +93,7 @@ test("failures are reported every ten seconds at most, and the last ones on clos
   }
   await limiter.close();
 
-  // Each warning begins with its number of failures.
+  // Each warning begins with its number of failures. The reports come after 1.5 s, after 11.5 s, and on close.
   const failures = warnings.map(({ message }) => Number.parseInt(message, 10));
   assert.deepEqual(failures, [2, 10, 3]);
 });

@@ -1,14 +1,19 @@
-// onStoreFailure "local": the whole limit on each node, with refunds, resets and blocks.
+// With `onStoreFailure: "local"`, each node applies the whole limit in its memory while the store is down. That count
+// is separate from the store's, lasts from one outage to the next, and takes refunds, resets and blocks.
+//
+// The limit is 10 an hour. The store reports five nodes, so a limit that was wrongly divided would show as 2.
+// `goDown()` begins an outage, and `comeBack()` ends it.
 
 import assert from "node:assert/strict";
 import { fixedWindow, type PolicyOptions } from "tidegate";
 import { resetInStore } from "tidegate/internal/service";
 import { test } from "vitest";
-import { brief, createGuardedLimiter, limits, POLICIES } from "../guarded-limiter.ts";
+import { allowedBy, brief, createGuardedLimiter, limits, POLICIES } from "../guarded-limiter.ts";
 
+const HOUR_MS = 3_600_000;
 const ada = { policy: "api", key: "ada" };
 
-function createNode(options: Partial<PolicyOptions>) {
+function createNode(options: Partial<PolicyOptions> = {}) {
   const api = { limits, onStoreFailure: "local", timeout: 50, ...options } as const;
   const node = createGuardedLimiter({ api, opener: POLICIES.opener }, { nodes: 5 });
   /** Sends twelve checks, which is more than the limit, and returns how many were allowed. */
@@ -51,16 +56,14 @@ for (const coordination of ["central", "hybrid"] as const) {
     await limiter.reset(ada);
     assert.equal(await countAllowed(), 10);
 
+    // The retry has the same id, so the 3 units are refunded only once.
     for (const attempt of ["first", "retry"]) {
       const refund = await limiter.refund({ ...ada, cost: 3 }, { id: "r" });
-      assert.deepEqual(
-        brief(refund),
-        { allowed: true, remaining: 3, retryAfterMs: 0, source: "fallback" },
-        attempt,
-      );
+      assert.deepEqual(brief(refund), allowedBy("fallback", { remaining: 3 }), attempt);
     }
     assert.equal(await countAllowed(), 3);
 
+    // This reset does not make do with memory. The store thus still has its 10 units in use when it is back.
     await assert.rejects(resetInStore(limiter, ada), { code: "STORE_UNAVAILABLE" });
     await comeBack();
     assert.equal(await countAllowed(), 0);
@@ -78,7 +81,7 @@ for (const coordination of ["central", "hybrid"] as const) {
 }
 
 test("a block that missed the store ends when the store allows the key", async () => {
-  const { limiter, goDown, comeBack, countAllowed } = createNode({});
+  const { limiter, goDown, comeBack, countAllowed } = createNode();
 
   await goDown();
   await assert.rejects(limiter.block(ada, "1h"), { code: "STORE_UNAVAILABLE" });
@@ -93,16 +96,18 @@ test("a block that missed the store ends when the store allows the key", async (
 const logins = fixedWindow({ name: "tries", limit: 5, window: "1m" });
 const tokens = fixedWindow({ name: "tokens", unit: "tokens", limit: 100, window: "1s" });
 
-for (const own of [[logins], [logins, tokens]]) {
-  test(`the block of one outage does not return in the next, but its count stays: ${own.length} units`, async () => {
+for (const policyLimits of [[logins], [logins, tokens]]) {
+  const unitCount = policyLimits.length;
+
+  test(`the block of one outage does not return in the next, but its count stays: ${unitCount} units`, async () => {
     const { limiter, clock, goDown, comeBack, countAllowed } = createNode({
-      limits: own,
+      limits: policyLimits,
       blockFor: "1h",
     });
 
     await goDown();
     assert.equal(await countAllowed(), 5);
-    assert.equal((await limiter.check(ada)).retryAfterMs, 3_600_000);
+    assert.equal((await limiter.check(ada)).retryAfterMs, HOUR_MS);
 
     await comeBack();
     assert.equal((await limiter.check(ada)).allowed, true);
@@ -117,13 +122,15 @@ for (const own of [[logins], [logins, tokens]]) {
 
     clock.advanceMs(59_500);
     assert.equal(await countAllowed(), 5);
-    assert.equal((await limiter.check(ada)).retryAfterMs, 3_600_000, "a new excess blocks again");
+    assert.equal((await limiter.check(ada)).retryAfterMs, HOUR_MS, "a new excess blocks again");
   });
 }
 
 test("the answer to an earlier check ends no block", async () => {
-  const { limiter, store, timer, goDown, countAllowed } = createNode({});
+  const { limiter, store, timer, goDown, countAllowed } = createNode();
   store.set("hung");
+
+  // The store allows this check, but it was sent before the block began.
   const earlier = limiter.check(ada);
   await timer.advanceMs(1);
   const block = limiter.block(ada, "1h");

@@ -1,5 +1,6 @@
-// Nodes that decide by their share while the store is down. For every limit and load, all of them together allow at
-// most the limit, plus one unit for each node. Units that the store allows come on top.
+// With `onStoreFailure: "share"`, each node applies the limit divided by the number of nodes while the store is down.
+// For every limit and load, all nodes together then allow at most the limit, plus one unit for each node. Units that
+// the store has allowed come on top.
 
 import assert from "node:assert/strict";
 import { fixedWindow, type Limit } from "tidegate";
@@ -20,10 +21,10 @@ import {
   START_US,
   trafficArbitrary,
 } from "../../../support/traffic.ts";
-import { createGuardedLimiter } from "../guarded-limiter.ts";
+import { createGuardedLimiter, type GuardedLimiter } from "../guarded-limiter.ts";
 
 /** Returns the most units that a limit may allow between two instants, both included. */
-function maxOf(limit: Limit, units: number, fromUs: number, toUs: number): number {
+function maxUnitsBetween(limit: Limit, units: number, fromUs: number, toUs: number): number {
   switch (limit.algorithm) {
     case "token-bucket":
     case "leaky-bucket": {
@@ -34,6 +35,7 @@ function maxOf(limit: Limit, units: number, fromUs: number, toUs: number): numbe
     case "calendar-window": {
       let windows = 1;
       for (let at = fromUs; ; windows += 1) {
+        // The end of the period that contains this instant.
         at = numbersOf(limit).calendar.boundariesAround(at)[2]!;
         if (at > toUs) return units * windows;
       }
@@ -48,8 +50,13 @@ function maxOf(limit: Limit, units: number, fromUs: number, toUs: number): numbe
   }
 }
 
-/** Sends a history to the nodes in turn, from the one after `first`. Returns the units that all of them allowed. */
-function allowedBy(limit: Limit, nodes: number, traffic: readonly Burst[], first: number) {
+/** Sends a history to the nodes in turn, from the one after `firstTurn`. Returns the units that all of them allowed. */
+function sendToNodesInTurn(
+  limit: Limit,
+  nodes: number,
+  traffic: readonly Burst[],
+  firstTurn: number,
+) {
   const clock = createManualClock(START_US);
   const policy = createPolicy("api", { limits: [limit], onStoreFailure: "share" });
   const answers = Array.from({ length: nodes }, () => {
@@ -57,13 +64,13 @@ function allowedBy(limit: Limit, nodes: number, traffic: readonly Burst[], first
   });
 
   let allowed = 0;
-  let asked = first;
+  let turn = firstTurn;
   const ask = (cost: number) => {
-    asked += 1;
-    const own = answers[asked % nodes]!;
+    turn += 1;
+    const node = answers[turn % nodes]!;
     const parts = [{ policy, key: "k", cost }];
-    const permit = policy.hasPermits ? { permit: `p${asked}` } : {};
-    if (own.take({ kind: "take", parts, ...permit }, 0).done) allowed += cost;
+    const permit = policy.hasPermits ? { permit: `p${turn}` } : {};
+    if (node.take({ kind: "take", parts, ...permit }, 0).done) allowed += cost;
   };
 
   for (const burst of traffic) {
@@ -71,11 +78,13 @@ function allowedBy(limit: Limit, nodes: number, traffic: readonly Burst[], first
     const cost = costOf(burst, limit);
     // Each node gets the full cost of a burst, and also its whole share in single units.
     // Costs above a share have a bound of their own, in failure-answers.large-costs.slow.test.ts.
-    const ofNode = Math.min(
+    const costPerNode = Math.min(
       Math.ceil(cost / nodes),
       Math.max(Math.floor(policy.maxCost / nodes), 1),
     );
-    for (let time = 0; time < burst.times * nodes; time += 1) ask(ofNode);
+    for (let time = 0; time < burst.times * nodes; time += 1) ask(costPerNode);
+
+    // The number of single units is bounded, to keep the test quick.
     for (let time = 0; time < Math.min(numbersOf(limit).limit, 12) + nodes; time += 1) ask(1);
   }
   return { allowed, endUs: clock.now() };
@@ -90,12 +99,12 @@ for (const name of ALGORITHMS) {
       fc.nat({ max: 9 }),
     );
     await fc.assert(
-      fc.property(arbitrary, ([limit, nodes, traffic, first]) => {
-        const { allowed, endUs } = allowedBy(limit, nodes, traffic.slice(0, 8), first);
+      fc.property(arbitrary, ([limit, nodes, traffic, firstTurn]) => {
+        const { allowed, endUs } = sendToNodesInTurn(limit, nodes, traffic.slice(0, 8), firstTurn);
         // In each window or refill. If there are more nodes than units, each node has one.
         const units = Math.max(numbersOf(limit).limit, nodes);
-        const max = maxOf(limit, units, START_US, endUs) + nodes;
-        assert.ok(allowed <= max, `${allowed} of ${max}`);
+        const bound = maxUnitsBetween(limit, units, START_US, endUs) + nodes;
+        assert.ok(allowed <= bound, `${allowed} of ${bound}`);
       }),
       { numRuns: sized(60, 15) },
     );
@@ -107,7 +116,7 @@ test("limiters use the last count of nodes that the store returned, exactly", as
     const policies = {
       api: { limits: [fixedWindow({ limit: 23, window: "1h" })], onStoreFailure: "share" },
     } as const;
-    let passed = 0;
+    let allowedByAll = 0;
     for (let node = 0; node < nodes; node += 1) {
       const guarded = createGuardedLimiter(policies, { nodes });
       await settled();
@@ -115,10 +124,10 @@ test("limiters use the last count of nodes that the store returned, exactly", as
       for (let time = 0; time < 30; time += 1) {
         const { allowed, source } = await guarded.limiter.check({ policy: "api", key: "k" });
         assert.equal(source, "fallback");
-        if (allowed) passed += 1;
+        if (allowed) allowedByAll += 1;
       }
     }
-    assert.equal(passed, Math.floor(23 / nodes) * nodes, `${nodes} nodes`);
+    assert.equal(allowedByAll, Math.floor(23 / nodes) * nodes, `${nodes} nodes`);
   }
 });
 
@@ -130,14 +139,19 @@ test("a node that started during the outage has the expected share", async () =>
   await settled();
 
   const decision = await guarded.limiter.check({ policy: "api", key: "k" });
+
+  // 23 / 4 nodes, rounded down.
   assert.partialDeepStrictEqual(decision, { limit: 5, remaining: 4 });
 });
 
-/** The rows of docs/failures.md. In each step, the store reports a number of nodes, and some are then cut off. */
+/**
+ * The rows of docs/failures.md. In each step, the store reports a number of nodes, and some are then cut off.
+ * `timesLimit` is what a key gets in all: 1 from the store, and 1 / `reported` from each node that is cut off.
+ */
 const OUTAGES = [
-  { name: "one of two nodes", nodes: 2, steps: [{ reported: 2, cut: 1 }], max: 1.5 },
-  { name: "two of three nodes", nodes: 3, steps: [{ reported: 3, cut: 2 }], max: 1 + 2 / 3 },
-  { name: "all nodes", nodes: 3, steps: [{ reported: 3, cut: 3 }], max: 2 },
+  { name: "one of two nodes", nodes: 2, steps: [{ reported: 2, cut: 1 }], timesLimit: 1.5 },
+  { name: "two of three nodes", nodes: 3, steps: [{ reported: 3, cut: 2 }], timesLimit: 1 + 2 / 3 },
+  { name: "all nodes", nodes: 3, steps: [{ reported: 3, cut: 3 }], timesLimit: 2 },
   {
     name: "one node after another",
     nodes: 3,
@@ -146,34 +160,40 @@ const OUTAGES = [
       { reported: 2, cut: 1 },
       { reported: 1, cut: 1 },
     ],
-    max: 1 + 1 / 3 + 1 / 2 + 1,
+    timesLimit: 1 + 1 / 3 + 1 / 2 + 1,
   },
 ] as const;
 
 const LIMIT = 60;
 
-for (const { name, nodes, steps, max } of OUTAGES) {
+/** Lets the limiters check against one set of counts. The store of each only decides whether its call fails. */
+function shareCounts(limiters: readonly GuardedLimiter[]): void {
+  const counts = new InMemory({ clock: createManualClock() });
+  for (const { store } of limiters) {
+    store.check = async (part) => {
+      await store.peek(part);
+      return counts.check(part);
+    };
+  }
+}
+
+for (const { name, nodes, steps, timesLimit } of OUTAGES) {
   test(`trap 52: a key gets the limit and one share for each node that is cut off: ${name}`, async () => {
     const limits = [fixedWindow({ limit: LIMIT, window: "1h" })];
     const policies = { api: { limits, onStoreFailure: "share" } } as const;
-    const shared = new InMemory({ clock: createManualClock() });
-    const all = Array.from({ length: nodes }, () => createGuardedLimiter(policies, { nodes }));
-    for (const { store } of all) {
-      // The node's own store only decides whether the call fails.
-      store.check = async (part) => {
-        await store.peek(part);
-        return shared.check(part);
-      };
-    }
+    const limiters = Array.from({ length: nodes }, () => createGuardedLimiter(policies, { nodes }));
+    shareCounts(limiters);
 
     // Exactly the limit: a node would remember a denial of the store.
     const request = { policy: "api", key: "k" };
-    for (let time = 0; time < LIMIT; time += 1) await all[0]!.limiter.check(request);
+    for (let time = 0; time < LIMIT; time += 1) await limiters[0]!.limiter.check(request);
 
-    const connected = [...all];
+    const connected = [...limiters];
     for (const { reported, cut } of steps) {
       for (const guarded of connected) {
         guarded.store.nodes = reported;
+
+        // A node accepts a lower count only after several seconds.
         for (let second = 0; second < 10; second += 1) await guarded.timer.advanceMs(1_000);
       }
       for (const guarded of connected.splice(0, cut)) await guarded.goDown("api", "other");
@@ -181,10 +201,10 @@ for (const { name, nodes, steps, max } of OUTAGES) {
 
     let allowed = LIMIT;
     for (let time = 0; time < 70 * nodes; time += 1) {
-      const decision = await all[time % nodes]!.limiter.check(request);
+      const decision = await limiters[time % nodes]!.limiter.check(request);
       if (decision.allowed) allowed += 1;
     }
 
-    assert.equal(allowed, Math.round(LIMIT * max));
+    assert.equal(allowed, Math.round(LIMIT * timesLimit));
   });
 }

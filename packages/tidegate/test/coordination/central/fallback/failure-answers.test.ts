@@ -1,4 +1,9 @@
-// Decisions of the failure policies allow, deny and share, for each kind of call.
+// FailureAnswers decides in place of a shared store that is down, by a policy's `onStoreFailure`. "allow" and "deny"
+// give a fixed answer and count nothing. "share" counts in memory, against the limit divided by the number of nodes.
+//
+// `decide` answers one check or peek, and `take` a list of parts, all or nothing. `tryChangeOwnUnits` refunds, settles
+// or extends what was taken in memory, and returns undefined if the store must do that. By default, the limit is 10 an
+// hour and there are two nodes, so a share is 5.
 
 import assert from "node:assert/strict";
 import {
@@ -32,7 +37,7 @@ const policyOf = (
   name = "api",
 ) => createPolicy(name, { limits, ...options, onStoreFailure });
 
-function createAnswers(nodes = 2) {
+function createAnswers({ nodes = 2 } = {}) {
   const clock = createManualClock();
   const live = { nodes };
   return {
@@ -42,10 +47,25 @@ function createAnswers(nodes = 2) {
   };
 }
 
-/** Returns the important fields of a decision. */
+/** Returns the fields of a decision that most tests compare. */
 const brief = ({ allowed, remaining, retryAfterMs, source, shadow }: Decision) => {
   return { allowed, remaining, retryAfterMs, source, shadow };
 };
+
+/** Returns the expected `brief` of an allowed request. */
+function allowedBy(source: Decision["source"], { remaining }: Pick<Decision, "remaining">) {
+  return { allowed: true, remaining, retryAfterMs: 0, source, shadow: false };
+}
+
+/** Returns the expected `brief` of a denied request. A `retryAfterMs` of null means that no wait would help. */
+function deniedBy(
+  source: Decision["source"],
+  { remaining, retryAfterMs }: Pick<Decision, "remaining" | "retryAfterMs">,
+) {
+  return { allowed: false, remaining, retryAfterMs, source, shadow: false };
+}
+
+// Single checks and peeks
 
 test("fail-open allows with the numbers of an unused key, but never a cost above the limit", () => {
   const { answers } = createAnswers();
@@ -70,92 +90,47 @@ test("fail-open allows with the numbers of an unused key, but never a cost above
       });
     }
 
-    const never = answers.decide(kind, { policy: allow, key: "k", cost: 11 }, PROBE_MS);
-    assert.deepEqual(brief(never), {
-      allowed: false,
-      remaining: 10,
-      retryAfterMs: null,
-      source: "fail-open",
-      shadow: false,
-    });
+    const aboveLimit = answers.decide(kind, { policy: allow, key: "k", cost: 11 }, PROBE_MS);
+    assert.deepEqual(
+      brief(aboveLimit),
+      deniedBy("fail-open", { remaining: 10, retryAfterMs: null }),
+    );
   }
 });
 
 test("deny denies until the next probe, or 1,000 ms if that is unknown; a cost of 0 passes", () => {
   const { answers } = createAnswers();
   const deny = policyOf("deny");
-  const ask = (cost: number, retryMs: number) =>
+  const decide = (cost: number, retryMs: number) =>
     brief(answers.decide("check", { policy: deny, key: "k", cost }, retryMs));
 
-  assert.deepEqual(ask(1, PROBE_MS), {
-    allowed: false,
-    remaining: 0,
-    retryAfterMs: PROBE_MS,
-    source: "fail-closed",
-    shadow: false,
-  });
-  assert.deepEqual(ask(1, 0), {
-    allowed: false,
-    remaining: 0,
-    retryAfterMs: 1_000,
-    source: "fail-closed",
-    shadow: false,
-  });
-  assert.deepEqual(ask(11, PROBE_MS), {
-    allowed: false,
-    remaining: 0,
-    retryAfterMs: null,
-    source: "fail-closed",
-    shadow: false,
-  });
-  assert.deepEqual(ask(0, PROBE_MS), {
-    allowed: true,
-    remaining: 0,
-    retryAfterMs: 0,
-    source: "fail-closed",
-    shadow: false,
-  });
+  assert.deepEqual(
+    decide(1, PROBE_MS),
+    deniedBy("fail-closed", { remaining: 0, retryAfterMs: PROBE_MS }),
+  );
+  assert.deepEqual(decide(1, 0), deniedBy("fail-closed", { remaining: 0, retryAfterMs: 1_000 }));
+  assert.deepEqual(
+    decide(11, PROBE_MS),
+    deniedBy("fail-closed", { remaining: 0, retryAfterMs: null }),
+  );
+  assert.deepEqual(decide(0, PROBE_MS), allowedBy("fail-closed", { remaining: 0 }));
 });
 
 test("share decides by this node's share: a check takes units, a peek does not", () => {
-  const { answers } = createAnswers(2);
+  const { answers } = createAnswers();
   const share = policyOf("share");
-  const ask = (cost: number, kind: "check" | "peek" = "check") => {
+  const decide = (cost: number, kind: "check" | "peek" = "check") => {
     return brief(answers.decide(kind, { policy: share, key: "k", cost }, PROBE_MS));
   };
 
-  assert.deepEqual(ask(4, "peek"), {
-    allowed: true,
-    remaining: 5,
-    retryAfterMs: 0,
-    source: "fallback",
-    shadow: false,
-  });
-  assert.deepEqual(ask(4), {
-    allowed: true,
-    remaining: 1,
-    retryAfterMs: 0,
-    source: "fallback",
-    shadow: false,
-  });
-  assert.deepEqual(ask(2), {
-    allowed: false,
-    remaining: 1,
-    retryAfterMs: 3_600_000,
-    source: "fallback",
-    shadow: false,
-  });
-  assert.deepEqual(ask(0), {
-    allowed: true,
-    remaining: 1,
-    retryAfterMs: 0,
-    source: "fallback",
-    shadow: false,
-  });
+  assert.deepEqual(decide(4, "peek"), allowedBy("fallback", { remaining: 5 }));
+  assert.deepEqual(decide(4), allowedBy("fallback", { remaining: 1 }));
+  assert.deepEqual(decide(2), deniedBy("fallback", { remaining: 1, retryAfterMs: 3_600_000 }));
+  assert.deepEqual(decide(0), allowedBy("fallback", { remaining: 1 }));
 });
 
 test("a cost above the whole limit is never allowed, whatever onStoreFailure says", () => {
-  const { answers } = createAnswers(2);
+  const { answers } = createAnswers();
   for (const onStoreFailure of ["allow", "deny", "local", "share"] as const) {
     const policy = policyOf(onStoreFailure);
     const decision = answers.decide("check", { policy, key: "k", cost: 11 }, PROBE_MS);
@@ -164,44 +139,29 @@ test("a cost above the whole limit is never allowed, whatever onStoreFailure say
 });
 
 test("a shadow policy allows and reports its decision", () => {
-  const { answers } = createAnswers(2);
+  const { answers } = createAnswers();
   const shadow = (onStoreFailure: OnStoreFailure, cost: number) => {
     const policy = policyOf(onStoreFailure, { shadow: true });
     return brief(answers.decide("check", { policy, key: "k", cost }, PROBE_MS));
   };
 
-  assert.deepEqual(shadow("allow", 1), {
-    allowed: true,
-    remaining: 10,
-    retryAfterMs: 0,
-    source: "fail-open",
-    shadow: false,
-  });
+  assert.deepEqual(shadow("allow", 1), allowedBy("fail-open", { remaining: 10 }));
   assert.deepEqual(shadow("allow", 11), {
-    allowed: true,
-    remaining: 10,
-    retryAfterMs: 0,
-    source: "fail-open",
+    ...allowedBy("fail-open", { remaining: 10 }),
     shadow: true,
   });
   assert.deepEqual(shadow("deny", 1), {
-    allowed: true,
-    remaining: 0,
-    retryAfterMs: 0,
-    source: "fail-closed",
+    ...allowedBy("fail-closed", { remaining: 0 }),
     shadow: true,
   });
   assert.deepEqual(shadow("share", 11), {
-    allowed: true,
-    remaining: 5,
-    retryAfterMs: 0,
-    source: "fallback",
+    ...allowedBy("fallback", { remaining: 5 }),
     shadow: true,
   });
 });
 
 test("a soft limit denies nothing, unless onStoreFailure is deny", () => {
-  const { answers } = createAnswers(2);
+  const { answers } = createAnswers();
   const soft = [fixedWindow({ limit: 10, window: "1h", soft: true })];
   const allowsExcess = (onStoreFailure: OnStoreFailure) => {
     const policy = policyOf(onStoreFailure, { limits: soft });
@@ -223,8 +183,12 @@ test("the decision names the limit that can never allow the cost", () => {
 
   for (const onStoreFailure of ["allow", "deny"] as const) {
     const policy = policyOf(onStoreFailure, { limits: several });
-    const never = answers.decide("check", { policy, key: "k", cost: 21 }, PROBE_MS);
-    assert.partialDeepStrictEqual(never, { limitName: "bucket", limit: 20, retryAfterMs: null });
+    const aboveLimit = answers.decide("check", { policy, key: "k", cost: 21 }, PROBE_MS);
+    assert.partialDeepStrictEqual(aboveLimit, {
+      limitName: "bucket",
+      limit: 20,
+      retryAfterMs: null,
+    });
   }
 });
 
@@ -232,13 +196,14 @@ test("fail-open allows up to the limits and denies nothing, for any limits", asy
   const { answers } = createAnswers();
   await fc.assert(
     fc.property(
+      // `nameTwins` gives names to limits that a policy could not tell apart otherwise.
       fc.array(hardLimit, { minLength: 1, maxLength: 4 }).map(nameTwins),
       fc.boolean(),
-      (many, isExcess) => {
-        const min = Math.min(...many.map(numbersOf).map(({ limit }) => limit));
+      (anyLimits, isExcess) => {
+        const smallestLimit = Math.min(...anyLimits.map(numbersOf).map(({ limit }) => limit));
         for (const onStoreFailure of ["allow", "deny"] as const) {
-          const policy = policyOf(onStoreFailure, { limits: many });
-          const cost = isExcess ? min + 1 : min;
+          const policy = policyOf(onStoreFailure, { limits: anyLimits });
+          const cost = isExcess ? smallestLimit + 1 : smallestLimit;
           const decision = answers.decide("check", { policy, key: "k", cost }, PROBE_MS);
           assert.equal(decision.allowed, onStoreFailure === "allow" && !isExcess);
           if (isExcess) assert.equal(decision.retryAfterMs, null);
@@ -248,22 +213,19 @@ test("fail-open allows up to the limits and denies nothing, for any limits", asy
   );
 });
 
+// Takes of several parts
+
+/** Returns a part of a take. Its policy is named after its `onStoreFailure`, so that each has its own counts. */
 const part = (onStoreFailure: OnStoreFailure, cost: number, key = "k") => {
   return { policy: policyOf(onStoreFailure, {}, onStoreFailure), key, cost };
 };
 
 test("in a combined request, uncounted policies take no units, and the others take them in memory", () => {
-  const { answers } = createAnswers(2);
+  const { answers } = createAnswers();
   const parts = [part("allow", 1), part("share", 4), part("allow", 1, "l")];
 
   const outcome = answers.take({ kind: "take", parts }, PROBE_MS);
-  assert.deepEqual(brief(outcome.decision), {
-    allowed: true,
-    remaining: 1,
-    retryAfterMs: 0,
-    source: "fallback",
-    shadow: false,
-  });
+  assert.deepEqual(brief(outcome.decision), allowedBy("fallback", { remaining: 1 }));
   assert.equal(outcome.done, true);
   const hasReceipt = outcome.receipts.map((receipt) => receipt !== undefined);
   assert.deepEqual(hasReceipt, [false, true, false]);
@@ -274,17 +236,14 @@ test("in a combined request, uncounted policies take no units, and the others ta
 });
 
 test("in a combined request, one denial takes nothing", () => {
-  const { answers } = createAnswers(2);
+  const { answers } = createAnswers();
   const share = part("share", 4);
 
   const denied = answers.take({ kind: "take", parts: [share, part("deny", 1)] }, PROBE_MS);
-  assert.deepEqual(brief(denied.decision), {
-    allowed: false,
-    remaining: 0,
-    retryAfterMs: PROBE_MS,
-    source: "fail-closed",
-    shadow: false,
-  });
+  assert.deepEqual(
+    brief(denied.decision),
+    deniedBy("fail-closed", { remaining: 0, retryAfterMs: PROBE_MS }),
+  );
   assert.equal(denied.done, false);
   assert.deepEqual(denied.receipts, [undefined, undefined]);
 
@@ -296,24 +255,20 @@ test("in a combined request, one denial takes nothing", () => {
   assert.equal(remaining, 5);
 });
 
-test("if several policies deny, the longest wait is returned, and never before all others", () => {
-  const { answers } = createAnswers(2);
+test("if several policies deny, the longest wait is returned, and a permanent denial above all", () => {
+  const { answers } = createAnswers();
   const parts = [part("deny", 1), part("allow", 11), part("deny", 1, "l")];
 
   for (const order of [parts, parts.toReversed()]) {
     const { decision } = answers.take({ kind: "take", parts: order }, PROBE_MS);
-    assert.deepEqual(brief(decision), {
-      allowed: false,
-      remaining: 10,
-      retryAfterMs: null,
-      source: "fail-open",
-      shadow: false,
-    });
+    assert.deepEqual(brief(decision), deniedBy("fail-open", { remaining: 10, retryAfterMs: null }));
   }
 });
 
+// Later changes of what was taken
+
 test("units taken in memory are refunded and settled there, and no others", () => {
-  const { answers } = createAnswers(2);
+  const { answers } = createAnswers();
   const share = part("share", 4);
   const take = { kind: "take", parts: [share] } as const;
   const taken = answers.take({ ...take, receiptUs: TTL_US }, PROBE_MS);
@@ -327,9 +282,12 @@ test("units taken in memory are refunded and settled there, and no others", () =
   assert.equal(given?.decision.source, "fallback");
 
   assert.equal(answers.tryChangeOwnUnits(give), undefined, "a refund is of what the store took");
+
+  // Without its mark, the receipt looks like one of the store.
   const { isFallback: _, ...ofStore } = taken.receipts[0]!;
   assert.equal(answers.tryChangeOwnUnits({ ...give, receipt: ofStore }), undefined);
 
+  // A new reservation of 4 is settled at 1, which leaves 4 of the share.
   answers.take({ ...take, record: { id: "r", ttlUs: TTL_US }, receiptUs: TTL_US }, PROBE_MS);
   const settled = answers.tryChangeOwnUnits({
     kind: "settle",
@@ -345,7 +303,7 @@ test("units taken in memory are refunded and settled there, and no others", () =
 });
 
 test("permits taken in memory are extended and released there, and no others", () => {
-  const { answers } = createAnswers(2);
+  const { answers } = createAnswers();
   const job = policyOf("share", { limits: [concurrency({ limit: 2, ttl: "1m" })] }, "job");
   const held = { policy: job, key: "k", cost: 1 };
   answers.take({ kind: "take", parts: [held], permit: "p" }, PROBE_MS);
@@ -359,17 +317,29 @@ test("permits taken in memory are extended and released there, and no others", (
 test("policies that do not count in memory leave later calls to the store", () => {
   const { answers } = createAnswers();
   for (const onStoreFailure of ["allow", "deny"] as const) {
-    const one = part(onStoreFailure, 1);
-    answers.take({ kind: "take", parts: [one], record: { id: "r", ttlUs: TTL_US } }, PROBE_MS);
+    const uncounted = part(onStoreFailure, 1);
+    answers.take(
+      { kind: "take", parts: [uncounted], record: { id: "r", ttlUs: TTL_US } },
+      PROBE_MS,
+    );
 
-    assert.equal(answers.tryChangeOwnUnits({ kind: "settle", parts: [one], id: "r" }), undefined);
-    assert.equal(answers.tryChangeOwnUnits({ kind: "settle", parts: [one], id: "p" }), undefined);
-    assert.equal(answers.tryChangeOwnUnits({ kind: "give", part: one, takenAt: 1 }), undefined);
+    assert.equal(
+      answers.tryChangeOwnUnits({ kind: "settle", parts: [uncounted], id: "r" }),
+      undefined,
+    );
+    assert.equal(
+      answers.tryChangeOwnUnits({ kind: "settle", parts: [uncounted], id: "p" }),
+      undefined,
+    );
+    assert.equal(
+      answers.tryChangeOwnUnits({ kind: "give", part: uncounted, takenAt: 1 }),
+      undefined,
+    );
   }
 });
 
 test("an id is answered once in memory, and rejected with other costs", () => {
-  const { answers } = createAnswers(2);
+  const { answers } = createAnswers();
   const take = (cost: number) => {
     const record = { id: "r", ttlUs: TTL_US };
     return answers.take({ kind: "take", parts: [part("share", cost)], record }, PROBE_MS);
@@ -381,27 +351,28 @@ test("an id is answered once in memory, and rejected with other costs", () => {
 });
 
 test("the share follows the number of nodes during an outage, and taken units stay taken", () => {
-  const { answers, live } = createAnswers(1);
+  const { answers, live } = createAnswers({ nodes: 1 });
   const share = policyOf("share");
-  const ask = (cost: number) =>
+  const decide = (cost: number) =>
     answers.decide("check", { policy: share, key: "k", cost }, PROBE_MS);
-  assert.equal(ask(4).remaining, 6);
+  assert.equal(decide(4).remaining, 6);
 
+  // The share falls to 5, and then to 2. The 4 units stay taken.
   live.nodes = 2;
-  assert.equal(ask(0).limit, 5);
-  assert.equal(ask(0).remaining, 1);
-  assert.equal(ask(2).allowed, false);
+  assert.equal(decide(0).limit, 5);
+  assert.equal(decide(0).remaining, 1);
+  assert.equal(decide(2).allowed, false);
 
   live.nodes = 5;
-  assert.equal(ask(0).remaining, 0);
-  assert.equal(ask(1).allowed, false);
+  assert.equal(decide(0).remaining, 0);
+  assert.equal(decide(1).allowed, false);
 
   live.nodes = 1;
-  assert.equal(ask(6).allowed, true);
+  assert.equal(decide(6).allowed, true);
 });
 
 test("reset clears a key in memory", () => {
-  const { answers } = createAnswers(2);
+  const { answers } = createAnswers();
   const share = policyOf("share");
   answers.decide("check", { policy: share, key: "k", cost: 5 }, PROBE_MS);
 

@@ -1,5 +1,6 @@
-// The count of live nodes after an outage in which the store forgot all of them. A low count would give each node too
-// large a share.
+// After an outage, the store has forgotten all nodes, so the first ones to return seem to be alone. Such a low count
+// would give each too large a share. So the count falls only after seven lower answers in a row, by when all live nodes
+// have announced themselves again. A missing answer begins that series anew.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -13,11 +14,11 @@ const clock = createManualClock();
 const timer = createManualTimer(clock);
 
 /** Creates a node that announces itself once a second. The test sets the store's response, if any. */
-function start(expected: number) {
-  const world = { answer: 0 as number | Error, isDown: false };
+function startNode({ expectedNodes }: { expectedNodes: number }) {
+  const store = { answer: 0 as number | Error, isDown: false };
   const announce = async () => {
-    if (world.answer instanceof Error) throw world.answer;
-    return [["api", world.answer] as const];
+    if (store.answer instanceof Error) throw store.answer;
+    return [["api", store.answer] as const];
   };
   const nodes = new LiveNodes({
     store: { announce } as Partial<RemoteStore> as RemoteStore,
@@ -27,66 +28,70 @@ function start(expected: number) {
     scheduler: { afterTick: setImmediate },
     random: { next: () => 1 },
   });
-  return { world, nodes, count: nodes.join("api", expected, () => world.isDown) };
+  const count = nodes.join("api", expectedNodes, () => store.isDown);
+  const stop = () => nodes.leave("api", () => store.isDown);
+  return { store, count, stop };
 }
 
 /** Lets the store answer the announcements with these counts or errors, one each second. */
 async function answerInTurn(
-  world: { answer: number | Error },
+  store: { answer: number | Error },
   answers: readonly (number | Error)[],
 ) {
   for (const answer of answers) {
-    world.answer = answer;
+    store.answer = answer;
     await timer.advanceMs(1_000);
   }
 }
 
 test("a higher count applies at once, a lower one after a node would have expired", async () => {
-  const { world, nodes, count } = start(1);
-  world.answer = 3;
+  const { store, count, stop } = startNode({ expectedNodes: 1 });
+  store.answer = 3;
   await timer.advanceMs(0);
   assert.equal(count.value, 3);
 
-  await answerInTurn(world, [1, 1, 2, 1, 1, 1]);
+  // Six lower answers change nothing, but the seventh does.
+  await answerInTurn(store, [1, 1, 2, 1, 1, 1]);
   assert.equal(count.value, 3);
 
-  await answerInTurn(world, [1]);
+  await answerInTurn(store, [1]);
   assert.equal(count.value, 2, "the highest count that was reported meanwhile");
 
-  await answerInTurn(world, [1, 1, 1, 1, 1, 1, 1]);
+  await answerInTurn(store, [1, 1, 1, 1, 1, 1, 1]);
   assert.equal(count.value, 1);
-  nodes.leave("api", () => world.isDown);
+  stop();
 });
 
 test("the first node to reach a recovered store does not assume that it is alone", async () => {
-  const { world, nodes, count } = start(1);
-  world.answer = 5;
+  const { store, count, stop } = startNode({ expectedNodes: 1 });
+  store.answer = 5;
   await timer.advanceMs(0);
 
-  world.isDown = true;
+  store.isDown = true;
   await timer.advanceMs(60_000);
-  world.isDown = false;
-  await answerInTurn(world, [1, 2, 2]);
+  store.isDown = false;
+  await answerInTurn(store, [1, 2, 2]);
   assert.equal(count.value, 5);
 
   // The store flaps: counts from before the gap say nothing about nodes that are still to return.
   for (let round = 0; round < 5; round += 1) {
-    await answerInTurn(world, [new Error("down"), 1, 1, 2]);
+    await answerInTurn(store, [new Error("down"), 1, 1, 2]);
     assert.equal(count.value, 5);
   }
 
-  await answerInTurn(world, [5, 1, 1]);
+  await answerInTurn(store, [5, 1, 1]);
   assert.equal(count.value, 5);
-  nodes.leave("api", () => world.isDown);
+  stop();
 });
 
 test("after an outage expectedNodes applies until the others have had time to register", async () => {
-  const { world, nodes, count } = start(4);
-  world.answer = 1;
+  const { store, count, stop } = startNode({ expectedNodes: 4 });
+  store.answer = 1;
   await timer.advanceMs(0);
   assert.equal(count.value, 4);
 
-  await answerInTurn(world, [1, 1, 1, 1, 1, 1]);
+  // With the first answer, these make seven.
+  await answerInTurn(store, [1, 1, 1, 1, 1, 1]);
   assert.equal(count.value, 1);
-  nodes.leave("api", () => world.isDown);
+  stop();
 });

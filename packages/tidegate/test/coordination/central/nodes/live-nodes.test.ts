@@ -1,4 +1,9 @@
-// The count of the nodes that share a store: how often each announces itself, and the count during an outage.
+// Each node announces itself to the shared store about once a second, and the store answers with the number of live
+// nodes. Limits are divided by that count, so it rises at once, but falls only after seven lower answers in a row.
+//
+// The count is "certain" if this node has been registered for two seconds, and its last answered announcement was sent
+// less than two seconds ago. `store.nodes` is the store's answer, and `state.down` stands for an open circuit. A "hung"
+// store keeps its calls until `thaw()` runs them or `lose()` rejects them.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -11,8 +16,12 @@ import { createManualTimer, settled } from "../../../support/manual-timer.ts";
 
 /** How long the store counts a node after its announcement. */
 const TTL_MS = 5_000;
+/** The time between two announcements if `random` is 0. */
+const INTERVAL_MS = 750;
+/** After this time, an unanswered announcement is abandoned. */
+const ANSWER_TIMEOUT_MS = 30_000;
 
-/** With `random` at 0, the node announces itself every 750 ms. */
+/** Creates the node "me", which assumes `expected` nodes until the store has answered. */
 function createTestNodes({ random = 0, expected = 4 } = {}) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
@@ -29,7 +38,7 @@ function createTestNodes({ random = 0, expected = 4 } = {}) {
 
   const isDown = () => state.down;
   let count: NodeCount | undefined;
-  const calls = {
+  const controls = {
     start() {
       count = nodes.join("api", expected, isDown);
     },
@@ -37,9 +46,12 @@ function createTestNodes({ random = 0, expected = 4 } = {}) {
     get count() {
       return count!.value;
     },
-    certainAt: (now: number) => (count!.isCertain(now) ? count!.value : undefined),
+    /** The count if it is certain now, or else undefined. */
+    get certainCount() {
+      return count!.isCertain(clock.now()) ? count!.value : undefined;
+    },
   };
-  return { nodes: calls, clock, timer, store, state };
+  return { nodes: controls, timer, store, state };
 }
 
 test("returns the expected count, and then the store's", async () => {
@@ -54,7 +66,7 @@ test("returns the expected count, and then the store's", async () => {
   assert.deepEqual(store.announced, [["me", TTL_MS]]);
 
   store.nodes = 8;
-  await timer.advanceMs(750);
+  await timer.advanceMs(INTERVAL_MS);
   assert.equal(nodes.count, 8);
 });
 
@@ -89,13 +101,15 @@ test("starts once, when the first policy needs it", async () => {
   assert.equal(timer.size, 1);
 });
 
+// A store that fails
+
 test("an unanswered registration is abandoned after a while, and the next one is sent", async () => {
   const { nodes, timer, store } = createTestNodes();
   nodes.start();
   await settled();
 
   store.set("hung");
-  await timer.advanceMs(30_000);
+  await timer.advanceMs(ANSWER_TIMEOUT_MS);
   assert.equal(store.calls.length, 2, "few calls pile up in a client");
 
   store.set("up");
@@ -105,7 +119,7 @@ test("an unanswered registration is abandoned after a while, and the next one is
   assert.equal(store.calls.length, 3);
 
   store.set("hung");
-  await timer.advanceMs(750);
+  await timer.advanceMs(INTERVAL_MS);
   nodes.stop();
   assert.equal(timer.size, 0);
 });
@@ -124,10 +138,10 @@ test("keeps the last count while the store is unavailable, and does not call it"
   assert.equal(timer.size, 1);
 
   state.down = false;
-  await timer.advanceMs(4_500);
+  await timer.advanceMs(6 * INTERVAL_MS);
   assert.equal(nodes.count, 7, "they may have been cut off, and not gone");
 
-  await timer.advanceMs(750);
+  await timer.advanceMs(INTERVAL_MS);
   assert.equal(nodes.count, 2);
 });
 
@@ -144,12 +158,12 @@ test("keeps the last count if a call fails or returns none, and continues with t
   store.set("up");
   for (const wrong of [0, Number.NaN, -1]) {
     store.nodes = wrong;
-    await timer.advanceMs(750);
+    await timer.advanceMs(INTERVAL_MS);
     assert.equal(nodes.count, 1, `${wrong}`);
   }
 
   store.nodes = 3;
-  await timer.advanceMs(750);
+  await timer.advanceMs(INTERVAL_MS);
   assert.equal(nodes.count, 3);
 });
 
@@ -157,43 +171,41 @@ test("a hanging call is the only one, and the next follows when it ends", async 
   const { nodes, timer, store } = createTestNodes();
   store.set("hung");
   nodes.start();
-  await timer.advanceMs(29_999);
+  await timer.advanceMs(ANSWER_TIMEOUT_MS - 1);
   assert.equal(store.hanging, 1);
   assert.equal(timer.size, 1);
 
   store.set("up");
   store.lose();
-  await timer.advanceMs(750);
+  await timer.advanceMs(INTERVAL_MS);
   assert.equal(store.announced.length, 1);
 });
 
+// When the count is certain
+
 test("a late answer counts from the time of its request, because more nodes may have registered since", async () => {
-  const { nodes, clock, timer, store } = createTestNodes({ expected: 1 });
+  const { nodes, timer, store } = createTestNodes({ expected: 1 });
   nodes.start();
-  await timer.advanceMs(2_250);
-  assert.equal(nodes.certainAt(clock.now()), 1);
+  await timer.advanceMs(3 * INTERVAL_MS);
+  assert.equal(nodes.certainCount, 1);
 
   store.set("hung");
-  await timer.advanceMs(750);
+  await timer.advanceMs(INTERVAL_MS);
   assert.equal(store.hanging, 1);
   await timer.advanceMs(1_200);
   store.thaw();
   await settled();
-  assert.equal(nodes.certainAt(clock.now()), 1, "its request is 1.2 s old");
+  assert.equal(nodes.certainCount, 1, "its request is 1.2 s old");
 
   await timer.advanceMs(799);
-  assert.equal(nodes.certainAt(clock.now()), 1);
+  assert.equal(nodes.certainCount, 1);
 
   await timer.advanceMs(1);
-  assert.equal(
-    nodes.certainAt(clock.now()),
-    undefined,
-    "a newcomer may be certain by now, and is not in it",
-  );
+  assert.equal(nodes.certainCount, undefined, "a newcomer may be certain by now, and is not in it");
 });
 
 test("a new node is certain two seconds after its first answer, however late that was", async () => {
-  const { nodes, clock, timer, store } = createTestNodes({ expected: 1 });
+  const { nodes, timer, store } = createTestNodes({ expected: 1 });
   store.set("hung");
   nodes.start();
   await timer.advanceMs(1_500);
@@ -201,30 +213,30 @@ test("a new node is certain two seconds after its first answer, however late tha
   store.thaw();
 
   await timer.advanceMs(1_999);
-  assert.equal(nodes.certainAt(clock.now()), undefined);
+  assert.equal(nodes.certainCount, undefined);
 
   await timer.advanceMs(1);
-  assert.equal(nodes.certainAt(clock.now()), 1);
+  assert.equal(nodes.certainCount, 1);
 });
 
 test("after an outage, one answer makes the count certain, and does not lower it", async () => {
-  const { nodes, clock, timer, store, state } = createTestNodes();
+  const { nodes, timer, store, state } = createTestNodes();
   store.nodes = 7;
   nodes.start();
   await timer.advanceMs(3_000);
   state.down = true;
   await timer.advanceMs(6_000);
-  assert.equal(nodes.certainAt(clock.now()), undefined);
+  assert.equal(nodes.certainCount, undefined);
 
   state.down = false;
   store.nodes = 1;
-  await timer.advanceMs(750);
+  await timer.advanceMs(INTERVAL_MS);
 
-  assert.equal(nodes.certainAt(clock.now()), 7);
+  assert.equal(nodes.certainCount, 7);
 });
 
 test("the count stays certain while each answer takes almost a second", async () => {
-  const { nodes, clock, timer, store } = createTestNodes({ expected: 1 });
+  const { nodes, timer, store } = createTestNodes({ expected: 1 });
   const announce = store.announce.bind(store);
   store.announce = async (...announcement) => {
     await new Promise<void>((resolve) => timer.after(950, resolve));
@@ -234,10 +246,12 @@ test("the count stays certain while each answer takes almost a second", async ()
   await timer.advanceMs(3_000);
 
   for (let passedMs = 0; passedMs < 5_000; passedMs += 50) {
-    assert.equal(nodes.certainAt(clock.now()), 1, `after ${passedMs} ms`);
+    assert.equal(nodes.certainCount, 1, `after ${passedMs} ms`);
     await timer.advanceMs(50);
   }
 });
+
+// Stopping. A node unregisters by an announcement with a ttl of 0.
 
 test("stop() unregisters once, and ends the timer", async () => {
   const { nodes, timer, store } = createTestNodes();
@@ -262,7 +276,7 @@ test("stop() during a call leaves no timer and no unhandled error, however the c
     await settled();
 
     nodes.stop();
-    assert.equal(store.hanging, 2);
+    assert.equal(store.hanging, 2, "the announcement, and the call that unregisters");
 
     store[end]();
     await settled();

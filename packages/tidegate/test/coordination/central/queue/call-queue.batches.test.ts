@@ -1,7 +1,10 @@
-// The calls of an application queue while the store keeps answering. The timeout bounds the store's silence.
-// Needs its own process: it measures the heap.
+// The limiter keeps a window of 500 checks in flight to a store, and queues the others. More than 500 calls from one
+// tick are a batch. A batch may wait beyond its timeout of 50 ms, up to a deadline of 5 s, even if the store stalls.
 //
-// `advanceMs(ms, rate)` lets the store answer `rate` calls in each millisecond: 20 by default, and 0 in a stall.
+// `advanceMs(ms, rate)` lets the store answer `rate` calls in each millisecond, by default 20. `calls` has a function
+// for each call in flight, which answers it. `tally` counts decisions as "SOURCE ALLOWED".
+//
+// Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
 import { type Decision, fixedWindow } from "tidegate";
@@ -12,6 +15,14 @@ import { test } from "vitest";
 import { unavailable } from "../../../../src/errors.ts";
 import { heapUsed, settledHeapUsed, withHeapLimit } from "../../../support/heap-used.ts";
 import { CALLS, createPacedLimiter, range, tally } from "../paced-limiter.ts";
+
+/** The rate of a store that answers nothing. */
+const STALLED = 0;
+
+/** Sends one check for each of `count` different keys, all in one tick. */
+function checkKeys(check: (key: string) => Promise<Decision>, count: number) {
+  return range(count).map((index) => check(`${index}`));
+}
 
 for (const coordination of ["central", "hybrid"] as const) {
   for (const [name, call] of Object.entries(CALLS)) {
@@ -25,7 +36,11 @@ for (const coordination of ["central", "hybrid"] as const) {
         onStoreFailure: "deny",
       });
 
-      const answers = range(1_200).map((at) => call(limiter, { policy: "api", key: `${at}` }));
+      const answers = range(1_200).map((index) =>
+        call(limiter, { policy: "api", key: `${index}` }),
+      );
+
+      // At 8 calls a millisecond, the batch needs 150 ms, or three timeouts.
       await advanceMs(200, 8);
 
       assert.ok((await Promise.all(answers)).every(({ allowed }) => allowed));
@@ -42,23 +57,24 @@ for (const coordination of ["central", "hybrid"] as const) {
 
   test(`a batch waits through a stall, and a request beside it does not (${coordination})`, async () => {
     const { check, advanceMs } = createPacedLimiter({ coordination });
-    const answers = range(2_000).map((at) => check(`${at}`));
+    const answers = checkKeys(check, 2_000);
     await advanceMs(20);
 
-    await advanceMs(1, 0);
+    await advanceMs(1, STALLED);
     const request = check("ann");
-    await advanceMs(50, 0);
+    await advanceMs(50, STALLED);
     assert.equal((await request).source, "fail-open");
 
-    await advanceMs(250, 0);
+    await advanceMs(250, STALLED);
     await advanceMs(100);
     assert.deepEqual(await tally(answers), { "store true": 2_000 });
   });
 
   test(`in a lasting outage, onStoreFailure decides a batch at its deadline (${coordination})`, async () => {
     const { check, advanceMs, timer } = createPacedLimiter({ coordination });
-    const answers = range(2_000).map((at) => check(`${at}`));
+    const answers = checkKeys(check, 2_000);
 
+    // The store answers 100 × 5 calls, and is then silent until the deadline.
     await advanceMs(100, 5);
     await timer.advanceMs(4_900);
 
@@ -68,9 +84,9 @@ for (const coordination of ["central", "hybrid"] as const) {
 
 test("a longer timeout does not take the wait away from a page of 1,000 checks", async () => {
   const { check, advanceMs } = createPacedLimiter({ timeout: 100 });
-  const answers = range(1_000).map((at) => check(`${at}`));
+  const answers = checkKeys(check, 1_000);
 
-  await advanceMs(300, 0);
+  await advanceMs(300, STALLED);
   await advanceMs(100);
 
   assert.deepEqual(await tally(answers), { "store true": 1_000 });
@@ -82,12 +98,14 @@ test("if the store rejects calls, a batch risks them singly, and then waits for 
   const refuse = () => Promise.reject(unavailable("connection refused", "refused"));
   Object.assign(store, { check: refuse, ping: refuse });
 
-  const answers = range(2_000).map((at) => check(`${at}`));
+  const answers = checkKeys(check, 2_000);
   await advanceMs(300);
   assert.ok(events.opened > 0);
 
   Object.assign(store, working);
   await advanceMs(700);
+
+  // The first window of 500 fails, and then 4 single calls: five failed attempts open the circuit.
   assert.deepEqual(await tally(answers), { "fail-open true": 504, "store true": 1_496 });
 });
 
@@ -96,15 +114,17 @@ test("a moment of silence lets no more than the limit of a key's backlog through
   const answers = range(2_000).map(() => check("flooder"));
 
   await advanceMs(10);
-  await advanceMs(52, 0);
+  await advanceMs(52, STALLED);
   await advanceMs(100);
 
   assert.equal((await Promise.all(answers)).filter(({ allowed }) => allowed).length, FLOOD_LIMIT);
 });
 
+// The order of waiting calls
+
 test("a request goes before a batch and before a flood", async () => {
   const { check, advanceMs } = createPacedLimiter();
-  for (const at of range(3_000)) check(`${at}`);
+  checkKeys(check, 3_000);
   await advanceMs(1);
 
   let decision: Decision | undefined;
@@ -121,22 +141,25 @@ for (const method of ["extend", "settle"] as const) {
     const { check, limiter, advanceMs } = createPacedLimiter();
     const permit = limiter.reserve({ policy: "jobs", key: "ann" });
     await advanceMs(1);
-    for (const at of range(600)) check(`${at}`);
+    checkKeys(check, 600);
 
     let isAnswered = false;
     limiter[method](await permit).then(() => (isAnswered = true));
     await advanceMs(1);
-    for (const at of range(1_000)) check(`later ${at}`);
+    for (const index of range(1_000)) check(`later ${index}`);
     await advanceMs(28);
 
     assert.ok(isAnswered);
   });
 }
 
+// Long waits and lost calls
+
 test("calls that get no turn in five seconds are denied, and never sent", async () => {
   const { check, advanceMs, timer, calls, events } = createPacedLimiter();
-  const answers = range(6_000).map((at) => check(`${at}`));
+  const answers = checkKeys(check, 6_000);
 
+  // The store answers 22 calls every 20 ms, for 5 s. That is too slow for 6,000.
   let sent = 0;
   for (const _ of range(250)) {
     sent += Math.min(calls.length, 22);
@@ -145,7 +168,7 @@ test("calls that get no turn in five seconds are denied, and never sent", async 
   }
 
   assert.deepEqual(await tally(answers), { "store true": sent, "overload false": 6_000 - sent });
-  // Sending stops after four seconds.
+  // Sending stops after four seconds, in which 200 rounds have answered 22 calls each.
   assert.ok(sent > 4_400, `${sent}`);
   assert.equal(calls.length, 0);
   assert.equal(timer.size, 0);
@@ -156,7 +179,7 @@ test("a denial after a long wait answers the rest of a flood from the cache", as
   const { check, advanceMs } = createPacedLimiter({
     limits: [fixedWindow({ limit: 1, window: "1h" })],
   });
-  for (const at of range(1_500)) check(`${at}`);
+  checkKeys(check, 1_500);
 
   const flood = range(1_000).map(() => check("flooder"));
   await advanceMs(2_100, 1);
@@ -168,10 +191,12 @@ test("a lost call keeps its timeout, although a busy store answers later ones", 
   const { check, advanceMs, calls } = createPacedLimiter();
   let decision: Decision | undefined;
   check("lost").then((answer) => (decision = answer));
+
+  // The store will never answer this call.
   calls.pop();
 
   await advanceMs(1);
-  for (const at of range(2_000)) check(`${at}`);
+  checkKeys(check, 2_000);
   await advanceMs(50);
 
   assert.equal(decision?.source, "fail-open");
@@ -179,9 +204,10 @@ test("a lost call keeps its timeout, although a busy store answers later ones", 
 
 test("a call that has queued is not lost if the store answers out of order", async () => {
   const { check, advanceMs, calls } = createPacedLimiter();
-  const answers = range(2_000).map((at) => check(`${at}`));
+  const answers = checkKeys(check, 2_000);
   await advanceMs(15);
 
+  // Holds one call back for 40 ms, while later ones are answered.
   const slow = calls.pop()!;
   await advanceMs(40);
   slow();
@@ -190,9 +216,11 @@ test("a call that has queued is not lost if the store answers out of order", asy
   assert.deepEqual(await tally(answers), { "store true": 2_000 });
 });
 
+// Closing, Clusters and memory
+
 test("close() lets a batch finish", async () => {
   const { check, limiter, advanceMs, calls } = createPacedLimiter();
-  const answers = range(2_000).map((at) => check(`${at}`));
+  const answers = checkKeys(check, 2_000);
 
   const callsAtClose = limiter.close().then(() => calls.length);
   await advanceMs(110);
@@ -219,25 +247,27 @@ test("in a Cluster, denied lists return their units before further checks are se
   assert.equal((await common).remaining, 1_000_000 - FLOOD_LIMIT);
 });
 
+const HEAP_BYTES = 40e6;
+
 for (const name of ["checks", "lists with a new key each", "reservations"]) {
   test(`trap 38: waiting ${name} take a quarter of the heap at most`, {
     tags: "long",
   }, async () => {
-    const { limiter, events, seen, stopPacing } = createPacedLimiter();
+    const { limiter, events, seen: keysInStore, stopPacing } = createPacedLimiter();
     const call = (key: string) => CALLS[name]!(limiter, { policy: "api", key });
-    for (const at of range(100)) call(`in flight ${at}`);
+    for (const index of range(100)) call(`in flight ${index}`);
     const before = await settledHeapUsed();
 
-    withHeapLimit(40e6, () => {
-      for (const at of range(20_000)) call(`user:${at}`);
+    withHeapLimit(HEAP_BYTES, () => {
+      for (const index of range(20_000)) call(`user:${index}`);
     });
     assert.ok(events.shed > 0);
 
     // The test's store remembers every key, which is not the limiter's memory.
-    seen.clear();
+    keysInStore.clear();
     // The test runner tracks every promise, and frees settled ones a little later.
     await eventually(
-      () => assert.ok(heapUsed() - before < 10e6, `${heapUsed() - before} bytes`),
+      () => assert.ok(heapUsed() - before < HEAP_BYTES / 4, `${heapUsed() - before} bytes`),
       5_000,
     );
     stopPacing();
