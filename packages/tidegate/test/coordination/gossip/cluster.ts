@@ -1,4 +1,6 @@
-// Nodes that gossip in virtual time, over a network that loses, repeats, delays and cuts off.
+// A cluster of real limiters that gossip in virtual time, over a simulated network. Its nodes have the addresses
+// "node-0", "node-1" and so on. A test sends requests with `ask()`, lets time pass with `pass()`, and changes the
+// `weather` to lose, repeat, delay or cut off messages. The same `random` gives the same run.
 
 import type { GossipMessage, GossipStatus, InternalTelemetry, PeerChange } from "tidegate/internal";
 import { unwrapGossip, wrapGossip } from "tidegate/internal";
@@ -23,16 +25,19 @@ export interface Weather {
   blocks: (from: string, to: string) => boolean;
 }
 
-/** One node. */
+/** One run of a node. A restart replaces it with a new object. */
 export interface ClusterNode {
   readonly address: string;
   limiter: Limiter;
   status: () => GossipStatus;
+  /** The changes of its peers' states that it has reported. */
   changes: PeerChange[];
+  /** The telemetry of its messages. */
   messages: GossipMessage[];
   isDown: boolean;
   /** A sleeping node does nothing: its timers wait, and messages to it are lost. */
   isAsleep: boolean;
+  /** The codes of its warnings. */
   warnings: string[];
   /** Brings the file of the node up to date, as a service does twice a second, and returns its lines. */
   save(): string[];
@@ -50,6 +55,7 @@ export interface ClusterOptions {
   readonly regionInterval?: string;
   readonly region?: (node: number) => string;
   readonly secret?: (node: number) => string;
+  /** How far the wall clock of a node is ahead. It is read each time, so a test can step a clock. */
   readonly skewUs?: (node: number) => number;
   readonly maxMessageBytes?: number;
   readonly maxBytes?: number;
@@ -62,7 +68,7 @@ const START_US = Date.UTC(2026, 0, 1) * 1_000;
 /** The steady clocks of real machines have unrelated origins, so those of the nodes are this far apart. */
 const STEADY_OFFSET_US = 7_000_000;
 
-/** Returns a node that has yet to get its limiter. */
+/** Returns a node without `limiter`, `status`, `save` and `lines`. The creation of its limiter fills these in. */
 function createNode(address: string): ClusterNode {
   const node = { address, changes: [], messages: [], warnings: [], isDown: false, isAsleep: false };
   return node as unknown as ClusterNode;
@@ -80,8 +86,8 @@ function withFile(node: ClusterNode, lines: readonly string[], options: GossipOp
     };
     return [...lines];
   };
-  const unsaved = gossip(options);
-  return wrapGossip({ open: (context) => unwrapGossip(unsaved).open({ ...context, save }) });
+  const withoutFile = gossip(options);
+  return wrapGossip({ open: (context) => unwrapGossip(withoutFile).open({ ...context, save }) });
 }
 
 /** Nodes, the network between them, and the time that passes. */
@@ -130,15 +136,7 @@ export class Cluster {
     const node = createNode(`node-${index}`);
 
     let isClosed = false;
-    const waiting: (() => void)[] = [];
-    this.#waiting.set(node, waiting);
-    const loop = createLoop(this.time, (work) => {
-      const workIfRunning = () => {
-        if (!isClosed && !node.isDown) work();
-      };
-      if (node.isAsleep) waiting.push(workIfRunning);
-      else workIfRunning();
-    });
+    const loop = this.#createNodeLoop(node, () => isClosed);
     const transport = this.#createTransport(node, () => {
       isClosed = true;
       node.isDown = true;
@@ -158,15 +156,7 @@ export class Cluster {
       }),
       clock: this.#createClock(index),
       internal: { timer: loop, scheduler: loop, random },
-      telemetry: {
-        ...this.#options.telemetry,
-        gossipWatched: (status) => {
-          node.status = status;
-        },
-        peerChanged: (change) => void node.changes.push(change),
-        onWarning: ({ code }) => void node.warnings.push(code),
-        gossiped: (message) => void node.messages.push(message),
-      } as InternalTelemetry,
+      telemetry: this.#createTelemetry(node),
     });
 
     this.nodes[index] = node;
@@ -195,12 +185,12 @@ export class Cluster {
 
   /** Sends `times` requests to a node at once. Returns the allowed units. */
   async ask(node: number, policy: string, key: string, times = 1, cost = 1): Promise<number> {
-    let passed = 0;
+    let allowedUnits = 0;
     for (let time = 0; time < times; time += 1) {
       const { allowed } = await this.nodes[node]!.limiter.check({ policy, key, cost });
-      if (allowed) passed += cost;
+      if (allowed) allowedUnits += cost;
     }
-    return passed;
+    return allowedUnits;
   }
 
   /** Wakes a sleeping node. */
@@ -217,6 +207,31 @@ export class Cluster {
   /** Delivers bytes to a node, from an unknown sender. */
   deliver(to: string, message: Uint8Array): void {
     this.#receivers.get(to)?.(message);
+  }
+
+  /** Creates the timers of a node. Their work waits while it sleeps, and is dropped once it has ended. */
+  #createNodeLoop(node: ClusterNode, isClosed: () => boolean) {
+    const waiting: (() => void)[] = [];
+    this.#waiting.set(node, waiting);
+    return createLoop(this.time, (work) => {
+      const workIfRunning = () => {
+        if (!isClosed() && !node.isDown) work();
+      };
+      if (node.isAsleep) waiting.push(workIfRunning);
+      else workIfRunning();
+    });
+  }
+
+  #createTelemetry(node: ClusterNode): InternalTelemetry {
+    return {
+      ...this.#options.telemetry,
+      gossipWatched: (status) => {
+        node.status = status;
+      },
+      peerChanged: (change) => void node.changes.push(change),
+      onWarning: ({ code }) => void node.warnings.push(code),
+      gossiped: (message) => void node.messages.push(message),
+    } as InternalTelemetry;
   }
 
   #createTransport(node: ClusterNode, close: () => void): GossipOptions["transport"] {

@@ -1,5 +1,8 @@
-// All calls of a limiter over nodes with gossip: every kind of limit, several limits, overrides, shadow mode,
-// reservations, refunds, ids, several keys as one request, peeks, resets, and limits that change at run time.
+// With the coordination "gossip", each node decides in its own memory, and the nodes exchange their counts every 100
+// ms. These tests make each kind of call on one of three nodes, and expect all three to show its effect.
+//
+// Time is virtual, and the network has no faults. `cluster.ask(node, policy, key, times, cost)` sends requests at one
+// instant, and returns the allowed units.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -14,6 +17,8 @@ import {
 import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
 
+/** Long enough for the counts of each node to reach the others. */
+const SPREAD_MS = 600;
 const NOON_US = Date.UTC(2026, 0, 1, 12) * 1_000;
 
 /** Creates three nodes that have met. It is noon, so that no daily window ends during a test. */
@@ -44,17 +49,32 @@ const remainingAt = async (cluster: Cluster, node: number, policy: string, key =
 
 /** Returns the remaining units on each node, after all have exchanged their counts. */
 async function remaining(cluster: Cluster, policy: string, key = "k"): Promise<number[]> {
-  await cluster.pass(600);
+  await cluster.pass(SPREAD_MS);
   return Promise.all(cluster.nodes.map((_, node) => remainingAt(cluster, node, policy, key)));
 }
 
 /** Changes the policy "api", after all nodes have exchanged their counts. */
 async function setOnAll(cluster: Cluster, options: PolicyOptions): Promise<void> {
-  await cluster.pass(600);
+  await cluster.pass(SPREAD_MS);
   for (const { limiter } of cluster.nodes) limiter.setPolicy("api", options);
 }
 
+/** Sends `perNode` requests for "k" to all nodes at once, in each of some rounds. Returns the allowed units. */
+async function flood(
+  cluster: Cluster,
+  { rounds, perNode, gapMs }: { rounds: number; perNode: number; gapMs: number },
+) {
+  let allowed = 0;
+  for (let round = 0; round < rounds; round += 1) {
+    for (const node of [0, 1, 2]) allowed += await cluster.ask(node, "api", "k", perNode);
+    await cluster.pass(gapMs);
+  }
+  return allowed;
+}
+
 const day = (limit: number) => [fixedWindow({ limit, window: "1d" })];
+
+// Each kind of limit
 
 const LIMITS = {
   "fixed window": fixedWindow({ limit: 100, window: "1d" }),
@@ -73,13 +93,9 @@ for (const [name, limit] of Object.entries(LIMITS)) {
     await take(cluster, 1, 20);
     assert.deepEqual(await remaining(cluster, "api"), [70, 70, 70]);
 
-    let allowed = 30;
-    for (let round = 0; round < 60; round += 1) {
-      for (const node of [0, 1, 2]) allowed += await cluster.ask(node, "api", "k", 5);
-      await cluster.pass(100);
-    }
+    const allowed = 10 + 20 + (await flood(cluster, { rounds: 60, perNode: 5, gapMs: 100 }));
 
-    // The last 15 requests reach the nodes at the same instant.
+    // After 90 units, each node still has room for its 5 requests, and knows nothing yet of the other 10.
     assert.equal(allowed, 105);
     assert.equal(await cluster.ask(1, "api", "other", 10, 3), 30, "another key has its own limit");
   });
@@ -102,14 +118,11 @@ test("allowed requests of one window do not count in the next", async () => {
   const cluster = await createCluster({
     api: { limits: [fixedWindow({ limit: 30, window: "10s" })] },
   });
+  // With the second of the set-up, this ends the first window.
   await cluster.pass(9_000);
 
   for (let window = 0; window < 3; window += 1) {
-    let allowed = 0;
-    for (let round = 0; round < 50; round += 1) {
-      for (const node of [0, 1, 2]) allowed += await cluster.ask(node, "api", "k", 2);
-      await cluster.pass(200);
-    }
+    const allowed = await flood(cluster, { rounds: 50, perNode: 2, gapMs: 200 });
     assert.ok(allowed >= 29 && allowed <= 34, `${allowed} in window ${window}`);
   }
 });
@@ -124,19 +137,18 @@ test("several limits of a policy apply together, each with the allowed requests 
     },
   });
 
-  let allowed = 0;
-  for (let round = 0; round < 50; round += 1) {
-    for (const node of [0, 1, 2]) allowed += await cluster.ask(node, "api", "k", 3);
-    await cluster.pass(100);
-  }
+  const allowed = await flood(cluster, { rounds: 50, perNode: 3, gapMs: 100 });
 
-  assert.equal(allowed, 126, "up to the nine requests of one instant");
+  // The day allows 120. The nodes may exceed that by up to the nine requests of one instant.
+  assert.equal(allowed, 126);
   const denied = await cluster.nodes[1]!.limiter.check({ policy: "api", key: "k" });
   assert.partialDeepStrictEqual(denied, { allowed: false, limitName: "day" });
 });
 
+// Overrides and shadow mode
+
 test("overrides: unlimited, blocked, other limits, and the next one after an end", async () => {
-  const endsMs = (NOON_US + 5_000_000) / 1_000;
+  const trialEndsMs = NOON_US / 1_000 + 5_000;
   const cluster = await createCluster({
     api: {
       limits: day(10),
@@ -144,7 +156,7 @@ test("overrides: unlimited, blocked, other limits, and the next one after an end
         { key: "free", unlimited: true },
         { key: "evil", blocked: true },
         { key: "vip-*", limits: day(50) },
-        { key: "trial", unlimited: true, until: endsMs },
+        { key: "trial", unlimited: true, until: trialEndsMs },
       ],
     },
   });
@@ -173,19 +185,21 @@ test("a shadow policy allows everything, and charges only units that its limits 
   assert.deepEqual(await remaining(cluster, "api"), [0, 0, 0]);
 });
 
+// Reservations, refunds and ids
+
 test("reserved, settled and refunded units count on all nodes", async () => {
   const cluster = await createCluster({ api: { limits: day(100) } });
   const request = { policy: "api", key: "k" };
   const { limiter } = cluster.nodes[0]!;
 
-  const first = await limiter.reserve({ ...request, cost: 30 });
+  const overestimated = await limiter.reserve({ ...request, cost: 30 });
   assert.deepEqual(await remaining(cluster, "api"), [70, 70, 70]);
 
-  await limiter.settle(first, 10);
+  await limiter.settle(overestimated, 10);
   assert.deepEqual(await remaining(cluster, "api"), [90, 90, 90]);
 
-  const second = await limiter.reserve({ ...request, cost: 5 });
-  await limiter.settle(second, 25);
+  const underestimated = await limiter.reserve({ ...request, cost: 5 });
+  await limiter.settle(underestimated, 25);
   assert.deepEqual(await remaining(cluster, "api"), [65, 65, 65]);
 
   await limiter.refund({ ...request, cost: 15 });
@@ -234,19 +248,22 @@ test("a request with the same id is charged and sent once", async () => {
   assert.deepEqual(await remaining(cluster, "api"), [93, 93, 93]);
 });
 
+// Lists and peeks
+
 test("several keys together: either all are charged on all nodes, or none", async () => {
   const cluster = await createCluster({ user: { limits: day(10) }, org: { limits: day(15) } });
-  const both = [
+  const userAndOrg = [
     { policy: "user", key: "u", cost: 4 },
     { policy: "org", key: "o", cost: 4 },
   ];
 
-  assert.equal((await cluster.nodes[0]!.limiter.check(both)).allowed, true);
+  assert.equal((await cluster.nodes[0]!.limiter.check(userAndOrg)).allowed, true);
   // After this time the nodes expect no more demand from the first one.
   await cluster.pass(1_500);
-  assert.equal((await cluster.nodes[1]!.limiter.check(both)).allowed, true);
-  await cluster.pass(600);
-  assert.equal((await cluster.nodes[2]!.limiter.check(both)).allowed, false);
+  assert.equal((await cluster.nodes[1]!.limiter.check(userAndOrg)).allowed, true);
+  await cluster.pass(SPREAD_MS);
+  // The organisation has room for a third request, but the user has not.
+  assert.equal((await cluster.nodes[2]!.limiter.check(userAndOrg)).allowed, false);
 
   assert.deepEqual(await remaining(cluster, "user", "u"), [2, 2, 2]);
   assert.deepEqual(await remaining(cluster, "org", "o"), [7, 7, 7]);
@@ -262,14 +279,14 @@ test("a peek takes nothing, and returns the same decision as a check", async () 
   assert.equal((await limiter.peek({ policy: "api", key: "k", cost: 11 })).retryAfterMs, null);
 
   await take(cluster, 0, 10);
-  await cluster.pass(600);
+  await cluster.pass(SPREAD_MS);
   const denied = await cluster.nodes[1]!.limiter.peek({ policy: "api", key: "k" });
   assert.partialDeepStrictEqual(denied, { allowed: false, remaining: 0, source: "local" });
   assert.equal(denied.limits[0]!.name, denied.limitName);
   assert.partialDeepStrictEqual(denied.limits[0], { limit: 10, remaining: 0 });
 
-  const nothing = await cluster.nodes[1]!.limiter.check({ policy: "api", key: "k", cost: 0 });
-  assert.equal("limits" in nothing, false);
+  const freeCheck = await cluster.nodes[1]!.limiter.check({ policy: "api", key: "k", cost: 0 });
+  assert.equal("limits" in freeCheck, false);
 });
 
 test("nodes that have exchanged all counts show the same remaining units", async () => {
@@ -288,13 +305,16 @@ test("nodes that have exchanged all counts show the same remaining units", async
     }
   }
 
+  // Each of the three nodes took 3 of the 30 units.
   for (const key of keys) assert.deepEqual(await remaining(cluster, "api", key), [21, 21, 21], key);
 });
+
+// Resets, and policies that change at run time
 
 test("a reset applies to all nodes, and later allowed requests count", async () => {
   const cluster = await createCluster({ api: { limits: day(10) } });
   for (const node of [0, 1, 2]) await cluster.ask(node, "api", "k", 3);
-  await cluster.pass(600);
+  await cluster.pass(SPREAD_MS);
 
   await cluster.nodes[2]!.limiter.reset({ policy: "api", key: "k" });
   assert.deepEqual(await remaining(cluster, "api"), [10, 10, 10]);
@@ -305,22 +325,22 @@ test("a reset applies to all nodes, and later allowed requests count", async () 
 
 test("limits that change at run time keep their counts, and are still exchanged", async () => {
   const cluster = await createCluster({ api: { limits: day(10) } });
-  const change = (limits: PolicyOptions["limits"]) => {
+  const setLimits = (limits: PolicyOptions["limits"]) => {
     for (const { limiter } of cluster.nodes) limiter.setPolicy("api", { limits });
   };
   await take(cluster, 0, 6);
 
-  change(day(20));
+  setLimits(day(20));
   assert.deepEqual(await remaining(cluster, "api"), [14, 14, 14]);
 
   await cluster.ask(1, "api", "k", 2);
   assert.deepEqual(await remaining(cluster, "api"), [12, 12, 12]);
 
-  change([...day(20), tokenBucket({ name: "bucket", capacity: 50, refill: "1/d" })]);
+  setLimits([...day(20), tokenBucket({ name: "bucket", capacity: 50, refill: "1/d" })]);
   await cluster.ask(2, "api", "k", 3);
   assert.deepEqual(await remaining(cluster, "api"), [9, 9, 9]);
 
-  change(day(20));
+  setLimits(day(20));
   await cluster.ask(2, "api", "k", 1);
   assert.deepEqual(await remaining(cluster, "api"), [8, 8, 8]);
 });
@@ -328,9 +348,9 @@ test("limits that change at run time keep their counts, and are still exchanged"
 test("a key that was reset once is not reset again when its limits change", async () => {
   const cluster = await createCluster({ api: { limits: day(10) } });
   await cluster.nodes[0]!.limiter.reset({ policy: "api", key: "k" });
-  await cluster.pass(600);
+  await cluster.pass(SPREAD_MS);
   for (const node of [0, 1, 2]) await cluster.ask(node, "api", "k", 2);
-  await cluster.pass(600);
+  await cluster.pass(SPREAD_MS);
 
   for (const { limiter } of cluster.nodes) {
     limiter.setPolicy("api", {
@@ -339,6 +359,7 @@ test("a key that was reset once is not reset again when its limits change", asyn
   }
   await cluster.ask(0, "api", "k", 1);
 
+  // Since the reset, the nodes have taken 3 × 2 + 1 units.
   assert.deepEqual(await remaining(cluster, "api"), [3, 3, 3]);
 });
 
@@ -347,13 +368,13 @@ test("the state of a policy that one node alone has is forwarded by the others",
   for (const node of [0, 2]) cluster.nodes[node]!.limiter.setPolicy("new", { limits: day(10) });
 
   await take(cluster, 0, 4, "new");
-  await cluster.pass(600);
+  await cluster.pass(SPREAD_MS);
   assert.equal(await remainingAt(cluster, 2, "new"), 6);
   assert.equal(cluster.nodes[1]!.status().keys, 1);
 
   cluster.nodes[1]!.limiter.setPolicy("new", { limits: day(10) });
   await cluster.ask(0, "new", "k", 1);
-  await cluster.pass(600);
+  await cluster.pass(SPREAD_MS);
   assert.equal(
     await remainingAt(cluster, 1, "new"),
     5,

@@ -1,4 +1,6 @@
-// Bounds of gossip: the number of keys, the behaviour if there is no room for another, and the range of the options.
+// Gossip keeps a record for each recent key, beside its count in the store, and these records have a memory budget. A
+// key is "active" while it gets requests on this node; its registers are the running totals that the nodes exchange. If
+// there is no room for another active key, one is evicted, but its count stays in the store.
 
 import assert from "node:assert/strict";
 import type { GossipStatus } from "tidegate/internal";
@@ -6,10 +8,7 @@ import { test } from "vitest";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { CountedKeys } from "../../../src/coordination/gossip/counts/counted-keys.ts";
 import { CountingStore } from "../../../src/coordination/gossip/counts/counting-store.ts";
-import {
-  type GossipOptions,
-  validateGossip,
-} from "../../../src/coordination/gossip/gossip-options.ts";
+import { validateGossip } from "../../../src/coordination/gossip/gossip-options.ts";
 import { GossipingStore } from "../../../src/coordination/gossip/gossiping-store.ts";
 import { fixedWindow } from "../../../src/index.ts";
 import { createPolicy } from "../../../src/policy/policy.ts";
@@ -18,13 +17,16 @@ import { createManualClock } from "../../support/manual-clock.ts";
 import { createManualTimer } from "../../support/manual-timer.ts";
 import { nodeStateOf } from "./messages.ts";
 
-const transport = (members: readonly string[] = []) => ({
+const LIMIT = 50;
+
+/** The four peers never answer. */
+const transport = {
   address: "a:1",
   open() {},
   send() {},
-  members: () => members,
+  members: () => ["b:1", "c:1", "d:1", "e:1"],
   close() {},
-});
+};
 
 /** Creates a node with room for three active keys, in a cluster of five. */
 function createNode() {
@@ -32,10 +34,10 @@ function createNode() {
   const timer = createManualTimer(clock);
   const random = createSeededRandom(1);
   let status!: () => GossipStatus;
-  const policy = createPolicy("api", { limits: [fixedWindow({ limit: 50, window: "1m" })] });
-  const counted: string[] = [];
+  const policy = createPolicy("api", { limits: [fixedWindow({ limit: LIMIT, window: "1m" })] });
+  const countedEvents: string[] = [];
   const store = new GossipingStore({
-    gossip: validateGossip({ transport: transport(["b:1", "c:1", "d:1", "e:1"]), secret: false }),
+    gossip: validateGossip({ transport, secret: false }),
     store: new CountingStore({ clock, random }),
     clock: withSteady(clock),
     timer,
@@ -44,7 +46,7 @@ function createNode() {
     region: "",
     maxBytes: 1_902, // Three active keys.
     telemetry: {
-      count: (name) => void counted.push(name),
+      count: (name) => void countedEvents.push(name),
       gossipWatched: (given) => {
         status = given;
       },
@@ -53,33 +55,36 @@ function createNode() {
     generation: () => 1,
     hasOverrides: () => false,
   });
-  return { store, policy, counted, timer, status: () => status() };
+  return { store, policy, countedEvents, timer, status: () => status() };
 }
 
 test("a key beyond the maximum evicts the least used one, and has its whole limit in every call", async () => {
-  const { store, policy, timer, status, counted } = createNode();
+  const { store, policy, timer, status, countedEvents } = createNode();
+  // The node gives up waiting for its peers after two seconds.
   await timer.advanceMs(3_000);
   assert.equal(status().joined, true);
-  const allowed = (key: string, cost = 1) => {
+  const isAllowed = (key: string, cost = 1) => {
     const decision = store.check({ policy, key, cost });
     return "allowed" in decision && decision.allowed;
   };
 
-  for (const [key, cost] of Object.entries({ a: 50, b: 1, c: 2 }))
-    assert.equal(allowed(key, cost), true);
-  const passed = Array.from({ length: 60 }, () => allowed("d")).filter(Boolean);
-  assert.equal(passed.length, 50);
+  for (const [key, cost] of Object.entries({ a: LIMIT, b: 1, c: 2 }))
+    assert.equal(isAllowed(key, cost), true);
+  // The fourth key evicts "b", which has the fewest units.
+  const passed = Array.from({ length: 60 }, () => isAllowed("d")).filter(Boolean);
+  assert.equal(passed.length, LIMIT);
   assert.equal(status().keys, 4);
   assert.equal(status().recentKeys, 3);
-  assert.deepEqual(counted, ["memory_evictions"]);
+  assert.deepEqual(countedEvents, ["memory_evictions"]);
 
   const take = async (key: string, cost: number) =>
     (await store.run({ kind: "take", parts: [{ policy, key, cost }] })).decision.allowed;
-  assert.equal(await take("e", 50), true);
+  assert.equal(await take("e", LIMIT), true);
   assert.equal(await take("e", 1), false);
-  assert.equal(allowed("b", 49), true);
-  assert.equal(allowed("b"), false, "its count has stayed");
-  assert.equal(counted.length, 3);
+  assert.equal(isAllowed("b", LIMIT - 1), true);
+  assert.equal(isAllowed("b"), false, "its count has stayed");
+  // "d", "e" and the return of "b" have each evicted a key.
+  assert.equal(countedEvents.length, 3);
 
   // If windows have ended and no node mentions their keys, the keys are forgotten and free their room.
   await timer.advanceMs(200_000);
@@ -91,81 +96,32 @@ test("a key beyond the maximum evicts the least used one, and has its whole limi
 
   await timer.advanceMs(200_000);
   assert.equal(status().keys, 0);
-  assert.equal(allowed("d", 40), true);
+  assert.equal(isAllowed("d", 40), true);
   await store.detach(undefined);
 });
 
 test("keys are found by policy and name, and take memory until they have no register and are idle", () => {
   const usage = { bytes: 0 };
   const keys = new CountedKeys(10_000, usage);
-  const one = keys.findOrAdd("api", "k");
-  assert.equal(keys.findOrAdd("api", "k"), one);
+  const apiKey = keys.findOrAdd("api", "k");
+  assert.equal(keys.findOrAdd("api", "k"), apiKey);
   assert.equal(keys.find("login", "k"), undefined);
 
+  // One key gets a register of a peer, and both become active.
   const node = nodeStateOf("00000000000000bb");
-  node.recordWrite(keys.addRegister(node, 2, one, 2), 2);
-  for (const policy of [one.policyName, "login"]) keys.activate(policy, "k");
+  node.recordWrite(keys.addRegister(node, 2, apiKey, 2), 2);
+  for (const policy of [apiKey.policyName, "login"]) keys.activate(policy, "k");
   assert.equal(keys.size, 2);
   assert.equal(keys.budget.recordsFill, usage.bytes / 10_000);
 
+  // Both become idle. Only the one with a register stays, until that is compacted.
   keys.filterActive(() => false);
   assert.equal(keys.size, 1);
-  assert.deepEqual(keys.find("api", "k"), one);
+  assert.deepEqual(keys.find("api", "k"), apiKey);
 
   keys.compact(node, 2);
   assert.equal(keys.size, 0);
   assert.equal(usage.bytes, 0);
-});
-
-function assertRejected(options: object, message: RegExp): void {
-  assert.throws(
-    () => validateGossip({ transport: transport(), secret: false, ...options } as GossipOptions),
-    { code: "INVALID_OPTION", message },
-  );
-}
-
-test("options at the ends of their ranges are accepted", () => {
-  const options = { interval: 10, fanout: 16, maxMessageBytes: 4_000_000 };
-  assert.doesNotThrow(() => validateGossip({ transport: transport(), secret: false, ...options }));
-});
-
-test("invalid options are rejected by name", () => {
-  assertRejected({ transport: {} }, /^gossip\.transport must/);
-  assertRejected({ transport: { ...transport(), address: 5 } }, /^gossip\.transport\.address must/);
-  assertRejected(
-    { transport: { ...transport(), address: "a".repeat(513) } },
-    /^gossip\.transport\.address/,
-  );
-  assertRejected({ transport: { ...transport(), open: undefined } }, /^gossip\.transport must/);
-  assertRejected({ transport: { ...transport(), close: 1 } }, /^gossip\.transport must/);
-  assertRejected({ interval: "9ms" }, /^gossip\.interval must/);
-  assertRejected({ interval: "2m" }, /^gossip\.interval must/);
-  assertRejected({ interval: "5s", regionInterval: "1s" }, /^gossip\.regionInterval must/);
-  assertRejected({ fanout: 17 }, /^gossip\.fanout must/);
-  assertRejected({ fanout: 0 }, /^gossip\.fanout must/);
-  assertRejected({ maxMessageBytes: 1_023 }, /^gossip\.maxMessageBytes must/);
-  assertRejected({ maxMessageBytes: 4_000_001 }, /^gossip\.maxMessageBytes must/);
-  assertRejected({ interval_ms: 5 }, /interval_ms/);
-  assertRejected({ region: "eu" }, /region/);
-});
-
-test("an invalid secret is rejected, and never shown", () => {
-  assertRejected(
-    { secret: "short" },
-    /^gossip\.secret must be a string of at least 16 characters, got 5 characters/,
-  );
-  for (const secret of [undefined, null, "", [], true, 0])
-    assertRejected({ secret }, /^gossip\.secret must .*openssl rand.*secret: false/);
-  for (const second of [undefined, "", false, "hunter2", ["hunter2"]])
-    assertRejected(
-      { secret: ["a secret of all nodes", second] },
-      /^gossip\.secret\[1\] must (?!.*hunter2)/,
-    );
-  assert.throws(
-    () => validateGossip({ transport: transport(), secret: "hunter2" }),
-    ({ message }: Error) => !message.includes("hunter2"),
-    "the error does not contain the secret",
-  );
 });
 
 test("a block is rejected, because it would hold on one node only", async () => {

@@ -1,17 +1,23 @@
-// Nodes with gossip keep their promises under faults: nodes that restart, leave or sleep, networks that lose and repeat
-// messages, and clocks that differ and step.
+// Gossip under faults: networks that lose and repeat messages, nodes that restart, leave or sleep, and clocks that
+// differ or step. The nodes together must keep the limit, and no unit that a peer has received may be lost.
+//
+// Five nodes exchange their counts every 100 ms of virtual time. Tests of rates use the bucket "api", and run their
+// load for a few seconds before they measure. Tests of exact counts use "day", a window of 100 units; it is noon, so
+// that does not end.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
 import { Cluster, type ClusterOptions } from "./cluster.ts";
-import { ask, idealOf } from "./load.ts";
+import { ask, assertWithinPercent, createIdealLimiter } from "./load.ts";
 
 const CAPACITY = 100;
 const RATE = 100;
 const bucket = { limits: [tokenBucket({ capacity: CAPACITY, refill: `${RATE}/s` })] };
 const day = { limits: [fixedWindow({ limit: 100, window: "1d" })] };
+const MINUTE_US = 60_000_000;
+const HOUR_US = 60 * MINUTE_US;
 const NOON_US = Date.UTC(2026, 0, 1, 12) * 1_000;
 
 async function createCluster(options: Partial<ClusterOptions> = {}, seed = 5): Promise<Cluster> {
@@ -42,18 +48,29 @@ async function take(cluster: Cluster, node: number, units: number, policy: strin
   assert.equal(left, 0, "allowed in the end");
 }
 
+/** Returns the units of "day" that a node counts for the first keys of "key:0", "key:1" and so on. */
+async function countUsed(cluster: Cluster, node: number, keys: number): Promise<number> {
+  let used = 0;
+  for (let key = 0; key < keys; key += 1) {
+    used += 100 - (await remainingAt(cluster, node, "day", `key:${key}`));
+  }
+  return used;
+}
+
+// Overload and bad networks
+
 test("in steady overload all nodes together allow the limit in every second", {
   tags: "long",
 }, async () => {
   const cluster = await createCluster();
   const keys = Array.from({ length: 20 }, (_, index) => `user:${index}`);
-  const ideal = idealOf(cluster, []);
+  const ideal = createIdealLimiter(cluster);
   const load = loadOf(1_200, keys);
 
   await ask(cluster, load, 4_000, ideal);
   const { units, ideal: max, worstSecond, idealSecond } = await ask(cluster, load, 8_000, ideal);
 
-  assert.ok(Math.abs(units / max - 1) <= 0.01, `${units} of ${max}`);
+  assertWithinPercent(1, units, max);
   assert.ok(worstSecond / idealSecond <= 1.04, `${worstSecond} of ${idealSecond} in a second`);
 });
 
@@ -68,10 +85,12 @@ test("the same holds with a third of all messages lost and a third of the rest d
   const { units } = await ask(cluster, load, 10_000);
 
   const idealUnits = load.keys.length * 10 * RATE;
-  assert.ok(Math.abs(units / idealUnits - 1) <= 0.03, `${units}`);
+  assertWithinPercent(3, units, idealUnits);
   const unreachable = cluster.nodes[0]!.changes.filter(({ peer }) => peer.state === "unreachable");
   assert.equal(unreachable.length, 0, "no node is unreachable for the others");
 });
+
+// Nodes that stop, restart, leave or sleep
 
 test("a stopped node is considered unreachable after a second, even with slow messages", async () => {
   for (const latencyUs of [500, 45_000]) {
@@ -125,14 +144,15 @@ test("a node that restarts every second adds little load, and its allowed reques
     await cluster.pass(600);
   }
 
-  for (const node of [0, 1, 2, 3, 4]) assert.equal(await remainingAt(cluster, node, "day"), 10);
+  for (const node of [0, 1, 2, 3, 4])
+    assert.equal(await remainingAt(cluster, node, "day"), 100 - 9 * 10);
 });
 
 test("a node that leaves first sends its unsent counts", async () => {
   const cluster = await createCluster();
   await take(cluster, 2, 5, "day");
 
-  // Within a round, of more keys than a message has room for.
+  // All these units come within one round, just before the node closes.
   let allowed = 0;
   for (let key = 0; key < 300; key += 1) allowed += await cluster.ask(2, "day", `key:${key}`);
   allowed += await cluster.ask(2, "day", "k", 10);
@@ -142,13 +162,11 @@ test("a node that leaves first sends its unsent counts", async () => {
   await closed;
   await cluster.pass(500);
 
-  let counted = 0;
-  for (let key = 0; key < 300; key += 1) {
-    counted += 100 - (await remainingAt(cluster, 0, "day", `key:${key}`));
-  }
+  let counted = await countUsed(cluster, 0, 300);
   // The first 5 units of "k" are not in `allowed`.
   counted += 95 - (await remainingAt(cluster, 0, "day"));
   assert.equal(counted, allowed);
+
   const change = cluster.nodes[0]!.changes.at(-1)!;
   assert.equal(change.peer.state, "left");
   assert.equal(change.reachable, 4);
@@ -166,11 +184,7 @@ test("a node that leaves over a bad network with small messages still sends them
   await cluster.pass(3_000);
 
   for (const node of [0, 1]) {
-    let counted = 0;
-    for (let key = 0; key < 400; key += 1) {
-      counted += 100 - (await remainingAt(cluster, node, "day", `key:${key}`));
-    }
-    assert.equal(counted, 400);
+    assert.equal(await countUsed(cluster, node, 400), 400);
   }
 });
 
@@ -184,6 +198,7 @@ test("a closed node sends and answers nothing", async () => {
   cluster.sent = (from) => {
     if (from === "node-1") sent += 1;
   };
+  // The test cluster mutes a closed node. Deliver messages to it again, so that it must keep silent by itself.
   cluster.nodes[1]!.isDown = false;
   await cluster.pass(5_000);
 
@@ -202,18 +217,20 @@ test("a node that slept for 30 s continues, without wrong denials or excess", {
   await ask(cluster, { ...load, nodes: [0, 1, 2, 4] }, 30_000);
   cluster.wake(sleeper);
 
-  const first = await ask(cluster, load, 2_000);
-  assert.ok(first.units <= 2 * RATE + 2 * CAPACITY, `${first.units}`);
+  const afterWaking = await ask(cluster, load, 2_000);
+  assert.ok(afterWaking.units <= 2 * RATE + 2 * CAPACITY, `${afterWaking.units}`);
   assert.equal(sleeper.changes.filter(({ peer }) => peer.state === "unreachable").length, 0);
 
-  const then = await ask(cluster, load, 5_000);
-  assert.ok(Math.abs(then.units / (5 * RATE) - 1) <= 0.03, `${then.units}`);
+  const later = await ask(cluster, load, 5_000);
+  assertWithinPercent(3, later.units, 5 * RATE);
 });
+
+// Clocks
 
 test("clock skew and a clock step do not affect buckets, and hardly affect windows", {
   tags: "long",
 }, async () => {
-  const skewsUs = [0, 40_000, -250_000, 3_600_000_000, 7];
+  const skewsUs = [0, 40_000, -250_000, HOUR_US, 7];
   const policies = {
     api: bucket,
     day,
@@ -224,9 +241,9 @@ test("clock skew and a clock step do not affect buckets, and hardly affect windo
 
   await ask(cluster, load, 3_000);
   const before = await ask(cluster, load, 5_000);
-  assert.ok(Math.abs(before.units / (5 * RATE) - 1) <= 0.03, `${before.units}`);
+  assertWithinPercent(3, before.units, 5 * RATE);
 
-  for (const step of [-7_200_000_000, 90_000_000, 20 * 60_000_000]) {
+  for (const step of [-2 * HOUR_US, 1.5 * MINUTE_US, 20 * MINUTE_US]) {
     skewsUs[1]! += step;
     const { units } = await ask(cluster, load, 10_000);
     const max = 10 * RATE + CAPACITY;
@@ -238,15 +255,15 @@ test("clock skew and a clock step do not affect buckets, and hardly affect windo
   const left = await Promise.all(
     [0, 1, 2, 3, 4].map((node) => remainingAt(cluster, node, "minute")),
   );
-  // Node 3's clock is an hour ahead, and so in the same minute.
-  for (const node of [0, 2, 3, 4]) assert.equal(left[node], 200, `${left}`);
+  // Node 3's clock is an hour ahead, so its windows begin with the others'. Those of node 1 no longer do.
+  for (const node of [0, 2, 3, 4]) assert.equal(left[node], 300 - 5 * 20, `${left}`);
 });
 
 test("gossip continues after the only clock is stepped back an hour", async () => {
   let stepUs = 0;
   const cluster = await createCluster({ skewUs: () => stepUs, hasSteadyClock: false, nodes: 3 });
 
-  stepUs = -3_600_000_000;
+  stepUs = -HOUR_US;
   await cluster.pass(500);
   cluster.kill(2);
   await cluster.pass(2_000);
@@ -257,6 +274,8 @@ test("gossip continues after the only clock is stepped back an hour", async () =
   await cluster.pass(500);
   assert.equal(await remainingAt(cluster, 1, "day"), 90);
 });
+
+// Memory, traffic and speed
 
 test("unused keys are eventually dropped on all nodes", { tags: "long" }, async () => {
   const cluster = await createCluster();

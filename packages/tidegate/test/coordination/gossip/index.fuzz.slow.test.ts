@@ -1,5 +1,9 @@
-// A fuzz of the peer protocol: no message makes a node throw, hang or fill its memory. Afterwards the nodes still
-// decide, and agree with each other.
+// A fuzz of the peer protocol: no message may make a node throw, hang or fill its memory. Afterwards the nodes must
+// still decide, and count each other's units.
+//
+// Each test records the messages of three working nodes. It then delivers random bytes, damaged or repeated copies of
+// these messages, or well-formed lies. A node counts a message as "received" or "rejected". With a secret, all messages
+// are signed.
 
 import assert from "node:assert/strict";
 import { SEED } from "tidegate-test-support/seed";
@@ -16,6 +20,7 @@ import {
 import type { Header } from "../../../src/coordination/gossip/wire/message.ts";
 import { readMessage } from "../../../src/coordination/gossip/wire/read-message.ts";
 import { fixedWindow, slidingWindow, tokenBucket } from "../../../src/index.ts";
+import type { Random } from "../../../src/ports/random.ts";
 import { Cluster, type ClusterNode } from "./cluster.ts";
 import { headerOf, messageOf, nodeStateOf, writeRegister } from "./messages.ts";
 
@@ -33,8 +38,17 @@ const policies = {
 
 const SECRET = "a secret of the cluster";
 
-/** Three nodes that were in use for a while, and the messages that they sent. */
-async function createTarget(seed: number, secret?: string, interval = "100ms") {
+/** The deliveries of each run with random bytes or damaged messages. */
+const ATTEMPTS = 3_000;
+
+interface TargetOptions {
+  readonly seed: number;
+  readonly secret?: string | undefined;
+  readonly interval?: string;
+}
+
+/** Returns three nodes that were in use for a while, the messages that they sent, and node 0 as the one to attack. */
+async function createTarget({ seed, secret, interval = "100ms" }: TargetOptions) {
   const random = createSeededRandom(SEED + seed - 1);
   const cluster = new Cluster({
     policies,
@@ -51,6 +65,7 @@ async function createTarget(seed: number, secret?: string, interval = "100ms") {
   for (let round = 0; round < 20; round += 1) {
     for (const node of [0, 1, 2]) {
       await cluster.ask(node, "api", `user:${below(random, 20)}`, 3);
+      // A lone surrogate, which UTF-8 cannot encode.
       await cluster.ask(node, "hot", "k\ud800", 2);
     }
     await cluster.pass(100);
@@ -59,8 +74,12 @@ async function createTarget(seed: number, secret?: string, interval = "100ms") {
   return { cluster, messages, random, node: cluster.nodes[0]! };
 }
 
-/** Returns the header of an answer to a present message of a node, as only a peer with the secret can write it. */
-async function answerTo(cluster: Cluster, node: ClusterNode, fields: Partial<Header> = {}) {
+/** Waits for the next message of a node, and returns a header that echoes its timestamp, as a real answer does. */
+async function forgeAnswerHeader(
+  cluster: Cluster,
+  node: ClusterNode,
+  fields: Partial<Header> = {},
+) {
   let echo = 0;
   cluster.sent = (from, _to, message) => {
     if (from === node.address) echo = readMessage(message).header.timestamp;
@@ -71,7 +90,7 @@ async function answerTo(cluster: Cluster, node: ClusterNode, fields: Partial<Hea
 }
 
 /** Checks that all nodes decide, and count each other's allowed requests. */
-async function requireUsable(cluster: Cluster): Promise<void> {
+async function assertUsable(cluster: Cluster): Promise<void> {
   await cluster.pass(2_000);
   for (const node of cluster.nodes) assert.equal(node.status().joined, true);
 
@@ -80,34 +99,54 @@ async function requireUsable(cluster: Cluster): Promise<void> {
   const answer = await cluster.nodes[2]!.limiter.peek({ policy: "login", key: "fresh", cost: 0 });
   assert.ok(allowed >= 30, `${allowed} allowed`);
   assert.equal(answer.remaining, 100 - allowed);
+  // No broken number has reached the status. JSON prints one as null, here in the field before a lag.
   const state = JSON.stringify(cluster.nodes[0]!.status());
   assert.doesNotMatch(state, /null,"lag|NaN|Infinity/);
 }
 
-function flipBit(bytes: Uint8Array, random: ReturnType<typeof createSeededRandom>): void {
+function flipBit(bytes: Uint8Array, random: Random): void {
   bytes[below(random, bytes.length)]! ^= 1 << below(random, 8);
 }
 
-const counts = (events: readonly { readonly direction: string }[], direction: string) => {
-  return events.filter((event) => event.direction === direction).length;
-};
+function countMessages(node: ClusterNode, direction: "received" | "rejected"): number {
+  return node.messages.filter((message) => message.direction === direction).length;
+}
+
+const DAMAGES = ["truncate", "join", "flip", "flip"] as const;
+
+/** Returns a damaged copy of a random message. */
+function drawDamaged(
+  messages: readonly Uint8Array[],
+  damage: (typeof DAMAGES)[number],
+  random: Random,
+): Uint8Array {
+  const bytes = messages[below(random, messages.length)]!.slice();
+  const appended = messages[below(random, messages.length)]!;
+  if (damage === "truncate") return bytes.subarray(0, below(random, bytes.length));
+  if (damage === "join") return new Uint8Array([...bytes, ...appended.subarray(below(random, 40))]);
+
+  for (let flips = 0; flips < 1 + below(random, 4); flips += 1) flipBit(bytes, random);
+  return bytes;
+}
+
+// Noise and damage
 
 test("random bytes are rejected, with and without a secret", { tags: "long" }, async () => {
   for (const secret of [undefined, SECRET]) {
-    const { cluster, random, node } = await createTarget(1, secret);
+    const { cluster, random, node } = await createTarget({ seed: 1, secret });
     node.messages.length = 0;
 
-    for (let time = 0; time < 3_000; time += 1) {
+    for (let time = 0; time < ATTEMPTS; time += 1) {
       const bytes = Uint8Array.from({ length: below(random, 200) }, () => below(random, 256));
       // Half of them begin as messages do, so that more than their first bytes is read.
       if (time % 2 === 0) bytes.set([...MAGIC, MESSAGE_VERSION, time % 3].slice(0, bytes.length));
       cluster.deliver(node.address, bytes);
     }
 
-    assert.equal(counts(node.messages, "rejected") + counts(node.messages, "received"), 3_000);
-    assert.ok(counts(node.messages, "rejected") > 2_900);
-    if (secret !== undefined) assert.equal(counts(node.messages, "received"), 0);
-    await requireUsable(cluster);
+    assert.equal(countMessages(node, "rejected") + countMessages(node, "received"), ATTEMPTS);
+    assert.ok(countMessages(node, "rejected") > 2_900);
+    if (secret !== undefined) assert.equal(countMessages(node, "received"), 0);
+    await assertUsable(cluster);
   }
 });
 
@@ -115,36 +154,26 @@ test("corrupted, truncated, joined or repeated messages crash no node", {
   tags: "long",
 }, async () => {
   for (const seed of [2, 3, 4]) {
-    const { cluster, messages, random, node } = await createTarget(seed);
+    const { cluster, messages, random, node } = await createTarget({ seed });
     const before = node.status().keys;
     node.messages.length = 0;
 
-    for (let time = 0; time < 3_000; time += 1) {
-      const one = messages[below(random, messages.length)]!;
-      const other = messages[below(random, messages.length)]!;
-      let bytes = one.slice();
-      const damage = ["truncate", "join", "flip", "flip"][time % 4];
-      if (damage === "truncate") bytes = bytes.subarray(0, below(random, bytes.length));
-      if (damage === "join")
-        bytes = new Uint8Array([...bytes, ...other.subarray(below(random, 40))]);
-      if (damage === "flip") {
-        for (let flips = 0; flips < 1 + below(random, 4); flips += 1) {
-          flipBit(bytes, random);
-        }
-      }
-      cluster.deliver(node.address, bytes);
+    for (let time = 0; time < ATTEMPTS; time += 1) {
+      const damage = DAMAGES[time % DAMAGES.length]!;
+      cluster.deliver(node.address, drawDamaged(messages, damage, random));
       if (time % 100 === 0) await cluster.pass(10);
     }
 
-    assert.ok(counts(node.messages, "rejected") > 1_000);
+    assert.ok(countMessages(node, "rejected") > 1_000);
     // A flipped bit may create a key that does not exist. A message creates no more keys than its bytes allow.
     assert.ok(node.status().keys < before + 20_000, `${node.status().keys} keys`);
-    await requireUsable(cluster);
+    await assertUsable(cluster);
   }
 });
 
 test("corrupted pages of states crash no node", async () => {
-  const { cluster, random } = await createTarget(11);
+  const { cluster, random } = await createTarget({ seed: 11 });
+  // A saved line of gossip has a number, a mark, and a message in base64. Other lines are JSON arrays.
   const lines = cluster.nodes[0]!.save()
     .filter((line) => !line.startsWith("["))
     .map((line) => line.split(" "));
@@ -157,27 +186,30 @@ test("corrupted pages of states crash no node", async () => {
     cluster.kill(0);
     const { save } = cluster.start(0, [`${number} ${mark} ${bytes.toString("base64")}`]);
     for (let key = 0; key < 20; key += 1) await cluster.ask(0, "api", `user:${key}`);
+    // Nothing is asserted: loading, deciding and saving must not throw.
     save();
   }
 });
 
 test("a signed message cannot be altered", async () => {
-  const { cluster, messages, random, node } = await createTarget(5, SECRET);
+  const { cluster, messages, random, node } = await createTarget({ seed: 5, secret: SECRET });
   node.messages.length = 0;
 
-  for (let time = 0; time < 3_000; time += 1) {
+  for (let time = 0; time < ATTEMPTS; time += 1) {
     const bytes = messages[below(random, messages.length)]!.slice();
     flipBit(bytes, random);
     cluster.deliver(node.address, bytes);
   }
 
-  assert.equal(counts(node.messages, "received"), 0);
-  assert.equal(counts(node.messages, "rejected"), 3_000);
-  await requireUsable(cluster);
+  assert.equal(countMessages(node, "received"), 0);
+  assert.equal(countMessages(node, "rejected"), ATTEMPTS);
+  await assertUsable(cluster);
 });
 
+// Replays
+
 test("repeated old messages change nothing", async () => {
-  const { cluster, messages, random, node } = await createTarget(6, SECRET);
+  const { cluster, messages, random, node } = await createTarget({ seed: 6, secret: SECRET });
   await cluster.ask(0, "api", "user:1", 40);
   await cluster.pass(500);
   const remaining = async () => {
@@ -191,11 +223,11 @@ test("repeated old messages change nothing", async () => {
   }
 
   assert.equal(await remaining(), before);
-  await requireUsable(cluster);
+  await assertUsable(cluster);
 });
 
 test("messages recorded before all nodes restarted change nothing", async () => {
-  const { cluster, messages } = await createTarget(10, SECRET);
+  const { cluster, messages } = await createTarget({ seed: 10, secret: SECRET });
   cluster.sent = (_from, _to, message) => void messages.push(message.slice());
   assert.equal(await cluster.ask(0, "login", "user:1", 30), 30);
   await cluster.pass(500);
@@ -214,13 +246,15 @@ test("messages recorded before all nodes restarted change nothing", async () => 
   assert.equal(cluster.nodes[0]!.status().keys, 0);
   const answer = await cluster.nodes[0]!.limiter.peek({ policy: "login", key: "user:1", cost: 0 });
   assert.equal(answer.remaining, 100);
-  await requireUsable(cluster);
+  await assertUsable(cluster);
 });
 
+// Lies
+
 test("a peer that sends false units blocks a key for at most the time of a refill", async () => {
-  const { cluster, node } = await createTarget(7);
+  const { cluster, node } = await createTarget({ seed: 7 });
   const liar = nodeStateOf("00000000000000ff", "liar:1");
-  const header = await answerTo(cluster, node);
+  const header = await forgeAnswerHeader(cluster, node);
   cluster.deliver(node.address, messageOf([[liar, 0]], 0, header));
 
   for (const units of [MAX_SENT_UNITS, -MAX_SENT_UNITS, MAX_SENT_UNITS]) {
@@ -242,17 +276,18 @@ test("a peer that sends false units blocks a key for at most the time of a refil
   assert.equal(await cluster.ask(0, "hot", "victim"), 0, "the false units count, once");
   await cluster.pass(4_000);
   assert.equal(await cluster.ask(0, "hot", "victim"), 1);
-  await requireUsable(cluster);
+  await assertUsable(cluster);
 });
 
 test("a peer that sends false state of another node silences it only for a moment", async () => {
-  const { cluster } = await createTarget(8);
+  const { cluster } = await createTarget({ seed: 8 });
   const [victim] = cluster.nodes;
   const { instance, address } = victim!.status();
   const forged = nodeStateOf(instance, address);
+  // The peers now take the victim's real writes for old ones, until it jumps past this version.
   forged.version = 1_000_000;
   for (const other of [1, 2]) {
-    const header = await answerTo(cluster, cluster.nodes[other]!);
+    const header = await forgeAnswerHeader(cluster, cluster.nodes[other]!);
     cluster.deliver(`node-${other}`, messageOf([[forged, 0]], 0, header));
   }
   await cluster.pass(500);
@@ -262,19 +297,20 @@ test("a peer that sends false state of another node silences it only for a momen
   const answer = await cluster.nodes[1]!.limiter.peek({ policy: "api", key: "again", cost: 0 });
   assert.ok(allowed > 20 && answer.remaining < 100, `${allowed}, ${answer.remaining} remain`);
 
+  // The same with a version above any that a node reaches.
   const huge = nodeStateOf(instance, address);
   huge.version = 2 * MAX_VERSION;
-  const header = await answerTo(cluster, cluster.nodes[1]!);
+  const header = await forgeAnswerHeader(cluster, cluster.nodes[1]!);
   cluster.deliver("node-1", messageOf([[huge, 0]], 0, header));
   await cluster.pass(500);
-  await requireUsable(cluster);
+  await assertUsable(cluster);
 });
 
 test("any number of unknown nodes, keys and policies takes bounded memory", {
   tags: "long",
 }, async () => {
-  const { cluster, node } = await createTarget(9, undefined, "5s");
-  const { echo } = await answerTo(cluster, node);
+  const { cluster, node } = await createTarget({ seed: 9, interval: "5s" });
+  const { echo } = await forgeAnswerHeader(cluster, node);
   const before = node.status().keys;
 
   for (let life = 0; life < 800; life += 1) {
@@ -290,6 +326,7 @@ test("any number of unknown nodes, keys and policies takes bounded memory", {
   assert.ok(keys < 900 && peers.length < 900, `${keys} keys, ${peers.length} peers`);
 
   await cluster.pass(200_000);
+  // Only the keys of the set-up may be left.
   assert.ok(node.status().keys <= 40, `${node.status().keys} keys`);
-  await requireUsable(cluster);
+  await assertUsable(cluster);
 });

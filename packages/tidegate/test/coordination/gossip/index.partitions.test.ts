@@ -1,5 +1,9 @@
-// Partitions, with both policies. All sides together allow a bounded number of units. After healing the nodes agree
-// again within a few rounds, and no key stays locked for longer than its bucket takes to fill.
+// During a network partition, the sides cannot exchange counts. With `partition: "full"`, each side allows the whole
+// limit; with "share", only the part that matches its number of nodes. After healing, the excess is a debt that is
+// repaid from the refill, and then the limit holds again.
+//
+// Five nodes run in virtual time. By default, each gets 100 requests a second for one key, so each alone could use the
+// whole rate. Three seconds of load empty the bucket before a partition begins.
 
 import assert from "node:assert/strict";
 import { isRelease, sized } from "tidegate-test-support/size";
@@ -8,10 +12,11 @@ import { createSeededRandom } from "../../../../simulator/src/world/seeded-rando
 import { fixedWindow, tokenBucket } from "../../../src/index.ts";
 import type { Partition } from "../../../src/policy/policy-options.ts";
 import { Cluster } from "./cluster.ts";
-import { ask } from "./load.ts";
+import { ask, assertWithinPercent } from "./load.ts";
 
 const CAPACITY = 100;
 const RATE = 100;
+const DAY_LIMIT = 300;
 const NOON_US = Date.UTC(2026, 0, 1, 12) * 1_000;
 
 const SIDES = {
@@ -27,7 +32,7 @@ async function createCluster(partition: Partition, seed: number): Promise<Cluste
   const cluster = new Cluster({
     policies: {
       api: { limits: [tokenBucket({ capacity: CAPACITY, refill: `${RATE}/s` })], partition },
-      day: { limits: [fixedWindow({ limit: 300, window: "1d" })], partition },
+      day: { limits: [fixedWindow({ limit: DAY_LIMIT, window: "1d" })], partition },
     },
     nodes: 5,
     random: createSeededRandom(seed),
@@ -37,7 +42,7 @@ async function createCluster(partition: Partition, seed: number): Promise<Cluste
   return cluster;
 }
 
-const loadOf = (seed: number, perSecond = 100, policy = "api") => {
+const loadOf = (seed: number, { perSecond = 100, policy = "api" } = {}) => {
   return { policy, keys: ["k"], perSecond, random: createSeededRandom(seed, 1) };
 };
 
@@ -48,8 +53,8 @@ async function healAndAssertLimit(
 ): Promise<void> {
   cluster.weather.sides = [];
   cluster.weather.blocks = () => false;
-  // A debt is the capacity at most, and repaid in the time that takes to fill. Meanwhile a round may allow some units
-  // twice, before the nodes agree.
+  // The first 1.5 s cover the time that an empty bucket takes to fill. They may allow their refill, and about one
+  // bucket that is spent before the nodes agree.
   const repaying = await ask(cluster, load, (1_000 * CAPACITY) / RATE + 500);
   const max = 1.5 * RATE + 1.1 * CAPACITY;
   assert.ok(repaying.units <= max, `${repaying.units} of ${max} while it is repaid`);
@@ -57,7 +62,7 @@ async function healAndAssertLimit(
   // The units that a share has held back are handed out over a few seconds.
   await ask(cluster, load, 2_000);
   const { units } = await ask(cluster, load, 10_000);
-  assert.ok(Math.abs(units / (10 * RATE) - 1) <= 0.02, `${units} of ${10 * RATE} when healed`);
+  assertWithinPercent(2, units, 10 * RATE);
 
   for (const { status } of cluster.nodes) {
     assert.ok(status().peers.every(({ state }) => state === "reachable"));
@@ -84,7 +89,8 @@ for (const [name, sides] of Object.entries(SIDES)) {
       const asked = PARTITION_SECONDS * cluster.nodes.length * load.perSecond;
       const max = sides.length * (CAPACITY + PARTITION_SECONDS * RATE);
       assert.ok(units <= max, `${units} of ${max}`);
-      // A side with more than one node gets more requests than the limit, so it can use its whole part.
+
+      // Each side can use the rate, or all its requests if they are fewer.
       const wanted =
         sides.reduce((sum, side) => sum + Math.min(side.length * load.perSecond, RATE), 0) *
         PARTITION_SECONDS;
@@ -102,7 +108,7 @@ for (const [name, sides] of Object.entries(SIDES)) {
       cluster.weather.sides = sides;
       const { units } = await ask(cluster, load, 1_000 * PARTITION_SECONDS);
 
-      // The silence is noticed after four rounds and the lag of one.
+      // Each further side may add half a second of the rate, since it notices the partition late.
       const max = CAPACITY + PARTITION_SECONDS * RATE + 0.5 * RATE * (sides.length - 1);
       assert.ok(units <= max, `${units} of ${max}`);
       assert.ok(units >= 0.7 * PARTITION_SECONDS * RATE, `${units} of ${max}`);
@@ -115,22 +121,25 @@ test('a window in a partition: "full" allows it at most once per side, "share" o
   tags: "long",
 }, async () => {
   for (const { partition, max } of [
-    { partition: "full", max: 600 },
-    { partition: "share", max: 360 },
+    { partition: "full", max: 2 * DAY_LIMIT },
+    { partition: "share", max: DAY_LIMIT + 60 },
   ] as const) {
     const cluster = await createCluster(partition, 4);
-    const load = loadOf(4, 20, "day");
+    const load = loadOf(4, { perSecond: 20, policy: "day" });
     const before = await ask(cluster, load, 1_500);
 
     cluster.weather.sides = SIDES["two sides"];
     const { units } = await ask(cluster, load, 20_000);
-    const all = before.units + units;
-    assert.ok(all <= max && all >= 200, `${partition}: ${all} of ${max}`);
+    const total = before.units + units;
+    assert.ok(total <= max && total >= 200, `${partition}: ${total} of ${max}`);
 
     cluster.weather.sides = [];
     await cluster.pass(1_000);
     const healed = await ask(cluster, load, 3_000);
-    assert.ok(healed.units <= Math.max(300 - all, 0) + 15, `${healed.units} more after healing`);
+    assert.ok(
+      healed.units <= Math.max(DAY_LIMIT - total, 0) + 15,
+      `${healed.units} more after healing`,
+    );
   }
 });
 
@@ -140,11 +149,16 @@ test('"share": a cost above the share passes when the share is full, and is repa
   const cluster = new Cluster({ policies, nodes: 2, random: createSeededRandom(1) });
   await cluster.pass(1_000);
 
+  // The share of the remaining node is 50 units, and 50 a second. That makes 1,000 in 20 s.
   cluster.kill(1);
   await cluster.pass(2_000);
 
   assert.equal(await cluster.ask(0, "api", "k", 1, 100), 100);
-  const { units } = await ask(cluster, { ...loadOf(1, 20), nodes: [0], cost: 100 }, 20_000);
+  const { units } = await ask(
+    cluster,
+    { ...loadOf(1, { perSecond: 20 }), nodes: [0], cost: 100 },
+    20_000,
+  );
   assert.ok(units >= 800 && units <= 1_000, `${units} of 1,000`);
 });
 
@@ -156,8 +170,9 @@ test("a one-way partition allows no more than a full one, and heals", {
     const load = loadOf(6);
     await ask(cluster, load, 3_000);
 
-    const far = new Set(["node-3", "node-4"]);
-    cluster.weather.blocks = (from, to) => far.has(from) && !far.has(to);
+    // Nodes 3 and 4 still receive all messages, but theirs do not reach the others.
+    const unheard = new Set(["node-3", "node-4"]);
+    cluster.weather.blocks = (from, to) => unheard.has(from) && !unheard.has(to);
     const { units } = await ask(cluster, load, 20_000);
 
     const max = (partition === "full" ? 2 : 1) * (CAPACITY + 20 * RATE) + RATE;
@@ -180,6 +195,7 @@ test("if the sides change during a partition, the worst split bounds the allowed
     units += (await ask(cluster, load, 5_000)).units;
   }
 
+  // The number of sides in each of the four phases of 5 s.
   const sideCounts = [2, 3, 5, 1];
   const max = sideCounts.reduce((sum, count) => sum + count * (CAPACITY + 5 * RATE), 0);
   assert.ok(units <= max, `${units} of ${max}`);
@@ -196,10 +212,14 @@ test('an idle side keeps its part under "share", and has it when requests arrive
   cluster.weather.sides = SIDES["two sides"];
   await ask(cluster, load, 2_000);
 
-  const one = await ask(cluster, { ...load, nodes: [0, 1, 2] }, 10_000);
-  assert.ok(one.units <= 0.65 * 10 * RATE + CAPACITY, `${one.units} by one side alone`);
+  // The sides have 60 % and 40 % of the nodes. Each gets requests while the other is idle.
+  const largerSide = await ask(cluster, { ...load, nodes: [0, 1, 2] }, 10_000);
+  assert.ok(
+    largerSide.units <= 0.65 * 10 * RATE + CAPACITY,
+    `${largerSide.units} by one side alone`,
+  );
 
-  const other = await ask(cluster, { ...load, nodes: [3, 4] }, 10_000);
-  assert.ok(other.units >= 0.3 * 10 * RATE, `${other.units} by the other`);
+  const smallerSide = await ask(cluster, { ...load, nodes: [3, 4] }, 10_000);
+  assert.ok(smallerSide.units >= 0.3 * 10 * RATE, `${smallerSide.units} by the other`);
   await healAndAssertLimit(cluster, load);
 });

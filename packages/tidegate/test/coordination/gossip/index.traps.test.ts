@@ -1,4 +1,8 @@
-// Traps of nodes that share limits without a store: the content of their messages, and the effects of a partition.
+// Two traps of nodes that share limits without a store; test/README.md lists all traps.
+//
+// Trap 16: nodes that exchange their remaining tokens, and keep the maximum, undo each other's charges. They must
+// exchange the units that they have allowed. Trap 17: after a long partition these units add up to a huge debt, which
+// would lock a key out. So the debt must be bounded.
 
 import assert from "node:assert/strict";
 import { fixedWindow, tokenBucket } from "tidegate";
@@ -76,69 +80,89 @@ async function allowedByGossip(): Promise<number> {
   return allowed;
 }
 
+const ISOLATED_NODES = [0, 1, 2, 3];
+
+/** Returns four nodes that have each allowed the whole limits alone for some minutes, and have just met again. */
+async function createHealedCluster(partitionMinutes: number): Promise<Cluster> {
+  const cluster = new Cluster({
+    policies: {
+      api: { limits: [tokenBucket({ capacity: CAPACITY, refill: `${RATE}/s` })] },
+      window: { limits: [fixedWindow({ limit: CAPACITY, window: "10s" })] },
+    },
+    nodes: ISOLATED_NODES.length,
+    random: createSeededRandom(2),
+    interval: "1s",
+  });
+  await cluster.pass(5_000);
+
+  cluster.weather.sides = ISOLATED_NODES.map((node) => [`node-${node}`]);
+  for (let second = 0; second < 60 * partitionMinutes; second += 1) {
+    for (const node of ISOLATED_NODES) {
+      await cluster.ask(node, "api", "k", 200);
+      await cluster.ask(node, "window", "k", 20);
+    }
+    await cluster.pass(1_000);
+  }
+
+  cluster.weather.sides = [];
+  // Each node receives the units that the others allowed during the partition.
+  await cluster.pass(2_500);
+  return cluster;
+}
+
+async function assertDebtIsBounded(cluster: Cluster): Promise<void> {
+  for (const { limiter, status } of cluster.nodes) {
+    const { retryAfterMs } = await limiter.peek({ policy: "api", key: "k" });
+    assert.ok(retryAfterMs! <= FILL_MS, `${retryAfterMs} ms of debt`);
+
+    // `debts()` sums in steps, and its last value is the total.
+    const totalDebt = [...status().debts()].at(-1)!;
+    assert.ok(totalDebt.units <= 2 * CAPACITY);
+  }
+}
+
+/** Sends 200 requests to each node once a second, and returns the allowed ones. */
+async function flood(
+  cluster: Cluster,
+  policy: string,
+  { seconds }: { seconds: number },
+): Promise<number> {
+  let allowed = 0;
+  for (let second = 0; second < seconds; second += 1) {
+    for (const node of ISOLATED_NODES) allowed += await cluster.ask(node, policy, "k", 200);
+    await cluster.pass(1_000);
+  }
+  return allowed;
+}
+
 describe("gossip", () => {
   test("trap 16: merging remaining tokens by maximum enforces no limit; merging allowed units does", {
     tags: "long",
   }, async () => {
     const ideal = CAPACITY + RATE * SECONDS;
 
-    const larger = allowedByMaxMerging() / ideal;
-    assert.ok(larger > 1.9, `the larger of remaining tokens allows ${larger} of the limit`);
+    const maxMergingRatio = allowedByMaxMerging() / ideal;
+    assert.ok(maxMergingRatio > 1.9, `merging by maximum allows ${maxMergingRatio} of the limit`);
 
-    const ours = (await allowedByGossip()) / ideal;
-    assert.ok(Math.abs(ours - 1) <= 0.02, `gossip allows ${ours} of the limit`);
+    const gossipRatio = (await allowedByGossip()) / ideal;
+    assert.ok(Math.abs(gossipRatio - 1) <= 0.02, `gossip allows ${gossipRatio} of the limit`);
   });
 
   test("trap 17: after a partition heals, no key is locked out for longer than its bucket takes to fill", {
     tags: "long",
   }, async () => {
-    for (const minutes of [1, 10]) {
-      const cluster = new Cluster({
-        policies: {
-          api: { limits: [tokenBucket({ capacity: CAPACITY, refill: `${RATE}/s` })] },
-          window: { limits: [fixedWindow({ limit: CAPACITY, window: "10s" })] },
-        },
-        nodes: 4,
-        random: createSeededRandom(2),
-        interval: "1s",
-      });
-      await cluster.pass(5_000);
-
-      cluster.weather.sides = [["node-0"], ["node-1"], ["node-2"], ["node-3"]];
-      for (let second = 0; second < 60 * minutes; second += 1) {
-        for (let node = 0; node < 4; node += 1) {
-          await cluster.ask(node, "api", "k", 200);
-          await cluster.ask(node, "window", "k", 20);
-        }
-        await cluster.pass(1_000);
-      }
-
-      cluster.weather.sides = [];
-      // Each node receives the units that the others allowed during the partition.
-      await cluster.pass(2_500);
-      for (const { limiter, status } of cluster.nodes) {
-        const { retryAfterMs } = await limiter.peek({ policy: "api", key: "k" });
-        assert.ok(retryAfterMs! <= FILL_MS, `${retryAfterMs} ms of debt`);
-        assert.ok([...status().debts()].at(-1)!.units <= 2 * CAPACITY);
-      }
+    for (const partitionMinutes of [1, 10]) {
+      const cluster = await createHealedCluster(partitionMinutes);
+      await assertDebtIsBounded(cluster);
 
       await cluster.pass(1_500 + 2 * FILL_MS);
-      let allowed = 0;
-      for (let round = 0; round < 5; round += 1) {
-        for (let node = 0; node < 4; node += 1) allowed += await cluster.ask(node, "api", "k", 200);
-        await cluster.pass(1_000);
-      }
-      assert.ok(allowed >= 3 * RATE, `${allowed} in five seconds`);
+      const byBucket = await flood(cluster, "api", { seconds: 5 });
+      assert.ok(byBucket >= 3 * RATE, `${byBucket} in five seconds`);
 
+      // A window carries no debt into the next.
       await cluster.pass(10_000);
-      let inWindow = 0;
-      for (let round = 0; round < 9; round += 1) {
-        for (let node = 0; node < 4; node += 1) {
-          inWindow += await cluster.ask(node, "window", "k", 200);
-        }
-        await cluster.pass(1_000);
-      }
-      assert.ok(inWindow >= 0.9 * CAPACITY, `${inWindow} in a window after it`);
+      const byWindow = await flood(cluster, "window", { seconds: 9 });
+      assert.ok(byWindow >= 0.9 * CAPACITY, `${byWindow} in a window after it`);
     }
   });
 });

@@ -1,7 +1,8 @@
-// Load on a cluster in virtual time. Counts the allowed requests, beside those of one limiter that sees all requests.
+// Sends random requests to a cluster in virtual time, and counts the allowed units. Each request also goes to an
+// "ideal" limiter: a single one that sees all of them, and so shows what exact limits would allow.
 
+import assert from "node:assert/strict";
 import { exponential } from "../../../../simulator/src/world/seeded-random.ts";
-import type { Limit } from "../../../src/index.ts";
 import { createLimiter, memoryStore } from "../../../src/index.ts";
 import type { Random } from "../../../src/ports/random.ts";
 import type { Cluster } from "./cluster.ts";
@@ -44,12 +45,12 @@ class Tally {
   }
 }
 
-/** Runs the load for a while. Pass the limiter that sees all requests to continue with its state. */
+/** Runs the load for a while. Pass the ideal limiter of an earlier run to continue with its counts. */
 export async function ask(
   cluster: Cluster,
   load: Load,
   milliseconds: number,
-  ideal = idealOf(cluster, []),
+  ideal = createIdealLimiter(cluster),
 ): Promise<Allowed> {
   const { policy, keys, perSecond, random, cost = 1 } = load;
   const { time } = cluster;
@@ -93,9 +94,17 @@ export async function ask(
   };
 }
 
-/** Creates the ideal limiter, which sees every request. Without `limits`, it has the policies of the cluster. */
-export function idealOf(cluster: Cluster, limits: readonly Limit[]) {
+/** Creates the ideal limiter, with the policies and the clock of the cluster. */
+export function createIdealLimiter(cluster: Cluster) {
   const clock = { now: () => cluster.time.nowUs };
-  const policies = limits.length > 0 ? { api: { limits } } : cluster.localPolicies();
+  const policies = cluster.localPolicies();
   return createLimiter({ store: memoryStore({ clock }), policies });
+}
+
+/** Asserts that the allowed units differ from the expected ones by at most this percentage. */
+export function assertWithinPercent(percent: number, units: number, expected: number): void {
+  assert.ok(
+    Math.abs(units / expected - 1) <= percent / 100,
+    `${units} units, expected about ${expected}`,
+  );
 }

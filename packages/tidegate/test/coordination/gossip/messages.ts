@@ -1,4 +1,7 @@
-// Builds registers and gossip messages as a node would, and merges messages into a replica.
+// Builds the state and the messages of gossip by hand, for tests without a running node.
+//
+// A register is one node's running total for one key. A node numbers its writes with one rising version, and a delta is
+// its writes after some version. A replica is a node's copy of the registers of all nodes.
 
 import { CountedKey, type Register } from "../../../src/coordination/gossip/counts/counted-key.ts";
 import { NodeState } from "../../../src/coordination/gossip/counts/node-state.ts";
@@ -40,8 +43,11 @@ export function readInto(
   replica.receive(readMessage(message), now, writtenAt);
 }
 
+type PlainFields = Partial<Pick<Register, "units" | "demand" | "reset" | "windows">>;
+
 /** Fields of a register that a test sets. */
-export type RegisterFields = Partial<Pick<Register, "units" | "demand" | "reset" | "windows">> & {
+export type RegisterFields = PlainFields & {
+  /** For each limit, the percentage in use. */
   readonly levels?: Uint8Array;
 };
 
@@ -69,17 +75,16 @@ export function writeRegister(
 }
 
 /** Writes a register again, after a change. */
-export function updateRegister(
-  register: Register,
-  fields: Partial<Pick<Register, "units" | "demand" | "reset" | "windows">>,
-  now = 0,
-): void {
+export function updateRegister(register: Register, fields: PlainFields, now = 0): void {
   const node = register.node as NodeState;
   Object.assign(register, fields, { updatedAt: now });
   node.recordWrite(register, node.version + 1);
 }
 
-/** Creates the state of a node that has written no register yet. */
+/**
+ * Creates the state of a node at version 1, without registers. So its first register gets the id 2.
+ * @param instance 16 hexadecimal digits.
+ */
 export function nodeStateOf(instance: string, address = `at-${instance}`, region = ""): NodeState {
   const node = new NodeState(instance, { address, region });
   node.version = 1;

@@ -1,4 +1,5 @@
-// Three nodes with a monthly quota, and the steps of their operator.
+// A cluster for tests of exact counts, and helpers to spend, read and restart it. Its quota lasts a month, so no unit
+// comes back during a test, however much virtual time passes. All helpers use the policy "api".
 
 import assert from "node:assert/strict";
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
@@ -22,7 +23,7 @@ export async function createCluster(options: Partial<ClusterOptions> = {}): Prom
   return cluster;
 }
 
-/** Takes this many units on a node, over as many rounds as needed. */
+/** Takes this many units on a node, and retries those that are denied. Two seconds pass after each try. */
 export async function take(
   cluster: Cluster,
   node: number,
@@ -74,15 +75,15 @@ export async function askAll(cluster: Cluster, keys: number, from = 0): Promise<
   }
 }
 
-/** Asserts the units that each running node has left of these keys. */
+/** Asserts the units that each running node has left of the first `keys` keys of `askAll()`. */
 export async function expectLeft(
   cluster: Cluster,
   keys: number,
-  left: (key: number) => number,
+  expectedOf: (key: number) => number,
 ): Promise<void> {
   for (let key = 0; key < keys; key += 1) {
-    for (const shown of await remaining(cluster, `k${key}`)) {
-      assert.equal(shown, left(key), `k${key}`);
+    for (const left of await remaining(cluster, `k${key}`)) {
+      assert.equal(left, expectedOf(key), `k${key}`);
     }
   }
 }

@@ -1,4 +1,7 @@
-// Parts of a node without the rest: a store, a policy, a key and the registers of other nodes, on a manual clock.
+// The parts of one gossiping node, without a network: its store, a policy and a key, on a manual clock. It serves the
+// tests of single steps, such as publishing a count or charging that of a peer.
+//
+// A register is one node's running total for a key. The rig can add registers as if peers had sent them.
 
 import { createSeededRandom } from "../../../../simulator/src/world/seeded-random.ts";
 import type { Register } from "../../../src/coordination/gossip/counts/counted-key.ts";
@@ -17,13 +20,13 @@ import type { PolicyOptions } from "../../../src/policy/policy-options.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { nodeStateOf, type RegisterFields, setFields } from "./messages.ts";
 
-/** Difference between steady time and wall time. */
+/** The first reading of the steady clock, in microseconds. Its origin is unrelated to that of the wall clock. */
 export const STEADY_AT_START = 1_000_000_000;
 
 /** Creates the parts for the policy "api" with these limits, and its key "k". The node has joined its cluster. */
 export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions, "limits"> = {}) {
   const clock = createManualClock();
-  const began = clock.now();
+  const startedAt = clock.now();
   const random = createSeededRandom(1);
 
   const store = new CountingStore({ clock, random });
@@ -34,7 +37,7 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
 
   const cluster = createClusterView();
   cluster.hasJoined = true;
-  const steady = () => clock.now() - began + STEADY_AT_START;
+  const steady = () => clock.now() - startedAt + STEADY_AT_START;
   const context: NodeContext = {
     store,
     keys,
@@ -45,12 +48,13 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
     wall: () => clock.now(),
     policyOf: (counted) => counted.policy,
     basePolicyOf: () => policy,
+    // The durations of a node that gossips every 100 ms; see spans.ts in the sources.
     intervalUs: 100_000,
     horizonUs: 500_000,
     overLimitUs: 1_000_000,
     retentionUs: 30_000_000,
   };
-  let others = 0;
+  let peerCount = 0;
 
   return {
     clock,
@@ -61,13 +65,14 @@ export function createRig(limits: readonly Limit[], options: Omit<PolicyOptions,
     cluster,
     steady,
     context,
-    /** Adds another node's register for the key. */
-    other(demand: number, fields: RegisterFields = {}): Register {
-      others += 1;
-      const node: NodeState = nodeStateOf(`${others}`.padStart(16, "0"));
+    /** Adds the key's register of a new, reachable peer, which is asked for this many units a second. */
+    addPeerRegister(demand: number, fields: RegisterFields = {}): Register {
+      peerCount += 1;
+      const node: NodeState = nodeStateOf(`${peerCount}`.padStart(16, "0"));
       node.liveness.isUnreachable = false;
       const register = keys.addRegister(node, 1, key.counted, limits.length);
 
+      // The peer counts under the same limits as this node.
       register.terms = { ids: limitIdsOf(policy.limits), life: 0 };
       setFields(register, { demand: encodeDemand(demand), ...fields });
       register.updatedAt = steady();

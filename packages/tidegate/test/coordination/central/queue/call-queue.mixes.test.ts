@@ -1,5 +1,9 @@
-// Batches, floods, busy customers, a pool of workers and stalls, alone and in random mixes. The store answers 20 calls
-// in a millisecond of virtual time.
+// A limiter sends only so many calls to its store at once, and the others wait in its queue. In an application they may
+// wait beyond their timeout if the store is only busy; in the service they may not. A call that cannot be served in
+// time is shed: it is denied as overload.
+//
+// These tests send batches, floods and ordinary traffic, alone and in random mixes. The store answers 20 calls in a
+// millisecond of virtual time, and none while it stalls.
 
 import assert from "node:assert/strict";
 import { type Decision, fixedWindow } from "tidegate";
@@ -21,21 +25,29 @@ interface Mix {
   /** When 2,000 recipients are checked, each also under the site's key. */
   readonly batchAtMs: number | undefined;
   /** Calls of one flooding key in each millisecond. */
-  readonly oneKey: number;
+  readonly oneKeyPerMs: number;
   /** Calls with a new key each in each millisecond. */
-  readonly newKeys: number;
+  readonly newKeysPerMs: number;
   readonly stall: { readonly atMs: number; readonly forMs: number } | undefined;
 }
 
+/** Every mix has a new "user" each 5 ms, and 8 calls of the same "customer" each 20 ms. */
 type Caller = "batch" | "one key" | "new keys" | "user" | "customer";
 type Answer = Decision & { caller: Caller; startMs: number; endMs: number };
 
 /** Sends the mix for `RUN_MS`, and returns all answers with the times of their calls. */
-async function run({ isService, batchAtMs, oneKey, newKeys, stall }: Mix): Promise<Answer[]> {
+async function sendMix({
+  isService,
+  batchAtMs,
+  oneKeyPerMs,
+  newKeysPerMs,
+  stall,
+}: Mix): Promise<Answer[]> {
   const { limiter, check, advanceMs } = createPacedLimiter(
     {},
     { maxQueueMs: isService ? 0 : MAX_QUEUE_MS },
   );
+  /** Checks a key together with the site's key, which all these calls have in common. */
   const withSite = (key: string) =>
     CALLS["lists with a common key"]!(limiter, { policy: "api", key });
 
@@ -49,8 +61,8 @@ async function run({ isService, batchAtMs, oneKey, newKeys, stall }: Mix): Promi
   };
 
   const sendTraffic = () => {
-    for (const _ of range(oneKey)) ask("one key", check("flooder"));
-    for (const at of range(newKeys)) ask("new keys", check(`new ${ms} ${at}`));
+    for (const _ of range(oneKeyPerMs)) ask("one key", check("flooder"));
+    for (const at of range(newKeysPerMs)) ask("new keys", check(`new ${ms} ${at}`));
     if (ms % 5 === 0) ask("user", withSite(`user ${ms}`));
     if (ms % 20 === 0) {
       for (const _ of range(8)) ask("customer", check("customer"));
@@ -65,49 +77,58 @@ async function run({ isService, batchAtMs, oneKey, newKeys, stall }: Mix): Promi
       sendTraffic();
     }
     const isStalled = stall !== undefined && ms >= stall.atMs && ms < stall.atMs + stall.forMs;
-    await advanceMs(1, isStalled ? 0 : undefined);
+    const storeCapacity = isStalled ? 0 : undefined;
+    await advanceMs(1, storeCapacity);
   }
 
   assert.equal(answers.length, asked, "every call is answered");
   return answers;
 }
 
-/** Runs the mix, and asserts for each answer what the queue promises to its kind of caller. */
-async function assertPromises(mix: Mix): Promise<void> {
-  const answers = await run(mix);
-  const { isService, batchAtMs = -1, newKeys, stall } = mix;
+function assertKept(answer: Answer, isKept: boolean, promise: string): void {
+  if (!isKept) assert.fail(`${promise}: ${JSON.stringify(answer)}`);
+}
+
+/** Asserts what the queue promises to the caller of one answer. */
+function assertAnswer(mix: Mix, answer: Answer): void {
+  const { isService, stall } = mix;
+  const { caller, allowed, source, startMs, endMs } = answer;
+  const waitedMs = endMs - startMs;
+  assertKept(answer, waitedMs <= (isService ? TIMEOUT_MS : MAX_QUEUE_MS), "the deadline holds");
+
   const stallEndMs = stall ? stall.atMs + stall.forMs : 0;
+  const meetsStall = stall !== undefined && endMs >= stall.atMs && startMs < stallEndMs + PROBE_MS;
+  // An open circuit answers at once, without the queue.
+  const meetsOpenCircuit = meetsStall && waitedMs === 0;
 
-  for (const answer of answers) {
-    const { caller, source, startMs, endMs } = answer;
-    const expect = (isKept: boolean, promise: string) => {
-      if (!isKept) assert.fail(`${promise}: ${JSON.stringify(answer)}`);
-    };
-
-    const waitedMs = endMs - startMs;
-    const meetsStall =
-      stall !== undefined && endMs >= stall.atMs && startMs < stallEndMs + PROBE_MS;
-
-    expect(waitedMs <= (isService ? TIMEOUT_MS : MAX_QUEUE_MS), "the deadline holds");
-    const meetsOpenCircuit = meetsStall && waitedMs === 0;
-    if (caller === "batch" && !isService && !meetsOpenCircuit) {
-      expect(answer.allowed && source !== "fail-open", "a batch outlasts a stall");
-    } else if (meetsStall) {
-      const silentMs = Math.min(endMs, stallEndMs) - Math.max(startMs, stall.atMs);
-      expect(silentMs <= 2 * TIMEOUT_MS, "a request does not wait for a silent store");
-    } else {
-      expect(source !== "fail-open", "overload lifts no limit");
-      // Nothing tells a new user from a flood of new keys. To the service, a batch that arrives later is one.
-      const isInFlood = newKeys > 0 || (isService && startMs < batchAtMs && endMs >= batchAtMs);
-      if (caller === "customer" || (caller === "user" && !isInFlood))
-        expect(answer.allowed, "a caller within its limit is served");
-    }
+  if (caller === "batch" && !isService && !meetsOpenCircuit) {
+    assertKept(answer, allowed && source !== "fail-open", "a batch outlasts a stall");
+  } else if (meetsStall) {
+    const silentMs = Math.min(endMs, stallEndMs) - Math.max(startMs, stall.atMs);
+    assertKept(answer, silentMs <= 2 * TIMEOUT_MS, "a request does not wait for a silent store");
+  } else {
+    assertKept(answer, source !== "fail-open", "overload lifts no limit");
+    if (mustBeServed(mix, answer))
+      assertKept(answer, allowed, "a caller within its limit is served");
   }
+}
 
-  const counted = answers.filter(
-    ({ caller, source }) => caller === "one key" && source !== "fail-open",
+/** The customer is always served. A new user is not if it arrives amid new keys, because it looks like one of them. */
+function mustBeServed(mix: Mix, { caller, startMs, endMs }: Answer): boolean {
+  const { isService, batchAtMs = -1, newKeysPerMs } = mix;
+  // To the service, a batch that arrives while the user waits is such a flood.
+  const isInFlood = newKeysPerMs > 0 || (isService && startMs < batchAtMs && endMs >= batchAtMs);
+  return caller === "customer" || (caller === "user" && !isInFlood);
+}
+
+async function assertPromises(mix: Mix): Promise<void> {
+  const answers = await sendMix(mix);
+  for (const answer of answers) assertAnswer(mix, answer);
+
+  const allowedOfFlood = answers.filter(
+    ({ caller, source, allowed }) => caller === "one key" && source !== "fail-open" && allowed,
   );
-  assert.ok(counted.filter(({ allowed }) => allowed).length <= FLOOD_LIMIT);
+  assert.ok(allowedOfFlood.length <= FLOOD_LIMIT);
 }
 
 test("any mix of a batch, floods, a busy customer and a stall keeps the promises", {
@@ -118,8 +139,8 @@ test("any mix of a batch, floods, a busy customer and a stall keeps the promises
   const mixes = fc.record({
     isService: fc.boolean(),
     batchAtMs: maybe(fc.nat(200)),
-    oneKey: fc.constantFrom(0, 10, 40),
-    newKeys: fc.constantFrom(0, 0, 10, 24),
+    oneKeyPerMs: fc.constantFrom(0, 10, 40),
+    newKeysPerMs: fc.constantFrom(0, 0, 10, 24),
     stall: maybe(fc.record({ atMs: fc.nat(300), forMs: fc.constantFrom(20, 80, 150) })),
   });
   return fc.assert(fc.property(mixes, assertPromises), {
@@ -129,11 +150,11 @@ test("any mix of a batch, floods, a busy customer and a stall keeps the promises
 });
 
 test("users who share the site's key with a batch do not wait for it", async () => {
-  const answers = await run({
+  const answers = await sendMix({
     isService: false,
     batchAtMs: 1,
-    oneKey: 0,
-    newKeys: 0,
+    oneKeyPerMs: 0,
+    newKeysPerMs: 0,
     stall: undefined,
   });
 
@@ -145,7 +166,9 @@ test("users who share the site's key with a batch do not wait for it", async () 
   assert.ok(longestWait("user") < longestWait("batch") / 8);
 });
 
-for (const [name, keyOf] of Object.entries({ "new keys": String, "one key": () => "pool" })) {
+const KEY_OF_JOB = { "new keys": (job: number) => `${job}`, "one key": () => "pool" };
+
+for (const [name, keyOf] of Object.entries(KEY_OF_JOB)) {
   test(`no worker of a pool starves on a saturated store: ${name}`, async () => {
     const { check, advanceMs, events } = createPacedLimiter({}, { maxQueueMs: 600 });
 
@@ -154,6 +177,7 @@ for (const [name, keyOf] of Object.entries({ "new keys": String, "one key": () =
       while (jobs < 16_000) await check(keyOf(jobs++), "all");
     });
 
+    // The store needs 16,000 / 20 = 800 ms for all jobs.
     await advanceMs(900);
     await Promise.all(workers);
 
@@ -170,14 +194,14 @@ test("logins with ever new user names shed nobody once their address is denied",
       { policy: "name", key: name },
     ]);
 
-  const others: Promise<Decision>[] = [];
+  const bystanders: Promise<Decision>[] = [];
   for (const ms of range(sized(1_300, 200))) {
     for (const at of range(40)) login(`${ms} ${at}`);
-    // By then, the store has answered more logins than the address may have.
-    if (ms >= 50) others.push(check(`user ${ms}`));
+    // In 50 ms the store has answered 1,000 logins, which is more than the 800 that the address may have.
+    if (ms >= 50) bystanders.push(check(`user ${ms}`));
     await advanceMs(1);
   }
   await advanceMs(TIMEOUT_MS);
 
-  assert.deepEqual(await tally(others), { "store true": others.length });
+  assert.deepEqual(await tally(bystanders), { "store true": bystanders.length });
 });

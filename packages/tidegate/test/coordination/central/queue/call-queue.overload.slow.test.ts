@@ -1,5 +1,9 @@
-// More calls than the store can answer in time: they wait or are denied, and the limits stay in force.
-// These limiters answer within their timeout, as that of the service does.
+// Overload: more calls arrive than the store can answer in time. They wait in the limiter's queue, or are shed: denied
+// with the source "overload". That must neither lift a limit nor open the circuit, as an outage would.
+//
+// The store answers 20 calls in a millisecond of virtual time. The policy "api" allows 800 units (`FLOOD_LIMIT`) and
+// blocks the key "bot"; "all" allows a million. As in the service, no call may wait beyond its timeout of 50 ms.
+// `tally()` counts decisions by their source and whether they were allowed, as in "store true".
 
 import assert from "node:assert/strict";
 import { createLimiter, type Decision, type PolicyOptions } from "tidegate";
@@ -15,6 +19,11 @@ import { CALLS, createPacedLimiter, limits, range, tally } from "../paced-limite
 /** The calls that a limiter sends to the store at once. Further ones wait, up to `MAX_WAITING`. */
 const IN_FLIGHT = 500;
 const MAX_WAITING = 10_000;
+/** With longer timeouts more calls may be in flight, up to this number. */
+const MAX_IN_FLIGHT = 2_500;
+const TIMEOUT_MS = 50;
+
+const checkWithCommonKey = CALLS["lists with a common key"]!;
 
 const createPaced = (options: Partial<PolicyOptions> = {}, paced = createPacedStore()) =>
   createPacedLimiter(options, { paced, maxQueueMs: 0 });
@@ -54,7 +63,7 @@ for (const coordination of ["central", "hybrid"] as const) {
 
     const { "overload false": shed, ...others } = await tally(answers);
     assert.deepEqual(Object.keys(others), ["store true"]);
-    // The store can answer half of them, and wastes little of that on calls that are over.
+    // The store can answer half of the 12,000, and wastes little of that on calls that are over.
     assert.ok(shed! > 4_000 && shed! < 6_600, `${shed} were shed`);
     assert.equal(events.opened, 0);
   });
@@ -62,7 +71,8 @@ for (const coordination of ["central", "hybrid"] as const) {
   test(`if the store hangs, waiting calls are answered by onStoreFailure (${coordination})`, async () => {
     const { check, advanceMs, events } = createPaced({ coordination });
     const answers = range(6_000).map((index) => check(`${index}`));
-    await advanceMs(50, 0);
+    const answersPerMs = 0;
+    await advanceMs(TIMEOUT_MS, answersPerMs);
 
     assert.deepEqual(await tally(answers), { "fail-open true": 6_000 });
     assert.equal(events.shed, 0);
@@ -71,28 +81,28 @@ for (const coordination of ["central", "hybrid"] as const) {
 
 test("in a Cluster, shed lists take nothing from a common key, and quiet lists pass", async () => {
   const { paced, limiter, advanceMs } = createPaced({}, createPacedStore({ slots: 2 }));
-  let passed = 0;
+  let allowedLists = 0;
 
   await assertFloodIsLimited(paced, (keys) =>
     Promise.all(
       keys.map(async (key) => {
-        const { allowed } = await CALLS["lists with a common key"]!(limiter, {
-          policy: "api",
-          key,
-        });
-        if (allowed) passed += 1;
+        const { allowed } = await checkWithCommonKey(limiter, { policy: "api", key });
+        if (allowed) allowedLists += 1;
         return allowed;
       }),
     ),
   );
 
   const common = limiter.peek({ policy: "all", key: "all" });
-  await advanceMs(50);
-  assert.equal((await common).remaining, 1_000_000 - passed);
+  await advanceMs(TIMEOUT_MS);
+  assert.equal((await common).remaining, 1_000_000 - allowedLists);
 });
+
+// Which calls wait, and which are shed
 
 test("blocks and cached denials answer at once while calls wait", async () => {
   const { check, limiter, advanceMs, calls } = createPaced();
+  // The second check is denied, and the limiter caches that denial.
   const spent = [FLOOD_LIMIT, 1].map((cost) => limiter.check({ policy: "api", key: "ann", cost }));
   await advanceMs(1);
   await Promise.all(spent);
@@ -100,9 +110,11 @@ test("blocks and cached denials answer at once while calls wait", async () => {
   for (const index of range(5_000)) check(`${index}`);
   assert.equal(calls.length, IN_FLIGHT);
 
-  const every = (key: string) => limiter.check(["all", "api"].map((policy) => ({ policy, key })));
-  const answers = ["ann", "bot"].flatMap((key) => [check(key), every(key)]);
+  const checkList = (key: string) =>
+    limiter.check(["all", "api"].map((policy) => ({ policy, key })));
+  const answers = ["ann", "bot"].flatMap((key) => [check(key), checkList(key)]);
 
+  // The store is not advanced. The cache denies "ann", and the block denies "bot".
   assert.deepEqual(await tally(answers), { "cache false": 2, "local false": 2 });
 });
 
@@ -110,8 +122,10 @@ test("late answers to a burst are overload, and no outage", async () => {
   const { check, calls, advanceMs } = createPaced();
   const answers = range(2_000).flatMap((index) => [check(`${index}`), check("flooder")]);
   assert.equal(calls.length, IN_FLIGHT);
-  await advanceMs(50, 5);
+  const answersPerMs = 5;
+  await advanceMs(TIMEOUT_MS, answersPerMs);
 
+  // Of the 4,000 calls, the store answers 50 × 5 in time.
   assert.deepEqual(await tally(answers), { "store true": 250, "overload false": 3_750 });
 });
 
@@ -124,7 +138,7 @@ test("with a long timeout too, a burst stays below the calls that Redis may have
     policies: { api: { limits, timeout: "1s" } },
   });
   for (const index of range(12_000)) limiter.check({ policy: "api", key: `${index}` });
-  assert.equal(calls.length, 2_500);
+  assert.equal(calls.length, MAX_IN_FLIGHT);
 });
 
 test("a flood of a policy with a long timeout is no outage for one with a short timeout", async () => {
@@ -141,18 +155,19 @@ test("a flood of a policy with a long timeout is no outage for one with a short 
 
 test("if too many calls wait, those of the busiest key are denied at once", async () => {
   const { check } = createPaced();
-  const shed: string[] = [];
+  const shed: Decision[] = [];
   for (const index of range(15_000)) {
-    check(index % 4 === 0 ? `${index}` : "flooder").then(
-      ({ key, source, allowed, retryAfterMs }) => {
-        shed.push(`${key} ${source} ${allowed} ${retryAfterMs}`);
-      },
-    );
+    const key = index % 4 === 0 ? `${index}` : "flooder";
+    check(key).then((decision) => void shed.push(decision));
   }
+  // The store is not advanced, so only the calls that are shed get an answer.
   await settled();
 
   assert.equal(shed.length, 15_000 - IN_FLIGHT - MAX_WAITING);
-  assert.deepEqual(new Set(shed), new Set(["flooder overload false 1000"]));
+  const summaries = shed.map(
+    ({ key, source, allowed, retryAfterMs }) => `${key} ${source} ${allowed} ${retryAfterMs}`,
+  );
+  assert.deepEqual(new Set(summaries), new Set(["flooder overload false 1000"]));
 });
 
 test("a call beyond the store's own bound is denied too", async () => {
@@ -162,13 +177,12 @@ test("a call beyond the store's own bound is denied too", async () => {
   assert.deepEqual(await tally([check("ann")]), { "overload false": 1 });
 });
 
+// Overload and other features
+
 test("a shed list is denied under the key with the smallest limit", async () => {
   const { limiter, store } = createPaced();
   store.run = () => Promise.reject(OVERLOADED);
-  const { policy, key } = await CALLS["lists with a common key"]!(limiter, {
-    policy: "api",
-    key: "ann",
-  });
+  const { policy, key } = await checkWithCommonKey(limiter, { policy: "api", key: "ann" });
 
   assert.deepEqual({ policy, key }, { policy: "api", key: "ann" });
 });
@@ -176,7 +190,7 @@ test("a shed list is denied under the key with the smallest limit", async () => 
 test("a shadow policy allows the calls that are shed", async () => {
   const { check, advanceMs } = createPaced({ shadow: true });
   const answers = range(2_000).map(() => check("flooder"));
-  await advanceMs(50);
+  await advanceMs(TIMEOUT_MS);
 
   assert.deepEqual(Object.keys(await tally(answers)), ["store true", "overload true"]);
 });
@@ -184,13 +198,13 @@ test("a shadow policy allows the calls that are shed", async () => {
 test("a permit is released although its key is flooded", async () => {
   const { limiter, advanceMs } = createPaced();
   const request = { policy: "jobs", key: "flooder" };
-  const first = limiter.reserve(request);
+  const reserving = limiter.reserve(request);
   await advanceMs(1);
-  const permit = await first;
+  const permit = await reserving;
   for (const _ of range(5_000)) limiter.reserve(request);
 
   const released = limiter.settle(permit);
-  await advanceMs(50);
+  await advanceMs(TIMEOUT_MS);
 
   assert.equal((await released).settled, true);
 });
@@ -201,7 +215,7 @@ test("a cost that is reported afterwards is charged although its key is flooded"
   for (const _ of range(5_000)) limiter.peek(request);
 
   const charged = limiter.check({ ...request, cost: 700 }, { chargeDenied: true });
-  await advanceMs(50);
+  await advanceMs(TIMEOUT_MS);
 
   assert.equal((await charged).remaining, FLOOD_LIMIT - 700);
 });
@@ -210,7 +224,7 @@ test("a change that is shed rejects, and names the overload", async () => {
   const { limiter, advanceMs } = createPaced();
   const refunds = Promise.all(range(2_000).map(() => limiter.refund({ policy: "api", key: "a" })));
   const rejected = assert.rejects(refunds, { code: "STORE_UNAVAILABLE", message: /^overloaded/ });
-  await advanceMs(50);
+  await advanceMs(TIMEOUT_MS);
   await rejected;
 });
 
@@ -220,7 +234,11 @@ test("without telemetry, overload is a warning every ten seconds", () => {
   const clock = { now: () => nowUs, steady: () => nowUs, steppedUs: 0 };
   const telemetry = createWarningTelemetry(clock, ({ code }) => void codes.push(code));
 
-  for (nowUs of [0, 9e6, 10e6]) telemetry.shed!();
+  for (const seconds of [0, 9, 10]) {
+    nowUs = seconds * 1_000_000;
+    telemetry.shed!();
+  }
 
+  // The warnings are those at 0 s and at 10 s.
   assert.deepEqual(codes, ["TIDEGATE_OVERLOADED", "TIDEGATE_OVERLOADED"]);
 });

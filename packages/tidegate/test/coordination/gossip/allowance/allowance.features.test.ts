@@ -1,4 +1,8 @@
-// The rules together with lists, costs, refunds, several limits and changed limits.
+// With gossip, each node decides alone, and learns of its peers' units late. While a key is over its limit, the nodes
+// thin out its requests: they pass only a fraction, which depends on the demand. These tests combine that, and the
+// other rules of docs/gossip-rules.md, with lists, costs, refunds and changed limits.
+//
+// The clusters run in virtual time. `cluster.ask(node, policy, key, times, cost)` returns the allowed units.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -10,15 +14,13 @@ const request = { policy: "api", key: "k" };
 const bucket = (capacity: number, refill: string) => ({
   limits: [tokenBucket({ capacity, refill })],
 });
-const createFive = (policies: ClusterOptions["policies"]) =>
+const createFiveNodes = (policies: ClusterOptions["policies"]) =>
   createCluster({ policies, nodes: 5, interval: "100ms" });
 
+type Call = (limiter: Limiter) => Promise<{ allowed: boolean }>;
+
 /** Makes 50 calls a second, on each node in turn. Returns how many were allowed. */
-async function send(
-  cluster: Cluster,
-  times: number,
-  call: (limiter: Limiter) => Promise<{ allowed: boolean }>,
-): Promise<number> {
+async function countAllowed(cluster: Cluster, times: number, call: Call): Promise<number> {
   let allowed = 0;
   for (let time = 0; time < times; time += 1) {
     if ((await call(cluster.nodes[time % 5]!.limiter)).allowed) allowed += 1;
@@ -28,14 +30,15 @@ async function send(
 }
 
 /** Puts the key over its limit for a moment, and asserts that all calls are allowed again three seconds later. */
-async function expectRecovery(cluster: Cluster, call: Parameters<typeof send>[2]): Promise<void> {
+async function expectRecovery(cluster: Cluster, call: Call): Promise<void> {
+  // Five nodes allow 30 units each, of a bucket of 100.
   for (const node of cluster.nodes.keys()) await cluster.ask(node, "api", "k", 30);
-  await send(cluster, 150, call);
-  assert.equal(await send(cluster, 50, call), 50);
+  await countAllowed(cluster, 150, call);
+  assert.equal(await countAllowed(cluster, 50, call), 50);
 }
 
 test("a bot that its own limit stops does not thin out the other users of a shared limit", async () => {
-  const cluster = await createFive({ api: bucket(100, "100/s"), user: bucket(10, "10/s") });
+  const cluster = await createFiveNodes({ api: bucket(100, "100/s"), user: bucket(10, "10/s") });
 
   await expectRecovery(cluster, async (limiter) => {
     for (let time = 0; time < 10; time += 1)
@@ -45,7 +48,10 @@ test("a bot that its own limit stops does not thin out the other users of a shar
 });
 
 test("refunded units do not keep a key over its limit", async () => {
-  await expectRecovery(await createFive({ api: bucket(100, "100/s") }), async (limiter) => {
+  const cluster = await createFiveNodes({ api: bucket(100, "100/s") });
+
+  // Without the refunds, 50 calls a second would take ten times the refill.
+  await expectRecovery(cluster, async (limiter) => {
     const decision = await limiter.check({ ...request, cost: 20 });
     if (decision.allowed) await limiter.refund({ ...request, cost: 19 });
     return decision;
@@ -54,11 +60,12 @@ test("refunded units do not keep a key over its limit", async () => {
 
 for (const cost of [800, 1_000_000]) {
   test(`a denied cost of ${cost} does not thin out the requests that fit`, async () => {
-    const cluster = await createFive({ api: bucket(1_000, "50/s") });
+    const cluster = await createFiveNodes({ api: bucket(1_000, "50/s") });
     await cluster.ask(0, "api", "k", 1, 800);
     await cluster.pass(500);
 
-    const allowed = await send(cluster, 100, async (limiter) => {
+    // About 200 units are left: too few for the list, but enough for all 100 plain checks.
+    const allowed = await countAllowed(cluster, 100, async (limiter) => {
       await limiter.check([
         { ...request, cost },
         { ...request, key: "other" },
@@ -72,20 +79,21 @@ for (const cost of [800, 1_000_000]) {
 
 test('"share" divides a quota that stands beside a smaller limit', async () => {
   const limits = [...bucket(50, "50/s").limits, fixedWindow({ limit: 200, window: "1d" })];
-  const cluster = await createFive({ api: { limits, partition: "share" } });
+  const cluster = await createFiveNodes({ api: { limits, partition: "share" } });
   cluster.weather.sides = [["node-0", "node-1"]];
   await cluster.pass(2_000);
 
-  const allowed = await send(cluster, 500, (limiter) => limiter.check(request));
+  const allowed = await countAllowed(cluster, 500, (limiter) => limiter.check(request));
+  // Both sides together get the daily quota of 200 about once.
   assert.ok(allowed >= 195 && allowed <= 210, `${allowed}`);
 });
 
 test("peers that still have a larger bucket cause a debt of one capacity, not of one each", async () => {
-  const cluster = await createFive({ api: bucket(10_000, "1000/s") });
+  const cluster = await createFiveNodes({ api: bucket(10_000, "1000/s") });
   const lowered = cluster.nodes[0]!.limiter;
   lowered.setPolicy("api", bucket(10, "10/m"));
 
-  await send(cluster, 100, (limiter) => limiter.check({ ...request, cost: 5 }));
+  await countAllowed(cluster, 100, (limiter) => limiter.check({ ...request, cost: 5 }));
   const { retryAfterMs } = await lowered.peek(request);
 
   // A debt of 10 units and the one of the request take 66 s to refill.
@@ -99,7 +107,8 @@ test("all units count of a node that restarted with a larger bucket during a par
   limiter.setPolicy("api", bucket(2_000, "1/d"));
   await cluster.pass(15_000);
 
-  // Its level is 1 %, which is only 10 units of the other nodes' buckets.
+  // A node also reports its level, the percentage in use. Here that is 1 %, which is only 10 units of the peers'
+  // buckets. They must count all 12.
   await cluster.ask(1, "api", "k", 12);
   await cluster.pass(5_000);
 

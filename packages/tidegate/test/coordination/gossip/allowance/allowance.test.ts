@@ -1,4 +1,8 @@
-// Bursts: a caller within its limit is served, a flood is stopped early, and the extra messages are bounded.
+// Nodes exchange their counts in rounds, here every 100 ms, and a burst could spend the limit on each node before the
+// next one. So a node that has spent much of a key reports it early. A caller within its limit must be served, a flood
+// must be stopped before the next round, and the extra messages must be bounded.
+//
+// Unless a test says otherwise, five nodes in virtual time share a limit of 100 units.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -17,15 +21,25 @@ async function createCluster(api: PolicyOptions, nodes = 5): Promise<Cluster> {
   return cluster;
 }
 
-/** Sends `each` requests at a time to the first `nodes` nodes in turn, and returns the allowed units. */
+interface Burst {
+  /** Each turn goes to the next of the first `nodes` nodes. Default of all fields: 1. */
+  readonly turns?: number;
+  readonly nodes?: number;
+  readonly perTurn?: number;
+  readonly cost?: number;
+  /** The pause after each turn. */
+  readonly gapMs?: number;
+}
+
+/** Sends the requests of a burst, and returns the allowed units. */
 async function send(
   cluster: Cluster,
   key: string,
-  { turns = 1, nodes = 1, each = 1, cost = 1, gapMs = 1 },
+  { turns = 1, nodes = 1, perTurn = 1, cost = 1, gapMs = 1 }: Burst,
 ) {
   let units = 0;
   for (let turn = 0; turn < turns; turn += 1) {
-    units += await cluster.ask(turn % nodes, "api", key, each, cost);
+    units += await cluster.ask(turn % nodes, "api", key, perTurn, cost);
     await cluster.pass(gapMs);
   }
   return units;
@@ -48,7 +62,7 @@ for (const [name, limits] of Object.entries({
   test(`${name} serves bursts within the limit`, async () => {
     const cluster = await createCluster({ limits }, 10);
 
-    assert.equal(await send(cluster, "at once", { each: 120 }), 100);
+    assert.equal(await send(cluster, "at once", { perTurn: 120 }), 100);
     assert.equal(await send(cluster, "large", { turns: 4, cost: 30 }), 90);
     assert.equal(
       await send(cluster, "large, in turns", { turns: 3, nodes: 3, cost: 30, gapMs: 20 }),
@@ -56,10 +70,11 @@ for (const [name, limits] of Object.entries({
     );
     assert.equal(await send(cluster, "two connections", { turns: 40, nodes: 2 }), 40);
     assert.equal(
-      await send(cluster, "two pages", { turns: 2, nodes: 2, each: 40, gapMs: 200 }),
+      await send(cluster, "two pages", { turns: 2, nodes: 2, perTurn: 40, gapMs: 200 }),
       80,
     );
 
+    // A caller that moves from node 1 to node 0 gets its burst there.
     await cluster.ask(1, "api", "moved");
     await cluster.pass(300);
     assert.equal(await send(cluster, "moved", { turns: 90 }), 90);
@@ -67,13 +82,17 @@ for (const [name, limits] of Object.entries({
 
   test(`${name} stops a flood before the next round`, async () => {
     const cluster = await createCluster({ limits });
-    for (const burst of [{ each: 100 }, { cost: 100 }]) {
+    // The first node allows the whole limit, and its early report reaches the next one within 15 ms.
+    for (const [key, burst] of Object.entries({
+      "many calls": { perTurn: 100 },
+      "one call": { cost: 100 },
+    })) {
       const hops = { turns: 5, nodes: 5, gapMs: 15, ...burst };
-      assert.equal(await send(cluster, JSON.stringify(burst), hops), 100);
+      assert.equal(await send(cluster, key, hops), 100);
     }
 
-    const primer = await send(cluster, "k", { turns: 20, nodes: 5, gapMs: 50 });
-    const units = primer + (await send(cluster, "k", { turns: 1_000, nodes: 5, gapMs: 0.2 }));
+    const slowUnits = await send(cluster, "k", { turns: 20, nodes: 5, gapMs: 50 });
+    const units = slowUnits + (await send(cluster, "k", { turns: 1_000, nodes: 5, gapMs: 0.2 }));
     assert.ok(units >= 95 && units <= 135, `${units} of 100`);
   });
 }
@@ -90,6 +109,10 @@ test("a list of checks gets its burst, and the peers count all its keys", async 
     for (const request of list) assert.equal((await limiter.peek(request)).remaining, 0);
 });
 
+// Debts: units beyond the limit are repaid from the refill
+
+/** No report can arrive in time, so each of the five nodes allows the whole bucket. */
+const ON_ALL_NODES: Burst = { turns: 5, nodes: 5, perTurn: 100, gapMs: 0 };
 const tenASecond = tokenBucket({ capacity: 100, refill: "10/s" });
 
 test("a burst on all nodes at once is repaid, so repeating it gains nothing", async () => {
@@ -97,29 +120,39 @@ test("a burst on all nodes at once is repaid, so repeating it gains nothing", as
 
   const allowed = [];
   for (let burst = 0; burst < 3; burst += 1) {
-    allowed.push(await send(cluster, "k", { turns: 5, nodes: 5, each: 100, gapMs: 0 }));
+    allowed.push(await send(cluster, "k", ON_ALL_NODES));
     await cluster.pass(19_000);
   }
 
+  // The debt of 400 units takes 40 s to repay, and the bucket is full again after 50 s. By now 57 s have passed.
   assert.deepEqual(allowed, [500, 0, 0]);
   assert.equal(await cluster.ask(0, "api", "k", 100), 100);
 });
 
-for (const source of ["its peers", "its saved counts"]) {
+const RESTARTS = {
+  "its peers": (cluster: Cluster) => {
+    cluster.kill(0);
+    return cluster.start(0);
+  },
+  "its saved counts": (cluster: Cluster) => {
+    const lines = cluster.nodes[0]!.save();
+    for (const node of cluster.nodes.keys()) cluster.kill(node);
+    return cluster.start(0, lines);
+  },
+};
+
+for (const [source, restart] of Object.entries(RESTARTS)) {
   test(`a restarted node gets a debt of several buckets from ${source}`, async () => {
     const cluster = await createCluster({ limits: [tenASecond] });
-    await send(cluster, "k", { turns: 5, nodes: 5, each: 100, gapMs: 0 });
-    // The registers have expired by then.
+    await send(cluster, "k", ON_ALL_NODES);
+    // By then the nodes have dropped the totals that they exchanged. The debt is only in their stores.
     await cluster.pass(33_000);
 
-    const fromPeers = source === "its peers";
-    const lines = fromPeers ? [] : cluster.nodes[0]!.save();
-    for (const node of fromPeers ? [0] : [0, 1, 2, 3, 4]) cluster.kill(node);
-    const { limiter } = cluster.start(0, lines);
+    const { limiter } = restart(cluster);
     await cluster.pass(1_000);
 
     const { retryAfterMs } = await limiter.check({ policy: "api", key: "k" });
-    // The burst left a debt of 400 units, and 34 s have refilled 340 of them.
+    // The burst left a debt of 400 units, and 34 s have refilled 340 of them. The rest takes 6 s.
     assert.ok(retryAfterMs! > 5_000 && retryAfterMs! < 7_000, `${retryAfterMs}`);
   });
 }
@@ -128,9 +161,10 @@ test("a caller at 95 % of a fast bucket is never denied, nor after a partition",
   const cluster = await createCluster({
     limits: [tokenBucket({ capacity: 100, refill: "2000/s" })],
   });
+  // 19 requests in 10 ms are 1,900 a second. Each phase has 200 × 19, and the middle one is the partition.
   for (const sides of [[], [["node-0", "node-1"]], []]) {
     cluster.weather.sides = sides;
-    assert.equal(await send(cluster, "k", { turns: 200, nodes: 5, each: 19, gapMs: 10 }), 3_800);
+    assert.equal(await send(cluster, "k", { turns: 200, nodes: 5, perTurn: 19, gapMs: 10 }), 3_800);
   }
 });
 
@@ -139,6 +173,8 @@ test("peers that lack the policy take nothing from a burst", async () => {
   cluster.nodes[0]!.limiter.setPolicy("new", { limits: [bucket] });
   assert.equal(await cluster.ask(0, "new", "k", 120), 100);
 });
+
+// The number of messages
 
 /** Messages of five nodes in a second: up to 11 rounds, with two exchanges of three messages. */
 const ROUND_MESSAGES = 5 * 11 * 2 * 3;
@@ -180,15 +216,16 @@ test("thousands of bursting keys are served with a bounded number of messages", 
 test("early reports to a slow peer share the exchange that is under way", async () => {
   const cluster = await createCluster({ limits: [bucket] }, 2);
   cluster.weather.latencyUs = 15_000;
+  const keys = [..."abcdefghij"];
 
   const messages = await countMessages(cluster, async () => {
-    for (const key of "abcdefghij") await send(cluster, key, { cost: 100, gapMs: 2 });
+    for (const key of keys) await send(cluster, key, { cost: 100, gapMs: 2 });
   });
   // A request and its answer for the reports, and for a round of each node.
   assert.ok(messages <= 6, `${messages} messages`);
 
   await cluster.pass(45);
-  for (const key of "abcdefghij") assert.equal(await cluster.ask(1, "api", key), 0);
+  for (const key of keys) assert.equal(await cluster.ask(1, "api", key), 0);
 });
 
 test("after a lost request, a later report of the same round carries both keys", async () => {

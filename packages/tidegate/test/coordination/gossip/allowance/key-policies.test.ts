@@ -1,5 +1,8 @@
-// Counts of other nodes that arrive while this node still applies other limits to the key: after `setPolicy`, or if an
-// override matches a long key, which arrives as a hash.
+// Peers send only the names and counts of keys, so each node looks up the limits by itself. Counts may then arrive
+// while a node still applies other limits to the key: after `setPolicy`, or if an override matches a long key, which
+// arrives as a hash. No unit may be lost or handed out twice by that.
+//
+// Two nodes run in virtual time. Most tests take all units on one node, and then expect none on the other.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -25,7 +28,7 @@ async function createCluster(api: PolicyOptions): Promise<Cluster> {
   return cluster;
 }
 
-/** Takes all units that a node can get. */
+/** Asks a node for 2,000 units over six seconds, which is more than any limit here. Returns the allowed ones. */
 async function takeAll(cluster: Cluster, node: number, key: string): Promise<number> {
   let allowed = 0;
   for (let round = 0; round < 20; round += 1) {
@@ -35,6 +38,18 @@ async function takeAll(cluster: Cluster, node: number, key: string): Promise<num
   return allowed;
 }
 
+async function exhaustOnBothNodes(cluster: Cluster, key: string): Promise<void> {
+  for (let round = 0; round < 20; round += 1) {
+    await cluster.ask(round % 2, "api", key, 2);
+    await cluster.pass(300);
+  }
+}
+
+function setOnAllNodes(cluster: Cluster, api: PolicyOptions): void {
+  for (const { limiter } of cluster.nodes) limiter.setPolicy("api", api);
+}
+
+/** The nodes learn of each other's units late, so a count may be off by a few. */
 function assertNear(units: number, expected: number) {
   assert.ok(Math.abs(units - expected) <= 5, `${units} units, expected about ${expected}`);
 }
@@ -45,16 +60,11 @@ for (const [limitName, limit] of Object.entries(LIMITS)) {
       const name = `${limitName}, ${keyName}, ${overrides.length} overrides`;
       test(`${name}: all nodes together keep a raised limit`, async () => {
         const cluster = await createCluster({ limits: [limit(10)], overrides });
-        // All 10 units are in use. That must not count as all of the new limit.
-        for (let round = 0; round < 20; round += 1) {
-          await cluster.ask(round % 2, "api", key, 2);
-          await cluster.pass(300);
-        }
+        await exhaustOnBothNodes(cluster, key);
 
-        for (const { limiter } of cluster.nodes) {
-          limiter.setPolicy("api", { limits: [limit(1_000)], overrides });
-        }
+        setOnAllNodes(cluster, { limits: [limit(1_000)], overrides });
 
+        // The old limit was used up. That must count as 10 units, and not as all of the new limit.
         assertNear(await takeAll(cluster, 0, key), 990);
         assertNear(await takeAll(cluster, 1, key), 0);
       });
@@ -75,13 +85,12 @@ test("a change and its undo hand out nothing on any node", async () => {
   const cluster = await createCluster(quota);
   assertNear(await takeAll(cluster, 0, "k"), 100);
 
-  const setEverywhere = (api: PolicyOptions) => {
-    for (const { limiter } of cluster.nodes) limiter.setPolicy("api", api);
-  };
-  setEverywhere({ limits: [tokenBucket({ name: "burst", capacity: 50, refill: "50/s" })] });
+  setOnAllNodes(cluster, {
+    limits: [tokenBucket({ name: "burst", capacity: 50, refill: "50/s" })],
+  });
   assert.ok((await takeAll(cluster, 1, "k")) > 100);
 
-  setEverywhere(quota);
+  setOnAllNodes(cluster, quota);
   for (const node of [0, 1]) assertNear(await takeAll(cluster, node, "k"), 0);
 });
 
@@ -102,9 +111,10 @@ test("after a bucket is lowered, no node waits for more than one refill", async 
   const cluster = await createCluster(bucket(1_000));
   assert.ok((await takeAll(cluster, 0, "k")) >= 1_000);
 
-  for (const { limiter } of cluster.nodes) limiter.setPolicy("api", bucket(10));
+  setOnAllNodes(cluster, bucket(10));
   for (const node of [0, 1]) assert.equal(await cluster.ask(node, "api", "k", 1), 0);
 
+  // An empty bucket of 10 refills in 10 s. A debt of the old 1,000 units would take far longer.
   await cluster.pass(10_000);
   for (const node of [0, 1]) assert.equal(await cluster.ask(node, "api", "k", 2), 2);
 });

@@ -1,4 +1,9 @@
-// A key that is over its limit gets its rate evenly, and its denials state waits that help.
+// Under a flood, all nodes would spend each refilled unit, run into debt together, and then all pause. So while a key
+// is over its limit, each node thins out its requests: it passes only the fraction supply ÷ demand. The key must then
+// get its rate evenly, and a denial must state a wait after which the retry passes.
+//
+// Five nodes in virtual time share a bucket of 100 that refills at 100 a second. A flood sends 300 requests a second to
+// each node.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -28,6 +33,7 @@ test("a lasting flood gets the refill in each second, and on each node", async (
   for (let second = 0; second < 4; second += 1) {
     const { units, byNode } = await flood(1_000);
     assert.ok(units >= 85 && units <= 115, `${units} units in a second`);
+    // An even share is 20.
     assert.ok(Math.min(...byNode) >= 15, `units by node: ${byNode}`);
   }
 });
@@ -36,7 +42,7 @@ test("a thinned request is not thinned again after its wait, although the flood 
   const { cluster, flood } = await createCluster();
   const { limiter } = cluster.nodes[0]!;
   const hasUnits = async () => (await limiter.peek(request)).allowed;
-  let retries = 0;
+  let passedRetries = 0;
 
   for (let round = 0; round < 8; round += 1) {
     await flood(700);
@@ -46,12 +52,12 @@ test("a thinned request is not thinned again after its wait, although the flood 
     assert.ok(retryAfterMs! > 0 && retryAfterMs! <= 1_000);
 
     await flood(retryAfterMs!, [1, 2, 3, 4]);
-    const expected = await hasUnits();
-    assert.equal((await limiter.check(request)).allowed, expected);
-    if (expected) retries += 1;
+    const hadUnits = await hasUnits();
+    assert.equal((await limiter.check(request)).allowed, hadUnits);
+    if (hadUnits) passedRetries += 1;
   }
 
-  assert.ok(retries >= 3, `${retries} retries`);
+  assert.ok(passedRetries >= 3, `${passedRetries} retries`);
 });
 
 /**
@@ -62,13 +68,15 @@ function firstWaitMs(cost: number): number {
   const rig = createRig([tokenBucket({ capacity: 100, refill: "100/s" })]);
   const { key, policy } = rig;
   key.demand.unitsPerSecond = 200;
-  rig.other(200);
+  rig.addPeerRegister(200);
 
+  // A random start of 0 puts the request at the very beginning of a turn.
   const context = { ...rig.context, random: { next: () => 0 } };
   const available = { remaining: 0, refill: 10, windowsEndAt: Number.POSITIVE_INFINITY };
   return thinOut(context, { key, policy, cost, now: rig.steady() }, available) / 1_000;
 }
 
+// At 50 units a second, a turn takes 20 ms for each unit of the cost. The request itself advances it by a quarter.
 for (const { cost, expectedMs } of [
   { cost: 1, expectedMs: 15 },
   { cost: 10, expectedMs: 150 },
@@ -81,6 +89,7 @@ for (const { cost, expectedMs } of [
 }
 
 test("a thinned request waits no longer than its key counts as over its limit", () => {
+  // The turn would take 1.5 s, but a denial puts a key over its limit for only a second.
   assert.equal(firstWaitMs(100), 1_000);
 });
 

@@ -1,4 +1,7 @@
-// With `partition: "share"`, each side of a partition spends only its nodes' part of the units that remain.
+// During a network partition, each side would spend the whole limit of a key. With `partition: "share"`, a side with 2
+// of 5 nodes may spend only 2/5 of the units that the key has left.
+//
+// The bucket has 100 units, and refills too slowly to matter. Each partition cuts off nodes 0 and 1 from the others.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -7,46 +10,47 @@ import { tokenBucket } from "../../../../src/index.ts";
 import { Cluster } from "../cluster.ts";
 import { remaining } from "../quota-cluster.ts";
 
+const limits = [tokenBucket({ capacity: 100, refill: "1/d" })];
+const policies = { api: { limits, partition: "share" as const } };
+const SIDES = [["node-0", "node-1"]];
+
 test('after a partition under "share", every node counts exactly the allowed units', async () => {
   const random = createSeededRandom(1);
-  const limits = [tokenBucket({ capacity: 100, refill: "1/d" })];
-  const policies = { api: { limits, partition: "share" as const } };
   const cluster = new Cluster({ policies, nodes: 4, random });
-  const left = new Map(Array.from({ length: 30 }, (_, key) => [`${key}`, 100]));
-  /** Sends requests for each key to random nodes, and subtracts the allowed ones from `left`. */
-  const send = async (times: number) => {
-    for (let time = 0; time < times; time += 1) {
-      for (const [key, units] of left) {
+  const expectedByKey = new Map(Array.from({ length: 30 }, (_, key) => [`${key}`, 100]));
+  /** Sends requests for each key to random nodes, and subtracts the allowed ones from `expectedByKey`. */
+  const sendRounds = async (rounds: number) => {
+    for (let round = 0; round < rounds; round += 1) {
+      for (const [key, units] of expectedByKey) {
         const allowed = await cluster.ask(below(random, 4), "api", key);
-        left.set(key, units - allowed);
+        expectedByKey.set(key, units - allowed);
       }
       await cluster.pass(150);
     }
   };
 
   await cluster.pass(1_000);
-  await send(7);
-  cluster.weather.sides = [["node-0", "node-1"]];
-  await send(25);
+  await sendRounds(7);
+  cluster.weather.sides = SIDES;
+  await sendRounds(25);
   cluster.weather.sides = [];
-  await send(7);
+  await sendRounds(7);
   await cluster.pass(3_000);
 
-  for (const [key, units] of left)
+  for (const [key, units] of expectedByKey)
     assert.deepEqual(await remaining(cluster, key), [units, units, units, units]);
 });
 
 test("a side gets the part of its nodes, or one larger request, and the rest when the partition heals", async () => {
-  const limits = [tokenBucket({ capacity: 100, refill: "1/d" })];
-  const policies = { api: { limits, partition: "share" as const } };
   const cluster = new Cluster({ policies, nodes: 5, random: createSeededRandom(1) });
   await cluster.pass(1_000);
   assert.equal(await cluster.ask(0, "api", "k", 50), 50);
   await cluster.pass(500);
 
-  cluster.weather.sides = [["node-0", "node-1"]];
+  cluster.weather.sides = SIDES;
   await cluster.pass(2_000);
   assert.equal(await cluster.ask(0, "api", "k", 50), 20, "two fifths of the remaining 50");
+  // The share of an unused key is 40. One request of 45 passes all the same, but no second one.
   assert.equal(await cluster.ask(0, "api", "large", 2, 45), 45);
 
   await cluster.pass(500);
@@ -56,5 +60,5 @@ test("a side gets the part of its nodes, or one larger request, and the rest whe
 
   cluster.weather.sides = [];
   await cluster.pass(2_000);
-  assert.equal(await cluster.ask(0, "api", "k", 50), 30);
+  assert.equal(await cluster.ask(0, "api", "k", 50), 100 - 50 - 20);
 });

@@ -1,4 +1,9 @@
-// The HTTP transport of gossip on real sockets: what it delivers and rejects, whatever its peers send, and its options.
+// The HTTP transport of gossip sends each message as a POST to /gossip of a peer. These tests use real sockets: what it
+// delivers, what it rejects, how it survives hostile clients and peers, and its options.
+//
+// `startNode()` starts a transport without a limiter. It lists the messages that it has `received`, and the reasons for
+// the incoming ones that it `rejected` and the outgoing ones that it `lost`. The first five nodes of a test are each
+// other's members.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -9,37 +14,45 @@ import { gossip, type HttpTransportOptions, httpTransport } from "tidegate/gossi
 import { eventually } from "tidegate-test-support/eventually";
 import { fc } from "tidegate-test-support/fast-check";
 import { startFaultProxy } from "tidegate-test-support/fault-proxy";
-import { freePort } from "tidegate-test-support/free-port";
-import { NODE_TLS, STRANGER_TLS, startNode } from "tidegate-test-support/gossip-node";
+import {
+  freeAddresses,
+  NODE_TLS,
+  STRANGER_TLS,
+  startNode,
+} from "tidegate-test-support/gossip-node";
 import { type TestContext, test } from "vitest";
 import { MAX_IN_FLIGHT } from "../../../../src/coordination/gossip/http/peer-link.ts";
 
 const bytes = (text: string): Uint8Array => Buffer.from(text);
 
-test("limiters share a burst before the next round, also halfway through a change of the secret", async (context) => {
-  const secrets = ["the old secret of this test", "the new secret of this test"];
-  const ports = [await freePort(), await freePort()];
-  const members = ports.map((port) => `127.0.0.1:${port}`);
-  const limiters: Limiter[] = [];
+/** Starts a limiter for each list of secrets. Their rounds are a minute apart, so only early reports carry counts. */
+async function startLimiters(context: TestContext, secretsByNode: string[][]): Promise<Limiter[]> {
+  const members = await freeAddresses(secretsByNode.length);
   const transports = await Promise.all(members.map((listen) => httpTransport({ listen, members })));
-  for (const transport of transports) {
-    const secret = transport === transports[0] ? secrets : secrets.toReversed();
+
+  return transports.map((transport, node) => {
     const limiter = createLimiter({
       coordination: "gossip",
-      gossip: gossip({ transport, secret, interval: "1m" }),
+      gossip: gossip({ transport, secret: secretsByNode[node]!, interval: "1m" }),
       policies: { api: { limits: [tokenBucket({ capacity: 30, refill: "1/h" })] } },
     });
     context.onTestFinished(() => limiter.close());
-    limiters.push(limiter);
-  }
+    return limiter;
+  });
+}
 
+// Delivery
+
+test("limiters share a burst before the next round, also halfway through a change of the secret", async (context) => {
+  const secrets = ["the old secret of this test", "the new secret of this test"];
+  const limiters = await startLimiters(context, [secrets, secrets.toReversed()]);
   const request = { policy: "api", key: "k" };
   const [a, b] = limiters as [Limiter, Limiter];
   await Promise.all([a.ping(), b.ping()]);
 
   const burst = await Promise.all(Array.from({ length: 25 }, () => a.check(request)));
   assert.ok(burst.every(({ allowed }) => allowed));
-  await eventually(async () => assert.equal((await b.peek(request)).remaining, 5));
+  await eventually(async () => assert.equal((await b.peek(request)).remaining, 30 - 25));
 });
 
 test("messages arrive in both directions, over connections that are kept", async (context) => {
@@ -82,6 +95,8 @@ test("a message that is too large is not sent, or rejected by the receiver, and 
   a.transport.send(b.transport.address, new Uint8Array(1_000));
   await eventually(() => assert.equal(b.received.length, 1));
 });
+
+// Hostile clients and peers
 
 /** Sends a request as any HTTP client would; resolves to the status. */
 async function statusOf(port: number, options: RequestOptions, body = ""): Promise<number> {
@@ -148,6 +163,22 @@ for (const { name, tls } of [
   });
 }
 
+/** Broken answers for fast-check: noise, noise after the protocol's name, and HTTP that a peer never sends. */
+function brokenAnswers() {
+  const status = Buffer.from("HTTP/1.1 ");
+  const heads = [
+    "101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n",
+    "200 OK\r\nContent-Length: 9\r\n\r\nshort",
+    "100 Continue\r\n\r\n",
+    `204 x\r\nx: ${"x".repeat(99_999)}\r\n\r\n`,
+  ];
+  return fc.oneof(
+    fc.uint8Array({ maxLength: 200 }),
+    fc.uint8Array({ maxLength: 200 }).map((rest) => Buffer.concat([status, rest])),
+    fc.constantFrom(...heads).map((head) => Buffer.concat([status, Buffer.from(head)])),
+  );
+}
+
 test("whatever a peer answers, only that message is lost", async (context) => {
   let answer: Uint8Array = Buffer.alloc(0);
   const server = createServer((socket) => {
@@ -161,24 +192,13 @@ test("whatever a peer answers, only that message is lost", async (context) => {
   });
 
   const address = `127.0.0.1:${(server.address() as AddressInfo).port}`;
-  const status = Buffer.from("HTTP/1.1 ");
-  const heads = [
-    "101 Switching Protocols\r\nConnection: upgrade\r\nUpgrade: x\r\n\r\n",
-    "200 OK\r\nContent-Length: 9\r\n\r\nshort",
-    "100 Continue\r\n\r\n",
-    `204 x\r\nx: ${"x".repeat(99_999)}\r\n\r\n`,
-  ];
-  const answers = fc.oneof(
-    fc.uint8Array({ maxLength: 200 }),
-    fc.uint8Array({ maxLength: 200 }).map((rest) => Buffer.concat([status, rest])),
-    fc.constantFrom(...heads).map((head) => Buffer.concat([status, Buffer.from(head)])),
-  );
 
   await fc.assert(
-    fc.property(answers, async (given) => {
-      answer = given;
+    fc.property(brokenAnswers(), async (brokenAnswer) => {
+      answer = brokenAnswer;
       const node = await startNode(context);
       node.transport.send(address, bytes("x"));
+      // Closing waits for the message in flight.
       await node.transport.close();
       assert.equal(node.lost.length, 1);
     }),
@@ -189,9 +209,11 @@ test("whatever a peer answers, only that message is lost", async (context) => {
 test("an unfinished request is closed after seconds", { tags: "long" }, async (context) => {
   const { transport, received } = await startNode(context);
   const head = "POST /gossip HTTP/1.1\r\nHost: a\r\n";
-  const silent = ["", head, `${head}Content-Length: 9\r\n\r\nshort`];
+  const unfinished = ["", head, `${head}Content-Length: 9\r\n\r\nshort`];
 
-  const sockets = await Promise.all(silent.map((text) => connectAndWrite(transport.port, text)));
+  const sockets = await Promise.all(
+    unfinished.map((text) => connectAndWrite(transport.port, text)),
+  );
   await Promise.all(sockets.map((socket) => once(socket, "close")));
 
   assert.deepEqual(received, []);
@@ -202,13 +224,14 @@ test("unfinished messages take 64 MiB at most", async (context) => {
   const head = "POST /gossip HTTP/1.1\r\nHost: a\r\nContent-Length: 4000000\r\n\r\n";
   const part = Buffer.concat([Buffer.from(head), new Uint8Array(3_900_000)]);
 
-  // 17 of these parts fit into 64 MiB.
+  // 17 of these parts fit into 64 MiB, so exactly one is rejected.
   const sockets = await Promise.all(
     Array.from({ length: 18 }, () => connectAndWrite(node.transport.port, part)),
   );
   await eventually(() => assert.deepEqual(node.rejected, ["too-large"]));
   assert.equal(sockets.length, 18);
 
+  // Once these connections have gone, there is room for a large message again.
   for (const socket of sockets) socket.destroy();
   const friend = await startNode(context, { maxBytes: 4_000_000 });
   await eventually(() => {
@@ -216,6 +239,8 @@ test("unfinished messages take 64 MiB at most", async (context) => {
     assert.ok(node.received.length > 0);
   });
 });
+
+// Start, TLS and addresses
 
 test("before gossip opens it, a transport answers that the node is starting", async (context) => {
   const a = await startNode(context);
@@ -278,10 +303,10 @@ test("a message with a wrong sender address only causes lost messages", async (c
 
   const lostBefore = a.lost.length;
   // Host names that are invalid in a URL, or do not exist.
-  const odd = ["tidegate.1:8083", "a.0x7f:1", "1.2.3.4.5.6.x.7:1", "_:1", "xn--a:1"];
-  for (const address of odd) a.transport.send(address, bytes("x"));
+  const unknownHosts = ["tidegate.1:8083", "a.0x7f:1", "1.2.3.4.5.6.x.7:1", "_:1", "xn--a:1"];
+  for (const address of unknownHosts) a.transport.send(address, bytes("x"));
   await a.transport.close();
-  assert.equal(a.lost.length, lostBefore + odd.length);
+  assert.equal(a.lost.length, lostBefore + unknownHosts.length);
 });
 
 test("it listens on IPv6 too, and names an address that other nodes reach", async (context) => {
@@ -302,11 +327,11 @@ test("it listens on IPv6 too, and names an address that other nodes reach", asyn
 test("`advertise` has the port of `listen` unless it names one", async (context) => {
   const advertised = async (advertise: string) => {
     const { transport } = await startNode(context, { advertise });
-    return transport.address.replace(`:${transport.port}`, ":own");
+    return transport.address.replace(`:${transport.port}`, ":PORT");
   };
 
-  assert.equal(await advertised("node-1"), "node-1:own");
-  assert.equal(await advertised("fd00::1"), "[fd00::1]:own");
+  assert.equal(await advertised("node-1"), "node-1:PORT");
+  assert.equal(await advertised("fd00::1"), "[fd00::1]:PORT");
   assert.equal(await advertised("node-1:7"), "node-1:7");
 
   const { transport } = await startNode(context, { listen: "0.0.0.0:0" });
@@ -315,17 +340,16 @@ test("`advertise` has the port of `listen` unless it names one", async (context)
 
 test("members may be the addresses of a DNS name", async (context: TestContext) => {
   const { transport } = await startNode(context, { members: { dns: "localhost:7" } });
-  assert.ok(transport.members().some((one) => ["127.0.0.1:7", "[::1]:7"].includes(one)));
+  assert.ok(transport.members().some((member) => ["127.0.0.1:7", "[::1]:7"].includes(member)));
   assert.equal(transport.knowsMembers!(), true);
 
   const unknown = await startNode(context, { members: { dns: "no-such-name.invalid:7" } });
   assert.equal(unknown.transport.knowsMembers!(), false);
 });
 
-test("the error for a wrong option names it, and never shows a key", async (context) => {
-  const taken = `127.0.0.1:${(await startNode(context)).transport.port}`;
-  const good = { listen: "127.0.0.1:0", members: ["a"] };
-  const table: { wrong: object; message: RegExp }[] = [
+/** Returns wrong options with their errors. Another server listens on the address `taken`. */
+function wrongOptions(taken: string): { wrong: object; message: RegExp }[] {
+  return [
     {
       wrong: { listen: taken },
       message: /^listen must be a free address of this machine: .*EADDRINUSE/,
@@ -352,8 +376,13 @@ test("the error for a wrong option names it, and never shows a key", async (cont
       message: /^unknown option "member" of httpTransport; did you mean "members"/,
     },
   ];
+}
 
-  for (const { wrong, message } of table) {
+test("the error for a wrong option names it, and never shows a key", async (context) => {
+  const taken = `127.0.0.1:${(await startNode(context)).transport.port}`;
+  const good = { listen: "127.0.0.1:0", members: ["a"] };
+
+  for (const { wrong, message } of wrongOptions(taken)) {
     const options: object = { ...good, ...wrong };
     await assert.rejects(httpTransport(options as HttpTransportOptions), (error: Error) => {
       assert.match(error.message, message);

@@ -1,4 +1,8 @@
-// A new node is ready only with the counts of the others, however long their transfer takes.
+// A node that starts has "joined", and is ready, only once it has the counts of its peers, however long their transfer
+// takes. But it does not wait for ever: it gives up after 2 s on peers that are down, after 30 s on one that listens
+// but sends nothing new, and after a minute if no member is found or lists it.
+//
+// Time is virtual. In most tests node 0 has exhausted keys, and node 1 is the newcomer.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -10,10 +14,14 @@ const KEYS = 1_500;
 /** One request exhausts a key. */
 const policies = { day: { limits: [fixedWindow({ limit: 1, window: "1d" })] } };
 
+/** Small messages make a transfer take many round trips. */
+function createFirstNode(): Cluster {
+  return new Cluster({ policies, nodes: 1, random: createSeededRandom(5), maxMessageBytes: 1_024 });
+}
+
 /** Starts a second node beside one with many exhausted keys. Their transfer takes several seconds. */
-async function startSecond(): Promise<Cluster> {
-  const random = createSeededRandom(5);
-  const cluster = new Cluster({ policies, nodes: 1, random, maxMessageBytes: 1_024 });
+async function startSlowTransfer(): Promise<Cluster> {
+  const cluster = createFirstNode();
   await cluster.pass(500);
   for (let key = 0; key < KEYS; key += 1) assert.equal(await cluster.ask(0, "day", `k${key}`), 1);
   await cluster.pass(2_000);
@@ -23,8 +31,8 @@ async function startSecond(): Promise<Cluster> {
   return cluster;
 }
 
-/** Returns the milliseconds until the second node has joined. */
-async function untilJoined(cluster: Cluster): Promise<number> {
+/** Returns the milliseconds until node 1 has joined; a minute at most. */
+async function waitUntilJoined(cluster: Cluster): Promise<number> {
   let ms = 0;
   while (ms < 60_000 && !cluster.nodes[1]!.status().joined) {
     await cluster.pass(50);
@@ -34,8 +42,8 @@ async function untilJoined(cluster: Cluster): Promise<number> {
 }
 
 test("a node whose state transfer takes long allows no exhausted key once it is ready", async () => {
-  const cluster = await startSecond();
-  const ms = await untilJoined(cluster);
+  const cluster = await startSlowTransfer();
+  const ms = await waitUntilJoined(cluster);
   assert.ok(ms > 3_000 && ms < 60_000, `${ms} ms`);
 
   let allowed = 0;
@@ -44,17 +52,17 @@ test("a node whose state transfer takes long allows no exhausted key once it is 
 });
 
 test("a node is ready two seconds after its state transfer has stalled", async () => {
-  const cluster = await startSecond();
+  const cluster = await startSlowTransfer();
   await cluster.pass(1_500);
   cluster.kill(0);
-  const ms = await untilJoined(cluster);
+  const ms = await waitUntilJoined(cluster);
   assert.ok(ms > 1_500 && ms < 2_600, `${ms} ms`);
   const { keys } = cluster.nodes[1]!.status();
   assert.ok(keys > 0 && keys < KEYS, `${keys} keys`);
 });
 
 test("a node that all members reject waits until one lists it and has sent the counts", async () => {
-  const cluster = await startSecond();
+  const cluster = await startSlowTransfer();
   cluster.isRejected = true;
   cluster.weather.blocks = () => true;
   await cluster.pass(120_000);
@@ -62,7 +70,7 @@ test("a node that all members reject waits until one lists it and has sent the c
 
   cluster.isRejected = false;
   cluster.weather.blocks = () => false;
-  await untilJoined(cluster);
+  await waitUntilJoined(cluster);
   for (let key = 0; key < KEYS; key += 1) assert.equal(await cluster.ask(1, "day", `k${key}`), 0);
 });
 
@@ -90,12 +98,7 @@ test("a node whose members cannot be found waits a minute for them", async () =>
 });
 
 test("if many nodes start at once, none is ready without the counts", async () => {
-  const cluster = new Cluster({
-    policies,
-    nodes: 1,
-    random: createSeededRandom(5),
-    maxMessageBytes: 1_024,
-  });
+  const cluster = createFirstNode();
   for (let key = 0; key < 600; key += 1) await cluster.ask(0, "day", `k${key}`);
   await cluster.pass(70_000);
 
@@ -110,16 +113,16 @@ test("if many nodes start at once, none is ready without the counts", async () =
   }
 });
 
+// Peers that are paused, slow or down
+
 const FEW_KEYS = 50;
 
-/** Returns a cluster of one node whose keys are exhausted and compacted. Its transports can tell which nodes run. */
-async function startFirst(members: number): Promise<Cluster> {
-  const cluster = new Cluster({
-    policies,
-    nodes: 1,
-    random: createSeededRandom(5),
-    maxMessageBytes: 1_024,
-  });
+/**
+ * Returns a cluster in which only node 0 runs so far. Its keys were exhausted so long ago that ordinary messages no
+ * longer have them: a newcomer must copy its store. The transports can tell a paused peer from one that is down.
+ */
+async function createLoneNode({ members }: { members: number }): Promise<Cluster> {
+  const cluster = createFirstNode();
   cluster.isListening = (peer) =>
     cluster.nodes.some(({ address, isDown }) => address === peer && !isDown);
   for (let key = 0; key < FEW_KEYS; key += 1) await cluster.ask(0, "day", `k${key}`);
@@ -128,7 +131,7 @@ async function startFirst(members: number): Promise<Cluster> {
   return cluster;
 }
 
-function stateOfSecond(cluster: Cluster) {
+function stateOfNewcomer(cluster: Cluster) {
   const { joined, joinTimedOut, slowPeers, keys } = cluster.nodes[1]!.status();
   return { joined, joinTimedOut, slowPeers, keys };
 }
@@ -138,70 +141,70 @@ const COMPLETE = { joined: true, joinTimedOut: false, slowPeers: [], keys: FEW_K
 const TIMED_OUT = { joined: true, joinTimedOut: true, slowPeers: [], keys: 0 };
 
 test("a node waits for a paused peer, and is ready with all its counts", async () => {
-  const cluster = await startFirst(2);
+  const cluster = await createLoneNode({ members: 2 });
   cluster.nodes[0]!.isAsleep = true;
   cluster.start(1);
 
   await cluster.pass(20_000);
-  assert.deepEqual(stateOfSecond(cluster), WAITING);
+  assert.deepEqual(stateOfNewcomer(cluster), WAITING);
 
   cluster.wake(cluster.nodes[0]!);
-  await untilJoined(cluster);
-  assert.deepEqual(stateOfSecond(cluster), COMPLETE);
+  await waitUntilJoined(cluster);
+  assert.deepEqual(stateOfNewcomer(cluster), COMPLETE);
 });
 
 test("a node gives up on a paused peer after 30 seconds, and gets the counts later", async () => {
-  const cluster = await startFirst(2);
+  const cluster = await createLoneNode({ members: 2 });
   cluster.nodes[0]!.isAsleep = true;
   cluster.start(1);
 
   await cluster.pass(29_500);
-  assert.deepEqual(stateOfSecond(cluster), WAITING);
+  assert.deepEqual(stateOfNewcomer(cluster), WAITING);
 
   await cluster.pass(1_000);
-  assert.deepEqual(stateOfSecond(cluster), { ...TIMED_OUT, slowPeers: ["node-0"] });
+  assert.deepEqual(stateOfNewcomer(cluster), { ...TIMED_OUT, slowPeers: ["node-0"] });
 
   cluster.wake(cluster.nodes[0]!);
   await cluster.pass(2_000);
-  assert.equal(stateOfSecond(cluster).keys, FEW_KEYS);
+  assert.equal(stateOfNewcomer(cluster).keys, FEW_KEYS);
 });
 
 test("a node stops waiting for a paused peer when that is killed", async () => {
-  const cluster = await startFirst(2);
+  const cluster = await createLoneNode({ members: 2 });
   cluster.nodes[0]!.isAsleep = true;
   cluster.start(1);
   await cluster.pass(5_000);
   cluster.kill(0);
   await cluster.pass(200);
-  assert.deepEqual(stateOfSecond(cluster), TIMED_OUT);
+  assert.deepEqual(stateOfNewcomer(cluster), TIMED_OUT);
 });
 
 test("a paused peer delays nothing if another peer has the counts", async () => {
-  const cluster = await startFirst(3);
+  const cluster = await createLoneNode({ members: 3 });
   cluster.start(2).isAsleep = true;
   cluster.start(1);
   await cluster.pass(500);
-  assert.deepEqual(stateOfSecond(cluster), COMPLETE);
+  assert.deepEqual(stateOfNewcomer(cluster), COMPLETE);
 });
 
 test("a node gets all counts from a peer whose every answer takes seconds", async () => {
-  const cluster = await startFirst(2);
+  const cluster = await createLoneNode({ members: 2 });
   cluster.weather.latencyUs = 2_000_000;
   cluster.start(1);
-  await untilJoined(cluster);
-  assert.deepEqual(stateOfSecond(cluster), COMPLETE);
+  await waitUntilJoined(cluster);
+  assert.deepEqual(stateOfNewcomer(cluster), COMPLETE);
 });
 
 test("a node that was frozen itself does not take its peers for absent", async () => {
-  const cluster = await startFirst(2);
+  const cluster = await createLoneNode({ members: 2 });
   cluster.isListening = () => false;
-  const second = cluster.start(1);
-  second.isAsleep = true;
+  const newcomer = cluster.start(1);
+  newcomer.isAsleep = true;
   await cluster.pass(5_000);
 
-  cluster.wake(second);
-  await untilJoined(cluster);
-  assert.deepEqual(stateOfSecond(cluster), COMPLETE);
+  cluster.wake(newcomer);
+  await waitUntilJoined(cluster);
+  assert.deepEqual(stateOfNewcomer(cluster), COMPLETE);
 });
 
 for (const { files, lines } of [
@@ -209,11 +212,11 @@ for (const { files, lines } of [
   { files: "damaged files", lines: ["0 first damaged"] },
 ] as const) {
   test(`nodes that start together with ${files} wait only two seconds for an absent member`, async () => {
-    const cluster = await startFirst(3);
+    const cluster = await createLoneNode({ members: 3 });
     cluster.kill(0);
     for (const node of [1, 2]) cluster.start(node, lines);
 
     await cluster.pass(2_500);
-    assert.deepEqual(stateOfSecond(cluster), TIMED_OUT);
+    assert.deepEqual(stateOfNewcomer(cluster), TIMED_OUT);
   });
 }

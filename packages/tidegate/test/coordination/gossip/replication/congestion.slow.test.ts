@@ -1,9 +1,13 @@
-// On links of bounded bandwidth, gossip recovers from a stall or a restart while the requests go on.
+// A node that was stalled or restarted must catch up with many counts. On a link of bounded bandwidth, large answers
+// then queue up, and further requests for the same counts would keep that queue long. Gossip must recover while the
+// traffic goes on.
+//
+// Three nodes in virtual time have a quota of 1,000 units for each key. The key "early" is used only at the start.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
 import type { Cluster } from "../cluster.ts";
-import { createCluster, month, remaining } from "../quota-cluster.ts";
+import { createCluster, remaining } from "../quota-cluster.ts";
 
 const KEYS = 5_000;
 /** About five times the traffic that a node receives in these tests. */
@@ -33,7 +37,7 @@ function limitBandwidth(cluster: Cluster): number[] {
 }
 
 /** Sends 500 requests a second, for one key after another, to the nodes that are awake. */
-async function sendTraffic(cluster: Cluster, seconds: number): Promise<void> {
+async function sendTraffic(cluster: Cluster, { seconds }: { seconds: number }): Promise<void> {
   for (let request = 0; request < 500 * seconds; request += 1) {
     const node = request % cluster.nodes.length;
     if (!cluster.nodes[node]!.isAsleep) await cluster.ask(node, "api", `k${request % KEYS}`);
@@ -45,7 +49,7 @@ const FAULTS = {
   async stall(cluster: Cluster) {
     const node = cluster.nodes[1]!;
     node.isAsleep = true;
-    await sendTraffic(cluster, 10);
+    await sendTraffic(cluster, { seconds: 10 });
     cluster.wake(node);
   },
   async restart(cluster: Cluster) {
@@ -60,18 +64,21 @@ for (const [name, causeFault] of Object.entries(FAULTS)) {
   test(`after a ${name}, a node gets all counts, and messages arrive within a round again`, {
     tags,
   }, async () => {
-    const policies = { api: { limits: month(1_000) } };
-    const cluster = await createCluster({ policies, interval: "100ms" });
+    const cluster = await createCluster({ interval: "100ms" });
     const delaysUs = limitBandwidth(cluster);
     await cluster.ask(0, "api", "early", 7);
-    await sendTraffic(cluster, 40);
+    await sendTraffic(cluster, { seconds: 40 });
 
     await causeFault(cluster);
-    await sendTraffic(cluster, 30);
-    assert.deepEqual(await remaining(cluster, "early"), [993, 993, 993]);
+    await sendTraffic(cluster, { seconds: 30 });
+    assert.deepEqual(
+      await remaining(cluster, "early"),
+      [993, 993, 993],
+      "the 7 units count everywhere",
+    );
 
     delaysUs.length = 0;
-    await sendTraffic(cluster, 3);
+    await sendTraffic(cluster, { seconds: 3 });
     const longestUs = Math.max(...delaysUs);
     assert.ok(longestUs > 0 && longestUs < INTERVAL_US, `a message took ${longestUs} µs`);
   });

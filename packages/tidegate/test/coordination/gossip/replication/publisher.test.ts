@@ -1,4 +1,9 @@
-// The messages of a node about its keys: changed ones only, the busiest first, each in its window.
+// Checks only add to the numbers of a key. Once in each round, the publisher copies those that have changed into the
+// key's register: this node's running total, which its peers fetch. A register also has the key's demand, its rate of
+// requests, and the windows in which its units were allowed.
+//
+// Each write raises the node's version, which starts at 1. A register's id is the version of its first write. A round
+// is 100 ms of a manual clock, which starts at the beginning of a minute.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -6,7 +11,7 @@ import { decodeDemand } from "../../../../src/coordination/gossip/counts/demand.
 import { startWindows } from "../../../../src/coordination/gossip/replication/own-windows.ts";
 import { Publisher } from "../../../../src/coordination/gossip/replication/publisher.ts";
 import { MAX_SENT_UNITS } from "../../../../src/coordination/gossip/wire/bytes.ts";
-import { fixedWindow, slidingWindow, tokenBucket } from "../../../../src/index.ts";
+import { fixedWindow, type Limit, slidingWindow, tokenBucket } from "../../../../src/index.ts";
 import { createPolicy } from "../../../../src/policy/policy.ts";
 import { nodeStateOf } from "../messages.ts";
 import { createRig } from "../rig.ts";
@@ -16,10 +21,10 @@ const ALL = Number.POSITIVE_INFINITY;
 const bucket = tokenBucket({ capacity: 100, refill: "100/s" });
 const minute = fixedWindow({ limit: 100, window: "1m" });
 
-function createPublisher(limits = [bucket] as Parameters<typeof createRig>[0], maxKeys = 1_000) {
+function createPublisher(limits: readonly Limit[] = [bucket], { keysPerRound = 1_000 } = {}) {
   const rig = createRig(limits);
-  const own = nodeStateOf("00000000000000aa");
-  const publisher = new Publisher(rig.context, own, maxKeys);
+  const ownState = nodeStateOf("00000000000000aa");
+  const publisher = new Publisher(rig.context, ownState, keysPerRound);
   /** Counts units of a key as allowed, or as refunded if they are negative. */
   const allow = (units: number, key = rig.key) => {
     key.demand.isIdle = false;
@@ -30,115 +35,127 @@ function createPublisher(limits = [bucket] as Parameters<typeof createRig>[0], m
       rig.store.check({ policy: key.counted.policy!, key: key.counted.name, cost: units });
   };
   /** Lets time pass, and publishes the changed keys. */
-  const round = (milliseconds = 100) => {
+  const runRound = (milliseconds = 100) => {
     rig.clock.advanceMs(milliseconds);
     publisher.publish(rig.steady());
   };
-  const keyOf = (name: string) => {
+  const activateKey = (name: string) => {
     const { keys } = rig.context;
     keys.findOrAdd("api", name).policy = rig.policy;
     return keys.activate("api", name);
   };
-  return { ...rig, own, publisher, allow, round, keyOf };
+  return { ...rig, ownState, publisher, allow, runRound, activateKey };
+}
+
+function repeat(times: number, step: () => void): void {
+  for (let time = 0; time < times; time += 1) step();
 }
 
 test("a key is sent only if its sum has changed", () => {
-  const { own, key, allow, round } = createPublisher();
-  round();
-  assert.equal(own.version, 1);
+  const { ownState, key, allow, runRound } = createPublisher();
+  runRound();
+  assert.equal(ownState.version, 1);
 
   allow(5);
-  round();
-  assert.equal(own.version, 2);
+  runRound();
+  assert.equal(ownState.version, 2);
   assert.equal(key.lastRegister!.units, 5);
   assert.equal(key.lastRegister!.levelOf(0), 0);
 
   allow(-2);
-  round();
-  assert.equal(own.version, 3);
+  runRound();
+  assert.equal(ownState.version, 3);
   assert.equal(key.lastRegister!.units, 3);
 });
 
 test("demand is the mean of half a second, and decays without an update", () => {
-  const { own, key, allow, round } = createPublisher();
-  for (let time = 0; time < 30; time += 1) {
+  const { ownState, key, allow, runRound } = createPublisher();
+  repeat(30, () => {
     allow(10);
-    round();
-  }
+    runRound();
+  });
 
   const demand = decodeDemand(key.lastRegister!.demand);
+  // 10 units in each round are 100 a second.
   assert.ok(Math.abs(demand - 100) < 15, `${demand} a second`);
   assert.ok(!key.demand.isIdle);
 
-  const { version } = own;
-  for (let time = 0; time < 5; time += 1) round();
-  assert.ok(own.version - version <= 4);
+  const { version } = ownState;
+  repeat(5, runRound);
+  assert.ok(ownState.version - version <= 4);
+  // The second argument is the age of the report, in half seconds.
   assert.ok(decodeDemand(key.lastRegister!.demand, 1) < 60, "demand decays without an update");
 
-  for (let time = 0; time < 8; time += 1) round();
+  repeat(8, runRound);
   assert.equal(key.demand.unitsPerSecond, 0);
   assert.equal(decodeDemand(key.lastRegister!.demand, 2.6), 0);
   assert.equal(key.demand.isIdle, true);
 
-  const last = own.version;
-  for (let time = 0; time < 50; time += 1) round();
-  assert.equal(own.version, last, "an idle key is not published");
+  const last = ownState.version;
+  repeat(50, runRound);
+  assert.equal(ownState.version, last, "an idle key is not published");
 });
 
 test("a demand above the largest that can be sent counts as that, so that busy nodes share equally", () => {
-  const { own, key, allow, round } = createPublisher([fixedWindow({ limit: 1e14, window: "1d" })]);
-  for (let time = 0; time < 9; time += 1) {
+  const { ownState, key, allow, runRound } = createPublisher([
+    fixedWindow({ limit: 1e14, window: "1d" }),
+  ]);
+  repeat(9, () => {
     allow(1e12);
-    round();
-  }
+    runRound();
+  });
 
   assert.equal(key.demand.unitsPerSecond, decodeDemand(key.lastRegister!.demand));
   assert.equal(key.lastRegister!.units, 9e12);
-  assert.equal(own.version, 10);
+  assert.equal(ownState.version, 1 + 9);
 });
 
 test("if more keys changed than fit in a round, the hottest go first, and all are sent eventually", () => {
-  const { own, publisher, allow, round, keyOf } = createPublisher([bucket], 10);
-  const cold = keyOf("cold");
-  const keys = Array.from({ length: 30 }, (_, index) => keyOf(`hot:${index}`));
+  const { ownState, publisher, allow, runRound, activateKey } = createPublisher([bucket], {
+    keysPerRound: 10,
+  });
+  const cold = activateKey("cold");
+  const keys = Array.from({ length: 30 }, (_, index) => activateKey(`hot:${index}`));
   allow(1, cold);
   for (const [index, key] of keys.entries()) allow(index < 10 ? 64 : 2, key);
 
-  round();
-  assert.equal(publisher.waiting, 21);
+  runRound();
+  assert.equal(publisher.waiting, 31 - 10);
   assert.ok(keys.slice(0, 10).every((key) => key.lastRegister !== undefined));
   assert.equal(cold.lastRegister, undefined);
 
   let rounds = 0;
   for (; cold.lastRegister === undefined && rounds < 200; rounds += 1) {
     for (const key of keys) allow(16, key);
-    round();
+    runRound();
   }
   assert.ok(rounds > 0 && rounds < 60, `${rounds} rounds`);
 
-  publisher.publishAll(own.asOf + 1);
+  publisher.publishAll(ownState.asOf + 1);
   assert.equal(publisher.waiting, 0);
   for (const key of keys) assert.equal(key.lastRegister!.units, key.units);
 });
 
+// Windows
+
 test("windows roll: units belong to the current window or to the one before", () => {
-  const { key, allow, round, steady, clock } = createPublisher([minute]);
+  const { key, allow, runRound, steady, clock } = createPublisher([minute]);
   allow(7);
-  round();
+  runRound();
   assert.deepEqual(key.lastRegister!.windows, [
     { startedAt: steady() - 100_000, present: ALL, before: 0 },
   ]);
 
   clock.advanceMs(59_900);
   allow(4);
-  round();
+  runRound();
   assert.deepEqual(key.lastRegister!.windows, [
     { startedAt: steady() - 100_000, present: 4, before: 7 },
   ]);
 
   clock.advanceMs(120_000);
   allow(1);
-  round();
+  runRound();
   assert.deepEqual(
     key.lastRegister!.windows.map(({ present, before }) => ({ present, before })),
     [{ present: 1, before: 0 }],
@@ -147,9 +164,9 @@ test("windows roll: units belong to the current window or to the one before", ()
 });
 
 test("after a clock step back, units stay in the current window", () => {
-  const { key, allow, round, clock } = createPublisher([minute]);
+  const { key, allow, runRound, clock } = createPublisher([minute]);
   allow(7);
-  round();
+  runRound();
 
   clock.setUs(clock.now() - 600_000_000);
   allow(1);
@@ -158,84 +175,89 @@ test("after a clock step back, units stay in the current window", () => {
   assert.equal(key.units - key.windows[0]!.base, 8);
 });
 
+// When a register ends
+
 test("after a change of the number of limits, unsent units are sent", () => {
-  const { own, key, allow, round } = createPublisher([minute]);
+  const { ownState, key, allow, runRound } = createPublisher([minute]);
   allow(7);
-  round();
-  const before = key.lastRegister!;
+  runRound();
+  const oldRegister = key.lastRegister!;
 
   key.counted.policy = createPolicy("api", { limits: [minute, bucket] });
   allow(2);
-  round();
+  runRound();
 
-  assert.notEqual(key.lastRegister, before);
+  assert.notEqual(key.lastRegister, oldRegister);
   assert.equal(key.lastRegister!.units, 2);
   assert.equal(key.lastRegister!.limitCount, 2);
   assert.equal(key.lastRegister!.windows[0]!.present, ALL);
-  assert.equal(own.log.size, 2);
-  assert.equal(before.demand, 0);
+  assert.equal(ownState.log.size, 2);
+  assert.equal(oldRegister.demand, 0);
 });
 
 test("a register is continued until it is closed or has expired, and the next one has the later units", () => {
-  const { own, key, context, allow, round } = createPublisher([
+  const { ownState, key, context, allow, runRound } = createPublisher([
     slidingWindow({ limit: 9, window: "1m" }),
   ]);
   const publish = (units: number, afterMs = 100) => {
     allow(units);
-    round(afterMs);
+    runRound(afterMs);
     const { id, units: total } = key.lastRegister!;
     return { id, units: total };
   };
 
+  // A register expires 2.25 windows after its last write. Compaction closes it at once.
   assert.deepEqual(publish(3), { id: 2, units: 3 });
   assert.deepEqual(publish(1, 100_000), { id: 2, units: 4 });
 
-  context.keys.compact(own, own.version);
+  context.keys.compact(ownState, ownState.version);
   assert.deepEqual(publish(2), { id: 4, units: 2 });
   assert.deepEqual(publish(1, 300_000), { id: 5, units: 1 });
 });
 
 test("a key that becomes active again continues the windows of its register", () => {
-  const { key, context, allow, round, keyOf } = createPublisher([minute]);
+  const { key, context, allow, runRound, activateKey } = createPublisher([minute]);
   allow(7);
-  round(60_000);
+  runRound(60_000);
   allow(4);
-  round();
+  runRound();
 
+  // The key becomes idle, and only its register stays.
   context.keys.filterActive(() => false);
-  const again = keyOf("k");
-  allow(1, again);
-  round();
+  const reactivated = activateKey("k");
+  allow(1, reactivated);
+  runRound();
 
-  assert.equal(again.lastRegister, key.lastRegister);
+  assert.equal(reactivated.lastRegister, key.lastRegister);
   assert.deepEqual(
-    again.lastRegister!.windows.map(({ present, before }) => ({ present, before })),
-    [{ present: 5, before: 7 }],
+    reactivated.lastRegister!.windows.map(({ present, before }) => ({ present, before })),
+    [{ present: 4 + 1, before: 7 }],
   );
 });
 
 test("a sum that exceeds the maximum starts again", () => {
-  const { key, allow, round } = createPublisher();
+  const { key, allow, runRound } = createPublisher();
   allow(5);
+  // A register is replaced at half of the largest total that a message can have.
   key.units = MAX_SENT_UNITS / 2 - 3;
-  round();
-  const before = key.lastRegister!;
+  runRound();
+  const oldRegister = key.lastRegister!;
 
   allow(10);
-  round();
+  runRound();
 
-  assert.notEqual(key.lastRegister, before);
+  assert.notEqual(key.lastRegister, oldRegister);
   assert.equal(key.lastRegister!.units, 10);
 });
 
 test("a key that no longer uses gossip is not sent", () => {
-  const { own, key, allow, round } = createPublisher();
+  const { ownState, key, allow, runRound } = createPublisher();
   allow(5);
 
   key.counted.policy = undefined;
-  round();
-  assert.equal(own.version, 1);
+  runRound();
+  assert.equal(ownState.version, 1);
 
-  for (let time = 0; time < 20; time += 1) round();
+  repeat(20, runRound);
   assert.ok(key.demand.isIdle);
 });

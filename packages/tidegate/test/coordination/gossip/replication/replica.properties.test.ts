@@ -1,5 +1,8 @@
-// Properties of the replicated state. Messages may be lost, repeated, late and out of order: all nodes still reach the
-// same state for every key, the later version wins, and the counted units add up to the reported ones.
+// A replica is a node's copy of the registers of all nodes. A register is one node's running total for one key; it has
+// a single writer, so a merge keeps the later version. Messages may then be lost, repeated, late, truncated and out of
+// order: all nodes must still reach the same state, and count each unit once.
+//
+// The nodes here are bare replicas, without a store or timers, and the tests carry their messages.
 
 import assert from "node:assert/strict";
 import { fc } from "tidegate-test-support/fast-check";
@@ -45,12 +48,12 @@ class Node {
     });
   }
 
-  /** Adds units to the key's register, or to a new one if `isAnew`. */
-  allow(name: string, units: number, isAnew: boolean): void {
+  /** Adds units to the key's register, or to a new one. */
+  allow(name: string, units: number, { startsRegister = false } = {}): void {
     const { own } = this.replica;
     const key = this.keys.findOrAdd("api", name)!;
     let register = this.#registers.get(name);
-    if (register === undefined || isAnew) {
+    if (register === undefined || startsRegister) {
       register = this.keys.addOwn(own, key, 1);
       this.#registers.set(name, register);
     }
@@ -83,30 +86,31 @@ class Node {
   }
 }
 
+/** A sent message stays in flight until a step lets it arrive; if none does, it is lost. Indexes wrap around. */
 type Step =
-  | { readonly kind: "allow"; node: number; key: number; units: number; isAnew: boolean }
+  | { readonly kind: "allow"; node: number; key: number; units: number; startsRegister: boolean }
   | { readonly kind: "send"; from: number; to: number; isStale: boolean }
-  | { readonly kind: "arrive"; message: number; isKept: boolean }
+  | { readonly kind: "arrive"; message: number; arrivesAgain: boolean }
   | { readonly kind: "restart"; node: number };
 
-const node = fc.nat(4);
+const nodeIndex = fc.nat(4);
 const stepArbitrary: fc.Arbitrary<Step> = fc.oneof(
   {
     weight: 5,
     arbitrary: fc.record({
       kind: fc.constant("allow" as const),
-      node,
+      node: nodeIndex,
       key: fc.nat(2),
       units: fc.integer({ min: -3, max: 9 }),
-      isAnew: fc.nat(9).map((value) => value === 0),
+      startsRegister: fc.nat(9).map((value) => value === 0),
     }),
   },
   {
     weight: 5,
     arbitrary: fc.record({
       kind: fc.constant("send" as const),
-      from: node,
-      to: node,
+      from: nodeIndex,
+      to: nodeIndex,
       isStale: fc.boolean(),
     }),
   },
@@ -115,55 +119,69 @@ const stepArbitrary: fc.Arbitrary<Step> = fc.oneof(
     arbitrary: fc.record({
       kind: fc.constant("arrive" as const),
       message: fc.nat(50),
-      isKept: fc.boolean(),
+      arrivesAgain: fc.boolean(),
     }),
   },
-  { weight: 1, arbitrary: fc.record({ kind: fc.constant("restart" as const), node }) },
+  { weight: 1, arbitrary: fc.record({ kind: fc.constant("restart" as const), node: nodeIndex }) },
 );
 
 /** Exchanges messages between all nodes until nothing changes. */
 function settle(nodes: readonly Node[]): void {
   for (let round = 0; round < 40; round += 1) {
-    const before = JSON.stringify(nodes.map((one) => one.state()));
+    const before = JSON.stringify(nodes.map((node) => node.state()));
     for (const from of nodes) {
       for (const to of nodes) readInto(to.replica, from.writeDeltas(to.versions(), AMPLE_BYTES));
     }
-    if (JSON.stringify(nodes.map((one) => one.state())) === before) return;
+    if (JSON.stringify(nodes.map((node) => node.state())) === before) return;
   }
   assert.fail("it does not settle");
 }
 
-/** Starts `count` nodes, takes them through the steps, and returns those that run at the end. */
-function runHistory(count: number, maxBytes: number, steps: readonly Step[]): Node[] {
+/** Starts the nodes, takes them through the steps, and returns those that run at the end. */
+function runHistory(nodeCount: number, maxBytes: number, steps: readonly Step[]): Node[] {
   let instances = 0;
   const start = () => {
     instances += 1;
     return new Node(instances.toString(16).padStart(16, "0"));
   };
-  const nodes = Array.from({ length: count }, start);
+  const nodes = Array.from({ length: nodeCount }, start);
   const inFlight: { readonly to: number; readonly message: Uint8Array }[] = [];
-  const knownVersions = nodes.map((one) => one.versions());
+  const knownVersions = nodes.map((node) => node.versions());
 
   for (const step of steps) {
     if (step.kind === "allow") {
-      nodes[step.node % count]!.allow(KEYS[step.key]!, step.units, step.isAnew);
+      nodes[step.node % nodeCount]!.allow(KEYS[step.key]!, step.units, {
+        startsRegister: step.startsRegister,
+      });
     } else if (step.kind === "restart") {
-      nodes[step.node % count] = start();
+      nodes[step.node % nodeCount] = start();
     } else if (step.kind === "send") {
-      const to = step.to % count;
+      const to = step.to % nodeCount;
       // A stale sender goes by the versions that the receiver had earlier.
       if (!step.isStale) knownVersions[to] = nodes[to]!.versions();
-      const message = nodes[step.from % count]!.writeDeltas(knownVersions[to]!, maxBytes);
+      const message = nodes[step.from % nodeCount]!.writeDeltas(knownVersions[to]!, maxBytes);
       inFlight.push({ to, message });
     } else if (inFlight.length > 0) {
       const at = step.message % inFlight.length;
       const { to, message } = inFlight[at]!;
       // Deliver to the node that is there now, even if it has restarted since.
       readInto(nodes[to]!.replica, message);
-      if (!step.isKept) inFlight.splice(at, 1);
+      if (!step.arrivesAgain) inFlight.splice(at, 1);
     }
   }
   return nodes;
+}
+
+/** Checks that the units counted from each register add up to its current value. */
+function assertSums(node: Node, nodes: readonly Node[]): void {
+  for (const other of nodes) {
+    if (other === node) continue;
+    const { own } = other.replica;
+    for (const { id, key, units } of registersOf(own)) {
+      const name = `${own.instance} ${id} ${key.name}`;
+      assert.equal(node.counted.get(name) ?? 0, units, name);
+    }
+  }
 }
 
 test("all nodes converge after any history of late, lost, repeated and truncated messages", async () => {
@@ -172,59 +190,49 @@ test("all nodes converge after any history of late, lost, repeated and truncated
       fc.integer({ min: 2, max: 5 }),
       fc.constantFrom(60, 200, AMPLE_BYTES),
       fc.array(stepArbitrary, { maxLength: 120 }),
-      (count, maxBytes, steps) => {
-        const nodes = runHistory(count, maxBytes, steps);
+      (nodeCount, maxBytes, steps) => {
+        const nodes = runHistory(nodeCount, maxBytes, steps);
         settle(nodes);
 
-        const states = nodes.map((one) => one.state());
+        const states = nodes.map((node) => node.state());
         for (const state of states) assert.deepEqual(state, states[0]);
-        for (const one of nodes) assertSums(one, nodes);
+        for (const node of nodes) assertSums(node, nodes);
       },
     ),
     { numRuns: sized(300) },
   );
 });
 
-/** Checks that the units counted from each register add up to its current value. */
-function assertSums(one: Node, nodes: readonly Node[]): void {
-  for (const other of nodes) {
-    if (other === one) continue;
-    const { own } = other.replica;
-    for (const { id, key, units } of registersOf(own)) {
-      const name = `${own.instance} ${id} ${key.name}`;
-      assert.equal(one.counted.get(name) ?? 0, units, name);
-    }
-  }
-}
-
-/** Some messages of some nodes about the same keys. */
-const messages = fc
+/** Up to three nodes allow units of the same keys. Each sends its whole state at first, and after each request. */
+const messageLists = fc
   .array(fc.array(fc.tuple(fc.nat(2), fc.integer({ min: 1, max: 9 })), { maxLength: 8 }), {
     minLength: 1,
     maxLength: 3,
   })
   .map((histories) => {
     return histories.flatMap((requests, index) => {
-      const one = new Node(`${index}`.padStart(16, "e"));
-      const whole = [one.writeDeltas(new Map(), AMPLE_BYTES)];
+      const node = new Node(`${index}`.padStart(16, "e"));
+      const sent = [node.writeDeltas(new Map(), AMPLE_BYTES)];
       for (const [key, units] of requests) {
-        one.allow(KEYS[key]!, units, false);
-        whole.push(one.writeDeltas(new Map(), AMPLE_BYTES));
+        node.allow(KEYS[key]!, units);
+        sent.push(node.writeDeltas(new Map(), AMPLE_BYTES));
       }
-      return whole;
+      return sent;
     });
   });
 
 const stateAfter = (list: readonly Uint8Array[]) => {
-  const one = new Node("ffffffffffffffff");
-  for (const message of list) readInto(one.replica, message);
-  return one.state();
+  const node = new Node("ffffffffffffffff");
+  for (const message of list) readInto(node.replica, message);
+  return node.state();
 };
+
+const RELAY = "0000000000000000";
 
 test("merging is commutative, associative and idempotent", async () => {
   await fc.assert(
     fc.property(
-      messages.chain((list) => {
+      messageLists.chain((list) => {
         return fc.tuple(fc.constant(list), fc.shuffledSubarray(list, { minLength: list.length }));
       }),
       ([list, shuffled]) => {
@@ -232,13 +240,13 @@ test("merging is commutative, associative and idempotent", async () => {
         assert.deepEqual(stateAfter(shuffled), state);
         assert.deepEqual(stateAfter([...list, ...shuffled, ...list]), state);
 
-        // In groups: the node in the middle forwards registers that it merged.
+        // In groups: a relay forwards registers that it merged.
         const half = Math.floor(list.length / 2);
-        const middle = new Node("0000000000000000");
-        for (const message of shuffled.slice(half)) readInto(middle.replica, message);
-        const passedOn = middle.writeDeltas(new Map(), AMPLE_BYTES);
+        const relay = new Node(RELAY);
+        for (const message of shuffled.slice(half)) readInto(relay.replica, message);
+        const passedOn = relay.writeDeltas(new Map(), AMPLE_BYTES);
         const grouped = stateAfter([...shuffled.slice(0, half), passedOn]);
-        delete grouped["0000000000000000"];
+        delete grouped[RELAY];
         assert.deepEqual(grouped, state);
       },
     ),
@@ -246,14 +254,15 @@ test("merging is commutative, associative and idempotent", async () => {
 });
 
 test("the later of two versions is kept, in any order", () => {
-  const one = new Node("00000000000000aa");
-  one.allow("a", 5, false);
-  const early = one.writeDeltas(new Map(), 1_000);
-  one.allow("a", -2, false);
-  const late = one.writeDeltas(new Map(), 1_000);
+  const node = new Node("00000000000000aa");
+  node.allow("a", 5);
+  const early = node.writeDeltas(new Map(), 1_000);
+  node.allow("a", -2);
+  const late = node.writeDeltas(new Map(), 1_000);
 
   assert.equal(readMessage(late).deltas[0]!.registers[0]!.units, 3);
   assert.deepEqual(stateAfter([early, late]), stateAfter([late, early]));
+  // The register has the id 2 and the key "a". At version 3 it has 5 - 2 units.
   assert.deepEqual(stateAfter([late, early])["00000000000000aa"], {
     version: 3,
     registers: ["2 a v3 3"],

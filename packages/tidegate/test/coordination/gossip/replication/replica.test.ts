@@ -1,5 +1,9 @@
-// The replicated state: versions, logs, removed registers. Order, repetition, loss and delay of messages change
-// nothing, and nothing is counted twice.
+// A replica is a node's copy of the registers of all nodes; a register is one node's running total for one key. A node
+// numbers its writes with one rising version, from 2 on, and a register's id is the version of its first write. A
+// message has a digest, the sender's version of each node, and deltas: a node's writes after some version. Old
+// registers are compacted, that is removed, up to a version called the low watermark.
+//
+// In most tests node A writes, and the replica of node B receives. No order of messages may count a unit twice.
 
 import assert from "node:assert/strict";
 import { sized } from "tidegate-test-support/size";
@@ -33,7 +37,7 @@ interface Update {
   readonly previous: PreviousCount;
 }
 
-/** Creates the replica of node B, and a list of its updates. `copy()` returns its state of node A. */
+/** Creates the replica of node B, and a list of its updates. `copyOfA()` returns its state of node A. */
 function createReplica(maxBytes?: number) {
   const updates: Update[] = [];
   const keys = new CountedKeys(maxBytes);
@@ -43,11 +47,29 @@ function createReplica(maxBytes?: number) {
   const receive = (message: Uint8Array, now = 0, writtenAt = now) => {
     readInto(replica, message, now, writtenAt);
   };
-  return { replica, keys, updates, receive, copy: () => replica.find(A)! };
+  return { replica, keys, updates, receive, copyOfA: () => replica.find(A)! };
+}
+
+/** Returns a message with the writes of a node after a version. */
+function writesAfter(node: NodeState, version: number): Uint8Array {
+  return messageOf([[node, version]]);
+}
+
+/** Returns a message that is full after the first of these writes. */
+function firstWriteAfter(node: NodeState, version: number): Uint8Array {
+  return messageOf([[node, version]], 0, undefined, ONE_REGISTER_BYTES);
+}
+
+/** Returns a message that has only the digest of a node, written at the time `now`. */
+function digestOf(node: NodeState, now = 0): Uint8Array {
+  const writer = new MessageWriter(new ByteWriter(), headerOf(), now, 1_000);
+  writer.digest([node]);
+  writer.end();
+  return writer.bytes.slice();
 }
 
 /** Returns the ids in a node's log after a version, and the version that they reach. */
-const writtenAfter = (node: NodeState, from: number) => {
+const loggedAfterVersion = (node: NodeState, from: number) => {
   const ids: number[] = [];
   const to = node.visitAfter(from, ({ id }) => {
     ids.push(id);
@@ -56,15 +78,17 @@ const writtenAfter = (node: NodeState, from: number) => {
   return { ids, to };
 };
 
+// The log of writes
+
 test("a log returns the names and registers that changed after a version, in order", () => {
   const node = nodeStateOf(A);
   const registers = ["a", "b", "c"].map((name) => writeRegister(node, { policy: "api", name }));
-  assert.deepEqual(writtenAfter(node, 0), { ids: [2, 3, 4], to: 4 });
+  assert.deepEqual(loggedAfterVersion(node, 0), { ids: [2, 3, 4], to: 4 });
 
   updateRegister(registers[0]!, { units: 2 });
-  assert.deepEqual(writtenAfter(node, 0), { ids: [2, 3, 4, 2], to: 5 });
-  assert.deepEqual(writtenAfter(node, 3), { ids: [4, 2], to: 5 });
-  assert.deepEqual(writtenAfter(node, 5), { ids: [], to: 5 });
+  assert.deepEqual(loggedAfterVersion(node, 0), { ids: [2, 3, 4, 2], to: 5 });
+  assert.deepEqual(loggedAfterVersion(node, 3), { ids: [4, 2], to: 5 });
+  assert.deepEqual(loggedAfterVersion(node, 5), { ids: [], to: 5 });
   assert.equal(
     node.visitAfter(0, ({ id }) => id !== 4),
     3,
@@ -72,19 +96,19 @@ test("a log returns the names and registers that changed after a version, in ord
   );
 
   node.log.removeBetween(3, 4, () => true);
-  assert.deepEqual(writtenAfter(node, 0), { ids: [2, 3, 2], to: 5 });
+  assert.deepEqual(loggedAfterVersion(node, 0), { ids: [2, 3, 2], to: 5 });
 });
 
 test("a register that changes while its state is sent in parts is sent with its name", () => {
   const node = nodeStateOf(A);
-  const { updates, receive, copy } = createReplica();
+  const { updates, receive, copyOfA } = createReplica();
   const registers = ["a", "b"].map((name) => writeRegister(node, { policy: "api", name }));
   updateRegister(registers[0]!, { units: 7 });
 
   let messages = 0;
-  for (; (copy()?.version ?? 0) < node.version; messages += 1) {
+  for (; (copyOfA()?.version ?? 0) < node.version; messages += 1) {
     assert.ok(messages < 20);
-    receive(messageOf([[node, copy()?.version ?? 0]], 0, undefined, ONE_REGISTER_BYTES));
+    receive(firstWriteAfter(node, copyOfA()?.version ?? 0));
   }
 
   assert.ok(messages >= 3, `${messages}`);
@@ -109,27 +133,29 @@ test("a log is at most twice as long as the number of its registers", () => {
     steps += 1;
     return true;
   });
+  // Each register appears at its first write and at its last.
   assert.equal(steps, 4);
-  assert.deepEqual(writtenAfter(node, node.version - 1).ids, [3]);
+  assert.deepEqual(loggedAfterVersion(node, node.version - 1).ids, [3]);
 });
+
+// Repeated, late and missing messages
 
 test("a register is received once, with its previous value", () => {
   const node = nodeStateOf(A);
-  const { updates, receive, copy } = createReplica();
-  const message = messageOf([[node, 0]]);
-  receive(message);
+  const { updates, receive, copyOfA } = createReplica();
+  receive(writesAfter(node, 0));
 
   const register = writeRegister(node, { policy: "api", name: "k" }, { units: 5 });
-  const first = messageOf([[node, 1]]);
-  receive(first);
-  receive(first);
+  const withFive = writesAfter(node, 1);
+  receive(withFive);
+  receive(withFive);
 
   updateRegister(register, { units: 7 });
-  const second = messageOf([[node, 2]]);
+  const withSeven = writesAfter(node, 2);
   updateRegister(register, { units: 11 });
-  receive(messageOf([[node, 1]]));
-  receive(second);
-  receive(first);
+  receive(writesAfter(node, 1));
+  receive(withSeven);
+  receive(withFive);
 
   assert.deepEqual(
     updates.map(({ units, previous }) => ({
@@ -142,51 +168,45 @@ test("a register is received once, with its previous value", () => {
       { from: 5, to: 11, isInitial: false },
     ],
   );
-  assert.equal(copy().version, 4);
+  assert.equal(copyOfA().version, 4);
 });
 
 test("changes after a gap are ignored until the gap is filled", () => {
   const node = nodeStateOf(A);
-  const { updates, receive, copy } = createReplica();
+  const { updates, receive, copyOfA } = createReplica();
   writeRegister(node, { policy: "api", name: "a" });
   writeRegister(node, { policy: "api", name: "b" });
 
-  receive(messageOf([[node, 2]]));
+  receive(writesAfter(node, 2));
   assert.equal(updates.length, 0);
-  assert.equal(copy(), undefined);
+  assert.equal(copyOfA(), undefined);
 
-  receive(messageOf([[node, 0]]));
+  receive(writesAfter(node, 0));
   assert.equal(updates.length, 2);
-  assert.equal(copy().version, 3);
+  assert.equal(copyOfA().version, 3);
 });
 
 test("a relay with older values of a register changes nothing, also before its last entry has arrived", () => {
   const node = nodeStateOf(A);
-  const { updates, receive, copy } = createReplica();
+  const { updates, receive, copyOfA } = createReplica();
   const register = writeRegister(node, { policy: "api", name: "k" }, { units: 5 });
   writeRegister(node, { policy: "api", name: "a long name, which fills the message" });
   updateRegister(register, { units: 6 });
-  const older = messageOf([[node, 2]]);
+  const older = writesAfter(node, 2);
   updateRegister(register, { units: 8 });
 
-  receive(messageOf([[node, 0]], 0, undefined, ONE_REGISTER_BYTES));
-  assert.equal(copy().version, 2);
+  receive(firstWriteAfter(node, 0));
+  assert.equal(copyOfA().version, 2);
 
   receive(older);
-  receive(messageOf([[node, 4]]));
+  receive(writesAfter(node, 4));
   assert.deepEqual(
     updates.filter(({ key }) => key === "k").map(({ units }) => units),
     [8],
   );
 });
 
-/** Writes a message that has only the digest of a node. */
-function digestOf(node: NodeState): Uint8Array {
-  const writer = new MessageWriter(new ByteWriter(), headerOf(), 0, 1_000);
-  writer.digest([node]);
-  writer.end();
-  return writer.bytes.slice();
-}
+// Compaction and bounds
 
 test("a low watermark removes registers only when all writes before it was raised are here", () => {
   const node = nodeStateOf(A);
@@ -194,14 +214,15 @@ test("a low watermark removes registers only when all writes before it was raise
   const [hot] = ["hot", "idle"].map((name) =>
     writeRegister(node, { policy: "api", name }, { units: 1 }),
   );
-  receive(messageOf([[node, 0]]));
+  receive(writesAfter(node, 0));
 
+  // "hot" is written again at version 4. Without that write, the watermark would remove it together with "idle".
   updateRegister(hot!, { units: 2 });
   node.lowWatermark = 3;
   receive(digestOf(node));
   assert.equal(keys.size, 2);
 
-  receive(messageOf([[node, 3]]));
+  receive(writesAfter(node, 3));
   receive(digestOf(node));
   assert.equal(keys.size, 1);
   assert.equal(keys.find("api", "idle"), undefined);
@@ -214,30 +235,31 @@ test("a node lacks counts if writes after its version were compacted", () => {
     { loggedAfter: 3, lacksCounts: true },
   ]) {
     const node = nodeStateOf(A);
-    const { replica, receive, copy } = createReplica();
+    const { replica, receive, copyOfA } = createReplica();
     writeRegister(node, { policy: "api", name: "a" });
-    receive(messageOf([[node, 0]]));
+    receive(writesAfter(node, 0));
 
+    // The replica has version 2. Writes up to `loggedAfter` may be missing from the log of their sender.
     Object.assign(node, { version: 5, loggedAfter });
-    receive(messageOf([[node, 2]]));
+    receive(writesAfter(node, 2));
 
     assert.equal(replica.catchUp.lacksCounts, lacksCounts);
-    assert.equal(copy().loggedAfter, loggedAfter);
+    assert.equal(copyOfA().loggedAfter, loggedAfter);
   }
 });
 
 test("if there is no room for a register, it and the later ones wait for the next message", () => {
   const node = nodeStateOf(A);
   const roomForTwoRegisters = 700;
-  const { updates, receive, copy, keys } = createReplica(roomForTwoRegisters);
+  const { updates, receive, copyOfA, keys } = createReplica(roomForTwoRegisters);
   for (const name of ["a", "b", "c"]) writeRegister(node, { policy: "api", name });
 
-  receive(messageOf([[node, 0]]));
+  receive(writesAfter(node, 0));
   assert.equal(updates.length, 2);
-  assert.equal(copy().version, 3);
+  assert.equal(copyOfA().version, 3);
 
-  keys.compact(copy(), 3);
-  receive(messageOf([[node, 3]]));
+  keys.compact(copyOfA(), 3);
+  receive(writesAfter(node, 3));
   assert.deepEqual(
     updates.map(({ key }) => key),
     ["a", "b", "c"],
@@ -263,37 +285,34 @@ test("a node closes its registers if a peer has a higher version or low watermar
 test("the age of the state is never less than its writer can prove", () => {
   const node = nodeStateOf(A);
   node.asOf = -2_000_000;
-  const { receive, copy } = createReplica();
+  const { receive, copyOfA } = createReplica();
 
-  receive(messageOf([[node, 0]]), 10_000_000, 9_000_000);
-  assert.equal(copy().asOf, 7_000_000);
+  receive(writesAfter(node, 0), 10_000_000, 9_000_000);
+  // Received at 10 s, but written no earlier than 9 s, when its state was 2 s old.
+  assert.equal(copyOfA().asOf, 7_000_000);
 
-  const agedDigest = (version: number, ageUs: number) => {
-    const writer = new MessageWriter(new ByteWriter(), headerOf(), ageUs, 1_000);
-    writer.digest([Object.assign(nodeStateOf(A), { version })]);
-    writer.end();
-    return writer.bytes.slice();
-  };
+  const agedDigest = (version: number, ageUs: number) =>
+    digestOf(Object.assign(nodeStateOf(A), { version }), ageUs);
 
   receive(agedDigest(1, 1_000_000), 10_000_000, 9_500_000);
-  assert.equal(copy().asOf, 8_500_000);
+  assert.equal(copyOfA().asOf, 8_500_000);
 
   receive(agedDigest(2, 0), 10_000_000, 9_500_000);
-  assert.equal(copy().asOf, 8_500_000, "a newer copy does not prove the age of this one");
+  assert.equal(copyOfA().asOf, 8_500_000, "a newer copy does not prove the age of this one");
 
   receive(agedDigest(1, 0), 10_000_000, Number.NEGATIVE_INFINITY);
-  assert.equal(copy().asOf, 8_500_000, "nor does a message that is no answer");
+  assert.equal(copyOfA().asOf, 8_500_000, "nor does a message that is no answer");
 });
 
 test("the number of instances is bounded: stopped ones make room", () => {
   const { replica, receive } = createReplica();
-  const lives = Array.from({ length: sized(3_000, 2_400) }, (_, life) => {
-    return nodeStateOf(life.toString(16).padStart(16, "1"));
+  const runs = Array.from({ length: sized(3_000, 2_400) }, (_, index) => {
+    return nodeStateOf(index.toString(16).padStart(16, "1"));
   });
 
-  for (const node of lives) {
+  for (const node of runs) {
     writeRegister(node, { policy: "api", name: "hot" }, { units: 1 });
-    receive(messageOf([[node, 0]]));
+    receive(writesAfter(node, 0));
     const copy = replica.find(node.instance)!;
     copy.asOf = 0;
     copy.liveness.isObsolete = true;
@@ -302,17 +321,17 @@ test("the number of instances is bounded: stopped ones make room", () => {
   const instances = [...replica.nodes()];
   assert.equal(instances.length, MAX_INSTANCES);
   assert.ok(instances.includes(replica.own));
-  assert.ok(replica.find(lives.at(-1)!.instance) !== undefined, "the newest instance is kept");
+  assert.ok(replica.find(runs.at(-1)!.instance) !== undefined, "the newest instance is kept");
 });
 
-test("small messages receive turns between the nodes, so that all are sent eventually", () => {
+test("the nodes take turns in small messages, so that all are sent eventually", () => {
   const { replica } = createReplica();
   const keys = new CountedKeys();
-  const other = new Replica(nodeStateOf("00000000000000ff"), keys, () => {});
+  const receiver = new Replica(nodeStateOf("00000000000000ff"), keys, () => {});
   for (let index = 0; index < 30; index += 1) {
     const node = nodeStateOf(`${index}`.padStart(16, "c"), "a".repeat(200));
     writeRegister(node, { policy: "api", name: `k${index}` });
-    readInto(replica, messageOf([[node, 0]]));
+    readInto(replica, writesAfter(node, 0));
   }
 
   let messages = 0;
@@ -321,46 +340,46 @@ test("small messages receive turns between the nodes, so that all are sent event
     const writer = new MessageWriter(new ByteWriter(), headerOf(), 0, 1_024);
     writer.digest([]);
     const versions = new Map(
-      [...other.nodes()].map(({ instance, version }) => [instance, version]),
+      [...receiver.nodes()].map(({ instance, version }) => [instance, version]),
     );
     isComplete = replica.deltaWriter.write(writer, versions).isComplete;
     assert.ok(writer.bytes.length < 2_048);
     const read = readMessage(writer.bytes.slice());
     assert.equal(read.isTruncated, !isComplete);
-    readInto(other, writer.bytes.slice());
+    readInto(receiver, writer.bytes.slice());
   }
 
-  assert.equal([...other.nodes()].length, 32, "the 30 nodes and the two replicas");
+  assert.equal([...receiver.nodes()].length, 32, "the 30 nodes and the two replicas");
   assert.equal(keys.size, 30);
 });
 
 test("a node has left after it announced it, unless it continues to send changes", () => {
   const node = nodeStateOf(A);
-  const { receive, copy } = createReplica();
-  receive(messageOf([[node, 0]]));
+  const { receive, copyOfA } = createReplica();
+  receive(writesAfter(node, 0));
 
   node.hasLeft = true;
-  receive(messageOf([[node, 0]]));
-  assert.equal(copy().hasLeft, true, "also from a forged message");
+  receive(writesAfter(node, 0));
+  assert.equal(copyOfA().hasLeft, true, "also from a forged message");
 
   node.hasLeft = false;
-  receive(messageOf([[node, 0]]));
-  assert.equal(copy().hasLeft, true, "an older message does not change that");
+  receive(writesAfter(node, 0));
+  assert.equal(copyOfA().hasLeft, true, "an older message does not change that");
 
   writeRegister(node, { policy: "api", name: "k" });
-  receive(messageOf([[node, 1]]));
-  assert.equal(copy().hasLeft, false);
+  receive(writesAfter(node, 1));
+  assert.equal(copyOfA().hasLeft, false);
 
   node.hasLeft = true;
   node.version += 1;
-  receive(messageOf([[node, 2]]));
-  assert.equal(copy().hasLeft, true);
+  receive(writesAfter(node, 2));
+  assert.equal(copyOfA().hasLeft, true);
 });
 
 test("a message is incomplete if there is no room for its registers", () => {
-  const writer = nodeStateOf(A);
-  for (let key = 0; key < 10; key += 1) writeRegister(writer, { policy: "api", name: `k${key}` });
-  const message = readMessage(messageOf([[writer, 0]]));
+  const node = nodeStateOf(A);
+  for (let key = 0; key < 10; key += 1) writeRegister(node, { policy: "api", name: `k${key}` });
+  const message = readMessage(writesAfter(node, 0));
   const isCompleteWith = (maxBytes: number) => {
     const replica = new Replica(nodeStateOf(B), new CountedKeys(maxBytes), () => {});
     return replica.receive(message, 0, 0).isComplete;

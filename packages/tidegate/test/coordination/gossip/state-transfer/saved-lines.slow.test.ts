@@ -1,4 +1,8 @@
-// Files as a service leaves them: with traffic between their lines, cut by a crash, and beside older files.
+// A node saves its counts as lines of a file: first a snapshot of all keys, and then their changes. Each line is a
+// gossip message with registers, the nodes' running totals, and with states, the exact counts of their keys. These
+// tests start nodes from files with traffic between their lines, cut by a crash, or joined to older files.
+//
+// Each key has a quota of 1,000. `askAll()` takes one unit of each key on each of the three nodes, which leaves 997.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -8,7 +12,7 @@ import type { Cluster } from "../cluster.ts";
 import { askAll, createCluster, expectLeft, MINUTE_MS } from "../quota-cluster.ts";
 
 /** Kills node 0, starts it from the lines of a file, and lets the nodes converge. */
-async function crashFirst(cluster: Cluster, lines: readonly string[]): Promise<void> {
+async function restartNode0From(cluster: Cluster, lines: readonly string[]): Promise<void> {
   cluster.kill(0);
   cluster.start(0, lines);
   await cluster.pass(20_000);
@@ -22,26 +26,30 @@ function countStates(lines: readonly string[]): number {
 
 test("a save has the state of a key once, however many nodes have counted it", async () => {
   const cluster = await createCluster();
-  const { length } = cluster.nodes[0]!.save();
-  for (const _ of ["first write", "last write"]) {
+  const earlierLines = cluster.nodes[0]!.save().length;
+  for (let time = 0; time < 2; time += 1) {
     await askAll(cluster, 1_000);
     await cluster.pass(3_000);
   }
 
-  assert.equal(countStates(cluster.nodes[0]!.save().slice(length)), 1_000);
+  assert.equal(countStates(cluster.nodes[0]!.save().slice(earlierLines)), 1_000);
 });
 
 test("if all nodes are killed and one was saving, each unit comes back once", async () => {
   const cluster = await createCluster();
   await askAll(cluster, 600);
   await cluster.pass(3_000);
-  const { length } = cluster.nodes[0]!.save();
+  const earlierLines = cluster.nodes[0]!.save().length;
   await askAll(cluster, 1_200);
   await cluster.pass(3_000);
   const files = cluster.nodes.map((node) => node.save());
-  assert.ok(files[0]!.length > length + 3, "states come lines before some of their registers");
+  assert.ok(
+    files[0]!.length > earlierLines + 3,
+    "states come lines before some of their registers",
+  );
 
-  for (let lines = length; lines <= files[0]!.length; lines += 1) {
+  // Cut the file of node 0 after each line of its last save.
+  for (let lines = earlierLines; lines <= files[0]!.length; lines += 1) {
     for (const node of files.keys()) cluster.kill(node);
     for (const [node, file] of files.entries())
       cluster.start(node, node === 0 ? file.slice(0, lines) : file);
@@ -61,6 +69,7 @@ test("a save that lasts for several rounds has the key that changes in each", as
   await cluster.ask(0, "api", "k0", 100);
   await cluster.pass(200);
 
+  // `changes()` writes each line on demand. Between two lines, new keys arrive, and "k0" changes again.
   for (const line of cluster.nodes[0]!.lines.changes()) {
     file.push(line);
     await askAll(cluster, 200, 10_000 * file.length);
@@ -69,29 +78,30 @@ test("a save that lasts for several rounds has the key that changes in each", as
     await cluster.pass(110);
   }
 
-  await crashFirst(cluster, file);
+  await restartNode0From(cluster, file);
 
   const { remaining } = await cluster.nodes[0]!.limiter.peek({ policy: "api", key: "k0", cost: 0 });
+  // At least the 100 units from before the save count.
   assert.ok(remaining <= 900, `${remaining} left`);
 });
 
 for (const idleMs of [0, 2 * MINUTE_MS]) {
   test(`nodes that start without room for the registers of ${idleMs} ms ago keep their counts`, async () => {
-    const before = await createCluster();
-    await askAll(before, 500);
-    await before.pass(3_000);
-    for (const node of before.nodes) node.save();
-    await before.pass(idleMs);
-    await askAll(before, 1, 500);
-    await before.pass(3_000);
+    const roomy = await createCluster();
+    await askAll(roomy, 500);
+    await roomy.pass(3_000);
+    for (const node of roomy.nodes) node.save();
+    await roomy.pass(idleMs);
+    await askAll(roomy, 1, 500);
+    await roomy.pass(3_000);
 
     const random = createSeededRandom(9);
-    const after = await createCluster({ maxBytes: 300_000, startUs: before.time.nowUs, random });
-    for (const node of after.nodes.keys()) after.kill(node);
-    for (const [node, { save }] of before.nodes.entries()) after.start(node, save());
-    await after.pass(30_000);
+    const cramped = await createCluster({ maxBytes: 300_000, startUs: roomy.time.nowUs, random });
+    for (const node of cramped.nodes.keys()) cramped.kill(node);
+    for (const [node, { save }] of roomy.nodes.entries()) cramped.start(node, save());
+    await cramped.pass(30_000);
 
-    await expectLeft(after, 501, () => 997);
+    await expectLeft(cramped, 501, () => 997);
   });
 }
 
@@ -99,11 +109,11 @@ test("an old file beside its successor undoes no reset", async () => {
   const cluster = await createCluster();
   await askAll(cluster, 1);
   await cluster.pass(2 * MINUTE_MS);
-  const old = cluster.nodes[0]!.save();
+  const oldFile = cluster.nodes[0]!.save();
   await cluster.nodes[1]!.limiter.reset({ policy: "api", key: "k0" });
   await cluster.pass(2 * MINUTE_MS);
 
-  await crashFirst(cluster, [...old, ...cluster.nodes[0]!.save()]);
+  await restartNode0From(cluster, [...oldFile, ...cluster.nodes[0]!.save()]);
 
   await expectLeft(cluster, 1, () => 1_000);
 });
@@ -113,17 +123,19 @@ for (const kind of ["snapshot", "changes"] as const) {
     const cluster = await createCluster();
     await askAll(cluster, 1);
     await cluster.pass(3_000);
-    const old = cluster.nodes[0]!.save();
+    const oldFile = cluster.nodes[0]!.save();
 
     cluster.kill(1);
     cluster.start(1);
+    // The peers forget the earlier run of node 1 after ten minutes, but the old file still has its units.
     await cluster.pass(15 * MINUTE_MS);
     await askAll(cluster, 1);
     await cluster.pass(3_000);
     for (const peer of [1, 2]) cluster.kill(peer);
 
-    await crashFirst(cluster, [...old, ...cluster.nodes[0]!.lines[kind]()]);
+    await restartNode0From(cluster, [...oldFile, ...cluster.nodes[0]!.lines[kind]()]);
 
+    // Two calls of `askAll()` took 6 units.
     await expectLeft(cluster, 1, () => 994);
   });
 }
@@ -137,14 +149,14 @@ for (const { node, saved } of [
     const cluster = await createCluster();
     await askAll(cluster, 600);
     await cluster.pass(3_000);
-    const { length } = cluster.nodes[0]!.save();
+    const earlierLines = cluster.nodes[0]!.save().length;
     await askAll(cluster, 600);
     await cluster.pass(3_000);
     for (let key = 0; key < 600; key += 1)
       await cluster.nodes[node]!.limiter.reset({ policy: "api", key: `k${key}` });
     await cluster.pass(3_000);
 
-    await crashFirst(cluster, cluster.nodes[0]!.save().slice(0, length + saved));
+    await restartNode0From(cluster, cluster.nodes[0]!.save().slice(0, earlierLines + saved));
 
     await expectLeft(cluster, 600, () => 1_000);
   });

@@ -1,4 +1,8 @@
-// State transfers and files of gossip meet other features: late policies, overrides, resets, lists, ids, full memory.
+// Nodes usually exchange only their recent counts. A node that lacks older ones copies a peer's whole store, which is a
+// state transfer, or loads its own saved file. These tests combine both with late policies, overrides, changed limits,
+// resets, ids and full memory. In the end every node must show the same count.
+//
+// Unless a test says otherwise, three nodes in virtual time share a quota of 1,000 units a month.
 
 import assert from "node:assert/strict";
 import { test } from "vitest";
@@ -14,8 +18,15 @@ import {
   take,
 } from "../quota-cluster.ts";
 
-const API = { limits: month(1_000) };
-const K = { policy: "api", key: "k" };
+const QUOTA = 1_000;
+const API = { limits: month(QUOTA) };
+const REQUEST = { policy: "api", key: "k" };
+
+async function assertAllHaveLeft(cluster: Cluster, units: number, key = "k"): Promise<void> {
+  assert.deepEqual(await remaining(cluster, key), [units, units, units]);
+}
+
+// Policies, overrides and plans
 
 for (const how of ["a reload", "a restart from its file"]) {
   test(`a node that gets a policy later than its peers, by ${how}, gets its counts`, async () => {
@@ -24,6 +35,7 @@ for (const how of ["a reload", "a restart from its file"]) {
     cluster.nodes[0]!.limiter.setPolicy("api", API);
     await take(cluster, 0, 300);
 
+    // The cluster keeps this object, so a node that starts from now on has the policy.
     policies.api = API;
     for (const node of [1, 2]) {
       cluster.nodes[node]!.save();
@@ -32,24 +44,24 @@ for (const how of ["a reload", "a restart from its file"]) {
       await cluster.pass(10_000);
     }
 
-    assert.deepEqual(await remaining(cluster), [700, 700, 700]);
+    await assertAllHaveLeft(cluster, QUOTA - 300);
   });
 }
 
 for (const effect of [{ blocked: true }, { unlimited: true }] as const) {
   test(`units count on all nodes although the key is ${Object.keys(effect)} a moment later`, async () => {
     const cluster = await createCluster();
-    const set = (node: number, override?: typeof effect) =>
+    const setOverride = (node: number, override: typeof effect | undefined) =>
       cluster.nodes[node]!.limiter.setOverride("api", "k", override);
 
-    set(1, effect);
+    setOverride(1, effect);
     await take(cluster, 0, 100);
     assert.equal(await cluster.ask(0, "api", "k", 7), 7);
-    for (const node of [0, 2]) set(node, effect);
+    for (const node of [0, 2]) setOverride(node, effect);
     await cluster.pass(2 * MINUTE_MS);
-    for (const node of [0, 1, 2]) set(node);
+    for (const node of [0, 1, 2]) setOverride(node, undefined);
 
-    assert.deepEqual(await remaining(cluster), [893, 893, 893]);
+    await assertAllHaveLeft(cluster, QUOTA - 100 - 7);
   });
 }
 
@@ -71,9 +83,11 @@ test("counts under a plan, and those of a list, outlast state transfers and file
   for (const node of [0, 1, 2]) cluster.start(node, files[node]);
   await cluster.pass(10_000);
 
-  assert.deepEqual(await remaining(cluster, "pro"), [1_990, 1_990, 1_990]);
-  assert.deepEqual(await remaining(cluster), [990, 990, 990]);
+  await assertAllHaveLeft(cluster, 5_000 - 3_000 - 10, "pro");
+  await assertAllHaveLeft(cluster, QUOTA - 10);
 });
+
+// Quotas beside other limits
 
 const BURST = tokenBucket({ name: "burst", capacity: 5_000, refill: "5000/s" });
 
@@ -90,6 +104,7 @@ test("a request counts once although a state transfer has just brought its key u
   assert.equal(await cluster.ask(1, "api", "k", 1, 49), 49);
   await cluster.pass(10_000);
 
+  // The nodes took 100 + 1 + 49 units.
   assert.deepEqual(await remaining(cluster), [850, 850]);
 });
 
@@ -103,35 +118,39 @@ test("units from just before a change of limits reach a peer that was cut off", 
   cluster.weather.sides = [];
   await cluster.pass(10_000);
 
-  assert.deepEqual(await remaining(cluster), [983, 983, 983]);
+  await assertAllHaveLeft(cluster, QUOTA - 12 - 5);
 });
 
 test("a settlement returns units to the quota on all nodes, although the burst limit is full again", async () => {
   const limits = [tokenBucket({ name: "burst", capacity: 500, refill: "500/s" }), ...API.limits];
   const cluster = await createCluster({ policies: { api: { limits } } });
   const { limiter } = cluster.nodes[0]!;
-  const reservation = await limiter.reserve({ ...K, cost: 200 });
+  const reservation = await limiter.reserve({ ...REQUEST, cost: 200 });
   await cluster.pass(10_000);
 
   await limiter.settle(reservation, 30);
   await cluster.pass(10_000);
 
   for (const node of cluster.nodes)
-    assert.equal((await node.limiter.peek({ ...K, cost: 0 })).limits[1]!.remaining, 970);
+    assert.equal(
+      (await node.limiter.peek({ ...REQUEST, cost: 0 })).limits[1]!.remaining,
+      QUOTA - 30,
+    );
 });
 
 test("units after the reset of an idle key reach the peers, although its register spans two windows", async () => {
   const limits = [fixedWindow({ limit: 1_000, window: "20s" })];
   const cluster = await createCluster({ policies: { api: { limits } }, interval: "100ms" });
   await take(cluster, 0, 50);
+  // With the 10 s of the set-up and the 2 s of `take()`, this crosses the end of the window.
   await cluster.pass(8_500);
   await take(cluster, 0, 5);
   await cluster.pass(5_000);
 
-  await cluster.nodes[0]!.limiter.reset(K);
+  await cluster.nodes[0]!.limiter.reset(REQUEST);
   await take(cluster, 0, 4);
 
-  assert.deepEqual(await remaining(cluster), [996, 996, 996]);
+  await assertAllHaveLeft(cluster, 1_000 - 4);
 });
 
 const DURING_PARTITION: Record<string, (cluster: Cluster) => unknown> = {
@@ -139,26 +158,28 @@ const DURING_PARTITION: Record<string, (cluster: Cluster) => unknown> = {
   "a change of limits": ({ nodes }) =>
     nodes[0]!.limiter.setPolicy("api", { ...API, partition: "share" }),
   "a reset": async (cluster) => {
-    await cluster.nodes[0]!.limiter.reset(K);
+    await cluster.nodes[0]!.limiter.reset(REQUEST);
     await take(cluster, 0, 10);
   },
 };
 
-for (const [name, act] of Object.entries(DURING_PARTITION)) {
+for (const [name, happen] of Object.entries(DURING_PARTITION)) {
   test(`a quota beside a burst limit converges after a partition under "share", after ${name}`, async () => {
     const api = { limits: [...API.limits, BURST], partition: "share" as const };
     const cluster = await createCluster({ policies: { api } });
     cluster.weather.sides = [["node-0", "node-1"], ["node-2"]];
     await cluster.pass(20_000);
     await take(cluster, 0, 10);
-    await act(cluster);
+    await happen(cluster);
     await take(cluster, 0, 10);
     cluster.weather.sides = [];
     await cluster.pass(MINUTE_MS);
 
-    assert.deepEqual(await remaining(cluster), [980, 980, 980]);
+    await assertAllHaveLeft(cluster, QUOTA - 10 - 10);
   });
 }
+
+// Resets during a long transfer
 
 /** Returns a cluster with the key "k" and enough others for a state transfer of some seconds. */
 async function createLargeCluster(): Promise<Cluster> {
@@ -184,23 +205,23 @@ test("a reset during a state transfer reaches the new node", async () => {
   cluster.start(2);
   await expectCopying(cluster, 2);
 
-  await cluster.nodes[0]!.limiter.reset(K);
+  await cluster.nodes[0]!.limiter.reset(REQUEST);
   await cluster.pass(MINUTE_MS);
 
-  assert.deepEqual(await remaining(cluster), [1_000, 1_000, 1_000]);
+  await assertAllHaveLeft(cluster, QUOTA);
 });
 
-for (const user of [0, 2]) {
-  test(`an old file undoes no reset of a key that node ${user} uses during the state transfer`, async () => {
+for (const askedNode of [0, 2]) {
+  test(`an old file undoes no reset of a key that node ${askedNode} uses during the state transfer`, async () => {
     const cluster = await createLargeCluster();
     const file = await stop(cluster, 2);
 
-    await cluster.nodes[0]!.limiter.reset(K);
+    await cluster.nodes[0]!.limiter.reset(REQUEST);
     await cluster.pass(2 * MINUTE_MS);
 
     cluster.start(2, file);
     await expectCopying(cluster, 2);
-    while (cluster.nodes[2]!.status().lacksCounts) await take(cluster, user, 1);
+    while (cluster.nodes[2]!.status().lacksCounts) await take(cluster, askedNode, 1);
     await cluster.pass(MINUTE_MS);
 
     const [left, ...others] = await remaining(cluster);
@@ -218,29 +239,30 @@ test("a reset reaches the peers while a flood of keys fills the memory", async (
     for (let key = 0; key < keys; key += 1) await cluster.ask(0, "api", `flood-${key}`);
   }
 
-  await cluster.nodes[0]!.limiter.reset(K);
+  await cluster.nodes[0]!.limiter.reset(REQUEST);
   await cluster.pass(MINUTE_MS);
 
-  assert.deepEqual(await remaining(cluster), [1_000, 1_000, 1_000]);
+  await assertAllHaveLeft(cluster, QUOTA);
 });
 
 for (const part of ["snapshot", "changes"]) {
   test(`ids and reservations outlast a restart in the ${part} of a file`, async () => {
     const cluster = await createCluster();
     const limiter = () => cluster.nodes[0]!.limiter;
+    // The first save is the snapshot. After it, the id and the reservation are saved as changes.
     if (part === "changes") cluster.nodes[0]!.save();
-    await limiter().check({ ...K, cost: 5 }, { id: "once" });
-    const reservation = await limiter().reserve({ ...K, cost: 100 }, { ttl: "10m" });
+    await limiter().check({ ...REQUEST, cost: 5 }, { id: "once" });
+    const reservation = await limiter().reserve({ ...REQUEST, cost: 100 }, { ttl: "10m" });
 
     // The check of 5 and the settlement of 30 count once, although both are repeated after each restart.
     for (const _ of ["open", "settled"]) {
       cluster.start(0, await stop(cluster, 0));
       await cluster.pass(10_000);
-      assert.equal((await limiter().check({ ...K, cost: 5 }, { id: "once" })).allowed, true);
+      assert.equal((await limiter().check({ ...REQUEST, cost: 5 }, { id: "once" })).allowed, true);
       cluster.nodes[0]!.save();
       assert.equal((await limiter().settle(reservation, 30)).settled, true);
       await cluster.pass(10_000);
-      assert.deepEqual(await remaining(cluster), [965, 965, 965]);
+      await assertAllHaveLeft(cluster, QUOTA - 5 - 30);
     }
   });
 }

@@ -1,6 +1,9 @@
-// Random histories of joins, stops, crashes and partitions, over hours, with quotas of a month. In the end every node
-// has the exact counts, except for units that a killed node had neither delivered nor saved. Histories with an
-// even seed also have reloads, overrides and lists.
+// Random histories of starts, stops, crashes, partitions and resets on up to five nodes, over hours of virtual time.
+// Histories with an even seed also have reloads, overrides and lists.
+//
+// A "count" is one key of one policy. The first limit of a policy refills nothing during a history, so a plain sum is
+// the model. In the end every node must show that sum, except for units "at risk": those that a killed node may have
+// neither delivered nor saved.
 
 import assert from "node:assert/strict";
 import { SEED } from "tidegate-test-support/seed";
@@ -37,6 +40,7 @@ const COUNTS = Object.keys(POLICIES).flatMap((policy) =>
 );
 const EXTRA = tokenBucket({ name: "extra", capacity: LIMIT, refill: "1/m" });
 const NODES = [0, 1, 2, 3, 4];
+const TEN_MINUTES_US = 600_000_000;
 const INTERVAL_MS = 5_000;
 /** Long enough for counts to arrive and for a state transfer, and too short for registers to be compacted. */
 const QUIET_MS = 14 * INTERVAL_MS;
@@ -70,7 +74,7 @@ class History {
     const random = createSeededRandom(seed);
     this.#random = random;
     this.#hasFeatures = seed % 2 === 0;
-    const skews = NODES.map(() => below(random, 3) * 600_000_000);
+    const skews = NODES.map(() => below(random, 3) * TEN_MINUTES_US);
     const regions = below(random, 4) === 0 ? 2 : 1;
     this.cluster = new Cluster({
       policies: POLICIES,
@@ -91,13 +95,13 @@ class History {
   async step(): Promise<void> {
     const pick = <T>(list: readonly T[]) => list[below(this.#random, list.length)];
     const node = pick(this.running);
-    const down = pick(NODES.filter((one) => !this.running.includes(one)));
+    const stoppedNode = pick(NODES.filter((other) => !this.running.includes(other)));
     const kind = pick(STEP_KINDS);
-    this.log.push(`${kind} ${kind === "start" ? down : node}`);
+    this.log.push(`${kind} ${kind === "start" ? stoppedNode : node}`);
 
-    if (kind === "start" && down !== undefined) this.start(down);
+    if (kind === "start" && stoppedNode !== undefined) this.start(stoppedNode);
     if (kind === "pass") await this.#pass(pick([1, 1, 10, 40, 40, 200, 800])! * INTERVAL_MS);
-    if (kind === "split") this.#split();
+    if (kind === "split") this.#togglePartition();
 
     // The other steps need a running node.
     if (node === undefined) return;
@@ -107,7 +111,7 @@ class History {
 
     // The last two also need a peer, and no partition.
     if (this.cluster.weather.sides.length > 0 || this.running.length < 2) return;
-    if (kind === "replace") await this.#remove(node);
+    if (kind === "replace") await this.#replace(node);
     if (kind === "reset") await this.#reset(node);
   }
 
@@ -141,13 +145,18 @@ class History {
     if (kind === "reload") limiter.setPolicy(policy, { ...options, limits });
     if (kind === "override") limiter.setOverride(policy, key, { limits });
     if (kind === "block") limiter.setOverride(policy, key, { blocked: true });
-    if (kind !== "list") return;
+    if (kind === "list") await this.#reserveList(node, index);
+  }
 
-    const both = [index, (index + 4) % COUNTS.length];
-    const reservation = await limiter.reserve(both.map((one) => ({ ...COUNTS[one]!, cost: 2 })));
+  /** Reserves two units of this count and of one under another policy, and settles one unit of each. */
+  async #reserveList(node: number, index: number): Promise<void> {
+    const { limiter } = this.cluster.nodes[node]!;
+    const listed = [index, (index + 4) % COUNTS.length];
+    const reservation = await limiter.reserve(listed.map((at) => ({ ...COUNTS[at]!, cost: 2 })));
     if (!reservation.allowed) return;
+
     await limiter.settle(reservation, [1, 1]);
-    for (const one of both) this.used[one]!.units += 1;
+    for (const at of listed) this.used[at]!.units += 1;
   }
 
   /** Returns the units taken of each count. */
@@ -188,14 +197,15 @@ class History {
   }
 
   /** Ends a node whose counts others have. It may lose its file, and its place among the members. */
-  async #remove(node: number): Promise<void> {
+  async #replace(node: number): Promise<void> {
     await this.#pass(2 * QUIET_MS);
     await this.#stop(node);
     const losesFile = below(this.#random, 2) === 0;
     const leaves = below(this.#random, 2) === 0;
     this.log.push(`  loses its file: ${losesFile}, is no member: ${leaves}`);
     if (losesFile) this.#files.delete(node);
-    if (leaves) this.cluster.members = this.cluster.members.filter((one) => one !== `node-${node}`);
+    if (leaves)
+      this.cluster.members = this.cluster.members.filter((other) => other !== `node-${node}`);
     await this.#pass(QUIET_MS);
   }
 
@@ -211,7 +221,7 @@ class History {
   }
 
   /** Heals the partition, or starts one if there is none. */
-  #split(): void {
+  #togglePartition(): void {
     const { weather } = this.cluster;
     const side = NODES.filter(() => below(this.#random, 2) === 0);
     const sides = [side, NODES.filter((node) => !side.includes(node))];
@@ -221,33 +231,45 @@ class History {
   }
 }
 
-const HISTORIES = sized(60, 4);
+/** Heals the network, starts all nodes, lets them catch up, and removes their overrides. */
+async function recover(history: History): Promise<void> {
+  const { cluster } = history;
+  cluster.weather.sides = [];
+  for (const node of NODES) {
+    if (!history.running.includes(node)) history.start(node);
+  }
+  await cluster.pass(6 * QUIET_MS);
 
-for (let number = 0; number < HISTORIES; number += 1) {
+  for (const { limiter } of cluster.nodes) {
+    for (const { policy, key } of COUNTS) limiter.setOverride(policy, key, undefined);
+  }
+}
+
+/** Returns the units of the first limit that each node shows as used. */
+function usedByNode({ nodes }: Cluster, count: { policy: string; key: string }): Promise<number[]> {
+  return Promise.all(
+    nodes.map(async ({ limiter }) => {
+      const { limit, remaining } = (await limiter.peek({ ...count, cost: 0 })).limits[0]!;
+      return limit - remaining;
+    }),
+  );
+}
+
+for (let number = 0; number < sized(60, 4); number += 1) {
   test(`history ${number + 1}: all nodes end with the exact counts`, async () => {
     const history = new History(SEED + number);
-    const { cluster } = history;
     for (let step = 0; step < 60; step += 1) await history.step();
-
-    cluster.weather.sides = [];
-    for (const node of NODES) if (!history.running.includes(node)) history.start(node);
-    await cluster.pass(6 * QUIET_MS);
-    for (const { limiter } of cluster.nodes)
-      for (const { policy, key } of COUNTS) limiter.setOverride(policy, key, undefined);
+    await recover(history);
 
     for (const [index, count] of COUNTS.entries()) {
       const { units, atRisk } = history.used[index]!;
-      const shown = await Promise.all(
-        cluster.nodes.map(async ({ limiter }) => {
-          const { limit, remaining } = (await limiter.peek({ ...count, cost: 0 })).limits[0]!;
-          return limit - remaining;
-        }),
+      const shown = await usedByNode(history.cluster, count);
+
+      const isRight = shown.every(
+        (used) => used === shown[0] && used <= units && used >= units - atRisk,
       );
-      const message = `${JSON.stringify(count)}: ${shown}, of ${units} less ${atRisk}\n${history.log.join("\n")}`;
-      assert.ok(
-        shown.every((used) => used === shown[0] && used <= units && used >= units - atRisk),
-        message,
-      );
+      const summary = `${JSON.stringify(count)}: ${shown}, of ${units} less ${atRisk}`;
+      assert.ok(isRight, [summary, ...history.log].join("\n"));
     }
   });
 }
