@@ -1,5 +1,6 @@
-// The most important faults, shortened, under the load of three processes: decisions follow the documented failure
-// policy, every call settles, and no rejection stays unhandled. `npm run explore -- faults` runs all faults, longer.
+// The most important faults of Redis, each for a short time. Three processes ("nodes") send checks under every failure
+// policy while a fault begins, lasts and is repaired. Their decisions must follow the failure policy, every call must
+// settle, and no rejection may stay unhandled. `npm run explore -- faults` runs all faults, and for longer.
 
 import assert from "node:assert/strict";
 import { withoutRedis } from "tidegate-test-support/redis-server";
@@ -10,6 +11,7 @@ import { MODES } from "./orders.ts";
 import { runFault } from "./run-fault.ts";
 import { wrongAnswers, wrongNodes } from "./verdict.ts";
 
+/** Names from faults.ts, which run under the coordination `central`. */
 const CENTRAL_FAULTS = [
   "killed-empty",
   "killed-with-data",
@@ -30,11 +32,13 @@ const CENTRAL_FAULTS = [
   "clock-back",
 ];
 
-/** Those of them for which credit makes a difference. */
+/** These also run under `hybrid`, where a node may allow requests from memory ("on credit"). */
 const HYBRID_FAULTS = ["killed-empty", "killed-with-data", "frozen", "blocked-loop"];
 
 /** `npm test` runs these, with `central`. */
 const COMMONEST = ["killed-empty", "frozen", "cut-mid-reply"];
+
+const TIMING = { timeoutMs: 50, beforeMs: 600, outageMs: 1_000, afterMs: 200 };
 
 const unhandled: string[] = [];
 const recordUnhandled = (error: unknown) => unhandled.push(String(error));
@@ -55,20 +59,13 @@ describe("under load from three nodes", { skip: withoutRedis }, () => {
     ...HYBRID_FAULTS.map((name) => ({ name, coordination: "hybrid" as const })),
   ];
   for (const { name, coordination } of runs) {
-    const fault = FAULTS.find((one) => one.name === name);
+    const fault = FAULTS.find((candidate) => candidate.name === name);
     assert.ok(fault !== undefined, `there is no fault ${name}`);
     const tags = COMMONEST.includes(name) && coordination === "central" ? [] : "long";
     test(`${fault.title}, ${coordination}: right answers, nothing pending, few probes`, {
       tags,
     }, async () => {
-      const run = await runFault(fault, nodes, {
-        coordination,
-        modes: MODES,
-        timeoutMs: 50,
-        beforeMs: 600,
-        outageMs: 1_000,
-        afterMs: 200,
-      });
+      const run = await runFault(fault, nodes, { coordination, modes: MODES, ...TIMING });
 
       assert.deepEqual(wrongNodes(run), []);
       for (const mode of MODES) assert.deepEqual(wrongAnswers(run, mode), [], mode);

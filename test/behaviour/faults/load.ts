@@ -1,5 +1,6 @@
-// The load of one node: checks under every failure policy, for a used-up key, for keys that run out during the run, for
-// ever new keys, and for one that never runs out. Keeps count of all decisions.
+// The load of one node of the fault suite, and the count of its decisions. In each turn, it checks four keys under
+// every failure policy ("mode"): HOT_KEY, which is used up before the fault; a key of a small pool, which runs out
+// during its phase; a cold key, which is practically new; and SUM_KEY, which never runs out.
 
 import type { Decision, Limiter } from "tidegate";
 import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
@@ -17,15 +18,15 @@ import {
 } from "./orders.ts";
 
 /** Interval between two turns. Each turn sends four checks for every failure policy. */
-const EVERY_MS = 10;
+const TURN_INTERVAL_MS = 10;
 
 /** Enough keys that each of them is practically new when it returns. */
 const COLD_KEYS = 2_000;
 /** Durations kept for each failure policy: the latest ones. They are outside the heap, which is measured. */
-const MAX_TIMES = 2 ** 19;
+const MAX_DURATIONS = 2 ** 19;
 
 /** Sources of decisions that come from the store. */
-const BY_STORE = new Set(["store", "cache", "credit"]);
+const STORE_SOURCES = new Set(["store", "cache", "credit"]);
 
 interface Check {
   readonly mode: OnStoreFailure;
@@ -41,10 +42,11 @@ export class Load {
   phase: Phase = "before";
   /** Longest delay of a turn since the fault began. */
   stallMs = 0;
+  /** Total time for which block() has stopped the event loop. */
   #blockedMs = 0;
   readonly #limiter: Limiter;
   readonly #node: string;
-  readonly #times: Record<string, Times> = {};
+  readonly #times: Record<string, DurationRing> = {};
   readonly #pending = new Set<Promise<void>>();
   #turn = 0;
   #cancel: (() => void) | undefined;
@@ -55,7 +57,7 @@ export class Load {
     this.#node = node;
     for (const mode of modes) {
       this.modes[mode] = emptyReport();
-      this.#times[mode] = new Times();
+      this.#times[mode] = new DurationRing();
     }
   }
 
@@ -63,9 +65,10 @@ export class Load {
     return this.#cancel !== undefined;
   }
 
+  /** Schedules the next turn, which in turn schedules the one after it. */
   start(): void {
-    const dueMs = monotonicMs() + EVERY_MS;
-    this.#cancel = systemTimer.after(EVERY_MS, () => {
+    const dueMs = monotonicMs() + TURN_INTERVAL_MS;
+    this.#cancel = systemTimer.after(TURN_INTERVAL_MS, () => {
       if (this.phase !== "before") this.stallMs = Math.max(this.stallMs, monotonicMs() - dueMs);
       this.start();
       this.#sendTurn();
@@ -113,8 +116,8 @@ export class Load {
   }
 
   #track(check: Check): void {
-    const asked = this.#send(check).finally(() => this.#pending.delete(asked));
-    this.#pending.add(asked);
+    const inFlight = this.#send(check).finally(() => this.#pending.delete(inFlight));
+    this.#pending.add(inFlight);
   }
 
   async #send({ mode, ...request }: Check): Promise<void> {
@@ -138,7 +141,7 @@ export class Load {
     if (phase !== "before") {
       this.#times[mode]!.add(atMs - askedAtMs, this.#blockedMs - blockedMs);
     }
-    if (request.key === HOT_KEY && BY_STORE.has(decision.source)) {
+    if (request.key === HOT_KEY && STORE_SOURCES.has(decision.source)) {
       if (decision.allowed) this.spent.delete(mode);
       else this.spent.add(mode);
     }
@@ -146,15 +149,15 @@ export class Load {
   }
 }
 
-/** Durations of decisions, and how much of each the node was blocked on purpose. */
-class Times {
-  readonly #durations = new Float64Array(MAX_TIMES);
-  readonly #blocked = new Float64Array(MAX_TIMES);
+/** The latest durations of decisions, and how much of each the node was blocked on purpose. */
+class DurationRing {
+  readonly #durations = new Float64Array(MAX_DURATIONS);
+  readonly #blocked = new Float64Array(MAX_DURATIONS);
   #count = 0;
 
   add(durationMs: number, blockedMs: number): void {
-    this.#durations[this.#count % MAX_TIMES] = durationMs;
-    this.#blocked[this.#count % MAX_TIMES] = blockedMs;
+    this.#durations[this.#count % MAX_DURATIONS] = durationMs;
+    this.#blocked[this.#count % MAX_DURATIONS] = blockedMs;
     this.#count += 1;
   }
 
@@ -180,21 +183,24 @@ function countDecision(
   report.tally[name] ??= { allowed: 0, denied: 0 };
   report.tally[name][allowed ? "allowed" : "denied"] += 1;
 
-  const isCold = key.startsWith("cold-");
-  if (allowed && !isCold) {
+  const isDownOnCredit = phase === "down" && source === "credit";
+  if (isDownOnCredit && allowed) report.lastCreditAtMs = atMs;
+
+  if (key.startsWith("cold-")) return;
+
+  if (allowed) {
     const taken = `${key} ${phase} ${source}`;
     report.allowed[taken] = (report.allowed[taken] ?? 0) + 1;
   }
 
-  if (phase === "down" && !isCold) {
+  if (phase === "down") {
     report.outageKeys[key] ??= { all: 0, degraded: 0 };
     report.outageKeys[key].all += 1;
-    if (!BY_STORE.has(source)) report.outageKeys[key].degraded += 1;
+    if (!STORE_SOURCES.has(source)) report.outageKeys[key].degraded += 1;
   }
 
-  if (phase === "down" && source === "credit" && allowed) report.lastCreditAtMs = atMs;
   // HOT_KEY may be denied from the cache.
-  if (phase === "after" && source === "store" && !isCold && key !== HOT_KEY) {
+  if (phase === "after" && source === "store" && key !== HOT_KEY) {
     report.recoveredAtMs[key] ??= atMs;
   }
 }

@@ -18,9 +18,9 @@ const NODES = 3;
 const PAGE = fileURLToPath(new URL("../../../docs/measurements/faults.md", import.meta.url));
 const TABLE_END = "<!-- end of the table -->";
 
-const { values } = parseOptions();
+const { values: flags } = parseOptions();
 const OPTIONS: RunOptions = {
-  coordination: coordinationOf(values.coordination ?? "central"),
+  coordination: findCoordination(flags.coordination ?? "central"),
   modes: MODES,
   timeoutMs: 50,
   beforeMs: 2_500,
@@ -31,9 +31,9 @@ const OPTIONS: RunOptions = {
 const unhandled: string[] = [];
 process.on("unhandledRejection", (error) => unhandled.push(String(error)));
 
-const coordinations = values.coordination === undefined ? COORDINATIONS : [OPTIONS.coordination];
-const faults = values.only === undefined ? FAULTS : values.only.map(faultOf);
-const outageMs = values.outage === undefined ? undefined : parseDuration("--outage", values.outage);
+const coordinations = flags.coordination === undefined ? COORDINATIONS : [OPTIONS.coordination];
+const faults = flags.only === undefined ? FAULTS : flags.only.map(findFault);
+const outageMs = flags.outage === undefined ? undefined : parseDuration("--outage", flags.outage);
 
 const startedMs = monotonicMs();
 const nodes = new Nodes(NODES);
@@ -71,53 +71,62 @@ async function runAll(): Promise<boolean> {
   for (const coordination of coordinations) {
     const rows: Row[] = [];
     for (const fault of faults) {
-      const own = rowsOf(await runFault(fault, nodes, { ...OPTIONS, coordination }));
-      for (const row of own) console.log(lineOf(row, startedMs));
-      rows.push(...own);
+      const faultRows = rowsOf(await runFault(fault, nodes, { ...OPTIONS, coordination }));
+      printRows(faultRows);
+      rows.push(...faultRows);
     }
-    if (values.only === undefined) writeTable(coordination, rows);
-    failed ||= rows.some(({ wrong }) => wrong.length > 0);
+    if (flags.only === undefined) writeTable(coordination, rows);
+    failed ||= hasErrors(rows);
   }
   return failed;
 }
 
-function faultOf(name: string) {
-  const fault = FAULTS.find((one) => one.name === name);
+function printRows(rows: readonly Row[]): void {
+  for (const row of rows) console.log(lineOf(row, startedMs));
+}
+
+function hasErrors(rows: readonly Row[]): boolean {
+  return rows.some(({ wrong }) => wrong.length > 0);
+}
+
+function findFault(name: string) {
+  const fault = FAULTS.find((known) => known.name === name);
   if (fault !== undefined) return fault;
-  const names = FAULTS.map((one) => one.name).join(", ");
+  const names = FAULTS.map((known) => known.name).join(", ");
   return fail(`--only must be one of ${names}, got "${name}"`);
 }
 
-function coordinationOf(name: string) {
-  const coordination = COORDINATIONS.find((one) => one === name);
+function findCoordination(name: string) {
+  const coordination = COORDINATIONS.find((known) => known === name);
   if (coordination !== undefined) return coordination;
   return fail(`--coordination must be one of ${COORDINATIONS.join(", ")}, got "${name}"`);
 }
 
-/** Runs one outage under load, and checks whether the nodes' memory grows. */
+/** Runs one outage under load, and prints whether the nodes' heaps grow. Returns whether there was a problem. */
 async function runLongOutage(lastsMs: number): Promise<boolean> {
-  const fault = values.only === undefined ? faultOf("refused") : faults[0]!;
+  const fault = flags.only === undefined ? findFault("refused") : faults[0]!;
   const heaps: number[] = [];
   const sample = async () => {
     const used = await nodes.heapsUsed();
     heaps.push(Math.max(...used));
-    console.log(`[${seconds()} s] heap used, MB: ${used.map(megabytes).join(", ")}`);
+    console.log(`[${elapsedSeconds()} s] heap used, MB: ${used.map(megabytes).join(", ")}`);
   };
 
   const rows = rowsOf(await runFault(fault, nodes, { ...OPTIONS, outageMs: lastsMs, sample }));
-  for (const row of rows) console.log(lineOf(row, startedMs));
+  printRows(rows);
 
   // In the first quarter the heap is still warming up.
   const quarter = Math.floor(heaps.length / 4);
-  const second = mean(heaps.slice(quarter, 2 * quarter));
-  const last = mean(heaps.slice(-quarter));
+  const earlyBytes = mean(heaps.slice(quarter, 2 * quarter));
+  const lateBytes = mean(heaps.slice(-quarter));
   console.log(
-    `Largest heap: ${megabytes(second)} MB on average in the second quarter of the samples, ` +
-      `${megabytes(last)} MB in the last`,
+    `Largest heap: ${megabytes(earlyBytes)} MB on average in the second quarter of the samples, ` +
+      `${megabytes(lateBytes)} MB in the last`,
   );
-  return rows.some(({ wrong }) => wrong.length > 0);
+  return hasErrors(rows);
 }
 
+/** Replaces the text between the two markers of this coordination's table. */
 function writeTable(coordination: string, rows: readonly Row[]): void {
   const page = readFileSync(PAGE, "utf8");
   const begin = `<!-- table: npm run explore -- faults --coordination ${coordination} -->`;
@@ -132,7 +141,7 @@ function writeTable(coordination: string, rows: readonly Row[]): void {
   writeFileSync(PAGE, `${before}${begin}\n\n${setup}\n\n${tableOf(rows)}\n\n${after}`);
 }
 
-function seconds(): string {
+function elapsedSeconds(): string {
   return ((monotonicMs() - startedMs) / 1_000).toFixed(0);
 }
 
@@ -141,5 +150,5 @@ function megabytes(bytes: number): string {
 }
 
 function mean(numbers: readonly number[]): number {
-  return numbers.reduce((sum, one) => sum + one, 0) / numbers.length;
+  return numbers.reduce((sum, value) => sum + value, 0) / numbers.length;
 }

@@ -1,5 +1,6 @@
-// One node of the fault suite: a process with its own limiter and connection, under load. Its parent controls it over
-// IPC; it ends when the parent ends.
+// One node of the fault suite: a process with its own limiter and connection, under load. Its parent sends it the
+// orders of orders.ts over IPC, and execute() answers them. The process serves many faults, each with a new limiter,
+// and ends with its parent. To simulate faults of the machine, it replaces Date.now() and dns.lookup().
 
 import dns from "node:dns";
 import { setFlagsFromString } from "node:v8";
@@ -36,18 +37,21 @@ process.on("unhandledRejection", (error) => {
 process.on("disconnect", () => process.exit());
 
 /** The limiter of the current fault, its load, and what was observed. */
-interface Opened {
+interface Trial {
   readonly setup: Setup;
   readonly limiter: Limiter;
   readonly load: Load;
   readonly circuits: CircuitEvent[];
+  /** Store calls that ended while the store was down, by operation. */
   readonly calls: Record<string, number>;
+  /** Sources of the decisions of limiters that were created during the fault. */
   readonly newcomers: string[];
+  /** Calls of close() that did not settle. */
   unsettled: number;
   readonly disconnect: () => void;
 }
 
-let opened: Opened | undefined;
+let trial: Trial | undefined;
 
 function policiesOf({ coordination, modes, timeoutMs }: Setup): Record<string, PolicyOptions> {
   return Object.fromEntries(
@@ -93,9 +97,9 @@ function createNode(setup: Setup, telemetry: InternalTelemetry) {
   return { limiter, disconnect };
 }
 
-function open(setup: Setup): void {
+function beginTrial(setup: Setup): void {
   // The last fault may have left the clock or the DNS changed.
-  steppedMs = 0;
+  clockOffsetMs = 0;
   namesResolve = true;
 
   const circuits: CircuitEvent[] = [];
@@ -105,24 +109,22 @@ function open(setup: Setup): void {
       circuits.push({ atMs: monotonicMs(), circuit: `${node} ${timeoutMs}`, state });
     },
     storeCalled(operation) {
-      if (opened?.load.phase === "down") calls[operation] = (calls[operation] ?? 0) + 1;
+      if (trial?.load.phase === "down") calls[operation] = (calls[operation] ?? 0) + 1;
     },
     answeredLate({ policy }) {
       const [kind, mode = ""] = policy.split("-");
       // Only the key that never runs out is compared with the charges in Redis.
-      if (kind === "sum") opened!.load.modes[mode]!.late += 1;
+      if (kind === "sum") trial!.load.modes[mode]!.late += 1;
     },
   };
 
   const { limiter, disconnect } = createNode(setup, telemetry);
   const load = new Load(limiter, setup.modes, String(process.pid));
-  const newcomers: string[] = [];
-  const seen = { circuits, calls, newcomers, unsettled: 0 };
-  opened = { setup, limiter, load, disconnect, ...seen };
+  trial = { setup, limiter, load, disconnect, circuits, calls, newcomers: [], unsettled: 0 };
 }
 
 /** Creates another limiter during the fault, records the sources of its first decisions, and closes it. */
-async function tryNewcomer({ setup, newcomers }: Opened): Promise<void> {
+async function tryNewcomer({ setup, newcomers }: Trial): Promise<void> {
   const { limiter, disconnect } = createNode(setup, {});
   const answers = await Promise.allSettled(
     setup.modes.map((mode) => limiter.check({ policy: policyName(mode), key: "newcomer" })),
@@ -132,26 +134,26 @@ async function tryNewcomer({ setup, newcomers }: Opened): Promise<void> {
       answer.status === "fulfilled" ? answer.value.source : `rejected: ${answer.reason}`,
     );
   }
-  await close(limiter);
+  await closeInTime(limiter);
   disconnect();
 }
 
 /** close() settles within about a second. This limit only detects one that never does. */
 const CLOSE_MS_MAX = 10_000;
 
-async function close(limiter: Limiter): Promise<void> {
+async function closeInTime(limiter: Limiter): Promise<void> {
   let cancel = () => {};
   const tooLate = new Promise<"late">((resolve) => {
     cancel = systemTimer.after(CLOSE_MS_MAX, () => resolve("late"));
   });
   const closed = await Promise.race([limiter.close(), tooLate]);
   cancel();
-  if (closed === "late") opened!.unsettled += 1;
+  if (closed === "late") trial!.unsettled += 1;
 }
 
-async function closeAndReport(one: Opened): Promise<NodeReport> {
-  const { load, limiter, circuits, calls, newcomers } = one;
-  for (const mode of one.setup.modes) {
+async function closeAndReport(finished: Trial): Promise<NodeReport> {
+  const { setup, load, limiter, circuits, calls, newcomers } = finished;
+  for (const mode of setup.modes) {
     load.modes[mode]!.sumRemaining = await eventually(async () => {
       const decision = await limiter.peek({ policy: sumPolicyName(mode), key: SUM_KEY });
       if (decision.source !== "store") throw new Error(`peek: ${decision.source}`);
@@ -159,29 +161,30 @@ async function closeAndReport(one: Opened): Promise<NodeReport> {
     });
   }
 
-  await close(limiter);
-  one.disconnect();
-  opened = undefined;
+  await closeInTime(limiter);
+  finished.disconnect();
+  trial = undefined;
 
   const { modes, stallMs } = load;
-  return { modes, circuits, calls, newcomers, stallMs, unsettled: one.unsettled };
+  return { modes, circuits, calls, newcomers, stallMs, unsettled: finished.unsettled };
 }
 
-function listUnreadyModes({ setup, load }: Opened): string[] {
+/** The fault may begin once HOT_KEY is used up under each failure policy, and `hybrid` has given credit. */
+function listUnreadyModes({ setup, load }: Trial): string[] {
   const lacksCredit = (mode: string) =>
     setup.coordination === "hybrid" && !load.modes[mode]!.tally["before credit"];
   return setup.modes.filter((mode) => !load.spent.has(mode) || lacksCredit(mode));
 }
 
-function countRecoveredKeys({ load }: Opened): number {
+function countRecoveredKeys({ load }: Trial): number {
   const all = Object.values(load.modes);
   return all.reduce((sum, { recoveredAtMs }) => sum + Object.keys(recoveredAtMs).length, 0);
 }
 
 // The order "step" moves the wall clock of this process.
-let steppedMs = 0;
+let clockOffsetMs = 0;
 const wallClock = Date.now;
-Date.now = () => wallClock() + steppedMs;
+Date.now = () => wallClock() + clockOffsetMs;
 
 let namesResolve = true;
 const { lookup } = dns;
@@ -189,40 +192,41 @@ const { lookup } = dns;
 dns.lookup = ((host: string, options: object, callback: (...args: unknown[]) => void) => {
   if (!host.endsWith(".test")) return lookup(host, options as dns.LookupOptions, callback);
   const error = Object.assign(new Error(`getaddrinfo EAI_AGAIN ${host}`), { code: "EAI_AGAIN" });
-  const all = (options as dns.LookupOptions).all === true;
-  const found = all ? [[{ address: "127.0.0.1", family: 4 }]] : ["127.0.0.1", 4];
+  const wantsList = (options as dns.LookupOptions).all === true;
+  const found = wantsList ? [[{ address: "127.0.0.1", family: 4 }]] : ["127.0.0.1", 4];
   process.nextTick(() => (namesResolve ? callback(null, ...found) : callback(error)));
 }) as typeof dns.lookup;
 
+// The process runs without --expose-gc. Set afterwards, the flag gives gc() only to new contexts.
 setFlagsFromString("--expose-gc");
 const collectGarbage = runInNewContext("gc") as () => void;
 
 async function execute(order: Order): Promise<unknown> {
   switch (order.do) {
     case "open":
-      return open(order.setup);
+      return beginTrial(order.setup);
     case "phase":
-      opened!.load.phase = order.phase;
-      if (!opened!.load.isRunning) opened!.load.start();
+      trial!.load.phase = order.phase;
+      if (!trial!.load.isRunning) trial!.load.start();
       return;
     case "newcomer":
-      return tryNewcomer(opened!);
+      return tryNewcomer(trial!);
     case "block":
-      return opened!.load.block(order.ms);
+      return trial!.load.block(order.ms);
     case "step":
-      steppedMs += order.ms;
+      clockOffsetMs += order.ms;
       return;
     case "resolve":
       namesResolve = order.works;
       return;
     case "unready":
-      return listUnreadyModes(opened!);
+      return listUnreadyModes(trial!);
     case "recovered":
-      return countRecoveredKeys(opened!);
+      return countRecoveredKeys(trial!);
     case "stop":
-      return opened!.load.stop();
+      return trial!.load.stop();
     case "report":
-      return closeAndReport(opened!);
+      return closeAndReport(trial!);
     case "heap":
       collectGarbage();
       return process.memoryUsage().heapUsed;
@@ -236,6 +240,6 @@ process.on("message", ({ id, order }: Ask) => {
   );
 });
 
-function reply(one: Answer): void {
-  process.send!(one);
+function reply(answer: Answer): void {
+  process.send!(answer);
 }

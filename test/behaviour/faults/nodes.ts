@@ -1,16 +1,17 @@
-// The parent's side of the fault suite: starts the node processes and sends them orders.
+// The parent's side of the fault suite. Each node is a child process that runs node.ts. This file starts them, sends
+// them the orders of orders.ts over IPC, and turns their answers into promises.
 
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { fileURLToPath } from "node:url";
 import type { Answer, NodeReport, Order, Phase, Setup, Unhandled } from "./orders.ts";
 
-const PROGRAM = fileURLToPath(new URL("./node.ts", import.meta.url));
+const NODE_PROGRAM = fileURLToPath(new URL("./node.ts", import.meta.url));
 
 /** No node may outlive this process, even if a run is aborted. */
-const running = new Set<ChildProcess>();
+const liveChildren = new Set<ChildProcess>();
 process.on("exit", () => {
-  for (const child of running) child.kill("SIGKILL");
+  for (const child of liveChildren) child.kill("SIGKILL");
 });
 
 export interface Node {
@@ -32,14 +33,17 @@ export class Nodes {
     return Promise.all(this.all.map((node) => node.tell(order)));
   }
 
+  /** Lets each node create its limiter. */
   async open(setup: Setup): Promise<void> {
     await this.tell({ do: "open", setup });
   }
 
+  /** Moves the load into a phase. The first call starts the load. */
   async phase(phase: Phase): Promise<void> {
     await this.tell({ do: "phase", phase });
   }
 
+  /** Lets each node close its limiter and report its decisions. */
   async report(): Promise<NodeReport[]> {
     return (await this.tell({ do: "report" })) as NodeReport[];
   }
@@ -62,13 +66,13 @@ class NodeProcess implements Node {
   #isStopped = false;
 
   constructor(onUnhandled: (what: string) => void) {
-    const child = fork(PROGRAM, [], {
+    const child = fork(NODE_PROGRAM, [], {
       execArgv: ["--conditions=@tidegate/source"],
       // The node's stdout and stderr both go to our stderr.
       stdio: ["ignore", 2, 2, "ipc"],
     });
     this.#child = child;
-    running.add(child);
+    liveChildren.add(child);
 
     child.on("message", (message: Answer | Unhandled) => {
       if ("unhandled" in message) onUnhandled(message.unhandled);
@@ -76,7 +80,7 @@ class NodeProcess implements Node {
     });
 
     this.#exited = once(child, "exit").then(([code, signal]) => {
-      running.delete(child);
+      liveChildren.delete(child);
       if (!this.#isStopped) onUnhandled(`a node ended with ${code ?? signal}`);
       for (const [id, settle] of this.#pending) settle({ id, error: "the node ended" });
     });

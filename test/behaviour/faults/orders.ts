@@ -1,4 +1,6 @@
-// Messages between the fault suite and its processes: orders and reports.
+// Messages between the fault suite and its nodes, which are child processes: the suite sends orders, and gets reports.
+// A "mode" is a failure policy, which decides while the store does not answer. Under `hybrid`, a node may also allow
+// requests from memory ("on credit") and pay the store later. The "source" of a decision says which of these made it.
 
 import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
 
@@ -77,6 +79,7 @@ export type Tally = Record<string, { allowed: number; denied: number }>;
 
 /** Results of one node under one failure policy. */
 export interface ModeReport {
+  /** Checks that were sent, and those of them that settled. */
   asked: number;
   answered: number;
   /** Errors of rejected checks; there must be none. */
@@ -85,9 +88,9 @@ export interface ModeReport {
   durationsMs: number[];
   /** The same, less the time for which the node was blocked on purpose. */
   waitsMs: number[];
-  /** The key is "phase source". */
+  /** Decisions by phase and source, under names such as "down fallback". */
   tally: Tally;
-  /** Allowed units. The key is "key phase source". */
+  /** Allowed units by key, phase and source, under names such as "hot before store". */
   allowed: Record<string, number>;
   /** Remaining units of SUM_KEY in the store at the end. */
   sumRemaining: number;
@@ -101,7 +104,7 @@ export interface ModeReport {
   recoveredAtMs: Record<string, number>;
 }
 
-/** A state change of a circuit. */
+/** A state change of a circuit breaker. It is "half-open" while it probes the store. */
 export interface CircuitEvent {
   readonly atMs: number;
   readonly circuit: string;

@@ -1,4 +1,5 @@
-// Rows of the table in docs/measurements/faults.md: the measurements of a fault for each failure policy.
+// Turns a run of the fault suite into measurements: one row for each failure policy. The rows are printed as lines for
+// the terminal, and merged into the table of docs/measurements/faults.md, which explains its columns.
 
 import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
 import { monotonicMs } from "./orders.ts";
@@ -38,44 +39,49 @@ export interface Row {
   readonly takenUnanswered: number;
 }
 
+/** Sources of decisions that a failure policy made in place of the store. */
 const DEGRADED_SOURCES = ["fail-open", "fail-closed", "fallback"];
 
 /** Measures a run. Returns a row for each failure policy. */
 export function rowsOf(run: Run): Row[] {
   const { fault, options, downAtMs, downMs, endedAtMs, heard } = run;
   // Turns a count of all nodes over the whole outage into a rate per node and second.
-  const perSecond = 1_000 / downMs / run.reports.length;
+  const toRate = 1_000 / downMs / run.reports.length;
   return options.modes.map((mode) => {
     const reports = run.reports.map(({ modes }) => modes[mode]!);
     const durations = sorted(reports.flatMap(({ durationsMs }) => durationsMs));
     const waits = sorted(reports.flatMap(({ waitsMs }) => waitsMs));
-    const p999 = waits[Math.ceil(waits.length * 0.999) - 1] ?? 0;
+    const p999Ms = waits[Math.ceil(waits.length * 0.999) - 1] ?? 0;
     const recovered = reports.flatMap(({ recoveredAtMs }) => Object.values(recoveredAtMs));
-    const counts = run.reports.flatMap(({ calls }) => Object.values(calls));
-    const calls = counts.reduce((sum, count) => sum + count, 0);
-    const probes = run.reports.reduce(
-      (sum, report) => sum + probesOf(report, downAtMs, downAtMs + downMs),
-      0,
+    const calls = sumOf(run.reports.flatMap(({ calls }) => Object.values(calls)));
+    const probes = sumOf(
+      run.reports.map((report) => probesOf(report, downAtMs, downAtMs + downMs)),
     );
+    // Once the counters were lost, the charges cannot be compared with the answers.
+    const lostCounters = (fault.losses ?? 0) > 0;
 
     return {
       title: fault.title,
       coordination: options.coordination,
       mode,
-      asked: reports.reduce((sum, { asked }) => sum + asked, 0),
+      asked: sumOf(reports.map(({ asked }) => asked)),
       longestMs: durations.at(-1) ?? 0,
       stallMs: Math.max(...run.reports.map(({ stallMs }) => stallMs)),
-      beyondMs: Math.max(p999 - options.timeoutMs, 0),
-      degraded: sharesOf(run, mode),
+      beyondMs: Math.max(p999Ms - options.timeoutMs, 0),
+      degraded: outageSharesOf(run, mode),
       wrong: [...wrongAnswers(run, mode), ...wrongNodes(run)],
-      probesPerSecond: probes * perSecond,
-      callsPerSecond: calls * perSecond,
+      probesPerSecond: probes * toRate,
+      callsPerSecond: calls * toRate,
       // The traffic was counted for a quarter of the outage.
-      connectsPerSecond: 4 * (heard?.connections ?? Number.NaN) * perSecond,
+      connectsPerSecond: 4 * (heard?.connections ?? Number.NaN) * toRate,
       recoveredMs: Math.max(...recovered.map((atMs) => atMs - endedAtMs), 0),
-      takenUnanswered: (fault.losses ?? 0) > 0 ? 0 : chargedOf(reports) - inTimeOf(reports),
+      takenUnanswered: lostCounters ? 0 : chargedOf(reports) - inTimeOf(reports),
     };
   });
+}
+
+function sumOf(numbers: readonly number[]): number {
+  return numbers.reduce((sum, value) => sum + value, 0);
 }
 
 function sorted(numbers: number[]): number[] {
@@ -83,7 +89,7 @@ function sorted(numbers: number[]): number[] {
 }
 
 /** Returns each source's share of the decisions while the store was down. */
-function sharesOf(run: Run, mode: OnStoreFailure): Record<string, number> {
+function outageSharesOf(run: Run, mode: OnStoreFailure): Record<string, number> {
   const tally = sumOfTallies(run.reports.map(({ modes }) => modes[mode]!));
   const shares: Record<string, number> = {};
   let all = 0;
@@ -97,7 +103,7 @@ function sharesOf(run: Run, mode: OnStoreFailure): Record<string, number> {
   return Object.fromEntries(Object.entries(shares).map(([source, count]) => [source, count / all]));
 }
 
-const HEAD =
+const TABLE_HEAD =
   "| fault | longest | stall | p99.9 | degraded | cache | wrong | probes | calls | connects | back | late |";
 
 /** Writes a Markdown table with one line for each fault. A cell has the highest value among the failure policies. */
@@ -123,7 +129,8 @@ export function tableOf(rows: readonly Row[]): string {
     ];
     return `| ${cells.join(" | ")} |`;
   });
-  return [HEAD, HEAD.replaceAll(/[^|]+/g, "---"), ...lines].join("\n");
+  const dashesUnderHead = TABLE_HEAD.replaceAll(/[^|]+/g, "---");
+  return [TABLE_HEAD, dashesUnderHead, ...lines].join("\n");
 }
 
 function degradedShareOf({ degraded }: Row): number {
@@ -145,6 +152,6 @@ export function lineOf(row: Row, startedMs: number): string {
   const recovery =
     `back after ${recoveredMs.toFixed(0)} ms, ${row.takenUnanswered} taken late, ` +
     `${row.probesPerSecond.toFixed(1)} probes/s`;
-  const errors = wrong.map((one) => `\n    WRONG: ${one}`).join("");
+  const errors = wrong.map((error) => `\n    WRONG: ${error}`).join("");
   return `[${seconds} s] ${title}, ${mode}: ${measurements}; ${recovery}${errors}`;
 }

@@ -1,4 +1,6 @@
-// Runs one fault under the load of all nodes, and collects their reports.
+// Runs one fault under the load of all nodes, and collects their reports. The nodes are led through the phases before,
+// failing, down, healing and after, so that each decision can be judged by the state of the store at its time. The
+// "scene" of a fault is its running servers, with the means to break and repair them.
 
 import { eventually } from "tidegate-test-support/eventually";
 import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
@@ -42,7 +44,7 @@ export interface Run {
 /** Keys that need the store after a fault, since no cached denial can exist for them: the pool, and SUM_KEY. */
 export const RECOVERING_KEYS = POOL_KEYS + 1;
 /** Samples in each quarter of an outage. */
-const SAMPLES = 10;
+const SAMPLES_PER_QUARTER = 10;
 
 /** Runs a fault. Throws only if the suite itself fails; errors of the nodes are part of the result. */
 export async function runFault(fault: Fault, nodes: Nodes, options: RunOptions): Promise<Run> {
@@ -53,13 +55,7 @@ export async function runFault(fault: Fault, nodes: Nodes, options: RunOptions):
     if (fault.fromTheStart === true) await scene.begin(nodes);
     const { connection } = scene;
     await nodes.open({ connection, coordination, modes, timeoutMs, nodes: nodes.all.length });
-    if (fault.fromTheStart !== true) {
-      await nodes.phase("before");
-      await pass(options.beforeMs);
-      await waitUntilReady(nodes);
-      await nodes.phase("failing");
-      await scene.begin(nodes);
-    }
+    if (fault.fromTheStart !== true) await warmUpAndFail(nodes, scene, options);
 
     await nodes.phase("down");
     const downAtMs = monotonicMs();
@@ -85,6 +81,16 @@ export async function runFault(fault: Fault, nodes: Nodes, options: RunOptions):
   }
 }
 
+/** Runs the load against a healthy store, and then causes the fault. */
+async function warmUpAndFail(nodes: Nodes, scene: Scene, { beforeMs }: RunOptions): Promise<void> {
+  await nodes.phase("before");
+  await pass(beforeMs);
+  await waitUntilReady(nodes);
+
+  await nodes.phase("failing");
+  await scene.begin(nodes);
+}
+
 /**
  * Lets the fault last. In the middle a new limiter starts, whose checks must settle and which must be able to close.
  * Returns the traffic of the second quarter: by then all nodes have noticed the outage, and the new limiter does not
@@ -97,8 +103,8 @@ async function runOutage(
   { sample }: RunOptions,
 ): Promise<Heard | undefined> {
   const passQuarter = async () => {
-    for (let index = 0; index < SAMPLES; index += 1) {
-      await pass(ms / 4 / SAMPLES);
+    for (let index = 0; index < SAMPLES_PER_QUARTER; index += 1) {
+      await pass(ms / 4 / SAMPLES_PER_QUARTER);
       await sample?.();
     }
   };
@@ -131,11 +137,11 @@ function waitUntilReady(nodes: Nodes): Promise<void> {
 
 /** Waits until each node has a decision of the store for each key. If one never gets it, the table shows that. */
 async function waitForRecovery(nodes: Nodes, keys: number): Promise<void> {
-  const all = async () => {
+  const assertRecovered = async () => {
     const counts = (await nodes.tell({ do: "recovered" })) as number[];
     if (counts.some((count) => count < keys)) throw new Error(`${counts} of ${keys}`);
   };
-  await eventually(all).catch(() => undefined);
+  await eventually(assertRecovered).catch(() => undefined);
 }
 
 /** Waits while the nodes work. */

@@ -1,4 +1,7 @@
-// The judge of the fault suite accepts a correct run and reports every kind of error.
+// The judge of the fault suite (verdict.ts) accepts a correct run, and reports every kind of error. The runs here are
+// made up: one node under the failure policy "local", whose store is down from 0 to 1,000 ms. Each case spoils one
+// detail of a correct run. Decisions are counted under "PHASE SOURCE", and allowed units under "KEY PHASE SOURCE".
+// Every key but "sum" has a limit of 20, and credit may add a quarter to it.
 
 import assert from "node:assert/strict";
 import { describe, test } from "vitest";
@@ -7,7 +10,7 @@ import { type ModeReport, type NodeReport, SUM_LIMIT } from "./orders.ts";
 import type { Run } from "./run-fault.ts";
 import { wrongAnswers, wrongNodes } from "./verdict.ts";
 
-const KEYS = ["sum", ...[0, 1, 2, 3, 4, 5].map((index) => `after-${index}`)];
+const RECOVERED_KEYS = ["sum", ...[0, 1, 2, 3, 4, 5].map((index) => `after-${index}`)];
 
 /** A correct report: 400 checks, of which 100 were for the key "sum", and 50 of those were allowed and charged. */
 function reportOf(changes: Partial<ModeReport> = {}): ModeReport {
@@ -26,7 +29,7 @@ function reportOf(changes: Partial<ModeReport> = {}): ModeReport {
     late: 0,
     lastCreditAtMs: Number.NaN,
     outageKeys: { hot: { all: 10, degraded: 10 } },
-    recoveredAtMs: Object.fromEntries(KEYS.map((key) => [key, 1])),
+    recoveredAtMs: Object.fromEntries(RECOVERED_KEYS.map((key) => [key, 1])),
     ...changes,
   };
 }
@@ -42,7 +45,7 @@ interface Changes {
 }
 
 /** Returns the judge's findings for a run of one node under `local`, which is correct except for `changes`. */
-function judged(changes: Changes = {}): string[] {
+function judge(changes: Changes = {}): string[] {
   const fault: Fault = {
     name: "a-fault",
     title: "A fault",
@@ -85,10 +88,10 @@ const probed = (atMs: number) => ({ atMs, circuit: "", state: "half-open" });
 
 describe("the judge of a fault", () => {
   test("accepts a correct run", () => {
-    assert.deepEqual(judged(), []);
-    assert.deepEqual(judged({ node: { circuits: [opened(0), probed(50), opened(60)] } }), []);
-    assert.deepEqual(judged({ heard: { connections: 9, probes: 0, checks: 0 } }), []);
-    assert.deepEqual(judged({ fault: { losses: 1 }, report: { sumRemaining: SUM_LIMIT } }), []);
+    assert.deepEqual(judge(), []);
+    assert.deepEqual(judge({ node: { circuits: [opened(0), probed(50), opened(60)] } }), []);
+    assert.deepEqual(judge({ heard: { connections: 9, probes: 0, checks: 0 } }), []);
+    assert.deepEqual(judge({ fault: { losses: 1 }, report: { sumRemaining: SUM_LIMIT } }), []);
   });
 
   test("accepts a correct run with credit", () => {
@@ -96,6 +99,7 @@ describe("the judge of a fault", () => {
       "down fallback": { allowed: 1, denied: 1 },
       "down credit": { allowed: 1, denied: 1 },
     };
+    // Both are at their bounds: 62 units for 50 charged and a quarter unpaid, and 17 + 8 = 25 for a limit of 20.
     const allowed = {
       "sum down credit": 62,
       "outage-1 down credit": 17,
@@ -103,14 +107,15 @@ describe("the judge of a fault", () => {
     };
     const report = { tally, allowed, lastCreditAtMs: 2_000 };
 
-    assert.deepEqual(judged({ coordination: "hybrid", report }), []);
+    assert.deepEqual(judge({ coordination: "hybrid", report }), []);
   });
 
   /** A report with a fallback that works, and these decisions of another source while the store is down. */
-  const down = (name: string, allowed: number, denied: number) => ({
-    tally: { "down fallback": { allowed: 1, denied: 1 }, [`down ${name}`]: { allowed, denied } },
+  const whileDown = (source: string, counts: { allowed: number; denied: number }) => ({
+    tally: { "down fallback": { allowed: 1, denied: 1 }, [`down ${source}`]: counts },
   });
-  const wrong: readonly { what: string; changes: Changes; message: RegExp }[] = [
+  const spoiledRuns: readonly { what: string; changes: Changes; message: RegExp }[] = [
+    // Calls that do not end well
     {
       what: "an unanswered call",
       changes: { report: { answered: 399 } },
@@ -121,19 +126,20 @@ describe("the judge of a fault", () => {
       changes: { report: { rejected: ["TidegateError"] } },
       message: /1 rejected: TidegateError/,
     },
+    // Decisions from the wrong source
     {
       what: "another policy's answer",
-      changes: { report: down("fail-open", 1, 0) },
+      changes: { report: whileDown("fail-open", { allowed: 1, denied: 0 }) },
       message: /fail-open under local/,
     },
     {
       what: "a decision by a store that is down",
-      changes: { report: down("store", 0, 1) },
+      changes: { report: whileDown("store", { allowed: 0, denied: 1 }) },
       message: /store that is down/,
     },
     {
       what: "an allowed request from memory",
-      changes: { report: down("cache", 1, 0) },
+      changes: { report: whileDown("cache", { allowed: 1, denied: 0 }) },
       message: /1 allowed by cache/,
     },
     {
@@ -141,6 +147,7 @@ describe("the judge of a fault", () => {
       changes: { report: { tally: {} } },
       message: /the fault was not there/,
     },
+    // Too many allowed units
     {
       what: "more than the limit from the fallback of one node",
       changes: { report: { allowed: { "outage-1 down fallback": 21 } } },
@@ -156,6 +163,7 @@ describe("the judge of a fault", () => {
       changes: { report: { allowed: { "hot after store": 1 } } },
       message: /was used up/,
     },
+    // Charges of "sum", for which 100 units were asked and 50 allowed
     {
       what: "a double charge",
       changes: { report: { sumRemaining: SUM_LIMIT - 101 } },
@@ -171,6 +179,7 @@ describe("the judge of a fault", () => {
       changes: { report: { late: 1 } },
       message: /50 units charged, and 51 allowed/,
     },
+    // Keys that should have a store
     {
       what: "no recovery",
       changes: { report: { recoveredAtMs: { sum: 1 } } },
@@ -181,9 +190,10 @@ describe("the judge of a fault", () => {
       changes: { isDown: () => false },
       message: /10 of 10 answers degraded/,
     },
+    // Credit, which must end within 2,000 ms of an outage, plus 2 ms for timers
     {
       what: "credit under central",
-      changes: { report: down("credit", 0, 1) },
+      changes: { report: whileDown("credit", { allowed: 0, denied: 1 }) },
       message: /answers from credit under local/,
     },
     {
@@ -214,6 +224,7 @@ describe("the judge of a fault", () => {
       changes: { coordination: "hybrid", report: { allowed: { "sum down credit": 63 } } },
       message: /50 units charged, and 63/,
     },
+    // Errors of the node. Its circuit must wait 50 ms before a probe and 100 ms before the next, less 2 ms for timers.
     {
       what: "an unhandled rejection",
       changes: { unhandled: ["Error: x"] },
@@ -250,12 +261,12 @@ describe("the judge of a fault", () => {
       message: /1 close\(\) did not settle/,
     },
   ];
-  for (const { what, changes, message } of wrong) {
+  for (const { what, changes, message } of spoiledRuns) {
     test(`reports ${what}`, () => {
-      const found = judged(changes);
+      const found = judge(changes);
 
       assert.ok(
-        found.some((one) => message.test(one)),
+        found.some((finding) => message.test(finding)),
         `${message} is not in ${JSON.stringify(found)}`,
       );
     });

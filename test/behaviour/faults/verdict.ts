@@ -1,5 +1,7 @@
-// Compares the decisions of a run with the documented failure policies. Nothing here depends on the speed of the
-// machine.
+// The judge of the fault suite: compares the reports of a run with the documented failure policies ("modes"). Each
+// `wrong…` function checks one rule, and returns a message for each breach. A decision is "degraded" if the failure
+// policy made it. Credit is what a `hybrid` node allows from memory and pays to the store later. Nothing here depends
+// on the speed of the machine.
 
 import type { OnStoreFailure } from "../../../packages/tidegate/src/policy/policy-options.ts";
 import { DEFAULT_OVERSHOOT } from "../../../packages/tidegate/src/policy/policy-options.ts";
@@ -19,7 +21,7 @@ import {
 import { RECOVERING_KEYS, type Run } from "./run-fault.ts";
 
 /** Source of decisions under each failure policy if the store does not respond. */
-const DEGRADED = {
+const DEGRADED_SOURCE = {
   allow: "fail-open",
   deny: "fail-closed",
   local: "fallback",
@@ -74,11 +76,12 @@ function wrongSettling({ asked, answered, rejected }: ModeReport): string[] {
 /** Each decision must come from the store or from the failure policy, and be one that its source can make. */
 function wrongSources({ options }: Run, tally: Tally, mode: OnStoreFailure): string[] {
   const credit = options.coordination === "hybrid" ? ["credit"] : [];
-  const fine = new Set(["store", "cache", DEGRADED[mode], ...credit]);
+  const expectedSources = new Set(["store", "cache", DEGRADED_SOURCE[mode], ...credit]);
   return Object.entries(tally).flatMap(([name, { allowed, denied }]) => {
     const source = name.split(" ")[1]!;
     const wrong = [];
-    if (!fine.has(source)) wrong.push(`${allowed + denied} answers from ${source} under ${mode}`);
+    if (!expectedSources.has(source))
+      wrong.push(`${allowed + denied} answers from ${source} under ${mode}`);
     if (source === "fail-open" && denied > 0) wrong.push(`${denied} denied by fail-open`);
     if ((source === "fail-closed" || source === "cache") && allowed > 0) {
       wrong.push(`${allowed} allowed by ${source}`);
@@ -91,7 +94,7 @@ function wrongSources({ options }: Run, tally: Tally, mode: OnStoreFailure): str
 function wrongWhileDown({ fault }: Run, tally: Tally, mode: OnStoreFailure): string[] {
   if (fault.leaves !== "down") return [];
   const store = tally["down store"];
-  const degraded = tally[`down ${DEGRADED[mode]}`];
+  const degraded = tally[`down ${DEGRADED_SOURCE[mode]}`];
 
   const wrong: string[] = [];
   if (store !== undefined) {
@@ -118,35 +121,35 @@ function wrongCredit({ fault, reports: nodes, downAtMs }: Run, reports: readonly
  */
 function wronglyAllowed(run: Run, mode: OnStoreFailure, reports: readonly ModeReport[]): string[] {
   // Each loss of the counters hands out the limit once more.
-  const lives = 1 + (run.fault.losses ?? 0);
+  const allowances = 1 + (run.fault.losses ?? 0);
   const nodes = run.reports.length;
-  const { byStore, withCredit, byFallback, hotLate } = sumAllowedUnits(reports);
+  const { byStore, withCredit, byFallback, hotAfterSpent } = sumAllowedUnits(reports);
 
-  const wrong: string[] = [];
-  for (const [key, units] of byStore) {
-    const bound = lives * POOL_LIMIT;
-    if (units > bound) wrong.push(`${units} of ${bound} units of ${key} allowed by the store`);
-  }
-  for (const [key, units] of withCredit) {
-    const bound = (lives + DEFAULT_OVERSHOOT) * POOL_LIMIT;
-    if (units > bound) wrong.push(`${units} of ${bound} units of ${key} allowed with credit`);
-  }
-  for (const [key, units] of byFallback) {
-    const bound = mode === "local" ? POOL_LIMIT * nodes : POOL_LIMIT + nodes;
-    if (units > bound) wrong.push(`${units} of ${bound} units of ${key} allowed by the fallback`);
-  }
-  if (hotLate > 0 && lives === 1 && run.fault.fromTheStart !== true) {
-    wrong.push(`${hotLate} units allowed by the store of a key that was used up`);
+  const fallbackBound = mode === "local" ? POOL_LIMIT * nodes : POOL_LIMIT + nodes;
+
+  const wrong = [
+    ...keysAbove(byStore, allowances * POOL_LIMIT, "by the store"),
+    ...keysAbove(withCredit, (allowances + DEFAULT_OVERSHOOT) * POOL_LIMIT, "with credit"),
+    ...keysAbove(byFallback, fallbackBound, "by the fallback"),
+  ];
+  if (hotAfterSpent > 0 && allowances === 1 && run.fault.fromTheStart !== true) {
+    wrong.push(`${hotAfterSpent} units allowed by the store of a key that was used up`);
   }
   return wrong;
 }
 
-/** Adds up the allowed units of each key that can run out. `hotLate` are those of HOT_KEY after it was used up. */
+function keysAbove(unitsByKey: Map<string, number>, bound: number, allowedHow: string): string[] {
+  return [...unitsByKey]
+    .filter(([, units]) => units > bound)
+    .map(([key, units]) => `${units} of ${bound} units of ${key} allowed ${allowedHow}`);
+}
+
+/** Adds up the allowed units of each key that can run out, and those of HOT_KEY after it was used up. */
 function sumAllowedUnits(reports: readonly ModeReport[]) {
   const byStore = new Map<string, number>();
   const withCredit = new Map<string, number>();
   const byFallback = new Map<string, number>();
-  let hotLate = 0;
+  let hotAfterSpent = 0;
 
   for (const [name, units] of reports.flatMap(({ allowed }) => Object.entries(allowed))) {
     const [key, phase, source] = name.split(" ") as [string, string, string];
@@ -157,9 +160,9 @@ function sumAllowedUnits(reports: readonly ModeReport[]) {
     if (source === "store") addTo(byStore);
     if (source === "fallback") addTo(byFallback);
     if (isStored) addTo(withCredit);
-    if (key === HOT_KEY && isStored && phase !== "before") hotLate += units;
+    if (key === HOT_KEY && isStored && phase !== "before") hotAfterSpent += units;
   }
-  return { byStore, withCredit, byFallback, hotLate };
+  return { byStore, withCredit, byFallback, hotAfterSpent };
 }
 
 /** Redis must hold all units of SUM_KEY that were allowed in time, and none of them twice. */
@@ -171,12 +174,14 @@ function wrongCharges({ fault }: Run, reports: readonly ModeReport[]): string[] 
   if (charged > asked) return [`${charged} units charged for ${asked} asked for`];
 
   // A payment without an answer is not sent again, so some credit may stay unpaid if the store ever failed to answer.
-  const isCalm = Object.keys(sumOfTallies(reports)).every((name) =>
+  const storeAlwaysAnswered = Object.keys(sumOfTallies(reports)).every((name) =>
     / (store|cache|credit)$/.test(name),
   );
   const onCredit = inTimeOf(reports, / credit$/);
   const unpaid =
-    fault.leaves === "all" && isCalm ? 0 : Math.min(onCredit, DEFAULT_OVERSHOOT * charged);
+    fault.leaves === "all" && storeAlwaysAnswered
+      ? 0
+      : Math.min(onCredit, DEFAULT_OVERSHOOT * charged);
   if ((fault.losses ?? 0) === 0 && charged + unpaid < inTime + late) {
     return [`${charged} units charged, and ${inTime + late} allowed`];
   }
@@ -201,6 +206,7 @@ function askedForSum({ asked }: ModeReport): number {
   return asked / 4;
 }
 
+/** After the fault, the store must decide each key again. */
 function wrongRecovery(reports: readonly ModeReport[]): string[] {
   return reports
     .filter(({ recoveredAtMs }) => Object.keys(recoveredAtMs).length < RECOVERING_KEYS)
@@ -212,23 +218,27 @@ function wrongRecovery(reports: readonly ModeReport[]): string[] {
 /** A circuit must wait for its backoff before it probes. */
 function wrongProbes(events: readonly CircuitEvent[]): string[] {
   const last = new Map<string, CircuitEvent>();
-  const opened = new Map<string, number>();
+  const timesOpened = new Map<string, number>();
   const wrong: string[] = [];
   for (const event of events) {
     const { circuit, state, atMs } = event;
     const before = last.get(circuit);
     last.set(circuit, event);
-    if (state === "closed") opened.set(circuit, 0);
-    if (state === "open") opened.set(circuit, (opened.get(circuit) ?? 0) + 1);
+    if (state === "closed") timesOpened.set(circuit, 0);
+    if (state === "open") timesOpened.set(circuit, (timesOpened.get(circuit) ?? 0) + 1);
     if (state !== "half-open") continue;
 
     if (before?.state !== "open") wrong.push(`a probe of a circuit that was ${before?.state}`);
-    const steps = opened.get(circuit)! - 1;
-    const min = Math.min(BACKOFF_MS_MIN * 2 ** Math.min(steps, 8), BACKOFF_MS_MAX) - EARLY_MS;
+    const min = backoffMs(timesOpened.get(circuit)!) - EARLY_MS;
     const waited = atMs - before!.atMs;
     if (waited < min) wrong.push(`a probe after ${waited} ms, and not ${min}`);
   }
   return wrong;
+}
+
+/** Returns the backoff of a circuit that has opened this often since it was last closed. */
+function backoffMs(timesOpened: number): number {
+  return Math.min(BACKOFF_MS_MIN * 2 ** (timesOpened - 1), BACKOFF_MS_MAX);
 }
 
 /** While the store is down, open circuits may send it nothing but their probes. */

@@ -1,4 +1,7 @@
-// redisStore({ send }), and a store that leaves no work to timers. test/outside/runtimes has the real clients.
+// The Redis store with clients other than ioredis: a bare function `send`, node-redis, and imitations of odd clients in
+// front of a real Redis. test/outside/runtimes has the real ones. The store calls its Lua script by hash, and sends the
+// text if Redis answers NOSCRIPT; SCRIPT FLUSH makes Redis forget it. Each test has its own key with 3 units, and a
+// failed call is denied ("fail-closed").
 // Needs its own process: it replaces the timers, which a limiter of an earlier file may still use.
 
 import assert from "node:assert/strict";
@@ -16,6 +19,26 @@ import { SCRIPT } from "../../../packages/tidegate/src/stores/redis/script.ts";
 import { settled } from "../../../packages/tidegate/test/support/manual-timer.ts";
 
 const api = patiently({ limits: [tokenBucket({ capacity: 3, refill: "1/d" })] });
+
+const HOUR_MS = 3_600_000;
+
+/** The arguments of a script call are the script, the number of keys, and then the keys. */
+const firstKeyOf = (args: readonly string[]) => args[2]!;
+
+/** A real timer that lists in `timers` each timeout that was set and not cancelled. */
+function createWatchedTimer() {
+  const timers = new Set<unknown>();
+  const timer: typeof systemTimer = {
+    after(delayMs, work) {
+      const cancel = systemTimer.after(delayMs, work);
+      timers.add(cancel);
+      return () => {
+        if (timers.delete(cancel)) cancel();
+      };
+    },
+  };
+  return { timer, timers };
+}
 
 beforeAll(extendTimeouts);
 
@@ -44,6 +67,7 @@ describe("any client", { skip: withoutRedis }, () => {
     const { limiter, check, warnings } = open(t, { send });
     const bug = new TypeError("a function is missing");
 
+    // A bug is planted in the code that encodes a call, and then in the code that reads its reply.
     // The store also needs write() to connect.
     for (const method of ["write", "resolve"] as const) {
       const spy = vi
@@ -56,6 +80,7 @@ describe("any client", { skip: withoutRedis }, () => {
     await limiter.close();
     assert.doesNotMatch(warnings.join(), /missing/);
 
+    // The store takes an object with evalSha() for a client of node-redis.
     const client = { evalSha: assert.fail, sendCommand: () => Promise.reject(bug), isReady: true };
     assert.equal((await open(t, { client }).check()).source, "fail-closed");
   });
@@ -101,7 +126,7 @@ describe("any client", { skip: withoutRedis }, () => {
     let shardsSentText: number[] = [];
     const { limiter } = open(t, {
       send(command, args) {
-        const shard = slotOf(args[2]!) % shards.length;
+        const shard = slotOf(firstKeyOf(args)) % shards.length;
         if (args[0] === SCRIPT.text) shardsSentText.push(shard);
         return shards[shard]!.client.call(command, args);
       },
@@ -124,7 +149,8 @@ describe("any client", { skip: withoutRedis }, () => {
   });
 
   test("a check that sends the script's text counts under the same key, whatever the keyPrefix", async (t) => {
-    // As a Cluster of ioredis 5.4.1: see findings/ioredis-key-prefix-needs-lower-case.sh.
+    // Like a Cluster of ioredis 5.4.1, this client prefixes keys only for commands in lower case.
+    // See findings/ioredis-key-prefix-needs-lower-case.sh.
     const client = {
       isCluster: true,
       options: { keyPrefix: "app:" },
@@ -162,14 +188,14 @@ describe("any client", { skip: withoutRedis }, () => {
   });
 
   test("a node whose clock is hours off repeats no call with a calendar", async (t) => {
-    vi.useFakeTimers({ toFake: ["Date"], now: Date.now() + 6 * 3_600_000 });
+    vi.useFakeTimers({ toFake: ["Date"], now: Date.now() + 6 * HOUR_MS });
     const spy = vi.fn(send);
     const policies = { api: patiently({ limits: [calendarWindow({ limit: 3, per: "day" })] }) };
     const { check } = open(t, { send: spy }, { policies });
 
     assert.equal((await check()).source, "store");
     const checkCalls = spy.mock.calls.filter(
-      ([command, args]) => args[2]!.includes("{api:") && command === "EVALSHA",
+      ([command, args]) => firstKeyOf(args).includes("{api:") && command === "EVALSHA",
     );
     assert.equal(checkCalls.length, 1);
   });
@@ -194,6 +220,7 @@ describe("any client", { skip: withoutRedis }, () => {
     test(`a check waits for the connect() of ${name} that follows it`, async (t) => {
       const client = create({ url: redis.url });
       t.onTestFinished(() => client.destroy());
+      // settled() lets the check get as far as it can before the client connects.
       const checked = open(t, { client }).check();
       await settled();
       await client.connect();
@@ -234,16 +261,7 @@ describe("any client", { skip: withoutRedis }, () => {
       rejected += 1;
       return Promise.reject("down");
     });
-    const timers = new Set<unknown>();
-    const timer: typeof systemTimer = {
-      after(delayMs, work) {
-        const cancel = systemTimer.after(delayMs, work);
-        timers.add(cancel);
-        return () => {
-          if (timers.delete(cancel)) cancel();
-        };
-      },
-    };
+    const { timer, timers } = createWatchedTimer();
     const policies = { api: { ...api, onStoreFailure: "share" } } as const;
     const { limiter, warnings, request, check } = open(
       t,
@@ -264,6 +282,7 @@ describe("any client", { skip: withoutRedis }, () => {
     assert.equal(timers.size, 0);
     assert.ok(rejected < 30, "the circuit opens");
 
+    // The reservation took one of the 3 units, and this check takes another.
     isDown = false;
     await eventually(async () =>
       assert.partialDeepStrictEqual(await check(), { source: "store", remaining: 1 }),

@@ -1,4 +1,6 @@
-// Calendar windows as billing periods, in memory and on Redis: a time of day, and a billing day that moves.
+// Calendar windows as billing periods, in memory and on Redis. A period begins on a billing day (`startsOn`) at a time
+// of day (`startsAt`). If the billing day moves, each used unit still counts until the end of the period in which it
+// was taken. Each test starts at midnight UTC on 1 March 2026, and a quota is 1,000 a month unless it says otherwise.
 
 import assert from "node:assert/strict";
 import { type CalendarWindowOptions, calendarWindow, tokenBucket } from "tidegate";
@@ -8,11 +10,12 @@ import { inEveryStore, partOf, policyOf } from "./every-store.ts";
 
 const HOUR_MS = 3_600_000;
 const DAY_MS = 24 * HOUR_MS;
+const DAY_US = 1_000 * DAY_MS;
 
 const quota = (options: Partial<CalendarWindowOptions>) =>
   policyOf([calendarWindow({ name: "quota", limit: 1_000, per: "month", ...options })]);
-const fifth = quota({ startsOn: 5 });
-const twentieth = quota({ startsOn: 20 });
+const billedOn5th = quota({ startsOn: 5 });
+const billedOn20th = quota({ startsOn: 20 });
 
 /** Returns the next midnight at which a month reaches the day `startsOn`. */
 function periodEndMs(nowMs: number, startsOn: number): number {
@@ -20,22 +23,42 @@ function periodEndMs(nowMs: number, startsOn: number): number {
   const monthsAhead = now.getUTCDate() >= startsOn ? 1 : 0;
   return Date.UTC(now.getUTCFullYear(), now.getUTCMonth() + monthsAhead, startsOn);
 }
-// Each test starts on 1 March 2026.
+interface Charge {
+  readonly cost: number;
+  readonly endMs: number;
+}
+
+/** The model of the random test: each charge counts until its own end. */
+function unitsInUse(charges: readonly Charge[], atMs: number): number {
+  return charges.reduce((sum, { cost, endMs }) => sum + (endMs > atMs ? cost : 0), 0);
+}
+
+/** Returns the wait until no more than `maxUsed` units are in use. */
+function waitForRoomMs(charges: readonly Charge[], nowMs: number, maxUsed: number): number {
+  const instants = [nowMs, ...charges.map(({ endMs }) => Math.max(endMs, nowMs))];
+  return Math.min(...instants.filter((ms) => unitsInUse(charges, ms) <= maxUsed)) - nowMs;
+}
+
 inEveryStore("billing periods", ({ check, peek, pass, run }) => {
-  // The one used unit belongs to the period that ends on 5 March.
+  // An estimate of 90 is settled to 1, beside 300 units of the new period. That one unit counts until 5 March.
   for (const { settledDay, left } of [
     { settledDay: 4, left: 699 },
     { settledDay: 5, left: 700 },
   ]) {
     test(`an estimate of 4 March is settled on the ${settledDay}th, after the billing day has moved`, async () => {
       await pass(3 * DAY_MS);
-      const record = { id: "r", ttlUs: 2_000 * DAY_MS, holds: true };
-      await run({ kind: "take", parts: [partOf(fifth, 90)], record, receiptUs: record.ttlUs });
+      const record = { id: "r", ttlUs: 2 * DAY_US, holds: true };
+      await run({
+        kind: "take",
+        parts: [partOf(billedOn5th, 90)],
+        record,
+        receiptUs: record.ttlUs,
+      });
 
       await pass((settledDay - 4) * DAY_MS);
-      await check(twentieth, 300);
+      await check(billedOn20th, 300);
 
-      const parts = [{ ...partOf(twentieth, 90), used: 1 }];
+      const parts = [{ ...partOf(billedOn20th, 90), used: 1 }];
       assert.equal((await run({ kind: "settle", parts, id: "r" })).decision.remaining, left);
     });
   }
@@ -68,18 +91,18 @@ inEveryStore("billing periods", ({ check, peek, pass, run }) => {
   for (const day of [12, 20, 25]) {
     test(`used units end with their own period, if the billing day moves on ${day} March`, async () => {
       await pass(9 * DAY_MS);
-      await check(fifth, 1_000);
+      await check(billedOn5th, 1_000);
       await pass((day - 10) * DAY_MS);
 
-      const untilFifth = (31 - day + 5) * DAY_MS;
-      assert.equal((await peek(twentieth)).retryAfterMs, untilFifth);
-      assert.equal((await check(twentieth)).retryAfterMs, untilFifth);
+      const until5AprilMs = (31 - day + 5) * DAY_MS;
+      assert.equal((await peek(billedOn20th)).retryAfterMs, until5AprilMs);
+      assert.equal((await check(billedOn20th)).retryAfterMs, until5AprilMs);
 
-      await pass(untilFifth - 1);
-      assert.equal((await check(twentieth)).retryAfterMs, 1);
+      await pass(until5AprilMs - 1);
+      assert.equal((await check(billedOn20th)).retryAfterMs, 1);
 
       await pass(1);
-      assert.partialDeepStrictEqual(await check(twentieth), {
+      assert.partialDeepStrictEqual(await check(billedOn20th), {
         remaining: 999,
         resetAfterMs: 15 * DAY_MS,
       });
@@ -88,24 +111,24 @@ inEveryStore("billing periods", ({ check, peek, pass, run }) => {
 
   test("a move and its undo hand out nothing, also after a time without the limit", async () => {
     await pass(9 * DAY_MS);
-    await check(fifth, 400);
+    await check(billedOn5th, 400);
     await check(policyOf([tokenBucket({ name: "other", capacity: 5, refill: "5/s" })]));
-    await check(twentieth, 300);
+    await check(billedOn20th, 300);
 
-    assert.equal((await peek(fifth)).remaining, 300);
+    assert.equal((await peek(billedOn5th)).remaining, 300);
 
-    // The period of the 300 units ends on 20 March.
+    // On 25 March, the 300 units have ended. The 400 count until 5 April, in 11 days.
     await pass(15 * DAY_MS);
-    assert.partialDeepStrictEqual(await check(fifth), {
+    assert.partialDeepStrictEqual(await check(billedOn5th), {
       remaining: 599,
       resetAfterMs: 11 * DAY_MS,
     });
   });
 
   test("a period of another length has a count of its own", async () => {
-    await check(fifth, 1_000);
+    await check(billedOn5th, 1_000);
     assert.equal((await check(quota({ per: "day" }))).remaining, 999);
-    assert.equal((await check(fifth)).allowed, false);
+    assert.equal((await check(billedOn5th)).allowed, false);
   });
 });
 
@@ -121,6 +144,7 @@ inEveryStore("a new billing day", ({ check, pass, run }) => {
     await pass(10 * DAY_MS);
 
     assert.equal((await read()).periodEnd, "2026-04-20T00:00:00.000Z");
+    // The old unit leaves room for 1,999. It ends in 12 days, and the new ones in 31.
     assert.equal((await check(paid, 1_999)).remaining, 0);
     assert.equal((await check(paid, 1)).retryAfterMs, 12 * DAY_MS);
     assert.equal((await check(paid, 2)).retryAfterMs, 31 * DAY_MS);
@@ -138,8 +162,9 @@ inEveryStore("a new billing day", ({ check, pass, run }) => {
   });
 
   test("after a third billing day, the units of the first two end together", async () => {
-    await check(fifth, 600);
-    await check(twentieth, 400);
+    await check(billedOn5th, 600);
+    await check(billedOn20th, 400);
+    // The 600 units would end on 5 March, but now last until 20 March.
     assert.equal((await check(quota({ startsOn: 25 }))).retryAfterMs, 19 * DAY_MS);
   });
 
@@ -148,9 +173,7 @@ inEveryStore("a new billing day", ({ check, pass, run }) => {
       const random = createSeededRandom(66);
       const below = (max: number) => Math.floor(random.next() * max);
       let nowMs = Date.UTC(2026, 2);
-      const charges: { cost: number; endMs: number }[] = [];
-      const usedAt = (ms: number) =>
-        charges.reduce((sum, { cost, endMs }) => sum + (endMs > ms ? cost : 0), 0);
+      const charges: Charge[] = [];
 
       for (let step = 0; step < 300; step += 1) {
         const { startsOn, limit } = below(2)
@@ -158,15 +181,13 @@ inEveryStore("a new billing day", ({ check, pass, run }) => {
           : { startsOn: 20, limit: 100 };
         const cost = 1 + below(40);
 
-        // The model: a cost fits now, or once enough earlier charges have ended.
-        const instants = [nowMs, ...charges.map(({ endMs }) => Math.max(endMs, nowMs))];
-        const waitMs = Math.min(...instants.filter((ms) => usedAt(ms) + cost <= limit)) - nowMs;
+        const waitMs = waitForRoomMs(charges, nowMs, limit - cost);
         if (waitMs === 0) charges.push({ cost, endMs: periodEndMs(nowMs, startsOn) });
 
         const { retryAfterMs, remaining } = await check(quota({ name, startsOn, limit }), cost);
         assert.deepEqual(
           { retryAfterMs, remaining },
-          { retryAfterMs: waitMs, remaining: Math.max(limit - usedAt(nowMs), 0) },
+          { retryAfterMs: waitMs, remaining: Math.max(limit - unitsInUse(charges, nowMs), 0) },
           `step ${step}`,
         );
 

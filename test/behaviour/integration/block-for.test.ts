@@ -1,4 +1,6 @@
-// `blockFor`, in memory and on Redis: a denial blocks its key for that long.
+// The policy option `blockFor`, in memory and on Redis: a denial blocks its key for that long, as after too many
+// logins. A blocked key's decisions name the limit "blocked". Unless a test says otherwise, the policy "login" allows
+// two attempts and blocks for 15 minutes, on a manual clock.
 
 import assert from "node:assert/strict";
 import {
@@ -13,12 +15,13 @@ import { test } from "vitest";
 import { ALGORITHMS, inEveryWorld } from "../traps/worlds.ts";
 
 const MINUTE_MS = 60_000;
+const BLOCK_MS = 15 * MINUTE_MS;
 const login = { policy: "login", key: "k" };
 /** Two attempts, and one more after 30 s. */
 const limits = [tokenBucket({ capacity: 2, refill: "2/m" })];
 const hourly = fixedWindow({ limit: 5, window: "1h" });
 /** The decision at the start of a block. */
-const BLOCKED = { allowed: false, limitName: "blocked", retryAfterMs: 15 * MINUTE_MS };
+const BLOCKED = { allowed: false, limitName: "blocked", retryAfterMs: BLOCK_MS };
 
 inEveryWorld("blockFor", (world) => {
   const open = (options: Partial<PolicyOptions> = {}) => {
@@ -45,7 +48,7 @@ inEveryWorld("blockFor", (world) => {
       ...BLOCKED,
       limit: 0,
       remaining: 0,
-      resetAfterMs: 15 * MINUTE_MS,
+      resetAfterMs: BLOCK_MS,
     });
 
     for (const { passMs, leftMs } of [
@@ -62,17 +65,17 @@ inEveryWorld("blockFor", (world) => {
     assert.partialDeepStrictEqual(passed, { allowed: true, limitName: "login", remaining: 1 });
 
     await limiter.check(login);
-    assert.equal((await limiter.check(login)).retryAfterMs, 15 * MINUTE_MS, "a new block");
+    assert.equal((await limiter.check(login)).retryAfterMs, BLOCK_MS, "a new block");
   });
 
   const sliding = { limits: [slidingWindow({ limit: 100, window: "1m" })] };
-  const nextMinute = (plusMs: number) =>
+  const passIntoNextMinute = (plusMs: number) =>
     world.pass(MINUTE_MS - (world.nowMs() % MINUTE_MS) + plusMs);
   const isBlocked = async (limiter: Limiter, key = "k") =>
     (await limiter.usage({ ...login, key })).blocked;
 
   /** Returns how many of the checks are allowed. */
-  async function send(limiter: Limiter, count: number, key = "k") {
+  async function countAllowed(limiter: Limiter, count: number, key = "k") {
     let allowed = 0;
     for (let sent = 0; sent < count; sent += 1) {
       const decision = await limiter.check({ ...login, key });
@@ -82,7 +85,7 @@ inEveryWorld("blockFor", (world) => {
   }
 
   test("a sliding window blocks at the first request beyond the limit, and not for its estimate", async () => {
-    // 11 s into a minute, the estimate still counts 49/60 of the minute before.
+    // 11 s into a minute, the estimate still counts 49/60 of the minute before: of 60 units 49, and of 100 units 82.
     for (const { before, allowed } of [
       { before: 0, allowed: 100 },
       { before: 1, allowed: 99 },
@@ -90,11 +93,11 @@ inEveryWorld("blockFor", (world) => {
       { before: 100, allowed: 18 },
     ]) {
       const limiter = open(sliding);
-      await nextMinute(1_000);
-      await send(limiter, before);
-      await nextMinute(11_000);
+      await passIntoNextMinute(1_000);
+      await countAllowed(limiter, before);
+      await passIntoNextMinute(11_000);
 
-      assert.equal(await send(limiter, 100), allowed);
+      assert.equal(await countAllowed(limiter, 100), allowed);
       assert.equal(await isBlocked(limiter), false);
       assert.equal((await limiter.check(login)).limitName, "blocked");
     }
@@ -102,9 +105,9 @@ inEveryWorld("blockFor", (world) => {
 
   test("a caller who retries when a sliding window tells it to is not blocked", async () => {
     const limiter = open(sliding);
-    await nextMinute(1_000);
+    await passIntoNextMinute(1_000);
     await limiter.check({ ...login, cost: 100 });
-    await nextMinute(2_000);
+    await passIntoNextMinute(2_000);
 
     for (let sent = 0; sent < 25; sent += 1) {
       const denied = await limiter.check({ ...login, cost: 10 });
@@ -116,6 +119,8 @@ inEveryWorld("blockFor", (world) => {
 
   for (const { name, limitOf } of ALGORITHMS.filter(({ name }) => name !== "leaky-bucket"))
     test(`${name}: held units start a block only in a flood, or once they are spent`, async () => {
+      // A reservation holds all 30 units, and may still give them back. So up to 30 denials start no block, but a 31st
+      // does, and so does a denial after the reservation was settled in full.
       for (const { denials, used, blocked } of [
         { denials: 30, used: 1, blocked: false },
         { denials: 1, used: 30, blocked: true },
@@ -123,7 +128,7 @@ inEveryWorld("blockFor", (world) => {
       ]) {
         const limiter = open({ limits: [limitOf(30)] });
         const estimate = await limiter.reserve({ ...login, cost: 30 });
-        assert.equal(await send(limiter, denials), 0);
+        assert.equal(await countAllowed(limiter, denials), 0);
 
         await limiter.settle(estimate, used);
         await limiter.check(login);
@@ -147,7 +152,7 @@ inEveryWorld("blockFor", (world) => {
 
     const denied = await limiter.check(login);
     assert.equal(denied.limitName, "login");
-    assert.ok(denied.retryAfterMs! > 15 * MINUTE_MS);
+    assert.ok(denied.retryAfterMs! > BLOCK_MS);
 
     await world.pass(denied.retryAfterMs!);
     assert.equal((await limiter.check(login)).allowed, true);
@@ -160,7 +165,7 @@ inEveryWorld("blockFor", (world) => {
 
     await limiter.check(login);
     const peeked = await limiter.peek(login);
-    assert.partialDeepStrictEqual(peeked, { limitName: "blocked", retryAfterMs: 15 * MINUTE_MS });
+    assert.partialDeepStrictEqual(peeked, { limitName: "blocked", retryAfterMs: BLOCK_MS });
 
     await limiter.reset(login);
     assert.equal((await limiter.check(login)).remaining, 1);
@@ -168,35 +173,35 @@ inEveryWorld("blockFor", (world) => {
 
   test("a cost of 0 is denied while its key is blocked, and starts no block", async () => {
     const limiter = open();
-    const peeked = { ...login, cost: 0 };
+    const costless = { ...login, cost: 0 };
     await limiter.check({ ...login, cost: 2 });
-    assert.equal((await limiter.check(peeked)).allowed, true, "used up, but not blocked");
+    assert.equal((await limiter.check(costless)).allowed, true, "used up, but not blocked");
 
     await limiter.check(login);
     for (const ask of [
-      () => limiter.check(peeked),
-      () => limiter.peek(peeked),
-      () => limiter.reserve(peeked),
-      () => limiter.check([peeked, { policy: "other", key: "k" }]),
+      () => limiter.check(costless),
+      () => limiter.peek(costless),
+      () => limiter.reserve(costless),
+      () => limiter.check([costless, { policy: "other", key: "k" }]),
     ]) {
       assert.partialDeepStrictEqual(await ask(), BLOCKED);
     }
 
-    await world.pass(15 * MINUTE_MS);
-    assert.equal((await limiter.check(peeked)).allowed, true);
+    await world.pass(BLOCK_MS);
+    assert.equal((await limiter.check(costless)).allowed, true);
   });
 
   test("refunds and settled reservations do not end a block", async () => {
     const limiter = open();
     const reservation = await limiter.reserve({ ...login, cost: 1 });
     await limiter.check(login);
-    assert.equal((await limiter.reserve({ ...login, cost: 2 })).retryAfterMs, 15 * MINUTE_MS);
+    assert.equal((await limiter.reserve({ ...login, cost: 2 })).retryAfterMs, BLOCK_MS);
 
     await limiter.settle(reservation, 0);
     await limiter.refund(login);
-    assert.equal((await limiter.check(login)).retryAfterMs, 15 * MINUTE_MS);
+    assert.equal((await limiter.check(login)).retryAfterMs, BLOCK_MS);
 
-    await world.pass(15 * MINUTE_MS);
+    await world.pass(BLOCK_MS);
     assert.equal((await limiter.check({ ...login, cost: 2 })).allowed, true);
   });
 
@@ -212,7 +217,7 @@ inEveryWorld("blockFor", (world) => {
     assert.partialDeepStrictEqual(denied, {
       key: "k",
       limitName: "blocked",
-      retryAfterMs: 15 * MINUTE_MS,
+      retryAfterMs: BLOCK_MS,
     });
 
     const free = await limiter.check(others);
@@ -224,6 +229,7 @@ inEveryWorld("blockFor", (world) => {
       limits: [...limits, fixedWindow({ limit: 1, window: "1h", soft: true })],
     });
     assert.equal((await limiter.check({ ...login, cost: 3 })).retryAfterMs, null);
+    // The second of these checks exceeds the soft limit of 1.
     for (const soft of [false, true]) {
       const decision = await limiter.check(login);
       assert.partialDeepStrictEqual(decision, { allowed: true, soft });
@@ -268,16 +274,16 @@ inEveryWorld("blockFor", (world) => {
       { limits },
     ]) {
       limiter.setPolicy("login", options);
-      assert.equal((await limiter.check(login)).retryAfterMs, 14 * MINUTE_MS);
+      assert.equal((await limiter.check(login)).retryAfterMs, BLOCK_MS - MINUTE_MS);
     }
   });
 
   test("trap 15: after a clock step back, a block lasts no longer than one from then on", async () => {
     const limiter = await openBlocked();
     await world.pass(-60 * MINUTE_MS);
-    assert.equal((await limiter.check(login)).retryAfterMs, 15 * MINUTE_MS);
+    assert.equal((await limiter.check(login)).retryAfterMs, BLOCK_MS);
 
-    await world.pass(15 * MINUTE_MS);
+    await world.pass(BLOCK_MS);
     assert.equal((await limiter.check(login)).allowed, true);
     // Restore the clock for the tests that follow.
     await world.pass(45 * MINUTE_MS);
@@ -292,9 +298,9 @@ inEveryWorld("blockFor", (world) => {
     assert.equal((await limiter.settle(permit)).settled, true);
 
     const blocked = await limiter.reserve(login);
-    assert.partialDeepStrictEqual(blocked, { allowed: false, retryAfterMs: 15 * MINUTE_MS });
+    assert.partialDeepStrictEqual(blocked, { allowed: false, retryAfterMs: BLOCK_MS });
 
-    await world.pass(15 * MINUTE_MS);
+    await world.pass(BLOCK_MS);
     assert.equal((await limiter.reserve(login)).allowed, true);
   });
 });

@@ -1,5 +1,7 @@
 // The contract of every store for the calls beyond a plain check: every algorithm, several keys as one request,
-// reservations and ids. Permits are in permits-contract.ts.
+// reservations and ids. Permits are in permits-contract.ts. `limiterOf()` opens a limiter with a new policy; its
+// `request` names one key, and `left()` reads that key's remaining units. The clock is real, so `limitsOf(n)`, a limit
+// of n for each algorithm, and the window AGES return no unit during a run.
 
 import assert from "node:assert/strict";
 import {
@@ -19,6 +21,10 @@ import { AGES, AWKWARD, limitsOf, type OpenLimiter, policiesOf } from "./contrac
 /** An unlimited key reports this as remaining. */
 const UNLIMITED = 999_999_999_999_999;
 
+const DAY_MS = 86_400_000;
+
+type LimiterOf = ReturnType<typeof policiesOf>;
+
 /**
  * Runs the contract of the calls.
  * @param suite separates the policies of stores that share a server.
@@ -26,6 +32,15 @@ const UNLIMITED = 999_999_999_999_999;
 export function callsContract(open: OpenLimiter, suite: number): void {
   const limiterOf = policiesOf(open, `calls${suite}`);
 
+  decisionsContract(limiterOf);
+  listsContract(limiterOf, open);
+  chargeDeniedContract(limiterOf);
+  reservationsContract(limiterOf);
+  idsContract(limiterOf);
+  changesContract(limiterOf);
+}
+
+function decisionsContract(limiterOf: LimiterOf): void {
   test("unblock and the reset of one limit leave the other counts", async () => {
     for (const limit of limitsOf(20)) {
       const paid = slidingLog({ name: "paid", limit: 100, window: "1d" });
@@ -87,7 +102,6 @@ export function callsContract(open: OpenLimiter, suite: number): void {
 
   test("a queue returns each request's waiting time", async () => {
     const { limiter, request } = limiterOf([leakyBucket({ rate: "1/1d", queue: 2 })]);
-    const day = 86_400_000;
 
     const [first, second, third, denied] = await Promise.all(
       [1, 2, 3, 4].map(() => limiter.check(request)),
@@ -98,7 +112,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
       { decision: second!, days: 1 },
       { decision: third!, days: 2 },
     ]) {
-      assert.ok(decision.delayMs > days * day - 5_000 && decision.delayMs <= days * day);
+      assert.ok(decision.delayMs > days * DAY_MS - 5_000 && decision.delayMs <= days * DAY_MS);
     }
     assert.partialDeepStrictEqual(denied, { allowed: false, delayMs: 0 });
   });
@@ -106,6 +120,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
   test("decisions report soft limits and near limits", async () => {
     const soft = limiterOf([fixedWindow({ limit: 5, window: AGES, soft: true })]);
     const flags: unknown[] = [];
+    // A key is near its limit from 80 % on, which is 4 of these 5 units.
     for (const cost of [3, 1, 3]) {
       const decision = await soft.limiter.check({ ...soft.request, cost });
       const { allowed, nearLimit, remaining } = decision;
@@ -169,28 +184,31 @@ export function callsContract(open: OpenLimiter, suite: number): void {
       }
     }
   });
+}
 
+function listsContract(limiterOf: LimiterOf, open: OpenLimiter): void {
   test("several keys as one request: all or nothing, also in different slots", async () => {
     const { limiter, policy, left } = limiterOf(nameTwins(limitsOf(10).slice(0, 3)));
     const log = limiterOf([slidingLog({ limit: 10, window: AGES })]);
-    const both = open({
+    const listLimiter = open({
       [policy]: { limits: nameTwins(limitsOf(10).slice(0, 3)) },
       [log.policy]: { limits: [slidingLog({ limit: 10, window: AGES })] },
     });
     const parts = [..."abcdefgh"].map((key) => ({ policy, key, cost: 3 }));
-    const every = [...parts, { ...log.request, cost: 2 }, { ...parts[0]!, cost: 1 }];
+    // Key "a" is in the list twice, so it pays 3 + 1 of its 10 units.
+    const list = [...parts, { ...log.request, cost: 2 }, { ...parts[0]!, cost: 1 }];
 
-    const first = await both.check(every);
+    const first = await listLimiter.check(list);
     assert.partialDeepStrictEqual(first, { allowed: true, key: "a", remaining: 6 });
 
     await limiter.check({ policy, key: "h", cost: 5 });
-    const denied = await both.check(every);
+    const denied = await listLimiter.check(list);
     assert.partialDeepStrictEqual(denied, { allowed: false, key: "h", remaining: 2 });
     const lefts = await Promise.all([..."abcdefgh"].map((key) => left(key)));
     assert.deepEqual(lefts, [6, 7, 7, 7, 7, 7, 7, 2], "nothing is taken from any");
     assert.equal(await log.left(), 8);
 
-    const never = await both.check([...every, { policy, key: "z", cost: 11 }]);
+    const never = await listLimiter.check([...list, { policy, key: "z", cost: 11 }]);
     assert.partialDeepStrictEqual(never, { key: "z", retryAfterMs: null });
   });
 
@@ -224,6 +242,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     const { limiter, policy, left } = limiterOf(logs);
     const requests = Array.from({ length: 256 }, (_, index) => ({ policy, key: `k${index}` }));
 
+    // The repeated id is charged once, so these use up the limit of 3.
     for (const id of ["1", "1", "2", "3"]) {
       assert.equal((await limiter.check(requests, { id })).allowed, true, id);
     }
@@ -232,7 +251,9 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     assert.equal(await left("k0"), 0);
     assert.equal(await left("k255"), 0);
   });
+}
 
+function chargeDeniedContract(limiterOf: LimiterOf): void {
   test("chargeDenied charges a denied cost in the same step, also after a cached denial", async () => {
     for (const limit of limitsOf(1_000)) {
       const { limiter, request, left } = limiterOf([limit]);
@@ -265,7 +286,9 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     await limiter.check({ ...request, limits, cost: 6 }, { chargeDenied: true });
     assert.equal((await limiter.usage(request)).limits[0]!.limit, 5);
   });
+}
 
+function reservationsContract(limiterOf: LimiterOf): void {
   test("a reservation settles once, at a lower, equal or higher cost; and refunds", async () => {
     for (const limit of limitsOf(100)) {
       if (limit.algorithm === "leaky-bucket") continue;
@@ -281,10 +304,10 @@ export function callsContract(open: OpenLimiter, suite: number): void {
       const settled = await Promise.all(
         [0, 5, 20, 25].map((actual, index) => limiter.settle(reservations[index]!, actual)),
       );
-      assert.ok(settled.every((one) => one.settled));
-      assert.equal(await left(), 100 - 10 - 50, name);
+      assert.ok(settled.every((settlement) => settlement.settled));
+      assert.equal(await left(), 100 - 10 - (0 + 5 + 20 + 25), name);
 
-      await Promise.all(reservations.map((one) => limiter.settle(one, 0)));
+      await Promise.all(reservations.map((held) => limiter.settle(held, 0)));
       assert.equal(await left(), 40, `${name}: settled again`);
 
       assert.equal((await limiter.refund({ ...request, cost: 10 })).remaining, 50, name);
@@ -346,7 +369,9 @@ export function callsContract(open: OpenLimiter, suite: number): void {
     assert.equal(await left(), 4);
     assert.equal((await limiter.settle({ ...request, id: "none" }, 0)).settled, false);
   });
+}
 
+function idsContract(limiterOf: LimiterOf): void {
   test("a repeated id gets the same decision and is charged once, whatever its characters", async () => {
     for (const limit of limitsOf(100)) {
       const { limiter, request, left } = limiterOf([limit]);
@@ -382,7 +407,9 @@ export function callsContract(open: OpenLimiter, suite: number): void {
       assert.equal(await left(), 7);
     });
   });
+}
 
+function changesContract(limiterOf: LimiterOf): void {
   test("reset clears a log, and earlier reservations give nothing back", async () => {
     const { limiter, request, left } = limiterOf([slidingLog({ limit: 10, window: AGES })]);
     const reservation = await limiter.reserve({ ...request, cost: 8 });
@@ -405,6 +432,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
   });
 
   test("a change between any two algorithms keeps the count, or leaves it for an undo", async () => {
+    // The two buckets share a count, and so do the sliding window and the log.
     const familyOf = (algorithm: string) => /bucket|sliding/.exec(algorithm)?.[0] ?? algorithm;
     for (const before of limitsOf(10)) {
       for (const after of limitsOf(20)) {
@@ -419,6 +447,7 @@ export function callsContract(open: OpenLimiter, suite: number): void {
         assert.equal(remaining, isKept ? 13 : 17, name);
 
         limiter.setPolicy(policy, patiently({ limits: [before] }));
+        // A shared count has 4 + 3 of the 10 units in use, and a separate one only the first 4.
         assert.equal(await left(), isKept ? 3 : 6, `${name} and back`);
       }
     }

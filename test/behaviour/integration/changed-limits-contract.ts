@@ -1,4 +1,7 @@
-// In every store, new numbers keep the count, and another algorithm or window has a count of its own.
+// What happens to a key's count if its limits change, in every store. New numbers keep the count, while another
+// algorithm or window has a count of its own. Limits change with a deployment, or when a request chooses a plan or
+// brings its own. Each test has one key in an empty store, and the first argument of a call is the time of a manual
+// clock.
 
 import assert from "node:assert/strict";
 import {
@@ -35,7 +38,7 @@ const log = (limit: number, ms: number) => slidingLog({ limit, window: `${ms}ms`
 const bucket = (capacity: number, ms: number) =>
   tokenBucket({ capacity, refill: `${capacity}/${ms}ms` });
 const WINDOWS = [sliding, fixed, fromFirst, log];
-const KINDS = [...WINDOWS, bucket];
+const ALGORITHMS = [...WINDOWS, bucket];
 
 /** Returns a function that gives the policy for a request's plan or limits. Small sliding windows become logs. */
 function chooserOf(limits: Limit[], plans: Record<string, Limit[]> = {}) {
@@ -73,7 +76,7 @@ async function openKey(openStore: OpenStore) {
   }
 
   /** Uses the policies in turn, and returns the number of allowed requests. */
-  async function send(policies: Policy[], { count = 0, from = 0, every = 0 }) {
+  async function countAllowed(policies: Policy[], { count = 0, from = 0, every = 0 }) {
     let allowed = 0;
     for (let sent = 0; sent < count; sent += 1) {
       const decision = await check(from + sent * every, policies[sent % policies.length]!);
@@ -96,26 +99,30 @@ async function openKey(openStore: OpenStore) {
   const settle = (policy: Policy, used: number) =>
     store.run({ kind: "settle", id: "r", parts: [{ policy, key: "k", cost: 0, used }] });
 
-  return { check, peek, send, reserve, settle };
+  return { check, peek, countAllowed, reserve, settle };
 }
 
 export function changedLimitsContract(numRuns: number, openStore: OpenStore): void {
-  idsContract(openStore);
+  matchingContract(openStore);
   lockoutContract(openStore);
   settlementContract(openStore);
   historiesContract(numRuns, openStore);
 }
 
-function idsContract(openStore: OpenStore): void {
+/** Which count of the old limits does each new limit continue? */
+function matchingContract(openStore: OpenStore): void {
   for (const kind of [sliding, bucket]) {
     test(`a request's 10 a day become 25, beside a rule for the minute: ${kind.name}`, async () => {
-      const { send } = await openKey(openStore);
+      const { countAllowed } = await openKey(openStore);
       const choose = chooserOf([fixed(100, HOUR)]);
 
       const allowed = [];
       for (const limit of [kind(10, DAY), kind(5, MINUTE), kind(25, DAY)])
-        allowed.push(await send([choose({ limits: [limit] })], { count: 26, from: 12 * HOUR }));
+        allowed.push(
+          await countAllowed([choose({ limits: [limit] })], { count: 26, from: 12 * HOUR }),
+        );
 
+      // The raised daily rule continues the count of the first: 25 - 10.
       assert.deepEqual(allowed, [10, 5, 15]);
     });
   }
@@ -124,10 +131,10 @@ function idsContract(openStore: OpenStore): void {
     const daily = fixed(10, DAY);
     for (const usual of [[fixed(100, MINUTE)], [fixed(100, MINUTE), fixed(1_000, DAY)]]) {
       for (const other of [daily, { ...daily, name: "exports" }]) {
-        const { send } = await openKey(openStore);
+        const { countAllowed } = await openKey(openStore);
         const choose = chooserOf(usual);
-        assert.equal(await send([choose({ limits: [fixed(5, MINUTE)] })], { count: 6 }), 5);
-        assert.equal(await send([choose({ limits: [other] })], { count: 11 }), 10);
+        assert.equal(await countAllowed([choose({ limits: [fixed(5, MINUTE)] })], { count: 6 }), 5);
+        assert.equal(await countAllowed([choose({ limits: [other] })], { count: 11 }), 10);
       }
     }
   });
@@ -142,12 +149,13 @@ function idsContract(openStore: OpenStore): void {
 
     assert.deepEqual(
       limits!.map(({ remaining }) => remaining),
-      [100, 91, 98],
+      // The hourly limit is new. The daily one has counted 7 + 2, and the bucket had refilled before the 2.
+      [100, 100 - 7 - 2, 100 - 2],
     );
   });
 
   test("a limit of a list keeps its count if it gets or loses its name", async () => {
-    for (const kind of KINDS) {
+    for (const kind of ALGORITHMS) {
       const daily = kind(10, DAY);
       const named = policyOf(kind(50, HOUR), { ...daily, name: "day" });
       const unnamed = policyOf(daily, kind(50, HOUR));
@@ -156,8 +164,8 @@ function idsContract(openStore: OpenStore): void {
         [unnamed, named],
         [policyOf(daily), named],
       ]) {
-        const { send } = await openKey(openStore);
-        assert.equal(await send(policies, { count: 12, from: HOUR }), 10, kind.name);
+        const { countAllowed } = await openKey(openStore);
+        assert.equal(await countAllowed(policies, { count: 12, from: HOUR }), 10, kind.name);
       }
     }
   });
@@ -177,12 +185,13 @@ function idsContract(openStore: OpenStore): void {
 
     assert.deepEqual(
       limits!.map(({ remaining }) => remaining),
-      [91, 98],
+      // Only the fast bucket had refilled before the second check.
+      [100 - 7 - 2, 100 - 2],
     );
   });
 
   test("with another period, a single bucket keeps its level, and a window its count for an undo", async () => {
-    for (const kind of KINDS) {
+    for (const kind of ALGORITHMS) {
       for (const period of [MINUTE, DAY]) {
         const { check } = await openKey(openStore);
         await check(12.5 * HOUR, policyOf(kind(100, HOUR)), 80);
@@ -191,13 +200,16 @@ function idsContract(openStore: OpenStore): void {
         const undone = (await check(12.5 * HOUR, policyOf(kind(120, HOUR)))).remaining;
 
         const expected =
-          kind === bucket ? { changed: 69, undone: 38 } : { changed: 149, undone: 39 };
+          kind === bucket
+            ? { changed: 150 - 80 - 1, undone: 120 - 80 - 2 }
+            : { changed: 150 - 1, undone: 120 - 80 - 1 };
         assert.deepEqual({ changed, undone }, expected, `${kind.name}, ${period}`);
       }
     }
   });
 }
 
+/** A change must not deny a key for longer than its limits call for. */
 function lockoutContract(openStore: OpenStore): void {
   const downgrades = [
     {
@@ -246,7 +258,7 @@ function lockoutContract(openStore: OpenStore): void {
   test("she used up 1,000 a month six days ago, buys 1,000 a day, and is served at once", async () => {
     const calendar = (limit: number, ms: number) =>
       calendarWindow({ limit, per: ms > DAY ? "month" : "day" });
-    for (const kind of [...KINDS, calendar]) {
+    for (const kind of [...ALGORITHMS, calendar]) {
       const { check } = await openKey(openStore);
       await check(9 * HOUR, policyOf(kind(1_000, 30 * DAY)), 1_000);
       const { remaining } = await check(6 * DAY + 9 * HOUR, policyOf(kind(1_000, DAY)));
@@ -268,16 +280,16 @@ function lockoutContract(openStore: OpenStore): void {
   });
 
   test("a key under plans of 10 and of 100 a minute gets its 4 a minute", async () => {
-    const { send } = await openKey(openStore);
+    const { countAllowed } = await openKey(openStore);
     const choose = chooserOf([sliding(10, MINUTE)], { pro: [sliding(100, MINUTE)] });
     const policies = [choose({}), choose({ plan: "pro" })];
-    assert.equal(await send(policies, { count: 240, every: 15_000 }), 240);
+    assert.equal(await countAllowed(policies, { count: 240, every: 15_000 }), 240);
   });
 
   test("in a rolling deployment from 10/s to 30/s, a key gets its 6/s", async () => {
-    const { send } = await openKey(openStore);
+    const { countAllowed } = await openKey(openStore);
     const policies = [10, 30].map((limit) => policyOf(sliding(limit, 1_000)));
-    assert.equal(await send(policies, { count: 80, every: 167 }), 80);
+    assert.equal(await countAllowed(policies, { count: 80, every: 167 }), 80);
   });
 
   test("if 1,000 a day become 100 an hour, the units of the morning do not fill the hour", async () => {
@@ -290,6 +302,7 @@ function lockoutContract(openStore: OpenStore): void {
   });
 }
 
+/** A reservation is made under one limit, and settled under another. */
 function settlementContract(openStore: OpenStore): void {
   const usual = bucket(100_000, MINUTE);
   const ofBucket = { before: usual, estimate: 64_000, used: 500 };
@@ -338,32 +351,40 @@ function settlementContract(openStore: OpenStore): void {
     await check(0, hourly, 80);
     await settle(hourly, 5);
 
-    assert.equal((await check(0, hourly)).remaining, 19);
+    assert.equal((await check(0, hourly)).remaining, 100 - 80 - 1);
   });
 }
 
-const sizes = fc.constantFrom(3, 10, 20, 21, 30);
-const rules = fc.record({
-  kind: fc.constantFrom(...KINDS),
-  units: sizes,
+const sizeArbitrary = fc.constantFrom(3, 10, 20, 21, 30);
+const ruleArbitrary = fc.record({
+  kind: fc.constantFrom(...ALGORITHMS),
+  units: sizeArbitrary,
   ms: fc.constantFrom(1_000, 1_000, 3_000, 10_000),
 });
 /** Definitions that differ only in their numbers. */
 const alternatives = fc
-  .constantFrom<typeof KINDS>([sliding], [sliding, log], [fixed], [fromFirst], [bucket])
+  .constantFrom<typeof ALGORITHMS>([sliding], [sliding, log], [fixed], [fromFirst], [bucket])
   .chain((kinds) =>
-    fc.array(fc.record({ kind: fc.constantFrom(...kinds), units: sizes, ms: fc.constant(1_000) }), {
-      minLength: 2,
-      maxLength: 3,
-    }),
+    fc.array(
+      fc.record({ kind: fc.constantFrom(...kinds), units: sizeArbitrary, ms: fc.constant(1_000) }),
+      {
+        minLength: 2,
+        maxLength: 3,
+      },
+    ),
   );
+/** Definitions that take turns, and how often the turn may pass. */
 const changes = fc.oneof(
-  fc.tuple(rules, rules).map((all) => ({ all, maxChanges: 1 })),
+  fc.tuple(ruleArbitrary, ruleArbitrary).map((all) => ({ all, maxChanges: 1 })),
   fc
-    .oneof(fc.tuple(rules, rules), fc.tuple(rules, rules, rules), alternatives)
+    .oneof(
+      fc.tuple(ruleArbitrary, ruleArbitrary),
+      fc.tuple(ruleArbitrary, ruleArbitrary, ruleArbitrary),
+      alternatives,
+    )
     .map((all) => ({ all, maxChanges: Number.POSITIVE_INFINITY })),
 );
-const steps = fc.array(
+const stepsArbitrary = fc.array(
   fc.record({
     gapMs: fc.oneof(fc.nat(300), fc.nat(3_000)),
     cost: fc.integer({ min: 1, max: 3 }),
@@ -372,9 +393,10 @@ const steps = fc.array(
   { minLength: 30, maxLength: 60 },
 );
 
+/** Limits that change again and again neither deny a modest caller nor hand out extra units. */
 function historiesContract(numRuns: number, openStore: OpenStore): void {
   test("a caller who keeps every limit that was ever in force is not denied", async () => {
-    const property = fc.property(changes, steps, async ({ all, maxChanges }, history) => {
+    const property = fc.property(changes, stepsArbitrary, async ({ all, maxChanges }, history) => {
       // The level of a bucket with a long period can fill one with a short period.
       const bucketPeriods = new Set(all.filter(({ kind }) => kind === bucket).map(({ ms }) => ms));
       fc.pre(bucketPeriods.size <= 1);
@@ -385,6 +407,7 @@ function historiesContract(numRuns: number, openStore: OpenStore): void {
       const estimates = all.filter(({ kind, units }) => kind === sliding && units > 20);
       const lateMs = Math.max(0, ...estimates.map(({ ms }) => ms));
 
+      // The time of each allowed unit. The caller skips a request that would exceed any of the definitions.
       const taken: number[] = [];
       let now = 0;
       let turn = 0;
@@ -403,20 +426,21 @@ function historiesContract(numRuns: number, openStore: OpenStore): void {
 
   test("a key that alternates between two algorithms gets each limit once", async () => {
     for (const kind of [sliding, fixed]) {
-      const { send } = await openKey(openStore);
+      const { countAllowed } = await openKey(openStore);
       const policies = [policyOf(bucket(30, 1_000)), policyOf(kind(25, 1_000))];
-      assert.equal(await send(policies, { count: 100 }), 30 + 25, kind.name);
+      assert.equal(await countAllowed(policies, { count: 100 }), 30 + 25, kind.name);
     }
   });
 
   test("numbers in turn allow no more than the largest", async () => {
     const property = fc.property(alternatives, fc.nat(999), async (all, from) => {
       const policies = all.map(({ kind, units }) => policyOf(kind(units, 1_000)));
-      const { send } = await openKey(openStore);
+      const { countAllowed } = await openKey(openStore);
       const larger = Math.max(...all.map(({ units }) => units));
 
-      assert.ok((await send(policies, { count: 3 * larger, from })) <= larger);
-      assert.ok((await send(policies, { count: 120, from, every: 16 })) <= 2 * larger);
+      assert.ok((await countAllowed(policies, { count: 3 * larger, from })) <= larger);
+      // 120 requests at 16 ms last almost two windows.
+      assert.ok((await countAllowed(policies, { count: 120, from, every: 16 })) <= 2 * larger);
     });
 
     await fc.assert(property, { numRuns: Math.ceil(numRuns / 5) });

@@ -22,21 +22,25 @@ export const limitsOf = (limit: number): readonly Limit[] => [
   fixedWindow({ limit, window: AGES }),
   slidingWindow({ limit, window: AGES }),
   slidingLog({ limit, window: AGES }),
+  // One request passes at once, and the others wait in the queue.
   leakyBucket({ queue: limit - 1, rate: `${limit}/30000d` }),
   calendarWindow({ limit, per: "month", timeZone: "Pacific/Kiritimati" }),
 ];
 
 /** Keys and ids that a store might confuse. */
 export const AWKWARD = [
+  // Separators, the braces of a Cluster's hash tag, and an escaped brace
   "a:b",
   "}",
   "%7D",
   "{",
+  // Control characters, lone surrogates, and a letter of two bytes
   "\0",
   "\n",
   "\ud800",
   "\udc00",
   "ü",
+  // A long text, the look of a stored permit, and a name that objects treat specially
   "x".repeat(120),
   "1:1",
   "__proto__",
@@ -47,10 +51,10 @@ export type OpenLimiter = (policies: Readonly<Record<string, PolicyOptions>>) =>
 
 /** Creates limiters with one policy each, whose names begin with `prefix`, and shortcuts for one key of it. */
 export function policiesOf(open: OpenLimiter, prefix: string) {
-  let runs = 0;
+  let policyCount = 0;
   return (limits: readonly Limit[], settings: Omit<PolicyOptions, "limits"> = {}) => {
-    runs += 1;
-    const policy = `${prefix}-${runs}`;
+    policyCount += 1;
+    const policy = `${prefix}-${policyCount}`;
     const limiter = open({ [policy]: { limits, ...settings } });
     const request = { policy, key: "k" };
     const left = async (key = "k") => (await limiter.peek({ policy, key, cost: 0 })).remaining;

@@ -1,4 +1,6 @@
-// Nodes are counted for each policy, in Redis and in the stores on rows.
+// The count of nodes, in Redis and in SQLite. Under `onStoreFailure: "share"`, each node allows its share of a limit
+// while the store is down, so it must know how many nodes have that policy. Each node therefore announces its roster to
+// the store: the names of its policies that divide a limit, such as "a:b:c".
 
 import assert from "node:assert/strict";
 import {
@@ -18,7 +20,8 @@ import { protocolOf, type SharedTestStore } from "tidegate-test-support/stores";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { describe, type TestContext, test, vi } from "vitest";
 
-const limits = [fixedWindow({ limit: 120, window: "36500d" })];
+const LIMIT = 120;
+const limits = [fixedWindow({ limit: LIMIT, window: "36500d" })];
 const share = { limits, onStoreFailure: "share", timeout: "1s" } as const;
 
 const STORES = {
@@ -30,7 +33,7 @@ const STORES = {
   SQLite: async () => sqliteStore({ directory: temporaryFolder("nodes") }),
 };
 
-/** With a clock of its own, a limiter is a node. */
+/** The limiters of a process count as one node, unless each has a clock of its own. */
 function openNode(t: TestContext, store: Store, policies: Record<string, PolicyOptions>) {
   const limiter = createLimiter<string>({
     store,
@@ -42,6 +45,13 @@ function openNode(t: TestContext, store: Store, policies: Record<string, PolicyO
   return limiter;
 }
 
+/** Lets the failure policy answer each peek, while announcements still reach the store. */
+function failPeeks(store: Store): void {
+  vi.spyOn(protocolOf(store), "peek").mockImplementation(() =>
+    Promise.reject(new TidegateError("STORE_UNAVAILABLE", "down")),
+  );
+}
+
 describe("the count of nodes", { skip: withoutRedis, concurrent: true }, () => {
   for (const [name, createStore] of Object.entries(STORES)) {
     test(`${name}: a share counts only the nodes that have its policy`, async (t) => {
@@ -50,19 +60,17 @@ describe("the count of nodes", { skip: withoutRedis, concurrent: true }, () => {
         openNode(t, store, { jobs: share, common: share });
       const web = openNode(t, store, { api: share, common: share });
 
-      vi.spyOn(protocolOf(store), "peek").mockImplementation(() =>
-        Promise.reject(new TidegateError("STORE_UNAVAILABLE", "down")),
-      );
+      failPeeks(store);
       const shareOf = async (policy: string) => (await web.peek({ policy, key: "k" })).limit;
 
-      await eventually(async () => assert.equal(await shareOf("common"), 120 / 6));
-      assert.equal(await shareOf("api"), 120);
+      await eventually(async () => assert.equal(await shareOf("common"), LIMIT / 6));
+      assert.equal(await shareOf("api"), LIMIT);
     });
 
     test(`${name}: a node announces the policies that it has now`, async (t) => {
       const store = await createStore(t);
       const remote = protocolOf(store) as SharedTestStore;
-      /** Waits for these numbers of nodes. A roster is the names of a node's policies that divide a limit. */
+      /** Waits for these numbers of nodes by roster. An announcement that lasts no time only reads them. */
       const expectRosters = (rosters: Record<string, number>) =>
         eventually(async () =>
           assert.deepEqual(Object.fromEntries(await remote.announce("0", 0, "")), rosters),
@@ -74,6 +82,7 @@ describe("the count of nodes", { skip: withoutRedis, concurrent: true }, () => {
       await eventually(() => remote.announce("crashed", 1, "z"));
       await expectRosters({ "a:b:c": 2 });
 
+      // Only "d" divides its limit after these changes.
       node.deletePolicy("a");
       node.setPolicy("b", { limits, onStoreFailure: "local" });
       node.setPolicy("c", { limits, coordination: "local" });

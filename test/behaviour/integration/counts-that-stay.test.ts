@@ -1,5 +1,7 @@
-// Promise 8, in memory and on Redis: a peek changes nothing, and a count stays until it expires by itself, whichever
-// limits are in force meanwhile.
+// A peek changes nothing, and a count stays until it expires by itself, whichever limits are in force meanwhile
+// (promise 8). The tests use one key under changing policies, in memory and on Redis, on a manual clock. A limit is
+// "absent" while the policy in force lacks it. A "choice" is the plan or the limits that a request chose, which the
+// store remembers.
 
 import assert from "node:assert/strict";
 import { calendarWindow, concurrency, fixedWindow, slidingLog, tokenBucket } from "tidegate";
@@ -45,10 +47,11 @@ inEveryStore("peeks", ({ check, peek, run, pass }) => {
   test("usage names the choice of the last charge, unless it has its own", async () => {
     const chosen = async (policy: Policy) =>
       (await run({ kind: "usage", part: partOf(policy) })).usage!.chosen;
+    // Limits of a request, with characters that the store might take for separators.
     const choice = '[{"name":"a=b;c|d@e","refill":"1/d, 100% !"}]';
-    const [own, pro] = [withChoice(throttle, choice), withChoice(fast, "pro")];
+    const [custom, pro] = [withChoice(throttle, choice), withChoice(fast, "pro")];
 
-    await check(own, 2);
+    await check(custom, 2);
     assert.equal(await chosen(fast), choice);
     assert.equal(await chosen(throttle), choice, "under the same rules");
     assert.equal(await chosen(pro), "");
@@ -80,7 +83,7 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     await check(policy, 200);
     await check(override);
     await pass(60_000);
-    assert.deepEqual(await remainingOf(policy), [300, 800]);
+    assert.deepEqual(await remainingOf(policy), [300, 1_000 - 200]);
 
     await check(policy);
     await check(override);
@@ -96,12 +99,16 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
   test("trap 26: counts follow their names, and other names start unused", async () => {
     const minute = fixedWindow({ name: "minute", limit: 50, window: "1m" });
     await check(policyOf([daily]), 40);
-    assert.deepEqual(await remainingOf(policyOf([minute, daily])), [50, 960]);
+    assert.deepEqual(await remainingOf(policyOf([minute, daily])), [50, 1_000 - 40]);
 
     assert.equal((await check(policyOf([minute]))).remaining, 49);
 
     const lowered = { ...daily, limit: 100 };
-    assert.deepEqual(await remainingOf(policyOf([minute, lowered])), [49, 60], "an absent name");
+    assert.deepEqual(
+      await remainingOf(policyOf([minute, lowered])),
+      [49, 100 - 40],
+      "an absent name",
+    );
   });
 
   for (const { name, limitOf } of ALGORITHMS) {
@@ -128,10 +135,10 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     for (const permit of ["a", "b"]) await run({ kind: "take", parts: [partOf(jobs, 2)], permit });
     await run({ kind: "take", parts: [partOf(other, 1)], permit: "c" });
 
-    assert.deepEqual(await remainingOf(jobs), [1]);
+    assert.deepEqual(await remainingOf(jobs), [5 - 2 - 2]);
 
     assert.ok((await run({ kind: "settle", parts: [partOf(other)], id: "a" })).done);
-    assert.deepEqual(await remainingOf(jobs), [3]);
+    assert.deepEqual(await remainingOf(jobs), [5 - 2]);
   });
 
   const reserve = (policy: Policy, cost: number, id = "r") => {
@@ -179,18 +186,19 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
 
     await settle(before, 0);
     const [, burstLeft] = await remainingOf(before);
+    // The settled 100 units had long been refilled, so they must not come back a second time.
     assert.equal(burstLeft, 0);
   });
 
   test("a caller who varies limits cannot push a count out, before or after it", async () => {
-    const vary = async (name: string) => {
+    const checkFortyWindows = async (name: string) => {
       for (let days = 10; days < 50; days += 1)
         await check(policyOf([slidingLog({ name, limit: 1, window: `${days}d` })]));
     };
 
-    await vary("before");
+    await checkFortyWindows("before");
     await check(policyOf([daily]), 999);
-    await vary("after");
+    await checkFortyWindows("after");
 
     await pass(DAY_MS / 2);
     assert.equal((await check(policyOf([daily]))).allowed, false);
@@ -210,6 +218,7 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
       await check(bucketAt(600 + second));
     }
 
+    // 59 seconds refill about 620 units, and the checks have taken 59.
     const { remaining } = await peek(bucketAt(660));
     assert.ok(remaining > 400 && remaining < 600, `${remaining} units`);
   });

@@ -1,4 +1,6 @@
-// The tests that every database of the store on rows passes, besides the contract of all stores.
+// The tests that every database of the SQL store passes, besides the contract of all stores. equalsMemory() runs random
+// histories of calls through the database and the memory store, on a manual clock, and compares their answers.
+// raceWithKills() checks that no charge is lost or doubled if processes die.
 
 import assert from "node:assert/strict";
 import type { Clock } from "tidegate";
@@ -25,25 +27,31 @@ import { worldOf } from "../traps/worlds.ts";
 import { changedLimitsContract } from "./changed-limits-contract.ts";
 import { resetContract } from "./reset-contract.ts";
 
+/** Histories also restart their limiters. */
+const WITH_RESTARTS = true;
+
 const HISTORIES = {
   ...Object.fromEntries(
-    ALGORITHMS.map((name) => [name, withEdges(withLists(historyArbitrary(name, true)))]),
+    ALGORITHMS.map((name) => [name, withEdges(withLists(historyArbitrary(name, WITH_RESTARTS)))]),
   ),
   refunds: withSomeEdges(withPlainLists(BUSY_REFUNDS)),
   "changing limits": withSomeEdges(withLists(CHANGING_LIMITS)),
   waiters: withSomeEdges(withWaiters(CHANGING_LIMITS)),
 };
 
+const US_PER_SECOND = 1_000_000;
+
 /** Lets a database decide by another clock. Its sweep would use the real one, so expired rows are hidden instead. */
 function onClock(database: () => RowDatabase, clock: Clock) {
   const expiries = new Map<string, number>();
   let expiredUs = 0;
-  const isLive = (name: string) => 1_000_000 * expiries.get(name)! >= expiredUs;
+  const isLive = (name: string) => US_PER_SECOND * expiries.get(name)! >= expiredUs;
 
   const clocked: RowDatabase = {
     name: "the database",
     timeoutMs: 1_000,
     transact(transaction) {
+      // `work` turns the stored rows into changes. Give it only the live rows, and the time of our clock.
       const { work } = transaction;
       transaction.work = ({ stored, skipped }) => {
         const live = new Map([...stored].filter(([name]) => isLive(name)));
@@ -75,11 +83,11 @@ export function onDatabase(openEmpty: () => Promise<RowDatabase>) {
 }
 
 /** Declares the tests that compare a database with the memory store, on `numRuns` random histories each. */
-export function equalsMemory(numRuns: number, other: (clock: Clock) => ComparedStore): void {
-  changedLimitsContract(numRuns, other);
+export function equalsMemory(numRuns: number, openStore: (clock: Clock) => ComparedStore): void {
+  changedLimitsContract(numRuns, openStore);
   describe("unblock and reset", () => {
     const clock = createServerClock();
-    const store = other(clock);
+    const store = openStore(clock);
     const setClock = async () => {
       await store.setClock?.();
     };
@@ -89,7 +97,7 @@ export function equalsMemory(numRuns: number, other: (clock: Clock) => ComparedS
 
   for (const [name, histories] of Object.entries(HISTORIES)) {
     test(`the database decides as memory does, field by field: ${name}`, async () => {
-      const comparedAnswers = await holdEqual(other, histories, { numRuns });
+      const comparedAnswers = await holdEqual(openStore, histories, { numRuns });
       assert.ok(comparedAnswers > numRuns);
     });
   }
@@ -112,12 +120,14 @@ export async function raceWithKills(database: FleetDatabase, calls: number): Pro
         const options = { id: `call-${sent}` };
         sent += 1;
 
+        // If the process at `place` is killed, insist() repeats the call on another one.
         const ask = () => insist(place, (at) => fleet.call(at, "check", list, options));
         const { allowed } = await askFor(ledger, list, ask);
         if (!allowed) denied += 1;
       });
 
       assert.ok(denied > 0, `${denied} denied`);
+      // The ledger has bounds for each key's use, from the answers. Both must equal what the database has.
       for (const [index, { policy, key, limit, low, high }] of ledger.accounts.entries()) {
         const { remaining } = await fleet.call(index % FLEET_SIZE, "peek", { policy, key });
         const used = limit - remaining;

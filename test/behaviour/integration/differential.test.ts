@@ -1,6 +1,7 @@
-// TypeScript and Lua make the same decisions: random histories run through the memory store and a real Redis, and are
-// compared field by field, for every algorithm alone and mixed, also with restarted limiters.
-// `npm run explore -- differential RUNS` runs more of them, for example a million.
+// The memory store (TypeScript) and the script in Redis (Lua) make the same decisions. A history is a random series of
+// calls and clock steps; holdEqual() runs it through both, and compares the answers field by field. The `with…`
+// functions add lists of keys, waiters, or steps aimed at edge cases. `sized(full, small)` is the number of histories
+// for a release and for other runs; `npm run explore -- differential RUNS` runs any number.
 // Needs its own process: it is by far the slowest file at its full size.
 
 import assert from "node:assert/strict";
@@ -21,6 +22,8 @@ import { sized } from "tidegate-test-support/size";
 import { type TestContext, test } from "vitest";
 
 const RUNS_PER_ALGORITHM = sized(2_000, 40);
+const WITH_RESTARTS = true;
+/** Seeds that have found a difference. */
 const SEEDS = JSON.parse(
   readFileSync(new URL("../../fixtures/differential-seeds.json", import.meta.url), "utf8"),
 ) as { algorithm: AlgorithmName; seed: number; restarts: boolean; numRuns?: number }[];
@@ -74,9 +77,9 @@ test("memory and Redis end the same units while periods move", {
 
 test("memory and Redis give waiters the same turns", { skip: withoutRedis }, async (context) => {
   const server = await startOwnRedis(context);
-  for (const histories of [CHANGING_LIMITS, historyArbitrary("concurrency", true)])
+  for (const histories of [CHANGING_LIMITS, historyArbitrary("concurrency", WITH_RESTARTS)])
     await holdEqual(server, withSomeEdges(withWaiters(histories)), { numRuns: sized(200, 10) });
-  const paces = withWaiters(historyArbitrary("leaky-bucket", true));
+  const paces = withWaiters(historyArbitrary("leaky-bucket", WITH_RESTARTS));
   await holdEqual(server, withSomeEdges(paces), { numRuns: 30 });
 });
 
@@ -85,7 +88,7 @@ for (const algorithm of ALGORITHMS) {
     skip: withoutRedis,
   }, async (context) => {
     const server = await startOwnRedis(context);
-    const histories = withEdges(withLists(historyArbitrary(algorithm, true)));
+    const histories = withEdges(withLists(historyArbitrary(algorithm, WITH_RESTARTS)));
 
     const answers = await holdEqual(server, histories, { numRuns: RUNS_PER_ALGORITHM });
 

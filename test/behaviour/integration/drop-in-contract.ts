@@ -1,4 +1,7 @@
-// The contract of the drop-in stores with any version of their hosts. test/outside/versions runs it on older ones.
+// The contract of the drop-in stores, which let another rate limiter (the "host": express-rate-limit or
+// @fastify/rate-limit) count in Tidegate. test/outside/versions runs it on older hosts too. Each test starts real apps,
+// and a Redis behind a proxy that can refuse connections. Stores with the same `prefix` share their counts, and a
+// second one in a process causes a warning.
 
 import assert from "node:assert/strict";
 import type fastifyRateLimit from "@fastify/rate-limit";
@@ -40,21 +43,25 @@ async function startScene(t: TestContext) {
 
 /** Sends requests one after the other, and returns their statuses, such as "200 429". */
 async function statuses(url: string, times: number, user = "ann"): Promise<string> {
-  const seen: number[] = [];
-  while (seen.length < times) seen.push((await fetch(url, { headers: { user } })).status);
-  return seen.join(" ");
+  const codes: number[] = [];
+  while (codes.length < times) codes.push((await fetch(url, { headers: { user } })).status);
+  return codes.join(" ");
 }
 
+/** The tests that both hosts pass. */
 export function hostContract(start: StartNode): void {
   test("a count lasts for its window, and belongs to its prefix, whatever the limit is", async (t) => {
     const { createStore, sharingWarnings } = await startScene(t);
-    const node = (prefix: string, max: number) => start(t, { store: createStore(), prefix }, max);
+    const startNode = (prefix: string, { max }: { max: number }) =>
+      start(t, { store: createStore(), prefix }, max);
 
-    assert.equal(await statuses(await node("a", 3), 3), "200 200 200");
-    assert.equal(await statuses(await node("b", 2), 3), "200 200 429");
+    assert.equal(await statuses(await startNode("a", { max: 3 }), 3), "200 200 200");
+    assert.equal(await statuses(await startNode("b", { max: 2 }), 3), "200 200 429");
     assert.equal(sharingWarnings(), 0);
 
-    const { status, headers } = await fetch(await node("a", 2), { headers: { user: "ann" } });
+    const { status, headers } = await fetch(await startNode("a", { max: 2 }), {
+      headers: { user: "ann" },
+    });
     assert.equal(status, 429);
     const retryAfterSeconds = Number(headers.get("retry-after"));
     assert.equal(Math.round(retryAfterSeconds / 600), 6, "an hour, to the nearest ten minutes");
@@ -75,6 +82,7 @@ export function hostContract(start: StartNode): void {
       assert.equal(await statuses(url, 3), expected);
 
       await proxy.turn({ kind: "pass" });
+      // Wait until the node is back on Redis.
       // Only Redis can deny a user whose limit another node has used up.
       const other = await start(t, { store: createStore(), prefix: "a" }, 2);
       await eventually(async () => {
@@ -82,6 +90,7 @@ export function hostContract(start: StartNode): void {
         await statuses(other, 2, user);
         assert.equal(await statuses(url, 1, user), "429");
       });
+      // Of Ann's 2 requests, only the one before the outage is gone.
       assert.equal(await statuses(url, 2), "200 429");
     });
   }
@@ -108,13 +117,13 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
     });
 
     /** Sends a request, and waits until its hit is removed. */
-    async function skipped(path: string) {
+    async function sendSkipped(path: string) {
       decrement.mockClear();
       assert.notEqual(await statuses(url + path, 1), "429");
       await eventually(() => assert.equal(decrement.mock.calls.length, 1));
       await decrement.mock.results[0]!.value;
     }
-    return { url, limit, skipped };
+    return { url, limit, sendSkipped };
   }
 
   hostContract(async (...args) => (await start(...args)).url);
@@ -132,16 +141,18 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
       const { proxy, createStore } = await startScene(t);
       await proxy.turn({ kind });
       const options = { store: createStore(), prefix: "a", onStoreFailure: "local" } as const;
-      const { url, limit, skipped } = await start(t, options, 1, { skipSuccessfulRequests: true });
+      const { url, limit, sendSkipped } = await start(t, options, 1, {
+        skipSuccessfulRequests: true,
+      });
 
-      await skipped("/");
+      await sendSkipped("/");
       assert.equal(await statuses(`${url}/wrong`, 2), "401 429");
 
       await limit.resetKey("ann");
-      await skipped("/");
+      await sendSkipped("/");
 
       const failing = await start(t, { ...options, prefix: "b" }, 1, { skipFailedRequests: true });
-      await failing.skipped("/wrong");
+      await failing.sendSkipped("/wrong");
       assert.equal(await statuses(failing.url, 1), "200");
     });
   }
@@ -149,21 +160,23 @@ export function expressContract({ rateLimit }: Pick<typeof ExpressRateLimit, "ra
   // The test runner fails a test for an unhandled rejection.
   test("if Redis fails during a login, only an awaited reset rejects", async (t) => {
     const { proxy, createStore } = await startScene(t);
-    const fail = () => proxy.turn({ kind: "refuse" });
-    const { limit, skipped } = await start(
+    const cutOffRedis = () => proxy.turn({ kind: "refuse" });
+    const { limit, sendSkipped } = await start(
       t,
       { store: createStore(), prefix: "a" },
       1,
       { skipSuccessfulRequests: true },
-      fail,
+      cutOffRedis,
     );
 
-    await skipped("/");
+    await sendSkipped("/");
+    // Not awaited on purpose: its failure must not become an unhandled rejection.
     limit.resetKey("ann");
     await assert.rejects(async () => limit.resetKey("ann"), { code: "STORE_UNAVAILABLE" });
   });
 }
 
+/** @param hasWindowFunctions whether this version of the plugin accepts a function as `timeWindow`. */
 export function fastifyContract(
   fastify: typeof Fastify,
   plugin: typeof fastifyRateLimit,
@@ -206,16 +219,19 @@ export function fastifyContract(
     });
     assert.equal(sharingWarnings(), 0);
 
+    // This hook has no group, so it shares its count with that of /hook.
     app.rateLimit(numbers);
     assert.equal(sharingWarnings(), 1);
 
     const url = await serve(app);
+    // Each path has its own count for two hours. With `ban: 1`, the second denial is a 403.
     for (const path of ["/route", "/function", "/hook", "/hooknamed"]) {
       assert.equal((await fetch(url + path)).headers.get("x-ratelimit-reset"), "7200", path);
       assert.equal(await statuses(url + path, 3), "200 429 403", path);
     }
 
     await proxy.turn({ kind: "refuse" });
+    // With `skipOnError`, even the banned user passes.
     assert.equal(await statuses(`${url}/route`, 1), "200");
   });
 }

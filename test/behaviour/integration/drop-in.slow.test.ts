@@ -1,4 +1,6 @@
-// The drop-in stores in the real libraries: exact on several nodes with Redis, and each library's own features.
+// The drop-in stores let another rate limiter (the "host") count in Tidegate. These tests use the real hosts: first on
+// Redis, where several nodes must share one exact count, and then in memory, for each host's own features. A "hit" is a
+// counted request. drop-in-contract.ts has the tests that also run on older versions of the hosts.
 
 import assert from "node:assert/strict";
 import fastifyRateLimit from "@fastify/rate-limit";
@@ -33,6 +35,8 @@ import { expressContract, fastifyContract } from "./drop-in-contract.ts";
 
 /** No window ends during a test. */
 const CENTURY_MS = 36_500 * 86_400_000;
+const HOUR_MS = 3_600_000;
+const LIMIT = 20;
 const ok = async () => "ok";
 
 async function serve(t: TestContext, application: Parameters<typeof listen>[0]) {
@@ -41,14 +45,17 @@ async function serve(t: TestContext, application: Parameters<typeof listen>[0]) 
   return `${url}/orders`;
 }
 
-/** Each starts a node that allows 20 requests. */
-const NODES: Record<string, (t: TestContext, options: DropInOptions) => Promise<string>> = {
+/** Each starts a node that allows LIMIT requests, and returns its URL. */
+const START_NODE_BY_HOST: Record<
+  string,
+  (t: TestContext, options: DropInOptions) => Promise<string>
+> = {
   "express-rate-limit"(t, options) {
     const store = expressRateLimitStore(options);
     t.onTestFinished(store.shutdown);
     const app = express()
       .set("env", "test")
-      .use(rateLimit({ windowMs: CENTURY_MS, limit: 20, store }));
+      .use(rateLimit({ windowMs: CENTURY_MS, limit: LIMIT, store }));
     return serve(
       t,
       app.use((_req, res) => res.end()),
@@ -60,14 +67,14 @@ const NODES: Record<string, (t: TestContext, options: DropInOptions) => Promise<
     const app = Fastify();
     await app.register(fastifyRateLimit, {
       timeWindow: CENTURY_MS,
-      max: 20,
+      max: LIMIT,
       store,
     });
     await app.get("/orders", ok).ready();
     return serve(t, app.server);
   },
   async "@nestjs/throttler"(t, options) {
-    const throttlers = [{ ttl: 3_600_000, limit: 20 }];
+    const throttlers = [{ ttl: HOUR_MS, limit: LIMIT }];
     const app = await createApplication({
       imports: [ThrottlerModule.forRoot({ throttlers, storage: nestThrottlerStorage(options) })],
       controllers: [createController({ orders: [] })],
@@ -88,22 +95,23 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
   describe("express-rate-limit", () => expressContract({ rateLimit }));
   describe("@fastify/rate-limit", () => fastifyContract(Fastify, fastifyRateLimit));
 
-  for (const [name, start] of Object.entries(NODES)) {
+  for (const [name, start] of Object.entries(START_NODE_BY_HOST)) {
     test(`${name} allows exactly its limit on three nodes`, async (t) => {
       t.onTestFinished(extendTimeouts());
       const node = (prefix: string) => start(t, { store: redisStore({ url: redis.url }), prefix });
       const urls = [await node("a"), await node("a"), await node("a")];
 
       const responses = await Promise.all(
-        Array.from({ length: 60 }, (_, index) => fetch(urls[index % 3]!)),
+        Array.from({ length: 3 * LIMIT }, (_, index) => fetch(urls[index % 3]!)),
       );
 
+      // Each allowed request has seen another number of remaining units.
       const left = responses
         .filter(({ ok }) => ok)
         .map(({ headers }) => Number(headers.get("x-ratelimit-remaining")));
       assert.deepEqual(
         left.sort((a, b) => a - b),
-        [...Array(20).keys()],
+        [...Array(LIMIT).keys()],
       );
       for (const { status, headers } of responses.filter(({ ok }) => !ok)) {
         assert.equal(status, 429);
@@ -116,8 +124,8 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
       const store = redisStore({ url: `redis://127.0.0.1:${await freePort()}` });
       const url = await start(t, { store, prefix: "a", onStoreFailure: "local" });
 
-      for (let hit = 1; hit <= 21; hit += 1)
-        assert.equal((await fetch(url)).status, hit <= 20 ? 200 : 429);
+      for (let hit = 1; hit <= LIMIT + 1; hit += 1)
+        assert.equal((await fetch(url)).status, hit <= LIMIT ? 200 : 429);
     });
 
     test(`${name} answers 500 without Redis, or allows if the option is set`, async (t) => {
@@ -134,7 +142,7 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
       store: redisStore({ url: redis.url }),
       prefix: "again",
     });
-    const throttlers = [{ ttl: 3_600_000, limit: 2, blockDuration: Number.MAX_SAFE_INTEGER }];
+    const throttlers = [{ ttl: HOUR_MS, limit: 2, blockDuration: Number.MAX_SAFE_INTEGER }];
     const module = {
       imports: [ThrottlerModule.forRoot({ throttlers, storage })],
       controllers: [createController({ orders: [] })],
@@ -142,6 +150,7 @@ describe("drop-in stores on Redis", { skip: withoutRedis }, () => {
     };
     const start = async () => (await createApplication(module)).init();
 
+    // Each round starts two applications and closes one. The count must go on through all of this.
     for (const expected of [200, 200, 429]) {
       const [other, app] = [await start(), await start()];
       await other.close();
@@ -317,6 +326,7 @@ describe("@nestjs/throttler", () => {
     test(`with a blockDuration of ${blockMs}, a denial lasts ${seconds} seconds`, async () => {
       const clock = manualClock();
       const storage = nestThrottlerStorage({ store: memoryStore({ clock }) });
+      // The arguments are the key, the window, the limit, the block's duration and the throttler's name.
       const hit = () => storage.increment("k", 10_000, 1, blockMs, "default");
 
       assert.deepEqual(await hit(), {
@@ -360,6 +370,7 @@ describe("@nestjs/throttler", () => {
     await hit();
     await hit();
 
+    // For one hit, the store answers as if it were overloaded.
     const shed = { allowed: false, remaining: 0, retryAfterMs: 1_000, source: "overload" } as const;
     memory.check = (part) => ({ ...memory.peek(part), ...shed });
     assert.equal((await hit()).isBlocked, true);
@@ -388,6 +399,7 @@ describe("@nestjs/throttler", () => {
 test("the numbers of a host are validated, and may be digits", async () => {
   const store = memoryStore({ clock: manualClock() });
   const { increment } = nestThrottlerStorage({ store });
+  // Reflect.apply() passes arguments that the types forbid.
   const hit = (...args: unknown[]) => Reflect.apply(increment, undefined, ["k", ...args]);
   await assert.rejects(hit(60), { field: "limit", message: /version 6/ });
   assert.equal((await hit("60000", "1", "60000", "default")).timeToExpire, 60);
@@ -414,6 +426,7 @@ test("two open stores with one name are reported once, but a reload and a restar
   for (const options of [{ store }, { store }]) t.onTestFinished(betterAuthStorage(options).close);
   assert.equal(mock.calls.length, 1);
 
+  // Outside a dev server, the same singleton is no reload. asDevServer() restores the variable.
   process.env.NODE_ENV = "production";
   t.onTestFinished(betterAuthStorage(reloaded).close);
   assert.equal(mock.calls.length, 2);
@@ -426,6 +439,7 @@ test("the storage for better-auth counts in seconds, and accepts any key and lim
 
   assert.deepEqual(await hit(), { allowed: true, retryAfter: null });
   clock.advanceMs(2_500);
+  // 7.5 s are left, and are rounded up.
   assert.deepEqual(await hit(), { allowed: false, retryAfter: 8 });
   clock.advanceMs(8_000);
   assert.deepEqual(await hit(0), { allowed: false, retryAfter: 10 });

@@ -1,4 +1,5 @@
-// The memory store and a real Redis, both on a manual clock, for tests of the Store interface.
+// Runs tests of the Store interface, without a limiter, once in memory and once on a real Redis. Each test gets an
+// empty store, and a manual clock at midnight UTC on 1 March 2026.
 
 import type { Decision, Limit, PolicyOptions } from "tidegate";
 import { InMemory } from "tidegate/internal";
@@ -10,7 +11,7 @@ import { createPolicy, type Policy } from "../../../packages/tidegate/src/policy
 import type { Command, Outcome } from "../../../packages/tidegate/src/ports/store.ts";
 import { createServerClock } from "../../../packages/tidegate/test/support/manual-clock.ts";
 
-/** The key "k" of an empty store. Each test starts at midnight. */
+/** Calls for the key "k". The default cost is 1. */
 export interface KeyInStore {
   check(policy: Policy, cost?: number): Promise<Decision>;
   peek(policy: Policy, cost?: number): Promise<Decision>;
@@ -21,10 +22,12 @@ export interface KeyInStore {
 
 const START_US = Date.UTC(2026, 2, 1) * 1_000;
 
+/** Compiles limits into the policy "api", as a store gets it. */
 export function policyOf(limits: Limit[], options: Partial<PolicyOptions> = {}): Policy {
   return createPolicy("api", { limits, ...options });
 }
 
+/** A part of a command: a cost for the key "k" under a policy. */
 export const partOf = (policy: Policy, cost = 0) => ({ policy, key: "k", cost });
 
 /** Runs the tests in memory and on Redis. */

@@ -1,5 +1,6 @@
-// The Express middleware on a real Redis in real time: two servers share queues and permits, a disconnected client
-// releases its permit, and a failed request is refunded.
+// The Express middleware on a real Redis, in real time. Each test starts two servers with a limiter each, and all
+// requests have one key. The servers share a queue and permits, a disconnected client releases its permit, and a failed
+// request is refunded.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -16,7 +17,8 @@ import { afterAll, beforeAll, describe, test } from "vitest";
 
 beforeAll(extendTimeouts);
 
-// extendTimeouts() would also extend a turn after 200 ms, or a renewal after 1 s.
+// extendTimeouts() stretches each delay of exactly 200 ms or 1 s, so these two durations must lead to neither.
+/** The time between two turns of the queue. */
 const PACE_MS = 60;
 /** A permit is renewed after a third of this, so it outlasts a stall of 2 s. */
 const TTL_MS = 3_300;
@@ -65,9 +67,9 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
   }
 
   test("requests of one key queue across servers", async () => {
-    const times: number[] = [];
+    const handledAtMs: number[] = [];
     const { urls } = await serveTwice({ policy: "mail" }, (_req, res) => {
-      times.push(performance.now());
+      handledAtMs.push(performance.now());
       res.send("sent");
     });
 
@@ -77,11 +79,11 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
     );
 
     const statuses = responses.map(({ status }) => status);
-    assert.equal(statuses.filter((status) => status === 200).length, times.length);
+    assert.equal(statuses.filter((status) => status === 200).length, handledAtMs.length);
     // Ten fit in the queue at once; more follow if their turn comes while others are still being sent.
-    assert.ok(times.length >= 10, `${times.length} were allowed`);
+    assert.ok(handledAtMs.length >= 10, `${handledAtMs.length} were allowed`);
     // A busy machine delays requests, but cannot bring one before its turn. Half a turn is for the rounding of timers.
-    for (const [turn, atMs] of times.entries())
+    for (const [turn, atMs] of handledAtMs.entries())
       assert.ok(
         atMs - startMs >= (turn - 0.5) * PACE_MS,
         `turn ${turn} after ${atMs - startMs} ms`,
@@ -94,28 +96,29 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
     let handled = 0;
     const { urls, peek } = await serveTwice({ policy: "exports" }, (_req, res) => {
       handled += 1;
+      // The response never ends, so its permit stays held.
       res.write("and so on");
     });
 
     const abort = new AbortController();
-    const long = await Promise.all(urls.map((url) => fetch(url, { signal: abort.signal })));
+    const downloads = await Promise.all(urls.map((url) => fetch(url, { signal: abort.signal })));
     assert.deepEqual(
-      long.map(({ status }) => status),
+      downloads.map(({ status }) => status),
       [200, 200],
     );
 
     // The permits stay held for longer than their ttl.
-    const began = performance.now();
+    const heldSinceMs = performance.now();
     await eventually(async () => {
       const denied = await fetch(urls[0]!);
       assert.equal(denied.status, 429);
       assert.equal(denied.headers.get("retry-after"), "1");
-      assert.ok(performance.now() - began > 1.5 * TTL_MS);
+      assert.ok(performance.now() - heldSinceMs > 1.5 * TTL_MS);
     });
     assert.equal(handled, 2);
 
     abort.abort();
-    await Promise.allSettled(long.map((response) => response.text()));
+    await Promise.allSettled(downloads.map((response) => response.text()));
     await eventually(async () => {
       assert.equal((await peek({ policy: "exports", key: "k" })).remaining, 2);
     });
@@ -133,6 +136,7 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
     for (let times = 0; times < 3; times += 1) {
       const failed = await fetch(urls[times % 2]!, { method: "POST" });
       assert.equal(failed.status, 503);
+      // The header is written before the refund, and shows 5 - 2 units.
       assert.match(failed.headers.get("ratelimit") ?? "", /^"orders";r=3/);
       await eventually(async () => {
         assert.equal((await peek({ policy: "orders", key: "k" })).remaining, 5);
@@ -141,6 +145,6 @@ describe("Express on Redis", { skip: withoutRedis }, () => {
 
     await fetch(urls[0]!);
     await fetch(urls[1]!);
-    assert.equal((await peek({ policy: "orders", key: "k" })).remaining, 1);
+    assert.equal((await peek({ policy: "orders", key: "k" })).remaining, 5 - 2 * 2);
   });
 });

@@ -1,5 +1,8 @@
-// Values in Redis under Tidegate's names that Tidegate did not write, or that a newer version wrote. Both scripts
-// ignore them: they are never misread, and never an error for other requests of the same tick.
+// Values in Redis under Tidegate's names that Tidegate did not write, or that a newer version wrote. The script ignores
+// them: they are never misread, and never an error for other requests of the same tick. A real value begins with its
+// rules, such as "tb,100000,1,10" (token bucket: microseconds, units, capacity) or "fw,3600000000" (fixed window:
+// microseconds); "sw", "sl", "cw" and "cc" are the sliding window, log, calendar window and concurrency. A log and
+// permits keep their entries in a second key, and an id has a record of its own.
 
 import assert from "node:assert/strict";
 import {
@@ -23,13 +26,18 @@ import { createManualClock } from "../../../packages/tidegate/test/support/manua
 import { numbersOf } from "../../../packages/tidegate/test/support/numbers-of.ts";
 import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 
+// Each limit allows 10 units.
+const bucket = tokenBucket({ capacity: 10, refill: "10/s" });
+const fixed = fixedWindow({ limit: 10, window: "1h" });
+const sliding = slidingWindow({ limit: 10, window: "1h" });
+
 const LIMITS: readonly (readonly Limit[])[] = [
-  [tokenBucket({ capacity: 10, refill: "10/s" })],
+  [bucket],
   [tokenBucket({ capacity: 10, refill: "3/s" })],
-  [fixedWindow({ limit: 10, window: "1h" })],
-  [slidingWindow({ limit: 10, window: "1h" })],
+  [fixed],
+  [sliding],
   [calendarWindow({ limit: 10, per: "day", timeZone: "Europe/Berlin" })],
-  [fixedWindow({ limit: 10, window: "1h" }), tokenBucket({ capacity: 10, refill: "10/s" })],
+  [fixed, bucket],
   [slidingLog({ limit: 10, window: "1h" })],
   [tokenBucket({ capacity: 10, refill: "10/s", soft: true })],
 ];
@@ -57,6 +65,7 @@ const LEDGER_HEAD_BYTES = 3 * 8;
 const MANY = new Array<number>(20_000).fill(1);
 
 const FOREIGN: readonly Buffer[] = [
+  // Texts of other programs, and rules without a state.
   ...[
     "",
     "|",
@@ -111,6 +120,42 @@ const FOREIGN: readonly Buffer[] = [
   bytesOf(`${"fw,1;".repeat(10_000)}|`, ...MANY),
 ];
 
+/** @param written a real ledger, to be cut short. */
+function malformedLedgers(written: Buffer): Buffer[] {
+  const id = Buffer.from("rules id");
+  const wrongRefunds = [
+    [],
+    [Number.NaN, 0],
+    [5, 1e9],
+    [5, Number.NaN],
+    [5, 2, IN_AN_HOUR_US, 5],
+    MANY,
+  ];
+  return [
+    ...FOREIGN,
+    // Wrong numbers in the head.
+    doubles(Number.NaN, 0, 0),
+    doubles(IN_AN_HOUR_US, Number.NaN, 0),
+    ledger(Number.NaN, hold(NOW_US, 5)),
+    ledger(2, hold(NOW_US, 5)),
+    ledger(0.5, hold(NOW_US, 5)),
+    // A hold with a wrong time, number of units or end.
+    ledger(1, hold(1, 5)),
+    ledger(1, hold(IN_AN_HOUR_US, 5)),
+    ledger(1, hold(Number.NaN, 5)),
+    ledger(1, hold(NOW_US, Number.NaN)),
+    ledger(1, hold(NOW_US, -5)),
+    ledger(1, hold(NOW_US, 1e300)),
+    ledger(1, hold(NOW_US, 5, Number.NaN)),
+    // Refunds that no version writes.
+    ...wrongRefunds.map((numbers) => ledger(0, id, doubles(...numbers))),
+    ...[1, 2, 10].map((cut) => written.subarray(0, written.length - cut)),
+  ];
+}
+
+const logKeyOf = (name: string) => `${name}:sl,3600000000`;
+const show = (value: Buffer) => JSON.stringify(value.toString("latin1"));
+
 describe("foreign values", { skip: withoutRedis }, () => {
   const clock = createManualClock(NOW_US);
   let server: RedisServer;
@@ -127,26 +172,26 @@ describe("foreign values", { skip: withoutRedis }, () => {
     await setRedisClock(server, NOW_US);
   }
 
-  /** Puts a value under one key with `prepare`. Expects each script to treat that key like a new one beside it. */
+  /** Puts a value under one key with `prepare`. A check and a take must treat that key like a new one beside it. */
   async function expectUnused(
     policy: Policy,
     what: string,
     prepare: (name: string) => Promise<unknown>,
   ): Promise<void> {
     const name = redisKey("tidegate", policy.name, "k");
-    for (const script of ["checks", "works"] as const) {
+    for (const call of ["check", "take"] as const) {
       await resetRedis();
       await prepare(name);
       const ask = async (key: string, cost: number) => {
-        if (script === "checks") return store.check({ policy, key, cost });
+        if (call === "check") return store.check({ policy, key, cost });
         return (await store.run({ kind: "take", parts: [{ policy, key, cost }] })).decision;
       };
 
       const [foreign, beside] = await Promise.all([ask("k", 4), ask("other", 4)]);
 
-      const message = `${script} of ${policy.rules} over ${what}`;
+      const message = `${call} of ${policy.rules} over ${what}`;
       assert.deepEqual({ ...foreign, key: "other" }, beside, message);
-      assert.equal(foreign!.remaining, 6, message);
+      assert.equal(foreign!.remaining, 10 - 4, message);
       assert.equal((await ask("k", 1)).remaining, 5, `${message}: counted from then on`);
       const expiry = await server.client.pttl(name);
       assert.ok(expiry > 0, `${message}: it expires`);
@@ -159,7 +204,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
 
     test(`are ignored by the limits of ${label}`, async () => {
       for (const value of FOREIGN) {
-        await expectUnused(policy, JSON.stringify(value.toString("latin1")), (name) => {
+        await expectUnused(policy, show(value), (name) => {
           return server.client.set(name, value);
         });
       }
@@ -170,13 +215,11 @@ describe("foreign values", { skip: withoutRedis }, () => {
       await expectUnused(policy, "a hash", (name) => server.client.hset(name, "x", "1"));
       await expectUnused(policy, "a sorted set", (name) => server.client.zadd(name, 1, "1:x"));
       await expectUnused(policy, "a string beside", (name) =>
-        server.client.set(`${name}:sl,3600000000`, "x"),
+        server.client.set(logKeyOf(name), "x"),
       );
-      await expectUnused(policy, "a set beside", (name) =>
-        server.client.sadd(`${name}:sl,3600000000`, "x"),
-      );
+      await expectUnused(policy, "a set beside", (name) => server.client.sadd(logKeyOf(name), "x"));
       await expectUnused(policy, "a log beside", (name) => {
-        return server.client.rpush(`${name}:sl,3600000000`, doubles(NOW_US, 5));
+        return server.client.rpush(logKeyOf(name), doubles(NOW_US, 5));
       });
     });
   }
@@ -195,7 +238,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
     );
     await fc.assert(
       fc.property(bytes, fc.constantFrom(...policies), async (value, policy) => {
-        await expectUnused(policy, JSON.stringify(value.toString("latin1")), (name) => {
+        await expectUnused(policy, show(value), (name) => {
           return server.client.set(name, value);
         });
       }),
@@ -216,6 +259,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
     ]) {
       await resetRedis();
       await server.client.set(name, value);
+      // Two permits, as "UNITS:ID", which would use up the limit if they counted.
       await server.client.zadd(`${name}:cc`, IN_AN_HOUR_US, "1:a", IN_AN_HOUR_US, "1:b");
 
       assert.equal((await acquire("p")).decision.remaining, 1, value.toString("latin1"));
@@ -224,7 +268,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
   });
 
   test("foreign, truncated or newer records are ignored", async () => {
-    const policy = createPolicy("api", { limits: LIMITS[0]! });
+    const policy = createPolicy("api", { limits: [bucket] });
     const name = recordKey(redisKey("tidegate", "api", "k"), "r");
     const part = { policy, key: "k", cost: 3 };
     const record = { id: "r", ttlUs: 60_000_000 };
@@ -246,7 +290,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
     ];
 
     for (const value of values) {
-      const message = JSON.stringify(value.toString("latin1"));
+      const message = show(value);
       await resetRedis();
       await server.client.set(name, value);
 
@@ -265,8 +309,8 @@ describe("foreign values", { skip: withoutRedis }, () => {
   });
 
   test("a malformed ledger is ignored, and the units in use count", async () => {
-    const limits = [LIMITS[0]!, LIMITS[2]!, LIMITS[3]!, LIMITS[5]!];
-    for (const policy of limits.map((own) => createPolicy("api", { limits: own }))) {
+    const limitLists = [[bucket], [fixed], [sliding], [fixed, bucket]];
+    for (const policy of limitLists.map((limits) => createPolicy("api", { limits }))) {
       const name = redisKey("tidegate", "api", "k");
       const reserve = async (id: string, cost: number) => {
         const record = { id, ttlUs: 4_000_000, holds: true };
@@ -283,40 +327,20 @@ describe("foreign values", { skip: withoutRedis }, () => {
       const written = (await server.client.getBuffer(name))!.subarray(state.length);
       assert.equal(written.length, LEDGER_HEAD_BYTES + HOLD_BYTES);
 
-      const id = Buffer.from("rules id");
-      const ledgers = [
-        ...FOREIGN,
-        doubles(Number.NaN, 0, 0),
-        doubles(IN_AN_HOUR_US, Number.NaN, 0),
-        ledger(Number.NaN, hold(NOW_US, 5)),
-        ledger(2, hold(NOW_US, 5)),
-        ledger(0.5, hold(NOW_US, 5)),
-        ledger(1, hold(1, 5)),
-        ledger(1, hold(IN_AN_HOUR_US, 5)),
-        ledger(1, hold(Number.NaN, 5)),
-        ledger(1, hold(NOW_US, Number.NaN)),
-        ledger(1, hold(NOW_US, -5)),
-        ledger(1, hold(NOW_US, 1e300)),
-        ledger(1, hold(NOW_US, 5, Number.NaN)),
-        // Refunds that no version writes.
-        ...[[], [Number.NaN, 0], [5, 1e9], [5, Number.NaN], [5, 2, IN_AN_HOUR_US, 5], MANY].map(
-          (numbers) => {
-            return ledger(0, id, doubles(...numbers));
-          },
-        ),
-        ...[1, 2, 10].map((cut) => written.subarray(0, written.length - cut)),
-      ];
-
-      for (const one of ledgers) {
+      for (const malformed of malformedLedgers(written)) {
         await resetRedis();
-        await server.client.set(name, Buffer.concat([state, one]), "PX", 3_600_000);
-        const message = `${policy.rules} ${JSON.stringify(one.toString("latin1"))}`;
+        await server.client.set(name, Buffer.concat([state, malformed]), "PX", 3_600_000);
+        const message = `${policy.rules} ${show(malformed)}`;
 
         assert.equal(await reserve("c", 5), true, message);
         assert.equal(await reserve("d", 1), true, message);
         const part = { policy, key: "k", cost: 1 };
         await store.run({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY });
-        assert.equal((await store.peek({ policy, key: "k", cost: 0 })).remaining, 3, message);
+        assert.equal(
+          (await store.peek({ policy, key: "k", cost: 0 })).remaining,
+          10 - 2 - 5 - 1 + 1,
+          message,
+        );
         assert.ok((await server.client.pttl(name)) > 0);
       }
     }
@@ -326,7 +350,7 @@ describe("foreign values", { skip: withoutRedis }, () => {
     const policy = createPolicy("api", { limits: [slidingLog({ limit: 10, window: "1h" })] });
     const name = redisKey("tidegate", "api", "k");
     await store.check({ policy, key: "k", cost: 4 });
-    await server.client.del(`${name}:sl,3600000000`);
+    await server.client.del(logKeyOf(name));
 
     const sameInstant = await store.check({ policy, key: "k", cost: 3 });
     assert.equal(sameInstant.remaining, 3);
@@ -336,13 +360,13 @@ describe("foreign values", { skip: withoutRedis }, () => {
       part: { policy, key: "k", cost: 1 },
       takenAt: Number.POSITIVE_INFINITY,
     });
-    await server.client.del(`${name}:sl,3600000000`);
+    await server.client.del(logKeyOf(name));
     await setRedisClock(server, NOW_US + 3_600_000_000);
     assert.equal((await store.check({ policy, key: "k", cost: 10 })).remaining, 0);
   });
 
   test("a newer version's decision under an id holds, but its numbers are ignored", async () => {
-    const policy = createPolicy("api", { limits: LIMITS[0]! });
+    const policy = createPolicy("api", { limits: [bucket] });
     const name = redisKey("tidegate", "api", "k");
     const part = { policy, key: "k", cost: 3 };
     const record = { id: "r", ttlUs: 60_000_000 };

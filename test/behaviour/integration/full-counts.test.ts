@@ -1,4 +1,6 @@
-// Promise 10, in memory and on Redis: windows and logs count all spent units, also beyond their limit.
+// Windows and logs count all spent units, also beyond their limit (promise 10), so a raised limit hands out none of
+// them again. Units get beyond a limit in three ways: a soft limit allows them, `chargeDenied` charges them, or a
+// reservation is settled above its estimate. The tests use one key, in memory and on Redis.
 
 import assert from "node:assert/strict";
 import { type Limit, slidingLog, tokenBucket } from "tidegate";
@@ -16,7 +18,7 @@ const RULES = [
 const DAY_MS = 86_400_000;
 
 inEveryStore("spent units", ({ check, peek, run, pass }) => {
-  const charge = (policy: Policy, cost: number) =>
+  const chargeEvenIfDenied = (policy: Policy, cost: number) =>
     run({ kind: "take", parts: [partOf(policy, cost)], chargeDenied: true });
   const reserve = (policy: Policy, cost: number, id: string) =>
     run({ kind: "take", parts: [partOf(policy, cost)], record: { id, ttlUs: 60_000_000 } });
@@ -24,13 +26,13 @@ inEveryStore("spent units", ({ check, peek, run, pass }) => {
     run({ kind: "settle", parts: [{ ...partOf(policy), used }], id });
 
   for (const rule of RULES) {
-    const upTo = (limit: number, soft = false) =>
+    const upTo = (limit: number, { soft = false } = {}) =>
       policyOf([{ ...rule, limit, soft, name: "quota" } as Limit]);
     /** Reads the count under a limit that is too high to cut it off. */
     const used = async () => 1_000_000 - (await peek(upTo(1_000_000))).remaining;
 
     test(`a soft limit counts its overage: ${rule.algorithm}`, async () => {
-      const soft = upTo(10_000, true);
+      const soft = upTo(10_000, { soft: true });
       for (let time = 0; time < 4; time += 1) await check(soft, 3_000);
       assert.equal(await used(), 4 * 3_000);
 
@@ -42,7 +44,7 @@ inEveryStore("spent units", ({ check, peek, run, pass }) => {
     });
 
     test(`a raise hands out no units that were charged afterwards: ${rule.algorithm}`, async () => {
-      await charge(upTo(1_000), 5_000);
+      await chargeEvenIfDenied(upTo(1_000), 5_000);
 
       assert.equal((await check(upTo(3_000))).allowed, false);
       assert.equal(await used(), 5_000);
@@ -57,8 +59,8 @@ inEveryStore("spent units", ({ check, peek, run, pass }) => {
 
     test(`the largest costs cannot overflow a count: ${rule.algorithm}`, async () => {
       for (let time = 0; time < 12; time += 1) {
-        await charge(upTo(10), MAX_UNITS);
-        await check(upTo(10, true), MAX_UNITS);
+        await chargeEvenIfDenied(upTo(10), MAX_UNITS);
+        await check(upTo(10, { soft: true }), MAX_UNITS);
         assert.equal((await check(upTo(10))).allowed, false);
       }
 
@@ -68,14 +70,14 @@ inEveryStore("spent units", ({ check, peek, run, pass }) => {
   }
 
   test("a bucket keeps its floor", async () => {
-    const bucket = (capacity: number, soft = false) =>
+    const bucket = (capacity: number, { soft = false } = {}) =>
       policyOf([tokenBucket({ capacity, refill: "1/h", soft })]);
     // A soft bucket stops at 0, and a charge leaves a debt of at most one capacity.
-    await check(bucket(10, true), 50);
-    assert.equal((await peek(bucket(100))).remaining, 90);
+    await check(bucket(10, { soft: true }), 50);
+    assert.equal((await peek(bucket(100))).remaining, 100 - 10);
 
-    await charge(bucket(10), 50);
-    assert.equal((await peek(bucket(100))).remaining, 80);
+    await chargeEvenIfDenied(bucket(10), 50);
+    assert.equal((await peek(bucket(100))).remaining, 100 - 2 * 10);
   });
 
   test("a soft log counts steady traffic to within a hundredth of its window", async () => {

@@ -1,4 +1,6 @@
-// The contract of every store for grants.
+// The contract of every store for grants. A grant adds units to one key's quota, on top of the limit of its plan, as
+// when a customer buys more. `limiterOf()` opens a limiter with a new policy; its `request` names one key, and `left()`
+// reads a key's remaining units. The clock is real.
 
 import assert from "node:assert/strict";
 import { calendarWindow, concurrency, rateLimitHeaders, tokenBucket } from "tidegate";
@@ -8,38 +10,39 @@ import { type OpenLimiter, policiesOf } from "./contract-policies.ts";
 const quota = (limit: number, per: "day" | "month" | "year", name?: string) => [
   calendarWindow({ name, limit, per }),
 ];
-const month = (limit: number) => quota(limit, "month", "month");
+const monthly = (limit: number) => quota(limit, "month", "month");
 
 /** @param suite separates the policies of stores that share a server. */
 export function grantsContract(open: OpenLimiter, suite: number): void {
   const limiterOf = policiesOf(open, `grants${suite}`);
 
   test("a grant ends a denial at once, and survives an upgrade and a block", async () => {
-    const { limiter, policy, request, left } = limiterOf(month(1_000), {
-      plans: { pro: month(50_000) },
+    const { limiter, policy, request, left } = limiterOf(monthly(1_000), {
+      plans: { pro: monthly(50_000) },
     });
     await limiter.check({ ...request, cost: 1_000 });
     assert.equal((await limiter.check(request)).allowed, false);
 
     limiter.addGrant(request, { id: "a", units: 500 });
     const decision = await limiter.check({ ...request, cost: 500 });
-    assert.partialDeepStrictEqual(decision, { allowed: true, limit: 1_500, remaining: 0 });
+    assert.partialDeepStrictEqual(decision, { allowed: true, limit: 1_000 + 500, remaining: 0 });
     const headers = rateLimitHeaders(decision, limiter.describe(policy, request.key));
     assert.match(JSON.stringify(headers), /q=1500/);
 
     assert.equal((await limiter.check(request)).allowed, false);
     assert.equal(await left("other"), 1_000);
 
+    // Block the key, lift the block, and then move it to the larger plan.
     limiter.setOverride(policy, request.key, { blocked: true });
     limiter.setOverride(policy, request.key, undefined);
     await limiter.check({ ...request, plan: "pro" });
     assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [
-      { limit: 50_500, granted: 500, used: 1_501 },
+      { limit: 50_000 + 500, granted: 500, used: 1_000 + 500 + 1 },
     ]);
 
     limiter.deleteGrant(request, "a");
     assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [
-      { limit: 50_000, used: 1_501 },
+      { limit: 50_000, used: 1_000 + 500 + 1 },
     ]);
     assert.throws(() => limiter.addGrant(request, { id: "a", units: 500 }), /was taken back/);
   });
@@ -63,7 +66,10 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
       const at = (await limiter.usage({ ...request, plan: "pro" })).limits[0]!.periodStart;
       limiter.addGrant(request, { id: "a", units: 500, at });
 
-      assert.equal((await limiter.check({ ...request, plan: "pro", cost: 50_500 })).allowed, true);
+      assert.equal(
+        (await limiter.check({ ...request, plan: "pro", cost: 50_000 + 500 })).allowed,
+        true,
+      );
       assert.equal((await limiter.check({ ...request, plan: "pro" })).allowed, false);
     });
 
@@ -71,11 +77,11 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
     { change: "the limit loses its name", limits: quota(1_000, "month") },
     {
       change: "the billing day moves",
-      limits: [{ ...month(1_000)[0]!, startsOn: new Date().getUTCDate() }],
+      limits: [{ ...monthly(1_000)[0]!, startsOn: new Date().getUTCDate() }],
     },
   ])
     test(`used and granted units both stay if ${change}`, async () => {
-      const { limiter, policy, request, left } = limiterOf(month(1_000));
+      const { limiter, policy, request, left } = limiterOf(monthly(1_000));
       const at = (await limiter.usage(request)).limits[0]!.periodStart;
       limiter.addGrant(request, { id: "a", units: 500, at });
       await limiter.check({ ...request, cost: 1_200 });
@@ -86,10 +92,10 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
     });
 
   test("usage shows that a grant after a trial leaves nothing", async () => {
-    const { limiter, policy, request } = limiterOf(month(5_000));
+    const { limiter, policy, request } = limiterOf(monthly(5_000));
     await limiter.check({ ...request, cost: 3_000 });
 
-    limiter.setPolicy(policy, { limits: month(1_000) });
+    limiter.setPolicy(policy, { limits: monthly(1_000) });
     limiter.addGrant(request, { id: "a", units: 500 });
 
     assert.partialDeepStrictEqual((await limiter.usage(request)).limits, [
@@ -107,7 +113,7 @@ export function grantsContract(open: OpenLimiter, suite: number): void {
     limiter.setOverride(policy, "vip", { limits: [bucket(7, 10)] });
     limiter.setPolicy(policy, { limits: [bucket(5, 20), permits] });
 
-    assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 3);
+    assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 5 - 2);
     assert.equal(limiter.describe(policy, "vip").limits[0]!.limit, 7);
   });
 }

@@ -1,4 +1,6 @@
-// Redis as providers sell it. No provider is run: a real Redis is set up as their users describe.
+// Redis as providers sell it: behind a TLS proxy that routes by server name, with passwords ("tokens") that expire, and
+// with commands or databases missing. No provider is run: a real Redis is set up as their users describe. The host name
+// of the test certificate is resolved to the loopback by a spy on dns.lookup().
 
 import assert from "node:assert/strict";
 import dns from "node:dns";
@@ -23,18 +25,18 @@ import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { startTidegate } from "tidegate-test-support/tidegate-process";
 import { beforeAll, describe, type TestContext, test, vi } from "vitest";
 
-const NAME = "node.tidegate.test";
+const HOST_NAME = "node.tidegate.test";
 const pem = (name: string) =>
   readFileSync(`${import.meta.dirname}/../../fixtures/tls/nodes/${name}.pem`, "utf8");
 const tls = { ca: pem("ca") };
 
-async function start(t: TestContext, options?: Parameters<typeof startRedis>[0]) {
+async function startServer(t: TestContext, options?: Parameters<typeof startRedis>[0]) {
   const server = await startRedis(options);
   t.onTestFinished(server.stop);
   return server;
 }
 
-/** Opens a limiter. `counts` waits until Redis answers it, and `fails` until it fails open and warns of the reason. */
+/** Opens a limiter. Its functions wait until Redis decides a check, or until one fails open with this warning. */
 function open(t: TestContext, options: RedisStoreOptions) {
   const warnings: string[] = [];
   const limiter = createLimiter({
@@ -46,8 +48,9 @@ function open(t: TestContext, options: RedisStoreOptions) {
   const source = async (key = "ann") => (await limiter.check({ policy: "api", key })).source;
   return {
     warnings,
-    counts: (key?: string) => eventually(async () => assert.equal(await source(key), "store")),
-    fails: (reason: RegExp) =>
+    expectCounted: (key?: string) =>
+      eventually(async () => assert.equal(await source(key), "store")),
+    expectFailure: (reason: RegExp) =>
       eventually(async () => {
         assert.equal(await source(), "fail-open");
         assert.match(warnings.join(), reason);
@@ -59,7 +62,7 @@ function open(t: TestContext, options: RedisStoreOptions) {
 async function routeByName(t: TestContext, port: number): Promise<number> {
   const proxy = createServer({ cert: pem("certificate"), key: pem("key") }, (socket) => {
     socket.on("error", () => {});
-    if (socket.servername !== NAME)
+    if (socket.servername !== HOST_NAME)
       socket.once("data", () => socket.end("HTTP/1.1 400 Bad Request\r\n\r\n"));
     else socket.pipe(connect(port, "127.0.0.1").on("error", () => socket.destroy())).pipe(socket);
   }).listen(0, "127.0.0.1");
@@ -72,10 +75,11 @@ async function routeByName(t: TestContext, port: number): Promise<number> {
 
 /** Starts a primary, and returns its URL for the user "app". All connections pass a proxy that routes by name. */
 async function startHosted(t: TestContext, kind: string) {
-  const server = await start(t, { args: kind === "+cluster" ? await clusterArgs() : [] });
+  const server = await startServer(t, { args: kind === "+cluster" ? await clusterArgs() : [] });
   const port = await routeByName(t, server.port);
-  const base = `rediss${kind}://app@${NAME}`;
+  const base = `rediss${kind}://app@${HOST_NAME}`;
   if (kind === "+cluster") {
+    // A Cluster of one node, which has all slots and announces the proxy's address.
     await server.client.config("SET", "cluster-announce-port", port);
     await server.client.config("SET", "cluster-announce-ip", "127.0.0.1");
     await server.client.call("CLUSTER", "ADDSLOTSRANGE", 0, 16_383);
@@ -85,16 +89,17 @@ async function startHosted(t: TestContext, kind: string) {
 
   const file = join(temporaryFolder("sentinel"), "sentinel.conf");
   writeFileSync(file, `sentinel monitor main 127.0.0.1 ${port} 2\n`);
-  const sentinel = await start(t, { first: [file, "--sentinel"] });
+  const sentinel = await startServer(t, { first: [file, "--sentinel"] });
   return { server, url: `${base}:${await routeByName(t, sentinel.port)}/main` };
 }
 
-/** Lets the last token expire, with its connections. */
-async function rotate({ client }: RedisServer, token: string): Promise<void> {
+/** Makes `token` the only password of the user "app", and ends that user's connections. */
+async function rotateToken({ client }: RedisServer, token: string): Promise<void> {
   await client.call("ACL", "SETUSER", "app", "on", "resetpass", `>${token}`, "~*", "+@all");
   await client.call("CLIENT", "KILL", "USER", "app");
 }
 
+/** A password that takes 3 s to read. */
 const readSlowly = () =>
   new Promise<string>((resolve) => systemTimer.after(3_000, () => resolve("slow")));
 
@@ -103,7 +108,9 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrent: tru
     const { lookup } = dns;
     const spy = vi
       .spyOn(dns, "lookup")
-      .mockImplementation((host, ...rest) => lookup(host === NAME ? "127.0.0.1" : host, ...rest));
+      .mockImplementation((host, ...rest) =>
+        lookup(host === HOST_NAME ? "127.0.0.1" : host, ...rest),
+      );
     return () => spy.mockRestore();
   });
 
@@ -111,35 +118,35 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrent: tru
     test(`rediss${kind}:// sends its host's name, and logs in with each new token`, async (t) => {
       const { server, url } = await startHosted(t, kind);
       let token: string | Error = "first";
-      await rotate(server, token);
+      await rotateToken(server, token);
       const password = async () => (typeof token === "string" ? token : Promise.reject(token));
-      const { counts, fails } = open(t, { url, tls, password });
-      await counts();
+      const { expectCounted, expectFailure } = open(t, { url, tls, password });
+      await expectCounted();
 
       token = "second";
-      await rotate(server, token);
-      await counts();
+      await rotateToken(server, token);
+      await expectCounted();
 
       // While no new token can be read, a limiter uses its last one. A new limiter has none.
       token = new Error("the vault is sealed");
-      await rotate(server, "second");
-      await counts();
-      await open(t, { url, tls, password }).fails(
+      await rotateToken(server, "second");
+      await expectCounted();
+      await open(t, { url, tls, password }).expectFailure(
         /password could not be read: the vault is sealed/,
       );
 
-      await rotate(server, "third");
-      await fails(/./);
+      await rotateToken(server, "third");
+      await expectFailure(/./);
       token = "third";
-      await counts();
+      await expectCounted();
     });
 
     test(`rediss${kind}:// connects although each read of the password takes 3 s`, {
       tags: "long",
     }, async (t) => {
       const { server, url } = await startHosted(t, kind);
-      await rotate(server, "slow");
-      await open(t, { url, tls, password: readSlowly }).counts();
+      await rotateToken(server, "slow");
+      await open(t, { url, tls, password: readSlowly }).expectCounted();
     });
   }
 
@@ -148,23 +155,24 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrent: tru
   }, async (t) => {
     const { url, nodes, stop } = await startRedisCluster();
     t.onTestFinished(stop);
-    for (const node of nodes) await rotate(node, "slow");
-    const { counts } = open(t, { url: url.replace("//", "//app@"), password: readSlowly });
-    await Promise.all([..."abcdefghijkl"].map((key) => counts(key)));
+    for (const node of nodes) await rotateToken(node, "slow");
+    const { expectCounted } = open(t, { url: url.replace("//", "//app@"), password: readSlowly });
+    // Enough keys to reach every shard.
+    await Promise.all([..."abcdefghijkl"].map((key) => expectCounted(key)));
   });
 
   test("a name that leads to another server is a fault of TLS", async (t) => {
     const port = await routeByName(t, 1);
-    await open(t, { url: `rediss://127.0.0.1:${port}`, tls }).fails(/TLS failed/);
+    await open(t, { url: `rediss://127.0.0.1:${port}`, tls }).expectFailure(/TLS failed/);
   });
 
   test("the service reads its password file anew, for both of its connections", {
     tags: "long",
   }, async (t) => {
-    const server = await start(t);
+    const server = await startServer(t);
     const file = join(temporaryFolder("password"), "token");
     writeFileSync(file, "first\n");
-    await rotate(server, "first");
+    await rotateToken(server, "first");
     const service = await startTidegate(`
       store: redis://app@127.0.0.1:${server.port}
       redis: { passwordFile: ${JSON.stringify(file)} }
@@ -172,9 +180,10 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrent: tru
     t.onTestFinished(service.stop);
 
     writeFileSync(file, "second\n");
-    await rotate(server, "second");
+    await rotateToken(server, "second");
 
     await eventually(async () => {
+      // Count the connections of "app" whose last command was a script call.
       const clients = String(await server.client.call("CLIENT", "LIST"));
       assert.equal(clients.match(/cmd=eval\w* user=app/g)?.length, 2);
     });
@@ -183,26 +192,26 @@ describe("hosted Redis: names and tokens", { skip: withoutRedis, concurrent: tru
 
 describe("hosted Redis: settings and clients", { skip: withoutRedis }, () => {
   test("a database that the server lacks is a failed connection", async (t) => {
-    const { url, client } = await start(t, { args: ["--databases", "1"] });
-    await open(t, { url: `${url}/1` }).fails(/no such database/);
+    const { url, client } = await startServer(t, { args: ["--databases", "1"] });
+    await open(t, { url: `${url}/1` }).expectFailure(/no such database/);
     assert.equal(await client.dbsize(), 0);
   });
 
   for (const args of ["--rename-command TIME other", "--user default on nopass ~* +@all -time"]) {
     test(`a server that forbids TIME is named as the cause: ${args}`, async (t) => {
-      const { url } = await start(t, { args: args.split(" ") });
-      await open(t, { url }).fails(/forbids TIME/);
+      const { url } = await startServer(t, { args: args.split(" ") });
+      await open(t, { url }).expectFailure(/forbids TIME/);
     });
   }
 
   test("a client that hides the queues of ioredis works, with a warning", async (t) => {
-    const { client } = await start(t);
+    const { client } = await startServer(t);
     const plain = open(t, { client });
     const wrapped = open(t, {
       client: { call: client.call.bind(client), evalsha: client.evalsha.bind(client) },
     });
 
-    await Promise.all([plain.counts(), wrapped.counts()]);
+    await Promise.all([plain.expectCounted(), wrapped.expectCounted()]);
 
     const isWarned = ({ warnings }: typeof plain) => warnings.join().includes("charged twice");
     assert.equal(isWarned(plain), false);

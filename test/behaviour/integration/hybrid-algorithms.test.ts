@@ -1,4 +1,6 @@
-// Hybrid accepts every algorithm. On Redis, limits that memory cannot decide stay exact beside credit.
+// Under `hybrid`, a node may allow requests from memory ("on credit") and tell the store later. It cannot do so for
+// logs, queues, permits or windows from a first request, so those must stay exact, also beside a limit that has credit.
+// Two nodes share a Redis. Each policy but "plain" has such a limit of 5, and its plan "pro" has only a large bucket.
 
 import assert from "node:assert/strict";
 import {
@@ -6,6 +8,7 @@ import {
   createLimiter,
   type Decision,
   fixedWindow,
+  type Limit,
   type Limiter,
   leakyBucket,
   type PolicyOptions,
@@ -20,7 +23,7 @@ import { beforeAll, describe, test } from "vitest";
 
 const bucket = tokenBucket({ name: "bucket", capacity: 10_000, refill: "1/d" });
 const log = (limit: number) => slidingLog({ limit, window: "1h" });
-const ALLOWING_FIVE = {
+const RATES_OF_FIVE = {
   log: [log(5)],
   mixed: [bucket, log(5)],
   units: [{ ...bucket, unit: "tokens" }, log(5)],
@@ -28,24 +31,37 @@ const ALLOWING_FIVE = {
   first: [bucket, fixedWindow({ limit: 5, window: "1h", start: "first-request" })],
 };
 const LIMITS = {
-  ...ALLOWING_FIVE,
+  ...RATES_OF_FIVE,
   plain: [bucket],
   jobs: [bucket, concurrency({ limit: 5, ttl: "1h" })],
   soft: [bucket, { ...log(5), soft: true }],
 };
 
+function policyWith(limits: Limit[]): PolicyOptions {
+  return {
+    limits,
+    plans: { pro: [bucket] },
+    overrides: [{ key: "vip-*", limits: [log(9)], only: true }],
+    timeout: "1s",
+    onStoreFailure: "local",
+  };
+}
+
+/** Checks the key "ada" under the plan "pro" until the node decides it in memory. */
+function waitForCredit(node: Limiter, policy: string) {
+  return eventually(async () => {
+    const check = () => node.check({ policy, key: "ada", plan: "pro" });
+    const decisions = await Promise.all([check(), check(), check()]);
+    assert.equal(decisions[2].source, "credit");
+  });
+}
+
 /** Starts two nodes, and waits until both decide in memory. */
 async function setUp(scope: Scope) {
   const redis = await startRedis();
-  const policies: Record<string, PolicyOptions> = {};
-  for (const [name, limits] of Object.entries(LIMITS))
-    policies[name] = {
-      limits,
-      plans: { pro: [bucket] },
-      overrides: [{ key: "vip-*", limits: [log(9)], only: true }],
-      timeout: "1s",
-      onStoreFailure: "local",
-    };
+  const policies = Object.fromEntries(
+    Object.entries(LIMITS).map(([name, limits]) => [name, policyWith(limits)]),
+  );
 
   // Limiters with the same URL would share their counts in an outage.
   const nodes: Limiter[] = ["127.0.0.1", "localhost"].map((host) =>
@@ -61,13 +77,9 @@ async function setUp(scope: Scope) {
     await redis.stop();
   });
 
-  for (const node of nodes)
-    for (const policy of Object.keys(LIMITS))
-      await eventually(async () => {
-        const check = () => node.check({ policy, key: "ada", plan: "pro" });
-        const decisions = await Promise.all([check(), check(), check()]);
-        assert.equal(decisions[2].source, "credit");
-      });
+  for (const node of nodes) {
+    for (const policy of Object.keys(LIMITS)) await waitForCredit(node, policy);
+  }
   return { redis, nodes };
 }
 
@@ -86,7 +98,7 @@ describe("limits that take no credit are exact", { skip: withoutRedis }, () => {
   };
 
   test("after a plan that memory decided, and under an override", async () => {
-    for (const policy of Object.keys(ALLOWING_FIVE)) {
+    for (const policy of Object.keys(RATES_OF_FIVE)) {
       for (const { key, limit } of [
         { key: "ada", limit: 5 },
         { key: "vip-1", limit: 9 },
@@ -122,10 +134,11 @@ describe("limits that take no credit are exact", { skip: withoutRedis }, () => {
     assert.equal(allowed.filter(({ soft }) => soft).length, 40 - 5);
   });
 
+  // This test stops the Redis of all tests, so it must come last.
   test("in an outage, each node counts alone", async () => {
     await redis.stop();
 
-    for (const policy of Object.keys(ALLOWING_FIVE)) {
+    for (const policy of Object.keys(RATES_OF_FIVE)) {
       const allowed = await flood((node) => node.check({ policy, key: "eve" }));
       assert.deepEqual(
         allowed.map(({ source }) => source),

@@ -1,4 +1,6 @@
-// An idle limiter does not keep its process alive, also in an outage; a call in flight does.
+// An idle limiter does not keep its process alive, also in an outage; a call in flight does. Each test starts a program
+// that never closes its limiter, and expects it to end by itself. idle-limiter.ts makes a check, prints a line, waits
+// for the end of its input, and makes nine more checks.
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
@@ -14,10 +16,20 @@ import { startWatched } from "tidegate-test-support/sentinel";
 import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 import { describe, type TestContext, test } from "vitest";
 
+const KILL_IF_STUCK = { timeout: 60_000 };
+
+const nodeArgs = (program: string) => [
+  "--conditions=@tidegate/source",
+  `${import.meta.dirname}/${program}`,
+];
+
 /** Runs idle-limiter.ts, calls `meanwhile` after its first check, and asserts that it ends by itself. */
-async function runToEnd(t: TestContext, args: string[], meanwhile?: () => unknown): Promise<void> {
-  const program = ["--conditions=@tidegate/source", `${import.meta.dirname}/idle-limiter.ts`];
-  const child = spawn(process.execPath, [...program, ...args], { timeout: 60_000 });
+async function assertEndsByItself(
+  t: TestContext,
+  args: string[],
+  meanwhile?: () => unknown,
+): Promise<void> {
+  const child = spawn(process.execPath, [...nodeArgs("idle-limiter.ts"), ...args], KILL_IF_STUCK);
   t.onTestFinished(() => {
     child.kill();
   });
@@ -34,8 +46,8 @@ async function runToEnd(t: TestContext, args: string[], meanwhile?: () => unknow
 test("on Redis", { skip: withoutRedis }, async (t) => {
   const redis = await startRedis();
   t.onTestFinished(() => redis.stop());
-  await runToEnd(t, [redis.url]);
-  await runToEnd(t, [redis.url], () => redis.stop());
+  await assertEndsByItself(t, [redis.url]);
+  await assertEndsByItself(t, [redis.url], () => redis.stop());
 });
 
 describe("on other stores, and in outages", {
@@ -52,19 +64,20 @@ describe("on other stores, and in outages", {
     test(name, async (t) => {
       const redis = await start();
       t.onTestFinished(() => redis.stop());
-      await runToEnd(t, [redis.url]);
+      await assertEndsByItself(t, [redis.url]);
     });
   }
 
-  test("SQLite, under hybrid", (t) => runToEnd(t, [temporaryFolder("idle"), "hybrid"]));
+  test("SQLite, under hybrid", (t) => assertEndsByItself(t, [temporaryFolder("idle"), "hybrid"]));
 
   for (const scheme of ["redis", "postgres", "http"]) {
     for (const kind of ["refuse", "mute"] as const) {
       test(`${scheme}: ${kind}`, async (t) => {
+        // No server is behind the proxy, which refuses connections or stays silent.
         const proxy = await startFaultProxy({ target: 1 });
         t.onTestFinished(() => proxy.stop());
         await proxy.turn({ kind });
-        await runToEnd(t, [`${scheme}://127.0.0.1:${proxy.port}`]);
+        await assertEndsByItself(t, [`${scheme}://127.0.0.1:${proxy.port}`]);
       });
     }
   }
@@ -78,8 +91,12 @@ describe("on other stores, and in outages", {
     const limiter = createLimiter({ store: redisStore({ url: redis.url }), policies });
     t.onTestFinished(() => limiter.close());
 
-    const program = ["--conditions=@tidegate/source", `${import.meta.dirname}/indebted-job.ts`];
-    await promisify(execFile)(process.execPath, [...program, redis.url], { timeout: 60_000 });
+    // The job ends with 20 units of unpaid credit, while the store has only 10 left.
+    await promisify(execFile)(
+      process.execPath,
+      [...nodeArgs("indebted-job.ts"), redis.url],
+      KILL_IF_STUCK,
+    );
 
     assert.equal((await limiter.peek({ policy: "api", key: "ann" })).remaining, 0);
   });

@@ -1,4 +1,6 @@
-// An application's ioredis client works with each option that changes how it sends a command or reads a reply.
+// An application's own ioredis client works as a store: with each option that changes how it sends a command or reads a
+// reply, behind wrappers, and when a reply is lost. The tests are a function, so that they can run on several versions
+// of ioredis. They share a server and a Cluster of three nodes, and each has its own keys, mostly with 3 units.
 
 import assert from "node:assert/strict";
 import type * as Ioredis from "ioredis";
@@ -48,7 +50,7 @@ export function ioredisOptions(
     t: TestContext,
     client: Ioredis.Redis | Ioredis.Cluster,
     api: PolicyOptions,
-    maxBatch = 128,
+    { maxBatch = 128 } = {},
   ) {
     const limiter = createLimiter({
       store: redisStore({ client, maxBatch }),
@@ -61,7 +63,7 @@ export function ioredisOptions(
 
   const requestsOf = (t: TestContext, length: number) =>
     Array.from({ length }, (_, index) => ({ policy: "api", key: `${t.task.name}:${index}` }));
-
+  const requestOf = (t: TestContext) => requestsOf(t, 1)[0]!;
   for (const options of OPTIONS) {
     for (const kind of ["a server", "a Cluster"]) {
       test(`${kind} counts exactly with ${JSON.stringify(options)}`, async (t) => {
@@ -88,6 +90,7 @@ export function ioredisOptions(
         const names = await Promise.all(servers.map(({ client }) => client.keys("*")));
         const name = redisKey(`${options.keyPrefix ?? ""}tidegate`, "api", requests[0]!.key);
         assert.ok(names.flat().includes(name), name);
+        // No call was redirected, unless `stringNumbers` makes ioredis lose its slots.
         // See findings/ioredis-string-numbers-lose-slots.sh.
         if (!options.stringNumbers) assert.deepEqual(await readRedirections(), before);
 
@@ -119,14 +122,14 @@ export function ioredisOptions(
   for (const enableAutoPipelining of [true, false]) {
     const where = enableAutoPipelining ? "the Cluster and its nodes" : "the nodes";
     test(`checks follow a moving slot with automatic pipelines on ${where}`, async (t) => {
-      const request = requestsOf(t, 1)[0]!;
+      const request = requestOf(t);
       const { slot, owner, other } = placeOf(request.key);
       const proxy = await startFaultProxy({ target: other.port });
       t.onTestFinished(() => proxy.stop());
       const redisOptions = { enableAutoPipelining: true };
       const client = clusterThrough(other, proxy.port, { enableAutoPipelining, redisOptions });
       const limits = [tokenBucket({ capacity: 1_000, refill: "1/d" })];
-      const limiter = open(t, client, { limits }, 1);
+      const limiter = open(t, client, { limits }, { maxBatch: 1 });
       await limiter.ping();
 
       const setSlot = async (node: RedisServer, state: string, peer: RedisServer) =>
@@ -136,20 +139,22 @@ export function ioredisOptions(
 
       // Each check is a call of its own, and they compete for ASKING.
       const checks = Array.from({ length: 50 }, () => limiter.check(request));
-      const seen = (await Promise.all(checks)).map((one) => `${one.source} ${one.remaining}`);
+      const answers = (await Promise.all(checks)).map(
+        ({ source, remaining }) => `${source} ${remaining}`,
+      );
       // ioredis does not catch the errors of its own ASKING, so that must be answered before the client disconnects.
       await Promise.all(client.nodes().map((node) => node.ping()));
       for (const node of [owner, other]) await node.client.cluster("SETSLOT", slot, "STABLE");
 
       assert.deepEqual(
-        seen.sort(),
-        seen.map((_, index) => `store ${1_000 - 50 + index}`),
+        answers.sort(),
+        answers.map((_, index) => `store ${1_000 - 50 + index}`),
       );
     });
   }
 
   /** Wraps a client in a Proxy, as modules do that connect on first use. */
-  const wrapped = (client: Ioredis.Redis) =>
+  const wrapInProxy = (client: Ioredis.Redis) =>
     new Proxy({} as Ioredis.Redis, {
       get: (_, name: "get") => client[name]?.bind?.(client) ?? client[name],
     });
@@ -163,7 +168,7 @@ export function ioredisOptions(
       }
     }
     const client = new Counted([{ host: "127.0.0.1", port: cluster.nodes[0]!.port }]);
-    const { source } = await open(t, client, { limits: [bucket] }).check(requestsOf(t, 1)[0]!);
+    const { source } = await open(t, client, { limits: [bucket] }).check(requestOf(t));
     assert.equal(source, "store");
   });
 
@@ -174,7 +179,7 @@ export function ioredisOptions(
           ? async (...args: [string]) => target[name](...args)
           : target[name],
     });
-    const { source } = await open(t, client, { limits: [bucket] }).check(requestsOf(t, 1)[0]!);
+    const { source } = await open(t, client, { limits: [bucket] }).check(requestOf(t));
     assert.equal(source, "store");
   });
 
@@ -182,13 +187,15 @@ export function ioredisOptions(
     const reconnectOnError = ({ message }: Error) => {
       if (!message.includes("READONLY")) return false;
       void redis.client.replicaof("NO", "ONE");
+      // For ioredis, 2 means to reconnect and send the command again.
       return 2 as const;
     };
     const client = new Redis({ port: redis.port, reconnectOnError });
     const limiter = open(t, client, { limits: [bucket] });
-    const request = requestsOf(t, 1)[0]!;
+    const request = requestOf(t);
     await limiter.check(request);
 
+    // As a replica, Redis rejects writes with READONLY.
     await redis.client.replicaof("127.0.0.1", 1);
 
     assert.partialDeepStrictEqual(await limiter.check(request), { source: "store", remaining: 1 });
@@ -196,25 +203,25 @@ export function ioredisOptions(
 
   for (const kind of ["a server", "a wrapped client", "a Cluster"]) {
     test(`${kind} with default options charges a check once if its reply is lost`, async (t) => {
-      const request = requestsOf(t, 1)[0]!;
+      const request = requestOf(t);
       const server = kind === "a Cluster" ? placeOf(request.key).owner : redis;
       // While this is positive, the proxy cuts the connection at a command with the key. Each such command lowers it.
-      let cuts = 0;
+      let cutsLeft = 0;
       const heard = (piece: Buffer) => {
         const hasKey = piece.includes(request.key);
-        const isCut = hasKey && cuts > 0;
-        if (hasKey) cuts -= 1;
+        const isCut = hasKey && cutsLeft > 0;
+        if (hasKey) cutsLeft -= 1;
         void proxy.turn({ kind: isCut ? "cut" : "pass" });
       };
       const proxy = await startFaultProxy({ target: server.port, heard });
       t.onTestFinished(() => proxy.stop());
       const client = server === redis ? new Redis(proxy.port) : clusterThrough(server, proxy.port);
-      const given = kind === "a wrapped client" ? wrapped(client as Ioredis.Redis) : client;
+      const given = kind === "a wrapped client" ? wrapInProxy(client as Ioredis.Redis) : client;
       const limiter = open(t, given, { limits: [bucket] });
 
       assert.equal((await limiter.check(request)).remaining, 2);
 
-      cuts = 1;
+      cutsLeft = 1;
       const { source } = await limiter.check(request);
       const { remaining } = await eventually(async () => {
         const decision = await limiter.peek(request);
@@ -224,9 +231,9 @@ export function ioredisOptions(
       assert.deepEqual({ source, remaining }, { source: "fail-closed", remaining: 1 });
 
       // The application's own commands are still sent again.
-      cuts = 1;
+      cutsLeft = 1;
       assert.equal(await client.exists(`{api:${request.key}}`), 0);
-      assert.ok(cuts < 0);
+      assert.ok(cutsLeft < 0, "the command was sent twice");
     });
   }
 
@@ -240,7 +247,7 @@ export function ioredisOptions(
     await client.ping();
 
     const limiter = open(t, client, { limits: [bucket] });
-    const request = requestsOf(t, 1)[0]!;
+    const request = requestOf(t);
 
     assert.equal((await limiter.check(request)).source, "store");
     // The check is sent only once, so the script's long text does not count against its timeout.
@@ -253,8 +260,9 @@ export function ioredisOptions(
     const limiter = open(t, client, { limits: [bucket] });
     const sent = vi.spyOn(client, "sendCommand");
 
-    await limiter.check(requestsOf(t, 1)[0]!);
+    await limiter.check(requestOf(t));
 
+    // Find the script call whose first key is ours.
     const index = sent.mock.calls.findLastIndex(([command]) =>
       `${command.args[2]}`.includes(t.task.name),
     );
@@ -265,7 +273,7 @@ export function ioredisOptions(
     const limits = Array.from({ length: 8 }, (_, index) => {
       return slidingWindow({ limit: 5, window: `${index + 1}d` });
     });
-    const limiter = open(t, new Redis(redis.url), { limits }, 1_000);
+    const limiter = open(t, new Redis(redis.url), { limits }, { maxBatch: 1_000 });
 
     for (const decision of await limiter.checkEach(requestsOf(t, 400)))
       assert.partialDeepStrictEqual(decision, { source: "store", remaining: 4 });

@@ -1,4 +1,6 @@
-// Jobs of schedule() at shutdown and after a busy moment: the same cases for the library and for the client.
+// schedule() waits for a reservation, runs a job, and then settles it. These tests cover jobs while the limiter closes,
+// and after the process was busy. Each runs for the library, and for the client of a service, on a memory store with a
+// manual clock. The policies allow one permit, 9 units, and one start a second.
 
 import assert from "node:assert/strict";
 import {
@@ -39,7 +41,8 @@ async function open(t: TestContext, kind: string) {
   const warnings: Warning[] = [];
   const telemetry = { onWarning: (warning: Warning) => void warnings.push(warning) };
 
-  // A job needs up to three calls before it starts or sleeps again.
+  // A job needs up to three calls before it starts or sleeps again. So the timer lets twice as many round trips
+  // pass whenever it waits for the jobs.
   const timer = createManualTimer(clock, async () => {
     for (let call = 0; call < 6; call += 1)
       await limiter.peek(UNITS).then(() => new Promise(setImmediate));
@@ -69,7 +72,7 @@ async function open(t: TestContext, kind: string) {
 }
 
 /** Starts a job that runs until `finish` is called. */
-async function start(limiter: Limiter, requests: Requests) {
+async function startJob(limiter: Limiter, requests: Requests) {
   const started = Promise.withResolvers<{ held: Reservation; signal: AbortSignal }>();
   const { promise, resolve: finish } = Promise.withResolvers<string>();
   const result = limiter.schedule(requests, (held, signal) => {
@@ -80,7 +83,7 @@ async function start(limiter: Limiter, requests: Requests) {
 }
 
 /** Schedules a job, and asserts that close() rejects it before it starts. */
-const neverRuns = (limiter: Limiter, requests: Requests, retry = true) =>
+const assertNeverRuns = (limiter: Limiter, requests: Requests, { retry = true } = {}) =>
   assert.rejects(
     limiter.schedule(requests, () => assert.fail("the job ran"), { retry }),
     CLOSED,
@@ -90,25 +93,28 @@ for (const kind of ["library", "client"]) {
   describe(`close() of the ${kind}`, () => {
     test("rejects waiting and new jobs, while running ones make calls, finish and settle", async (t) => {
       const { limiter, timer, left, warnings } = await open(t, kind);
-      const [first, second] = [await start(limiter, PERMIT), await start(limiter, UNITS)];
-      const waiting = [neverRuns(limiter, PERMIT), neverRuns(limiter, PERMIT)];
+      const [permitJob, unitsJob] = [
+        await startJob(limiter, PERMIT),
+        await startJob(limiter, UNITS),
+      ];
+      const waiting = [assertNeverRuns(limiter, PERMIT), assertNeverRuns(limiter, PERMIT)];
       await timer.advanceMs(0);
 
       const closed = limiter.close({ timeout: "1m" });
-      await Promise.all([...waiting, neverRuns(limiter, UNITS)]);
+      await Promise.all([...waiting, assertNeverRuns(limiter, UNITS)]);
 
-      assert.equal(await limiter.extend(first.held), true);
+      assert.equal(await limiter.extend(permitJob.held), true);
       await limiter.block(PACED, "1m");
       assert.equal((await limiter.peek(PACED)).allowed, false);
-      await limiter.settle(second.held, 4);
+      await limiter.settle(unitsJob.held, 4);
 
-      for (const job of [first, second]) job.finish("done");
+      for (const job of [permitJob, unitsJob]) job.finish("done");
       await closed;
 
       assert.equal(await left(PERMIT), 1);
       assert.equal(await left(UNITS), 9 - 4);
-      assert.partialDeepStrictEqual(await first.result, { value: "done" });
-      assert.equal(first.signal.aborted, false);
+      assert.partialDeepStrictEqual(await permitJob.result, { value: "done" });
+      assert.equal(permitJob.signal.aborted, false);
       assert.deepEqual(warnings, []);
       assert.equal(timer.size, 0);
       await assert.rejects(limiter.peek(UNITS), CLOSED);
@@ -118,8 +124,9 @@ for (const kind of ["library", "client"]) {
       test(`gives back a reservation that ${moment}`, async (t) => {
         const { limiter, timer, left } = await open(t, kind);
         const waitsForSlot = moment === "waits for its slot";
+        // With the current slot taken, the job holds its reservation and sleeps until the next one.
         if (waitsForSlot) await limiter.check(PACED);
-        const job = neverRuns(limiter, [PACED, PERMIT, UNITS], false);
+        const job = assertNeverRuns(limiter, [PACED, PERMIT, UNITS], { retry: false });
         if (waitsForSlot) await eventually(async () => assert.equal(await left(PERMIT), 0));
 
         await Promise.all([limiter.close({ timeout: "1m" }), job]);
@@ -133,13 +140,13 @@ for (const kind of ["library", "client"]) {
     for (const timeout of [0, "1ms"] as const) {
       test(`aborts a job after a timeout of ${timeout}, releases its permit and keeps its charge`, async (t) => {
         const { limiter, timer, left, warnings } = await open(t, kind);
-        const job = await start(limiter, [PERMIT, UNITS]);
+        const job = await startJob(limiter, [PERMIT, UNITS]);
 
         await limiter.close({ timeout });
 
         assert.equal(job.signal.reason.code, CLOSED.code);
         assert.equal(await left(PERMIT), 1);
-        assert.equal(await left(UNITS), 8);
+        assert.equal(await left(UNITS), 9 - 1);
         assert.equal(timer.size, 0);
         assert.deepEqual(
           warnings.map(({ code }) => code),
@@ -169,8 +176,8 @@ for (const kind of ["library", "client"]) {
     const { limiter, clock, timer } = await open(t, kind);
     await limiter.check(PACED);
     const startUs = clock.now();
-    const starts: number[] = [];
-    const work = () => starts.push((clock.now() - startUs) / 1_000);
+    const startTimesMs: number[] = [];
+    const work = () => startTimesMs.push((clock.now() - startUs) / 1_000);
     const jobs = [1, 2].map(() => limiter.schedule(PACED, work));
     await eventually(() => assert.ok(timer.size > 0));
 
@@ -181,6 +188,6 @@ for (const kind of ["library", "client"]) {
     await timer.advanceMs(1_000);
     await jobs[1];
 
-    assert.deepEqual(starts, [5_000, 6_000]);
+    assert.deepEqual(startTimesMs, [5_000, 6_000]);
   });
 }

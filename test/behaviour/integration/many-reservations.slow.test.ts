@@ -1,4 +1,6 @@
-// Many reservations of one key, settled in any order: memory and Redis return the same decisions, and lose no units.
+// A key tracks only a limited number of its reservations one by one. Here 300 reservations of 3 units each are taken
+// from a bucket of 1,000, and settled out of order to 0, 1 or 2 units. Memory and Redis must return the same decisions,
+// and lose no units.
 
 import assert from "node:assert/strict";
 import { tokenBucket } from "tidegate";
@@ -17,8 +19,14 @@ beforeAll(async () => {
 });
 afterAll(() => server?.stop());
 
-const COUNT = 300;
+const RESERVATION_COUNT = 300;
+const TTL_US = 60_000_000;
 
+/** Runs a command, and drops what may differ: the source, and `decisions`, which is optional with a record. */
+async function comparableOutcome(store: StoreProtocol, command: Command) {
+  const { decision, decisions: _, ...rest } = await store.run(command);
+  return { ...rest, decision: { ...decision, source: undefined } };
+}
 test("memory and Redis give back the same for 300 reservations, more than are tracked one by one", {
   tags: "long",
   skip: withoutRedis,
@@ -33,31 +41,30 @@ test("memory and Redis give back the same for 300 reservations, more than are tr
   ] as const) {
     const policy = createPolicy(name, { limits: [tokenBucket({ capacity: 1_000, refill })] });
     const part = (cost: number) => ({ policy, key: "k", cost });
-    const runOnBoth = async (work: Command) => {
+    const runOnBoth = async (command: Command) => {
       await setRedisClock(server, clock.now());
-      const ask = async (store: StoreProtocol) => {
-        // Stores need not return `decisions` for a command with a record.
-        const { decision, decisions: _, ...rest } = await store.run(work);
-        return { ...rest, decision: { ...decision, source: undefined } };
-      };
-      const [actual, expected] = await Promise.all([ask(redis), ask(memory)]);
+      const [actual, expected] = await Promise.all([
+        comparableOutcome(redis, command),
+        comparableOutcome(memory, command),
+      ]);
       assert.deepEqual(actual, expected);
       return actual.decision;
     };
 
-    const ids = Array.from({ length: COUNT }, (_, index) => `r${index}`);
+    const ids = Array.from({ length: RESERVATION_COUNT }, (_, index) => `r${index}`);
     for (const id of ids) {
-      const record = { id, ttlUs: 60_000_000 };
-      await runOnBoth({ kind: "take", parts: [part(3)], record, receiptUs: 60_000_000 });
+      const record = { id, ttlUs: TTL_US };
+      await runOnBoth({ kind: "take", parts: [part(3)], record, receiptUs: TTL_US });
     }
 
     // A step of 101 visits each of the 300 ids once, out of order.
-    for (let index = 0; index < COUNT; index += 1) {
+    for (let index = 0; index < RESERVATION_COUNT; index += 1) {
       clock.setUs(clock.now() + (index % 3) * 333);
-      const id = ids[(index * 101) % COUNT]!;
+      const id = ids[(index * 101) % RESERVATION_COUNT]!;
       await runOnBoth({ kind: "settle", parts: [{ ...part(0), used: index % 3 }], id });
     }
 
+    // Settling an unknown id only reads the bucket.
     const { remaining } = await runOnBoth({ kind: "settle", parts: [part(0)], id: "none" });
     // On average one unit of each reservation is in use, less the refill of a tenth of a second.
     assert.ok(remaining >= 700 && remaining <= 710, `${remaining} remain`);

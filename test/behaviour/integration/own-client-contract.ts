@@ -1,4 +1,6 @@
-// An application's Redis client of any kind and version, through an outage.
+// An application's own Redis client, through an outage. A client may queue commands while it is disconnected, and send
+// them later. Checks that the failure policy has answered meanwhile must not be charged that way. This file has openers
+// for each kind of client of ioredis and node-redis, in any version, and the test that each must pass.
 
 import assert from "node:assert/strict";
 import type * as Ioredis from "ioredis";
@@ -23,33 +25,35 @@ export type OpenClient = (
   map?: Record<string, { host: string; port: number }>,
 ) => Promise<{ client: RedisClient; close(): unknown }>;
 
+/** Returns an opener for each kind of client of this version of ioredis. */
 export function ioredisClients({ Redis, Cluster }: Pick<typeof Ioredis, "Redis" | "Cluster">) {
-  const use = async (client: Ioredis.Redis | Ioredis.Cluster) => {
+  const adopt = async (client: Ioredis.Redis | Ioredis.Cluster) => {
     client.on("error", ignore);
     return { client, close: () => client.disconnect() };
   };
   return {
-    server: (port, options) => use(new Redis({ host, port, ...options })),
+    server: (port, options) => adopt(new Redis({ host, port, ...options })),
     cluster: (port, options, natMap = {}) =>
-      use(new Cluster([{ host, port }], { ...options, natMap })),
+      adopt(new Cluster([{ host, port }], { ...options, natMap })),
     sentinel: (port, options, natMap = {}) =>
-      use(new Redis({ sentinels: [{ host, port }], name: "main", ...options, natMap })),
+      adopt(new Redis({ sentinels: [{ host, port }], name: "main", ...options, natMap })),
   } satisfies Record<string, OpenClient>;
 }
 
+/** The same for node-redis, whose older versions have disconnect() in place of destroy(). */
 export function nodeRedisClients(redis: typeof NodeRedis) {
   type Client = RedisClient &
     NodeJS.EventEmitter & { connect(): unknown; destroy?(): unknown; disconnect?(): unknown };
-  const use = async (client: Client) => {
+  const adopt = async (client: Client) => {
     (client as NodeJS.EventEmitter).on("error", ignore);
     await client.connect();
     return { client, close: () => (client.destroy ?? client.disconnect)!.call(client) };
   };
   return {
-    server: (port, options) => use(redis.createClient({ socket: { host, port }, ...options })),
-    pool: (port, options) => use(redis.createClientPool({ socket: { host, port }, ...options })),
+    server: (port, options) => adopt(redis.createClient({ socket: { host, port }, ...options })),
+    pool: (port, options) => adopt(redis.createClientPool({ socket: { host, port }, ...options })),
     cluster: (port, options, nodeAddressMap = {}) =>
-      use(
+      adopt(
         redis.createCluster({
           rootNodes: [{ socket: { host, port } }],
           nodeAddressMap,
@@ -57,7 +61,7 @@ export function nodeRedisClients(redis: typeof NodeRedis) {
         }),
       ),
     sentinel: (port, options, nodeAddressMap = {}) =>
-      use(
+      adopt(
         redis.createSentinel({
           sentinelRootNodes: [{ host, port }],
           name: "main",
@@ -84,6 +88,7 @@ async function startServers(kind: string, name: string) {
   return { owner, entry: undefined, stop: owner.stop };
 }
 
+/** Declares the test for one kind of client. A proxy before the server with the key causes the outage. */
 export function outageContract(
   kind: string,
   open: OpenClient,
@@ -128,6 +133,6 @@ export function outageContract(
     await limiter.peek(request);
 
     await proxy.turn({ kind: "pass" });
-    assert.equal(await waitForRemaining(), 4);
+    assert.equal(await waitForRemaining(), 5 - 1, "only the check before the outage counts");
   });
 }

@@ -1,4 +1,6 @@
-// Requests with `limits` of their own, and the decisions of the parts of a list.
+// A request may bring `limits` of its own, which replace those of its policy but continue the key's count. A list of
+// requests is charged all or nothing, and its decision has one for each part. The policy "api" allows one request, and
+// no window ends during a test.
 
 import assert from "node:assert/strict";
 import { type CheckRequest, createLimiter, fixedWindow, type Limiter } from "tidegate";
@@ -12,8 +14,8 @@ const api = {
   limits: limitsOf(1),
   overrides: [{ key: "bot", blocked: true }],
 };
-const TWO = limitsOf(2);
-const FIVE = limitsOf(5);
+const LIMIT_OF_2 = limitsOf(2);
+const LIMIT_OF_5 = limitsOf(5);
 
 /** Checks a list, and describes the decision of each part, such as "ann allowed with 3 left". */
 async function checkList(limiter: Limiter, ...requests: CheckRequest[]): Promise<string> {
@@ -39,33 +41,35 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
       ...(redis && { store: redisStore({ url: redis.url }) }),
       coordination,
       defaultPolicy: "api",
-      policies: { ...patient({ api }), node: { limits: FIVE, coordination: "local" } },
+      policies: { ...patient({ api }), node: { limits: LIMIT_OF_5, coordination: "local" } },
     });
     context.onTestFinished(() => limiter.close().then(() => redis?.stop()));
-    const small = { key: "ann", limits: TWO };
-    const large = { key: "ann", limits: FIVE };
+    const annUnder2 = { key: "ann", limits: LIMIT_OF_2 };
+    const annUnder5 = { key: "ann", limits: LIMIT_OF_5 };
 
-    assert.equal((await limiter.check({ ...small, cost: 2 })).allowed, true);
-    assert.equal((await limiter.check(small)).allowed, false);
-    assert.equal((await limiter.peek(large)).remaining, 3);
-    assert.equal((await limiter.refund(large)).remaining, 4);
+    assert.equal((await limiter.check({ ...annUnder2, cost: 2 })).allowed, true);
+    assert.equal((await limiter.check(annUnder2)).allowed, false);
+    assert.equal((await limiter.peek(annUnder5)).remaining, 5 - 2);
+    assert.equal((await limiter.refund(annUnder5)).remaining, 5 - 2 + 1);
 
+    // Bob has the policy's one unit. Once it is gone, the list is denied and Ann pays nothing.
     assert.equal(
-      await checkList(limiter, large, { key: "bob" }),
+      await checkList(limiter, annUnder5, { key: "bob" }),
       "ann allowed with 3 left, bob allowed with 0 left",
     );
     assert.equal(
-      await checkList(limiter, large, { key: "bob" }),
+      await checkList(limiter, annUnder5, { key: "bob" }),
       "ann allowed with 3 left, bob denied with 0 left",
     );
-    assert.match(await checkList(limiter, large, { key: "bob" }), /bob denied with 0 left/);
+    assert.match(await checkList(limiter, annUnder5, { key: "bob" }), /bob denied with 0 left/);
     assert.equal(
-      await checkList(limiter, large, { policy: "node", key: "cat" }),
+      await checkList(limiter, annUnder5, { policy: "node", key: "cat" }),
       "ann allowed with 2 left, cat allowed with 4 left",
     );
 
-    assert.equal((await limiter.check({ ...large, key: "bot" })).allowed, false);
-    assert.equal(limiter.describe("api", "ann", { limits: FIVE }).limits[0]!.limit, 5);
+    // A request's limits do not lift the block of an override.
+    assert.equal((await limiter.check({ ...annUnder5, key: "bot" })).allowed, false);
+    assert.equal(limiter.describe("api", "ann", { limits: LIMIT_OF_5 }).limits[0]!.limit, 5);
   });
 }
 
@@ -73,9 +77,13 @@ test("each part has a decision while the store is down", async (context) => {
   const limiter = createLimiter({
     store: redisStore({ url: "redis://127.0.0.1:1" }),
     telemetry: { onWarning() {} },
-    policies: { open: { limits: FIVE }, own: { limits: TWO, onStoreFailure: "local" } },
+    policies: {
+      open: { limits: LIMIT_OF_5 },
+      own: { limits: LIMIT_OF_2, onStoreFailure: "local" },
+    },
   });
   context.onTestFinished(() => limiter.close());
+  // Nothing listens on port 1. The first policy fails open without counting, and the second counts in memory.
   const requests = [
     { policy: "open", key: "a" },
     { policy: "own", key: "b", cost: 2 },

@@ -1,4 +1,6 @@
-// The contract of every store for permits, through the calls of a limiter.
+// The contract of every store for permits, the units of a concurrency limit. reserve() takes one, settle() releases it,
+// and it ends after its ttl unless extend() renews it. `limiterOf()` opens a limiter with a new policy; its `request`
+// names one key, and `left()` reads a key's remaining units. The clock is real.
 
 import assert from "node:assert/strict";
 import { concurrency, slidingLog } from "tidegate";
@@ -27,6 +29,7 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
 
     for (const limits of [[log, permitsNamed()], [permitsNamed()], [permitsNamed("jobs")]]) {
       limiter.setPolicy(policy, { limits, timeout: "1s" });
+      // A cost above the limit takes nothing, but shows the new limits to the store.
       await limiter.reserve({ ...request, cost: 6 });
     }
 
@@ -51,11 +54,11 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
     assert.equal(held.length, 5);
     assert.equal(permits.at(-1)!.limitName, `${policy}-concurrency`);
 
-    const twice = await Promise.all(
-      held.flatMap((one) => [limiter.settle(one), limiter.settle(one)]),
+    const settledTwice = await Promise.all(
+      held.flatMap((permit) => [limiter.settle(permit), limiter.settle(permit)]),
     );
     assert.deepEqual(
-      twice.map(({ remaining }) => remaining),
+      settledTwice.map(({ remaining }) => remaining),
       [1, 1, 2, 2, 3, 3, 4, 4, 5, 5],
     );
     assert.equal(await left(), 5);
@@ -83,14 +86,15 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
     ];
     const { limiter, policy, request, left } = limiterOf(limits);
     for (const [index, id] of AWKWARD.entries()) {
-      const own = { ...request, key: `k${index}`, id };
+      const permit = { ...request, key: `k${index}`, id };
       const cost = 1 + (index % 4);
-      const first = await limiter.reserve(...splitId({ ...own, cost }));
+      const first = await limiter.reserve(...splitId({ ...permit, cost }));
       assert.equal(first.remaining, 5 - cost, JSON.stringify(id));
       assert.equal(first.ttlMs, HOUR_MS, JSON.stringify(id));
 
+      // A repeated id gets the permit that it has, whatever cost it asks for. The shorter ttl counts.
       for (const asked of [cost, 1, 9]) {
-        const again = await limiter.reserve(...splitId({ ...own, cost: asked }));
+        const again = await limiter.reserve(...splitId({ ...permit, cost: asked }));
         assert.partialDeepStrictEqual(
           again,
           { allowed: true, remaining: 5 - cost },
@@ -98,7 +102,7 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
         );
         assert.ok(again.ttlMs <= HOUR_MS && again.ttlMs > 3_000_000, `${again.ttlMs}`);
       }
-      assert.equal(await left(own.key), 5 - cost);
+      assert.equal(await left(permit.key), 5 - cost);
     }
 
     const held = { ...request, id: "a" };
@@ -115,42 +119,42 @@ export function permitsContract(open: OpenLimiter, suite: number): void {
 
   test("trap 10: a permit whose holder crashed returns when its ttl ends, also after an extension", async () => {
     const { limiter, request, left } = limiterOf([concurrency({ limit: 2, ttl: "900ms" })]);
-    const both = () => Promise.all([limiter.reserve(request), limiter.reserve(request)]);
-    let [gone, kept] = await both();
+    const reserveTwo = () => Promise.all([limiter.reserve(request), limiter.reserve(request)]);
+    let [abandoned, renewed] = await reserveTwo();
     assert.equal((await limiter.reserve(request)).allowed, false);
 
     await eventually(async () => {
       // A busy machine may extend it too late. Then both ttls have ended.
-      if (!(await limiter.extend(kept))) [gone, kept] = await both();
+      if (!(await limiter.extend(renewed))) [abandoned, renewed] = await reserveTwo();
       assert.equal(await left(), 1);
     });
 
-    assert.equal(await limiter.extend(gone), false);
-    assert.equal((await limiter.settle(gone)).settled, false);
-    assert.equal((await limiter.settle(kept)).settled, true);
+    assert.equal(await limiter.extend(abandoned), false);
+    assert.equal((await limiter.settle(abandoned)).settled, false);
+    assert.equal((await limiter.settle(renewed)).settled, true);
     assert.equal(await left(), 2);
   });
 
   test("held permits survive changed limits, and do not count as consumption of other algorithms", async () => {
-    const held = (limit: number) => concurrency({ limit, ttl: "1h" });
-    const { limiter, policy, request, left } = limiterOf([held(5)]);
+    const permitsUpTo = (limit: number) => concurrency({ limit, ttl: "1h" });
+    const { limiter, policy, request, left } = limiterOf([permitsUpTo(5)]);
     const permit = await limiter.reserve({ ...request, cost: 3 });
 
     limiter.setPolicy(
       policy,
-      patiently({ limits: [held(4), slidingLog({ limit: 9, window: AGES })] }),
+      patiently({ limits: [permitsUpTo(4), slidingLog({ limit: 9, window: AGES })] }),
     );
-    assert.equal(await left(), 1);
+    assert.equal(await left(), 4 - 3);
     await limiter.reserve(request);
 
-    limiter.setPolicy(policy, patiently({ limits: [held(2)] }));
+    limiter.setPolicy(policy, patiently({ limits: [permitsUpTo(2)] }));
     assert.equal((await limiter.reserve(request)).allowed, false);
     assert.equal((await limiter.settle(permit)).settled, true);
     assert.equal(await left(), 1);
 
     limiter.setPolicy(policy, patiently({ limits: limitsOf(10).slice(0, 1) }));
     assert.equal((await limiter.check(request)).remaining, 9);
-    limiter.setPolicy(policy, patiently({ limits: [held(2)] }));
+    limiter.setPolicy(policy, patiently({ limits: [permitsUpTo(2)] }));
     assert.equal(await left(), 1, "the other permit is still held");
   });
 }
