@@ -52,7 +52,7 @@ export const POLICIES = {
 /** The failure policies under which only the store refunds and resets. */
 export const ANSWERS = ["allow", "deny", "share"] as const;
 
-/** The options of the store, beside those of the limiter. An `internal` replaces the manual timer, too. */
+/** The options of the store, beside those of the limiter. An `internal` replaces only the ports that it names. */
 export interface GuardedLimiterOptions extends Partial<LimiterOptions> {
   /** Whether the store has several nodes. The first letter of a key names its node. */
   readonly cluster?: boolean;
@@ -75,7 +75,14 @@ export function createGuardedLimiter(
   policies: Readonly<Record<string, PolicyOptions>> = POLICIES,
   options: GuardedLimiterOptions = {},
 ): GuardedLimiter {
-  const { cluster = false, nodes = 2, mode = "up", connecting, ...limiterOptions } = options;
+  const {
+    cluster = false,
+    nodes = 2,
+    mode = "up",
+    connecting,
+    internal,
+    ...limiterOptions
+  } = options;
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const store = createFaultyStore(clock, { cluster });
@@ -93,6 +100,7 @@ export function createGuardedLimiter(
       timer,
       random: { next: () => 0 },
       scheduler: { afterTick: (work) => void setImmediate(work) },
+      ...internal,
     },
     telemetry: {
       onCircuitChange: (change) => void changes.push(change),

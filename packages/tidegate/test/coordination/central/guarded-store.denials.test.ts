@@ -8,6 +8,7 @@
 import assert from "node:assert/strict";
 import { concurrency, fixedWindow, type Limiter } from "tidegate";
 import { test } from "vitest";
+import { settled } from "../../support/manual-timer.ts";
 import {
   allowedBy,
   brief,
@@ -178,11 +179,15 @@ for (const [name, change] of Object.entries(CHANGES)) {
 
     store.set("hung");
     const asked = limiter.check({ ...request, cost: LIMIT });
+    await settled();
+    const changed = change(limiter, "r2");
+    await settled();
+
+    // The store runs the check first, so its denial is out of date when it arrives.
     store.set("up");
-    // The change overtakes the check, which the store runs only when it thaws.
-    await change(limiter, "r2");
     store.thaw();
-    await asked;
+    assert.equal((await asked).allowed, false);
+    await changed;
 
     assert.equal((await limiter.check(request)).source, "store");
   });
