@@ -1,4 +1,5 @@
-// redisStore() rejects invalid options.
+// redisStore() rejects invalid options at once, so these tests need no server. Each row has a title, the call, and the
+// whole message of its error. Some values contain the password "hunter2", which no message may repeat.
 
 import { redisStore } from "tidegate/redis";
 import { type Rejected, testRejected, untyped } from "./support/rejected-options.ts";
@@ -7,7 +8,7 @@ const unknownClient = (got: string) =>
   `client must be an ioredis, redis or @upstash/redis client, got ${got}; for any other client, pass ` +
   "send instead";
 
-const table: Rejected[] = [
+const CONNECTIONS: Rejected[] = [
   [
     "redis without a connection",
     () => redisStore({}),
@@ -30,16 +31,6 @@ const table: Rejected[] = [
       "use several); pass a url instead",
   ],
   [
-    "redis prefix",
-    () => redisStore({ url: "redis://127.0.0.1", prefix: "{a}" }),
-    'prefix must be 1 to 64 letters, digits, ".", ":", "_" or "-", got "{a}"',
-  ],
-  [
-    "redis replicas",
-    () => redisStore({ url: "redis://127.0.0.1", replicas: 0 }),
-    "replicas must be a positive integer, got 0",
-  ],
-  [
     "redis client",
     () => redisStore({ client: untyped({ get() {} }) }),
     unknownClient("an object of class Object"),
@@ -54,6 +45,9 @@ const table: Rejected[] = [
     () => redisStore({ client: untyped("redis://:hunter2@127.0.0.1") }),
     unknownClient("a value of type string"),
   ],
+];
+
+const TLS: Rejected[] = [
   [
     "redis client and tls",
     () => redisStore({ client: untyped({}), tls: {} }),
@@ -77,6 +71,19 @@ const table: Rejected[] = [
         "(error:0480006C:PEM routines::no start line)",
     ],
   ),
+];
+
+const SETTINGS: Rejected[] = [
+  [
+    "redis prefix",
+    () => redisStore({ url: "redis://127.0.0.1", prefix: "{a}" }),
+    'prefix must be 1 to 64 letters, digits, ".", ":", "_" or "-", got "{a}"',
+  ],
+  [
+    "redis replicas",
+    () => redisStore({ url: "redis://127.0.0.1", replicas: 0 }),
+    "replicas must be a positive integer, got 0",
+  ],
   [
     "redis batch",
     () => redisStore({ url: "redis://127.0.0.1", maxBatch: 0 }),
@@ -84,4 +91,4 @@ const table: Rejected[] = [
   ],
 ];
 
-testRejected(table);
+testRejected([...CONNECTIONS, ...TLS, ...SETTINGS]);

@@ -1,4 +1,7 @@
-// One limiter for a process, although its module runs again, also in another copy of the library.
+// A bundler or a dev server may run the module that creates a limiter several times, even with another copy of the
+// library. With the option `singleton`, later calls of createLimiter() return the first limiter of that name, with its
+// counts. Only a dev server may edit its policies in this way; elsewhere, other policies are taken for a clash of
+// names.
 
 import assert from "node:assert/strict";
 import {
@@ -19,46 +22,46 @@ import { afterEach, test } from "vitest";
 import { importCopy } from "./support/second-copy.ts";
 
 const copy: typeof import("tidegate") = await importCopy("index.ts");
-const policyOf = (limit: number) => ({ limits: [slidingLog({ limit, window: "1h" })] });
+const hourly = (limit: number) => ({ limits: [slidingLog({ limit, window: "1h" })] });
 const ann = { policy: "api", key: "ann" };
-let last: Limiter;
-afterEach(() => last.close());
+let latestLimiter: Limiter;
+afterEach(() => latestLimiter.close());
 
 /** Does what an application's module does each time it runs: by default, in the second copy of the library. */
-function load(options: Partial<LimiterOptions> = {}, create = copy.createLimiter): Limiter {
-  last = create<string>({ singleton: "app", policies: { api: policyOf(10) }, ...options });
-  return last;
+function runModule(options: Partial<LimiterOptions> = {}, create = copy.createLimiter): Limiter {
+  latestLimiter = create<string>({ singleton: "app", policies: { api: hourly(10) }, ...options });
+  return latestLimiter;
 }
 
 test("edits of policies and hooks apply, and the counts stay", async (t) => {
   asDevServer(t);
-  const limiter = load(
-    { policies: { api: policyOf(10), old: policyOf(1) }, defaultPolicy: "old" },
+  const limiter = runModule(
+    { policies: { api: hourly(10), old: hourly(1) }, defaultPolicy: "old" },
     createLimiter,
   );
   await limiter.check({ ...ann, cost: 4 });
 
-  const seen: number[] = [];
-  const edited = load({
-    policies: { api: policyOf(20), added: policyOf(1) },
-    telemetry: { onDecision: ({ remaining }) => seen.push(remaining) },
+  const remainders: number[] = [];
+  const edited = runModule({
+    policies: { api: hourly(20), added: hourly(1) },
+    telemetry: { onDecision: ({ remaining }) => remainders.push(remaining) },
   });
 
   assert.equal(edited, limiter);
   await limiter.check(ann);
   await limiter.check({ ...ann, policy: "added" });
-  assert.deepEqual(seen, [15, 0]);
+  assert.deepEqual(remainders, [20 - 4 - 1, 0]);
   await assert.rejects(limiter.check({ ...ann, policy: "old" }), { code: "UNKNOWN_POLICY" });
 });
 
 test("a late bundle undoes no change at run time, and a wrong edit leaves the limiter working", async (t) => {
   asDevServer(t);
-  const limiter = load();
-  limiter.setPolicy("api", policyOf(5));
-  limiter.setPolicy("other", policyOf(2));
+  const limiter = runModule();
+  limiter.setPolicy("api", hourly(5));
+  limiter.setPolicy("other", hourly(2));
 
-  assert.throws(() => load({ policies: { api: { limits: [] } } }), { code: "INVALID_OPTION" });
-  load();
+  assert.throws(() => runModule({ policies: { api: { limits: [] } } }), { code: "INVALID_OPTION" });
+  runModule();
 
   assert.equal((await limiter.check(ann)).limit, 5);
   assert.equal((await limiter.check({ ...ann, policy: "other" })).limit, 2);
@@ -66,8 +69,9 @@ test("a late bundle undoes no change at run time, and a wrong edit leaves the li
 
 test("a change that needs a restart is reported once", () => {
   const messages: string[] = [];
+  // The module runs twice with 1 MiB, and twice with 2 MiB. Each message is marked with the size of its run.
   for (const maxBytes of [2 ** 20, 2 ** 20, 2 ** 21, 2 ** 21]) {
-    load({
+    runModule({
       store: memoryStore({ maxBytes }),
       telemetry: { onWarning: ({ message }) => messages.push(`${maxBytes} ${message}`) },
     });
@@ -78,10 +82,10 @@ test("a change that needs a restart is reported once", () => {
 });
 
 test("a second limiter with the same name cannot lift the limits of the first", async () => {
-  const login = load({ policies: { api: policyOf(5) } });
+  const login = runModule({ policies: { api: hourly(5) } });
 
-  for (const policies of [{ api: policyOf(200) }, { other: policyOf(5) }]) {
-    assert.throws(() => load({ policies }), {
+  for (const policies of [{ api: hourly(200) }, { other: hourly(5) }]) {
+    assert.throws(() => runModule({ policies }), {
       field: "singleton",
       message: /"app".*"api".*own name/,
     });
@@ -92,8 +96,8 @@ test("a second limiter with the same name cannot lift the limits of the first", 
 test("a dev server reports each replaced policy", (t) => {
   asDevServer(t);
   const codes: string[] = [];
-  load({ telemetry: { onWarning: ({ code }) => codes.push(code) } });
-  load({ policies: { api: policyOf(200) } });
+  runModule({ telemetry: { onWarning: ({ code }) => codes.push(code) } });
+  runModule({ policies: { api: hourly(200) } });
   assert.deepEqual(codes, ["TIDEGATE_SINGLETON_REPLACED"]);
 });
 
@@ -106,24 +110,25 @@ test("a drop-in store that is created again keeps its counts", async (t) => {
 });
 
 test("each name has its own limiter, and close() frees it", async () => {
-  const other = load({ singleton: "other" });
-  const first = load();
-  assert.notEqual(first, other);
-  await first.check(ann);
+  const otherLimiter = runModule({ singleton: "other" });
+  const appLimiter = runModule();
+  assert.notEqual(appLimiter, otherLimiter);
+  await appLimiter.check(ann);
 
-  await Promise.all([first.close(), other.close()]);
-  assert.equal((await load().check(ann)).remaining, 9);
-  assert.throws(() => load({ singleton: true as never }), { field: "singleton" });
+  await Promise.all([appLimiter.close(), otherLimiter.close()]);
+  assert.equal((await runModule().check(ann)).remaining, 9);
+  assert.throws(() => runModule({ singleton: true as never }), { field: "singleton" });
 });
 
 test("a middleware works with the limiter and the helpers of another copy", async () => {
-  const limiter = load({
-    policies: { api: { ...policyOf(10), plans: { pro: policyOf(50).limits } } },
+  const limiter = runModule({
+    policies: { api: { ...hourly(10), plans: { pro: hourly(50).limits } } },
   });
   const otherIp: typeof clientIp = (await importCopy("middleware/fetch.ts")).clientIp;
   const options = {
     limiter,
     policy: "api",
+    // To fall back to the policy's limits, the middleware must recognise the other copy's error for an unknown plan.
     plan: () => "gone",
     ip: () => "192.0.2.1",
     key: otherIp,
@@ -141,8 +146,8 @@ test("after 20 edits, Redis has one connection and one node", { skip: withoutRed
   asDevServer(t);
 
   for (let edit = 1; edit <= 20; edit += 1) {
-    const policies = patient({ api: { ...policyOf(edit), onStoreFailure: "share" } });
-    await load({ store: redisStore({ url }), policies }).check(ann);
+    const policies = patient({ api: { ...hourly(edit), onStoreFailure: "share" } });
+    await runModule({ store: redisStore({ url }), policies }).check(ann);
   }
 
   await eventually(async () => {

@@ -1,4 +1,6 @@
-// The store in SQLite with a busy file, a stopped or killed writer, a full disk, and expired rows.
+// The SQLite store under faults: a busy file, a stopped or killed writer, a full disk, and piles of expired rows. All
+// processes of a machine share one file, which only one of them can write at a time. The policy "api" allows 100 units
+// in a window that does not end during a test.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -20,12 +22,14 @@ const limits = [fixedWindow({ limit: 100, window: "36500d" })];
 const request = { policy: "api", key: "k" } as const;
 beforeAll(extendTimeouts);
 
+/** Returns the path that the database will have in a new folder. */
 function createFile(): string {
   const folder = temporaryFolder("sqlite");
   return join(folder, "tidegate-counts.db");
 }
 
-function open(context: TestContext, file: string) {
+/** Opens a limiter whose timeout is long enough to wait for a busy file. */
+function openLimiter(context: TestContext, file: string) {
   const limiter = createLimiter({
     store: sqliteStore({ directory: dirname(file) }),
     policies: patient({ api: { limits } }),
@@ -35,6 +39,13 @@ function open(context: TestContext, file: string) {
   return limiter;
 }
 
+/** Opens the store without a limiter, so that the test can set its clock. */
+function openStore(context: TestContext, directory: string, clock: ReturnType<typeof manualClock>) {
+  const store = new SqlStore(new SqliteDatabase(directory, clock));
+  context.onTestFinished(() => store.detach());
+  return store;
+}
+
 function query(file: string, sql: string) {
   const database = new DatabaseSync(file);
   const rows = database.prepare(sql).all();
@@ -42,7 +53,7 @@ function query(file: string, sql: string) {
   return rows;
 }
 
-/** Starts a process that deletes all rows, and never commits. */
+/** Starts a process that holds the write lock: it deletes all rows, and waits on its input instead of committing. */
 async function startWriter(context: TestContext, file: string) {
   const program = `
     const database = new (require("node:sqlite").DatabaseSync)(process.argv[1]);
@@ -59,10 +70,10 @@ async function startWriter(context: TestContext, file: string) {
 
 test("a store can be created while another process writes", async (context) => {
   const file = createFile();
-  await open(context, file).check(request);
+  await openLimiter(context, file).check(request);
   const writer = await startWriter(context, file);
 
-  const limiter = open(context, file);
+  const limiter = openLimiter(context, file);
   writer.kill("SIGKILL");
 
   assert.partialDeepStrictEqual(await limiter.check(request), { source: "store", remaining: 98 });
@@ -70,18 +81,18 @@ test("a store can be created while another process writes", async (context) => {
 
 test("a busy file blocks neither the event loop nor a peek, and a killed writer leaves nothing", async (context) => {
   const file = createFile();
-  const limiter = open(context, file);
-  const reader = open(context, file);
+  const limiter = openLimiter(context, file);
+  const reader = openLimiter(context, file);
   await limiter.check(request);
   await reader.peek(request);
 
   const writer = await startWriter(context, file);
-  const waiting = limiter.check(request);
+  const blockedCheck = limiter.check(request);
   assert.equal((await reader.peek(request)).source, "store");
-  assert.equal(await Promise.race([waiting, "waits"]), "waits");
+  assert.equal(await Promise.race([blockedCheck, "pending"]), "pending");
 
   writer.kill("SIGKILL");
-  assert.partialDeepStrictEqual(await waiting, { source: "store", remaining: 98 });
+  assert.partialDeepStrictEqual(await blockedCheck, { source: "store", remaining: 98 });
 });
 
 test("while a writer is stopped, the policy answers at the timeout", async (context) => {
@@ -106,7 +117,6 @@ test("while a writer is stopped, the policy answers at the timeout", async (cont
 
 test("a full disk fails calls with its reason, and counts only those that were answered", async (context) => {
   const file = createFile();
-  // No file of the process can grow beyond the limit, as on a full disk.
   const program = `
     import { createLimiter } from "tidegate";
     import { sqliteStore } from "tidegate/sqlite";
@@ -119,6 +129,8 @@ test("a full disk fails calls with its reason, and counts only those that were a
     await limiter.close();
     console.log(JSON.stringify([allowed, warnings]));`;
   const node = [process.execPath, "--conditions=@tidegate/source", "--input-type=module"];
+  // As on a full disk, no file of the process can grow beyond 200 KiB. With the signal XFSZ ignored, such a write fails
+  // instead of killing the process.
   const script = 'trap "" XFSZ; ulimit -f 200; exec "$@"';
 
   const child = spawn("bash", ["-c", script, "bash", ...node, "--eval", program, dirname(file)]);
@@ -126,14 +138,13 @@ test("a full disk fails calls with its reason, and counts only those that were a
 
   assert.ok(allowed > 0 && allowed < 100, `${allowed} allowed`);
   assert.match(reason, /disk I\/O error|database or disk is full/);
-  const { remaining } = await open(context, file).check(request);
-  assert.equal(remaining, 99 - allowed);
+  const { remaining } = await openLimiter(context, file).check(request);
+  assert.equal(remaining, 100 - allowed - 1);
 });
 
 test("a write-ahead log that other connections have kept from restarting returns to its size", async (context) => {
   const file = createFile();
-  const store = new SqlStore(new SqliteDatabase(dirname(file), manualClock()));
-  context.onTestFinished(() => store.detach());
+  const store = openStore(context, dirname(file), manualClock());
   const policy = createPolicy("api", { limits: [fixedWindow({ limit: 1e6, window: "1h" })] });
   const logBytes = () => statSync(`${file}-wal`).size;
   await store.ping();
@@ -150,6 +161,7 @@ test("a write-ahead log that other connections have kept from restarting returns
   // The reader's open transaction makes the log grow.
   while (logBytes() < 5e6) await take();
 
+  // The store looks at the log every 16 writes, and restarts it at 4 MB.
   reader.exec("COMMIT");
   for (let count = 0; count < 20; count += 1) await take();
   assert.ok(logBytes() <= 4e6, `${logBytes()} bytes`);
@@ -158,8 +170,8 @@ test("a write-ahead log that other connections have kept from restarting returns
 test("expired rows are deleted in small steps, faster than new ones arrive", async (context) => {
   const file = createFile();
   const clock = manualClock(Date.UTC(2026, 0, 1));
-  const store = new SqlStore(new SqliteDatabase(dirname(file), clock));
-  context.onTestFinished(() => store.detach());
+  const store = openStore(context, dirname(file), clock);
+  // No call of a flood may time out in the queue.
   store.patienceMs = () => Number.POSITIVE_INFINITY;
   const brief = createPolicy("brief", { limits: [slidingLog({ limit: 5, window: "1s" })] });
   const lasting = createPolicy("api", { limits });
@@ -169,25 +181,28 @@ test("expired rows are deleted in small steps, faster than new ones arrive", asy
         store.check({ policy: brief, key: `${from + at}`, cost: 1 }),
       ),
     );
-  const count = () =>
+  const countKeyRows = () =>
     query(file, "SELECT count(*) AS n FROM tidegate_counts WHERE name LIKE 'k:%'")[0]!.n;
 
   await flood(0, 2_000);
   await store.check({ policy: lasting, key: "k", cost: 1 });
 
+  // All 2,000 rows expire, but one write deletes only some. Each new row then deletes up to two.
   clock.advanceMs(120_000);
   await store.check({ policy: lasting, key: "k", cost: 1 });
-  assert.ok(Number(count()) > 1_500 && Number(count()) < 2_000, `${count()} rows`);
+  assert.ok(
+    Number(countKeyRows()) > 1_500 && Number(countKeyRows()) < 2_000,
+    `${countKeyRows()} rows`,
+  );
 
   await flood(2_000, 1_024);
-  assert.equal(count(), 1_024 + 1, "only the new rows and the lasting one are left");
+  assert.equal(countKeyRows(), 1_024 + 1, "only the new rows and the lasting one are left");
   assert.equal((await store.check({ policy: lasting, key: "k", cost: 1 })).remaining, 97);
 });
 
 test("a long log stays whole", async (context) => {
   const clock = manualClock(Date.UTC(2026, 0, 1));
-  const store = new SqlStore(new SqliteDatabase(temporaryFolder("sqlite"), clock));
-  context.onTestFinished(() => store.detach());
+  const store = openStore(context, temporaryFolder("sqlite"), clock);
   const log = createPolicy("log", { limits: [slidingLog({ limit: 1_100, window: "1h" })] });
 
   for (let left = 1_099; left >= 0; left -= 1) {
@@ -198,8 +213,7 @@ test("a long log stays whole", async (context) => {
 
 test("limiters count each other", async (context) => {
   const clock = manualClock(Date.UTC(2026, 0, 1));
-  const store = new SqlStore(new SqliteDatabase(temporaryFolder("sqlite"), clock));
-  context.onTestFinished(() => store.detach());
+  const store = openStore(context, temporaryFolder("sqlite"), clock);
   /** Announces a node, and returns the number of nodes that are alive. */
   const announce = async (node: string, ttlMs: number) =>
     (await store.announce(node, ttlMs, "api"))[0]![1];

@@ -1,4 +1,5 @@
-// The Hono middleware: the contract, and features of Hono alone.
+// The Hono middleware. It first runs the contract that all HTTP middlewares share, and then the cases that only Hono
+// has. Of the policies of createSetup(), "api" is a bucket of 3 units, and "exports" has 2 permits.
 
 import assert from "node:assert/strict";
 import { getRequestListener } from "@hono/node-server";
@@ -11,6 +12,10 @@ import { errorBody, listen, seenInWeb, translator } from "./adapter.ts";
 import { createSetup } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
 
+/** More than "api" ever allows, so that the first request is already denied. */
+const EXCESSIVE_COST = 4;
+
+/** Turns the contract's options, which know no framework, into those for Hono. */
 const optionsOf = translator<RateLimitOptions>({
   request: (c) => seenInWeb(c.req.raw),
   response: (_c, outcome) => outcome,
@@ -24,6 +29,7 @@ testMiddleware({
   countsProxies: true,
   serve({ guards, answer, trustProxy }) {
     const app = new Hono().onError((error, c) => c.json(errorBody(error), 500));
+    // The middleware takes IP ranges or a number of proxies, so the contract's booleans become 0 and 1.
     const proxies = Array.isArray(trustProxy) ? trustProxy : Number(trustProxy);
     for (const guard of guards) app.use(rateLimit({ ...optionsOf(guard), trustProxy: proxies }));
     app.all("*", async (c) =>
@@ -39,7 +45,14 @@ describe("rateLimit on Hono", () => {
       c.header("x-trace", "7");
       return next();
     });
-    app.use(rateLimit({ limiter: createSetup().limiter, policy: "api", cost: 4, ip: () => "::1" }));
+    app.use(
+      rateLimit({
+        limiter: createSetup().limiter,
+        policy: "api",
+        cost: EXCESSIVE_COST,
+        ip: () => "::1",
+      }),
+    );
 
     const { status, headers } = await app.request("/");
 
@@ -68,6 +81,7 @@ describe("rateLimit on Hono", () => {
     const app = new Hono().use(rateLimit({ limiter: createSetup().limiter, policy: "api" }));
     app.get("/", (c) => c.text(c.var.rateLimit!.key));
 
+    // There is no socket here. The third argument becomes `c.env`, where Deno passes the peer's address.
     const response = await app.request("/", {}, { remoteAddr: { hostname: "192.0.2.1" } });
 
     assert.equal(await response.text(), "192.0.2.1");

@@ -1,4 +1,5 @@
-// A timer on a manual clock: it fires when the clock moves past its time, and not before.
+// A timer on a manual clock: it fires when the test advances the clock to its time, and not before. A test can also
+// wait until the code under test has set a timer, such as that of a request which waits for its turn in a queue.
 
 import type { Timer } from "tidegate/internal";
 import type { ManualClock } from "../support/manual-clock.ts";
@@ -17,10 +18,16 @@ export interface ManualTimer extends Timer {
   advanceMs(milliseconds: number): Promise<void>;
 }
 
+interface Timeout {
+  readonly atUs: number;
+  readonly work: () => void;
+}
+
 /** Creates a timer that moves `clock` with it. */
 export function createManualTimer(clock: ManualClock): ManualTimer {
-  const waiting = new Set<{ readonly atUs: number; readonly work: () => void }>();
+  const waiting = new Set<Timeout>();
   const changes = watchChanges();
+
   const findNextDue = (endUs: number) => {
     const due = [...waiting].filter(({ atUs }) => atUs <= endUs);
     return due.toSorted((a, b) => a.atUs - b.atUs)[0];

@@ -1,4 +1,6 @@
-// "tidegate/nest": the contract on both platforms, and the module and decorator.
+// "tidegate/nest" limits routes through a guard, which RateLimitModule provides and the decorator RateLimit()
+// configures. The contract of all HTTP middlewares runs on both of Nest's platforms, and the tests of the module
+// follow. Of the policies of createSetup(), "api" is a bucket of 3 units, and "login" a window of 2.
 
 import assert from "node:assert/strict";
 import {
@@ -25,6 +27,12 @@ import { createSetup, get, type ServerOptions } from "./contract-setup.ts";
 import { testMiddleware } from "./middleware-contract.ts";
 import { createApplication, createController } from "./nest-application.ts";
 
+/** More than "api" ever allows, so that the first request is already denied. */
+const EXCESSIVE_COST = 4;
+/** The status with which the application answers a denial by itself. */
+const CUSTOM_DENIAL = 418;
+
+/** Turns the contract's options, which know no framework, into those for Nest. */
 const optionsOf = translator<RateLimitOptions>({
   request: seenInNode,
   response: (_request, response) => ({
@@ -32,30 +40,29 @@ const optionsOf = translator<RateLimitOptions>({
     sent: (response.raw ?? response).writableFinished,
   }),
   answer(_request, decision) {
-    throw new HttpException(decision.limitName, 418);
+    throw new HttpException(decision.limitName, CUSTOM_DENIAL);
   },
   pass: (_request, _decision, next) => next(),
 });
 
 /** Answers with 418 for the custom denial above, and with 500 for other errors. */
 class ErrorFilter {
-  /** Leaves denials to the default filters. */
+  /** Nest selects a filter with `instanceof`. This one declines ordinary denials, which the default filter answers. */
   static [Symbol.hasInstance](error: unknown) {
-    return !(error instanceof HttpException) || error.getStatus() === 418;
+    return !(error instanceof HttpException) || error.getStatus() === CUSTOM_DENIAL;
   }
 
   catch(error: unknown, host: ArgumentsHost) {
     const response = host.switchToHttp().getResponse<Response>();
-    if (error instanceof HttpException) response.status(418).send(error.message);
+    if (error instanceof HttpException) response.status(CUSTOM_DENIAL).send(error.message);
     else response.status(500).send(errorBody(error));
   }
 }
+// Decorators are applied as functions, since Node does not run their syntax.
 Catch(ErrorFilter)(ErrorFilter);
 
-async function serve(
-  { guards, answer }: Required<ServerOptions>,
-  platform: ExpressAdapter | FastifyAdapter,
-) {
+/** Creates a controller that answers each request with its decision as JSON, and with the status from `answer`. */
+function createCatchAllController(answer: Required<ServerOptions>["answer"]) {
   class Routes {
     async handle(request: Request, response: Response) {
       response
@@ -63,12 +70,21 @@ async function serve(
         .send(JSON.stringify(request.rateLimit ?? null));
     }
   }
-  // Decorators are applied as functions, since Node does not run their syntax.
+
   const { prototype } = Routes;
   Req()(prototype, "handle", 0);
   Res()(prototype, "handle", 1);
   All(["", ":path"])(prototype, "handle", { value: prototype.handle });
   Controller()(Routes);
+  return Routes;
+}
+
+/** Starts the contract's server, with one module for each guard. */
+async function serve(
+  { guards, answer }: Required<ServerOptions>,
+  platform: ExpressAdapter | FastifyAdapter,
+) {
+  const Routes = createCatchAllController(answer);
 
   const [first, ...others] = guards.map((guard) => RateLimitModule.forRoot(optionsOf(guard)));
   // An application imports the module once, so further guards come from other applications.
@@ -108,6 +124,7 @@ testMiddleware({
 });
 
 describe("RateLimitModule", () => {
+  /** Starts an application. The returned function requests a path and gives its decision, or {} if it has none. */
   async function start(t: TestContext, metadata: ModuleMetadata) {
     const app = await createApplication(metadata);
     const server = await listen((await app.init()).getHttpServer());
@@ -116,7 +133,7 @@ describe("RateLimitModule", () => {
   }
 
   it("uses the decorator of the method, or else of the controller, or else the defaults", async (t) => {
-    const routes = { inherited: [], own: [RateLimit({ cost: 2 })], exempt: [RateLimit(false)] };
+    const routes = { inherited: [], double: [RateLimit({ cost: 2 })], exempt: [RateLimit(false)] };
     const decide = await start(t, {
       imports: [RateLimitModule.forRoot({ limiter: createSetup().limiter, policy: "api" })],
       controllers: [
@@ -126,7 +143,8 @@ describe("RateLimitModule", () => {
     });
 
     assert.equal((await decide("/inherited")).policy, "login");
-    assert.equal((await decide("/own")).remaining, 1);
+    // This route costs 2 of the 3 units of "api", and the plain one takes the last.
+    assert.equal((await decide("/double")).remaining, 1);
     assert.deepEqual(await decide("/exempt"), {});
     assert.equal((await decide("/plain")).remaining, 0);
   });
@@ -205,7 +223,11 @@ describe("RateLimitModule", () => {
   it("leaves the page of a denial to the application's exception filter", async (t) => {
     const app = await createApplication({
       imports: [
-        RateLimitModule.forRoot({ limiter: createSetup().limiter, policy: "api", cost: 4 }),
+        RateLimitModule.forRoot({
+          limiter: createSetup().limiter,
+          policy: "api",
+          cost: EXCESSIVE_COST,
+        }),
       ],
       controllers: [createController({ page: [] })],
       providers: [{ provide: APP_FILTER, useValue: { catch: ErrorFilter.prototype.catch } }],
@@ -213,7 +235,7 @@ describe("RateLimitModule", () => {
     const server = await listen((await app.init()).getHttpServer());
     t.onTestFinished(server.close);
 
-    assert.equal((await get(server, { accept: "text/html" }, "/page")).status, 418);
+    assert.equal((await get(server, { accept: "text/html" }, "/page")).status, CUSTOM_DENIAL);
   });
 
   it("does not start if a decorator names an unknown policy", async () => {
@@ -233,6 +255,7 @@ describe("RateLimitModule", () => {
       }),
     ];
     const guard = (await createApplication({ imports })).get(RateLimitGuard);
+    // As much of an ExecutionContext as the guard reads for the handler of a microservice.
     const context = { getType: () => "rpc", getHandler: () => Object, getClass: () => Object };
 
     assert.equal(await guard.canActivate(context as never), true);

@@ -1,4 +1,6 @@
-// The functions that a server action calls. test/outside/frameworks runs Next.js itself.
+// The helpers for a server action of Next.js, which has headers but no request: clientIp(), rateLimitHeaders() and
+// denialMessage(). `trustProxy` says how many entries of X-Forwarded-For, from the right, were written by our own
+// proxies, or which addresses those have. test/outside/frameworks runs Next.js itself.
 
 import assert from "node:assert/strict";
 import { denialMessage, rateLimitHeaders } from "tidegate";
@@ -7,7 +9,9 @@ import { test } from "vitest";
 import { createSetup } from "./contract-setup.ts";
 
 const { limiter } = createSetup();
+/** The client 192.0.2.1 has come through the proxy 2001:db8:1:2::7. */
 const headers = new Headers({ "x-forwarded-for": "192.0.2.1, 2001:db8:1:2::7" });
+/** The policy "api" holds 3 units, so no wait would help this request. */
 const denied = await limiter.check({ policy: "api", key: "ada", cost: 4 });
 
 test("clientIp returns the key of a route handler from the headers alone", async () => {
@@ -35,10 +39,14 @@ test("IP ranges trust a hidden peer, but not one that has disconnected", async (
   const request = new Request("http://shop.example", { headers });
 
   assert.equal(clientIp(headers, { trustProxy }), "192.0.2.1");
+  // Next.js passes only `params` as the second argument, and hides the peer.
   assert.equal(await (await route(request, { params: {} })).text(), "192.0.2.1");
 
-  await assert.rejects(route(request, { incoming: { socket: {} } }), { field: "key" });
+  const disconnectedPeer = { incoming: { socket: {} } };
+  await assert.rejects(route(request, disconnectedPeer), { field: "key" });
+});
 
+test("a wrong trustProxy is rejected with an example of a range", () => {
   for (const wrong of [[], ["loopback"], ["10.0.0.1/8"], [1], "10.0.0.0/8", 17])
     assert.throws(
       () => clientIp(headers, { trustProxy: wrong as never }),
@@ -68,13 +76,16 @@ test("a wrong call names the right one", () => {
     () => clientIp(new Headers(), { trustProxy: 1 }),
     /make your proxy set that header/,
   );
+});
+
+test("rateLimitHeaders() without the description of the policy names the right call", () => {
   assert.throws(() => rateLimitHeaders(denied, undefined as never), {
     code: "INVALID_OPTION",
     message: /write rateLimitHeaders\(decision, limiter.describe/,
   });
 });
 
-test("denialMessage rounds the wait up, and does not blame the caller for an outage", () => {
+test("denialMessage rounds the wait up", () => {
   const millisecondsByWords = {
     "1 second": 1,
     "119 seconds": 119_000,
@@ -89,7 +100,9 @@ test("denialMessage rounds the wait up, and does not blame the caller for an out
       `Too many requests. Try again in ${wait}.`,
     );
   }
+});
 
+test("denialMessage says if no wait helps, and does not blame the caller for an outage", () => {
   assert.match(denialMessage(denied), /Retrying will not help/);
   assert.match(
     denialMessage({ ...denied, source: "overload", retryAfterMs: 1 }),

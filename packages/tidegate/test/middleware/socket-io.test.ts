@@ -1,4 +1,6 @@
-// "tidegate/socket.io" on a plain Node server: the contract for connections and messages, and features of Socket.IO.
+// "tidegate/socket.io" on a plain Node server. Connections and messages each run the contract for calls, which speaks
+// in HTTP statuses. A denied message is answered through its acknowledgement, the client's callback, or else by the
+// event "rate-limited". Of the policies of createSetup(), "api" is a bucket of 3 units, and "exports" has 2 permits.
 
 import assert from "node:assert/strict";
 import { createServer } from "node:http";
@@ -18,6 +20,12 @@ import { describe, it, type TestContext, vi } from "vitest";
 import { listen, seenInNode, translator } from "./adapter.ts";
 import { CALLBACKS, type Reply, testCalls } from "./call-contract.ts";
 import { createSetup } from "./contract-setup.ts";
+
+/** More than "api" ever allows, so that the first message is already denied. */
+const EXCESSIVE_COST = 4;
+
+/** A key that never arrives, so that every message stays undecided. */
+const pendingKey = () => new Promise<string>(() => {});
 
 /** Starts a server for one test. `open` connects a client. */
 async function start(t: TestContext) {
@@ -39,7 +47,7 @@ async function start(t: TestContext) {
   return { io, open };
 }
 
-const received = <Value>(client: Socket, event: string) =>
+const nextEvent = <Value>(client: Socket, event: string) =>
   new Promise<Value>((resolve) => client.once(event, resolve));
 
 testCalls("Socket.IO connections", async (t, options, handle) => {
@@ -53,9 +61,10 @@ testCalls("Socket.IO connections", async (t, options, handle) => {
   io.on("connection", (socket) => handle().then(() => socket.disconnect()));
   return (headers) => {
     const client = open(headers);
+    // The server disconnects a client that it has served, so that stands for success.
     const reply = Promise.race([
-      received(client, "disconnect").then(() => ({ status: 200 })),
-      received<{ data: Reply }>(client, "connect_error").then(({ data }) => data),
+      nextEvent(client, "disconnect").then(() => ({ status: 200 })),
+      nextEvent<{ data: Reply }>(client, "connect_error").then(({ data }) => data),
     ]);
     return { reply, disconnect: () => client.disconnect() };
   };
@@ -91,7 +100,7 @@ describe("Socket.IO", () => {
       limitMessages({
         limiter,
         policy: "api",
-        cost: 4,
+        cost: EXCESSIVE_COST,
         events: { typing: false, say: { cost: ({ args }) => args.length } },
       }),
     );
@@ -101,10 +110,12 @@ describe("Socket.IO", () => {
     });
     const client = open();
 
+    // Both events reach their handlers, which reply with the policy that has admitted the connection.
     assert.equal(await client.emitWithAck("typing"), "login");
     assert.equal(await client.emitWithAck("say"), "login");
 
-    const { event, error } = await received<{ event: string; error: Denial }>(
+    // An event without options has the excessive cost, even if its name is a property of every object.
+    const { event, error } = await nextEvent<{ event: string; error: Denial }>(
       client.emit<string>("constructor"),
       "rate-limited",
     );
@@ -112,16 +123,23 @@ describe("Socket.IO", () => {
     assert.partialDeepStrictEqual(error, { status: 429, retryAfterMs: null });
   });
 
-  for (const [result, onDenied] of [
-    ["true, from emit()", ({ socket }: SocketIoMessage) => socket.emit("slow down")],
-    ["the socket", ({ socket }: SocketIoMessage) => socket.compress(false)],
-  ] as const) {
+  // An arrow function may return such a value by accident. It must not be taken for the answer.
+  const ACCIDENTAL_RESULTS = {
+    "true, from emit()": ({ socket }: SocketIoMessage) => socket.emit("slow down"),
+    "the socket": ({ socket }: SocketIoMessage) => socket.compress(false),
+  };
+  for (const [result, onDenied] of Object.entries(ACCIDENTAL_RESULTS)) {
     it(`sends the default denial if onDenied returns ${result}`, async (t) => {
       const { io, open } = await start(t);
       const { limiter } = createSetup();
       io.on(
         "connection",
-        limitMessages({ limiter, policy: "api", cost: 4, onDenied: onDenied as never }),
+        limitMessages({
+          limiter,
+          policy: "api",
+          cost: EXCESSIVE_COST,
+          onDenied: onDenied as never,
+        }),
       );
       io.on("connection", (socket) => socket.on("say", (reply) => reply({})));
 
@@ -132,7 +150,10 @@ describe("Socket.IO", () => {
   it("emits nothing if onDenied returns null, but answers an acknowledgement", async (t) => {
     const { io, open } = await start(t);
     const { limiter } = createSetup();
-    io.on("connection", limitMessages({ limiter, policy: "api", cost: 4, onDenied: () => null }));
+    io.on(
+      "connection",
+      limitMessages({ limiter, policy: "api", cost: EXCESSIVE_COST, onDenied: () => null }),
+    );
     const onEvent = vi.fn();
 
     const { error } = await open().onAny(onEvent).emit("typing").emitWithAck("say");
@@ -147,7 +168,13 @@ describe("Socket.IO", () => {
     const onDenied = () => ({ toJSON: () => assert.fail("no JSON") });
     io.on(
       "connection",
-      limitMessages({ limiter: createSetup().limiter, policy: "api", cost: 4, onDenied, onError }),
+      limitMessages({
+        limiter: createSetup().limiter,
+        policy: "api",
+        cost: EXCESSIVE_COST,
+        onDenied,
+        onError,
+      }),
     );
 
     assert.equal((await open().emitWithAck("say")).error.status, 500);
@@ -156,14 +183,16 @@ describe("Socket.IO", () => {
 
   it("disconnects a socket whose waiting messages exceed 32 MiB", { tags: "long" }, async (t) => {
     const { io, open } = await start(t);
-    const key = () => new Promise<string>(() => {});
-    io.on("connection", limitMessages({ limiter: createSetup().limiter, policy: "api", key }));
+    io.on(
+      "connection",
+      limitMessages({ limiter: createSetup().limiter, policy: "api", key: pendingKey }),
+    );
     const client = open();
 
     const oneMiB = { text: "x".repeat(2 ** 19), files: [Buffer.alloc(2 ** 19)] };
     for (let sent = 0; sent < 34; sent += 1) client.emit("upload", oneMiB);
 
-    assert.equal(await received(client, "disconnect"), "io server disconnect");
+    assert.equal(await nextEvent(client, "disconnect"), "io server disconnect");
   });
 
   it("holds a permit also if the client asks for no acknowledgement", async (t) => {
@@ -174,7 +203,7 @@ describe("Socket.IO", () => {
     io.on("connection", (socket) => socket.on("export", handler.resolve));
 
     // The first event takes both permits, so the second is denied.
-    await received(open().emit("export").emit("export"), "rate-limited");
+    await nextEvent(open().emit("export").emit("export"), "rate-limited");
     const acknowledge = await handler.promise;
     acknowledge();
 
@@ -197,7 +226,10 @@ describe("Socket.IO", () => {
     // @ts-expect-error The compiler rejects it too.
     io.use(limitMessages({ limiter: createSetup().limiter, policy: "api" }));
 
-    assert.match((await received<Error>(open(), "connect_error")).message, /io.on\("connection"\)/);
+    assert.match(
+      (await nextEvent<Error>(open(), "connect_error")).message,
+      /io.on\("connection"\)/,
+    );
   });
 });
 
@@ -211,6 +243,7 @@ it("a client with retries receives a denial only in its callback, as the page sa
   const events: unknown[] = [];
   client.on("rate-limited", (denial) => events.push(denial));
 
+  // The first message takes the only unit. With `retries`, the client asks for an acknowledgement of every message.
   client.emit("say");
   client.emit("say");
   const answer = await new Promise<{ error: Denial }>((resolve) => {

@@ -1,4 +1,6 @@
-// "tidegate/ws" on a plain Node server: the contract for connections and messages, and the order of messages.
+// "tidegate/ws" on a plain Node server. Connections and messages each run the contract for calls, which speaks in HTTP
+// statuses. Allowed messages reach the handler in their order, so they may have to wait, and their backlog is bounded.
+// Of the policies of createSetup(), "api" is a bucket of 3 units, and "login" allows 2 a minute.
 
 import assert from "node:assert/strict";
 import { EventEmitter, once } from "node:events";
@@ -20,6 +22,14 @@ import { createSetup, fail } from "./contract-setup.ts";
 
 const NORMAL_CLOSURE = 1000;
 const TRY_AGAIN_LATER = 1013;
+/** More than "api" ever allows, so that the first message is already denied. */
+const EXCESSIVE_COST = 4;
+
+/** Resolves with the text of the next message that a client receives. */
+async function nextMessage(client: WebSocket): Promise<string> {
+  const [data] = await once(client, "message");
+  return String(data);
+}
 
 /** Starts a server for one test. `open` connects a client, which then sends these messages. */
 async function start(t: TestContext, options: ServerOptions = {}) {
@@ -86,6 +96,7 @@ describe("ws", () => {
       verifyClient: limitConnections({ limiter: createSetup().limiter, policy: "login", cost: 2 }),
     });
 
+    // The first connection takes both units of the minute.
     await once(open(), "open");
     const [, { headers }] = await once(open(), "unexpected-response");
 
@@ -95,21 +106,22 @@ describe("ws", () => {
 
   it("delivers messages in order, even if a later one is decided first", async (t) => {
     const { sockets, open } = await start(t);
-    const slow = Promise.withResolvers<string>();
-    const key = ({ data }: WsMessage) => (String(data) === "a" ? slow.promise : "k");
+    const keyOfFirst = Promise.withResolvers<string>();
+    const key = ({ data }: WsMessage) => (String(data) === "a" ? keyOfFirst.promise : "k");
     const echo = (message: WsMessage) =>
-      message.socket.send(`${message.data}${decisionOf(message)?.policy}`);
+      message.socket.send(`${message.data} under ${decisionOf(message)?.policy}`);
     const cost = ({ data }: WsMessage) => String(data).length;
     sockets.on(
       "connection",
       limitMessages(echo, { limiter: createSetup().limiter, policy: "api", key, cost }),
     );
 
+    // Each letter costs a unit. "a" waits for its key, "b" is allowed but must wait for "a", and the third is denied.
     const client = open({}, "a", "b", "too long");
-    assert.match(String(await once(client, "message")), /429/, "a denial does not wait");
+    assert.match(await nextMessage(client), /429/, "a denial does not wait");
 
-    slow.resolve("k");
-    assert.equal(String((await once(client, "message"))[0]), "aapi");
+    keyOfFirst.resolve("k");
+    assert.equal(await nextMessage(client), "a under api");
   });
 
   it("passes the error of a handler to onError and refundWhen", async (t) => {
@@ -136,21 +148,28 @@ describe("ws", () => {
     const { sockets, open } = await start(t);
     const { limiter } = createSetup();
     const onDenied = () => false as never;
-    sockets.on("connection", limitMessages(fail, { limiter, policy: "api", cost: 4, onDenied }));
+    sockets.on(
+      "connection",
+      limitMessages(fail, { limiter, policy: "api", cost: EXCESSIVE_COST, onDenied }),
+    );
 
-    assert.match(String(await once(open({}, "hello"), "message")), /429/);
+    assert.match(await nextMessage(open({}, "hello")), /429/);
   });
 
   it("sends nothing if onDenied returns null", async (t) => {
     const { sockets, open } = await start(t);
     const { limiter } = createSetup();
     const onDenied = ({ socket }: WsMessage) => {
+      // If the client receives this first, no denial was sent before it.
       setImmediate(() => socket.send("later"));
       return null;
     };
-    sockets.on("connection", limitMessages(fail, { limiter, policy: "api", cost: 4, onDenied }));
+    sockets.on(
+      "connection",
+      limitMessages(fail, { limiter, policy: "api", cost: EXCESSIVE_COST, onDenied }),
+    );
 
-    assert.equal(String((await once(open({}, "typing"), "message"))[0]), "later");
+    assert.equal(await nextMessage(open({}, "typing")), "later");
   });
 
   it("closes a socket whose waiting messages exceed 32 MiB, and delivers none after the gap", async () => {
@@ -162,6 +181,7 @@ describe("ws", () => {
     onConnection(socket as never, {} as never);
     const large = 32 * 2 ** 20;
 
+    // The messages of a burst arrive in one tick. Only in the second does a large one wait while another follows.
     for (const { burst, isClosed } of [
       { burst: [large, 1], isClosed: false },
       { burst: [2, large, 3], isClosed: true },
@@ -183,7 +203,8 @@ describe("ws", () => {
       limitMessages(fail, { limiter: createSetup().limiter, policy: "api", key }),
     );
 
-    const [code] = await once(open({}, ..."x".repeat(10_001)), "close");
+    const messages = Array<string>(10_001).fill("x");
+    const [code] = await once(open({}, ...messages), "close");
 
     assert.equal(code, TRY_AGAIN_LATER);
   });

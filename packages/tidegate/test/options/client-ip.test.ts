@@ -1,4 +1,6 @@
-// Addresses as sockets and proxies write them, and the keys they are counted under.
+// addressKey() turns an address, as a socket or a proxy writes it, into the key that it is counted under. An IPv4
+// address is its own key. An IPv6 client owns a whole network, so its key is the prefix of the given length, in
+// canonical spelling. A text that is no address has no key.
 
 import assert from "node:assert/strict";
 import { isIPv6 } from "node:net";
@@ -7,19 +9,44 @@ import { sized } from "tidegate-test-support/size";
 import { describe, it } from "vitest";
 import { addressKey, validateIpv6Prefix } from "../../src/options/client-ip.ts";
 
+/** The ranges whose addresses carry an IPv4 address, in full spelling: mapped, NAT64, 6to4 and Teredo. */
+const CARRIES_IPV4 = /^(0000:0000|0064:ff9b|2002:|2001:0000)/;
+
+/** Whether an address may lie in those ranges, by its first group alone: 0, 64, or 2000 to 2003. */
+const mayCarryIpv4 = (firstGroup: number) =>
+  firstGroup === 0 || firstGroup === 0x64 || (firstGroup & ~3) === 0x2000;
+
+/** Flips one of the 128 bits of an address, which is given as eight groups of 16 bits. Bit 0 is the highest. */
+function flipBit(groups: readonly number[], bit: number): number[] {
+  const groupIndex = Math.floor(bit / 16);
+  return groups.with(groupIndex, groups[groupIndex]! ^ (0x8000 >> (bit % 16)));
+}
+
+/** Asserts that a key is spelled as Node's own parser would, and is also the key of its own address. */
+function assertCanonical(key: string, prefix: number): void {
+  const [text = "", length] = key.split("/");
+  assert.equal(length, prefix === 128 ? undefined : String(prefix));
+  assert.ok(isIPv6(text));
+  assert.equal(new URL(`http://[${text}]/`).hostname, `[${text}]`);
+  assert.equal(addressKey(text, prefix), key);
+}
+
 describe("addressKey", () => {
   const table: readonly [address: string, prefix: number, key: string | undefined][] = [
+    // IPv4: the port and spaces are dropped, and the prefix does not apply.
     ["192.0.2.1", 64, "192.0.2.1"],
     ["192.0.2.1:54321", 64, "192.0.2.1"],
     [" 192.0.2.1 ", 64, "192.0.2.1"],
     ["0.0.0.0", 64, "0.0.0.0"],
     ["255.255.255.255", 32, "255.255.255.255"],
+    // IPv4, mapped into IPv6 by a socket that accepts both.
     ["::ffff:192.0.2.1", 64, "192.0.2.1"],
     ["::FFFF:192.0.2.1", 64, "192.0.2.1"],
     ["::ffff:c000:201", 64, "192.0.2.1"],
     ["0:0:0:0:0:ffff:192.0.2.1", 64, "192.0.2.1"],
     ["0000:0000:0000:0000:0000:ffff:c000:0201", 128, "192.0.2.1"],
     ["[::ffff:192.0.2.1]:8080", 64, "192.0.2.1"],
+    // IPv6 by its /64 network.
     ["2001:db8:1:2:3:4:5:6", 64, "2001:db8:1:2::/64"],
     ["2001:0db8:0001:0002:0003:0004:0005:0006", 64, "2001:db8:1:2::/64"],
     ["2001:DB8:1:2::", 64, "2001:db8:1:2::/64"],
@@ -30,6 +57,7 @@ describe("addressKey", () => {
     ["2001:db8:1:2::192.0.2.1", 64, "2001:db8:1:2::/64"],
     ["::1", 64, "::/64"],
     ["::", 64, "::/64"],
+    // Whole addresses. "::" replaces the first of the longest runs of zeros, but never a single group.
     ["::1", 128, "::1"],
     ["::", 128, "::"],
     ["2001:db8:0:0:1:0:0:1", 128, "2001:db8::1:0:0:1"],
@@ -37,17 +65,20 @@ describe("addressKey", () => {
     ["2001:db8:0:1:1:1:1:1", 128, "2001:db8:0:1:1:1:1:1"],
     ["1:2:3:4:5:6:7::", 128, "1:2:3:4:5:6:7:0"],
     ["::2:3:4:5:6:7:8", 128, "0:2:3:4:5:6:7:8"],
+    // Other lengths, also in the middle of a group.
     ["2001:db8:1:2ff::1", 56, "2001:db8:1:200::/56"],
     ["2001:db8:1:2ff::1", 60, "2001:db8:1:2f0::/60"],
     ["2001:db8:ffff::1", 48, "2001:db8:ffff::/48"],
     ["2001:db8:ffff::1", 32, "2001:db8::/32"],
     ["2001:db8:ffff::1", 33, "2001:db8:8000::/33"],
     ["2001:db8::ffff", 127, "2001:db8::fffe/127"],
+    // Zones, brackets and ports are dropped.
     ["fe80::1%eth0", 64, "fe80::/64"],
     ["fe80::1%25eth0", 128, "fe80::1"],
     ["[fe80::1%eth0]:443", 128, "fe80::1"],
     ["[2001:db8:1:2::9]", 64, "2001:db8:1:2::/64"],
     ["[2001:db8:1:2::9]:443", 64, "2001:db8:1:2::/64"],
+    // No addresses.
     ["", 64, undefined],
     ["unknown", 64, undefined],
     ["_hidden", 64, undefined],
@@ -120,25 +151,20 @@ describe("addressKey", () => {
         fc.nat(127),
         (address, prefix, bit) => {
           const full = address.map((group) => group.toString(16).padStart(4, "0")).join(":");
-          // Leave out the ranges that carry an IPv4 address.
-          fc.pre(!/^(0000:0000|0064:ff9b|2002:|2001:0000)/.test(full));
+          fc.pre(!CARRIES_IPV4.test(full));
           const key = addressKey(full, prefix)!;
 
-          // Canonical: Node's own parser writes the same text, and the key's own address has the same key.
-          const [text = "", length] = key.split("/");
-          assert.equal(length, prefix === 128 ? undefined : String(prefix));
-          assert.ok(isIPv6(text));
-          assert.equal(new URL(`http://[${text}]/`).hostname, `[${text}]`);
-          assert.equal(addressKey(text, prefix), key);
+          assertCanonical(key, prefix);
           assert.equal(addressKey(`[${full.toUpperCase()}]:443`, prefix), key);
 
           // Another bit changes the key exactly if it lies within the prefix.
-          const flipped = [...address];
-          flipped[bit >> 4]! ^= 0x8000 >> (bit & 15);
-          // The flipped bit must not lead into those ranges either.
-          fc.pre(flipped[0] !== 0 && flipped[0] !== 0x64 && (flipped[0]! & ~3) !== 0x2000);
-          const other = addressKey(flipped.map((group) => group.toString(16)).join(":"), prefix);
-          assert.equal(other === key, bit >= prefix);
+          const flipped = flipBit(address, bit);
+          fc.pre(!mayCarryIpv4(flipped[0]!));
+          const flippedKey = addressKey(
+            flipped.map((group) => group.toString(16)).join(":"),
+            prefix,
+          );
+          assert.equal(flippedKey === key, bit >= prefix);
         },
       ),
       { numRuns: sized(1_000) },

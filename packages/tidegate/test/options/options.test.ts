@@ -1,4 +1,6 @@
-// Wrong options throw at construction, and the message names the problem and the remedy.
+// Wrong options throw when a limit, a limiter or a store is created, and the message names the problem and the remedy.
+// Each row has a title, the call, and the whole message of its INVALID_OPTION error. untyped() lets a wrong value pass
+// the compiler, as it would in JavaScript.
 
 import {
   calendarWindow,
@@ -12,11 +14,13 @@ import { NONE_OR_UNLIMITED } from "../../src/options/options.ts";
 import { type Rejected, testRejected, untyped } from "../support/rejected-options.ts";
 
 const api = { limits: [tokenBucket({ capacity: 10, refill: "1/s" })] };
+
+// The parts that several messages share.
 const DURATION = 'a duration such as "500ms", "10s", "1m", "2h" or "1d"';
 const NAME = '1 to 64 letters, digits, ".", "_" or "-", starting with a letter or digit';
 const RATE = 'a rate such as "10/s", "100/15m" or "1/30d" (whole units)';
 
-const table: Rejected[] = [
+const AMOUNTS_AND_RATES: Rejected[] = [
   [
     "capacity negative",
     () => tokenBucket({ capacity: -1, refill: "1/s" }),
@@ -94,6 +98,15 @@ const table: Rejected[] = [
     "tokenBucket must be an object with capacity, refill, name, unit, soft, got nothing",
   ],
   [
+    "refill over nothing",
+    () => tokenBucket({ capacity: 1, refill: "10/0s" }),
+    'refill must be a rate over 1ms to 36500d in whole milliseconds, such as "10/s", "100/15m" or "1/30d", ' +
+      'got "10/0s"',
+  ],
+];
+
+const WINDOWS: Rejected[] = [
+  [
     "limit -1",
     () => fixedWindow({ limit: -1, window: "1m" }),
     `limit must be 0 or a positive integer, got -1 (${NONE_OR_UNLIMITED})`,
@@ -145,6 +158,9 @@ const table: Rejected[] = [
     () => calendarWindow({ limit: 1, per: "year", startsOn: "02-29" }),
     'startsOn must be month and day of each year, such as "04-01", got "02-29"',
   ],
+];
+
+const NAMES_AND_POLICIES: Rejected[] = [
   [
     "name with a space",
     () => fixedWindow({ limit: 1, window: "1m", name: "per minute" }),
@@ -200,6 +216,29 @@ const table: Rejected[] = [
     'unknown option "stores" of createLimiter; did you mean "store"?',
   ],
   [
+    "a copy of a limit with a wrong number",
+    () =>
+      createLimiter({
+        policies: { api: { limits: [{ ...fixedWindow({ limit: 1, window: "1m" }), limit: 0.5 }] } },
+      }),
+    "policies.api.limits[0].limit must be 0 or a positive integer, got 0.5",
+  ],
+  [
+    "a hole among limits",
+    () => createLimiter({ policies: { api: { limits: new Array(1) } } }),
+    "policies.api.limits[0] must be a limit such as " +
+      '{ algorithm: "token-bucket", capacity: 100, refill: "10/s" }, got nothing',
+  ],
+  [
+    "policies as a list",
+    () => createLimiter({ policies: [api] as never }),
+    "policies must be an object with at least one policy, got " +
+      '[{"limits":[{"algorithm":"token-bucket","capacity":10,"refill":"1/s"}]}]',
+  ],
+];
+
+const STORE_FAILURES: Rejected[] = [
+  [
     "timeout of 0",
     () => createLimiter({ policies: { api: { ...api, timeout: 0 } } }),
     'policies.api.timeout must be a duration such as "500ms", "10s", "1m", "2h" or "1d", ' +
@@ -233,8 +272,8 @@ const table: Rejected[] = [
   [
     "failure policy without a store",
     () => {
-      const own = { ...api, coordination: "local", onStoreFailure: "deny" } as const;
-      return createLimiter({ policies: { api: own } });
+      const localPolicy = { ...api, coordination: "local", onStoreFailure: "deny" } as const;
+      return createLimiter({ policies: { api: localPolicy } });
     },
     'policies.api.onStoreFailure must be left out for coordination "local", which uses no store, got "deny"',
   ],
@@ -243,6 +282,9 @@ const table: Rejected[] = [
     () => createLimiter({ policies: { api }, expectedNodes: 3 }),
     "expectedNodes must be left out without a shared store, because each node has the whole limit, got 3",
   ],
+];
+
+const COORDINATION: Rejected[] = [
   [
     "coordination unknown",
     () => createLimiter({ policies: { api }, coordination: untyped("gosip") }),
@@ -275,6 +317,9 @@ const table: Rejected[] = [
     'coordination "central" needs a store that nodes share, such as redisStore(), got a memory store; ' +
       'pass a redisStore(), or set coordination to "local"; in a test, pass a manualClock() and no store',
   ],
+];
+
+const STORES: Rejected[] = [
   [
     "store not made",
     () => createLimiter({ policies: { api }, store: untyped("redis://localhost") }),
@@ -282,36 +327,17 @@ const table: Rejected[] = [
   ],
   ["maxBytes 0", () => memoryStore({ maxBytes: 0 }), "maxBytes must be a positive integer, got 0"],
   [
-    "a copy of a limit with a wrong number",
-    () =>
-      createLimiter({
-        policies: { api: { limits: [{ ...fixedWindow({ limit: 1, window: "1m" }), limit: 0.5 }] } },
-      }),
-    "policies.api.limits[0].limit must be 0 or a positive integer, got 0.5",
-  ],
-  [
-    "a hole among limits",
-    () => createLimiter({ policies: { api: { limits: new Array(1) } } }),
-    "policies.api.limits[0] must be a limit such as " +
-      '{ algorithm: "token-bucket", capacity: 100, refill: "10/s" }, got nothing',
-  ],
-  [
-    "policies as a list",
-    () => createLimiter({ policies: [api] as never }),
-    "policies must be an object with at least one policy, got " +
-      '[{"limits":[{"algorithm":"token-bucket","capacity":10,"refill":"1/s"}]}]',
-  ],
-  [
     "clock invalid",
     () => memoryStore({ clock: untyped({}) }),
     "clock must be a clock in whole microseconds, such as { now: () => 1_000 * Date.now() }, got {}",
   ],
-  [
-    "refill over nothing",
-    () => tokenBucket({ capacity: 1, refill: "10/0s" }),
-    'refill must be a rate over 1ms to 36500d in whole milliseconds, such as "10/s", "100/15m" or "1/30d", ' +
-      'got "10/0s"',
-  ],
 ];
 
-testRejected(table);
+testRejected([
+  ...AMOUNTS_AND_RATES,
+  ...WINDOWS,
+  ...NAMES_AND_POLICIES,
+  ...STORE_FAILURES,
+  ...COORDINATION,
+  ...STORES,
+]);

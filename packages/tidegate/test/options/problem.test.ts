@@ -1,4 +1,6 @@
-// A problem describes a wrong field, and the message of its error is built from it.
+// A FieldProblem describes a wrong field as data: the path to the field, and what is wrong with it. The message of the
+// error is built from it. So an outer layer can rename the field with withPath(), or put it under a parent with
+// within(), and the message follows.
 
 import assert from "node:assert/strict";
 import { createLimiter, type FieldProblem, fixedWindow, TidegateError } from "tidegate";
@@ -34,9 +36,11 @@ test("a problem moves to another path, with its code and its cause", () => {
     field: "requests[3].ttl_ms",
     message: "requests[3].ttl_ms must be short",
   });
+});
 
-  const other = new TidegateError("LIMITER_CLOSED", "closed");
-  assert.equal(withPath(other, ["ttl"]), other);
+test("an error without a problem is not moved", () => {
+  const closed = new TidegateError("LIMITER_CLOSED", "closed");
+  assert.equal(withPath(closed, ["ttl"]), closed);
 });
 
 test("a name with dots stays one name of the path", () => {
@@ -50,6 +54,9 @@ test("a name with dots stays one name of the path", () => {
 test("a problem has no password", () => {
   assert.throws(
     () => parseRedisUrl("redis://user:hunter2@host:0"),
-    ({ problem }: TidegateError) => /^(?!.*hunter2).*\*\*\*@host/.test(JSON.stringify(problem)),
+    ({ problem }: TidegateError) => {
+      const json = JSON.stringify(problem);
+      return json.includes("***@host") && !json.includes("hunter2");
+    },
   );
 });

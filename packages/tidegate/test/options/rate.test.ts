@@ -1,4 +1,6 @@
-// Rates have their everyday meaning, or are rejected. If there is a valid text for the same rate, the message has it.
+// parseRate() reads a whole amount per duration, such as "100/15m" or "5 per minute". Any other text is rejected; if
+// the same rate has a valid spelling, the message suggests it. Tables of examples come first, and then properties over
+// the random spellings of spellings.ts.
 
 import assert from "node:assert/strict";
 import { anyCharacter, fc } from "tidegate-test-support/fast-check";
@@ -8,12 +10,14 @@ import { NONE_OR_UNLIMITED } from "../../src/options/options.ts";
 import { parseRate } from "../../src/options/rate.ts";
 import { assertRejected, nearlyRight, spelledDuration } from "./spellings.ts";
 
+// The parts of the error messages.
 const EXPECTED = 'a rate such as "10/s", "100/15m" or "1/30d" (whole units)';
 const RANGE =
   'a rate over 1ms to 36500d in whole milliseconds, such as "10/s", "100/15m" or "1/30d"';
 const THOUSANDS = 'thousands are written "1000", "1,000" or "1_000"';
 
 const VALID: [text: string, units: number, periodMs: number][] = [
+  // The short form.
   ["10/s", 10, 1_000],
   ["100/15m", 100, 900_000],
   ["100 / 15m", 100, 900_000],
@@ -21,6 +25,7 @@ const VALID: [text: string, units: number, periodMs: number][] = [
   ["10/ms", 10, 1],
   ["1000000/s", 1_000_000, 1_000],
   ["999999999999999/1s", 999_999_999_999_999, 1_000],
+  // Words and capitals.
   ["5 per minute", 5, 60_000],
   ["5 per 10 minutes", 5, 600_000],
   ["5 Per Minute", 5, 60_000],
@@ -31,9 +36,11 @@ const VALID: [text: string, units: number, periodMs: number][] = [
   ["10/S", 10, 1_000],
   ["100 / minute", 100, 60_000],
   ["1/w", 1, 604_800_000],
+  // The period may be any duration.
   ["100/1h30m", 100, 5_400_000],
   ["100 per 1 hour 30 minutes", 100, 5_400_000],
   ["10/1.5h", 10, 5_400_000],
+  // Groups of digits, leading zeros and spaces.
   ["1,000/s", 1_000, 1_000],
   ["1_000/s", 1_000, 1_000],
   ["12,345,678 per day", 12_345_678, 86_400_000],
@@ -49,6 +56,7 @@ for (const [text, units, periodMs] of VALID) {
 }
 
 const INVALID: [value: unknown, message: string][] = [
+  // No positive amount with a period.
   ["", `${EXPECTED}, got ""`],
   ["10", `${EXPECTED}, got "10"`],
   ["/s", `${EXPECTED}, got "/s"`],
@@ -58,9 +66,11 @@ const INVALID: [value: unknown, message: string][] = [
   [10, `${EXPECTED}, got 10`],
   [undefined, `${EXPECTED}, got nothing`],
   [["10/s"], `${EXPECTED}, got ["10/s"]`],
+  // A period out of range.
   ["10/0s", `${RANGE}, got "10/0s"`],
   ["10/1.5ms", `${RANGE}, got "10/1.5ms"`],
   ["10/36501d", `${RANGE}, got "10/36501d"`],
+  // A period that is missing or no duration.
   ["10/", `${EXPECTED}, got "10/" (read 10, but no duration after "/")`],
   ["10 per", `${EXPECTED}, got "10 per" (read 10, but no duration after "per")`],
   ["10/x", `${EXPECTED}, got "10/x" (read 10 per "x", which is not a duration: "x" is not a unit)`],
@@ -86,17 +96,20 @@ const INVALID: [value: unknown, message: string][] = [
     `${EXPECTED}, got "10/PT1M" (read 10 per "PT1M", which is not a duration: ` +
       'ISO 8601 is not supported: for "PT1H30M" write "1h30m")',
   ],
+  // No separator.
   ["10x", `${EXPECTED}, got "10x" (read 10, but "x" does not start with "/" or the word "per")`],
   [
     "1 000/s",
     `${EXPECTED}, got "1 000/s" (read 1, but "000/s" does not start with "/" or the word "per")`,
   ],
+  // Wrong groups of digits.
   ["1,5/s", `${EXPECTED}, got "1,5/s" ("1,5" is ambiguous: ${THOUSANDS})`],
   ["0,100/s", `${EXPECTED}, got "0,100/s" ("0,100" is ambiguous: ${THOUSANDS})`],
   ["10,00/s", `${EXPECTED}, got "10,00/s" ("10,00" is ambiguous: ${THOUSANDS})`],
   ["1,000_000/s", `${EXPECTED}, got "1,000_000/s" ("1,000_000" is ambiguous: ${THOUSANDS})`],
   ["1_00/s", `${EXPECTED}, got "1_00/s" ("1_00" is not a number: ${THOUSANDS})`],
   ["1.000.000/s", `${EXPECTED}, got "1.000.000/s" ("1.000.000" is not a number: ${THOUSANDS})`],
+  // Fractions. The suggestion stretches the period, unless that would become too long.
   ["2.5/s", `${EXPECTED}, got "2.5/s" (the amount must be a whole number: write "5/2s")`],
   ["0.5/s", `${EXPECTED}, got "0.5/s" (the amount must be a whole number: write "1/2s")`],
   [
@@ -105,6 +118,7 @@ const INVALID: [value: unknown, message: string][] = [
   ],
   ["2.5/1h30m", `${EXPECTED}, got "2.5/1h30m" (the amount must be a whole number: write "5/3h")`],
   ["0.1/36500d", `${EXPECTED}, got "0.1/36500d" (the amount must be a whole number)`],
+  // The notations of other tools.
   ["10rps", `${EXPECTED}, got "10rps" (the amount must be a plain number: write "10/s")`],
   ["1,000 RPM", `${EXPECTED}, got "1,000 RPM" (the amount must be a plain number: write "1000/m")`],
   ["10r/s", `${EXPECTED}, got "10r/s" (the amount must be a plain number: write "10/s")`],
@@ -125,6 +139,20 @@ for (const [value, message] of INVALID) {
   });
 }
 
+/** Writes 1234567 as "1,234,567", with this mark between the groups. */
+const groupDigits = (units: number, mark: string) =>
+  String(units).replace(/\B(?=(\d{3})+$)/g, mark);
+
+/** Returns the rate that the error for `text` tells the user to write instead. */
+function suggestionFor(text: string): string | undefined {
+  try {
+    parseRate("refill", text);
+    return undefined;
+  } catch (error) {
+    return /write "(.*)"\)$/.exec((error as Error).message)?.[1];
+  }
+}
+
 const separator = fc.constantFrom("/", " / ", " per ", " PER ");
 
 test("a rate is the same in every spelling", async () => {
@@ -138,7 +166,8 @@ test("a rate is the same in every spelling", async () => {
       separator,
       spelledDuration,
       ([units, mark], per, { milliseconds, text }) => {
-        const written = String(units).replace(/\B(?=(\d{3})+$)/g, mark) + per + text;
+        const written = groupDigits(units, mark) + per + text;
+        // Longer texts are rejected unread.
         fc.pre(written.length <= 80);
         const read = parseRate("refill", written);
         assert.deepEqual(read, { units, periodUs: milliseconds * 1_000 }, written);
@@ -153,12 +182,7 @@ test("the suggestion in an error is the same rate", async () => {
   const periodMs = fc.integer({ min: 1, max: 100_000_000 });
   await fc.assert(
     fc.property(amount, separator, periodMs, ([whole, fraction], per, milliseconds) => {
-      let hint: string | undefined;
-      try {
-        parseRate("refill", `${whole}.${fraction}${per}${milliseconds}ms`);
-      } catch (error) {
-        hint = /write "(.*)"\)$/.exec((error as Error).message)?.[1];
-      }
+      const hint = suggestionFor(`${whole}.${fraction}${per}${milliseconds}ms`);
 
       const { units, periodUs } = parseRate("refill", hint);
       const scale = 10n ** BigInt(fraction.length);
@@ -169,27 +193,25 @@ test("the suggestion in an error is the same rate", async () => {
   );
 });
 
+function assertValidOrRejected(value: unknown): void {
+  let rate: { units: number; periodUs: number };
+  try {
+    rate = parseRate("refill", value);
+  } catch {
+    assertRejected(() => parseRate("refill", value), "refill");
+    return;
+  }
+  assert.ok(Number.isInteger(rate.units) && rate.units >= 1);
+  assert.ok(Number.isInteger(rate.periodUs) && rate.periodUs >= 1_000);
+}
+
 test("every text is a valid rate or rejected", async () => {
-  await fc.assert(
-    fc.property(
-      fc.oneof(nearlyRight, fc.string({ unit: anyCharacter }), fc.anything()),
-      (value) => {
-        let read: { units: number; periodUs: number };
-        try {
-          read = parseRate("refill", value);
-        } catch {
-          assertRejected(() => parseRate("refill", value), "refill");
-          return;
-        }
-        assert.ok(Number.isInteger(read.units) && read.units >= 1);
-        assert.ok(Number.isInteger(read.periodUs) && read.periodUs >= 1_000);
-      },
-    ),
-    { numRuns: sized(3_000) },
-  );
+  const anyValue = fc.oneof(nearlyRight, fc.string({ unit: anyCharacter }), fc.anything());
+  await fc.assert(fc.property(anyValue, assertValidOrRejected), { numRuns: sized(3_000) });
 });
 
 test("a string of a million characters is rejected at once", () => {
+  // A parser that backtracks on one of these would exceed the timeout of the test.
   for (const part of ["1", "1/", " ", "/ ", "s", " per ", "1,000", "_", "r"]) {
     assertRejected(() => parseRate("refill", `1${part.repeat(1_000_000)}x`), "refill");
   }

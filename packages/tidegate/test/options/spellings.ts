@@ -1,4 +1,6 @@
-// Writes durations and rates in the many ways that people do, for tests of the parsers.
+// Arbitraries for the tests of the parsers of durations and rates. `spelledDuration` draws a length and one of the many
+// ways in which people write it. `nearlyRight` draws texts that are mostly invalid, but close enough to get deep into a
+// parser.
 
 import assert from "node:assert/strict";
 import { TidegateError } from "tidegate";
@@ -14,11 +16,12 @@ export const UNITS: readonly { readonly unitMs: number; readonly words: readonly
   { unitMs: 1, words: ["ms", "msec", "millisecond", "milliseconds"] },
 ];
 
-const lengthMs = fc.oneof(
+const anyLengthMs = fc.oneof(
   fc.integer({ min: 1, max: 100_000 }),
   fc.integer({ min: 1, max: 36_500 * 86_400_000 }),
 );
 const gap = fc.constantFrom("", " ", "  ");
+/** How to write one part, such as "2 HOURS ": the choice of its word, and the spaces before and after that word. */
 const spelling = fc.record({ word: fc.nat(), capitals: fc.boolean(), gap, after: gap });
 const spellings = fc.array(spelling, { minLength: UNITS.length, maxLength: UNITS.length });
 
@@ -29,31 +32,35 @@ function wordOf(words: readonly string[], { word, capitals }: { word: number; ca
 }
 
 /**
- * A length in its largest units, "1d 2 hours 3ms". Each bit of `skip` leaves out a unit, and the next smaller one takes
- * its part.
+ * A length in its largest units, "1d 2 hours 3ms". Each bit of `skipMask` leaves out a unit, and the next smaller one
+ * takes its part.
  */
-const compound = fc.tuple(lengthMs, spellings, fc.nat(31)).map(([milliseconds, ways, skip]) => {
-  let rest = milliseconds;
-  const parts = UNITS.map(({ unitMs, words }, index) => {
-    const isSkipped = unitMs > 1 && ((skip >> index) & 1) === 1;
-    if (isSkipped) return "";
+const compound = fc
+  .tuple(anyLengthMs, spellings, fc.nat(31))
+  .map(([milliseconds, unitSpellings, skipMask]) => {
+    let restMs = milliseconds;
+    const parts = UNITS.map(({ unitMs, words }, index) => {
+      const isSkipped = unitMs > 1 && ((skipMask >> index) & 1) === 1;
+      if (isSkipped) return "";
 
-    const count = Math.floor(rest / unitMs);
-    rest -= count * unitMs;
-    const way = ways[index]!;
-    return count === 0 ? "" : `${count}${way.gap}${wordOf(words, way)}${way.after}`;
+      const count = Math.floor(restMs / unitMs);
+      restMs -= count * unitMs;
+      const unitSpelling = unitSpellings[index]!;
+      return count === 0
+        ? ""
+        : `${count}${unitSpelling.gap}${wordOf(words, unitSpelling)}${unitSpelling.after}`;
+    });
+    return { milliseconds, text: parts.join("") };
   });
-  return { milliseconds, text: parts.join("") };
-});
 
 /** A length in decimal seconds, "1.500s". */
-const inSeconds = lengthMs.map((milliseconds) => {
+const inSeconds = anyLengthMs.map((milliseconds) => {
   const digits = String(milliseconds).padStart(4, "0");
   return { milliseconds, text: `${digits.slice(0, -3)}.${digits.slice(-3)}s` };
 });
 
 /** A length with groups of digits, "1_500 ms". */
-const grouped = lengthMs.map((milliseconds) => ({
+const grouped = anyLengthMs.map((milliseconds) => ({
   milliseconds,
   text: `${String(milliseconds).replace(/\B(?=(\d{3})+$)/g, "_")} ms`,
 }));

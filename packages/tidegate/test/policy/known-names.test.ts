@@ -1,4 +1,6 @@
-// The type check is half of these tests: it fails if a line after @ts-expect-error compiles.
+// createLimiter() infers the names of policies, plans and units from its options, so that a typo in a call does not
+// compile. A name of the plain type `string` is checked only at run time. The type check is half of these tests: it
+// fails if a line that is marked as an expected error compiles.
 
 import assert from "node:assert/strict";
 import {
@@ -20,19 +22,19 @@ const key = "ada";
 
 test("a misspelt policy name does not compile", async () => {
   const limiter = createLimiter({ policies: { api, login: api } });
-  const right = { policy: "api", key } as const;
-  const wrong = { policy: "apo", key } as const;
+  const known = { policy: "api", key } as const;
+  const misspelt = { policy: "apo", key } as const;
 
-  await limiter.check([right, { policy: "login", key }]);
-  // @ts-expect-error
+  await limiter.check([known, { policy: "login", key }]);
+  // @ts-expect-error A typo.
   await assert.rejects(limiter.check({ policy: "apo", key }), UNKNOWN_POLICY);
-  // @ts-expect-error
-  await assert.rejects(limiter.check([right, wrong]), UNKNOWN_POLICY);
-  // @ts-expect-error
-  await assert.rejects(limiter.reserve(wrong), UNKNOWN_POLICY);
-  // @ts-expect-error
+  // @ts-expect-error A typo.
+  await assert.rejects(limiter.check([known, misspelt]), UNKNOWN_POLICY);
+  // @ts-expect-error A typo.
+  await assert.rejects(limiter.reserve(misspelt), UNKNOWN_POLICY);
+  // @ts-expect-error A typo.
   assert.throws(() => limiter.describe("apo"), UNKNOWN_POLICY);
-  // @ts-expect-error
+  // @ts-expect-error A typo.
   assert.throws(() => createLimiter({ policies: { api }, defaultPolicy: "apo" }), /apo/);
 });
 
@@ -50,6 +52,7 @@ test("a plain Limiter accepts any name", async () => {
 
 const tokens = fixedWindow({ name: "tokens", unit: "tokens", limit: 1_000, window: "1h" });
 
+/** "api" has the plan "pro". "chat" has two plans, and the units tokens, cents and images. "login" has neither. */
 function createWithPlans() {
   return createLimiter({
     telemetry: { onWarning() {} },
@@ -89,12 +92,13 @@ test("a plan compiles only for a policy that has it, or as a string", async () =
 
 test("a unit compiles only if a limit of the call has it", async () => {
   const limiter = createWithPlans();
-  const held = await limiter.reserve({
+  const reservation = await limiter.reserve({
     policy: "chat",
     key,
     cost: { tokens: 1, cents: 1, images: 1 },
   });
 
+  // A request may bring the unit in limits of its own, or give up the check with the type Cost.
   await limiter.check({ policy: "api", key, limits: [tokens], cost: { tokens: 1 } });
   await limiter.check({ policy: "api", key, cost: { any: 1 } as Cost });
 
@@ -106,8 +110,8 @@ test("a unit compiles only if a limit of the call has it", async () => {
   // @ts-expect-error This policy has no units.
   await limiter.check({ policy: "api", key, cost: { tokens: 1 } });
   // @ts-expect-error A typo.
-  await assert.rejects(limiter.settle(held, { tokns: 2 }), INVALID_REQUEST);
-  await limiter.settle(held, { tokens: 2 });
+  await assert.rejects(limiter.settle(reservation, { tokns: 2 }), INVALID_REQUEST);
+  await limiter.settle(reservation, { tokens: 2 });
 });
 
 test("a request without a policy compiles only if the limiter has a default", async () => {
@@ -140,7 +144,8 @@ test("generic functions can create and call a limiter", async () => {
   const check = <Name extends string>(limiter: Limiter<Name>, policy: Name) =>
     limiter.check({ policy, key });
   assert.ok((await check(create({ policies: { api } }), "api")).allowed);
-  const choose = <Plan extends "pro">(plan: Plan) =>
+
+  const checkWithPlan = <Plan extends "pro">(plan: Plan) =>
     createWithPlans().check({ policy: "api", key, plan });
-  assert.ok((await choose("pro")).allowed);
+  assert.ok((await checkWithPlan("pro")).allowed);
 });

@@ -1,4 +1,6 @@
-// Plans, the limits of a request, and overrides on top of both.
+// A request may choose other limits than its policy's: by the name of a plan, or as a list. An override lies on top of
+// either. Limits of the same name share one count, so a change of plan keeps the units in use. The clock stands still
+// here, so nothing refills.
 
 import assert from "node:assert/strict";
 import {
@@ -20,40 +22,42 @@ const burst = (capacity: number) => tokenBucket({ name: "burst", capacity, refil
 const daily = (limit: number) => fixedWindow({ name: "daily", limit, window: "1d" });
 const API = { limits: [daily(1_000), burst(300)], plans: { pro: [burst(400), daily(5_000)] } };
 
-/** Creates a limiter. `left` describes each limit of a key as "NAME REMAINING/LIMIT". */
-function create(overrides: OverrideOptions[] = []) {
-  const own = createTestLimiter({ api: { ...API, overrides } });
-  const left = async (request: KeyRequest = ann) =>
-    (await own.limiter.usage(request)).limits
-      .map((one) => `${one.name} ${one.remaining}/${one.limit}`)
+/** Creates a limiter. `remainingOf` describes each limit of a key as "NAME REMAINING/LIMIT". */
+function createApi(overrides: OverrideOptions[] = []) {
+  const setup = createTestLimiter({ api: { ...API, overrides } });
+  const remainingOf = async (request: KeyRequest = ann) =>
+    (await setup.limiter.usage(request)).limits
+      .map(({ name, remaining, limit }) => `${name} ${remaining}/${limit}`)
       .join(", ");
-  return { ...own, left };
+  return { ...setup, remainingOf };
 }
 
 test("an upgrade keeps the count, and usage shows the plan of the last charge", async () => {
-  const { limiter, left } = create();
+  const { limiter, remainingOf } = createApi();
   await limiter.check({ ...ann, cost: 200 });
 
   await limiter.check({ ...ann, plan: "pro" });
-  assert.equal(await left(), "burst 199/400, daily 4799/5000");
+  assert.equal(await remainingOf(), "burst 199/400, daily 4799/5000");
   assert.equal((await limiter.usage(ann)).plan, "pro");
 
+  // This 202nd unit is not charged to "burst", so that count is one behind from now on.
   await limiter.check({ ...ann, limits: [daily(300)] });
-  assert.equal(await left(), "daily 98/300");
+  assert.equal(await remainingOf(), "daily 98/300");
 
   await limiter.check(ann);
-  assert.equal(await left(), "daily 797/1000, burst 98/300");
+  assert.equal(await remainingOf(), "daily 797/1000, burst 98/300");
 });
 
 test("usage falls back to the policy's limits if the plan is gone", async () => {
-  const { limiter, left } = create();
+  const { limiter, remainingOf } = createApi();
   await limiter.check({ ...ann, plan: "pro" });
   limiter.setPolicy("api", { limits: API.limits });
-  assert.equal(await left(), "daily 999/1000, burst 299/300");
+  assert.equal(await remainingOf(), "daily 999/1000, burst 299/300");
 });
 
 test("an override replaces the limits that it names, and its undo hands out nothing", async () => {
   const table: [override: Omit<OverrideOptions, "key">, expected: string][] = [
+    // The key takes 200 units before the override, and 1 under it.
     [{ limits: [burst(500)] }, "daily 799/1000, burst 299/500"],
     [{ limits: [daily(2_000)] }, "daily 1799/2000, burst 99/300"],
     [{ limits: [burst(500)], only: true }, "burst 299/500"],
@@ -65,15 +69,16 @@ test("an override replaces the limits that it names, and its undo hands out noth
     [{ plan: "pro", limits: [daily(9_000)] }, "burst 199/400, daily 8799/9000"],
   ];
   for (const [override, expected] of table) {
-    const { limiter, left } = create();
+    const { limiter, remainingOf } = createApi();
     await limiter.check({ ...ann, cost: 200 });
 
     limiter.setPolicy("api", { ...API, overrides: [{ key: "ann", ...override }] });
     await limiter.check(ann);
-    assert.equal(await left(), expected);
+    assert.equal(await remainingOf(), expected);
 
     limiter.setPolicy("api", API);
-    assert.match(await left(), /^daily (799|800)\/1000/);
+    // 800 if the override has left "daily" out.
+    assert.match(await remainingOf(), /^daily (799|800)\/1000/);
   }
 });
 
@@ -85,30 +90,30 @@ test("writtenLimits() lays an override over the policy's limits", () => {
 });
 
 test("an override's limits lie over the request's plan; its plan replaces that", async () => {
-  const { left } = create([
+  const { remainingOf } = createApi([
     { key: "ann", limits: [daily(7)] },
     { key: "bob", plan: "pro" },
   ]);
-  assert.equal(await left({ ...ann, plan: "pro" }), "burst 400/400, daily 7/7");
-  assert.equal(await left({ ...ann, limits: [burst(9)] }), "burst 9/9, daily 7/7");
+  assert.equal(await remainingOf({ ...ann, plan: "pro" }), "burst 400/400, daily 7/7");
+  assert.equal(await remainingOf({ ...ann, limits: [burst(9)] }), "burst 9/9, daily 7/7");
   assert.equal(
-    await left({ ...ann, key: "bob", limits: [burst(9)] }),
+    await remainingOf({ ...ann, key: "bob", limits: [burst(9)] }),
     "burst 400/400, daily 5000/5000",
   );
 });
 
 test("a reservation keeps its limits, permits included", async () => {
-  const { limiter, left } = create();
+  const { limiter, remainingOf } = createApi();
   const request = {
     ...ann,
     cost: 5,
     limits: [daily(10), concurrency({ name: "slots", limit: 5, ttl: "1m" })],
   };
   const reservation = await limiter.reserve(request);
-  assert.equal(await left(), "daily 5/10, slots 0/5");
+  assert.equal(await remainingOf(), "daily 5/10, slots 0/5");
 
   await limiter.settle(reservation, 2);
-  assert.equal(await left(), "daily 8/10, slots 5/5");
+  assert.equal(await remainingOf(), "daily 8/10, slots 5/5");
 });
 
 test("a check that holds no permit is not the last charge", async () => {
@@ -119,13 +124,13 @@ test("a check that holds no permit is not the last charge", async () => {
 });
 
 test("equal lists of limits are compiled once", () => {
-  const { limiter } = create();
+  const { limiter } = createApi();
   const describe = () => limiter.describe("api", "ann", { limits: [daily(5)] });
   assert.equal(describe(), describe());
 });
 
 test("wrong plans and limits name their field", async () => {
-  const { limiter } = create();
+  const { limiter } = createApi();
   const table: [choice: object, message: RegExp][] = [
     [{ plan: "prp" }, /^plan must be pro, got "prp"/],
     [{ plan: "constructor" }, /^plan must be pro/],
@@ -141,22 +146,26 @@ test("wrong plans and limits name their field", async () => {
       message,
     });
   }
+});
+
+test("a list rejects two plans for one key", async () => {
+  const { limiter } = createApi();
   await assert.rejects(limiter.check([ann, { ...ann, plan: "pro" }]), {
     field: "requests[1].limits",
   });
 });
 
 test("wrong plans in a policy or an override are rejected", () => {
-  const { limiter } = create();
+  const { limiter } = createApi();
 
   assert.throws(
     () => limiter.setPolicy("api", { plans: API.plans } as never),
     /limits must be set as well as plans/,
   );
-  assert.throws(() => create([{ key: "ann", plan: "gold" }]), {
+  assert.throws(() => createApi([{ key: "ann", plan: "gold" }]), {
     field: "policies.api.overrides[0].plan",
   });
-  assert.throws(() => create([{ key: "ann", plan: "pro", only: true }]), {
+  assert.throws(() => createApi([{ key: "ann", plan: "pro", only: true }]), {
     field: "policies.api.overrides[0].only",
   });
   assert.throws(() => limiter.setPolicy("api", { ...API, plans: { "a b": API.limits } }), {
@@ -165,9 +174,9 @@ test("wrong plans in a policy or an override are rejected", () => {
 });
 
 test("usage shows the same plan on each node", async () => {
-  const load = concurrency({ name: "load", limit: 5, ttl: "1m" });
-  const plans = { pro: [daily(5_000), load], free: [daily(10), load] };
-  const api = { limits: [daily(1_000), load], plans, coordination: "central" } as const;
+  const permits = concurrency({ name: "load", limit: 5, ttl: "1m" });
+  const plans = { pro: [daily(5_000), permits], free: [daily(10), permits] };
+  const api = { limits: [daily(1_000), permits], plans, coordination: "central" } as const;
   for (const plan of [undefined, "free"]) {
     const clock = createManualClock();
     const options = { clock, store: wrapStore(createSharedStore(clock)) };
@@ -180,11 +189,11 @@ test("usage shows the same plan on each node", async () => {
 });
 
 test("a permit does not hide the plan of another unit", async () => {
-  const load = concurrency({ name: "load", limit: 5, ttl: "1m" });
-  const plans = { pro: [{ ...daily(10), unit: "tokens" }, load] };
+  const permits = concurrency({ name: "load", limit: 5, ttl: "1m" });
+  const plans = { pro: [{ ...daily(10), unit: "tokens" }, permits] };
   const clock = createManualClock();
   const { limiter } = createTestLimiter(
-    { api: { limits: [daily(1_000), load], plans, coordination: "central" } },
+    { api: { limits: [daily(1_000), permits], plans, coordination: "central" } },
     { clock, store: wrapStore(createSharedStore(clock)) },
   );
   await limiter.reserve({ ...ann, plan: "pro", cost: { tokens: 1 } });

@@ -1,4 +1,6 @@
-// `thresholds` beyond the contract of the stores: the option, the hook, failures, hybrid and gossip.
+// A policy's `thresholds` mark shares of a limit, here 80 of 100 units a day. The call that reaches one has a
+// "crossing" in its decision, and the hook onThreshold receives it too. The contract of the stores covers the counting;
+// this file has the option, the hook, failures, and the coordinations hybrid and gossip.
 
 import assert from "node:assert/strict";
 import {
@@ -19,12 +21,15 @@ import { createSharedStore } from "../support/shared-store.ts";
 
 const quota = fixedWindow({ name: "quota", limit: 100, window: "1d" });
 const API = { limits: [quota], thresholds: { quota: ["80%"] } };
-const k = { policy: "api", key: "k" };
+const request = { policy: "api", key: "k" };
 
 /** Returns a telemetry, and the `used` of the crossings that it has received. */
-function listen() {
+function recordCrossings() {
   const used: number[] = [];
-  return { used, telemetry: { onThreshold: (one: Crossing) => void used.push(one.used) } };
+  return {
+    used,
+    telemetry: { onThreshold: (crossing: Crossing) => void used.push(crossing.used) },
+  };
 }
 
 test("thresholds must name a window or a log, and have shares", () => {
@@ -57,7 +62,7 @@ test("each whole percentage is reached at its exact number of units", () => {
 });
 
 test("the hook receives the crossing of each call once", async () => {
-  const { used, telemetry } = listen();
+  const { used, telemetry } = recordCrossings();
   const clock = createManualClock();
   const limiter = createLimiter<string>({
     policies: { api: API },
@@ -65,20 +70,22 @@ test("the hook receives the crossing of each call once", async () => {
     clock,
   });
 
-  await limiter.check({ ...k, cost: 80 });
-  limiter.checkNow({ ...k, key: "now", cost: 81 });
-  await limiter.check([{ ...k, key: "list", cost: 82 }, k]);
-  await limiter.schedule({ ...k, key: "work", cost: 83 }, () => {});
+  // Each call has another cost, by which its crossing can be told apart.
+  await limiter.check({ ...request, cost: 80 });
+  limiter.checkNow({ ...request, key: "now", cost: 81 });
+  await limiter.check([{ ...request, key: "list", cost: 82 }, request]);
+  await limiter.schedule({ ...request, key: "work", cost: 83 }, () => {});
   clock.advanceMs(86_400_000);
-  await limiter.check({ ...k, cost: 84 });
+  await limiter.check({ ...request, cost: 84 });
 
   assert.deepEqual(used, [80, 81, 82, 83, 84]);
 });
 
 for (const pauseMs of [1, 3_000]) {
   test(`under hybrid, a denial reports no threshold, with ${pauseMs} ms between checks`, async () => {
-    const { used, telemetry } = listen();
+    const { used, telemetry } = recordCrossings();
     const { check, timer, close } = createHybridNodes([quota], API, { telemetry });
+    // Two checks take 70 units. All further ones would pass 80, but also 100, and are denied.
     for (let time = 1; time <= 6; time += 1) {
       assert.equal((await check("k", 35)).crossed?.[0]?.used, undefined);
       await timer.advanceMs(pauseMs);
@@ -89,20 +96,21 @@ for (const pauseMs of [1, 3_000]) {
 }
 
 test("a list that is undone across slots reports a crossing that other calls have kept", async () => {
+  // As in a Redis Cluster, the keys of a list are charged apart, and given back if one of them is denied.
   const store = createSharedStore(createManualClock(), { slots: true });
   const limiter = createLimiter<string>({
     policies: { api: API },
     store: wrapStore(store),
     telemetry: {},
   });
-  await limiter.check({ ...k, cost: 79 });
+  await limiter.check({ ...request, cost: 79 });
 
   // Each list has its own key, since a cached denial would take nothing.
-  const list = (key: string) => [k, { ...k, key, cost: 101 }];
+  const list = (key: string) => [request, { ...request, key, cost: 101 }];
   assert.equal((await limiter.check(list("a"))).crossed, undefined);
 
   // The list's unit is the 80th, and the check adds the 81st before the list is undone.
-  const [denied, check] = await Promise.all([limiter.check(list("b")), limiter.check(k)]);
+  const [denied, check] = await Promise.all([limiter.check(list("b")), limiter.check(request)]);
 
   assert.equal(denied.allowed, false);
   assert.equal(denied.crossed?.[0]?.used, 80);
@@ -110,16 +118,17 @@ test("a list that is undone across slots reports a crossing that other calls hav
 });
 
 test("the hook receives the crossing of a late answer, and none of a fallback", async () => {
-  const { used, telemetry } = listen();
+  const { used, telemetry } = recordCrossings();
   const settings = { ...API, coordination: "central", onStoreFailure: "local" } as const;
   const { limiter, store, timer, close } = createHybridNodes([quota], settings, { telemetry });
-  const held = await limiter.reserve({ ...k, key: "held" });
+  const reservation = await limiter.reserve({ ...request, key: "held" });
 
+  // All three calls time out, and are answered without the store. It carries them out after it has thawed.
   store.set("hung");
   const answers = Promise.all([
-    limiter.check({ ...k, cost: 80 }),
-    limiter.check({ ...k, key: "id", cost: 81 }, { id: "a" }),
-    limiter.settle(held, 82),
+    limiter.check({ ...request, cost: 80 }),
+    limiter.check({ ...request, key: "id", cost: 81 }, { id: "a" }),
+    limiter.settle(reservation, 82),
   ]);
   await timer.advanceMs(100);
   for (const { crossed } of await answers) assert.equal(crossed, undefined);
@@ -133,7 +142,7 @@ test("the hook receives the crossing of a late answer, and none of a fallback", 
 
 for (const pauseMs of [1, 3_000]) {
   test(`under hybrid, one node reports a crossing at its unit, with ${pauseMs} ms between checks`, async () => {
-    const { used, telemetry } = listen();
+    const { used, telemetry } = recordCrossings();
     const { check, timer, close } = createHybridNodes([quota], API, { telemetry });
     for (let time = 1; time <= 90; time += 1) {
       assert.equal((await check("k")).crossed?.[0]?.used, time === 80 ? 80 : undefined, `${time}`);
@@ -145,16 +154,16 @@ for (const pauseMs of [1, 3_000]) {
 }
 
 test("under gossip, each node reports a crossing once", async () => {
-  const { used, telemetry } = listen();
+  const { used, telemetry } = recordCrossings();
   const random = createSeededRandom(17);
   const startUs = Date.UTC(2026, 0, 1, 12) * 1_000;
   const cluster = new Cluster({ policies: { api: API }, nodes: 3, random, startUs, telemetry });
   await cluster.pass(1_000);
 
   for (let time = 0; time < 90; time += 1) {
-    assert.equal(await cluster.ask(time % 3, "api", "k", 1), 1);
+    assert.equal(await cluster.ask(time % 3, "api", "k", 1), 1, "one unit is allowed");
     await cluster.pass(100);
-    if (time === 78) assert.deepEqual(used, []);
+    if (time === 78) assert.deepEqual(used, [], "79 units are below the threshold");
   }
 
   assert.deepEqual(
@@ -162,5 +171,5 @@ test("under gossip, each node reports a crossing once", async () => {
     [true, true, true],
   );
   await cluster.pass(1_000);
-  assert.equal((await cluster.nodes[0]!.limiter.peek({ ...k, cost: 0 })).remaining, 10);
+  assert.equal((await cluster.nodes[0]!.limiter.peek({ ...request, cost: 0 })).remaining, 10);
 });

@@ -1,4 +1,6 @@
-// Stores and gossip are opaque, and work with the limiter of another copy of the library.
+// A bundler may put several copies of the library into one process, each with its own classes. So an application passes
+// a store or gossip to a limiter as a handle, an opaque object that every copy of the same protocol version can open.
+// Here `copy` is such a second copy, and its limiters get the stores of the first.
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow, manualClock, memoryStore, TidegateError } from "tidegate";
@@ -33,19 +35,20 @@ for (const coordination of ["local", "central", "hybrid"] as const) {
     const { clock } = options;
     const store =
       coordination === "local" ? memoryStore({ clock }) : wrapStore(createSharedStore(clock));
-    const other = copy.createLimiter({ ...options, store, coordination });
+    const limiterOfCopy = copy.createLimiter({ ...options, store, coordination });
 
-    await other.check([ann, { ...ann, key: "bob" }]);
-    await other.settle(await other.reserve({ ...ann, cost: 5 }), 2);
-    await other.close();
+    await limiterOfCopy.check([ann, { ...ann, key: "bob" }]);
+    await limiterOfCopy.settle(await limiterOfCopy.reserve({ ...ann, cost: 5 }), 2);
+    await limiterOfCopy.close();
 
     const { limits } = await createLimiter({ ...options, store }).usage(ann);
-    assert.equal(limits[0]!.used, 3);
+    assert.equal(limits[0]!.used, 1 + 2, "the check and the settled reservation");
     assert.equal(limits[0]!.held, 0);
   });
 }
 
 test("the shared values of an earlier version in the process are left alone", (context) => {
+  // Copies share values through global symbols. This one lacks the version that the present names contain.
   const earlier = Symbol.for("tidegate.example");
   Reflect.set(globalThis, earlier, "another shape");
   context.onTestFinished(() => {
@@ -68,12 +71,14 @@ test("a limiter recognises the outage of another copy's store, and sends its set
   await assert.rejects(limiter.reset(ann), (error) => error instanceof copy.TidegateError);
 
   store.set("up");
+  // Long enough for the circuit to close, and for the settlement of 2 units to be sent again.
   await options.internal.timer.advanceMs(20_000);
   assert.equal((await limiter.peek(ann)).remaining, 8);
 });
 
 test("a limiter splits a list again if another copy's store has found its shards", async () => {
   const memory = new InMemory({ clock: manualClock() });
+  // The store learns of its shards during the first command, and asks the limiter to split the list by them.
   let hasShards = false;
   const store: StandIn = {
     ...bareStore(memory),

@@ -1,4 +1,6 @@
-// The four public hooks: their validation, and the warnings that an application must not lose by passing one.
+// The option `telemetry` has four hooks: onDecision, onThreshold, onWarning and onCircuitChange. Without any, an outage
+// of the store becomes a warning of the process. Passing a hook must not silence that warning, unless the hook reports
+// the outage itself.
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
@@ -45,17 +47,19 @@ test("onWarning receives an outage and its end", async () => {
 });
 
 test("onDecision and onThreshold keep the process warnings, and onCircuitChange replaces them", async () => {
-  const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+  const emitWarning = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
   await runOutage({ onCircuitChange() {} });
-  assert.equal(mock.calls.length, 0);
+  assert.equal(emitWarning.mock.calls.length, 0);
 
   await runOutage({ onDecision() {}, onThreshold() {} });
-  assert.equal(mock.calls.length, 2);
+  assert.equal(emitWarning.mock.calls.length, 2, "the outage and its end");
 });
 
 test("onWarning receives overload and full memory", () => {
   const log = new WarningLog();
-  withWarnings(guardTelemetry(log), createSystemClock()).shed!();
+  // A limiter completes its hooks in this way, and calls shed() when it turns a request away under overload.
+  const completedHooks = withWarnings(guardTelemetry(log), createSystemClock());
+  completedHooks.shed!();
 
   const { limiter } = createTestLimiter(policies, { telemetry: log, maxBytes: 2_000 });
   // Each key is checked twice, so that it is being limited and cannot be evicted.

@@ -1,4 +1,5 @@
-// A hook that throws or rejects fails no request. An unhandled rejection would fail this file.
+// A hook only observes, so its failure must fail no request. It is reported once as a warning instead. Each test runs
+// with a hook that throws, and with one that rejects; an unhandled rejection would fail this file.
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
@@ -20,6 +21,15 @@ const FAILURES = {
   rejects: () => Promise.reject(new Error("no mail")),
 };
 
+/** Silences the warnings of the process. The returned function gives those so far, as one text. */
+function captureProcessWarnings(): () => string {
+  const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+  return () => mock.calls.map(([warning]) => warning).join();
+}
+
+/** Returns the name of the hook whose failure a warning reports. */
+const failedHookOf = ({ message }: Warning) => /^The hook (\w+) failed.*no mail/.exec(message)?.[1];
+
 for (const [kind, fail] of Object.entries(FAILURES)) {
   test(`a hook that ${kind} is reported once, and the requests are decided`, async () => {
     vi.useFakeTimers({ toFake: ["Date"], now: 0 });
@@ -38,13 +48,11 @@ for (const [kind, fail] of Object.entries(FAILURES)) {
     }
     await settled();
 
-    const hooks = warnings.map(
-      ({ message }) => /^The hook (\w+) failed.*no mail/.exec(message)?.[1],
-    );
-    assert.deepEqual(hooks, ["onDecision", "onThreshold"]);
+    assert.deepEqual(warnings.map(failedHookOf), ["onDecision", "onThreshold"]);
   });
 
   const telemetry = { onDecision: fail, onWarning: fail, onCircuitChange: fail };
+  // Nothing listens on ports 1 and 2.
   const UNREACHABLE = {
     limiter: () =>
       createLimiter<string>({
@@ -56,14 +64,15 @@ for (const [kind, fail] of Object.entries(FAILURES)) {
   };
   for (const [name, open] of Object.entries(UNREACHABLE)) {
     test(`a ${name} outlasts an outage in which every hook ${kind}`, async (t) => {
-      const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+      const processWarnings = captureProcessWarnings();
       const limiter = open();
       t.onTestFinished(() => limiter.close());
 
+      // Check until the circuit opens. A check that rejects would add the text of its error to the sources.
       const sources = new Set<unknown>();
       await eventually(async () => {
         sources.add(await limiter.check(ann).then(({ source }) => source, String));
-        assert.match(mock.calls.map((call) => call[0]).join(), /onCircuitChange failed/);
+        assert.match(processWarnings(), /onCircuitChange failed/);
       });
 
       assert.deepEqual([...sources], ["fail-open"]);
@@ -71,10 +80,10 @@ for (const [kind, fail] of Object.entries(FAILURES)) {
   }
 
   test(`a middleware goes on if onWarning ${kind}, but fails uncharged if an input does`, async () => {
-    const { mock } = vi.spyOn(process, "emitWarning").mockImplementation(() => {});
+    const processWarnings = captureProcessWarnings();
     const limiter = createLimiter<string>({ policies });
-    const send = async (more: object) =>
-      withRateLimit(() => new Response(), { limiter, policy: "api", key: () => "ann", ...more })(
+    const send = async (options: object) =>
+      withRateLimit(() => new Response(), { limiter, policy: "api", key: () => "ann", ...options })(
         new Request("http://app/"),
       );
 
@@ -85,6 +94,6 @@ for (const [kind, fail] of Object.entries(FAILURES)) {
 
     assert.equal((await send({ plan: () => "gone", onWarning: fail })).status, 200);
     await settled();
-    assert.match(mock.calls.map((call) => call[0]).join(), /unknown plan/);
+    assert.match(processWarnings(), /unknown plan/);
   });
 }

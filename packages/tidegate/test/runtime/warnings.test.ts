@@ -1,3 +1,6 @@
+// The default warnings about an outage. A store has a circuit breaker for each server and timeout, which opens when the
+// server fails, and again after each failed probe. All those changes become two warnings: one when the first circuit
+// opens, and one when the last has closed. After a warning of an outage, there is no other for ten seconds.
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
@@ -11,47 +14,46 @@ function createTelemetry() {
   const clock = createManualClock();
   const codes: string[] = [];
   const telemetry = createWarningTelemetry(withSteady(clock), ({ code }) => void codes.push(code));
-  /** Reports the new state of a circuit. There is one for each node and timeout. */
-  const change = (state: CircuitState, node = "", timeoutMs = 50) => {
+  const setCircuit = (state: CircuitState, { node = "", timeoutMs = 50 } = {}) => {
     telemetry.onCircuitChange!({ node, timeoutMs, state, reason: "refused" });
   };
-  return { clock, codes, change };
+  return { clock, codes, setCircuit };
 }
 
 const DOWN = "TIDEGATE_STORE_UNAVAILABLE";
 const BACK = "TIDEGATE_STORE_BACK";
 
 test("an outage causes one warning, and its end another, with any number of circuits and probes", () => {
-  const { codes, change } = createTelemetry();
-  change("open");
-  change("half-open");
-  change("open");
-  change("open", "", 100);
-  change("open", "other");
+  const { codes, setCircuit } = createTelemetry();
+  setCircuit("open");
+  setCircuit("half-open");
+  setCircuit("open");
+  setCircuit("open", { timeoutMs: 100 });
+  setCircuit("open", { node: "other" });
   assert.deepEqual(codes, [DOWN]);
 
-  change("closed");
-  change("closed", "", 100);
+  setCircuit("closed");
+  setCircuit("closed", { timeoutMs: 100 });
   assert.deepEqual(codes, [DOWN]);
 
-  change("closed", "other");
+  setCircuit("closed", { node: "other" });
   assert.deepEqual(codes, [DOWN, BACK]);
 });
 
 test("a store that fails again and again is reported every ten seconds", () => {
-  const { clock, codes, change } = createTelemetry();
+  const { clock, codes, setCircuit } = createTelemetry();
   for (let second = 0; second < 19; second += 1) {
-    change("open");
-    change("closed");
+    setCircuit("open");
+    setCircuit("closed");
     clock.advanceMs(1_000);
   }
-  assert.deepEqual(codes, [DOWN, BACK, DOWN, BACK]);
+  assert.deepEqual(codes, [DOWN, BACK, DOWN, BACK], "at seconds 0 and 10");
 
-  change("open");
-  assert.equal(codes.length, 4);
+  setCircuit("open");
+  assert.equal(codes.length, 4, "second 19 is still quiet");
 
   clock.advanceMs(1_000);
-  change("open");
+  setCircuit("open");
   assert.deepEqual(codes.slice(4), [DOWN], "a later probe reports the outage");
 });
 

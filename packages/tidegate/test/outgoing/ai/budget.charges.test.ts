@@ -1,4 +1,6 @@
-// The tokens and the money that tidegate/ai charges for a request and its response.
+// The tokens and the money that tidegate/ai charges for a call. It reserves an estimate first, and corrects it by the
+// usage that the response reports. In microdollars, a token costs 1 as input and 10 as output; in the provider's cache
+// it costs 0.1 to read, 2 to write, and 4 to write for an hour.
 
 import assert from "node:assert/strict";
 import { limitLanguageModel, limitModelFetch } from "tidegate/ai";
@@ -14,7 +16,8 @@ import {
   usage,
 } from "./support.ts";
 
-const START = {
+/** Events of Anthropic's stream: the first has the input, and each delta has the output so far. */
+const MESSAGE_START = {
   type: "message_start",
   message: { usage: { input_tokens: 20, cache_read_input_tokens: 30, output_tokens: 1 } },
 };
@@ -36,8 +39,8 @@ interface Charge {
 }
 
 // Estimates are 7 tokens for a text, 1,600 for an image, and 10 for an answer without a maximum.
-// A token costs 1 microdollar as input and 10 as output. support.ts has the prices of the cache.
 const CHARGES: Record<string, Charge> = {
+  // The response reports its usage.
   "OpenAI's cache, inside its input": {
     response: {
       usage: {
@@ -46,11 +49,13 @@ const CHARGES: Record<string, Charge> = {
         prompt_tokens_details: { cached_tokens: 30, cache_write_tokens: 10 },
       },
     },
+    // 60 plain + 30 × 0.1 read + 10 × 2 written + 2 × 10 output.
     charged: { input: 100, uncachedInput: 70, output: 2, microdollars: 103 },
   },
   "Anthropic's cache, beside its input, and cumulative deltas": {
     path: MESSAGES,
-    response: sse(START, delta(4), delta(9, "end_turn")),
+    response: sse(MESSAGE_START, delta(4), delta(9, "end_turn")),
+    // 20 plain + 30 × 0.1 read + 9 × 10 output.
     charged: { input: 50, uncachedInput: 20, output: 9, microdollars: 113 },
   },
   "long writes to the cache, and iterations outside the totals": {
@@ -69,6 +74,7 @@ const CHARGES: Record<string, Charge> = {
         })),
       },
     },
+    // The totals lack the last two iterations: 21 plain + 3 × 2 written + 2 × 4 for an hour + 3 × 10 output.
     charged: { input: 26, uncachedInput: 26, output: 3, microdollars: 65 },
   },
   "an embedding": {
@@ -76,10 +82,11 @@ const CHARGES: Record<string, Charge> = {
     response: { usage: { prompt_tokens: 9 } },
     charged: { input: 9, uncachedInput: 9, output: 0, microdollars: 9 },
   },
+  // The usage is missing or incomplete, so the request's maximum counts as the output.
   "the reported input of a cut stream": {
     path: MESSAGES,
     request: { max_tokens: 60 },
-    response: sse(START),
+    response: sse(MESSAGE_START),
     charged: { input: 50, uncachedInput: 20, output: 60, microdollars: 623 },
   },
   "the maximum times n, without usage": {
@@ -102,6 +109,7 @@ const CHARGES: Record<string, Charge> = {
     response: "",
     charged: { input: 7, uncachedInput: 7, output: 10, microdollars: 107 },
   },
+  // There is no usage, and the pieces of text, at 7 tokens each, exceed the estimate.
   "the text that arrived, if it exceeds the default": {
     response: sse(said("a"), said("b")),
     charged: { input: 7, uncachedInput: 7, output: 14, microdollars: 147 },
@@ -122,6 +130,7 @@ const CHARGES: Record<string, Charge> = {
     ),
     charged: { input: 7, uncachedInput: 7, output: 21, microdollars: 217 },
   },
+  // Unusual requests and responses.
   "a final usage beside an empty delta": {
     response: sse(
       { choices: [{ delta: {}, finish_reason: "stop" }] },
@@ -147,16 +156,19 @@ const CHARGES: Record<string, Charge> = {
   },
 };
 
+/** Delivers a text in the smallest pieces, so that the reader cannot rely on whole events. */
+function byteByByte(text: string) {
+  return ReadableStream.from([...Buffer.from(text)].map((byte) => Uint8Array.of(byte)));
+}
+
 describe("charges", () => {
   for (const [name, { path, request, response, charged }] of Object.entries(CHARGES)) {
     it(name, async (t) => {
       const { call, inUse } = setUp(t, { defaultOutputTokens: 10 });
       const isStream = typeof response === "string";
       const text = isStream ? response : JSON.stringify(response);
-      const byteByByte = ReadableStream.from(
-        [...Buffer.from(text)].map((byte) => Uint8Array.of(byte)),
-      );
-      const respond = () => (isStream ? streamed(byteByByte) : new Response(byteByByte));
+      const body = byteByByte(text);
+      const respond = () => (isStream ? streamed(body) : new Response(body));
 
       const received = await call(respond, request, path);
 
@@ -168,33 +180,35 @@ describe("charges", () => {
 
   it("East Asian characters at about three times the others", async (t) => {
     const { budget, inUse } = setUp(t);
-    const { countTokens: _, ...rest } = budget;
-    const send = limitModelFetch({ ...rest, fetch: async () => streamed("") });
+    const { countTokens: _, ...withDefaultCounter } = budget;
+    const send = limitModelFetch({ ...withDefaultCounter, fetch: async () => streamed("") });
     const body = JSON.stringify({ model: "m", input: `${"人".repeat(1_000)}${"a".repeat(1_000)}` });
 
     await (await send("http://model.test/v1/responses", { method: "POST", body })).text();
 
+    // 1,000 × 0.8 + 1,000 × 0.25, and 6 for the JSON around them.
     assert.equal((await inUse()).input, 1_056);
   });
 
+  // A file has a flat estimate. A caller must not get that rate for a long text by labelling it as a file.
   const text = "a".repeat(10_000);
   const file = { type: "file", text };
   const source = { type: "base64", data: text };
-  for (const [name, body, isText] of [
-    ["a request", file, true],
-    ["a message", { messages: [{ role: "user", ...file }] }, true],
-    ["the input of a tool", { messages: [{ content: [{ input: { content: [file] } }] }] }, true],
-    ["a schema", { tools: [{ parameters: file }] }, true],
-    ["the result of a tool", { messages: [{ content: [{ content: [{ source }] }] }] }, false],
-    ["a list of inputs", { input: [{ role: "user", content: [image] }] }, false],
+  for (const [name, body, countsAs] of [
+    ["a request", file, "text"],
+    ["a message", { messages: [{ role: "user", ...file }] }, "text"],
+    ["the input of a tool", { messages: [{ content: [{ input: { content: [file] } }] }] }, "text"],
+    ["a schema", { tools: [{ parameters: file }] }, "text"],
+    ["the result of a tool", { messages: [{ content: [{ content: [{ source }] }] }] }, "a file"],
+    ["a list of inputs", { input: [{ role: "user", content: [image] }] }, "a file"],
   ] as const)
-    it(`a file's type in ${name} as ${isText ? "text" : "a file"}`, async (t) => {
+    it(`a file's type in ${name} as ${countsAs}`, async (t) => {
       const { call, inUse } = setUp(t, { countTokens: ({ length }) => length });
 
       await (await call(() => streamed(""), body)).text();
 
       const { input = 0 } = await inUse();
-      if (isText) assert.ok(input > text.length, `${input}`);
+      if (countsAs === "text") assert.ok(input > text.length, `${input}`);
       else assert.ok(input > 1_600 && input < 1_700, `${input}`);
     });
 
@@ -229,7 +243,7 @@ describe("charges", () => {
       model: { modelId: "m" },
     });
 
-    assert.equal((await inUse()).output, 42);
+    assert.equal((await inUse()).output, 2 + 40);
   });
 });
 

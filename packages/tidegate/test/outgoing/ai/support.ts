@@ -1,4 +1,6 @@
-// Shared by the tests of tidegate/ai: budgets on a manual clock, and responses as providers write them.
+// Shared by the tests of tidegate/ai, which charges the calls of a language model to a budget: a policy and a key.
+// setUp() creates such a budget on a manual clock, in front of a fake provider. The other helpers write responses as
+// real providers do.
 
 import { concurrency, createLimiter, manualClock, type PolicyOptions, tokenBucket } from "tidegate";
 import { type BudgetOptions, limitModelFetch } from "tidegate/ai";
@@ -8,6 +10,7 @@ import { createManualTimer } from "../../middleware/manual-timer.ts";
 /** The library's estimate for an answer without a maximum. */
 export const DEFAULT_OUTPUT_TOKENS = 4_096;
 
+/** A bucket that is named after its unit. It refills so slowly that a test can read the charges from it. */
 const bucket = (unit: string, capacity = 500_000) =>
   tokenBucket({ name: unit, unit, capacity, refill: "1/1h" });
 const streams = concurrency({ name: "streams", limit: 5, ttl: "30s" });
@@ -16,6 +19,7 @@ const limits = [
   streams,
 ];
 
+/** "user" counts every unit, "org" is a further budget for the same call, and "trial" only reports its denials. */
 export const policies: Record<string, PolicyOptions> = {
   user: {
     limits,
@@ -35,6 +39,8 @@ export const policies: Record<string, PolicyOptions> = {
 export const USER = { policy: "user", key: "ada" };
 /** Microdollars per token of the model "m". */
 const prices = { m: { input: 1, output: 10, cacheRead: 0.1, cacheWrite: 2, cacheWriteLong: 4 } };
+
+/** The paths of OpenAI's and of Anthropic's API. */
 export const CHAT = "/v1/chat/completions";
 export const MESSAGES = "/v1/messages";
 
@@ -42,6 +48,7 @@ export const MESSAGES = "/v1/messages";
 export const sse = (...events: object[]) =>
   events.map((event) => `data: ${JSON.stringify(event)}\r\n\r\n`).join("");
 
+/** A response of server-sent events. */
 export const streamed = (body: string | ReadableStream) =>
   new Response(body, { headers: { "content-type": "text/event-stream" } });
 
@@ -98,7 +105,7 @@ export function setUp(t: Scope, options: Partial<BudgetOptions> = {}) {
   return { limiter, timer, budget, reports, call, inUse };
 }
 
-/** A stream that the test writes. */
+/** Opens a streamed response whose pieces the test writes by hand. Pass `answer` to call(). */
 export function open() {
   const { readable, writable } = new TransformStream<Uint8Array>();
   const writer = writable.getWriter();

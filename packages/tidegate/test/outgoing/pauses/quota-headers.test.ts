@@ -1,4 +1,7 @@
-// The headers of other APIs. The table with the sources is read from docs/api-headers.md.
+// Reads the rate limit headers of other APIs. readQuotas() returns each quota as the units that remain and the time
+// until its reset, and readWaitMs() returns the wait that Retry-After and its relatives ask for. In the IETF drafts of
+// RateLimit, `r` or `a` is what remains, and `t` or `w` the seconds until the reset. It is always 07:28:00 UTC on 21
+// October 2026, which is 1792567680 in Unix seconds.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -21,25 +24,32 @@ function quotasOf(lines: readonly string[], nowMs = NOW_MS): string {
   return quotas.map(({ remaining, resetAfterMs }) => `${remaining} for ${resetAfterMs}`).join(", ");
 }
 
+/** Returns the rows of the page's table, which begin with a link. Each describes 50 units that reset in 30 s. */
+const readDocumentedRows = () => readFileSync(PAGE, "utf8").match(/^\| \[.*/gm)!;
+/** Returns each `Name: value` that a row has in backticks. */
+const headerLinesIn = (row: string) => row.match(/(?<=`)[\w-]+: [^`]+/g)!;
+
 test("the headers of each source in the documentation are read", () => {
-  const tableRows = readFileSync(PAGE, "utf8").match(/^\| \[.*/gm)!;
-  for (const row of tableRows) {
-    const headerLines = row.match(/(?<=`)[\w-]+: [^`]+/g)!;
-    assert.equal(quotasOf(headerLines), "50 for 30000", row);
+  for (const row of readDocumentedRows()) {
+    assert.equal(quotasOf(headerLinesIn(row)), "50 for 30000", row);
   }
 });
 
 for (const [text, ms] of [
+  // Seconds from now.
   ["0", 0],
   ["0s", 0],
   ["2.007", 2_007],
+  // Unix time in seconds, in milliseconds, and in the past.
   ["1792567710.123", 30_123],
   ["1792567710500", 30_500],
   ["1470173023", 0],
+  // The three dates of HTTP, and ISO 8601.
   ["Wed, 21 Oct 2026 07:28:30 GMT", 30_000],
   ["Wednesday, 21-Oct-26 07:28:30 GMT", 30_000],
   ["Sun Nov  1 07:28:00 2026", 11 * 86_400_000],
   ["2026-10-21T09:28:30.250+02:00", 30_250],
+  // Durations as Go writes them, rounded up.
   ["6m0s", 360_000],
   ["2m59.56s", 179_560],
   ["1h0m1s", 3_601_000],
@@ -60,6 +70,7 @@ for (const [text, ms] of [
 }
 
 const QUOTAS: [name: string, lines: string[], expected: string][] = [
+  // The IETF drafts.
   [
     "each item of a list is a quota",
     ['RateLimit: "a"; r=1; t=2, "b";t=9;r=3;pk=:QQ==:'],
@@ -98,6 +109,7 @@ const QUOTAS: [name: string, lines: string[], expected: string][] = [
     "0 for 2000",
   ],
   ["a policy without a window gives no reset", ["RateLimit: a;r=0", "RateLimit-Policy: a;q=2"], ""],
+  // A header for each number.
   [
     "repeated headers form pairs",
     ["RateLimit-Remaining: 1, 3", "RateLimit-Reset: 2, 9"],
@@ -134,13 +146,16 @@ for (const [name, lines, expected] of QUOTAS) {
 }
 
 test("a quota in two forms has the more exact reset", () => {
-  const beside = (seconds: number) =>
+  const withRelativeReset = (seconds: number) =>
     quotasOf([...UNIX_RESET, `RateLimit: "a";r=5;t=${seconds}`], NOW_MS + 400);
-  assert.equal(beside(30), "5 for 29600");
-  assert.equal(beside(29), "5 for 29000");
-  assert.equal(beside(60), "5 for 29600, 5 for 60000");
+  // 400 ms have passed, so the Unix reset is 29.6 s away. A reset that is far from it belongs to another quota.
+  assert.equal(withRelativeReset(30), "5 for 29600");
+  assert.equal(withRelativeReset(29), "5 for 29000");
+  assert.equal(withRelativeReset(60), "5 for 29600, 5 for 60000");
 });
 
+// Date is rounded down to a second, and the response may take another to arrive. Within those two seconds our clock is
+// believed, up to the latest time at which the response can have been sent. Outside them, Date replaces it.
 for (const [aheadMs, ms] of [
   [900, 29_100],
   [1_200, 29_000],

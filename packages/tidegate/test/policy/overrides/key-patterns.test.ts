@@ -1,4 +1,6 @@
-// The most specific pattern wins, in whatever order the patterns were added.
+// KeyPatterns finds the override of a key. An entry is stored under an exact key, an IP range, or a pattern with one
+// "*". The most specific entry wins, in whatever order they were added. A callback of find() may decline an entry, such
+// as an expired one, and the next less specific one is then tried.
 
 import assert from "node:assert/strict";
 import { fc } from "tidegate-test-support/fast-check";
@@ -16,6 +18,7 @@ function patternsOf(texts: readonly string[]): KeyPatterns<string> {
 }
 
 const LOOKUPS: [patterns: string[], key: string, found: string | undefined][] = [
+  // A star matches any text, also an empty one.
   [[], "a", undefined],
   [["a"], "a", "a"],
   [["a"], "A", undefined],
@@ -98,24 +101,28 @@ for (const [patterns, key, found] of LOOKUPS) {
 const LENGTH = "a key or pattern of 1 to 1024 characters";
 const UNIQUE = "unique among the keys and patterns";
 const RANGE = 'an IP range such as "10.0.0.0/8" or "2001:db8::/32"';
-const REJECTIONS: [before: string[], pattern: unknown, message: string][] = [
+const REJECTIONS: [earlierKeys: string[], pattern: unknown, message: string][] = [
+  // No key or pattern.
   [[], "", `${LENGTH}, got ""`],
   [[], "x".repeat(1_025), `${LENGTH}, got "${"x".repeat(77)}..."`],
   [[], undefined, `${LENGTH}, got nothing`],
   [[], 7, `${LENGTH}, got 7`],
   [[], "**", 'a key, or a pattern with one "*", got "**"'],
   [[], "a*b*c", 'a key, or a pattern with one "*", got "a*b*c"'],
+  // Duplicates, also in another spelling.
   [["a"], "a", `${UNIQUE}, got "a"`],
   [["*"], "*", `${UNIQUE}, got "*"`],
   [["ab*", "a*b"], "a*b", `${UNIQUE}, got "a*b"`],
   [["yaczf*", "glbpp*"], "yaczf*", `${UNIQUE}, got "yaczf*"`],
   [["10.1.2.3"], "::ffff:10.1.2.3", `${UNIQUE}, got "::ffff:10.1.2.3"`],
   [["2001:db8::/32"], "2001:DB8:0::/32", `${UNIQUE}, got "2001:DB8:0::/32"`],
+  // Malformed ranges.
   [[], "10.0.0.0/33", `${RANGE}, got "10.0.0.0/33"`],
   [[], "10.0/16", `${RANGE}, got "10.0/16"`],
   [[], "10.0.0.0/255.0.0.0", `${RANGE}, got "10.0.0.0/255.0.0.0"`],
   [[], "10.0.0.0-10.0.0.255", `${RANGE}, got "10.0.0.0-10.0.0.255"`],
   [[], "2001:db8::/129", `${RANGE}, got "2001:db8::/129"`],
+  // Addresses and ranges that would not match what their author means.
   [[], "10.1.2.3/8", '"10.0.0.0/8", the start of the range, got "10.1.2.3/8"'],
   [[], "2001:db8::9/64", '"2001:db8::/64", the start of the range, got "2001:db8::9/64"'],
   [
@@ -136,29 +143,30 @@ const REJECTIONS: [before: string[], pattern: unknown, message: string][] = [
   ),
 ];
 
-for (const [before, pattern, message] of REJECTIONS) {
+for (const [earlierKeys, pattern, message] of REJECTIONS) {
   test(`rejects: ${message}`, () => {
+    // The table validates the keys. Blocked keys have no limits to compile, so its callback must not be called.
     const table = new OverrideTable("api", {}, assert.fail as never);
-    const keys = [...before, pattern as string];
+    const keys = [...earlierKeys, pattern as string];
     const fill = () => table.fill(keys.map((key) => ({ key, blocked: true })));
-    const field = `policies.api.overrides[${before.length}].key`;
+    const field = `policies.api.overrides[${earlierKeys.length}].key`;
 
     assertRejected(fill, field, `${field} must be ${message}`);
-    assert.equal(table.size, before.length);
+    assert.equal(table.size, earlierKeys.length);
   });
 }
 
 test("if an entry is not accepted, the next less specific one applies", () => {
   const patterns = patternsOf(["*", "ab", "a*", "*b", "b*"]);
-  const asked: string[] = [];
+  const offered: string[] = [];
 
   const found = patterns.find("ab", (entry) => {
-    asked.push(entry);
+    offered.push(entry);
     return entry === "*";
   });
 
   assert.equal(found, "*");
-  assert.deepEqual(asked, ["ab", "a*", "*b", "*"]);
+  assert.deepEqual(offered, ["ab", "a*", "*b", "*"]);
   assert.equal(
     patterns.find("ab", () => false),
     undefined,
@@ -216,10 +224,29 @@ function findSlowly(patterns: readonly string[], key: string, accepted: Readonly
   return fitting.toSorted((a, b) => (rankOf(a) < rankOf(b) ? 1 : -1))[0];
 }
 
+/** Looks each key up twice: among all patterns, and among the accepted ones. */
+function assertAgreesWithScan(
+  entries: [pattern: string, isAccepted: boolean][],
+  keys: string[],
+): void {
+  const all = entries.map(([pattern]) => pattern);
+  const accepted = new Set(
+    entries.filter(([, isAccepted]) => isAccepted).map(([pattern]) => pattern),
+  );
+  const patterns = patternsOf(all);
+
+  for (const key of keys) {
+    assert.equal(patterns.find(key), findSlowly(all, key, new Set(all)));
+    const found = patterns.find(key, (entry) => accepted.has(entry));
+    assert.equal(found, findSlowly(all, key, accepted));
+  }
+}
+
 test("finds the same entries as a linear scan", async () => {
   const piece = fc.oneof(
     fc.string({ unit: fc.constantFrom("a", "b"), maxLength: 4 }),
     fc.string({ unit: fc.constantFrom("a", "b", ":", "é", "💧"), maxLength: 8 }),
+    // These two have the same hash.
     fc.constantFrom("yaczf", "glbpp"),
   );
   const pattern = fc.oneof(
@@ -239,16 +266,7 @@ test("finds the same entries as a linear scan", async () => {
         maxLength: 40,
       }),
       fc.array(key, { minLength: 1, maxLength: 10 }),
-      (written, keys) => {
-        const all = written.map(([text]) => text);
-        const accepted = new Set(written.filter(([, accept]) => accept).map(([text]) => text));
-        const patterns = patternsOf(all);
-        for (const text of keys) {
-          assert.equal(patterns.find(text), findSlowly(all, text, new Set(all)));
-          const found = patterns.find(text, (entry) => accepted.has(entry));
-          assert.equal(found, findSlowly(all, text, accepted));
-        }
-      },
+      assertAgreesWithScan,
     ),
     { numRuns: sized(2_000) },
   );
@@ -265,30 +283,35 @@ function rangeOf(bits: string, isV6: boolean): string {
   return `${address}/${11 + bits.length}`;
 }
 
+/** Adds each range, or deletes it if it is present. After each change, the client must be in the smallest one. */
+function assertSmallestRangeIsFound(
+  toggledPrefixes: string[],
+  clientBits: string,
+  isV6: boolean,
+): void {
+  const patterns = new KeyPatterns<string>();
+  const present = new Set<string>();
+
+  for (const prefix of toggledPrefixes) {
+    if (present.has(prefix)) {
+      present.delete(prefix);
+      patterns.set(rangeOf(prefix, isV6), undefined);
+    } else {
+      present.add(prefix);
+      patterns.set(rangeOf(prefix, isV6), prefix);
+    }
+
+    // All of these begin the same text, so the longest sorts last.
+    const matching = [...present].filter((candidate) => clientBits.startsWith(candidate));
+    assert.equal(patterns.find(rangeOf(clientBits, isV6)), matching.sort().at(-1));
+  }
+}
+
 test("finds the smallest range while ranges are added and deleted", async () => {
   const bits = (minLength: number) =>
     fc.string({ unit: fc.constantFrom("0", "1"), minLength, maxLength: 10 });
-  const agrees = fc.property(
-    fc.array(bits(0), { size: "large" }),
-    bits(10),
-    fc.boolean(),
-    (toggled, client, isV6) => {
-      const patterns = new KeyPatterns<string>();
-      const present = new Set<string>();
-      for (const prefix of toggled) {
-        if (present.has(prefix)) {
-          present.delete(prefix);
-          patterns.set(rangeOf(prefix, isV6), undefined);
-        } else {
-          present.add(prefix);
-          patterns.set(rangeOf(prefix, isV6), prefix);
-        }
-
-        const matching = [...present].filter((one) => client.startsWith(one));
-        const longest = matching.sort().at(-1);
-        assert.equal(patterns.find(rangeOf(client, isV6)), longest);
-      }
-    },
-  );
-  await fc.assert(agrees, { numRuns: sized(1_000, 25) });
+  const prefixes = fc.array(bits(0), { size: "large" });
+  await fc.assert(fc.property(prefixes, bits(10), fc.boolean(), assertSmallestRangeIsFound), {
+    numRuns: sized(1_000, 25),
+  });
 });

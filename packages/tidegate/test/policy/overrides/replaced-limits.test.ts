@@ -1,5 +1,6 @@
 // Which limit of a policy an override replaces. They are matched by id: a limit's name, or else its unit and window,
-// such as "/1m" or "tokens/1d".
+// such as "/1m" or "tokens/1d". A limit with a new name is added instead. If the policy changes, the override follows
+// its limit to the new id where that is unambiguous, and otherwise causes a warning.
 
 import assert from "node:assert/strict";
 import {
@@ -15,8 +16,8 @@ import { test } from "vitest";
 
 const per = (window: string, limit: number, name?: string) => fixedWindow({ limit, window, name });
 
-/** Creates a limiter. `override` sets the limits of one key, and `sizes` lists the size of each limit that it has. */
-function create(api: PolicyOptions) {
+/** Creates a limiter. `overrideWith` sets the limits of one key, and `sizes` lists the size of each of its limits. */
+function createApi(api: PolicyOptions) {
   const warnings: string[] = [];
   const limiter = createLimiter({
     policies: { api },
@@ -25,7 +26,7 @@ function create(api: PolicyOptions) {
   return {
     limiter,
     warnings,
-    override: (...limits: Limit[]) => limiter.setOverride("api", "k", { limits }),
+    overrideWith: (...limits: Limit[]) => limiter.setOverride("api", "k", { limits }),
     sizes: (choice?: LimitChoice) =>
       limiter.describe("api", "k", choice).limits.map(({ limit }) => limit),
   };
@@ -35,51 +36,60 @@ test("two limits with one id are rejected in a policy, a plan, an override and a
   const twins = [per("1m", 1), per("60s", 2)];
   const limits = [per("1m", 1)];
   for (const act of [
-    () => create({ limits: twins }),
-    () => create({ limits, plans: { pro: twins } }),
-    () => create({ limits }).override(...twins),
-    () => create({ limits }).sizes({ limits: twins }),
+    () => createApi({ limits: twins }),
+    () => createApi({ limits, plans: { pro: twins } }),
+    () => createApi({ limits }).overrideWith(...twins),
+    () => createApi({ limits }).sizes({ limits: twins }),
   ]) {
     assert.throws(act, /"\/1m" twice; give these limits names/);
   }
 });
 
 test("a burst needs no name, also in an override", () => {
-  const { override, sizes } = create({ limits: burst({ rate: "10/s", upTo: "15/s", for: "5s" }) });
-  override({ algorithm: "burst", rate: "100/s", upTo: "150/s", for: "5s" });
+  const { overrideWith, sizes } = createApi({
+    limits: burst({ rate: "10/s", upTo: "15/s", for: "5s" }),
+  });
+  overrideWith({ algorithm: "burst", rate: "100/s", upTo: "150/s", for: "5s" });
+  // A burst is two buckets: 100 + 5 × (150 − 100) units, and one second at 150.
   assert.deepEqual(sizes(), [350, 150]);
 });
 
-test("a limit that matches none is rejected with the ids, and a name chooses one", () => {
+test("a limit that matches none is rejected with the ids", () => {
   const limits = [per("1m", 5), per("1d", 100, "day")];
-  const { override, sizes } = create({ limits });
+  const { overrideWith } = createApi({ limits });
   for (const limit of [per("1h", 9), per("1d", 9), per("1h", 9, "/1s")]) {
-    assert.throws(() => override(limit), /"\/1m" or "day", got/);
+    assert.throws(() => overrideWith(limit), /"\/1m" or "day", got/);
     assert.throws(
-      () => create({ limits, overrides: [{ key: "k", limits: [limit] }] }),
+      () => createApi({ limits, overrides: [{ key: "k", limits: [limit] }] }),
       /"\/1m" or "day", got/,
     );
   }
+});
 
+test("a name chooses the limit to replace, or adds one", () => {
+  const { overrideWith, sizes } = createApi({ limits: [per("1m", 5), per("1d", 100, "day")] });
+
+  // "api-1m" is the name that the unnamed limit has in decisions.
   const expected = { "/1m": [9, 100], "api-1m": [9, 100], day: [5, 9], more: [5, 100, 9] };
   for (const [name, after] of Object.entries(expected)) {
-    override(per("1h", 9, name));
+    overrideWith(per("1h", 9, name));
     assert.deepEqual(sizes(), after, name);
   }
 
-  override(per("1h", 9, "/1h"));
+  // An id that the policy lacks adds nothing. It applies once a request brings such a limit.
+  overrideWith(per("1h", 9, "/1h"));
   assert.deepEqual(sizes(), [5, 100]);
   assert.deepEqual(sizes({ limits: [per("1h", 1)] }), [9]);
 });
 
 test("a single limit is not replaced by permits, by another unit, or by one of two", () => {
-  const { override } = create({ limits: [per("1m", 5)] });
+  const { overrideWith } = createApi({ limits: [per("1m", 5)] });
   for (const limits of [
     [concurrency({ limit: 1, ttl: "1m" })],
     [{ ...per("1m", 9), unit: "tokens" }],
     [per("1s", 1), per("1h", 9)],
   ]) {
-    assert.throws(() => override(...limits), /must match the id of a limit, "\/1m"/);
+    assert.throws(() => overrideWith(...limits), /must match the id of a limit, "\/1m"/);
   }
 });
 
@@ -90,39 +100,43 @@ test("an override never switches off the limit of another unit", () => {
     { inPolicy: undefined, inOverride: "api" },
     { inPolicy: "day", inOverride: "day" },
   ]) {
-    const { override } = create({ limits: [tokens(inPolicy)] });
+    const { overrideWith } = createApi({ limits: [tokens(inPolicy)] });
     assert.throws(
-      () => override(per("1d", 900, inOverride)),
+      () => overrideWith(per("1d", 900, inOverride)),
       /unit must be "tokens", as in the limit/,
     );
   }
+});
 
-  // The same holds if the policy's limit changes its unit under an existing override.
-  const { limiter, override, sizes, warnings } = create({ limits: [per("1d", 5, "day")] });
-  override(per("1d", 9, "day"));
+test("a limit that changes its unit under an override is no longer replaced", () => {
+  const { limiter, overrideWith, sizes, warnings } = createApi({ limits: [per("1d", 5, "day")] });
+  overrideWith(per("1d", 9, "day"));
   limiter.setPolicy("api", { limits: [tokens("day")] });
   assert.deepEqual(sizes(), [100, 9]);
   assert.equal(warnings.length, 1);
 });
 
 test("an override of a plan's limit leaves the other plans alone, and warns once", () => {
-  const { override, sizes, warnings } = create({
+  const { overrideWith, sizes, warnings } = createApi({
     limits: [per("1m", 5)],
     plans: { pro: [per("1d", 100), per("1m", 50)] },
   });
 
-  override(per("1d", 900));
+  overrideWith(per("1d", 900));
   assert.deepEqual(sizes({ plan: "pro" }), [900, 50]);
   assert.equal(warnings.length, 0);
 
+  // Without the plan, the override finds no limit to replace. Only the first lookup warns.
   assert.deepEqual(sizes(), [5]);
   assert.deepEqual(sizes(), [5]);
   assert.equal(warnings.length, 1);
 });
 
 test("an override whose limit is gone is reported, and replaces nothing until that returns", () => {
-  const { limiter, override, sizes, warnings } = create({ limits: [per("1m", 5), per("1d", 100)] });
-  override(per("1m", 50));
+  const { limiter, overrideWith, sizes, warnings } = createApi({
+    limits: [per("1m", 5), per("1d", 100)],
+  });
+  overrideWith(per("1m", 50));
 
   limiter.setPolicy("api", { limits: [per("1d", 100)] });
   assert.match(warnings.join(), /no longer has the limit "\/1m"/);
@@ -142,8 +156,8 @@ test("an override follows its limit to another id, and back", () => {
     { before: [per("1s", 10), day], after: [per("1s", 10, "burst"), day], expected: [50, 100] },
     { before: [per("1s", 10), tokens], after: [per("1m", 600), tokens], expected: [50, 100] },
   ] as const) {
-    const { limiter, override, sizes, warnings } = create({ limits: before });
-    override(per("1s", 50, before[0].name));
+    const { limiter, overrideWith, sizes, warnings } = createApi({ limits: before });
+    overrideWith(per("1s", 50, before[0].name));
 
     for (const limits of [after, before]) {
       limiter.setPolicy("api", { limits });
@@ -160,8 +174,8 @@ test("an override does not follow to permits, to another unit, or to one of two"
     [{ ...per("1s", 1), unit: "tokens" }],
     [per("1m", 1), per("1h", 1)],
   ]) {
-    const { limiter, override, sizes, warnings } = create({ limits: [per("1s", 5)] });
-    override(per("1s", 50));
+    const { limiter, overrideWith, sizes, warnings } = createApi({ limits: [per("1s", 5)] });
+    overrideWith(per("1s", 50));
 
     limiter.setPolicy("api", { limits });
 
@@ -172,12 +186,12 @@ test("an override does not follow to permits, to another unit, or to one of two"
 });
 
 test("an override follows in each plan, and leaves a plan's further limit alone", () => {
-  const policy = (own: string, ...pro: string[]) => ({
-    limits: [per(own, 1)],
-    plans: { pro: pro.map((window) => per(window, 2)) },
+  const policy = (defaultWindow: string, ...proWindows: string[]) => ({
+    limits: [per(defaultWindow, 1)],
+    plans: { pro: proWindows.map((window) => per(window, 2)) },
   });
-  const { limiter, override, sizes, warnings } = create(policy("1s", "1s"));
-  override(per("1s", 50));
+  const { limiter, overrideWith, sizes, warnings } = createApi(policy("1s", "1s"));
+  overrideWith(per("1s", 50));
 
   for (const next of [policy("1m", "1s"), policy("1m", "1m")]) {
     limiter.setPolicy("api", next);

@@ -1,4 +1,5 @@
-// A policy with `regions` splits its limits between them by weight.
+// Regions that have no common store split a policy's limits by the weights in `regions`. Each limiter enforces only the
+// part of its own `region`, rounded down to at least one unit. In most tests "eu" has three quarters, and "us" one.
 
 import assert from "node:assert/strict";
 import { wrapStore } from "tidegate/internal";
@@ -37,15 +38,16 @@ function limiterIn(region: string | undefined, options: Partial<LimiterOptions> 
 }
 
 test("each region gets its part of the limits and of the limits in overrides", () => {
-  const parts = (region: string, key?: string) => {
+  const sizesIn = (region: string, key?: string) => {
     const { limits } = limiterIn(region).describe("api", key);
     return limits.map(({ limit }) => limit);
   };
 
-  assert.deepEqual(parts("eu"), [75, 7]);
-  assert.deepEqual(parts("us"), [25, 2]);
-  assert.deepEqual(parts("eu", "vip"), [75, 6]);
-  assert.deepEqual(parts("us", "vip"), [25, 2]);
+  // Parts of the bucket of 100 and the window of 10. For "vip", a window of 8 replaces the latter.
+  assert.deepEqual(sizesIn("eu"), [75, 7]);
+  assert.deepEqual(sizesIn("us"), [25, 2]);
+  assert.deepEqual(sizesIn("eu", "vip"), [75, 6]);
+  assert.deepEqual(sizesIn("us", "vip"), [25, 2]);
 });
 
 test("each region's bucket refills at exactly its part of the rate", () => {
@@ -58,6 +60,7 @@ test("each region's bucket refills at exactly its part of the rate", () => {
 });
 
 test("a part that is not exact is rounded down", () => {
+  // Capacity × units of the rate is near the bound of exact doubles already, so a weight of 997 does not fit in.
   const whole = tokenBucket({ capacity: 1_000_000_000, refill: "4000037/s" });
   const part = partOfLimit(numbersOf(whole), 997, 1_000);
   assert.ok(part.algorithm === "token-bucket");
@@ -66,35 +69,36 @@ test("a part that is not exact is rounded down", () => {
   assert.ok(part.limit * part.units < 2 ** 52, "the bucket's arithmetic stays exact");
 });
 
+function assertRejected(create: () => unknown, message: string): void {
+  assert.throws(create, (error) => {
+    assert.ok(error instanceof TidegateError);
+    assert.equal(error.code, "INVALID_OPTION");
+    assert.equal(error.message, message);
+    return true;
+  });
+}
+
 test("rejects invalid regions", () => {
-  const rejected = (make: () => unknown, message: string) => {
-    assert.throws(make, (error) => {
-      assert.ok(error instanceof TidegateError);
-      assert.equal(error.code, "INVALID_OPTION");
-      assert.equal(error.message, message);
-      return true;
-    });
-  };
   const limits = [fixedWindow({ limit: 10, window: "1m" })];
 
-  rejected(
+  assertRejected(
     () => limiterIn("asia"),
     'policies.api.regions must be an object with a weight for the limiter\'s region "asia", got {"eu":3,"us":1}',
   );
-  rejected(
+  assertRejected(
     () => limiterIn(undefined),
     'policies.api.regions must be an object with a weight for the limiter\'s region "", got {"eu":3,"us":1}',
   );
-  rejected(
+  assertRejected(
     () => limiterIn("eu", { policies: { api: { limits, regions: { eu: 0 } } } }),
     "policies.api.regions.eu must be a positive integer, got 0",
   );
-  rejected(
+  assertRejected(
     () => createLimiter({ region: "eu", policies: { api: { limits, regions } } }),
     'policies.api.regions must be left out for coordination "local", which gives each node the whole limit, ' +
       'got {"eu":3,"us":1}',
   );
-  rejected(
+  assertRejected(
     () => createLimiter({ region: "e".repeat(65), policies: { api: { limits } } }),
     `region must be a name of at most 64 characters, got "${"e".repeat(65)}"`,
   );
@@ -111,6 +115,7 @@ test("a limit that the weights cannot split is reported, wherever it comes from"
     // The second check must not repeat the warning.
     for (let time = 0; time < 2; time += 1)
       limiter.checkNow({ policy: "api", key: "k", ...request });
+    // Keep only the sum in each warning: " of LIMIT: they allow PARTS = TOTAL".
     return messages.map((message) => / of \d+: [^.]*/.exec(message)?.[0]);
   };
 

@@ -1,4 +1,6 @@
-// A node's share of a limit, for every algorithm. All shares together never exceed the limit.
+// While their store is down, nodes can each enforce a share of a limit: its units divided by the number of nodes,
+// rounded down, but at least one. partOfLimit() divides one limit, and shareOfPolicy() a whole policy. Both work on
+// limits whose options are parsed into numbers, which numbersOf() provides.
 
 import assert from "node:assert/strict";
 import {
@@ -21,7 +23,7 @@ import { hardLimit } from "../../support/any-limit.ts";
 import { createManualClock } from "../../support/manual-clock.ts";
 import { numbersOf } from "../../support/numbers-of.ts";
 
-const nodesArbitrary = fc.integer({ min: 1, max: 10 });
+const nodeCount = fc.integer({ min: 1, max: 10 });
 
 const shareOfLimit = (limit: Limit, nodes: number) => partOfLimit(numbersOf(limit), 1, nodes);
 
@@ -46,6 +48,7 @@ test("the refill rate of a bucket is divided exactly, even if its capacity canno
   };
   const bucket = tokenBucket({ capacity: 100, refill: "10/s", name: "b", soft: true });
 
+  // The whole bucket regains a unit every 100 ms, so one of N nodes does every N × 100 ms.
   assert.deepEqual(rateOf(shareOfLimit(bucket, 4)), { limit: 25, unitUs: 400_000 });
   assert.deepEqual(rateOf(shareOfLimit(bucket, 200)), { limit: 1, unitUs: 20_000_000 });
   const { algorithm, name, soft } = shareOfLimit(bucket, 4);
@@ -76,7 +79,7 @@ test("all shares together are at most the limit, or one unit for each node", asy
 
 test("a share can be divided again for more nodes, and the share of one node is the limit", async () => {
   await fc.assert(
-    fc.property(hardLimit, nodesArbitrary, (limit, nodes) => {
+    fc.property(hardLimit, nodeCount, (limit, nodes) => {
       const again = partOfLimit(shareOfLimit(limit, nodes), 1, 1);
       assert.deepEqual(again, shareOfLimit(limit, nodes));
       assert.equal(shareOfLimit(limit, 1).limit, numbersOf(limit).limit);
@@ -93,16 +96,18 @@ test("a share of a policy keeps its name and settings; the share of one node is 
   assert.equal(shareOfPolicy(policy, 1), policy);
 
   const share = shareOfPolicy(policy, 4);
-  // The third limit carries the debt of the window.
+  // A window gets a "debt bucket" of two shares beside it, for costs above one share. It has the window's name.
   assert.deepEqual(share.limitNames, ["minute", "burst", "minute"]);
   assert.deepEqual(
     share.limits.map(({ limit }) => limit),
     [25, 2, 50],
   );
+  // 75 % are reached with a quarter left: 6 of 25, and 0 of 2. The debt bucket appears as its window.
   assert.deepEqual(share.nearRemaining, [6, 0, 6]);
   assert.equal(share.name, "api");
   assert.equal(share.shadow, true);
   assert.equal(share.timeoutMs, 20);
+  // The width is the count of numbers in a key's state, and the debt bucket adds two.
   assert.equal(share.width, policy.width + 2);
   assert.notEqual(share.identity, policy.identity);
   assert.notEqual(share.identity, shareOfPolicy(policy, 3).identity);
@@ -110,7 +115,7 @@ test("a share of a policy keeps its name and settings; the share of one node is 
 
 test("units taken under one share count under the next", async () => {
   await fc.assert(
-    fc.property(hardLimit, nodesArbitrary, nodesArbitrary, (limit, before, after) => {
+    fc.property(hardLimit, nodeCount, nodeCount, (limit, nodesBefore, nodesAfter) => {
       const policy = createPolicy("api", { limits: [limit] });
       const store = new InMemory({ clock: createManualClock() });
       let permits = 0;
@@ -123,12 +128,12 @@ test("units taken under one share count under the next", async () => {
         return done ? part.cost : 0;
       };
 
-      const first = takeShare(before);
-      const second = takeShare(after);
+      const takenBefore = takeShare(nodesBefore);
+      const takenAfter = takeShare(nodesAfter);
 
-      assert.ok(first > 0);
+      assert.ok(takenBefore > 0);
       // All of one share is gone, so there is no whole one left.
-      assert.equal(second, 0);
+      assert.equal(takenAfter, 0);
     }),
   );
 });

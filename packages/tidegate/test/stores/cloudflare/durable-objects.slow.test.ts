@@ -1,4 +1,6 @@
-// The store in Durable Objects on a manual clock. Its objects keep nothing in memory, as if evicted after each call.
+// The store for Cloudflare spreads its keys over several Durable Objects, which it reaches through a binding. Here the
+// binding is a fake on a manual clock, whose objects keep nothing in memory, as if evicted after each call. Two shared
+// suites compare the store with a reference; most other tests make its objects fail.
 
 import assert from "node:assert/strict";
 import { type Clock, createLimiter, fixedWindow, manualClock } from "tidegate";
@@ -16,8 +18,10 @@ import { DurableObjectStore } from "../../../src/stores/cloudflare/durable-objec
 import { settled } from "../../support/manual-timer.ts";
 
 const limits = [fixedWindow({ limit: 1_000, window: "1d" })];
+const timerThatNeverFires = { after: () => () => {} };
 const waitUntil = () => {};
 
+/** Creates a binding whose objects run the real code of a Durable Object, each on a storage of its own. */
 function createBinding(clock: Clock): ObjectBinding {
   const storages = new Map<string, ObjectStorage>();
   return {
@@ -31,6 +35,7 @@ function createBinding(clock: Clock): ObjectBinding {
   };
 }
 
+// Random commands must get the same answers from a single object as from the memory store.
 equalsMemory(sized(40, 3), (clock) => {
   let storage: ObjectStorage;
   return {
@@ -47,6 +52,7 @@ test("random histories match the model", async () => {
     const store = durableObjectStore({ binding: createBinding(clock), waitUntil });
     return { store: protocolOf(store), idle: settled };
   });
+  // The command that a failure prints, to repeat its seed.
   const replay =
     "npm test -- packages/tidegate/test/stores/cloudflare/durable-objects.slow.test.ts --seed";
   for (let seed = SEED; seed < SEED + sized(10, 2); seed += 1)
@@ -57,10 +63,10 @@ test("a failing object has a circuit of its own, which later calls close without
   const clock = manualClock(Date.UTC(2026, 0, 1));
   const working = createBinding(clock);
   let isDown = true;
-  let fetches = 0;
+  let failedFetches = 0;
   const getByName = (name: string) => {
     if (name !== "tidegate-0" || !isDown) return working.getByName(name);
-    fetches += 1;
+    failedFetches += 1;
     return { fetch: () => Promise.reject(new Error("overloaded")) };
   };
   const states: string[] = [];
@@ -68,7 +74,7 @@ test("a failing object has a circuit of its own, which later calls close without
     store: durableObjectStore({ binding: { getByName }, waitUntil, objects: 2 }),
     policies: { api: { limits } },
     clock,
-    internal: { timer: { after: () => () => {} } },
+    internal: { timer: timerThatNeverFires },
     telemetry: { onCircuitChange: ({ node, state }) => states.push(`${node} ${state}`) },
   });
   const sourceOf = async (key: string) => (await limiter.check({ policy: "api", key })).source;
@@ -78,20 +84,21 @@ test("a failing object has a circuit of its own, which later calls close without
     assert.equal(await sourceOf("a"), "fallback");
     assert.equal(await sourceOf("b"), "store");
   }
-  assert.equal(fetches, 5, "five failures open the circuit");
+  assert.equal(failedFetches, 5, "five failures open the circuit");
 
+  // An open circuit lets one call through as a probe, once its pause has passed.
   for (const ms of [2_000, 2_000, -3_600_000]) {
     clock.advanceMs(ms);
     for (let count = 0; count < 3; count += 1) await sourceOf("a");
   }
-  assert.equal(fetches, 8, "one call after each pause, also if the clock steps back");
+  assert.equal(failedFetches, 5 + 3, "one call after each pause, also if the clock steps back");
 
   isDown = false;
   clock.advanceMs(2_000);
   assert.equal(await sourceOf("a"), "store");
   assert.deepEqual(
     states.slice(-3),
-    ["open", "half-open", "closed"].map((one) => `tidegate-0 ${one}`),
+    ["open", "half-open", "closed"].map((state) => `tidegate-0 ${state}`),
   );
 });
 
@@ -110,20 +117,20 @@ test("the default timeout is 500 ms", async () => {
 });
 
 const notFound = async () => new Response("", { status: 404 });
-const FAILING = { binding: { getByName: () => ({ fetch: notFound }) }, waitUntil };
+const FAILING_OPTIONS = { binding: { getByName: () => ({ fetch: notFound }) }, waitUntil };
 
 test("wrong options are rejected", () => {
   for (const field of ["binding", "waitUntil", "objects"])
-    assert.throws(() => durableObjectStore({ ...FAILING, [field]: 0 }), { field });
+    assert.throws(() => durableObjectStore({ ...FAILING_OPTIONS, [field]: 0 }), { field });
 
-  const store = durableObjectStore(FAILING);
+  const store = durableObjectStore(FAILING_OPTIONS);
   const api = { limits, coordination: "hybrid" } as const;
   assert.throws(() => createLimiter({ store, policies: { api } }), /"central"/);
 });
 
 test("a failing object gives the policy's answer", async () => {
   const limiter = createLimiter({
-    store: durableObjectStore(FAILING),
+    store: durableObjectStore(FAILING_OPTIONS),
     policies: { api: { limits } },
     telemetry: { onWarning() {} },
   });

@@ -1,4 +1,7 @@
-// Reservations in memory: their records, and the refunds in the ledger of their key.
+// Reservations in the memory store. Each has a record, with a receipt that says when its units would return by
+// themselves. A settlement refunds only units that have not returned yet. It also enters the refund in the key's
+// ledger, because the units of later reservations now return sooner. The bucket holds 100 units, and regains one a
+// second.
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow, type Limiter, tokenBucket } from "tidegate";
@@ -7,6 +10,7 @@ import { createPolicy } from "tidegate/internal/options";
 import type { LocalStore } from "tidegate-test-support/stores";
 import { it } from "vitest";
 
+const SECOND_US = 1_000_000;
 const BUCKET = tokenBucket({ name: "bucket", capacity: 100, refill: "1/s" });
 const DAILY = fixedWindow({ name: "daily", limit: 1_000, window: "1d" });
 
@@ -25,12 +29,13 @@ const EVENTS: Record<string, (limiter: Limiter, time: { us: number }) => Promise
   "a move to a table of another width": async (limiter) =>
     limiter.setPolicy("api", { limits: [BUCKET, DAILY] }),
   "a table that shrinks": async (limiter, time) => {
+    // 2,000 keys come and expire. Denied checks, which store nothing, sweep them away. Then the clock is put back.
     for (let key = 0; key < 2_000; key += 1) await limiter.check({ key: `${key}`, policy: "api" });
-    time.us += 1_000_000;
+    time.us += SECOND_US;
     for (let sweep = 0; sweep < 2_000; sweep += 1) {
       await limiter.check({ key: `never ${sweep}`, policy: "api", cost: 101 });
     }
-    time.us -= 1_000_000;
+    time.us -= SECOND_US;
   },
 };
 
@@ -38,15 +43,15 @@ for (const [name, event] of Object.entries(EVENTS)) {
   it(`a refund moves the receipts of later reservations, after ${name}`, async () => {
     const { time, limiter } = setUp();
     const request = { policy: "api", key: "k", cost: 30 };
-    const first = await limiter.reserve(request, { ttl: "5m" });
-    const second = await limiter.reserve(request, { ttl: "5m" });
+    const earlier = await limiter.reserve(request, { ttl: "5m" });
+    const later = await limiter.reserve(request, { ttl: "5m" });
     await limiter.check(request);
 
     await event(limiter, time);
-    await limiter.settle(first, 0);
-    // The units of the second have returned by now. Those in use belong to the check.
-    time.us += 30_000_000;
-    await limiter.settle(second, 0);
+    await limiter.settle(earlier, 0);
+    // The later reservation has moved up, so its 30 units return within 30 s. Those left in use belong to the check.
+    time.us += 30 * SECOND_US;
+    await limiter.settle(later, 0);
 
     assert.equal((await limiter.peek(request)).limits[0]!.remaining, 70);
   });
@@ -61,35 +66,44 @@ it("a reservation is settled only under its own key", async () => {
   assert.equal((await limiter.settle({ id, policy: "api", key: "a" }, 10)).remaining, 90);
 });
 
-it("random ids with the same beginning keep their own records", async () => {
+/** Makes all ids of reservations begin alike on their way into the store. */
+function withCommonIdPrefix(store: LocalStore): LocalStore {
   const prefixed = (id: string) => `the same ${id}`;
-  const { limiter } = setUp((store) => {
-    const run = store.run.bind(store);
-    store.run = (command) => {
-      if (command.kind === "settle") return run({ ...command, id: prefixed(command.id) });
-      if (command.kind !== "take") return run(command);
-      return run({ ...command, record: { ...command.record!, id: prefixed(command.record!.id) } });
-    };
-    return store;
-  });
-  const request = { policy: "api", key: "k", cost: 30 };
-  const first = await limiter.reserve(request);
-  const second = await limiter.reserve(request);
+  const run = store.run.bind(store);
+  store.run = (command) => {
+    if (command.kind === "settle") return run({ ...command, id: prefixed(command.id) });
+    if (command.kind !== "take") return run(command);
+    return run({ ...command, record: { ...command.record!, id: prefixed(command.record!.id) } });
+  };
+  return store;
+}
 
-  assert.equal((await limiter.settle(second, 10)).remaining, 60);
-  assert.equal((await limiter.settle(first, 20)).remaining, 70);
+it("random ids with the same beginning keep their own records", async () => {
+  const { limiter } = setUp(withCommonIdPrefix);
+  const request = { policy: "api", key: "k", cost: 30 };
+  const earlier = await limiter.reserve(request);
+  const later = await limiter.reserve(request);
+
+  assert.equal((await limiter.settle(later, 10)).remaining, 100 - 30 - 10);
+  assert.equal((await limiter.settle(earlier, 20)).remaining, 100 - 20 - 10);
 });
 
 it("a step back of the clock does not revive refunds that a later take has dropped", () => {
   const time = { us: 1_700_000_000_000_000 };
   const store = new InMemory({ clock: { now: () => time.us }, sweepSlots: 0 });
   const part = { policy: createPolicy("api", { limits: [BUCKET] }), key: "k", cost: 1 };
-  const take = () => store.run({ kind: "take", parts: [part], receiptUs: 10_000_000 }).receipts[0]!;
+  const take = () =>
+    store.run({ kind: "take", parts: [part], receiptUs: 10 * SECOND_US }).receipts[0]!;
   take();
   store.run({ kind: "give", part, takenAt: Number.POSITIVE_INFINITY });
 
-  time.us += 10_000_000;
-  const [first] = take().marks;
+  // The receipt expires, so the next take drops the refund from the ledger.
+  time.us += 10 * SECOND_US;
+  const [markBefore] = take().marks;
   time.us -= 1;
-  assert.deepEqual(take().marks, [first! + 1_000_000], "one unit of the bucket, a second, later");
+  assert.deepEqual(
+    take().marks,
+    [markBefore! + SECOND_US],
+    "one unit of the bucket, a second, later",
+  );
 });

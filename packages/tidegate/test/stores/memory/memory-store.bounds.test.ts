@@ -1,4 +1,6 @@
-// The memory store's bounds for all calls beyond a plain check: logs, permits, several keys as one request, ids.
+// The memory store stays within `maxBytes` also for logs, permits, lists of keys, and request ids. If it is full, it
+// evicts keys that are not being limited. If there are none, new keys "overflow" into counts that they share. Expired
+// keys are swept by later calls, a few at a time.
 // Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
@@ -6,6 +8,7 @@ import {
   concurrency,
   fixedWindow,
   type Limit,
+  type Limiter,
   type PolicyOptions,
   slidingLog,
   tokenBucket,
@@ -22,8 +25,10 @@ import { createTestLimiter } from "../../support/test-limiter.ts";
 const LOG_BYTES = 500;
 const PERMIT_BYTES = 570;
 const RECORD_BYTES = 264;
+/** The size of a key of one character under one window. */
+const SHORT_KEY_BYTES = 82;
 
-function create(policies: Record<string, PolicyOptions>, maxBytes: number) {
+function createBounded(policies: Record<string, PolicyOptions>, maxBytes: number) {
   const clock = createManualClock();
   const store = new InMemory({ clock, maxBytes, random: createSeededRandom(1) });
   const counters = { evicted: 0, overflowed: 0 };
@@ -40,14 +45,22 @@ function create(policies: Record<string, PolicyOptions>, maxBytes: number) {
   };
 }
 
-const hour = (limit: number) => [fixedWindow({ limit, window: "1h" })];
-const log = (limit: number): Limit[] => [slidingLog({ limit, window: "1h" })];
+const hourly = (limit: number) => [fixedWindow({ limit, window: "1h" })];
+const hourlyLog = (limit: number): Limit[] => [slidingLog({ limit, window: "1h" })];
+
+/** Checks the keys PREFIX0, PREFIX1 and so on under the policy "api", once each. */
+async function checkKeys(limiter: Limiter, prefix: string, count: number): Promise<void> {
+  for (let index = 0; index < count; index += 1) {
+    await limiter.check({ policy: "api", key: `${prefix}${index}` });
+  }
+}
 
 test("trap 8: logs of many new keys stay within maxBytes", async () => {
-  const { limiter, store, counters } = create({ api: { limits: log(3) } }, 100 * LOG_BYTES);
-  for (let index = 0; index < 5_000; index += 1) {
-    await limiter.check({ policy: "api", key: `k${index}` });
-  }
+  const { limiter, store, counters } = createBounded(
+    { api: { limits: hourlyLog(3) } },
+    100 * LOG_BYTES,
+  );
+  await checkKeys(limiter, "k", 5_000);
 
   assert.ok(store.size >= 98 && store.size <= 102, `${store.size} logs`);
   assert.equal(counters.evicted, 5_000 - store.size);
@@ -55,13 +68,14 @@ test("trap 8: logs of many new keys stay within maxBytes", async () => {
 });
 
 test("trap 8: logs that grow evict other keys, and stay within maxBytes", async () => {
-  const { limiter, clock, store } = create({ api: { limits: log(100_000) } }, 100 * LOG_BYTES);
+  const { limiter, clock, store } = createBounded(
+    { api: { limits: hourlyLog(100_000) } },
+    100 * LOG_BYTES,
+  );
   const usedOf = async (key: string) => {
     return 100_000 - (await limiter.peek({ policy: "api", key, cost: 0 })).remaining;
   };
-  for (let index = 0; index < 90; index += 1) {
-    await limiter.check({ policy: "api", key: `k${index}` });
-  }
+  await checkKeys(limiter, "k", 90);
   // Requests at different times are separate entries of 16 bytes.
   for (let count = 1; count <= 2_000; count += 1) {
     clock.advanceMs(1);
@@ -74,10 +88,11 @@ test("trap 8: logs that grow evict other keys, and stay within maxBytes", async 
 });
 
 test("a peek at a missing key evicts no other key", async () => {
-  const { limiter, store, counters } = create({ api: { limits: log(3) } }, 100 * LOG_BYTES);
-  for (let index = 0; index < 200; index += 1) {
-    await limiter.check({ policy: "api", key: `k${index}` });
-  }
+  const { limiter, store, counters } = createBounded(
+    { api: { limits: hourlyLog(3) } },
+    100 * LOG_BYTES,
+  );
+  await checkKeys(limiter, "k", 200);
 
   const { size } = store;
   const { evicted } = counters;
@@ -91,8 +106,8 @@ test("a peek at a missing key evicts no other key", async () => {
 });
 
 test("trap 9: a log that denies requests is not dropped", async () => {
-  for (const limits of [log(3), [...log(3), { ...hour(100)[0]!, name: "hour" }]]) {
-    const { limiter, store } = create({ api: { limits } }, 50 * LOG_BYTES);
+  for (const limits of [hourlyLog(3), [...hourlyLog(3), { ...hourly(100)[0]!, name: "hour" }]]) {
+    const { limiter, store } = createBounded({ api: { limits } }, 50 * LOG_BYTES);
     const check = (key: string, cost = 1) => limiter.check({ policy: "api", key, cost });
     await check("full", 3);
     await check("denied", 2);
@@ -107,7 +122,7 @@ test("trap 9: a log that denies requests is not dropped", async () => {
 });
 
 test("trap 9: keys with held permits are kept, and keys without are dropped", async () => {
-  const { limiter, clock, store, counters } = create(
+  const { limiter, clock, store, counters } = createBounded(
     { job: { limits: [concurrency({ limit: 2, ttl: "10m" })] } },
     50 * PERMIT_BYTES,
   );
@@ -120,23 +135,26 @@ test("trap 9: keys with held permits are kept, and keys without are dropped", as
   assert.ok(store.size <= 52, `${store.size} keys`);
   for (const permit of held) assert.equal(await limiter.extend(permit), true, permit.key);
 
-  const more = await Promise.all(Array.from({ length: 20 }, (_, index) => acquire(`more${index}`)));
+  const latecomers = await Promise.all(
+    Array.from({ length: 20 }, (_, index) => acquire(`more${index}`)),
+  );
   assert.ok(
-    more.every(({ allowed }) => allowed),
+    latecomers.every(({ allowed }) => allowed),
     "ten have room, and the others share counts",
   );
   assert.ok(counters.overflowed > 0);
 
   for (const permit of held) assert.equal((await limiter.settle(permit)).settled, true);
-  for (const permit of more) await limiter.settle(permit);
+  for (const permit of latecomers) await limiter.settle(permit);
   clock.advanceMs(600_000);
   assert.equal((await acquire("late")).allowed, true, "room again");
 });
 
 test("trap 8: keys that share a count and are denied take no room from others", async () => {
-  const policies = { user: { limits: hour(10) }, organisation: { limits: hour(5) } };
-  const { limiter, store, counters } = create(policies, 9_400);
-  const every = (user: string, organisation: string) => {
+  const policies = { user: { limits: hourly(10) }, organisation: { limits: hourly(5) } };
+  // Room for about 100 of these keys.
+  const { limiter, store, counters } = createBounded(policies, 9_400);
+  const checkBoth = (user: string, organisation: string) => {
     return limiter.check([
       { policy: "user", key: user },
       { policy: "organisation", key: organisation },
@@ -148,30 +166,31 @@ test("trap 8: keys that share a count and are denied take no room from others", 
   await limiter.check({ policy: "organisation", key: "full", cost: 5 });
 
   for (let index = 0; index < 5_000; index += 1) {
-    assert.equal((await every(`crowd${index}`, "full")).allowed, false);
+    assert.equal((await checkBoth(`crowd${index}`, "full")).allowed, false);
   }
   assert.ok(counters.evicted <= 2, `${counters.evicted} were forgotten`);
   assert.ok(store.size <= 101);
 
   for (let index = 0; index < 5_000; index += 1) {
-    await every(`user${index}`, `organisation${index}`);
+    await checkBoth(`user${index}`, `organisation${index}`);
   }
   assert.ok(store.size <= 110, `${store.size} keys of two policies`);
 });
 
 test("the keys of one list do not evict each other", async () => {
-  const policies = { user: { limits: hour(10) }, log: { limits: log(10) } };
-  for (const own of [1, 2, 3]) {
-    const { limiter, store } = create(policies, 82 * (own - 1) + 1);
+  const policies = { user: { limits: hourly(10) }, log: { limits: hourlyLog(10) } };
+  for (const keysWithRoom of [1, 2, 3]) {
+    // A store takes a new key as long as one byte is free.
+    const { limiter, store } = createBounded(policies, SHORT_KEY_BYTES * (keysWithRoom - 1) + 1);
     const requests = ["user", "log"].flatMap((policy) => {
       return ["a", "b", "c"].map((key) => ({ policy, key, cost: 2 }));
     });
 
     assert.equal((await limiter.check(requests)).allowed, true);
     assert.equal(store.size, 6, "the others share counts");
-    for (const { policy, key } of requests.slice(0, own)) {
+    for (const { policy, key } of requests.slice(0, keysWithRoom)) {
       const { remaining } = await limiter.peek({ policy, key, cost: 0 });
-      assert.equal(remaining, 8, `${policy}:${key} of ${own}`);
+      assert.equal(remaining, 8, `${policy}:${key} of ${keysWithRoom}`);
     }
   }
 });
@@ -181,60 +200,56 @@ test("expired keys of both policies of a list are swept", async () => {
     user: { limits: [fixedWindow({ limit: 5, window: "1s" })] },
     log: { limits: [slidingLog({ limit: 5, window: "1s" })] },
   };
-  const { limiter, clock, store } = create(policies, 100_000_000);
-  const every = (key: string) => {
+  const { limiter, clock, store } = createBounded(policies, 100_000_000);
+  const checkBoth = (key: string) => {
     return limiter.check([
       { policy: "user", key },
       { policy: "log", key },
     ]);
   };
-  for (let index = 0; index < 2_000; index += 1) await every(`old${index}`);
+  for (let index = 0; index < 2_000; index += 1) await checkBoth(`old${index}`);
   assert.equal(store.size, 4_000);
 
   clock.advanceMs(1_000);
-  for (let index = 0; index < 2_500; index += 1) await every(`new${index}`);
+  for (let index = 0; index < 2_500; index += 1) await checkBoth(`new${index}`);
   assert.equal(store.size, 5_000, "the old ones of both are gone");
 });
 
 test("keys are swept after their limits get another window", async () => {
-  const { limiter, clock, store } = create({ api: { limits: log(5) } }, 100_000_000);
-  for (let index = 0; index < 1_000; index += 1) {
-    await limiter.check({ policy: "api", key: `old${index}` });
-  }
+  const { limiter, clock, store } = createBounded({ api: { limits: hourlyLog(5) } }, 100_000_000);
+  await checkKeys(limiter, "old", 1_000);
 
-  limiter.setPolicy("api", { limits: [...log(5), { ...hour(50)[0]!, name: "hour" }] });
+  limiter.setPolicy("api", { limits: [...hourlyLog(5), { ...hourly(50)[0]!, name: "hour" }] });
   clock.advanceMs(3_600_000);
-  for (let index = 0; index < 2_000; index += 1) {
-    await limiter.check({ policy: "api", key: `new${index}` });
-  }
+  await checkKeys(limiter, "new", 2_000);
 
   assert.equal(store.size, 2_000);
 });
 
 test("if there is no room, the oldest id is charged again, and the oldest reservation stays charged", async () => {
   // Records get half of maxBytes, so ten of them fit.
-  const { limiter } = create({ api: { limits: hour(1_000) } }, 2 * 10.5 * RECORD_BYTES);
+  const { limiter } = createBounded({ api: { limits: hourly(1_000) } }, 2 * 10.5 * RECORD_BYTES);
   const a = { policy: "api", key: "a" };
-  const left = async () => (await limiter.peek({ ...a, cost: 0 })).remaining;
+  const remaining = async () => (await limiter.peek({ ...a, cost: 0 })).remaining;
   const reservation = await limiter.reserve({ ...a, cost: 50 }, { id: "reservation" });
   for (let index = 0; index < 9; index += 1) await limiter.check(a, { id: `${index}` });
   await limiter.check(a, { id: "0" });
-  assert.equal(await left(), 941, "all ten are remembered");
+  assert.equal(await remaining(), 1_000 - 50 - 9, "all ten are remembered");
 
   await limiter.check(a, { id: "9" });
   await limiter.check(a, { id: "0" });
-  assert.equal(await left(), 940, "the reservation is the one that went");
+  assert.equal(await remaining(), 940, "the new id has pushed out the reservation");
   const settlement = await limiter.settle(reservation, 0);
   assert.equal(settlement.settled, false);
   assert.equal(settlement.remaining, 940);
 
   for (let index = 10; index < 20; index += 1) await limiter.check(a, { id: `${index}` });
   await limiter.check(a, { id: "0" });
-  assert.equal(await left(), 929, "and so has the first id by now");
+  assert.equal(await remaining(), 940 - 10 - 1, "the id 0 has been dropped, and is charged again");
 });
 
 test("an id for several keys takes more room than one for a single key", async () => {
-  const { limiter } = create({ api: { limits: hour(1_000) } }, 2 * 70 * RECORD_BYTES);
+  const { limiter } = createBounded({ api: { limits: hourly(1_000) } }, 2 * 70 * RECORD_BYTES);
   const requests = Array.from({ length: 64 }, (_, index) => ({ policy: "api", key: `k${index}` }));
   const a = { policy: "api", key: "a" };
   for (let index = 0; index < 50; index += 1) await limiter.check(a, { id: `${index}` });
@@ -244,15 +259,23 @@ test("an id for several keys takes more room than one for a single key", async (
   assert.equal((await limiter.peek({ ...requests[63]!, cost: 0 })).remaining, 999);
 
   await limiter.check(a, { id: "49" });
-  assert.equal((await limiter.peek({ ...a, cost: 0 })).remaining, 950, "it is remembered");
+  assert.equal(
+    (await limiter.peek({ ...a, cost: 0 })).remaining,
+    950,
+    "a recent id is not charged again",
+  );
 
   await limiter.check(a, { id: "13" });
-  assert.equal((await limiter.peek({ ...a, cost: 0 })).remaining, 949, "it had to go");
+  assert.equal(
+    (await limiter.peek({ ...a, cost: 0 })).remaining,
+    949,
+    "an older id has made room for the list",
+  );
 });
 
 test("records of reset keys and of reservations are bounded", { tags: "long" }, async () => {
   const limits = [tokenBucket({ capacity: 10, refill: "1/h" })];
-  const { limiter } = create({ api: { limits } }, 1_000_000);
+  const { limiter } = createBounded({ api: { limits } }, 1_000_000);
   const before = heapUsed();
   for (let index = 0; index < 50_000; index += 1) {
     const key = `${index}`.padEnd(1_000, "x");
@@ -264,7 +287,7 @@ test("records of reset keys and of reservations are bounded", { tags: "long" }, 
 
 test("trap 8: request ids of long keys stay within the room of maxBytes", async () => {
   const limits = [tokenBucket({ capacity: 10, refill: "1/h" })];
-  const { limiter } = create({ api: { limits } }, 1_000_000);
+  const { limiter } = createBounded({ api: { limits } }, 1_000_000);
   const before = heapUsed();
   for (let index = 0; index < 10_000; index += 1) {
     const text = `${index}`.padStart(128, "й");
@@ -284,7 +307,7 @@ for (const limits of [
   test(`trap 8: expired keys release their memory, and others keep their counts: ${name}`, {
     tags: "long",
   }, () => {
-    const { limiter, clock, store } = create({ api: { limits } }, 500_000_000);
+    const { limiter, clock, store } = createBounded({ api: { limits } }, 500_000_000);
     const check = (key: string, cost = 1) => limiter.checkNow({ policy: "api", key, cost })!;
     const before = heapUsed();
     for (let index = 0; index < 200_000; index += 1) check(`old${index}`);
@@ -308,16 +331,16 @@ for (const limits of [
 
 for (const areKeysKnown of [false, true]) {
   test(`own limits of ${areKeysKnown ? "known" : "new"} keys count towards maxBytes`, async () => {
-    const { limiter, store } = create({ api: { limits: hour(10) } }, 100_000);
+    const { limiter, store } = createBounded({ api: { limits: hourly(10) } }, 100_000);
     const fill = async (limitsOf: (index: number) => PolicyOptions["limits"]) => {
       for (let index = 0; index < 1_000; index += 1) {
         await limiter.check({ policy: "api", key: `k${index}`, limits: limitsOf(index) });
       }
     };
-    const plan = hour(20);
+    const plan = hourly(20);
 
     if (areKeysKnown) await fill(() => plan);
-    await fill((index) => hour(100 + index));
+    await fill((index) => hourly(100 + index));
     assert.ok(store.size < 300, `${store.size} keys`);
 
     for (let round = 0; round < 3; round += 1) await fill(() => plan);
@@ -326,9 +349,9 @@ for (const areKeysKnown of [false, true]) {
 }
 
 test("a list rejects different limits for one count", async () => {
-  const { limiter } = create({ api: { limits: hour(10) } }, 100_000);
+  const { limiter } = createBounded({ api: { limits: hourly(10) } }, 100_000);
   const check = (...limits: number[]) =>
-    limiter.check(limits.map((limit) => ({ policy: "api", key: "a", limits: hour(limit) })));
+    limiter.check(limits.map((limit) => ({ policy: "api", key: "a", limits: hourly(limit) })));
   await assert.rejects(check(1, 100), { code: "INVALID_REQUEST", field: "requests[1].limits" });
   assert.equal((await check(5, 5)).remaining, 3);
 });

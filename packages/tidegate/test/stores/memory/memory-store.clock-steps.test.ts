@@ -1,5 +1,6 @@
-// Trap 15, the wall clock of the machine is changed, forward or back: buckets, logs and permits go by the time that
-// passes.
+// Trap 15: somebody sets the machine's wall clock forward or back. Buckets, logs, permits, blocks and records go by the
+// time that really passes, so they must not notice. Windows keep to the wall clock, but a clock that jumps to and fro
+// must not open the same one twice.
 
 import assert from "node:assert/strict";
 import {
@@ -30,6 +31,14 @@ function create(policies: LimiterOptions["policies"]) {
   return { limiter: createLimiter({ policies, clock }), time };
 }
 
+const STEPS_PER_SECOND = 10;
+
+/** Moves to a step of 100 ms. Every 1.5 s, the wall clock jumps 11 s ahead, or back to the right time. */
+function goToStep(time: { passedUs: number; changedUs: number }, step: number): void {
+  time.passedUs = (step * SECOND_US) / STEPS_PER_SECOND;
+  if (step > 0 && step % 15 === 0) time.changedUs = time.changedUs === 0 ? 11 * SECOND_US : 0;
+}
+
 test("trap 15: a wall clock that jumps by 11 s does not change what a bucket allows", async () => {
   const policies = {
     token: { limits: [tokenBucket({ capacity: 10, refill: "1/s" })] },
@@ -45,15 +54,16 @@ test("trap 15: a wall clock that jumps by 11 s does not change what a bucket all
     const { limiter, time } = create(policies);
     let allowed = 0;
     for (let step = 0; step <= 200; step += 1) {
-      time.passedUs = step * 100_000;
-      if (step > 0 && step % 15 === 0) time.changedUs = time.changedUs === 0 ? 11 * SECOND_US : 0;
+      goToStep(time, step);
       if ((await limiter.check({ policy, key: "busy" })).allowed) allowed += 1;
-      if (step % 10 !== 0) continue;
+      if (step % STEPS_PER_SECOND !== 0) continue;
+
+      // A key that takes just the refill, once a second, finds its bucket full each time.
       const calm = await limiter.check({ policy, key: "calm" });
       assert.partialDeepStrictEqual(
         calm,
         { allowed: true, remaining: 9 },
-        `${policy} after ${step / 10} s`,
+        `${policy} after ${step / STEPS_PER_SECOND} s`,
       );
     }
     assert.equal(allowed, 30, `${policy}: 10 at once, and 20 in 20 s`);
@@ -95,7 +105,7 @@ test("a block lasts for its time after the wall clock was changed", async () => 
 
   for (const changedUs of [HOUR_US, -HOUR_US]) {
     time.changedUs = changedUs;
-    assert.equal((await limiter.peek(login)).retryAfterMs, 900_000);
+    assert.equal((await limiter.peek(login)).retryAfterMs, 15 * 60_000);
   }
 });
 
@@ -110,7 +120,7 @@ test("a reservation gives back what has not come back by itself, after the wall 
     await limiter.check({ ...api, cost: 40 });
 
     time.changedUs = changedUs;
-    // Of the 50 units, 20 are still in use.
+    // 30 of the 50 units have returned, and the other 20 are refunded. The check's 40 stay in use.
     assert.equal((await limiter.settle(reservation, 0)).remaining, 60);
   }
 });
@@ -140,24 +150,23 @@ test("trap 15: a wall clock that jumps by 11 s does not change what a log allows
   const { limiter, time } = create({ log: { limits: [slidingLog({ limit: 10, window: "10s" })] } });
   let allowed = 0;
   for (let step = 0; step < 200; step += 1) {
-    time.passedUs = step * 100_000;
-    if (step > 0 && step % 15 === 0) time.changedUs = time.changedUs === 0 ? 11 * SECOND_US : 0;
+    goToStep(time, step);
     if ((await limiter.check({ policy: "log", key: "a" })).allowed) allowed += 1;
   }
-  assert.equal(allowed, 20);
+  assert.equal(allowed, 20, "10 in each of two windows");
 });
 
 test("a reservation finds its entry of a log after the wall clock was changed", async () => {
   const { limiter, time } = create({ log: { limits: [slidingLog({ limit: 10, window: "1m" })] } });
   const log = { policy: "log", key: "a" };
-  const first = await limiter.reserve({ ...log, cost: 5 });
+  const earlier = await limiter.reserve({ ...log, cost: 5 });
   time.passedUs = SECOND_US;
   time.changedUs = -HOUR_US;
-  const second = await limiter.reserve({ ...log, cost: 3 });
+  const later = await limiter.reserve({ ...log, cost: 3 });
 
   time.changedUs = HOUR_US;
-  assert.equal((await limiter.settle(first, 1)).remaining, 6);
-  const { remaining, resetAfterMs } = await limiter.settle(second, 0);
+  assert.equal((await limiter.settle(earlier, 1)).remaining, 6);
+  const { remaining, resetAfterMs } = await limiter.settle(later, 0);
   assert.deepEqual({ remaining, resetAfterMs }, { remaining: 9, resetAfterMs: 59_000 });
 });
 
@@ -186,7 +195,7 @@ test("windows keep to the wall clock, and logs do not", async () => {
   assert.equal((await limiter.check({ policy: "log", key: "a" })).allowed, false);
 });
 
-/** Windows that one request uses up. Each jump ends two windows later. */
+/** Windows, and their lengths. Each request below costs the whole limit. */
 const WINDOWS = [
   { name: "fixed", limit: fixedWindow({ limit: 1, window: "10s" }), seconds: 10 },
   { name: "sliding", limit: slidingWindow({ limit: 21, window: "10s" }), seconds: 10 },
@@ -204,6 +213,7 @@ for (const { name, limit, seconds } of WINDOWS) {
 
   test(`trap 15: a wall clock that jumps ahead and back four times opens one window: ${name}`, async () => {
     const { limiter, time } = create({ api: { limits: [limit] } });
+    // The clock jumps by 1.1 windows, from 95 % of one window to the beginning of the next but one, and back.
     time.passedUs = (95 * windowUs) / 100;
 
     const answers: boolean[] = [];
@@ -214,13 +224,16 @@ for (const { name, limit, seconds } of WINDOWS) {
     assert.deepEqual(answers, [true, true, false, false, false, false, false, false]);
 
     const { retryAfterMs } = await limiter.check(api);
-    assert.ok(retryAfterMs! <= (name === "sliding" ? 2_000 : 1_000) * seconds, "no lock-out");
+    // A sliding window still counts its units during the next window.
+    const longestWaitMs = (name === "sliding" ? 2 : 1) * seconds * 1_000;
+    assert.ok(retryAfterMs! <= longestWaitMs, "no lock-out");
     time.passedUs += 1_000 * retryAfterMs!;
     assert.equal((await limiter.check(api)).allowed, true);
   });
 
   test(`trap 15: a wall clock that is set back and corrected opens no window, and closes none: ${name}`, async () => {
     const { limiter, time } = create({ api: { limits: [limit] } });
+    // While the clock is wrong, one key uses a window that then ends, and the other uses the present one.
     time.changedUs = -100 * windowUs;
     await limiter.check({ ...api, key: "ended" });
     time.passedUs = 2 * windowUs;
@@ -231,6 +244,10 @@ for (const { name, limit, seconds } of WINDOWS) {
     assert.equal((await limiter.check({ ...api, key: "ended" })).allowed, true);
 
     time.changedUs = 2 * windowUs;
-    assert.equal((await limiter.check(api)).allowed, true, "a new time");
+    assert.equal(
+      (await limiter.check(api)).allowed,
+      true,
+      "a time that the clock has not shown before opens a window",
+    );
   });
 }

@@ -1,4 +1,6 @@
-// The memory store's bound: which keys it evicts, which it never evicts, and how it frees their slots.
+// The memory store stays within `maxBytes`. If it is full, it draws 16 keys and evicts the least used, but never one
+// that is being limited. If all are, new keys "overflow" into counts that they share. It has no timer, so the checks
+// themselves sweep expired keys. Most tests use a bucket of 10 units that regains one a minute.
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
@@ -15,6 +17,7 @@ import { roomFor } from "../../support/room-for.ts";
 
 /** The number of counts that keys share if there is no room for their own. */
 const SHARED_COUNTS = 65_536;
+const MIB = 2 ** 20;
 
 /** Creates a store with room for this many keys. `counters` counts its evictions and overflows. */
 function createBounded(keys: number, clock: Clock) {
@@ -31,13 +34,28 @@ function createBounded(keys: number, clock: Clock) {
 
 const bucket = createPolicy("api", { limits: [tokenBucket({ capacity: 10, refill: "1/m" })] });
 
+interface KeySeries {
+  readonly policy: typeof bucket;
+  readonly prefix: string;
+  readonly count: number;
+  readonly cost: number;
+}
+
+/** Checks the keys PREFIX0, PREFIX1 and so on, once each. */
+function checkKeys(store: InMemory, { policy, prefix, count, cost }: KeySeries): void {
+  for (let index = 0; index < count; index += 1) {
+    store.check({ policy, key: `${prefix}${index}`, cost });
+  }
+}
+
 test("never takes more than maxBytes", () => {
   const { store, counters } = createBounded(100, createManualClock());
+  // 900 keys of three characters, the length that roomFor() assumes.
   for (let index = 100; index < 1_000; index += 1) {
     store.check({ policy: bucket, key: `${index}`, cost: 1 });
   }
   assert.equal(store.size, 100);
-  assert.equal(counters.evicted, 800);
+  assert.equal(counters.evicted, 900 - 100);
 
   for (let index = 0; index < 1_000; index += 1) {
     store.check({ policy: bucket, key: `${index}`.padEnd(43, "x"), cost: 1 });
@@ -53,9 +71,7 @@ test("never drops a key that is being limited", () => {
   store.check({ policy: bucket, key: "denied", cost: 6 });
   store.check({ policy: bucket, key: "heavy", cost: 9 });
 
-  for (let index = 0; index < sized(100_000); index += 1) {
-    store.check({ policy: bucket, key: `k${index}`, cost: 1 });
-  }
+  checkKeys(store, { policy: bucket, prefix: "k", count: sized(100_000), cost: 1 });
 
   assert.equal(store.peek({ policy: bucket, key: "exhausted", cost: 1 }).allowed, false);
   assert.equal(store.peek({ policy: bucket, key: "denied", cost: 6 }).allowed, false);
@@ -64,13 +80,9 @@ test("never drops a key that is being limited", () => {
 
 test("drops the key with the least usage, so a flood of new keys evicts itself", () => {
   const { store } = createBounded(1_000, createManualClock());
-  for (let index = 0; index < 500; index += 1) {
-    store.check({ policy: bucket, key: `heavy${index}`, cost: 9 });
-  }
+  checkKeys(store, { policy: bucket, prefix: "heavy", count: 500, cost: 9 });
 
-  for (let index = 0; index < 20_000; index += 1) {
-    store.check({ policy: bucket, key: `flood${index}`, cost: 1 });
-  }
+  checkKeys(store, { policy: bucket, prefix: "flood", count: 20_000, cost: 1 });
 
   let kept = 0;
   for (let index = 0; index < 500; index += 1) {
@@ -95,6 +107,7 @@ test("trap 9: new keys have room in shared counts if every other key is being li
   assert.deepEqual(counters, { evicted: 0, overflowed: 12 });
   assert.equal(store.size, 51, "the limited keys and one shared count");
 
+  // Each shared count allows one of these newcomers, and 200,000 of them hit nearly all counts.
   let allowed = 0;
   for (let index = 0; index < 200_000; index += 1) {
     if (take(`new${index}`, 10)) allowed += 1;
@@ -106,7 +119,7 @@ test("trap 9: new keys have room in shared counts if every other key is being li
   assert.ok(store.size <= 50 + SHARED_COUNTS);
   assert.equal(store.peek({ policy: bucket, key: "k17", cost: 1 }).allowed, false);
 
-  clock.advanceMs(600_000);
+  clock.advanceMs(10 * 60_000);
   assert.equal(take("late", 10), true, "room again");
   assert.equal(take("later", 10), true, "and each key its own count");
 });
@@ -115,15 +128,11 @@ test("checks sweep expired keys without a timer", () => {
   const clock = createManualClock();
   const { store } = createBounded(100_000, clock);
   const window = createPolicy("w", { limits: [fixedWindow({ limit: 5, window: "1s" })] });
-  for (let index = 0; index < 10_000; index += 1) {
-    store.check({ policy: window, key: `old${index}`, cost: 1 });
-  }
+  checkKeys(store, { policy: window, prefix: "old", count: 10_000, cost: 1 });
   assert.equal(store.size, 10_000);
 
   clock.advanceMs(1_000);
-  for (let index = 0; index < 5_000; index += 1) {
-    store.check({ policy: window, key: `new${index}`, cost: 1 });
-  }
+  checkKeys(store, { policy: window, prefix: "new", count: 5_000, cost: 1 });
   assert.equal(store.size, 5_000, "four slots are looked at with every new key");
 
   clock.advanceMs(1_000);
@@ -155,13 +164,13 @@ test("a changed limit keeps the units in use", () => {
 
   assert.equal(remainingUnder(bucketOf(150, "10/s"), 0), 90, "raised");
   assert.equal(remainingUnder(bucketOf(70, "10/s"), 0), 10, "lowered");
-  assert.equal(remainingUnder(bucketOf(50, "10/s"), 0), 0, "lowered below");
+  assert.equal(remainingUnder(bucketOf(50, "10/s"), 0), 0, "lowered below the 60 units in use");
   assert.equal(remainingUnder(bucketOf(50, "1/s"), 1), 0, "another rate");
 
   clock.advanceMs(20_000);
   assert.equal(remainingUnder(bucketOf(50, "1/s"), 0), 20, "30 still in use");
   const window = fixedWindow({ limit: 100, window: "1h" });
-  assert.equal(remainingUnder(window, 1), 99, "another algorithm");
+  assert.equal(remainingUnder(window, 1), 99, "another algorithm has a count of its own");
   assert.equal(store.size, 1, "the key is held once");
 });
 
@@ -198,13 +207,13 @@ test("a long log counts as memory", () => {
 
 test("a small heap gets a smaller maximum", () => {
   const { heap_size_limit, ...others } = v8.getHeapStatistics();
-  assert.ok(defaultMaxBytes() <= 2 ** 27 && defaultMaxBytes() <= heap_size_limit / 8);
+  assert.ok(defaultMaxBytes() <= 128 * MIB && defaultMaxBytes() <= heap_size_limit / 8);
 
   vi.spyOn(v8, "getHeapStatistics").mockImplementation(() => ({
     ...others,
-    heap_size_limit: 2 ** 26,
+    heap_size_limit: 64 * MIB,
   }));
-  assert.equal(defaultMaxBytes(), 2 ** 23);
+  assert.equal(defaultMaxBytes(), 8 * MIB, "an eighth of the heap");
 });
 
 test("full memory causes one process warning, unless a telemetry reports it", () => {

@@ -1,4 +1,6 @@
-// The records of ids, and their bound.
+// Records is a map of bounded size for data that expires, such as the answers under request ids. It has no timer: each
+// new record sweeps up to two expired ones, and drops the oldest while there is no room. The last argument of set() and
+// find() is the present time. A record takes one byte here, unless the test says otherwise.
 // Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
@@ -8,94 +10,122 @@ import { test } from "vitest";
 import { Records, recordName, type StoredRecord } from "../../../src/stores/memory/records.ts";
 import { heapUsed } from "../../support/heap-used.ts";
 
-interface Value extends StoredRecord<Value> {}
+interface TestRecord extends StoredRecord<TestRecord> {}
 
-function value(name: string, expiresAt: number, bytes = 1): Value {
+/** `before` and `after` are the links by which Records keeps the order of age. */
+function record(name: string, expiresAt: number, bytes = 1): TestRecord {
   return { name, expiresAt, bytes, before: undefined, after: undefined };
 }
 
 test("expired records are not found, and later records sweep them", () => {
-  const records = new Records<Value>({ maxBytes: 1_000, sweeps: true });
-  for (let index = 0; index < 100; index += 1) records.set(value(`old${index}`, 10), 0);
+  const records = new Records<TestRecord>({ maxBytes: 1_000, sweeps: true });
+  for (let index = 0; index < 100; index += 1) records.set(record(`old${index}`, 10), 0);
   assert.equal(records.find("old5", 9)?.expiresAt, 10);
   assert.equal(records.find("old5", 10), undefined);
   assert.equal(records.size, 100);
 
-  for (let index = 0; index < 50; index += 1) records.set(value(`new${index}`, 100), 10);
-  assert.equal(records.size, 50, "two are looked at with each that comes");
+  for (let index = 0; index < 50; index += 1) records.set(record(`new${index}`, 100), 10);
+  assert.equal(records.size, 50, "each of the 50 new records has swept two");
 });
 
 test("the oldest records are dropped if there is no room, even before they expire", () => {
-  const records = new Records<Value>({ maxBytes: 10, sweeps: true });
-  for (let index = 0; index < 25; index += 1) records.set(value(`r${index}`, 1_000), 0);
+  const records = new Records<TestRecord>({ maxBytes: 10, sweeps: true });
+  for (let index = 0; index < 25; index += 1) records.set(record(`r${index}`, 1_000), 0);
   assert.equal(records.size, 10);
   assert.equal(records.find("r14", 0), undefined);
   assert.notEqual(records.find("r15", 0), undefined);
 
-  records.set(value("r15", 2_000), 0);
-  records.set(value("r25", 1_000), 0);
+  records.set(record("r15", 2_000), 0);
+  records.set(record("r25", 1_000), 0);
   assert.equal(records.find("r15", 0)?.expiresAt, 2_000, "set again, it is the newest");
   assert.equal(records.find("r16", 0), undefined);
 });
 
 test("a larger record takes the room of several", () => {
-  const records = new Records<Value>({ maxBytes: 100, sweeps: true });
-  for (let index = 0; index < 100; index += 1) records.set(value(`r${index}`, 1_000), 0);
+  const records = new Records<TestRecord>({ maxBytes: 100, sweeps: true });
+  for (let index = 0; index < 100; index += 1) records.set(record(`r${index}`, 1_000), 0);
 
-  records.set(value("heavy", 1_000, 64), 0);
+  records.set(record("heavy", 1_000, 64), 0);
   assert.equal(records.size, 100 - 64 + 1);
 
-  records.set(value("heavy", 1_000, 1), 0);
-  for (let index = 100; index < 200; index += 1) records.set(value(`r${index}`, 1_000), 0);
+  records.set(record("heavy", 1_000, 1), 0);
+  for (let index = 100; index < 200; index += 1) records.set(record(`r${index}`, 1_000), 0);
   assert.equal(records.size, 100, "its room is free again");
 
-  records.set(value("heaviest", 1_000, 1_000), 0);
+  records.set(record("heaviest", 1_000, 1_000), 0);
   assert.equal(records.size, 1);
   assert.notEqual(records.find("heaviest", 0), undefined);
 });
 
-test("keeps the same records as a simple list, for random histories", async () => {
-  const steps = fc.array(fc.tuple(fc.nat(12), fc.nat(20), fc.integer({ min: 1, max: 3 })), {
-    minLength: 20,
-    maxLength: 120,
-  });
-  let dropped = 0;
-  await fc.assert(
-    fc.property(steps, (history) => {
-      const records = new Records<Value>({ maxBytes: 8, sweeps: true });
-      let list: { name: string; ends: number; bytes: number }[] = [];
-      for (const [now, [key, lasts, bytes]] of history.entries()) {
-        const name = `r${key}`;
-        list = list.filter((one) => one.name !== name);
-        // Drop the oldest records until the new one fits, and up to two that have expired.
-        for (let peeked = 0; lasts > 0 && list.length > 0; peeked += 1) {
-          const fits = list.reduce((total, one) => total + one.bytes, bytes) <= 8;
-          const isSwept = peeked < 2 && now >= list[0]!.ends;
-          if (fits && !isSwept) break;
-          list.shift();
-          dropped += 1;
-        }
-        if (lasts > 0) list.push({ name, ends: now + lasts, bytes });
+/** The reference: the same rules on a plain list, with the oldest record first. */
+class RecordList {
+  records: TestRecord[] = [];
+  /** The number of records that were swept, or dropped for room. */
+  dropped = 0;
+  readonly #maxBytes: number;
 
-        records.set(value(name, now + lasts, bytes), now);
-        assert.equal(records.size, list.length);
-        for (const { name: kept, ends } of list) {
-          assert.equal(records.find(kept, now) !== undefined, now < ends);
-        }
-      }
+  constructor(maxBytes: number) {
+    this.#maxBytes = maxBytes;
+  }
+
+  set(added: TestRecord, now: number): void {
+    this.records = this.records.filter(({ name }) => name !== added.name);
+    if (added.expiresAt <= now) return;
+
+    for (let removed = 0; this.records.length > 0; removed += 1) {
+      const totalBytes = this.records.reduce((total, { bytes }) => total + bytes, added.bytes);
+      const isSwept = removed < 2 && now >= this.records[0]!.expiresAt;
+      if (totalBytes <= this.#maxBytes && !isSwept) break;
+
+      this.records.shift();
+      this.dropped += 1;
+    }
+    this.records.push(added);
+  }
+}
+
+/** Sets one record at each instant, in Records and in the reference. Returns the number of dropped records. */
+function compareWithList(history: [key: number, lifetime: number, bytes: number][]): number {
+  const maxBytes = 8;
+  const records = new Records<TestRecord>({ maxBytes, sweeps: true });
+  const list = new RecordList(maxBytes);
+
+  for (const [now, [key, lifetime, bytes]] of history.entries()) {
+    list.set(record(`r${key}`, now + lifetime, bytes), now);
+    records.set(record(`r${key}`, now + lifetime, bytes), now);
+
+    assert.equal(records.size, list.records.length);
+    for (const { name, expiresAt } of list.records) {
+      assert.equal(records.find(name, now) !== undefined, now < expiresAt);
+    }
+  }
+  return list.dropped;
+}
+
+test("keeps the same records as a simple list, for random histories", async () => {
+  const step = fc.tuple(fc.nat(12), fc.nat(20), fc.integer({ min: 1, max: 3 }));
+  const histories = fc.array(step, { minLength: 20, maxLength: 120 });
+  let dropped = 0;
+
+  await fc.assert(
+    fc.property(histories, (history) => {
+      dropped += compareWithList(history);
     }),
     { numRuns: sized(500, 125) },
   );
+
+  // Histories that never fill the map would prove little.
   assert.ok(dropped > sized(5_000), `${dropped} were dropped`);
 });
 
-for (const staying of [["cold"], []]) {
-  test(`replacing a record again and again keeps only the last one, beside ${staying.length}`, () => {
-    const records = new Records<Value>({ maxBytes: 1_000, sweeps: true });
+for (const otherNames of [["cold"], []]) {
+  test(`replacing a record again and again keeps only the last one, beside ${otherNames.length} others`, () => {
+    const records = new Records<TestRecord>({ maxBytes: 1_000, sweeps: true });
     const setAgain = (times: number) => {
-      for (let index = 0; index < times; index += 1) records.set(value("hot", 1_000), 0);
+      for (let index = 0; index < times; index += 1) records.set(record("hot", 1_000), 0);
     };
-    for (const name of staying) records.set(value(name, 1_000), 0);
+    for (const name of otherNames) records.set(record(name, 1_000), 0);
+    // Warm up, so that compiled code does not count as growth.
     setAgain(10_000);
 
     const before = heapUsed();
@@ -105,10 +135,10 @@ for (const staying of [["cold"], []]) {
   });
 }
 
-test("comparing stores does not sweep them", () => {
-  const records = new Records<Value>({ maxBytes: 1_000, sweeps: false });
-  for (let index = 0; index < 100; index += 1) records.set(value(`old${index}`, 1), 0);
-  for (let index = 0; index < 100; index += 1) records.set(value(`new${index}`, 9), 5);
+test("without `sweeps`, expired records stay", () => {
+  const records = new Records<TestRecord>({ maxBytes: 1_000, sweeps: false });
+  for (let index = 0; index < 100; index += 1) records.set(record(`old${index}`, 1), 0);
+  for (let index = 0; index < 100; index += 1) records.set(record(`new${index}`, 9), 5);
   assert.equal(records.size, 200);
 });
 
