@@ -1,4 +1,6 @@
-// The limiter in memory: its options, its errors and its telemetry.
+// The basic calls of a limiter that counts in memory: the fields of its decisions, the errors for invalid requests, and
+// its life from createLimiter() to close(). Most tests share a limiter with two policies, on a manual clock that starts
+// at the beginning of a window.
 
 import assert from "node:assert/strict";
 import { createLimiter, type Decision, fixedWindow, memoryStore, tokenBucket } from "tidegate";
@@ -8,6 +10,7 @@ import { show } from "../src/options/problem.ts";
 import { createManualClock } from "./support/manual-clock.ts";
 import { settled } from "./support/manual-timer.ts";
 
+/** `reported` collects the decisions that telemetry gets. */
 function createTestLimiter() {
   const clock = createManualClock();
   const reported: Decision[] = [];
@@ -22,6 +25,8 @@ function createTestLimiter() {
   return { clock, reported, limiter };
 }
 
+// Decisions
+
 test("a decision has all its fields", async () => {
   const { limiter } = createTestLimiter();
 
@@ -33,7 +38,7 @@ test("a decision has all its fields", async () => {
     limit: 100,
     remaining: 99,
     retryAfterMs: 0,
-    resetAfterMs: 100,
+    resetAfterMs: 100, // One unit, at 10 a second.
     delayMs: 0,
     soft: false,
     nearLimit: false,
@@ -54,7 +59,7 @@ test("a denial is a value with the same fields", async () => {
     limitName: "login",
     limit: 2,
     remaining: 0,
-    retryAfterMs: 40_000,
+    retryAfterMs: 40_000, // The rest of the minute.
     resetAfterMs: 40_000,
     delayMs: 0,
     soft: false,
@@ -66,20 +71,18 @@ test("a denial is a value with the same fields", async () => {
 
 test("policies and keys are counted separately", async () => {
   const { limiter } = createTestLimiter();
+  const similar = ["a", "A", "a ", "a:b"];
+  const propertiesOfObjects = ["__proto__", "constructor"];
+  const controlCharacters = ["\0", "\n"];
+  const loneSurrogates = ["\ud800", "\ud801"];
+  const spellingsOfOneLetter = ["ü", "u\u0308"];
   const keys = [
-    "a",
-    "A",
-    "a ",
-    "a:b",
-    "__proto__",
-    "constructor",
-    "\0",
-    "\n",
-    "\ud800",
-    "\ud801",
-    "ü",
-    "u\u0308",
-  ];
+    similar,
+    propertiesOfObjects,
+    controlCharacters,
+    loneSurrogates,
+    spellingsOfOneLetter,
+  ].flat();
 
   for (const key of keys) {
     assert.equal((await limiter.check({ policy: "login", key })).remaining, 1, JSON.stringify(key));
@@ -87,58 +90,65 @@ test("policies and keys are counted separately", async () => {
   }
 });
 
-test("invalid requests reject with an error that names the field", async () => {
-  const keyRule = "key must be a string of 1 to 65536 characters, got ";
-  const costRule = "cost must be a whole number from 0 to 999999999999999, got ";
-  const wrongKey = (key: unknown, got: string) => ({
-    request: { policy: "api", key },
-    field: "key",
-    code: "INVALID_REQUEST",
-    message: keyRule + got,
-  });
-  const wrongCost = (cost: unknown, got: string) => ({
-    request: { policy: "api", key: "a", cost },
-    field: "cost",
-    code: "INVALID_REQUEST",
-    message: costRule + got,
-  });
-  const table = [
-    wrongKey("", '""'),
-    wrongKey(undefined, "nothing"),
-    wrongKey(42, "42"),
-    wrongKey("x".repeat(65_537), "65537 characters"),
-    wrongKey("x".repeat(1e6), "1000000 characters"),
-    wrongCost(-1, "-1"),
-    wrongCost(1.5, "1.5"),
-    wrongCost(Number.NaN, "NaN"),
-    wrongCost("1", '"1"'),
-    wrongCost(1e15, "1000000000000000"),
-    {
-      request: { policy: "apo", key: "a" },
-      field: "policy",
-      code: "UNKNOWN_POLICY",
-      message: 'unknown policy "apo" of this limiter; did you mean "api"?',
-    },
-    {
-      request: { policy: "toString", key: "a" },
-      field: "policy",
-      code: "UNKNOWN_POLICY",
-      message: 'unknown policy "toString" of this limiter; expected one of api, login',
-    },
-    {
-      request: { key: "a" },
-      field: "policy",
-      code: "INVALID_REQUEST",
-      message: "policy must be set, because the limiter has no defaultPolicy",
-    },
-  ];
+// Invalid requests. The casts to `never` get them past the compiler.
 
-  for (const { request, field, code, message } of table) {
+const KEY_RULE = "key must be a string of 1 to 65536 characters, got ";
+const COST_RULE = "cost must be a whole number from 0 to 999999999999999, got ";
+
+const wrongKey = (key: unknown, got: string) => ({
+  request: { policy: "api", key },
+  field: "key",
+  code: "INVALID_REQUEST",
+  message: KEY_RULE + got,
+});
+
+const wrongCost = (cost: unknown, got: string) => ({
+  request: { policy: "api", key: "a", cost },
+  field: "cost",
+  code: "INVALID_REQUEST",
+  message: COST_RULE + got,
+});
+
+/** Each request, and the error that it gets. */
+const INVALID_REQUESTS = [
+  wrongKey("", '""'),
+  wrongKey(undefined, "nothing"),
+  wrongKey(42, "42"),
+  wrongKey("x".repeat(65_537), "65537 characters"),
+  wrongKey("x".repeat(1e6), "1000000 characters"),
+  wrongCost(-1, "-1"),
+  wrongCost(1.5, "1.5"),
+  wrongCost(Number.NaN, "NaN"),
+  wrongCost("1", '"1"'),
+  wrongCost(1e15, "1000000000000000"),
+  {
+    request: { policy: "apo", key: "a" },
+    field: "policy",
+    code: "UNKNOWN_POLICY",
+    message: 'unknown policy "apo" of this limiter; did you mean "api"?',
+  },
+  {
+    request: { policy: "toString", key: "a" },
+    field: "policy",
+    code: "UNKNOWN_POLICY",
+    message: 'unknown policy "toString" of this limiter; expected one of api, login',
+  },
+  {
+    request: { key: "a" },
+    field: "policy",
+    code: "INVALID_REQUEST",
+    message: "policy must be set, because the limiter has no defaultPolicy",
+  },
+];
+
+test("invalid requests reject with an error that names the field", async () => {
+  for (const { request, field, code, message } of INVALID_REQUESTS) {
     const { limiter } = createTestLimiter();
     const expected = { name: "TidegateError", code, field, message };
     await assert.rejects(limiter.check(request as never), expected);
     await assert.rejects(limiter.peek(request as never), expected);
 
+    // In a batch, the message begins with the path of the field, also if it did not name the field before.
     const fieldPrefix = message.startsWith(field) ? "" : `${field}: `;
     const inBatch = {
       ...expected,
@@ -194,12 +204,15 @@ test("a key can have the maximum length", async () => {
   assert.equal((await limiter.check({ policy: "api", key: "x".repeat(65_536) })).allowed, true);
 });
 
+// The other calls
+
 test("checkEach decides each request separately, in order", async () => {
   const { limiter, reported } = createTestLimiter();
   const request = { policy: "login", key: "a" };
 
   const decisions = await limiter.checkEach([request, { ...request, cost: 2 }, request, request]);
 
+  // Of two units, the first request leaves one. That is too little for the second, but enough for the third.
   assert.deepEqual(
     decisions.map(({ allowed }) => allowed),
     [true, false, true, false],
@@ -208,7 +221,7 @@ test("checkEach decides each request separately, in order", async () => {
   assert.deepEqual(reported, decisions);
 });
 
-test("peek and reset", async () => {
+test("a peek takes nothing, and a reset gives everything back", async () => {
   const { limiter, reported } = createTestLimiter();
   const request = { policy: "login", key: "a", cost: 2 };
 
@@ -270,6 +283,8 @@ test("an aborted signal rejects with its reason, and takes no units", async () =
   assert.equal((await limiter.peek(request)).remaining, 100);
 });
 
+// Closing and sharing
+
 test("after close() every call rejects with LIMITER_CLOSED, and close() can be repeated", async () => {
   const { limiter } = createTestLimiter();
   const request = { policy: "api", key: "a" };
@@ -305,16 +320,18 @@ test("limiters with the same memory store share its counts", async () => {
 
 test("if a policy is rejected, the policies before it leave nothing running", async () => {
   const limits = [tokenBucket({ capacity: 1, refill: "1/s" })];
-  let closed = 0;
+  let transportCloses = 0;
   const transport = {
     address: "a",
     open: () => undefined,
     send: () => undefined,
     members: () => [],
     close: () => {
-      closed += 1;
+      transportCloses += 1;
     },
   };
+
+  // "api" starts gossip before "wrong" is rejected.
   const policies = { api: { limits }, wrong: { limits: [] } };
   const create = () =>
     createLimiter({
@@ -325,5 +342,5 @@ test("if a policy is rejected, the policies before it leave nothing running", as
 
   assert.throws(create, { code: "INVALID_OPTION", field: "policies.wrong.limits" });
   await settled();
-  assert.equal(closed, 1, "it left, and gossips no more");
+  assert.equal(transportCloses, 1, "it left, and gossips no more");
 });

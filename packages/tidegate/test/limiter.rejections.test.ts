@@ -1,5 +1,7 @@
-// Every call rejects wrong arguments and names them. It rejects all requests if the signal was aborted before, or the
-// limiter is closed.
+// All calls of a limiter check their arguments alike. They reject an invalid key or cost with an error that names the
+// field, and reject everything if the signal is aborted or the limiter is closed.
+//
+// The policy "api" has 10 units an hour. The policy "job" has one *permit*, which reserve() takes and settle() returns.
 
 import assert from "node:assert/strict";
 import { type CallOptions, concurrency, fixedWindow, type Limiter } from "tidegate";
@@ -8,15 +10,16 @@ import { createTestLimiter } from "./support/test-limiter.ts";
 
 const apiRequest = { policy: "api", key: "a" };
 const jobRequest = { policy: "job", key: "j" };
-const hour = (limit: number) => [fixedWindow({ limit, window: "1h" })];
+const LIMIT = 10;
+const MAX_KEY_LENGTH = 65_536;
 const policies = {
-  api: { limits: hour(10) },
+  api: { limits: [fixedWindow({ limit: LIMIT, window: "1h" })] },
   job: { limits: [concurrency({ limit: 1, ttl: "10s" })] },
 };
 
 /** Every call of a limiter, with valid arguments. */
 function callsOf(limiter: Limiter, options?: CallOptions): Record<string, () => Promise<unknown>> {
-  const held = { ...jobRequest, id: "1" };
+  const heldPermit = { ...jobRequest, id: "1" };
   return {
     check: () => limiter.check(apiRequest, options),
     "check with an id": () => limiter.check(apiRequest, { id: "1", ...options }),
@@ -28,8 +31,8 @@ function callsOf(limiter: Limiter, options?: CallOptions): Record<string, () => 
     settle: () => limiter.settle({ ...apiRequest, id: "1" }, 1, options),
     refund: () => limiter.refund(apiRequest, options),
     "reserve of a permit": () => limiter.reserve(jobRequest, options),
-    "settle of a permit": () => limiter.settle(held, undefined, options),
-    extend: () => limiter.extend(held, options),
+    "settle of a permit": () => limiter.settle(heldPermit, undefined, options),
+    extend: () => limiter.extend(heldPermit, options),
     "schedule with a permit": () => limiter.schedule(jobRequest, async () => 1, options),
   };
 }
@@ -53,7 +56,7 @@ test("a closed limiter rejects every call", async () => {
 });
 
 test("a call with an aborted signal rejects with its reason, and does nothing", async () => {
-  const { limiter, told } = createTestLimiter(policies);
+  const { limiter, told: reported } = createTestLimiter(policies);
   const reason = new Error("gone");
   const calls = callsOf(limiter, { signal: AbortSignal.abort(reason) });
 
@@ -61,25 +64,25 @@ test("a call with an aborted signal rejects with its reason, and does nothing", 
     await assert.rejects(call(), reason, name);
   }
 
-  assert.equal(told.length, 0);
-  assert.equal((await limiter.peek(apiRequest)).remaining, 10);
+  assert.equal(reported.length, 0);
+  assert.equal((await limiter.peek(apiRequest)).remaining, LIMIT);
   assert.equal((await limiter.peek(jobRequest)).remaining, 1);
 });
 
 test("every call rejects an invalid key", async () => {
   const { limiter } = createTestLimiter(policies);
 
-  const table: [key: unknown, got: string][] = [
+  const invalidKeys: [key: unknown, got: string][] = [
     ["", '""'],
     [undefined, "nothing"],
     [null, "null"],
     [42, "42"],
-    ["x".repeat(65_537), "65537 characters"],
+    ["x".repeat(MAX_KEY_LENGTH + 1), "65537 characters"],
     ["x".repeat(1_000_000), "1000000 characters"],
   ];
-  for (const [key, got] of table) {
+  for (const [key, got] of invalidKeys) {
     const request = { policy: "api", key } as typeof apiRequest;
-    const held = { policy: "job", key, id: "1" } as typeof jobRequest & { id: string };
+    const heldPermit = { policy: "job", key, id: "1" } as typeof jobRequest & { id: string };
     const message = `key must be a string of 1 to 65536 characters, got ${got}`;
     const rejected = { code: "INVALID_REQUEST", field: "key", message };
     const inList = { ...rejected, field: "requests[0].key", message: `requests[0].${message}` };
@@ -92,9 +95,9 @@ test("every call rejects an invalid key", async () => {
     await assert.rejects(limiter.reserve(request), rejected);
     await assert.rejects(limiter.settle({ ...request, id: "1" }, 1), rejected);
     await assert.rejects(limiter.refund(request), rejected);
-    await assert.rejects(limiter.reserve(held), rejected);
-    await assert.rejects(limiter.settle(held), rejected);
-    await assert.rejects(limiter.extend(held), rejected);
+    await assert.rejects(limiter.reserve(heldPermit), rejected);
+    await assert.rejects(limiter.settle(heldPermit), rejected);
+    await assert.rejects(limiter.extend(heldPermit), rejected);
     await assert.rejects(limiter.reset(request), rejected);
   }
 });
@@ -102,37 +105,53 @@ test("every call rejects an invalid key", async () => {
 test("every call accepts every valid key", async () => {
   const { limiter } = createTestLimiter(policies);
 
-  for (const key of ["\0", "\n", "\r\n", "a\0b", "x".repeat(65_536), "\ud800", "__proto__", " "]) {
+  const oddKeys = [
+    "\0",
+    "\n",
+    "\r\n",
+    "a\0b",
+    "x".repeat(MAX_KEY_LENGTH),
+    "\ud800",
+    "__proto__",
+    " ",
+  ];
+
+  for (const key of oddKeys) {
     const request = { policy: "api", key, cost: 2 };
+
+    // Three of five reserved units are used, two more are checked, and one is refunded.
     const reservation = await limiter.reserve({ ...request, cost: 5 });
     await limiter.settle(reservation, 3);
     await limiter.check([request]);
     await limiter.refund({ ...request, cost: 1 });
     const afterRefund = await limiter.peek({ ...request, cost: 0 });
-    assert.equal(afterRefund.remaining, 10 - 3 - 2 + 1, JSON.stringify(key));
+    assert.equal(afterRefund.remaining, LIMIT - 3 - 2 + 1, JSON.stringify(key));
 
     const permit = await limiter.reserve({ policy: "job", key });
     assert.equal(permit.allowed, true);
     assert.equal((await limiter.settle(permit)).settled, true);
 
     await limiter.reset(request);
-    assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, 10);
+    assert.equal((await limiter.peek({ ...request, cost: 0 })).remaining, LIMIT);
   }
 });
+
+/** 1e15 is one more than the maximum. */
+const INVALID_UNITS = [-1, 1.5, Number.NaN, 1e15, "3", null] as never[];
 
 test("costs, refunds and settlements are whole numbers of units", async () => {
   const { limiter } = createTestLimiter(policies);
   const reservation = await limiter.reserve({ ...apiRequest, cost: 5 });
 
-  for (const actual of [-1, 1.5, Number.NaN, 1e15, "3", null] as never[]) {
-    await assert.rejects(limiter.settle(reservation, actual), {
+  for (const used of INVALID_UNITS) {
+    await assert.rejects(limiter.settle(reservation, used), {
       code: "INVALID_REQUEST",
       field: "used",
       message: /^used must be a whole number from 0 to /,
     });
   }
 
-  for (const cost of [-1, 1.5, Number.NaN, 1e15, "3", null] as never[]) {
+  for (const cost of INVALID_UNITS) {
     const rejected = { code: "INVALID_REQUEST", field: "cost" };
     await assert.rejects(limiter.check({ ...apiRequest, cost }), rejected);
     await assert.rejects(limiter.check({ ...apiRequest, cost }, { id: "1" }), rejected);
@@ -143,5 +162,6 @@ test("costs, refunds and settlements are whole numbers of units", async () => {
     await assert.rejects(limiter.reserve({ ...jobRequest, cost }), rejected);
   }
 
-  assert.equal((await limiter.settle(reservation, 0)).remaining, 10);
+  // None of these calls has taken a unit, or ended the reservation.
+  assert.equal((await limiter.settle(reservation, 0)).remaining, LIMIT);
 });

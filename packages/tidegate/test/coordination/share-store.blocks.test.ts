@@ -1,4 +1,7 @@
-// Blocks and changed limits through the stores around a shared store: guarded, credit, and the fallback.
+// A limiter reaches a shared store through wrappers: one caches denials, one gives credit under "hybrid", and a
+// fallback decides during an outage. Each keeps state of its own, which must follow blocks and changes of the limits.
+//
+// The tests call the wrapped store directly, without a limiter, always for the key "k".
 
 import assert from "node:assert/strict";
 import { type Decision, fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
@@ -10,10 +13,11 @@ import { createManualClock } from "../support/manual-clock.ts";
 import { createManualTimer, settled } from "../support/manual-timer.ts";
 import { withChoice } from "../support/with-choice.ts";
 
+const DAY_MS = 86_400_000;
 const month = fixedWindow({ name: "month", limit: 100, window: "30d" });
 const burst = tokenBucket({ name: "burst", capacity: 1_000, refill: "1000/s" });
 
-/** Opens two nodes on one store, and returns the first. `api` and `quota` are two versions of one policy. */
+/** Opens two nodes on one store, and returns the first. `burstPolicy` and `quotaPolicy` are versions of one policy. */
 async function createNode(
   coordination: "central" | "hybrid",
   options: Partial<PolicyOptions> = {},
@@ -22,10 +26,10 @@ async function createNode(
   const timer = createManualTimer(clock);
   const shared = createFaultyStore(clock);
   shared.nodes = 2;
-  const api = createPolicy("api", { limits: [burst], ...options });
-  const quota = createPolicy("api", { limits: [month], ...options });
+  const burstPolicy = createPolicy("api", { limits: [burst], ...options });
+  const quotaPolicy = createPolicy("api", { limits: [month], ...options });
 
-  const open = () => {
+  const openNode = () => {
     const store = shared.open!({
       clock: withSteady(clock),
       timer,
@@ -35,60 +39,69 @@ async function createNode(
       expectedNodes: 2,
     })(coordination);
     store.attach(undefined);
-    store.use!(api);
+    store.use!(burstPolicy);
 
     return {
-      async check(policy = api): Promise<Decision> {
+      async check(policy = burstPolicy): Promise<Decision> {
         const answer = Promise.resolve(store.check({ policy, key: "k", cost: 1 }) as Decision);
+
+        // The check is sent after the present tick, and may wait for a timer. Let both pass.
         await settled();
         await timer.advanceMs(5);
         return answer;
       },
-      usage: () => store.run({ kind: "usage", part: { policy: api, key: "k", cost: 0 } }),
+      usage: () => store.run({ kind: "usage", part: { policy: burstPolicy, key: "k", cost: 0 } }),
       block: async (ms: number) => {
         return store.run({
           kind: "block",
-          part: { policy: api, key: "k", cost: 0 },
+          part: { policy: burstPolicy, key: "k", cost: 0 },
           forUs: 1_000 * ms,
         });
       },
     };
   };
 
-  const node = open();
-  open();
+  const node = openNode();
+  openNode();
   // The nodes count each other.
   await timer.advanceMs(10_000);
-  return { node, api, quota, shared };
+  return { node, burstPolicy, quotaPolicy, shared };
 }
 
 for (const coordination of ["central", "hybrid"] as const) {
   test(`${coordination}: usage names the choice of the last charge`, async () => {
-    const { node, api } = await createNode(coordination);
+    const { node, burstPolicy } = await createNode(coordination);
 
-    for (let time = 0; time < 5; time += 1) await node.check(withChoice(api, "pro"));
+    // A choice names the limits that a request has selected, as a plan does.
+    for (let time = 0; time < 5; time += 1) await node.check(withChoice(burstPolicy, "pro"));
 
     assert.equal((await node.usage()).usage!.chosen, "pro");
   });
 }
 
 test("a block replaces a cached denial", async () => {
-  const { node, quota } = await createNode("central");
-  for (let time = 0; time < 101; time += 1) await node.check(quota);
-  assert.equal((await node.check(quota)).source, "cache");
+  const { node, quotaPolicy } = await createNode("central");
 
-  await node.block(40 * 86_400_000);
-  assert.equal((await node.check(quota)).limitName, "blocked");
+  // The store denies the 101st request, and the node caches that denial.
+  for (let time = 0; time < 101; time += 1) await node.check(quotaPolicy);
+  assert.equal((await node.check(quotaPolicy)).source, "cache");
+
+  await node.block(40 * DAY_MS);
+  assert.equal((await node.check(quotaPolicy)).limitName, "blocked");
 });
 
 test("the fallback keeps inactive counts, and a block that the store did not get", async () => {
-  const { node, quota, shared } = await createNode("central", { onStoreFailure: "share" });
+  const { node, burstPolicy, quotaPolicy, shared } = await createNode("central", {
+    onStoreFailure: "share",
+  });
   shared.set("down");
 
-  await node.check(quota);
-  await node.check();
+  // The quota is inactive during the check under the other version, but must keep its count.
+  await node.check(quotaPolicy);
+  await node.check(burstPolicy);
+
   // This node's share is half of the 100 units, and two of them are taken.
-  assert.equal((await node.check(quota)).remaining, 48);
+  assert.equal((await node.check(quotaPolicy)).remaining, 48);
 
   await assert.rejects(node.block(4_000), { code: "STORE_UNAVAILABLE" });
   assert.partialDeepStrictEqual(await node.check(), { limitName: "blocked", source: "fallback" });

@@ -1,4 +1,6 @@
-// Shared by the adapters, which translate the terms of the contracts for each framework.
+// The middleware contract is one suite of tests for all frameworks, so its options see requests and responses in a
+// neutral form. Each framework has an adapter that turns those options into its own, and starts a server. This file has
+// what the adapters share: listen() and translator().
 
 import { once } from "node:events";
 import {
@@ -26,18 +28,18 @@ export async function listen(
   const { port } = server.address() as AddressInfo;
 
   let closing: Promise<void> | undefined;
-  let closed = 0;
+  let closedConnections = 0;
   const changes = watchChanges();
   server.on("connection", (socket) => {
     socket.once("close", () => {
-      closed += 1;
+      closedConnections += 1;
       changes.tell();
     });
   });
 
   return {
     url: `http://127.0.0.1:${port}`,
-    untilClosed: (count) => changes.until(() => closed >= count),
+    untilClosed: (count) => changes.until(() => closedConnections >= count),
     close() {
       closing ??= new Promise((resolve, reject) => {
         server.close((error) => (error ? reject(error) : resolve()));
@@ -50,6 +52,7 @@ export async function listen(
 
 type Callback = (...args: never) => unknown;
 type FrameworkOptions = { readonly onDenied?: Callback; readonly refundWhen?: unknown };
+/** What the framework passes to `refundWhen`. The first argument is its request. */
 type RefundArguments<Options extends FrameworkOptions> = Parameters<
   Extract<Options["refundWhen"], Callback>
 >;
@@ -64,24 +67,25 @@ interface Translation<Options extends FrameworkOptions> {
   readonly pass: Options["onDenied"];
 }
 
-/** Returns a function that translates the options of a test. */
+/** Returns a function that turns the neutral options of a guard into those of the framework. */
 export function translator<Options extends FrameworkOptions>(translation: Translation<Options>) {
   /** Adapts a function of the request, or an object with one for each policy. Fixed values stay as they are. */
   function translateCallbacks(value: unknown): unknown {
     if (typeof value === "function") return (request: never) => value(translation.request(request));
     if (typeof value !== "object" || Array.isArray(value)) return value;
     return Object.fromEntries(
-      Object.entries(value!).map(([name, one]) => [name, translateCallbacks(one)]),
+      Object.entries(value!).map(([policy, entry]) => [policy, translateCallbacks(entry)]),
     );
   }
 
+  /** Adapts a function of the response, or an object with one for each policy. */
   function translateRefundWhen(value: GuardOptions["refundWhen"]): unknown {
     if (typeof value === "function") {
       return (...args: RefundArguments<Options>) => value(translation.response(...args));
     }
     if (!value) return value;
     return Object.fromEntries(
-      Object.entries(value).map(([name, one]) => [name, translateRefundWhen(one)]),
+      Object.entries(value).map(([policy, entry]) => [policy, translateRefundWhen(entry)]),
     );
   }
 
@@ -100,16 +104,17 @@ export function translator<Options extends FrameworkOptions>(translation: Transl
     }) as unknown as Options;
 }
 
-export function seenInNode({
-  url,
-  headers,
-}: {
-  url?: string | undefined;
-  headers: IncomingHttpHeaders;
-}): SeenRequest {
+interface NodeRequest {
+  readonly url?: string | undefined;
+  readonly headers: IncomingHttpHeaders;
+}
+
+/** Turns a request of node:http into the neutral form. */
+export function seenInNode({ url, headers }: NodeRequest): SeenRequest {
   return { path: url!, header: (name) => headers[name] as string | undefined };
 }
 
+/** Turns a standard Request into the neutral form. */
 export function seenInWeb({ url, headers }: Request): SeenRequest {
   return { path: new URL(url).pathname, header: (name) => headers.get(name) ?? undefined };
 }

@@ -1,4 +1,9 @@
-// The middleware contract: clients are counted by an address that they cannot choose.
+// The part of the middleware contract about addresses, which runs against every framework. Without a key function, a
+// client is counted by its IP address, and must not be able to choose that. Each proxy appends the address that it saw
+// to X-Forwarded-For, so only the entries from trusted proxies count, read from the right. A setting that looks wrong
+// gets one warning.
+//
+// Every connection comes from 127.0.0.1. The policy "api" allows 3 requests, and "login" 2.
 
 import assert from "node:assert/strict";
 import { it } from "vitest";
@@ -12,13 +17,43 @@ import {
   type Serve,
 } from "./contract-setup.ts";
 
+const PROXIES = ["127.0.0.1", "10.0.0.0/8"];
+
+interface DeniedCaller {
+  caller: string;
+  trustProxy: number | false | string[];
+  forwarded?: string;
+  /** The address that the warning names, if one is expected. */
+  proxy?: string;
+  options?: object;
+}
+
+/** If a trusted proxy itself is denied, it probably fails to name its clients, and they all share its limit. */
+const DENIED_CALLERS: DeniedCaller[] = [
+  { caller: "the only proxy", trustProxy: 1, proxy: "127.0.0.1" },
+  { caller: "a listed proxy", trustProxy: PROXIES, proxy: "127.0.0.1" },
+  { caller: "the outer proxy", trustProxy: PROXIES, forwarded: "10.0.0.1", proxy: "10.0.0.1" },
+  { caller: "a client of the only proxy", trustProxy: 1, forwarded: "192.0.2.1" },
+  { caller: "a client of listed proxies", trustProxy: PROXIES, forwarded: "192.0.2.1, 10.0.0.1" },
+  { caller: "a client that passed no proxy", trustProxy: ["10.0.0.0/8"] },
+  { caller: "a client of an application without proxies", trustProxy: false },
+  {
+    caller: "a user",
+    trustProxy: 1,
+    options: { policy: ["api", "login"], key: { login: byUser } },
+  },
+];
+
+/** Sends a request with this X-Forwarded-For. Returns the key that it was counted under, or the body of an error. */
+async function keyOf(server: RunningServer, forwarded?: string): Promise<unknown> {
+  const headers = forwarded === undefined ? {} : { "x-forwarded-for": forwarded };
+  const body = (await (await get(server, headers)).json()) as Record<string, unknown>;
+  return body.key ?? body;
+}
+
 export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): void {
-  /** Sends a request with this X-Forwarded-For. Returns the key that it was counted under, or the body of an error. */
-  async function keyOf(server: RunningServer, forwarded?: string): Promise<unknown> {
-    const headers = forwarded === undefined ? {} : { "x-forwarded-for": forwarded };
-    const body = (await (await get(server, headers)).json()) as Record<string, unknown>;
-    return body.key ?? body;
-  }
+  // A framework that hides the address of the connection always trusts one proxy.
+  const needsAddress = { skip: adapter.hidesAddress === true };
 
   it("counts by the client's IP address by default", async () => {
     const { limiter } = createSetup();
@@ -29,9 +64,7 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
     assert.deepEqual(codes, []);
   });
 
-  it("ignores X-Forwarded-For without trust proxy, and warns once", {
-    skip: adapter.hidesAddress === true,
-  }, async () => {
+  it("ignores X-Forwarded-For without trust proxy, and warns once", needsAddress, async () => {
     const { limiter } = createSetup();
     const { codes, messages, onWarning } = createWarningLog();
     const server = await serve({ guards: [{ limiter, policy: "api", onWarning }] });
@@ -42,17 +75,19 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
     assert.match(messages[0]!, adapter.proxySetting);
   });
 
-  it("warns once about X-Forwarded-For from a proxy that is not in the list", {
-    skip: adapter.hidesAddress === true,
-  }, async () => {
-    const { codes, onWarning } = createWarningLog();
-    const guards = [{ limiter: createSetup().limiter, policy: "api", onWarning }];
-    const server = await serve({ guards, trustProxy: ["10.0.0.0/8"] });
+  it(
+    "warns once about X-Forwarded-For from a proxy that is not in the list",
+    needsAddress,
+    async () => {
+      const { codes, onWarning } = createWarningLog();
+      const guards = [{ limiter: createSetup().limiter, policy: "api", onWarning }];
+      const server = await serve({ guards, trustProxy: ["10.0.0.0/8"] });
 
-    assert.equal(await keyOf(server, "203.0.113.7"), "127.0.0.1");
-    assert.equal(await keyOf(server, "203.0.113.8"), "127.0.0.1");
-    assert.deepEqual(codes, ["TIDEGATE_FORWARDED_FOR_IGNORED"]);
-  });
+      assert.equal(await keyOf(server, "203.0.113.7"), "127.0.0.1");
+      assert.equal(await keyOf(server, "203.0.113.8"), "127.0.0.1");
+      assert.deepEqual(codes, ["TIDEGATE_FORWARDED_FOR_IGNORED"]);
+    },
+  );
 
   it("uses the address that one trusted proxy saw, as a prefix without a port", async () => {
     const { limiter } = createSetup();
@@ -67,57 +102,39 @@ export function describeAddresses(serve: Serve, adapter: MiddlewareAdapter): voi
     assert.deepEqual(codes, []);
   });
 
-  it("trusts only the proxies in a list of IP ranges", {
-    skip: adapter.hidesAddress === true,
-  }, async () => {
+  it("trusts only the proxies in a list of IP ranges", needsAddress, async () => {
     const guards = [{ limiter: createSetup().limiter, policy: "api", onWarning() {} }];
     const server = await serve({ guards, trustProxy: ["127.0.0.1", "10.0.0.0/8", "2001:db8::7"] });
 
-    for (const cdn of ["", ", 10.0.0.1", ", 2001:db8::7, ::ffff:10.0.0.1"])
-      assert.equal(await keyOf(server, `198.51.100.1, 203.0.113.7${cdn}`), "203.0.113.7");
+    for (const trustedHops of ["", ", 10.0.0.1", ", 2001:db8::7, ::ffff:10.0.0.1"]) {
+      assert.equal(await keyOf(server, `198.51.100.1, 203.0.113.7${trustedHops}`), "203.0.113.7");
+    }
+
+    // This 6to4 address contains 10.0.0.1. It is counted as that, but not trusted as that.
     assert.equal(await keyOf(server, "198.51.100.1, 2002:a00:1::1"), "10.0.0.1");
 
+    // The connection itself comes from no trusted proxy, so the whole header is ignored.
     const direct = await serve({ guards, trustProxy: ["10.0.0.0/8"] });
     assert.equal(await keyOf(direct, "198.51.100.1, 10.0.0.1"), "127.0.0.1");
   });
 
-  const PROXIES = ["127.0.0.1", "10.0.0.0/8"];
-  const deniedCallers: {
-    caller: string;
-    trustProxy: number | false | string[];
-    forwarded?: string;
-    /** The address that the warning names, if one is expected. */
-    proxy?: string;
-    options?: object;
-  }[] = [
-    { caller: "the only proxy", trustProxy: 1, proxy: "127.0.0.1" },
-    { caller: "a listed proxy", trustProxy: PROXIES, proxy: "127.0.0.1" },
-    { caller: "the outer proxy", trustProxy: PROXIES, forwarded: "10.0.0.1", proxy: "10.0.0.1" },
-    { caller: "a client of the only proxy", trustProxy: 1, forwarded: "192.0.2.1" },
-    { caller: "a client of listed proxies", trustProxy: PROXIES, forwarded: "192.0.2.1, 10.0.0.1" },
-    { caller: "a client that passed no proxy", trustProxy: ["10.0.0.0/8"] },
-    { caller: "a client of an application without proxies", trustProxy: false },
-    {
-      caller: "a user",
-      trustProxy: 1,
-      options: { policy: ["api", "login"], key: { login: byUser } },
-    },
-  ];
-  for (const { caller, trustProxy, forwarded, proxy, options } of deniedCallers) {
-    it(`${proxy ? "warns once" : "does not warn"} if ${caller} is denied`, {
-      skip: adapter.hidesAddress === true,
-    }, async () => {
-      const { messages, onWarning } = createWarningLog();
-      const guard = { limiter: createSetup().limiter, policy: "login", onWarning, ...options };
-      const server = await serve({ guards: [guard], trustProxy });
+  for (const { caller, trustProxy, forwarded, proxy, options } of DENIED_CALLERS) {
+    it(
+      `${proxy ? "warns once" : "does not warn"} if ${caller} is denied`,
+      needsAddress,
+      async () => {
+        const { messages, onWarning } = createWarningLog();
+        const guard = { limiter: createSetup().limiter, policy: "login", onWarning, ...options };
+        const server = await serve({ guards: [guard], trustProxy });
 
-      for (const status of [200, 200, 429, 429]) {
-        const response = await get(server, forwarded ? { "x-forwarded-for": forwarded } : {});
-        assert.equal(response.status, status);
-        assert.equal(messages.length, proxy && status === 429 ? 1 : 0);
-      }
-      if (proxy) assert.match(messages[0]!, new RegExp(`proxy ${proxy} .*proxy_set_header`));
-    });
+        for (const status of [200, 200, 429, 429]) {
+          const response = await get(server, forwarded ? { "x-forwarded-for": forwarded } : {});
+          assert.equal(response.status, status);
+          assert.equal(messages.length, proxy && status === 429 ? 1 : 0);
+        }
+        if (proxy) assert.match(messages[0]!, new RegExp(`proxy ${proxy} .*proxy_set_header`));
+      },
+    );
   }
 
   it("uses the option ipv6Prefix", async () => {

@@ -1,4 +1,12 @@
-// The middleware contract: responses to allowed and denied requests.
+// The part of the middleware contract about responses, which runs against every framework. An allowed request reaches
+// the handler, which answers with the decision as JSON. A denied one gets 429 and problem details. The clock stands
+// still at the start of a window, and the policies are:
+//
+//   api      a bucket of 3 units, of which one returns in 10 s
+//   login    2 units in a fixed window of a minute
+//   both     the limits "burst", a bucket of 5 that refills in 5 s, and "daily", 2 units a day
+//
+// In the headers, q is the quota, w its window, r the remaining units, and t the seconds until there are more.
 
 import assert from "node:assert/strict";
 import { parseList } from "structured-headers";
@@ -11,8 +19,23 @@ import {
   readDecision,
   readFailure,
   type Serve,
+  statusOf,
 } from "./contract-setup.ts";
 
+/** Returns the names of the items in a header. */
+function namesIn({ headers }: Response, header: string) {
+  return parseList(headers.get(header)!).map(([name]) => name);
+}
+
+/** Returns the units that each item of the header RateLimit has left. */
+function remainingIn({ headers }: Response) {
+  return parseList(headers.get("ratelimit")!).map(([name, parameters]) => ({
+    name,
+    remaining: parameters.get("r"),
+  }));
+}
+
+/** @param problemType the Content-Type with which the framework sends problem details. */
 export function describeAnswers(serve: Serve, problemType: string): void {
   it("passes requests with headers and the decision, up to the limit", async () => {
     const { limiter } = createSetup();
@@ -32,8 +55,8 @@ export function describeAnswers(serve: Serve, problemType: string): void {
 
     const denied = await get(server, { "x-user": "ada" });
     assert.equal(denied.status, 429);
-    assert.equal((await get(server, { "x-user": "bob" })).status, 200);
-    assert.equal(server.handled(), 4);
+    assert.equal(await statusOf(server, { "x-user": "bob" }), 200);
+    assert.equal(server.handled(), 4, "three of ada, and one of bob");
   });
 
   it("answers a denial with 429, headers and problem details", async () => {
@@ -48,10 +71,12 @@ export function describeAnswers(serve: Serve, problemType: string): void {
     assert.equal(response.headers.get("content-type"), problemType);
     assert.equal(response.headers.get("cache-control"), "no-store");
     assert.equal(response.headers.get("ratelimit-policy"), '"api";q=3;w=30');
+
+    // Three units need 30 s, of which 1.5 s have passed. The rest is rounded up.
     assert.equal(response.headers.get("ratelimit"), '"api";r=0;t=29');
     assert.equal(response.headers.get("retry-after"), "29");
-    const body = await response.text();
-    assert.deepEqual(JSON.parse(body), {
+
+    assert.deepEqual(await response.json(), {
       type: "https://iana.org/assignments/http-problem-types#quota-exceeded",
       title: "Request cannot be satisfied as assigned quota has been exceeded",
       status: 429,
@@ -70,7 +95,7 @@ export function describeAnswers(serve: Serve, problemType: string): void {
     assert.equal(page.status, 429);
     assert.equal(page.headers.get("content-type"), "text/html; charset=utf-8");
     assert.equal(page.headers.get("cache-control"), "no-store");
-    assert.equal(page.headers.get("retry-after"), "37");
+    assert.equal(page.headers.get("retry-after"), "37", "the rest of the minute");
     assert.match(await page.text(), /<h1>Too many requests\. Try again in 37 seconds\.<\/h1>/);
 
     const json = await get(server, { accept: "application/json, text/html" });
@@ -85,12 +110,12 @@ export function describeAnswers(serve: Serve, problemType: string): void {
     await get(server);
 
     const seconds = Number((await get(server)).headers.get("retry-after"));
-    assert.equal(seconds, 48);
+    assert.equal(seconds, 48, "the rest of the minute, rounded up");
 
     clock.advanceMs((seconds - 1) * 1_000);
-    assert.equal((await get(server)).status, 429);
+    assert.equal(await statusOf(server), 429);
     clock.advanceMs(1_000);
-    assert.equal((await get(server)).status, 200);
+    assert.equal(await statusOf(server), 200);
   });
 
   it("names the limit that denied, if the policy has several", async () => {
@@ -149,7 +174,7 @@ export function describeAnswers(serve: Serve, problemType: string): void {
 
     const allowed = responses.filter((response) => response.status === 200);
     assert.equal(allowed.length, 3);
-    assert.equal(responses.filter((response) => response.status === 429).length, 22);
+    assert.equal(responses.filter((response) => response.status === 429).length, 25 - 3);
     assert.equal(server.handled(), 3);
   });
 
@@ -165,19 +190,11 @@ export function describeAnswers(serve: Serve, problemType: string): void {
 
     const response = await get(server);
     assert.equal(response.status, 200);
-    const policies = parseList(response.headers.get("ratelimit-policy")!);
-    assert.deepEqual(
-      policies.map(([name]) => name),
-      ["login", "api"],
-    );
-    const limits = parseList(response.headers.get("ratelimit")!);
-    assert.deepEqual(
-      limits.map(([name, parameters]) => ({ name, remaining: parameters.get("r") })),
-      [
-        { name: "login", remaining: 1 },
-        { name: "api", remaining: 2 },
-      ],
-    );
+    assert.deepEqual(namesIn(response, "ratelimit-policy"), ["login", "api"]);
+    assert.deepEqual(remainingIn(response), [
+      { name: "login", remaining: 1 },
+      { name: "api", remaining: 2 },
+    ]);
 
     await get(server);
     const denied = await get(server);

@@ -1,4 +1,8 @@
-// The middleware contract: faults and misuses are handed on or reported, never shown as denials, and let nothing pass.
+// The part of the middleware contract about faults, which runs against every framework. An error in the application's
+// callbacks goes to the framework's error handler, which answers 500 with its code, field and message. It never looks
+// like a denial, and never lets the request pass. If the store fails, the policy decides.
+//
+// The policy "api" is a bucket of 3 units, of which one returns in 10 s. `fail` throws "broken on purpose".
 
 import assert from "node:assert/strict";
 import { TidegateError, tokenBucket } from "tidegate";
@@ -15,6 +19,7 @@ import {
   readDecision,
   readFailure,
   type Serve,
+  statusOf,
 } from "./contract-setup.ts";
 
 export const DOWN = new TidegateError("STORE_UNAVAILABLE", "the store is down");
@@ -36,6 +41,13 @@ export function describeFaults(
   problemType: string,
   losesHeadersOfErrors = false,
 ): void {
+  describeCallbackResults(serve);
+  describeCallbackErrors(serve, { losesHeadersOfErrors });
+  describeStoreFailures(serve, problemType);
+  describeDoubleCounting(serve);
+}
+
+function describeCallbackResults(serve: Serve): void {
   const invalidKeys: [answer: string, options: Partial<GuardOptions>][] = [
     ["undefined", { key: () => undefined }],
     ["NaN", { key: () => Number.NaN }],
@@ -63,7 +75,7 @@ export function describeFaults(
       guards: [{ limiter, policy: "api", key: () => "k".repeat(8_000) }],
     });
 
-    assert.equal((await get(server)).status, 200);
+    assert.equal(await statusOf(server), 200);
   });
 
   it("counts a numeric id as its digits", async () => {
@@ -72,6 +84,7 @@ export function describeFaults(
     for (const key of [() => 0, async () => 0n, () => "0"])
       await get(await serve({ guards: [{ limiter, policy: "api", key }] }));
 
+    // All three requests were counted under one key, which has used up its units.
     assert.equal((await limiter.peek({ policy: "api", key: "0" })).allowed, false);
   });
 
@@ -85,6 +98,21 @@ export function describeFaults(
     assert.match(message, /clientIp|skip/);
   });
 
+  it("passes on an error for an invalid cost or an unknown policy", async () => {
+    const { limiter } = createSetup();
+    const wrongCost = await serve({
+      guards: [{ limiter, policy: "api", key: byUser, cost: () => 1.5 }],
+    });
+    const unknown = await serve({ guards: [{ limiter, policy: () => "apy", key: byUser }] });
+
+    const costError = await readFailure(await get(wrongCost));
+    assert.partialDeepStrictEqual(costError, { code: "INVALID_REQUEST", field: "cost" });
+
+    const policyError = await readFailure(await get(unknown));
+    assert.partialDeepStrictEqual(policyError, { code: "UNKNOWN_POLICY", field: "policy" });
+    assert.match(policyError.message, /did you mean "api"/);
+  });
+
   it("passes on an error if the cost function returns nothing", async () => {
     const { limiter } = createSetup();
     const cost = () => undefined as never;
@@ -95,7 +123,9 @@ export function describeFaults(
     assert.equal(message, "cost must be a whole number from 0 to 999999999999999, got nothing");
     assert.equal(server.handled(), 0);
   });
+}
 
+function describeCallbackErrors(serve: Serve, { losesHeadersOfErrors = false }): void {
   const throwing: [what: string, options: Partial<GuardOptions>][] = [
     ["a key function that throws", { key: fail }],
     ["a key function that rejects", { key: async () => fail() }],
@@ -117,6 +147,7 @@ export function describeFaults(
     });
   }
 
+  // Given to next() of Express, none of these would count as an error.
   for (const reason of [undefined, null, "route", "router", 0]) {
     it(`does not allow a request if the key function rejects with ${String(reason)}`, async () => {
       const { limiter } = createSetup();
@@ -142,22 +173,9 @@ export function describeFaults(
     assert.equal((await readFailure(response)).message, "broken on purpose");
     if (!losesHeadersOfErrors) assert.equal(response.headers.get("x-should-retry"), "false");
   });
+}
 
-  it("passes on an error for an invalid cost or an unknown policy", async () => {
-    const { limiter } = createSetup();
-    const wrongCost = await serve({
-      guards: [{ limiter, policy: "api", key: byUser, cost: () => 1.5 }],
-    });
-    const unknown = await serve({ guards: [{ limiter, policy: () => "apy", key: byUser }] });
-
-    const costError = await readFailure(await get(wrongCost));
-    assert.partialDeepStrictEqual(costError, { code: "INVALID_REQUEST", field: "cost" });
-
-    const policyError = await readFailure(await get(unknown));
-    assert.partialDeepStrictEqual(policyError, { code: "UNKNOWN_POLICY", field: "policy" });
-    assert.match(policyError.message, /did you mean "api"/);
-  });
-
+function describeStoreFailures(serve: Serve, problemType: string): void {
   it("passes on errors that are not store failures, and never denies because of them", async () => {
     const { limiter } = createSetup(wrapStore(failingStore(new Error("a bug"))));
     const server = await serve({ guards: [{ limiter, policy: "api", key: byUser }] });
@@ -167,7 +185,7 @@ export function describeFaults(
     assert.equal(response.status, 500);
     assert.equal(response.headers.get("ratelimit"), null);
     assert.equal(response.headers.get("retry-after"), null);
-    // The service keeps the cause from its clients.
+    // Over the network, the limiter's service hides the cause behind "Internal error".
     assert.match((await readFailure(response)).message, /^a bug$|^Internal error/);
     assert.equal(server.handled(), 0);
   });
@@ -209,10 +227,12 @@ export function describeFaults(
     assert.equal(denied.headers.get("retry-after"), null);
 
     const withOnDenied = await serve({ guards: [{ ...guard, onDenied: "answer" }] });
-    assert.equal((await get(withOnDenied)).status, 418);
-    for (const one of [server, tooCostly, withOnDenied]) assert.equal(one.handled(), 0);
+    assert.equal(await statusOf(withOnDenied), 418);
+    for (const denying of [server, tooCostly, withOnDenied]) assert.equal(denying.handled(), 0);
   });
+}
 
+function describeDoubleCounting(serve: Serve): void {
   it("warns once if a request is counted twice under one key", async () => {
     const { limiter } = createSetup();
     const { codes, messages, onWarning } = createWarningLog();
@@ -233,18 +253,18 @@ export function describeFaults(
     const { limiter } = createSetup();
     const { codes, onWarning } = createWarningLog();
     const guard = { limiter, policy: "api", key: byUser, onWarning };
-    const other = createSetup().limiter;
+    const otherLimiter = createSetup().limiter;
     const server = await serve({
       guards: [
         guard,
         { ...guard, key: () => "someone else" },
         { ...guard, policy: "both" },
         { ...guard, cost: 0 },
-        { ...guard, limiter: other },
+        { ...guard, limiter: otherLimiter },
       ],
     });
 
-    assert.equal((await get(server)).status, 200);
+    assert.equal(await statusOf(server), 200);
     assert.deepEqual(codes, []);
   });
 }

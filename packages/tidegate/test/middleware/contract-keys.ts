@@ -1,4 +1,9 @@
-// The middleware contract: keys with limits of their own, and decisions that flag rather than deny.
+// The part of the middleware contract about special keys, which runs against every framework. An override gives a key
+// other limits, none, or a block, and the headers must describe what applies to that key. Soft limits and shadow
+// policies let a request pass, and only flag its decision.
+//
+// The clock stands at 2026-01-01 00:00 UTC, and the handler answers with the decision. In the headers, q is the quota,
+// w its window, r the remaining units, and t the seconds until there are more.
 
 import assert from "node:assert/strict";
 import {
@@ -32,32 +37,33 @@ const VIP_PERMITS = {
   header: '"vip";q=9;qu="concurrent-requests"',
 };
 
+/** Each kind of limit takes its own path through the middleware. `header` is its RateLimit-Policy. */
 const KINDS = [
   {
     kind: "a bucket",
     limit: tokenBucket({ capacity: 1, refill: "1/s" }),
-    header: '"one";q=1;w=1',
+    header: '"shop";q=1;w=1',
     vip: VIP_WINDOW,
   },
   {
     kind: "a queue",
     limit: leakyBucket({ rate: "1/s", queue: 0 }),
-    header: '"one";q=1;w=1',
+    header: '"shop";q=1;w=1',
     vip: VIP_WINDOW,
   },
   {
     kind: "a concurrency limit",
     limit: concurrency({ limit: 1, ttl: "1s" }),
-    header: '"one";q=1;qu="concurrent-requests"',
+    header: '"shop";q=1;qu="concurrent-requests"',
     vip: VIP_PERMITS,
   },
 ];
 
 export function describeKeys(serve: Serve): void {
-  /** Serves this policy under the name "one". `ask` sends a request of a user. */
-  async function serveOne(policy: PolicyOptions) {
-    const setup = createSetup(undefined, { one: policy });
-    const guard = { limiter: setup.limiter, policy: "one", key: byUser };
+  /** Serves this policy under the name "shop". `ask` sends a request of a user. */
+  async function servePolicy(policy: PolicyOptions) {
+    const setup = createSetup(undefined, { shop: policy });
+    const guard = { limiter: setup.limiter, policy: "shop", key: byUser };
     const server = await serve({ guards: [guard] });
     const ask = async (user: string) => {
       const response = await get(server, { "x-user": user });
@@ -68,7 +74,7 @@ export function describeKeys(serve: Serve): void {
 
   for (const { kind, limit, header, vip } of KINDS) {
     it(`sends the limits of the key if the policy has ${kind}`, async () => {
-      const { ask, server } = await serveOne({
+      const { ask, server } = await servePolicy({
         limits: [limit],
         overrides: [
           { key: "vip:*", limits: [vip.limit], only: true },
@@ -85,33 +91,34 @@ export function describeKeys(serve: Serve): void {
       assert.match(String(overridden.fields.rateLimit), /^"vip";r=8/);
 
       for (let times = 0; times < 3; times += 1) {
-        const root = await ask("root");
-        assert.equal(root.status, 200);
-        assert.deepEqual(root.fields, NO_FIELDS);
-        assert.equal((root.body as Decision).limitName, "unlimited");
+        const unlimited = await ask("root");
+        assert.equal(unlimited.status, 200);
+        assert.deepEqual(unlimited.fields, NO_FIELDS);
+        assert.equal((unlimited.body as Decision).limitName, "unlimited");
       }
 
-      const handled = server.handled();
-      const mallory = await ask("mallory");
-      assert.equal(mallory.status, 429);
-      assert.deepEqual(mallory.fields, {
+      const handledBefore = server.handled();
+      const blocked = await ask("mallory");
+      assert.equal(blocked.status, 429);
+      assert.deepEqual(blocked.fields, {
         policy: '"blocked";q=0',
         rateLimit: '"blocked";r=0',
         retryAfter: null,
       });
-      const problem = mallory.body as Record<string, unknown>;
+      const problem = blocked.body as Record<string, unknown>;
       assert.equal(problem.detail, "Your requests are blocked. Retrying will not help.");
       assert.deepEqual(problem["violated-policies"], ["blocked"]);
-      assert.equal(server.handled(), handled);
+      assert.equal(server.handled(), handledBefore);
     });
   }
 
   it("sends the end of a block, and allows after it", async () => {
-    const { ask, clock } = await serveOne({
+    const { ask, clock } = await servePolicy({
       limits: [fixedWindow({ limit: 9, window: "1h" })],
       overrides: [{ key: "eve", blocked: true, until: "2026-01-01T00:01:29.500Z" }],
     });
 
+    // The 89.5 s of the block are rounded up.
     const blocked = await ask("eve");
     assert.deepEqual(blocked.fields, {
       policy: '"blocked";q=0',
@@ -124,29 +131,29 @@ export function describeKeys(serve: Serve): void {
     );
 
     clock.advanceMs(90_000);
-    const free = await ask("eve");
-    assert.equal(free.status, 200);
-    assert.equal(free.fields.policy, '"one";q=9;w=3600');
+    const afterBlock = await ask("eve");
+    assert.equal(afterBlock.status, 200);
+    assert.equal(afterBlock.fields.policy, '"shop";q=9;w=3600');
   });
 
   it("passes requests beyond or near a soft limit, and shows the decision to the handler", async () => {
-    const { ask } = await serveOne({
+    const { ask } = await servePolicy({
       limits: [fixedWindow({ limit: 2, window: "1h", soft: true })],
     });
 
-    const seen: unknown[] = [];
+    const answers: unknown[] = [];
     for (let times = 0; times < 3; times += 1) {
       const { status, fields, body } = await ask("ada");
       const { soft, nearLimit } = body as Decision;
-      seen.push({ status, soft, nearLimit, fields });
+      answers.push({ status, soft, nearLimit, fields });
     }
 
     const fieldsWith = (remaining: number) => ({
-      policy: '"one";q=2;w=3600;tidegate-soft',
-      rateLimit: `"one";r=${remaining};t=3600`,
+      policy: '"shop";q=2;w=3600;tidegate-soft',
+      rateLimit: `"shop";r=${remaining};t=3600`,
       retryAfter: null,
     });
-    assert.deepEqual(seen, [
+    assert.deepEqual(answers, [
       { status: 200, soft: false, nearLimit: false, fields: fieldsWith(1) },
       { status: 200, soft: false, nearLimit: true, fields: fieldsWith(0) },
       { status: 200, soft: true, nearLimit: true, fields: fieldsWith(0) },
@@ -155,8 +162,10 @@ export function describeKeys(serve: Serve): void {
 
   for (const { kind, limit } of KINDS) {
     it(`a shadow policy with ${kind} denies nothing, sends no headers, and sets the decision`, async () => {
-      const setup = createSetup(undefined, { one: { limits: [limit], shadow: true } });
-      const guard = { limiter: setup.limiter, policy: "one", key: byUser, cost: 2 };
+      const setup = createSetup(undefined, { shop: { limits: [limit], shadow: true } });
+
+      // The cost exceeds the limit. If that were treated as a denial, onDenied would cause a 500.
+      const guard = { limiter: setup.limiter, policy: "shop", key: byUser, cost: 2 };
       const server = await serve({ guards: [{ ...guard, onDenied: "throw" }] });
 
       for (let times = 0; times < 3; times += 1) {

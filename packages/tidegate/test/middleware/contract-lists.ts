@@ -1,4 +1,14 @@
-// The middleware contract: a list of policies is decided as one.
+// The part of the middleware contract about lists, which runs against every framework. A guard with a list of policies
+// charges all of them or none. Options such as `key` are then objects with an entry for each policy, and a policy
+// without a key is counted by the address 127.0.0.1. `byUser` takes the key from the header x-user, or else is
+// "nobody". The policies are:
+//
+//   api      a bucket of 3 units, of which one returns in 10 s
+//   login    2 units in a fixed window of a minute
+//   mail     one request a second, and a queue of 2
+//   exports  2 permits, with a ttl of 30 s
+//
+// In the headers, q is the quota, w its window, r the remaining units, and t the seconds until there are more.
 
 import assert from "node:assert/strict";
 import { fixedWindow } from "tidegate";
@@ -9,10 +19,12 @@ import {
   createSetup,
   fail,
   get,
+  getWhole,
   readDecision,
   readFailure,
   remaining,
   type Serve,
+  statusOf,
 } from "./contract-setup.ts";
 
 export function describeLists(serve: Serve): void {
@@ -28,11 +40,13 @@ export function describeLists(serve: Serve): void {
     assert.equal(store.count("take"), 1);
     assert.equal(store.count("check"), 0);
 
+    // "login" denies the third request, which leaves the last unit of "api" alone.
     await get(server);
     assert.equal((await get(server)).headers.get("retry-after"), "60");
     assert.equal(await remaining(limiter, "api", "127.0.0.1"), 1);
 
-    assert.equal((await get(server, { "x-user": "ada" })).status, 200);
+    // Ada takes that unit. So "api" denies Bob, which leaves his "login" alone.
+    assert.equal(await statusOf(server, { "x-user": "ada" }), 200);
     assert.equal((await get(server, { "x-user": "bob" })).headers.get("retry-after"), "10");
     assert.equal(await remaining(limiter, "login", "bob"), 2);
   });
@@ -49,14 +63,23 @@ export function describeLists(serve: Serve): void {
   it("applies limits, a plan and a cost only to the policy that they name", async () => {
     const hourly = (limit: number) => [fixedWindow({ name: "hourly", limit, window: "1h" })];
     const org = { limits: hourly(1), plans: { pro: hourly(100) } };
-    for (const own of [{ limits: { org: () => hourly(100) } }, { plan: { org: () => "pro" } }]) {
+    for (const largerLimit of [
+      { limits: { org: () => hourly(100) } },
+      { plan: { org: () => "pro" } },
+    ]) {
       const { limiter } = createSetup(undefined, { org });
-      const options = { key: { org: byUser }, cost: { org: () => 10 }, onWarning: fail, ...own };
+      const options = {
+        key: { org: byUser },
+        cost: { org: () => 10 },
+        onWarning: fail,
+        ...largerLimit,
+      };
       const server = await serve({ guards: [{ limiter, policy: ["org", "api"], ...options }] });
 
-      for (const status of [200, 200, 200, 429]) assert.equal((await get(server)).status, status);
+      // "api" keeps its limit of 3 and its cost of 1, so it denies the fourth request.
+      for (const status of [200, 200, 200, 429]) assert.equal(await statusOf(server), status);
       const peeked = await limiter.peek({ policy: "org", key: "nobody", plan: "pro", cost: 0 });
-      assert.equal(peeked.remaining, 70);
+      assert.equal(peeked.remaining, 100 - 3 * 10);
     }
   });
 
@@ -94,7 +117,7 @@ export function describeLists(serve: Serve): void {
       ],
     });
 
-    await (await get(server)).text();
+    await getWhole(server);
     await store.untilAsked("settle", 1);
 
     assert.equal(await remaining(limiter, "api"), 3);
@@ -111,8 +134,8 @@ export function describeLists(serve: Serve): void {
 
     const running = [get(server), get(server)];
     await gate.untilBegun(2);
-    assert.equal((await get(server)).status, 429);
-    assert.equal(await remaining(limiter, "api"), 1);
+    assert.equal(await statusOf(server), 429);
+    assert.equal(await remaining(limiter, "api"), 1, "only the two running requests are charged");
 
     gate.open(0);
     gate.open(1);
@@ -127,14 +150,14 @@ export function describeLists(serve: Serve): void {
     });
 
     await get(server);
-    const second = get(server);
+    const queued = get(server);
     await timer.untilWaiting(1);
-    assert.equal((await get(server)).status, 429);
+    assert.equal(await statusOf(server), 429);
     assert.equal(server.handled(), 1);
     assert.equal(await remaining(limiter, "mail"), 1);
 
     await timer.advanceMs(1_000);
-    assert.equal((await readDecision(await second)).delayMs, 1_000);
+    assert.equal((await readDecision(await queued)).delayMs, 1_000);
   });
 
   it("takes policy, plan, limits and cost from async functions, and sends the limits that applied", async () => {
@@ -153,7 +176,7 @@ export function describeLists(serve: Serve): void {
           onWarning: ({ code, message }) => warnings.push(`${code} ${message}`),
           policy: async () => "saas",
           plan: async (request) => request.header("x-plan"),
-          limits: async (request) => (request.header("x-own") ? month(50) : null),
+          limits: async (request) => (request.header("x-custom-limits") ? month(50) : null),
           cost: async () => ({ pages: 4 }),
         },
       ],
@@ -164,11 +187,13 @@ export function describeLists(serve: Serve): void {
       return { quota: Number(quota), remaining: (await readDecision(response)).remaining };
     };
 
-    assert.deepEqual(await quotaOf({}), { quota: 10, remaining: 6 });
-    assert.deepEqual(await quotaOf({ "x-plan": "pro" }), { quota: 100, remaining: 92 });
-    assert.deepEqual(await quotaOf({ "x-own": "1" }), { quota: 50, remaining: 38 });
+    // Each request costs 4 pages. The key keeps its count when its limits change.
+    assert.deepEqual(await quotaOf({}), { quota: 10, remaining: 10 - 4 });
+    assert.deepEqual(await quotaOf({ "x-plan": "pro" }), { quota: 100, remaining: 100 - 8 });
+    assert.deepEqual(await quotaOf({ "x-custom-limits": "1" }), { quota: 50, remaining: 50 - 12 });
     assert.deepEqual(warnings, []);
 
+    // An unknown plan gets the limits of the policy, and only the first one a warning.
     assert.deepEqual(await quotaOf({ "x-plan": "gold", "x-user": "eve" }), {
       quota: 10,
       remaining: 6,
@@ -179,7 +204,8 @@ export function describeLists(serve: Serve): void {
     });
     assert.match(warnings.join(), /^TIDEGATE_UNKNOWN_PLAN .* saas .*got "gold"$/);
 
-    assert.equal((await get(server, { "x-plan": "pro", "x-own": "1" })).status, 500);
+    // A request cannot have both a plan and limits of its own.
+    assert.equal(await statusOf(server, { "x-plan": "pro", "x-custom-limits": "1" }), 500);
   });
 
   it("keeps a shadow policy of a list out of the headers", async () => {

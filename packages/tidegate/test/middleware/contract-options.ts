@@ -1,13 +1,39 @@
-// The middleware contract: each option works as documented.
+// The part of the middleware contract about options, which runs against every framework: functions of the request,
+// `skip`, `onDenied`, and the formats of the headers. The handler answers with the decision. The clock stands still at
+// the start of a window, and the policies are:
+//
+//   api      a bucket of 3 units, of which one returns in 10 s
+//   login    2 units in a fixed window of a minute
+//
+// In the headers, q is the quota, w its window, r the remaining units, and t the seconds until there are more.
 
 import assert from "node:assert/strict";
 import { it } from "vitest";
-import { byUser, createSetup, get, readDecision, type Serve } from "./contract-setup.ts";
+import { byUser, createSetup, get, readDecision, type Serve, statusOf } from "./contract-setup.ts";
 
 /** Returns the header fields about rate limits and retries. */
 function fieldsOf({ headers }: Response): Record<string, string> {
   return Object.fromEntries([...headers].filter(([name]) => /ratelimit|retry/.test(name)));
 }
+
+const separateFields = (prefix: string) => ({
+  [`${prefix}-limit`]: "2",
+  [`${prefix}-remaining`]: "0",
+  [`${prefix}-reset`]: "60",
+});
+const DRAFT_11_FIELDS = { "ratelimit-policy": '"login";q=2;w=60', ratelimit: '"login";r=0;t=60' };
+
+/** Options, and the headers that they give once "login" is used up. */
+const HEADER_FORMATS = [
+  [{ headers: "draft-11" }, DRAFT_11_FIELDS],
+  [
+    { headers: "draft-7" },
+    { "ratelimit-policy": "2;w=60", ratelimit: "limit=2, remaining=0, reset=60" },
+  ],
+  [{ headers: "draft-6" }, { "ratelimit-policy": "2;w=60", ...separateFields("ratelimit") }],
+  [{ legacyHeaders: true }, { ...DRAFT_11_FIELDS, ...separateFields("x-ratelimit") }],
+  [{ headers: false, legacyHeaders: true }, separateFields("x-ratelimit")],
+] as const;
 
 export function describeOptions(serve: Serve): void {
   it("computes policy, key and cost from the request, with a sync or async key", async () => {
@@ -73,13 +99,13 @@ export function describeOptions(serve: Serve): void {
       guards: [{ limiter, policy: "login", key: byUser, cost: 2, onDenied: "answer" }],
     });
 
-    assert.equal((await get(server)).status, 200);
+    assert.equal(await statusOf(server), 200);
 
     const response = await get(server);
     assert.equal(response.status, 418);
     assert.equal(response.headers.get("cache-control"), "no-store");
     assert.equal(response.headers.get("retry-after"), "60");
-    assert.equal(await response.text(), "login");
+    assert.equal(await response.text(), "login", "onDenied answers with the name of the limit");
     assert.equal(server.handled(), 1);
   });
 
@@ -113,6 +139,7 @@ export function describeOptions(serve: Serve): void {
     await guard.limiter.check({ policy: "api", key: "nobody" });
     const newestDraft = { "ratelimit-policy": '"api";q=3;w=30', ratelimit: '"api";r=2' };
 
+    // A cost of 4 never fits into 3 units. The older formats need a time, so they are left out.
     for (const [options, expected] of [
       [{ legacyHeaders: true }, newestDraft],
       [{ headers: "draft-6" }, {}],
@@ -131,29 +158,14 @@ export function describeOptions(serve: Serve): void {
     for (const status of [200, 429]) {
       const beforeMs = Date.now();
       const response = await get(server);
-      // The window ends 60 s after the response was sent.
+      // The window ends 60 s after the response was sent, by the real clock and rounded up to a second.
       const sentMs = 1_000 * (Number(response.headers.get("x-ratelimit-reset")) - 60);
       assert.equal(response.status, status);
       assert.ok(sentMs >= beforeMs && sentMs < Date.now() + 1_000, `${sentMs}`);
     }
   });
 
-  const separateFields = (prefix: string) => ({
-    [`${prefix}-limit`]: "2",
-    [`${prefix}-remaining`]: "0",
-    [`${prefix}-reset`]: "60",
-  });
-  const newestDraft = { "ratelimit-policy": '"login";q=2;w=60', ratelimit: '"login";r=0;t=60' };
-  for (const [options, expected] of [
-    [{ headers: "draft-11" }, newestDraft],
-    [
-      { headers: "draft-7" },
-      { "ratelimit-policy": "2;w=60", ratelimit: "limit=2, remaining=0, reset=60" },
-    ],
-    [{ headers: "draft-6" }, { "ratelimit-policy": "2;w=60", ...separateFields("ratelimit") }],
-    [{ legacyHeaders: true }, { ...newestDraft, ...separateFields("x-ratelimit") }],
-    [{ headers: false, legacyHeaders: true }, separateFields("x-ratelimit")],
-  ] as const) {
+  for (const [options, expected] of HEADER_FORMATS) {
     it(`sends the headers of ${JSON.stringify(options)}`, async () => {
       const { limiter } = createSetup();
       const server = await serve({

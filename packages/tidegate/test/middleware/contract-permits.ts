@@ -1,5 +1,10 @@
-// The middleware contract: policies with a concurrency limit. A permit is held exactly as long as the response takes,
-// however that ends.
+// The part of the middleware contract about concurrency limits, which runs against every framework. A request holds a
+// *permit* exactly as long as its response takes, however that ends. The policy "exports" has 2 permits, with a ttl of
+// 30 s.
+//
+// The store sees a "take" for each request, an "extend" for each renewal, and a "settle" for each release.
+// `store.untilAsked(kind, count)` waits until the store has had that many calls of a kind. A gate keeps each handler
+// running until `gate.open(index)`.
 
 import assert from "node:assert/strict";
 import { concurrency, fixedWindow, type Limiter } from "tidegate";
@@ -10,10 +15,33 @@ import {
   createSetup,
   fail,
   get,
+  getAndLeave,
+  getWhole,
   pipeline,
   readFailure,
   type Serve,
+  statusOf,
 } from "./contract-setup.ts";
+
+const TTL_MS = 30_000;
+/** A permit is extended three times in each ttl. */
+const EXTEND_EVERY_MS = TTL_MS / 3;
+
+async function permitsInUse(limiter: Limiter): Promise<number> {
+  const { limit, remaining } = await limiter.peek({ policy: "exports", key: "nobody", cost: 0 });
+  return limit - remaining;
+}
+
+async function assertDeniedForPermits(response: Response): Promise<void> {
+  assert.equal(response.status, 429);
+  assert.equal(response.headers.get("ratelimit-policy"), '"exports";q=2;qu="concurrent-requests"');
+  assert.equal(response.headers.get("ratelimit"), '"exports";r=0');
+  assert.equal(response.headers.get("retry-after"), "1", "trap 40: not the end of a ttl");
+
+  const problem = await readFailure(response);
+  assert.deepEqual(problem["violated-policies"], ["exports"]);
+  assert.match(problem.detail, /^Too many requests\. Try again in 1 second/);
+}
 
 export function describePermits(serve: Serve): void {
   async function serveExports({ answer = (): number | Promise<number> => 200 } = {}) {
@@ -33,14 +61,7 @@ export function describePermits(serve: Serve): void {
     await gate.untilBegun(2);
     assert.equal(await permitsInUse(limiter), 2);
 
-    const denied = await get(server);
-    assert.equal(denied.status, 429);
-    assert.equal(denied.headers.get("ratelimit-policy"), '"exports";q=2;qu="concurrent-requests"');
-    assert.equal(denied.headers.get("ratelimit"), '"exports";r=0');
-    assert.equal(denied.headers.get("retry-after"), "1", "trap 40: not the end of a ttl");
-    const problem = await readFailure(denied);
-    assert.deepEqual(problem["violated-policies"], ["exports"]);
-    assert.match(problem.detail, /^Too many requests\. Try again in 1 second/);
+    await assertDeniedForPermits(await get(server));
 
     gate.open(0);
     const response = await first;
@@ -61,16 +82,17 @@ export function describePermits(serve: Serve): void {
 
   it("allows a caller who keeps the limit, although the permit of its last response is not back yet", async () => {
     const limits = [concurrency({ limit: 1, ttl: "30s" })];
-    const { limiter, store } = createSetup(undefined, { one: { limits, blockFor: "1h" } });
-    const server = await serve({ guards: [{ limiter, policy: "one", key: byUser }] });
+    const { limiter, store } = createSetup(undefined, { single: { limits, blockFor: "1h" } });
+    const server = await serve({ guards: [{ limiter, policy: "single", key: byUser }] });
 
-    const release = store.hold("settle");
-    await (await get(server)).text();
+    // The release of the first permit is delayed until the next request has asked for it.
+    const resumeStore = store.hold("settle");
+    await getWhole(server);
     await store.untilAsked("settle", 1);
 
     const next = get(server);
     await store.untilAsked("take", 2);
-    release();
+    resumeStore();
     assert.equal((await next).status, 200);
   });
 
@@ -78,13 +100,11 @@ export function describePermits(serve: Serve): void {
     const gate = createGate();
     const { server, limiter, store } = await serveExports(gate);
 
-    const abort = new AbortController();
-    const leaving = get(server, {}, "/", abort.signal);
+    const leaving = getAndLeave(server);
     await gate.untilBegun(1);
     assert.equal(await permitsInUse(limiter), 1);
 
-    abort.abort();
-    await assert.rejects(leaving, { name: "AbortError" });
+    await leaving.disconnect();
     await store.untilAsked("settle", 1);
     assert.equal(await permitsInUse(limiter), 0);
 
@@ -102,6 +122,7 @@ export function describePermits(serve: Serve): void {
     const gate = createGate();
     const { server, limiter, store } = await serveExports(gate);
 
+    // Three requests share the connection, and two of them get a permit.
     const connection = await pipeline(server, 3);
     await store.untilAsked("take", 3);
     await gate.untilBegun(2);
@@ -115,19 +136,19 @@ export function describePermits(serve: Serve): void {
     const gate = createGate();
     const { server, limiter, store, timer } = await serveExports(gate);
 
-    const long = get(server);
+    const longRequest = get(server);
     await gate.untilBegun(1);
 
     for (let step = 0; step < 30; step += 1) {
-      await timer.advanceMs(10_000);
+      await timer.advanceMs(EXTEND_EVERY_MS);
       // The next extension is planned when this one has its answer.
-      await timer.untilDueIn(10_000);
+      await timer.untilDueIn(EXTEND_EVERY_MS);
     }
     assert.equal(await permitsInUse(limiter), 1);
-    assert.equal(store.count("extend"), 30, "three times a ttl");
+    assert.equal(store.count("extend"), 30);
 
     gate.open(0);
-    await (await long).text();
+    await (await longRequest).text();
     await store.untilAsked("settle", 1);
     await timer.untilWaiting(0);
     assert.equal(await permitsInUse(limiter), 0);
@@ -153,7 +174,7 @@ export function describePermits(serve: Serve): void {
       ],
     });
 
-    assert.equal((await get(server)).status, 429);
+    assert.equal(await statusOf(server), 429);
     await store.untilAsked("settle", 1);
     assert.equal(await permitsInUse(limiter), 0);
   });
@@ -162,36 +183,35 @@ export function describePermits(serve: Serve): void {
     const gate = createGate();
     const { server, limiter, store, timer } = await serveExports(gate);
 
-    const long = get(server);
+    const longRequest = get(server);
     await gate.untilBegun(1);
 
+    // A reset drops the permit. The middleware finds that out, and stops extending it.
     await limiter.reset({ policy: "exports", key: "nobody" });
-    await timer.advanceMs(30_000);
+    await timer.advanceMs(TTL_MS);
     assert.equal(await permitsInUse(limiter), 0);
     await timer.untilWaiting(0);
 
     gate.open(0);
-    assert.equal((await long).status, 200);
+    assert.equal((await longRequest).status, 200);
     await store.untilAsked("settle", 1);
   });
 
   it("neither calls the handler nor keeps the permit if the client disconnects before the permit arrives", async () => {
     const { server, limiter, store } = await serveExports();
 
-    const release = store.hold("take");
-    const abort = new AbortController();
-    const leaving = get(server, {}, "/", abort.signal);
+    const resumeStore = store.hold("take");
+    const leaving = getAndLeave(server);
     await store.untilAsked("take", 1);
 
-    abort.abort();
-    await assert.rejects(leaving, { name: "AbortError" });
+    await leaving.disconnect();
     await server.untilClosed(1);
 
-    release();
+    resumeStore();
     await store.untilAsked("settle", 1);
     assert.equal(await permitsInUse(limiter), 0);
 
-    assert.equal((await get(server)).status, 200);
+    assert.equal(await statusOf(server), 200);
     assert.equal(server.handled(), 1);
   });
 
@@ -202,7 +222,7 @@ export function describePermits(serve: Serve): void {
     const server = await serve({ guards: [{ ...guard, cost: 2 }], answer: gate.answer });
     const peeking = await serve({ guards: [{ ...guard, cost: 0 }] });
 
-    const both = get(server);
+    const withTwoPermits = get(server);
     await gate.untilBegun(1);
     const peeked = await get(peeking);
     assert.equal(peeked.status, 200);
@@ -210,7 +230,7 @@ export function describePermits(serve: Serve): void {
     assert.equal(store.count("take"), 1);
 
     gate.open(0);
-    await (await both).text();
+    await (await withTwoPermits).text();
     await store.untilAsked("settle", 1);
     assert.equal(store.count("settle"), 1);
   });
@@ -226,7 +246,7 @@ export function describePermits(serve: Serve): void {
     });
     const server = await serve({ guards: [{ limiter, policy: "reports", key: byUser }] });
 
-    await (await get(server)).text();
+    await getWhole(server);
     await store.untilAsked("settle", 1);
 
     const denied = await get(server);
@@ -238,9 +258,4 @@ export function describePermits(serve: Serve): void {
     assert.equal(denied.headers.get("ratelimit"), '"minute";r=0;t=60');
     assert.equal(denied.headers.get("retry-after"), "60");
   });
-}
-
-async function permitsInUse(limiter: Limiter): Promise<number> {
-  const { limit, remaining } = await limiter.peek({ policy: "exports", key: "nobody", cost: 0 });
-  return limit - remaining;
 }

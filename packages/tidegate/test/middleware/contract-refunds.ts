@@ -1,4 +1,12 @@
-// The middleware contract: refundWhen gives back the charge of a request, once, and nothing else.
+// The part of the middleware contract about `refundWhen`, which runs against every framework. With that option, the
+// middleware reserves the cost of a request, and settles it after the response: it gives the units back if the function
+// returns true, and spends them otherwise. `store.untilAsked(kind, count)` waits until the store has had that many
+// calls of a kind. The policies are:
+//
+//   api      a bucket of 3 units, of which one returns in 10 s
+//   login    2 units in a fixed window of a minute
+//   exports  2 permits, with a ttl of 30 s
+//
 
 import assert from "node:assert/strict";
 import { fixedWindow, leakyBucket } from "tidegate";
@@ -10,13 +18,27 @@ import {
   createWarningLog,
   fail,
   get,
+  getAndLeave,
+  getWhole,
   readDecision,
   remaining,
   type SeenResponse,
   type Serve,
+  statusOf,
 } from "./contract-setup.ts";
 
-const failed = ({ status }: SeenResponse) => status >= 500;
+const hasFailed = ({ status }: SeenResponse) => status >= 500;
+
+/** Wrong functions for `refundWhen`, and the warning that each gets. */
+const BROKEN_CALLBACKS = [
+  ["throws", fail, /refundWhen threw broken on purpose/],
+  ["returns undefined", () => undefined, /true or false.*returned nothing/],
+  [
+    "is async",
+    () => Promise.reject(new Error("late")),
+    /true or false synchronously.*returned \{\}/,
+  ],
+] as const;
 
 export function describeRefunds(serve: Serve): void {
   it("refunds exactly the cost of a failed request, and no other", async () => {
@@ -28,21 +50,21 @@ export function describeRefunds(serve: Serve): void {
           policy: "api",
           key: byUser,
           cost: (request) => Number(request.header("x-cost") ?? "1"),
-          refundWhen: failed,
+          refundWhen: hasFailed,
         },
       ],
       answer: (request) => Number(request.header("x-status") ?? "200"),
     });
 
-    assert.equal((await get(server)).status, 200);
+    assert.equal(await statusOf(server), 200);
 
     const broken = await get(server, { "x-status": "503", "x-cost": "2" });
     assert.equal(broken.status, 503);
     assert.equal(broken.headers.get("ratelimit"), '"api";r=0;t=10', "charged, until it failed");
     await store.untilAsked("settle", 2);
-    assert.equal(await remaining(limiter, "api"), 2);
+    assert.equal(await remaining(limiter, "api"), 2, "only the first request is charged");
 
-    assert.equal((await get(server, { "x-status": "404" })).status, 404);
+    assert.equal(await statusOf(server, { "x-status": "404" }), 404);
     // The others are settled too, so that their units are spent and no longer held.
     await store.untilAsked("settle", 3);
     assert.equal(await remaining(limiter, "api"), 1);
@@ -51,11 +73,11 @@ export function describeRefunds(serve: Serve): void {
 
   it("refunds if the handler throws", async () => {
     const { limiter, store } = createSetup();
-    const guard = { limiter, policy: "api", key: byUser, cost: 3, refundWhen: failed };
+    const guard = { limiter, policy: "api", key: byUser, cost: 3, refundWhen: hasFailed };
     const server = await serve({ guards: [guard], answer: fail });
 
     for (let times = 1; times <= 3; times += 1) {
-      assert.equal((await get(server)).status, 500);
+      assert.equal(await statusOf(server), 500);
       await store.untilAsked("settle", times);
     }
 
@@ -66,6 +88,8 @@ export function describeRefunds(serve: Serve): void {
     const { limiter, store } = createSetup();
     const refundWhen = vi.fn(() => true);
     const guard = { limiter, policy: "login", key: byUser, refundWhen };
+
+    // This leaves one unit, so a cost of 2 is denied.
     await limiter.check({ policy: "login", key: "nobody" });
 
     for (const options of [
@@ -75,7 +99,7 @@ export function describeRefunds(serve: Serve): void {
       { skip: () => true },
     ]) {
       const server = await serve({ guards: [{ ...guard, ...options }] });
-      await (await get(server)).text();
+      await getWhole(server);
       await server.close();
     }
 
@@ -97,7 +121,7 @@ export function describeRefunds(serve: Serve): void {
     for (const policy of ["trial", "free"]) {
       const guard = { limiter, policy, key: byUser, cost: 2, refundWhen };
       const server = await serve({ guards: [guard] });
-      assert.equal((await get(server)).status, 200);
+      assert.equal(await statusOf(server), 200);
       await server.close();
     }
 
@@ -110,6 +134,8 @@ export function describeRefunds(serve: Serve): void {
     const { limiter, store } = createSetup();
     const guard = { limiter, policy: "api", key: byUser, refundWhen: () => true };
     const server = await serve({ guards: [guard] });
+
+    // The refunds are held back, and the responses arrive all the same.
     const release = store.hold("settle");
 
     assert.equal((await readDecision(await get(server))).remaining, 2);
@@ -121,19 +147,17 @@ export function describeRefunds(serve: Serve): void {
   it("calls refundWhen once if the client disconnects, with `sent` false", async () => {
     const { limiter, store } = createSetup();
     const gate = createGate();
-    const seen: SeenResponse[] = [];
+    const responses: SeenResponse[] = [];
     const refundWhen = (response: SeenResponse) => {
-      seen.push(response);
+      responses.push(response);
       return !response.sent;
     };
     const guard = { limiter, policy: "api", key: byUser, refundWhen };
     const server = await serve({ guards: [guard], answer: gate.answer });
 
-    const abort = new AbortController();
-    const leaving = get(server, {}, "/", abort.signal);
+    const leaving = getAndLeave(server);
     await gate.untilBegun(1);
-    abort.abort();
-    await assert.rejects(leaving, { name: "AbortError" });
+    await leaving.disconnect();
     await store.untilAsked("settle", 1);
 
     const staying = get(server);
@@ -144,7 +168,7 @@ export function describeRefunds(serve: Serve): void {
     await server.close();
 
     assert.deepEqual(
-      seen.map(({ sent }) => sent),
+      responses.map(({ sent }) => sent),
       [false, true],
     );
     assert.equal(await remaining(limiter, "api"), 2);
@@ -153,9 +177,10 @@ export function describeRefunds(serve: Serve): void {
   it("does not refund into a later window", async () => {
     const { limiter, store, clock } = createSetup();
     const gate = createGate();
-    const guard = { limiter, policy: "login", key: byUser, refundWhen: failed };
+    const guard = { limiter, policy: "login", key: byUser, refundWhen: hasFailed };
     const server = await serve({ guards: [guard], answer: gate.answer });
 
+    // The request is charged in the last second of a window, and fails when the next one is used up.
     clock.advanceMs(59_000);
     const slow = get(server);
     await gate.untilBegun(1);
@@ -177,25 +202,18 @@ export function describeRefunds(serve: Serve): void {
         ],
       },
     });
-    const guard = { limiter, policy: "paced", key: byUser, refundWhen: failed };
+    const guard = { limiter, policy: "paced", key: byUser, refundWhen: hasFailed };
     const server = await serve({ guards: [guard], answer: () => 500 });
 
-    await (await get(server)).text();
+    await getWhole(server);
     await store.untilAsked("settle", 1);
 
+    // The hour has both units again, but the next request would still wait for its turn.
     const decision = await limiter.peek({ policy: "paced", key: "nobody" });
     assert.partialDeepStrictEqual(decision, { limitName: "hour", remaining: 2, delayMs: 1_000 });
   });
 
-  for (const [what, refundWhen, message] of [
-    ["throws", fail, /refundWhen threw broken on purpose/],
-    ["returns undefined", () => undefined, /true or false.*returned nothing/],
-    [
-      "is async",
-      () => Promise.reject(new Error("late")),
-      /true or false synchronously.*returned \{\}/,
-    ],
-  ] as const) {
+  for (const [what, refundWhen, message] of BROKEN_CALLBACKS) {
     it(`reports once if refundWhen ${what}, and refunds nothing`, async () => {
       const { limiter, store } = createSetup();
       const { codes, messages, onWarning } = createWarningLog();
@@ -225,7 +243,7 @@ export function describeRefunds(serve: Serve): void {
       refundWhen: { api: () => true },
     };
 
-    await (await get(await serve({ guards: [guard] }))).text();
+    await getWhole(await serve({ guards: [guard] }));
     await store.untilAsked("settle", 1);
 
     assert.equal(await remaining(limiter, "exports"), 2);

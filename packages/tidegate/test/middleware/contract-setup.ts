@@ -1,5 +1,8 @@
-// Shared by all parts of the middleware contract: its types, a limiter on a manual clock, and helpers for requests.
+// The middleware contract is one suite of tests that runs against every framework. A test describes a server in neutral
+// terms, as a list of *guards*, each with the options of one middleware. The framework's *adapter* builds and starts
+// that server. This file has those terms, a limiter on a manual clock, and helpers that send requests.
 
+import assert from "node:assert/strict";
 import { once } from "node:events";
 import { connect, type Socket } from "node:net";
 import {
@@ -25,6 +28,8 @@ import { createManualClock } from "../support/manual-clock.ts";
 import { createManualTimer } from "./manual-timer.ts";
 import { watchChanges } from "./until.ts";
 import { watchStore } from "./watched-store.ts";
+
+// The terms of the contract
 
 /** A request, independent of the framework, for the key, policy, cost and skip functions of a test. */
 export interface SeenRequest {
@@ -99,7 +104,9 @@ export interface MiddlewareAdapter {
 /** Starts a server that is closed when the suite is over. */
 export type Serve = (options: ServerOptions) => Promise<RunningServer>;
 
-/** A key function: the header x-user. */
+// The limiter and the application
+
+/** A key function: the header x-user, or "nobody". */
 export const byUser = (request: SeenRequest) => request.header("x-user") ?? "nobody";
 
 const POLICIES: Record<string, PolicyOptions> = {
@@ -118,17 +125,20 @@ const POLICIES: Record<string, PolicyOptions> = {
 /** The options of each limiter from createSetup(), for an adapter that serves it over the network. */
 export const optionsOf = new WeakMap<Limiter, LimiterOptions>();
 
-/** Creates a limiter of all kinds of policies, and the clock, timer and store that it runs on. */
+/**
+ * Creates a limiter with POLICIES and `morePolicies`, and the clock, timer and watched store that it runs on.
+ * @param baseStore Default: a memory store.
+ */
 export function createSetup(
-  given?: Store,
-  policies: Record<string, PolicyOptions> = {},
+  baseStore?: Store,
+  morePolicies: Record<string, PolicyOptions> = {},
   defaultPolicy?: string,
 ) {
   const clock = createManualClock();
   const timer = createManualTimer(clock);
-  const store = watchStore(protocolOf(given ?? memoryStore({ clock })));
+  const store = watchStore(protocolOf(baseStore ?? memoryStore({ clock })));
   const options = {
-    policies: { ...POLICIES, ...policies },
+    policies: { ...POLICIES, ...morePolicies },
     store: wrapStore(store),
     clock,
     internal: { timer },
@@ -152,7 +162,7 @@ export function createGate() {
     },
     /** Resolves when this many handlers have begun. */
     untilBegun: (count: number) => changes.until(() => handlers.length >= count),
-    /** Lets the handler respond that began as the `index`th, from 0. */
+    /** Lets one handler respond. They are numbered from 0, in the order in which they began. */
     open: (index: number, status = 200) => handlers[index]!(status),
   };
 }
@@ -173,6 +183,8 @@ export function fail(): never {
   throw new Error("broken on purpose");
 }
 
+// Requests and responses
+
 /** Sends a GET. */
 export function get(
   server: Pick<RunningServer, "url">,
@@ -181,6 +193,31 @@ export function get(
   signal?: AbortSignal,
 ): Promise<Response> {
   return fetch(`${server.url}${path}`, { headers, ...(signal === undefined ? {} : { signal }) });
+}
+
+/** Sends a GET, and returns the status of its response. */
+export async function statusOf(
+  server: RunningServer,
+  headers: Record<string, string> = {},
+): Promise<number> {
+  return (await get(server, headers)).status;
+}
+
+/** Sends a GET, and reads its response to the end. */
+export async function getWhole(server: RunningServer): Promise<void> {
+  await (await get(server)).text();
+}
+
+/** Sends a GET whose client will leave. `disconnect()` aborts it, and asserts that it had no response yet. */
+export function getAndLeave(server: RunningServer) {
+  const abort = new AbortController();
+  const response = get(server, {}, "/", abort.signal);
+  return {
+    async disconnect(): Promise<void> {
+      abort.abort();
+      await assert.rejects(response, { name: "AbortError" });
+    },
+  };
 }
 
 /** Reads the decision with which a handler has answered. */

@@ -1,4 +1,6 @@
-// The Express middleware rejects wrong options at construction, and names them.
+// rateLimit() of Express checks its options when it is called, so that a mistake stops the application at its start.
+// Each error has a code, the field at fault, and a message that helps to mend it. The limiter has the policies "api",
+// "login" and "exports".
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow } from "tidegate";
@@ -6,127 +8,132 @@ import { type RateLimitOptions, rateLimit } from "tidegate/express";
 import { describe, it } from "vitest";
 import { createTestLimiter } from "./express-setup.ts";
 
-type Case = [
-  what: string,
-  options: unknown,
-  error: { code: string; field: string; message: RegExp },
-];
+const limiter = createTestLimiter();
+const VALID = { limiter, policy: "api" };
 
-describe("rateLimit options", () => {
-  const limiter = createTestLimiter();
-  const table: Case[] = [
-    ["none", undefined, { code: "INVALID_OPTION", field: "rateLimit", message: /an object with/ }],
-    [
-      "an unknown option",
-      { limiter, policy: "api", keys: () => "k" },
-      { code: "INVALID_OPTION", field: "keys", message: /did you mean "key"\?/ },
-    ],
-    [
-      "no limiter",
-      { policy: "api" },
-      { code: "INVALID_OPTION", field: "limiter", message: /createLimiter\(\), got nothing/ },
-    ],
-    [
-      "an invalid limiter",
-      { limiter: {}, policy: "api" },
-      { code: "INVALID_OPTION", field: "limiter", message: /createLimiter\(\), got \{\}/ },
-    ],
-    [
-      "an unknown policy",
-      { limiter, policy: "logni" },
-      { code: "UNKNOWN_POLICY", field: "policy", message: /did you mean "login"\?/ },
-    ],
-    [
-      "an unknown policy, although there is a default one",
-      {
-        limiter: createLimiter({
-          policies: { login: { limits: [fixedWindow({ limit: 1, window: "1m" })] } },
-          defaultPolicy: "login",
-        }),
-        policy: "logni",
-      },
-      { code: "UNKNOWN_POLICY", field: "policy", message: /did you mean "login"\?/ },
-    ],
-    [
-      "no policy",
-      { limiter },
-      {
-        code: "INVALID_OPTION",
-        field: "policy",
-        message: /a policy's name, a list.*or a function/,
-      },
-    ],
-    [
-      "a key that is not a function",
-      { limiter, policy: "api", key: "user" },
-      { code: "INVALID_OPTION", field: "key", message: /a function, got "user"/ },
-    ],
-    [
-      "an empty list",
-      { limiter, policy: [] },
-      { code: "INVALID_OPTION", field: "policy", message: /got \[\]/ },
-    ],
-    [
-      "a policy that is listed twice",
-      { limiter, policy: ["api", "api"] },
-      { code: "INVALID_OPTION", field: "policy", message: /different names/ },
-    ],
-    [
-      "a key for an unknown policy",
-      { limiter, policy: "api", key: { apo: () => "k" } },
-      { code: "UNKNOWN_POLICY", field: "policy", message: /did you mean "api"/ },
-    ],
-    [
-      "an option of another framework",
-      { limiter, policy: "api", trustProxy: 1 },
-      { code: "INVALID_OPTION", field: "trustProxy", message: /unknown option/ },
-    ],
-    [
-      "a negative cost",
-      { limiter, policy: "api", cost: -1 },
-      { code: "INVALID_OPTION", field: "cost", message: /a whole number from 0.*got -1/ },
-    ],
-    [
-      "a cost above the maximum",
-      { limiter, policy: "api", cost: 1e15 },
-      { code: "INVALID_OPTION", field: "cost", message: /from 0 to 9{15},.*got 10{15}$/ },
-    ],
-    [
-      "a fractional cost",
-      { limiter, policy: "api", cost: 0.5 },
-      { code: "INVALID_OPTION", field: "cost", message: /got 0.5/ },
-    ],
-    [
-      "a skip that is not a function",
-      { limiter, policy: "api", skip: true },
-      { code: "INVALID_OPTION", field: "skip", message: /a function, got true/ },
-    ],
-    [
-      "a refundWhen that is not a function",
-      { limiter, policy: "api", refundWhen: "failed" },
-      { code: "INVALID_OPTION", field: "refundWhen", message: /a function, got "failed"/ },
-    ],
-    [
-      "a plan that the policy lacks",
-      { limiter, policy: "api", plan: "pro" },
-      { code: "INVALID_REQUEST", field: "plan", message: /the policy has no plans/ },
-    ],
-    [
-      "an unknown header version",
-      { limiter, policy: "api", headers: "draft-5" },
-      { code: "INVALID_OPTION", field: "headers", message: /"draft-11", got "draft-5"/ },
-    ],
-    ...[0, 31, 129, 64.5, "64"].map(
-      (ipv6Prefix): Case => [
-        `an IPv6 prefix of ${JSON.stringify(ipv6Prefix)}`,
-        { limiter, policy: "api", ipv6Prefix },
-        { code: "INVALID_OPTION", field: "ipv6Prefix", message: /from 32 to 128/ },
-      ],
-    ),
-  ];
-  for (const [what, options, expected] of table) {
-    it(`rejects ${what}`, () => {
-      assert.throws(() => rateLimit(options as RateLimitOptions), expected);
-    });
+const invalidOption = (field: string, message: RegExp) => ({
+  code: "INVALID_OPTION",
+  field,
+  message,
+});
+const unknownPolicy = (message: RegExp) => ({ code: "UNKNOWN_POLICY", field: "policy", message });
+
+function itRejects(what: string, options: unknown, expectedError: object): void {
+  it(`rejects ${what}`, () => {
+    assert.throws(() => rateLimit(options as RateLimitOptions), expectedError);
+  });
+}
+
+describe("the options as a whole", () => {
+  itRejects("none", undefined, invalidOption("rateLimit", /an object with/));
+  itRejects(
+    "an unknown option",
+    { ...VALID, keys: () => "k" },
+    invalidOption("keys", /did you mean "key"\?/),
+  );
+  itRejects(
+    "an option of another framework",
+    { ...VALID, trustProxy: 1 },
+    invalidOption("trustProxy", /unknown option/),
+  );
+});
+
+describe("the limiter", () => {
+  itRejects(
+    "no limiter",
+    { policy: "api" },
+    invalidOption("limiter", /createLimiter\(\), got nothing/),
+  );
+  itRejects(
+    "an invalid limiter",
+    { ...VALID, limiter: {} },
+    invalidOption("limiter", /createLimiter\(\), got \{\}/),
+  );
+});
+
+describe("the policy and its plan", () => {
+  const withDefaultPolicy = createLimiter({
+    policies: { login: { limits: [fixedWindow({ limit: 1, window: "1m" })] } },
+    defaultPolicy: "login",
+  });
+
+  itRejects(
+    "no policy",
+    { limiter },
+    invalidOption("policy", /a policy's name, a list.*or a function/),
+  );
+  itRejects(
+    "an unknown policy",
+    { limiter, policy: "logni" },
+    unknownPolicy(/did you mean "login"\?/),
+  );
+  itRejects(
+    "an unknown policy, although there is a default one",
+    { limiter: withDefaultPolicy, policy: "logni" },
+    unknownPolicy(/did you mean "login"\?/),
+  );
+  itRejects("an empty list", { limiter, policy: [] }, invalidOption("policy", /got \[\]/));
+  itRejects(
+    "a policy that is listed twice",
+    { limiter, policy: ["api", "api"] },
+    invalidOption("policy", /different names/),
+  );
+  itRejects(
+    "a plan that the policy lacks",
+    { ...VALID, plan: "pro" },
+    { code: "INVALID_REQUEST", field: "plan", message: /the policy has no plans/ },
+  );
+});
+
+describe("the key", () => {
+  itRejects(
+    "a key that is not a function",
+    { ...VALID, key: "user" },
+    invalidOption("key", /a function, got "user"/),
+  );
+  itRejects(
+    "a key for an unknown policy",
+    { ...VALID, key: { apo: () => "k" } },
+    unknownPolicy(/did you mean "api"/),
+  );
+
+  for (const ipv6Prefix of [0, 31, 129, 64.5, "64"]) {
+    itRejects(
+      `an IPv6 prefix of ${JSON.stringify(ipv6Prefix)}`,
+      { ...VALID, ipv6Prefix },
+      invalidOption("ipv6Prefix", /from 32 to 128/),
+    );
   }
+});
+
+describe("the cost", () => {
+  itRejects(
+    "a negative cost",
+    { ...VALID, cost: -1 },
+    invalidOption("cost", /a whole number from 0.*got -1/),
+  );
+  itRejects("a fractional cost", { ...VALID, cost: 0.5 }, invalidOption("cost", /got 0.5/));
+  itRejects(
+    "a cost above the maximum",
+    { ...VALID, cost: 1e15 },
+    invalidOption("cost", /from 0 to 999999999999999,.*got 1000000000000000$/),
+  );
+});
+
+describe("the other options", () => {
+  itRejects(
+    "a skip that is not a function",
+    { ...VALID, skip: true },
+    invalidOption("skip", /a function, got true/),
+  );
+  itRejects(
+    "a refundWhen that is not a function",
+    { ...VALID, refundWhen: "failed" },
+    invalidOption("refundWhen", /a function, got "failed"/),
+  );
+  itRejects(
+    "an unknown header version",
+    { ...VALID, headers: "draft-5" },
+    invalidOption("headers", /"draft-11", got "draft-5"/),
+  );
 });

@@ -1,4 +1,9 @@
-// The Express middleware: the contract, and features of Express alone.
+// The Express middleware. testMiddleware() runs the contract that all frameworks share. The other tests cover what only
+// Express has, above all an earlier middleware that has begun the response or lost the client. The policies are:
+//
+//   login    2 units in a fixed window of a minute
+//   mail     one request a second, and a queue of 2
+//   exports  2 permits, with a ttl of 30 s
 // Needs its own process: it listens for warnings of the process.
 
 import assert from "node:assert/strict";
@@ -66,15 +71,17 @@ describe("rateLimit on Express", () => {
     assert.equal(warning.name, "TidegateWarning");
     assert.equal(warning.code, "TIDEGATE_TRUST_PROXY_TRUE");
   });
+});
 
+describe("rateLimit on Express, after the response has begun", () => {
   it("handles a response that was already sent, and does not call the handler after a denial", async () => {
     const limiter = createTestLimiter();
     let handled = 0;
     // Long enough that most of it is still to be sent when the denial comes.
-    const early = "early".repeat(2_000_000);
+    const longBody = "early".repeat(2_000_000);
     const application = express();
     application.use((_req, res, next) => {
-      res.send(early);
+      res.send(longBody);
       next();
     });
     application.use(rateLimit({ limiter, policy: "login", key: () => "k" }));
@@ -86,7 +93,8 @@ describe("rateLimit on Express", () => {
     for (let count = 0; count < 4; count += 1) {
       const response = await fetch(url);
       assert.equal(response.status, 200);
-      assert.ok((await response.text()) === early);
+      // Not assert.equal(), whose message would compare ten megabytes.
+      assert.ok((await response.text()) === longBody);
     }
 
     const { remaining } = await limiter.peek({ policy: "login", key: "k" });
@@ -113,6 +121,8 @@ describe("rateLimit on Express", () => {
 
     await (await fetch(url)).text();
     await begun.until(() => handled === 1);
+
+    // The second request must wait a second for its turn under "mail".
     await (await fetch(url)).text();
     await timer.untilWaiting(1);
     await timer.advanceMs(1_000);
@@ -140,7 +150,34 @@ describe("rateLimit on Express", () => {
 
     await assert.rejects(async () => (await fetch(url)).text());
   });
+});
 
+/** Creates a limiter of one unit a minute, whose store answers no check until `answerChecks()` is called. */
+function createLimiterWithHeldChecks() {
+  const memory = new InMemory({ clock: createManualClock() });
+  const checkArrived = Promise.withResolvers<void>();
+  const mayAnswer = Promise.withResolvers<void>();
+  const limiter = createLimiter({
+    store: wrapStore(
+      asShared({
+        peek: (part) => memory.peek(part),
+        async check(part) {
+          checkArrived.resolve();
+          await mayAnswer.promise;
+          return memory.check(part);
+        },
+        ping() {},
+        run: () => assert.fail("only checks are asked for"),
+        attach() {},
+        detach() {},
+      }),
+    ),
+    policies: { api: { limits: [fixedWindow({ limit: 1, window: "1m" })] } },
+  });
+  return { limiter, checkArrived: checkArrived.promise, answerChecks: () => mayAnswer.resolve() };
+}
+
+describe("rateLimit on Express, after the client has left", () => {
   it("neither answers nor calls the handler if the client has disconnected and has no address", async () => {
     const limiter = createTestLimiter();
     const errors: unknown[] = [];
@@ -151,6 +188,8 @@ describe("rateLimit on Express", () => {
       // Like an earlier middleware that waits, for example for a session, while the client disconnects.
       req.socket.once("close", () => {
         next();
+
+        // By the next turn of the event loop, the middleware has dealt with the request.
         setImmediate(() => passedOn.resolve());
       });
     });
@@ -158,11 +197,11 @@ describe("rateLimit on Express", () => {
     application.use(() => {
       handled += 1;
     });
-    const watch: express.ErrorRequestHandler = (error, _req, _res, next) => {
+    const recordError: express.ErrorRequestHandler = (error, _req, _res, next) => {
       errors.push(error);
       next(error);
     };
-    application.use(watch);
+    application.use(recordError);
     const url = new URL(await serve(application));
 
     const socket = connect(Number(url.port), url.hostname);
@@ -176,26 +215,7 @@ describe("rateLimit on Express", () => {
   });
 
   it("does not crash if the client disconnects while the store decides", async () => {
-    const memory = new InMemory({ clock: createManualClock() });
-    const checkArrived = Promise.withResolvers<void>();
-    const mayAnswer = Promise.withResolvers<void>();
-    const limiter = createLimiter({
-      store: wrapStore(
-        asShared({
-          peek: (part) => memory.peek(part),
-          async check(part) {
-            checkArrived.resolve();
-            await mayAnswer.promise;
-            return memory.check(part);
-          },
-          ping() {},
-          run: () => assert.fail("only checks are asked for"),
-          attach() {},
-          detach() {},
-        }),
-      ),
-      policies: { api: { limits: [fixedWindow({ limit: 1, window: "1m" })] } },
-    });
+    const { limiter, checkArrived, answerChecks } = createLimiterWithHeldChecks();
     const application = express();
     application.use(rateLimit({ limiter, policy: "api", key: () => "k", cost: 2 }));
     application.use(() => assert.fail("a denied request was handled"));
@@ -204,10 +224,10 @@ describe("rateLimit on Express", () => {
 
     const abort = new AbortController();
     const asked = fetch(url, { signal: abort.signal });
-    await checkArrived.promise;
+    await checkArrived;
     abort.abort();
     await assert.rejects(asked, { name: "AbortError" });
-    mayAnswer.resolve();
+    answerChecks();
 
     assert.equal((await fetch(url)).status, 429);
   });

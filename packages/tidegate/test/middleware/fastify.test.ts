@@ -1,4 +1,12 @@
-// The Fastify plugin: the contract, and features of Fastify alone.
+// The Fastify plugin. testMiddleware() runs the contract that all frameworks share. The other tests cover what only
+// Fastify has: the options of a route in `config.tidegate`, and the choice of the hook in which the plugin runs. They
+// use app.inject(), which needs no server. The policies are:
+//
+//   api      a bucket of 3 units, of which one returns in 10 s
+//   login    2 units in a fixed window of a minute
+//   exports  2 permits, with a ttl of 30 s
+//
+// In the header RateLimit, r is the remaining units, and t the seconds until there are more.
 
 import assert from "node:assert/strict";
 import Fastify, { type FastifyRequest } from "fastify";
@@ -20,6 +28,7 @@ testMiddleware({
   name: "Fastify",
   proxySetting: /Fastify\(\{ trustProxy/,
   async serve({ guards, answer, trustProxy }) {
+    // The contract trusts at most one proxy by number, and that is the test itself on loopback.
     const app = Fastify({ trustProxy: typeof trustProxy === "number" ? "127.0.0.1" : trustProxy });
     for (const guard of guards) app.register(rateLimit(optionsOf(guard)));
     app.setErrorHandler((error, _request, reply) => reply.code(500).send(errorBody(error)));
@@ -32,9 +41,9 @@ testMiddleware({
   },
 });
 
-describe("rateLimit on Fastify", () => {
-  const ok = async () => "ok";
+const ok = async () => "ok";
 
+describe("rateLimit on Fastify: the options of routes", () => {
   it("uses the options of a route for GET and HEAD, and the defaults for unknown paths", async () => {
     const app = Fastify();
     app.register(rateLimit({ limiter: createSetup().limiter, policy: "api" }));
@@ -66,7 +75,9 @@ describe("rateLimit on Fastify", () => {
     assert.equal((await app.inject("/")).statusCode, 200);
     assert.equal((await app.inject("/login")).statusCode, 429);
   });
+});
 
+describe("rateLimit on Fastify: hooks", () => {
   it("reads the body in a later hook, of the plugin or of a route", async () => {
     const { limiter } = createSetup();
     const key = (request: FastifyRequest) => (request.body as { name: string }).name;
@@ -88,20 +99,25 @@ describe("rateLimit on Fastify", () => {
       const { codes, onWarning } = createWarningLog();
       const app = Fastify();
       await app.register(rateLimit({ limiter, policy: "api", key, hook, onWarning }));
+
+      // Two routes share this object, and each must still count a request only once.
       const sharedOptions = { [hook]: [authenticate] };
       app.get("/single", { [hook]: authenticate }, ok);
-      app.get("/first", sharedOptions, ok);
+      app.get("/shared", sharedOptions, ok);
       app.register(async (child) => child.get("/", sharedOptions, ok), { prefix: "/child" });
       app.get("/health", { config: { tidegate: false } }, ok);
-      const send = async (url: string, method: "GET" | "HEAD" = "GET") =>
+
+      const rateLimitOf = async (url: string, method: "GET" | "HEAD" = "GET") =>
         (await app.inject({ method, url })).headers.ratelimit;
 
-      assert.match(String(await send("/single")), /^"api";r=2;/);
-      assert.match(String(await send("/first", "HEAD")), /^"api";r=1;/);
-      assert.match(String(await send("/child/")), /^"api";r=0;/);
+      assert.match(String(await rateLimitOf("/single")), /^"api";r=2;/);
+      assert.match(String(await rateLimitOf("/shared", "HEAD")), /^"api";r=1;/);
+      assert.match(String(await rateLimitOf("/child/")), /^"api";r=0;/);
       assert.equal(await remaining(limiter, "api", "ada"), 0);
-      assert.equal(await send("/health"), undefined);
-      assert.match(String(await send("/unknown")), /^"api";r=2;/);
+      assert.equal(await rateLimitOf("/health"), undefined);
+
+      // Nobody is authenticated on an unknown path, so the key is the address.
+      assert.match(String(await rateLimitOf("/unknown")), /^"api";r=2;/);
       assert.deepEqual(codes, []);
     });
   }
@@ -115,7 +131,7 @@ describe("rateLimit on Fastify", () => {
       app.get("/free", { config: { tidegate: false } }, (_request, reply) => reply.callNotFound());
 
       for (const url of ["/file", "/free"]) assert.equal((await app.inject(url)).statusCode, 404);
-      assert.equal(await remaining(limiter, "api", "127.0.0.1"), 2);
+      assert.equal(await remaining(limiter, "api", "127.0.0.1"), 2, "only /file is counted, once");
     });
   }
 
@@ -133,13 +149,17 @@ describe("rateLimit on Fastify", () => {
     const { codes, onWarning } = createWarningLog();
     const { limiter } = createSetup();
     const app = Fastify();
+
+    // Not awaited, so the route is added first.
     app.register(rateLimit({ limiter, policy: "login", hook: "preHandler", onWarning }));
     app.get("/", ok);
 
     for (const status of [200, 200, 429]) assert.equal((await app.inject("/")).statusCode, status);
     assert.deepEqual(codes, ["TIDEGATE_ROUTE_BEFORE_PLUGIN"]);
   });
+});
 
+describe("rateLimit on Fastify: unusual uses", () => {
   it("rejects an address that the application has set, if it is no IP address", async () => {
     const app = Fastify();
     app.addHook(

@@ -1,4 +1,8 @@
-// "tidegate/fetch": the contract, and the bodies and headers of standard responses.
+// withRateLimit() of "tidegate/fetch" wraps a handler from Request to Response. testMiddleware() runs the contract that
+// all frameworks share. The other tests call the wrapped handler directly, for streamed bodies and for the client's
+// address, which each runtime passes in its own way.
+//
+// The policy "api" has 3 units, and "exports" has 2 permits. The store sees a "settle" when a permit is released.
 
 import assert from "node:assert/strict";
 import { getRequestListener } from "@hono/node-server";
@@ -25,7 +29,7 @@ describe("withRateLimit", () => {
   const request = (init: RequestInit = {}) => new Request("http://shop.example/", init);
 
   /** Sends a request that takes a permit. The test writes the body of its response. */
-  async function stream(method = "GET") {
+  async function startStream({ method = "GET" } = {}) {
     const setup = createSetup();
     const { readable, writable } = new TransformStream();
     const handler = withRateLimit(() => new Response(readable), {
@@ -37,7 +41,7 @@ describe("withRateLimit", () => {
   }
 
   it("holds a permit until a streamed body has ended", async () => {
-    const { limiter, store, writer, response } = await stream();
+    const { limiter, store, writer, response } = await startStream();
     const text = response.text();
 
     await writer.write(Buffer.from("report"));
@@ -50,10 +54,10 @@ describe("withRateLimit", () => {
 
   it("releases the permit if the body is cancelled, fails, or is never read", async () => {
     const [cancelled, failed, unread, head] = await Promise.all([
-      stream(),
-      stream(),
-      stream(),
-      stream("HEAD"),
+      startStream(),
+      startStream(),
+      startStream(),
+      startStream({ method: "HEAD" }),
     ]);
 
     await cancelled.response.body!.getReader().cancel();
@@ -82,35 +86,44 @@ describe("withRateLimit", () => {
 
   it("reads the address from Bun, Deno or the option, and Cloudflare's header only on Cloudflare", async () => {
     const options = { limiter: createSetup().limiter, policy: "api" };
-    const echo = (one: Request, _server?: unknown) => new Response(decisionOf(one)!.key);
-    const keyOf = async (server: unknown, more = {}) => {
+    const echoKey = (received: Request, _server?: unknown) =>
+      new Response(decisionOf(received)!.key);
+
+    /** `server` is the second argument that a runtime passes to the handler. */
+    const keyOf = async (server: unknown, moreOptions = {}) => {
       const headers = { "cf-connecting-ip": "192.0.2.9" };
-      const handler = withRateLimit(echo, { ...options, ...more });
+      const handler = withRateLimit(echoKey, { ...options, ...moreOptions });
       const response = await handler(request({ headers }), server);
       return response.text();
     };
 
-    assert.equal(await keyOf({ requestIP: () => ({ address: "::ffff:192.0.2.1" }) }), "192.0.2.1");
-    assert.equal(await keyOf({ remoteAddr: { hostname: "192.0.2.2" } }), "192.0.2.2");
-    assert.equal(
-      await keyOf("2001:db8::1", { ip: (_: Request, given: string) => given }),
-      "2001:db8::/64",
-    );
+    const bunServer = { requestIP: () => ({ address: "::ffff:192.0.2.1" }) };
+    assert.equal(await keyOf(bunServer), "192.0.2.1");
 
+    const denoInfo = { remoteAddr: { hostname: "192.0.2.2" } };
+    assert.equal(await keyOf(denoInfo), "192.0.2.2");
+
+    const ip = (_request: Request, address: string) => address;
+    assert.equal(await keyOf("2001:db8::1", { ip }), "2001:db8::/64");
+
+    // Outside Cloudflare, any client could send its header, so no address is left.
     await assert.rejects(keyOf(undefined), { field: "key" });
-    assert.throws(() => withRateLimit(echo, { ...options, trustProxy: true as never }), {
+    assert.throws(() => withRateLimit(echoKey, { ...options, trustProxy: true as never }), {
       field: "trustProxy",
     });
   });
 
   it("warns if the option ip returns an address that X-Forwarded-For lacks", async () => {
     const codes: string[] = [];
-    const handler = withRateLimit((seen, _ip: string) => new Response(decisionOf(seen)!.key), {
-      limiter: createSetup().limiter,
-      policy: "api",
-      ip: (_request, address) => address,
-      onWarning: ({ code }) => codes.push(code),
-    });
+    const handler = withRateLimit(
+      (received, _ip: string) => new Response(decisionOf(received)!.key),
+      {
+        limiter: createSetup().limiter,
+        policy: "api",
+        ip: (_request, address) => address,
+        onWarning: ({ code }) => codes.push(code),
+      },
+    );
     const headers = { "x-forwarded-for": "203.0.113.7, 198.51.100.1" };
     const keyOf = async (ip: string) => (await handler(request({ headers }), ip)).text();
 

@@ -1,4 +1,10 @@
-// "tidegate/grpc": the contract, and streams, methods and trailers.
+// The interceptor of "tidegate/grpc". testCalls() runs the contract that all servers without HTTP responses share. The
+// other tests cover what only gRPC has: options for each method, trailers, streams, and the *pushback*, which tells a
+// client when to retry. The policies are:
+//
+//   api      a bucket of 3 units, of which one returns in 10 s
+//   login    2 units in a fixed window of a minute
+//   exports  2 permits, with a ttl of 30 s
 
 import assert from "node:assert/strict";
 import { promisify } from "node:util";
@@ -27,6 +33,9 @@ import { translator } from "./adapter.ts";
 import { CALLBACKS, testCalls } from "./call-contract.ts";
 import { createSetup } from "./contract-setup.ts";
 
+const HOUR_MS = 3_600_000;
+
+/** Messages are plain text, which `String` decodes. */
 const encode = (text: string) => Buffer.from(text);
 /** The HTTP statuses in which the contract speaks, by the codes of gRPC. */
 const STATUSES: Record<number, number> = {
@@ -37,12 +46,8 @@ const STATUSES: Record<number, number> = {
   [status.UNAVAILABLE]: 503,
 };
 
-/** Starts a server with an interceptor for each of the options, and a client. A unary call ends with `handle`. */
-async function start(
-  t: TestContext,
-  options: RateLimitOptions[],
-  handle = async (): Promise<unknown> => 0,
-) {
+/** Creates a server with two unary methods, which end with `handle`, and a stream that sends its policy's name. */
+function createShop(options: RateLimitOptions[], handle: () => Promise<unknown>): Server {
   const server = new Server({ interceptors: options.map(rateLimit) });
   const unary: handleUnaryCall<string, string> = (_call, reply) =>
     handle().then(() => reply(null, "ok"), reply);
@@ -51,7 +56,16 @@ async function start(
   for (const path of ["/Shop/Get", "/Shop/Health"])
     server.register(path, unary, encode, String, "unary");
   server.register("/Shop/Watch", stream, encode, String, "serverStream");
+  return server;
+}
 
+/** Starts the shop with an interceptor for each of the options, and connects a client. */
+async function start(
+  t: TestContext,
+  options: RateLimitOptions[],
+  handle = async (): Promise<unknown> => 0,
+) {
+  const server = createShop(options, handle);
   const port = await promisify(server.bindAsync).call(
     server,
     "127.0.0.1:0",
@@ -65,14 +79,15 @@ async function start(
     server.forceShutdown();
   });
 
-  function call(path: string, headers = {}, options: CallOptions = {}) {
+  /** Makes a unary call. `ended` resolves with its status and trailers. */
+  function call(path: string, headers = {}, callOptions: CallOptions = {}) {
     const running = client.makeUnaryRequest(
       path,
       encode,
       String,
       "hello",
       Metadata.fromHttp2Headers(headers),
-      options,
+      callOptions,
       () => {},
     );
     return {
@@ -123,13 +138,16 @@ describe("rateLimit on gRPC", () => {
   });
 
   it("trap 40: stops the retries of a client that cannot wait long enough", async (t) => {
-    const upTo = (refill: string) => ({ limits: [tokenBucket({ capacity: 1, refill })] });
-    const { limiter } = createSetup(undefined, { hourly: upTo("1/h"), monthly: upTo("1/30d") });
+    const oneUnitWith = (refill: string) => ({ limits: [tokenBucket({ capacity: 1, refill })] });
+    const { limiter } = createSetup(undefined, {
+      hourly: oneUnitWith("1/h"),
+      monthly: oneUnitWith("1/30d"),
+    });
 
-    // A pushback of -1 tells the client not to retry.
+    // A pushback of -1 tells the client not to retry: the wait would outlast its deadline, or overflow its timer.
     for (const { policy, deadline, pushback } of [
-      { policy: "hourly", deadline: Date.now() + 7_200_000, pushback: "3600000" },
-      { policy: "hourly", deadline: Date.now() + 1_800_000, pushback: "-1" },
+      { policy: "hourly", deadline: Date.now() + 2 * HOUR_MS, pushback: `${HOUR_MS}` },
+      { policy: "hourly", deadline: Date.now() + HOUR_MS / 2, pushback: "-1" },
       { policy: "monthly", deadline: Number.POSITIVE_INFINITY, pushback: "-1" },
     ]) {
       await limiter.check({ policy, key: "k" });
@@ -139,6 +157,8 @@ describe("rateLimit on gRPC", () => {
 
       assert.equal(code, status.RESOURCE_EXHAUSTED);
       assert.deepEqual(metadata.get("grpc-retry-pushback-ms"), [pushback]);
+
+      // The details state the wait even beyond the deadline, unless it is too long for any client.
       assert.equal(metadata.get("grpc-status-details-bin").length, policy === "hourly" ? 1 : 0);
     }
   });
@@ -150,11 +170,12 @@ describe("rateLimit on gRPC", () => {
     ]);
     const watch = () => client.makeServerStreamRequest("/Shop/Watch", encode, String, "hello");
 
-    const first = watch().on("error", () => {});
-    assert.equal(await new Promise((resolve) => first.once("data", resolve)), "exports");
+    // This stream takes both permits. Cancelling it emits an error, which is expected.
+    const openStream = watch().on("error", () => {});
+    assert.equal(await new Promise((resolve) => openStream.once("data", resolve)), "exports");
     await assert.rejects(watch().toArray(), { code: status.RESOURCE_EXHAUSTED });
 
-    first.cancel();
+    openStream.cancel();
     await store.untilAsked("settle", 1);
   });
 

@@ -1,4 +1,6 @@
-// Nodes that get more requests than their store can decide, so that they depend on credit. Time is virtual.
+// Simulates "hybrid" nodes that get more requests than their store can decide, so that they must allow most of them
+// from memory, on credit. Time is virtual. In each step of 10 ms, random nodes get their requests, and the store
+// answers as many calls from the front of its queue as its rate permits.
 
 import { createLimiter, type PolicyOptions, type Source, tokenBucket } from "tidegate";
 import { InMemory, wrapStore } from "tidegate/internal";
@@ -47,8 +49,12 @@ export function createBusyNodes({ nodes, requestRate, storeRate, policy, seed }:
     for (let passedMs = 0; passedMs < durationMs; passedMs += STEP_MS) {
       for (let request = 0; request < requestsPerStep; request += 1) {
         sent += 1;
-        const answer = random.pick(limiters).check({ policy: "api", key: `user-${sent % USERS}` });
-        void answer.then(({ source }) => {
+        const decision = random
+          .pick(limiters)
+          .check({ policy: "api", key: `user-${sent % USERS}` });
+
+        // Not awaited: a decision that needs the store comes in a later step.
+        void decision.then(({ source }) => {
           sources[source] = (sources[source] ?? 0) + 1;
         });
       }
@@ -69,6 +75,7 @@ function createSerialStore(clock: ManualClock) {
   const enqueue = <Answer>(work: () => Answer) =>
     new Promise<Answer>((resolve) => backlog.push(() => resolve(work())));
 
+  /** Renews the entry of a node, and answers with the number of nodes whose entries have not expired. */
   function register(node: string, ttlMs: number, roster: string) {
     expiryByNode.set(node, clock.now() + 1_000 * ttlMs);
     const live = [...expiryByNode.values()].filter((expiry) => expiry > clock.now());

@@ -1,4 +1,8 @@
-// If a limit needs every unit, the store decides it, as under "central".
+// Under "hybrid", a node allows requests from memory, on credit, so a limit can be exceeded a little. Some policies
+// need every unit: calendar quotas, thresholds, and limits too small to share. The store then decides each request, as
+// under "central".
+//
+// Two nodes share the store. `nodes.allowed(times, key, node)` sends checks, and counts the allowed ones.
 
 import assert from "node:assert/strict";
 import { calendarWindow, fixedWindow, type PolicyOptions, slidingWindow } from "tidegate";
@@ -6,7 +10,8 @@ import { test } from "vitest";
 import { BUCKET, COUNT_NODES_MS, createHybridNodes } from "./hybrid-nodes.ts";
 
 const KEY = { policy: "api", key: "k" };
-const month = calendarWindow({ limit: 40, per: "month" });
+const QUOTA = 40;
+const month = calendarWindow({ limit: QUOTA, per: "month" });
 
 async function createNodes(policy: PolicyOptions) {
   const nodes = createHybridNodes(policy.limits, policy, { count: 2 });
@@ -14,30 +19,31 @@ async function createNodes(policy: PolicyOptions) {
   return nodes;
 }
 
-const CASES: { name: string; policy: PolicyOptions; limit: number }[] = [
-  { name: "a calendar window", policy: { limits: [month] }, limit: 40 },
+/** `limit` is the tightest limit of the policy. BUCKET has 1,000 units, and would give credit by itself. */
+const EXACT_POLICIES: { name: string; policy: PolicyOptions; limit: number }[] = [
+  { name: "a calendar window", policy: { limits: [month] }, limit: QUOTA },
   {
     name: "a quota beside a bucket",
     policy: { limits: [month, BUCKET], maxOvershoot: 1, minCredit: 5 },
-    limit: 40,
+    limit: QUOTA,
   },
   {
     name: "a quota in another unit",
     policy: { limits: [BUCKET, { ...month, unit: "tokens" }] },
-    limit: 40,
+    limit: QUOTA,
   },
   {
     name: "thresholds",
     policy: {
-      limits: [fixedWindow({ name: "m", limit: 40, window: "1m" })],
+      limits: [fixedWindow({ name: "m", limit: QUOTA, window: "1m" })],
       thresholds: { m: [0.5] },
     },
-    limit: 40,
+    limit: QUOTA,
   },
   { name: "a limit of 3", policy: { limits: [fixedWindow({ limit: 3, window: "1m" })] }, limit: 3 },
 ];
 
-for (const { name, policy, limit } of CASES) {
+for (const { name, policy, limit } of EXACT_POLICIES) {
   test(`the limit and its usage are exact: ${name}`, async () => {
     const nodes = await createNodes(policy);
 
@@ -56,6 +62,7 @@ test("a small sliding window is counted as a log", async () => {
   const nodes = await createNodes({ limits: [slidingWindow({ limit: 20, window: "1m" })] });
   await nodes.allowed(20);
 
+  // A log returns all 20 units exactly one window later. Two counters would only estimate that time.
   assert.equal((await nodes.check("k")).retryAfterMs, 60_000);
   await nodes.close();
 });

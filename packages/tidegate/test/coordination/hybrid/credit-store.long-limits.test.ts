@@ -1,14 +1,13 @@
-// Credit under limits such as 1,000 a day: docs/design/credit.md.
+// Under "hybrid", a node allows requests from memory, on *credit*. Those units are a *debt* until it sends them to the
+// store as a *payment*, or until time forgives them. A *long* limit, such as 1,000 a day, needs over a minute to
+// refill, so time forgives little. A key must earn its credit there: each paid unit earns `maxOvershoot` of a unit, for
+// ten seconds after an answer of the store. docs/design/credit.md has the reasons.
+//
+// By default there are two nodes with a `maxOvershoot` of 0.25. `nodes.check(key, cost, node)` sends one check,
+// `nodes.allowed(times)` counts the allowed ones of several, and `nodes.left()` reads the store.
 
 import assert from "node:assert/strict";
-import {
-  calendarWindow,
-  createLimiter,
-  fixedWindow,
-  type Limit,
-  slidingWindow,
-  tokenBucket,
-} from "tidegate";
+import { createLimiter, fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
 import { wrapStore } from "tidegate/internal";
 import { test } from "vitest";
 import { createManualTimer } from "../../support/manual-timer.ts";
@@ -20,7 +19,8 @@ import {
 } from "./hybrid-nodes.ts";
 
 const KEY = { policy: "api", key: "k" };
-const DAY = fixedWindow({ limit: 1_000, window: "1d" });
+const LIMIT = 1_000;
+const DAY = fixedWindow({ limit: LIMIT, window: "1d" });
 
 async function createNodes(limits: Limit[], options: HybridNodesOptions = {}) {
   const nodes = createHybridNodes(limits, { maxOvershoot: 0.25 }, { count: 2, ...options });
@@ -28,8 +28,11 @@ async function createNodes(limits: Limit[], options: HybridNodesOptions = {}) {
   return nodes;
 }
 
-/** Runs a process that sends 140 requests and is killed. Returns the number of allowed ones. */
-async function runJob(
+/**
+ * Runs a process that sends 140 requests and is killed: its limiter is never closed, and its timer stops, so its last
+ * debt is lost. Returns the number of allowed requests.
+ */
+async function runKilledJob(
   { store, clock }: HybridNodes,
   limits: Limit[],
   minCredit = 0,
@@ -45,7 +48,7 @@ async function runJob(
 
   let allowed = 0;
   for (let sent = 0; sent < 140; sent += 1) {
-    const decision = await job.check({ ...KEY, policy: "api" });
+    const decision = await job.check(KEY);
     if (decision.allowed) allowed += 1;
   }
   return allowed;
@@ -53,9 +56,9 @@ async function runJob(
 
 for (const limits of [
   [DAY],
-  [slidingWindow({ limit: 1_000, window: "1h" })],
-  [tokenBucket({ capacity: 1_000, refill: "1000/d" })],
-  [tokenBucket({ capacity: 1_000, refill: "1000/s" }), DAY],
+  [slidingWindow({ limit: LIMIT, window: "1h" })],
+  [tokenBucket({ capacity: LIMIT, refill: "1000/d" })],
+  [tokenBucket({ capacity: LIMIT, refill: "1000/s" }), DAY],
 ]) {
   const name = limits.map(({ algorithm }) => algorithm).join(" and ");
 
@@ -64,10 +67,10 @@ for (const limits of [
       const nodes = await createNodes(limits, { count: 1 });
 
       let allowed = 0;
-      for (let job = 0; job < 10; job += 1) allowed += await runJob(nodes, limits, minCredit);
+      for (let job = 0; job < 10; job += 1) allowed += await runKilledJob(nodes, limits, minCredit);
 
-      assert.ok(allowed > 1_000 && allowed <= 1_250, `${allowed}`);
-      assert.equal(await runJob(nodes, limits, minCredit), 0);
+      assert.ok(allowed > LIMIT && allowed <= 1.25 * LIMIT, `${allowed}`);
+      assert.equal(await runKilledJob(nodes, limits, minCredit), 0);
       await nodes.close();
     });
 
@@ -75,6 +78,7 @@ for (const limits of [
     test(`the store and all nodes agree that a key is exhausted: ${name}${asList ? ", a list" : ""}`, async () => {
       const nodes = await createNodes(limits, { count: 3, asList });
 
+      // The store counts 900 units, and two nodes then allow 70 each on the credit that this has earned.
       for (const node of [0, 1]) await nodes.check("k", 450, node);
       for (const node of [0, 1]) assert.equal((await nodes.check("k", 70, node)).source, "credit");
       await nodes.timer.advanceMs(1_000);
@@ -93,12 +97,12 @@ for (const limits of [
 }
 
 test("under a short limit, a new process has only the credit that its time has earned", async () => {
-  const limits = [fixedWindow({ limit: 1_000, window: "1m" })];
+  const limits = [fixedWindow({ limit: LIMIT, window: "1m" })];
   const nodes = await createNodes(limits, { count: 1 });
-  await nodes.check("k", 1_000);
+  await nodes.check("k", LIMIT);
 
   // The job has run for 3.5 of the 60 seconds in which it would earn a quarter of the limit.
-  assert.equal(await runJob(nodes, limits), Math.floor((250 * 3.5) / 60));
+  assert.equal(await runKilledJob(nodes, limits), Math.floor((250 * 3.5) / 60));
   await nodes.close();
 });
 
@@ -106,7 +110,7 @@ test("a busy key on one node gets exactly its limit, mostly from memory", async 
   const nodes = await createNodes([DAY]);
   nodes.store.calls.length = 0;
 
-  assert.equal(await nodes.allowed(1_200), 1_000);
+  assert.equal(await nodes.allowed(1_200), LIMIT);
   assert.ok(nodes.store.calls.length < 60, `${nodes.store.calls.length} calls`);
   await nodes.close();
 });
@@ -114,10 +118,11 @@ test("a busy key on one node gets exactly its limit, mostly from memory", async 
 test("the smallest debt is paid within a second, or after an outage", async () => {
   const nodes = await createNodes([DAY]);
 
+  // The 100 units earn the credit on which checkNow() allows one more from memory.
   await nodes.check("k", 100);
   nodes.limiter.checkNow(KEY);
   await nodes.timer.advanceMs(1_000);
-  assert.equal(await nodes.left(), 899);
+  assert.equal(await nodes.left(), LIMIT - 100 - 1);
 
   nodes.limiter.checkNow(KEY);
   nodes.store.set("down");
@@ -125,7 +130,7 @@ test("the smallest debt is paid within a second, or after an outage", async () =
   await nodes.timer.advanceMs(3_000);
   nodes.store.set("up");
   await nodes.timer.advanceMs(10_000);
-  assert.equal(await nodes.left(), 898);
+  assert.equal(await nodes.left(), LIMIT - 100 - 2);
   await nodes.close();
 });
 
@@ -135,7 +140,7 @@ test("units beyond the limit free no credit, so minCredit does not raise each wi
   // Time forgives nothing during a node's warm-up, which takes one window here.
   await nodes.timer.advanceMs(123_500);
 
-  const onCredit = [];
+  const onCredit: number[] = [];
   for (let window = 0; window < 4; window += 1) {
     await nodes.check("k", 90);
     await nodes.check("k", 10, 1);
@@ -153,6 +158,7 @@ test("a key that has exceeded its limit gets credit again after an upgrade", asy
   const nodes = createHybridNodes(daily(100), {}, { count: 2 });
   await nodes.timer.advanceMs(COUNT_NODES_MS);
 
+  // Together, the nodes use up the limit. The first one does not know that, and allows five more units.
   await nodes.check("k", 40);
   await nodes.check("k", 60, 1);
   assert.equal((await nodes.check("k", 5)).source, "credit");
@@ -161,142 +167,5 @@ test("a key that has exceeded its limit gets credit again after an upgrade", asy
   nodes.limiter.setOverride("api", "k", { limits: daily(10_000) });
   await nodes.check("k", 100);
   assert.equal((await nodes.check("k")).source, "credit");
-  await nodes.close();
-});
-
-// The base credit. Under this limit, each of two nodes earns or forgives a unit in 4.8 s, so its warm-up takes 24 s.
-const TEN_MINUTES = fixedWindow({ limit: 1_000, window: "10m" });
-
-async function createWarmNodes(options: HybridNodesOptions = {}, limits: Limit[] = [TEN_MINUTES]) {
-  const nodes = await createNodes(limits, options);
-  await nodes.timer.advanceMs(21_000);
-  return nodes;
-}
-
-test("a node earns five units with its uptime, and no more", async () => {
-  const nodes = await createNodes([TEN_MINUTES]);
-  const baseCredits = [];
-
-  for (let step = 0; step < 8; step += 1) {
-    let units = 0;
-    while (nodes.limiter.checkNow({ ...KEY, key: `new-${step}` })?.allowed) units += 1;
-    baseCredits.push(units);
-    await nodes.timer.advanceMs(4_800);
-  }
-
-  assert.deepEqual(baseCredits, [0, 1, 2, 3, 4, 5, 5, 5]);
-  await nodes.close();
-});
-
-test("a job leaves no more units unpaid than its uptime has earned", async () => {
-  const nodes = await createNodes([TEN_MINUTES]);
-
-  // It takes each unit as soon as it can, which never makes a payment due, and all the rest at its end.
-  let allowed = 0;
-  for (let step = 0; step < 5; step += 1) {
-    await nodes.timer.advanceMs(4_800);
-    if (nodes.limiter.checkNow(KEY)?.allowed) allowed += 1;
-  }
-  while (nodes.limiter.checkNow(KEY)?.allowed) allowed += 1;
-
-  const paid = 1_000 - (await nodes.left());
-  assert.equal(allowed - paid, 5);
-  await nodes.close();
-});
-
-for (const asList of [false, true]) {
-  const suffix = asList ? ": a list" : "";
-
-  test(`a quiet key reaches the store only when its node closes${suffix}`, async () => {
-    const nodes = await createWarmNodes({ asList });
-
-    assert.equal(await nodes.allowed(3), 3);
-    await nodes.timer.advanceMs(2_000);
-    assert.equal(await nodes.left(), 1_000);
-
-    await nodes.close();
-    assert.equal(await nodes.left(), 997);
-  });
-
-  test(`an exhausted key gets the base credit once, and again after a reset${suffix}`, async () => {
-    const nodes = await createWarmNodes({ asList });
-    await nodes.check("k", 1_000, 1);
-
-    assert.equal(await nodes.allowed(20), 5);
-    await nodes.timer.advanceMs(60_000);
-    assert.equal(await nodes.allowed(20), 0, "time has freed the credit, but nothing is left");
-
-    for (const key of ["k", "k-2"]) await nodes.limiters[1]!.reset({ ...KEY, key });
-    await nodes.timer.advanceMs(2_000);
-    assert.equal(await nodes.allowed(20), 20);
-    await nodes.close();
-  });
-
-  test(`a key that the store has denied gets no base credit${suffix}`, async () => {
-    const nodes = await createWarmNodes({ asList });
-    await nodes.check("k", 1_000, 1);
-
-    assert.equal((await nodes.check("k", 6)).allowed, false);
-    assert.equal(await nodes.allowed(5), 0);
-    await nodes.close();
-  });
-
-  test(`a key on one warm node gets exactly its limit${suffix}`, async () => {
-    const nodes = await createWarmNodes({ asList });
-    assert.equal(await nodes.allowed(1_100), 1_000);
-    await nodes.close();
-  });
-}
-
-test("refunds do not renew the base credit of an exhausted key", async () => {
-  const nodes = await createWarmNodes();
-  await nodes.check("k", 1_000, 1);
-
-  let allowed = 0;
-  for (let round = 0; round < 10; round += 1) {
-    allowed += await nodes.allowed(10);
-    await nodes.limiter.refund(KEY);
-  }
-
-  assert.ok(allowed <= 5 + 10, `${allowed} units for ten refunds`);
-  await nodes.close();
-});
-
-test("a small debt neither delays a block nor gets lost when the limits change", async () => {
-  const nodes = await createWarmNodes();
-  await nodes.allowed(2);
-
-  nodes.limiter.setOverride("api", "k", { blocked: true });
-  assert.equal(await nodes.allowed(1), 0);
-
-  nodes.limiter.setOverride("api", "k", { limits: [fixedWindow({ limit: 40, window: "10m" })] });
-  assert.equal(await nodes.allowed(50), 38);
-  await nodes.close();
-});
-
-test("a warm node gives no base credit for a calendar quota, or during an outage", async () => {
-  const quota = await createWarmNodes({}, [calendarWindow({ limit: 1e9, per: "month" })]);
-  assert.equal((await quota.check("k")).source, "store");
-  await quota.close();
-
-  const nodes = await createWarmNodes();
-  nodes.store.set("down");
-  await nodes.timer.advanceMs(3_000);
-  assert.equal((await nodes.check("k")).source, "fail-open");
-  await nodes.close();
-});
-
-test("if small debts fill the memory, they are paid, so that new keys get credit again", async () => {
-  const limits = [fixedWindow({ limit: 100, window: "2m" })];
-  const nodes = await createNodes(limits, { maxBytes: 10_000 });
-  await nodes.timer.advanceMs(60_000);
-  for (let user = 0; user < 30; user += 1) await nodes.check(`user:${user}`, 3);
-  assert.equal((await nodes.check("while full")).source, "store");
-
-  await nodes.timer.advanceMs(1_000);
-  await nodes.check("sweeps");
-
-  assert.equal((await nodes.check("new")).source, "credit");
-  assert.equal(await nodes.left("user:0"), 97);
   await nodes.close();
 });

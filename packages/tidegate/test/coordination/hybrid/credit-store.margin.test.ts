@@ -1,4 +1,9 @@
-// A late payment can deny a caller who is close to the limit, and nobody else.
+// Under "hybrid", a node allows requests from memory, on *credit*. Those units are a *debt* until it sends them to the
+// store as a *payment*, or until time forgives them. A payment may arrive late, even in the next window, and then takes
+// units that a caller expects to have. That can deny a caller who is close to the limit, but nobody who leaves
+// `maxOvershoot` of it unused.
+//
+// Five nodes share a limit of 100 units. An exact limiter in memory tells the caller how close it is.
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow, type Limit, slidingWindow, tokenBucket } from "tidegate";
@@ -12,6 +17,8 @@ const MAX_OVERSHOOT = 0.25;
 const SAFE_MARGIN = 25;
 
 const KEY = { policy: "api", key: "k" };
+
+/** In each burst, a node gets a request several times in a row. Then time passes. */
 const bursts = fc.array(
   fc.record({
     node: fc.nat(4),
@@ -24,12 +31,18 @@ const bursts = fc.array(
 type Bursts = typeof bursts extends fc.Arbitrary<infer Value> ? Value : never;
 
 /** Sends only the requests after which an exact limiter has `margin` units left. Returns the number of denials. */
-async function countDenials(limit: Limit, steps: Bursts, margin: number): Promise<number> {
+async function countDenials(
+  limit: Limit,
+  steps: Bursts,
+  { margin = SAFE_MARGIN } = {},
+): Promise<number> {
   const nodes = createHybridNodes([limit], { maxOvershoot: MAX_OVERSHOOT }, { count: 5 });
   const exact = createLimiter<string>({
     clock: nodes.clock,
     policies: { api: { limits: [limit] } },
   });
+
+  // The bursts begin a second before the end of a window.
   await nodes.timer.advanceMs(9_000);
 
   let denied = 0;
@@ -58,20 +71,22 @@ for (const limit of [
 ]) {
   test(`a caller who leaves maxOvershoot of the limit unused is never denied: ${limit.algorithm}`, () =>
     fc.assert(
-      fc.property(bursts, async (steps) => (await countDenials(limit, steps, SAFE_MARGIN)) === 0),
+      fc.property(bursts, async (steps) => (await countDenials(limit, steps)) === 0),
       { numRuns: sized(50) },
     ));
 }
 
 test("debts that are paid in the next window deny only a caller who is closer than that", async () => {
-  const onAllNodes = (cost: number, pauseMs: number) =>
-    [0, 1, 2, 3, 4].map((node) => ({ node, cost, times: 1, pauseMs }));
+  const onAllNodes = (burst: { cost: number; pauseMs: number }) =>
+    [0, 1, 2, 3, 4].map((node) => ({ node, times: 1, ...burst }));
   const steps = [
-    ...onAllNodes(5, 210),
-    ...onAllNodes(1, 0),
+    // From 9 s on, each node allows its whole credit. After five pauses, the next window has begun.
+    ...onAllNodes({ cost: 5, pauseMs: 210 }),
+    // One more request makes each node pay the old debt into the new window.
+    ...onAllNodes({ cost: 1, pauseMs: 0 }),
     { node: 0, cost: 1, times: 100, pauseMs: 0 },
   ] as Bursts;
 
-  assert.equal(await countDenials(FIXED, steps, SAFE_MARGIN), 0);
-  assert.ok((await countDenials(FIXED, steps, 15)) > 0);
+  assert.equal(await countDenials(FIXED, steps, { margin: SAFE_MARGIN }), 0);
+  assert.ok((await countDenials(FIXED, steps, { margin: 15 })) > 0);
 });

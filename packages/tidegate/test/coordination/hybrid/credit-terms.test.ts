@@ -1,4 +1,10 @@
-// How much credit a node gives, how often it pays, and how fast time forgives a debt.
+// Under "hybrid", a node allows requests from memory, on *credit*. Those units are a *debt* until it sends them to the
+// store as a *payment*, or until time forgives them. The *terms* are the numbers of this: the size of the credit, the
+// interval of payments, and the rate of forgiving. A node's credit is `maxOvershoot` × limit ÷ nodes, or `minCredit` if
+// that is more.
+//
+// By default, the limit is 100 a minute and `maxOvershoot` is 0.25. `left()` reads the store, which knows only what was
+// paid.
 
 import assert from "node:assert/strict";
 import { fixedWindow, type PolicyOptions, tokenBucket } from "tidegate";
@@ -9,7 +15,7 @@ const KEY = { policy: "api", key: "k" };
 const perMinute = (limit: number) => [fixedWindow({ limit, window: "1m" })];
 
 /** Creates one of `count` nodes, and lets a window pass, so that it has its whole credit. */
-async function createNode(count: number, settings: Partial<PolicyOptions>) {
+async function createNode({ count, ...settings }: { count: number } & Partial<PolicyOptions>) {
   const nodes = createHybridNodes(perMinute(100), { maxOvershoot: 0.25, ...settings });
   nodes.store.nodes = count;
   await nodes.timer.advanceMs(61_000);
@@ -26,21 +32,22 @@ async function createNode(count: number, settings: Partial<PolicyOptions>) {
 test("minCredit is the smallest credit under plans and overrides, but no more than their limit", async () => {
   const overrides = [{ key: "small", limits: perMinute(3) }];
   const plans = { large: perMinute(4_000) };
-  const node = await createNode(100, { minCredit: 5, plans, overrides });
+  const node = await createNode({ count: 100, minCredit: 5, plans, overrides });
 
   assert.equal(node.useCredit(), 5);
   assert.equal(node.useCredit({ key: "small" }), 3);
-  assert.equal(node.useCredit({ key: "other", plan: "large" }), 10);
+  assert.equal(node.useCredit({ key: "other", plan: "large" }), (0.25 * 4_000) / 100);
   await node.close();
 });
 
 test("with minCredit, the default interval grows beyond five nodes", async () => {
+  // The usual 100 ms are stretched by nodes ÷ 5, but only with minCredit.
   for (const { count, settings, intervalMs } of [
     { count: 2, settings: { minCredit: 5 }, intervalMs: 100 },
     { count: 100, settings: { minCredit: 5 }, intervalMs: 2_000 },
     { count: 20, settings: { maxOvershoot: 1 }, intervalMs: 100 },
   ]) {
-    const node = await createNode(count, settings);
+    const node = await createNode({ count, ...settings });
     const debt = node.useCredit();
 
     await node.timer.advanceMs(intervalMs - 1);
@@ -61,6 +68,7 @@ test("the default credit is a quarter of the limit, divided by the nodes", async
   await nodes.timer.advanceMs(COUNT_NODES_MS);
   const sourceFor = (cost: number) => nodes.limiter.checkNow({ ...KEY, cost })?.source;
 
+  // The credit is 200 ÷ 4 ÷ 5. A larger cost cannot be decided from memory.
   assert.equal(sourceFor(11), undefined);
   assert.equal(sourceFor(10), "credit");
   await nodes.close();
@@ -86,7 +94,7 @@ test("wrong settings are rejected", () => {
 
 test("time forgives a debt at the rate of the slowest limit", async () => {
   const limits = [tokenBucket({ capacity: 100, refill: "100/s" }), ...perMinute(100)];
-  const node = await createNode(5, { limits });
+  const node = await createNode({ count: 5, limits });
 
   await node.allowed(3);
   await node.timer.advanceMs(12_100);
@@ -98,14 +106,16 @@ test("time forgives a debt at the rate of the slowest limit", async () => {
 
 test("a key that was just denied does not send its requests past its next payment", async () => {
   const limits = [tokenBucket({ capacity: 100, refill: "10/s" })];
-  const node = await createNode(5, { limits, timeout: "1s" });
+  const node = await createNode({ count: 5, limits, timeout: "1s" });
 
+  // The bucket is empty, so the store refuses the first payment of the credit of 5.
   await node.check("k", 100);
   assert.equal(await node.allowed(10), 5);
 
   await node.timer.advanceMs(1_000);
   assert.equal(node.useCredit(), 5, "the second payment was accepted");
 
+  // The third payment gets no answer. Meanwhile, the node denies by itself instead of asking the store.
   node.store.set("hung");
   await node.timer.advanceMs(100);
   const { allowed, retryAfterMs } = node.limiter.checkNow(KEY)!;

@@ -1,4 +1,8 @@
-// Nodes with coordination "hybrid" over one store, on a manual clock. The store fails on command.
+// Under "hybrid", a node allows requests from memory, on *credit*. Those units are a *debt* until it sends them to the
+// store as a *payment*, or until time forgives them. The helper below creates such nodes over one store, on a manual
+// clock. The store fails or answers late on command.
+//
+// All nodes have the policy "api". By default, the helpers use the key "k", a cost of 1 and the first node.
 
 import {
   createLimiter,
@@ -22,7 +26,7 @@ export interface HybridNodes {
   readonly store: FaultyStore;
   readonly clock: ManualClock;
   readonly timer: ManualTimer;
-  /** Returns the units left in the store for a key of the policy "api". */
+  /** Returns the units that a key has left in the store, which does not know the unpaid debts. */
   left(key?: string): Promise<number>;
   /** Checks a key of the policy "api" on a node. */
   check(key: string, cost?: number, node?: number): Promise<Decision>;
@@ -48,13 +52,13 @@ export const COUNT_NODES_MS = 3_500;
 /** A thousand units. A hundred of them return every second. */
 export const BUCKET = tokenBucket({ capacity: 1_000, refill: "100/s" });
 
-/** Creates the nodes; the policy "api" has the limits. */
+/** Creates the nodes. `limits` and `settings` are those of the policy "api". */
 export function createHybridNodes(
   limits: readonly Limit[] = [BUCKET],
   settings: Partial<PolicyOptions> = {},
   options: HybridNodesOptions = {},
 ): HybridNodes {
-  const { count = 1, cluster = false, asList = false, ...rest } = options;
+  const { count = 1, cluster = false, asList = false, ...limiterOptions } = options;
   const clock = createManualClock();
   const timer = createManualTimer(clock);
   const store = createFaultyStore(clock, { cluster });
@@ -72,7 +76,7 @@ export function createHybridNodes(
       },
       telemetry: { onWarning() {} },
       policies: { api: { limits, ...settings } },
-      ...rest,
+      ...limiterOptions,
     });
   });
   const limiter = limiters[0]!;
@@ -82,6 +86,8 @@ export function createHybridNodes(
     const answer = limiters[node]!.check(
       asList ? [request, { ...request, key: `${key}-2` }] : request,
     );
+
+    // Lets the work finish that the check has begun in the background.
     await settled();
     return answer;
   };
@@ -112,7 +118,7 @@ export function createHybridNodes(
       return allowed;
     },
     async close() {
-      await Promise.all(limiters.map((one) => one.close()));
+      await Promise.all(limiters.map((node) => node.close()));
       await settled();
     },
   };

@@ -1,4 +1,9 @@
-// The warnings for policies and traffic for which "hybrid" saves few calls of the store, or none.
+// The coordination "hybrid" saves calls of the store, since nodes allow requests from memory, on credit. If a policy
+// saves little or nothing, a node warns once with TIDEGATE_NO_SAVING, and names the reason. Limits that give no credit,
+// and calls that the store must see, are reported at once. Traffic that keeps running out of credit is reported after a
+// sample of 30 minutes.
+//
+// The node is one of five. Unless a test sets other limits, it has a bucket of 1,000 units, which gives ample credit.
 
 import assert from "node:assert/strict";
 import {
@@ -19,14 +24,16 @@ import {
 } from "./hybrid-nodes.ts";
 
 const KEY = { policy: "api", key: "k" };
-const small = [slidingWindow({ limit: 20, window: "1m" })];
-const month = [calendarWindow({ limit: 9, per: "month" })];
+const SMALL_WINDOW = [slidingWindow({ limit: 20, window: "1m" })];
+const MONTH_QUOTA = [calendarWindow({ limit: 9, per: "month" })];
+
+// Reported at once
 
 type Call = (limiter: Limiter) => Promise<unknown>;
 const check: Call = (limiter) => limiter.check(KEY);
 
 /** Makes the call three times on one of five nodes. Returns the warnings, each as its code and message. */
-async function warningsOf(settings: Partial<PolicyOptions>, call: Call): Promise<string[]> {
+async function warningsAfterCalls(settings: Partial<PolicyOptions>, call: Call): Promise<string[]> {
   const warnings: string[] = [];
   const nodes = createHybridNodes([BUCKET], settings, {
     telemetry: { onWarning: ({ code, message }) => void warnings.push(`${code} ${message}`) },
@@ -39,36 +46,53 @@ async function warningsOf(settings: Partial<PolicyOptions>, call: Call): Promise
   return warnings;
 }
 
-const CASES: [name: string, settings: Partial<PolicyOptions>, call: Call, warning: RegExp][] = [
-  ["a quota", { limits: month }, check, /NO_SAVING Policy api .* calendar-window limit of 9/],
+const NO_SAVINGS: [name: string, settings: Partial<PolicyOptions>, call: Call, warning: RegExp][] =
   [
-    "such a plan in a list",
-    { plans: { month } },
-    (limiter) => limiter.check([KEY, { ...KEY, key: "b", plan: "month" }]),
-    /NO_SAVING.* of 9/,
-  ],
-  ["thresholds", { limits: small, thresholds: { api: [0.5] } }, check, /NO_SAVING.* thresholds/],
-  ["no credit", { maxOvershoot: 0.004 }, check, /NO_SAVING.* nothing .* minCredit/],
-  ["a small sliding window", { limits: small }, check, /NO_SAVING.* up to 20 .* minCredit/],
-  ["a reservation", {}, (limiter) => limiter.reserve(KEY), /NO_SAVING.* refundWhen/],
-  ["a check with an id", {}, (limiter) => limiter.check(KEY, { id: "a" }), /NO_SAVING.* an id/],
-];
+    [
+      "a quota",
+      { limits: MONTH_QUOTA },
+      check,
+      /NO_SAVING Policy api .* calendar-window limit of 9/,
+    ],
+    [
+      "a plan with a quota in a list",
+      { plans: { month: MONTH_QUOTA } },
+      (limiter) => limiter.check([KEY, { ...KEY, key: "b", plan: "month" }]),
+      /NO_SAVING.* of 9/,
+    ],
+    [
+      "thresholds",
+      { limits: SMALL_WINDOW, thresholds: { api: [0.5] } },
+      check,
+      /NO_SAVING.* thresholds/,
+    ],
+    // 0.004 × 1,000 ÷ 5 nodes is less than one unit.
+    ["no credit", { maxOvershoot: 0.004 }, check, /NO_SAVING.* nothing .* minCredit/],
+    [
+      "a small sliding window",
+      { limits: SMALL_WINDOW },
+      check,
+      /NO_SAVING.* up to 20 .* minCredit/,
+    ],
+    ["a reservation", {}, (limiter) => limiter.reserve(KEY), /NO_SAVING.* refundWhen/],
+    ["a check with an id", {}, (limiter) => limiter.check(KEY, { id: "a" }), /NO_SAVING.* an id/],
+  ];
 
-for (const [name, settings, call, expected] of CASES)
+for (const [name, settings, call, expected] of NO_SAVINGS)
   test(`a lost saving is reported once: ${name}`, async () => {
-    const warnings = await warningsOf(settings, call);
+    const warnings = await warningsAfterCalls(settings, call);
 
     assert.equal(warnings.length, 1);
     assert.match(warnings[0]!, expected);
   });
 
 test("minCredit restores the saving of a small limit, so nothing is reported", async () => {
-  assert.deepEqual(await warningsOf({ limits: small, minCredit: 5 }, check), []);
+  assert.deepEqual(await warningsAfterCalls({ limits: SMALL_WINDOW, minCredit: 5 }, check), []);
 });
 
 for (const createLimit of [fixedWindow, slidingWindow]) {
   test(`minCredit is not advised for 10 an hour, where it would not help: ${createLimit.name}`, async () => {
-    const warnings = await warningsOf(
+    const warnings = await warningsAfterCalls(
       { limits: [createLimit({ limit: 10, window: "1h" })] },
       check,
     );
@@ -77,6 +101,19 @@ for (const createLimit of [fixedWindow, slidingWindow]) {
     assert.doesNotMatch(warnings[0]!, /minCredit/);
   });
 }
+
+test("checks with chargeDenied are reported at once", async () => {
+  const warnings: string[] = [];
+  const telemetry = { onWarning: ({ message }: { message: string }) => warnings.push(message) };
+  const nodes = createHybridNodes(undefined, {}, { telemetry });
+
+  await nodes.limiter.check(KEY, { chargeDenied: true });
+
+  assert.match(warnings.join(), /saves nothing on checks with chargeDenied/);
+  await nodes.close();
+});
+
+// Reported after a sample
 
 /** Sends the requests of one minute. */
 type Traffic = (nodes: HybridNodes, minute: number) => Promise<unknown>;
@@ -90,7 +127,7 @@ const quietUsers: Traffic = async (nodes, minute) => {
 const bursts: Traffic = (nodes, minute) => nodes.allowed(10, `${minute}`);
 
 /** Runs the traffic on one of five new nodes, for a little longer than the 30 minutes of a sample. */
-async function measureWarnings(
+async function warningsAfterSample(
   settings: Partial<PolicyOptions>,
   traffic: Traffic,
   options: HybridNodesOptions = {},
@@ -129,17 +166,20 @@ const LOW_SAVINGS: [
   traffic: Traffic,
   warning: RegExp,
 ][] = [
+  // The credit is a quarter of the limit, divided by five nodes.
   ["bursts on a credit of one unit", { limits: BUCKET_OF_20 }, bursts, /credit of 1 .* minCredit/],
   [
     "60 a minute and 1,000 a day",
     { limits: MINUTE_AND_DAY },
     bursts,
+    // A node earns 50 units a day, so the 3 units of credit take it 86 minutes.
     /only \d+ % .* 30 minutes.* at most 3 .* 86 minutes of uptime/,
   ],
   [
     "10 an hour with minCredit",
     { limits: [fixedWindow({ limit: 10, window: "1h" })], minCredit: 5 },
     quietUsers,
+    // A node earns half a unit an hour, so 5 units take it 600 minutes.
     /only 0 % .* 600 minutes of uptime/,
   ],
 ];
@@ -147,7 +187,7 @@ const LOW_SAVINGS: [
 for (const [name, settings, traffic, expected] of LOW_SAVINGS) {
   for (const asList of [false, true]) {
     test(`a low saving is measured: ${name}${asList ? ", a list" : ""}`, async () => {
-      const warnings = await measureWarnings(settings, traffic, { asList });
+      const warnings = await warningsAfterSample(settings, traffic, { asList });
 
       assert.equal(warnings.length, 1);
       assert.match(warnings[0]!, expected);
@@ -161,16 +201,21 @@ test("if debts fill the memory, the warning advises more of it", async () => {
     for (let user = 0; user < 20; user += 1) await nodes.check(`${minute}-${user}`);
   };
 
-  assert.match(String(await measureWarnings({ limits }, crowd, { maxBytes: 2_000 })), /maxBytes/);
-  assert.deepEqual(await measureWarnings({ limits }, crowd), []);
+  assert.match(
+    String(await warningsAfterSample({ limits }, crowd, { maxBytes: 2_000 })),
+    /maxBytes/,
+  );
+  assert.deepEqual(await warningsAfterSample({ limits }, crowd), []);
 });
 
+/** Beside the quiet users, an attacker uses up a limit of 100, and is denied. */
 const withFlood: Traffic = async (nodes, minute) => {
   await quietUsers(nodes, minute);
   await nodes.check("attacker", 100);
   await nodes.allowed(20, "attacker");
 };
 
+/** The store is down for all of the sample but its first and last minutes. */
 const withOutage: Traffic = async (nodes, minute) => {
   nodes.store.set(minute > 0 && minute < 29 ? "down" : "up");
   await bursts(nodes, minute);
@@ -186,7 +231,7 @@ const GOOD_SAVINGS: [name: string, settings: Partial<PolicyOptions>, traffic: Tr
 
 for (const [name, settings, traffic] of GOOD_SAVINGS) {
   test(`no low saving is reported for ${name}`, async () => {
-    assert.deepEqual(await measureWarnings(settings, traffic), []);
+    assert.deepEqual(await warningsAfterSample(settings, traffic), []);
   });
 }
 
@@ -201,19 +246,8 @@ test("a list that the store must decide is not held against its other policies",
     }
   };
 
-  const warnings = await measureWarnings({ plans: { month } }, withQuota);
+  const warnings = await warningsAfterSample({ plans: { month: MONTH_QUOTA } }, withQuota);
 
   assert.equal(warnings.length, 1);
   assert.match(warnings[0]!, /calendar-window/);
-});
-
-test("checks with chargeDenied are reported at once", async () => {
-  const warnings: string[] = [];
-  const telemetry = { onWarning: ({ message }: { message: string }) => warnings.push(message) };
-  const nodes = createHybridNodes(undefined, {}, { telemetry });
-
-  await nodes.limiter.check({ policy: "api", key: "k" }, { chargeDenied: true });
-
-  assert.match(warnings.join(), /saves nothing on checks with chargeDenied/);
-  await nodes.close();
 });

@@ -1,4 +1,6 @@
-// Requests in front of a store that answers far fewer calls than arrive.
+// If a store gets more calls than it can answer, they wait in a queue. The check of an HTTP request may wait there for
+// half a second, and is then *shed*: decided without the store. Direct calls of the limiter, such as those of a batch
+// job, wait longer. The paced store of these tests answers only while virtual time advances, until `stopPacing()`.
 
 import assert from "node:assert/strict";
 import { withRateLimit } from "tidegate/fetch";
@@ -9,6 +11,12 @@ import { Counter } from "../../../src/drop-in/counter.ts";
 import { createPacedLimiter, range } from "../../coordination/central/paced-limiter.ts";
 import { createSetup } from "../contract-setup.ts";
 
+const MAX_QUEUE_MS = 500;
+const STORE_CALLS_PER_MS = 1;
+const REQUESTS = 300;
+/** The status for a client that has disconnected. */
+const CLIENT_GONE = 499;
+
 const key = ({ url }: Request) => url;
 const respond = () => new Response();
 
@@ -17,6 +25,7 @@ const COORDINATIONS = {
   hybrid: { coordination: "hybrid" },
 } as const;
 
+/** Each of these options takes its own path to the store. */
 const GUARDS = {
   checks: { policy: "api" },
   "checks without a cost": { policy: "api", cost: 0 },
@@ -31,13 +40,14 @@ for (const [coordination, options] of Object.entries(COORDINATIONS)) {
       const { limiter, check, events, advanceMs, stopPacing } = createPacedLimiter(options);
       const handle = withRateLimit(respond, { limiter, key, ...guard });
 
-      const batch = range(2_000).map((at) => check(`${at}`, "all"));
+      // The batch fills the queue before the requests arrive.
+      const batch = range(2_000).map((index) => check(`${index}`, "all"));
       let answered = 0;
-      for (const at of range(300))
-        void handle(new Request(`http://shop/${at % 100}`)).then(() => answered++);
-      await advanceMs(510, 1);
+      for (const index of range(REQUESTS))
+        void handle(new Request(`http://shop/${index % 100}`)).then(() => answered++);
+      await advanceMs(MAX_QUEUE_MS + 10, STORE_CALLS_PER_MS);
 
-      assert.equal(answered, 300);
+      assert.equal(answered, REQUESTS);
       assert.ok(events.shed > 0);
 
       stopPacing();
@@ -58,7 +68,7 @@ test("a drop-in store queues a hit for half a second, but not its refund", async
 
   // The last argument of `add` is the longest time in the queue.
   const maxQueueMs = add.mock.calls.map((call) => call[4]);
-  assert.deepEqual(maxQueueMs, [500, undefined]);
+  assert.deepEqual(maxQueueMs, [MAX_QUEUE_MS, undefined]);
   await counter.close();
 });
 
@@ -70,6 +80,8 @@ test("a client that does not wait for its response is handled, unless its check 
     policy: ["api", "login"],
     ip: () => "192.0.2.1",
   });
+
+  /** Sends a request whose client has already left, and lets the store take this long for it. */
   const statusAfter = async (ms: number) => {
     const release = store.hold("take");
     const response = handle(new Request("http://shop", { signal: AbortSignal.abort() }));
@@ -80,5 +92,9 @@ test("a client that does not wait for its response is handled, unless its check 
   };
 
   assert.equal(await statusAfter(50), 200);
-  assert.equal(await statusAfter(51), 499, "a check that takes over 50 ms counts as queued");
+  assert.equal(
+    await statusAfter(51),
+    CLIENT_GONE,
+    "a check that takes over 50 ms counts as queued",
+  );
 });

@@ -1,4 +1,6 @@
-// The encoding of messages: everything written can be read again, and invalid bytes are rejected.
+// ByteWriter and ByteReader encode the values in gossip messages. A number takes seven bits of each byte, and the top
+// bit says that another byte follows. A string is twice its length as a number, and then its bytes. The reader gets its
+// bytes from the network, so it must reject invalid ones with MalformedMessage.
 
 import assert from "node:assert/strict";
 import { anyCharacter, fc } from "tidegate-test-support/fast-check";
@@ -23,6 +25,9 @@ function encodeString(text: string): Uint8Array {
   return writer.written;
 }
 
+const decodeNumber = (bytes: Uint8Array) => new ByteReader(bytes).number();
+
+/** A value of any type. Except for "text", its kind is the method that writes and reads it. */
 const field = fc.oneof(
   fc.record({ kind: fc.constant("byte" as const), value: fc.integer({ min: 0, max: 255 }) }),
   fc.record({ kind: fc.constant("number" as const), value: fc.maxSafeNat() }),
@@ -68,16 +73,18 @@ test("numbers take a byte for each seven bits, and a string one byte more than i
 });
 
 test("a number that is not a safe integer or has no end is rejected", () => {
-  // The highest bit of a byte says that another byte follows.
-  assertMalformed(() => new ByteReader(new Uint8Array(8).fill(0xff)).number());
-  assertMalformed(() => new ByteReader(new Uint8Array(20).fill(0x80)).number());
-  assertMalformed(() => new ByteReader(new Uint8Array([0x80])).number());
+  const aboveSafeIntegers = new Uint8Array(8).fill(0xff);
+  const endless = new Uint8Array(20).fill(0x80);
+  const withoutNextByte = new Uint8Array([0x80]);
 
-  const largest = encodeNumber(Number.MAX_SAFE_INTEGER);
-  assert.equal(new ByteReader(largest).number(), Number.MAX_SAFE_INTEGER);
+  assertMalformed(() => decodeNumber(aboveSafeIntegers));
+  assertMalformed(() => decodeNumber(endless));
+  assertMalformed(() => decodeNumber(withoutNextByte));
+  assert.equal(decodeNumber(encodeNumber(Number.MAX_SAFE_INTEGER)), Number.MAX_SAFE_INTEGER);
 });
 
 test("a count that exceeds the remaining bytes is rejected before memory is allocated", () => {
+  /** Reads the length of a list, which is followed by 100 bytes. */
   const readCount = (count: number, limits: { max: number; bytesEach: number }) => {
     const writer = new ByteWriter();
     writer.number(count);
@@ -99,6 +106,10 @@ test("a string that is too long, truncated or not UTF-8 is rejected", () => {
   for (const character of ["é", "a", "\ud800"]) {
     assertMalformed(() => read(encodeString(character.repeat(maxLength + 1))));
   }
-  assertMalformed(() => read(encodeString("abc").subarray(0, 3)));
+
+  const withoutLastByte = encodeString("abc").subarray(0, 3);
+  assertMalformed(() => read(withoutLastByte));
+
+  // The 4 announces two bytes of UTF-8, in which neither of these can occur.
   assertMalformed(() => read(new Uint8Array([4, 0xff, 0xfe])));
 });

@@ -1,10 +1,15 @@
-// The layout of messages: every field can be read back, registers that do not fit wait for the next message, and
-// invalid messages are rejected.
+// Gossip messages are written and read back. A message has a header, a *digest* with the latest version that its sender
+// has of each node, and *deltas*. A delta has the registers that one node wrote after some version, and a *register* is
+// a node's total for one key. Times travel as ages, in whole milliseconds before the writer's present.
+//
+// A new node has version 1, and each write adds one. `messageOf([[node, from]], now)` writes a message with the node's
+// delta after the version `from`. Times are microseconds.
 
 import assert from "node:assert/strict";
 import { anyCharacter, fc } from "tidegate-test-support/fast-check";
 import { test } from "vitest";
 import { CountedKey } from "../../../../src/coordination/gossip/counts/counted-key.ts";
+import type { NodeState } from "../../../../src/coordination/gossip/counts/node-state.ts";
 import {
   ByteWriter,
   MAX_SENT_UNITS,
@@ -19,6 +24,14 @@ const INSTANCE_A = "0000000000000001";
 const INSTANCE_B = "ffffffffffffffff";
 /** The age that stands for a node that was never heard of. */
 const MAX_AGE_US = 4e15;
+const MAX_MESSAGE_BYTES = 1_024;
+
+/** Writes the registers of a node after the version `from`, and returns the delta that a receiver reads. */
+function roundTrip(node: NodeState, { from = 0, now = 0 } = {}) {
+  return readMessage(messageOf([[node, from]], now)).deltas[0]!;
+}
+
+// What is written can be read
 
 test("a header and a digest survive encoding", () => {
   const header = headerOf({
@@ -28,16 +41,17 @@ test("a header and a digest survive encoding", () => {
     echo: 77,
     wanted: { from: 0, listing: 3 },
   });
-  const writer = new MessageWriter(new ByteWriter(), header, 5_000_000, 1_024);
+  const now = 5_000_000;
+  const writer = new MessageWriter(new ByteWriter(), header, now, MAX_MESSAGE_BYTES);
   const node = nodeStateOf(INSTANCE_B);
   node.version = MAX_VERSION;
-  node.asOf = 3_498_499;
-  node.caughtUpUntil = 3_000_000;
+  node.asOf = now - 1_501_501;
+  node.caughtUpUntil = now - 2_000_000;
   node.lowWatermark = 9;
-  const never = nodeStateOf(INSTANCE_A);
-  never.asOf = Number.NEGATIVE_INFINITY;
+  const unheardOf = nodeStateOf(INSTANCE_A);
+  unheardOf.asOf = Number.NEGATIVE_INFINITY;
 
-  writer.digest([node, never]);
+  writer.digest([node, unheardOf]);
   writer.end({ isTruncated: true });
   const read = readMessage(writer.bytes);
 
@@ -62,7 +76,8 @@ test("a header and a digest survive encoding", () => {
   ]);
 });
 
-test("registers survive encoding, with names only for receivers that need them", () => {
+/** Creates a node with three registers: a plain one (version 2), one with every field (3), and a plain one (4). */
+function createNodeWithRegisters() {
   const node = nodeStateOf(INSTANCE_A, "a:1", "us");
   const now = 10_000_000;
   const windows = [
@@ -79,7 +94,7 @@ test("registers survive encoding, with names only for receivers that need them",
     node,
     { policy: "api", name: "k" },
     { units: -3, demand: 9 },
-    9_000_000,
+    now - 1_000_000,
   );
   writeRegister(
     node,
@@ -89,19 +104,21 @@ test("registers survive encoding, with names only for receivers that need them",
   );
   writeRegister(node, { policy: "api", name: "k2" }, { units: 1 });
 
-  const [delta] = readMessage(messageOf([[node, 0]], now)).deltas;
+  return { node, now, plain, reset };
+}
 
-  const { registers, ...deltaFields } = delta!;
-  const start = {
+test("a delta and a plain register survive encoding", () => {
+  const { node, now } = createNodeWithRegisters();
+
+  const { registers, ...deltaFields } = roundTrip(node, { now });
+
+  assert.deepEqual(deltaFields, {
     instance: INSTANCE_A,
     hasLeft: false,
     address: "a:1",
     region: "us",
     from: 0,
     loggedAfter: 0,
-  };
-  assert.deepEqual(deltaFields, {
-    ...start,
     to: 4,
     consistentFrom: 4,
     isComplete: true,
@@ -118,8 +135,13 @@ test("registers survive encoding, with names only for receivers that need them",
     reset: undefined,
     windows: [],
   });
+});
 
-  const full = registers[1]!;
+test("a register's reset, levels and windows survive encoding", () => {
+  const { node, now, reset } = createNodeWithRegisters();
+
+  const full = roundTrip(node, { now }).registers[1]!;
+
   assert.deepEqual(full.names, { policy: "other", key: "\ud800é", version: 3, life: 0 });
   assert.equal(full.version, 3);
   assert.deepEqual(full.reset, reset);
@@ -129,26 +151,33 @@ test("registers survive encoding, with names only for receivers that need them",
     { ageUs: 61_000_000, present: 0, before: 0 },
     { ageUs: 0, present: Number.POSITIVE_INFINITY, before: 0 },
   ]);
+});
+
+test("names are sent only to receivers that need them", () => {
+  const { node, now, plain } = createNodeWithRegisters();
+  const { registers } = roundTrip(node, { now });
   assert.equal(registers[2]!.names?.policy, "api", "a policy is named once and then by number");
 
   // A receiver that has version 4 already knows the names.
   updateRegister(plain, { units: 5 });
-  const [later] = readMessage(messageOf([[node, 4]], now)).deltas;
+  const later = roundTrip(node, { from: 4, now });
 
   assert.deepEqual(
-    later!.registers.map(({ id, units, names }) => ({ id, units, names })),
+    later.registers.map(({ id, units, names }) => ({ id, units, names })),
     [{ id: plain.id, units: 5, names: undefined }],
   );
 });
 
 test("an old write has its age, and the first entry of a register has its last values", () => {
   const node = nodeStateOf(INSTANCE_A);
+
+  // The register is created as version 2 and updated as version 3, both at the time 0.
   updateRegister(writeRegister(node, { policy: "api", name: "k" }), { units: 20 });
 
-  const [late] = readMessage(messageOf([[node, 2]], 60_000_000)).deltas;
-  assert.equal(late!.registers[0]!.ageUs, 60_000_000);
+  const late = roundTrip(node, { from: 2, now: 60_000_000 });
+  assert.equal(late.registers[0]!.ageUs, 60_000_000);
 
-  const [first] = readMessage(messageOf([[node, 0]])).deltas[0]!.registers;
+  const [first] = roundTrip(node).registers;
   assert.equal(first!.version, 2);
   assert.equal(first!.names!.version, 3);
   assert.equal(first!.units, 20);
@@ -175,32 +204,38 @@ test("a message with several nodes is read as one, with independent deltas", () 
   assert.equal(deltas[1]!.registers[0]!.names!.policy, "api", "the first delta has its name");
 });
 
+/** Writes a small message with a digest of 100 entries, and as much of the node's delta as fits. */
+function writeLimitedMessage(node: NodeState, from: number) {
+  const writer = new MessageWriter(new ByteWriter(), headerOf(), 0, MAX_MESSAGE_BYTES);
+  writer.digest(Array.from({ length: 100 }, () => node));
+  const digestEnd = writer.bytes.length;
+  const isComplete = writer.delta(node, from, () => true) === node.version;
+  writer.end();
+  return { bytes: writer.bytes, deltaBytes: writer.bytes.length - digestEnd, isComplete };
+}
+
 test("registers that do not fit are sent in the next message", () => {
   const node = nodeStateOf(INSTANCE_A);
   for (let key = 0; key < 500; key += 1) {
     writeRegister(node, { policy: "api", name: `key-${key}` }, { units: key });
   }
 
-  const seen: number[] = [];
+  const receivedUnits: number[] = [];
   let messages = 0;
   for (let from = 0; from < node.version; messages += 1) {
-    const writer = new MessageWriter(new ByteWriter(), headerOf(), 0, 1_024);
-    writer.digest(Array.from({ length: 100 }, () => node));
-    const before = writer.bytes.length;
-    const isComplete = writer.delta(node, from, () => true) === node.version;
-    writer.end();
-    assert.ok(writer.bytes.length - before < 1_024 + 100, "the digest takes nothing from the rest");
+    const { bytes, deltaBytes, isComplete } = writeLimitedMessage(node, from);
+    assert.ok(deltaBytes < MAX_MESSAGE_BYTES + 100, "only the last register exceeds the maximum");
 
-    const [delta] = readMessage(writer.bytes).deltas;
+    const [delta] = readMessage(bytes).deltas;
     assert.equal(delta!.isComplete, isComplete);
     assert.ok(delta!.to > from, "each message goes on");
-    seen.push(...delta!.registers.map(({ units }) => units));
+    receivedUnits.push(...delta!.registers.map(({ units }) => units));
     from = delta!.to;
   }
 
   assert.ok(messages > 5);
   assert.deepEqual(
-    seen,
+    receivedUnits,
     Array.from({ length: 500 }, (_, key) => key),
   );
 });
@@ -210,46 +245,102 @@ test("units above the maximum are sent as the maximum", () => {
   const windows = [{ startedAt: 0, present: 2 ** 60, before: -5 }];
   writeRegister(node, { policy: "api", name: "k" }, { units: -(2 ** 60), windows });
 
-  const [register] = readMessage(messageOf([[node, 0]])).deltas[0]!.registers;
+  const [register] = roundTrip(node).registers;
 
   assert.equal(register!.units, -MAX_SENT_UNITS);
   assert.deepEqual(register!.windows, [{ ageUs: 0, present: MAX_SENT_UNITS, before: 0 }]);
 });
 
-test("invalid versions, addresses, regions and names are rejected", () => {
-  const assertRejected = (make: () => Uint8Array) => {
-    assert.throws(() => readMessage(make()), MalformedMessage);
-  };
-  const named = (policy: string, name: string) => () => {
-    const node = nodeStateOf(INSTANCE_A);
-    writeRegister(node, { policy, name });
-    return messageOf([[node, 0]]);
-  };
-
-  // The longest valid names.
-  readMessage(named("p".repeat(64), "k".repeat(200))());
-  readMessage(named(`${"p".repeat(64)}/${"u".repeat(64)}`, "k")());
-
-  assertRejected(named(`${"p".repeat(65)}/${"u".repeat(64)}`, "k"));
-  assertRejected(named("api", "k".repeat(201)));
-  assertRejected(() => messageOf([[nodeStateOf(INSTANCE_A, "a".repeat(513)), 0]]));
-  assertRejected(() => messageOf([[nodeStateOf(INSTANCE_A, "a", "r".repeat(65)), 0]]));
-  assertRejected(() => messageOf([], 0, headerOf({ to: "a".repeat(513) })));
-  assertRejected(() => {
-    const node = nodeStateOf(INSTANCE_A);
-    node.version = 2 * MAX_VERSION + 1;
-    return messageOf([[node, 0]]);
+test("random registers survive encoding", async () => {
+  const now = 10 ** 9;
+  const register = fc.record({
+    policy: fc.constantFrom("api", "login", "x"),
+    name: fc.string({ unit: anyCharacter, minLength: 1, maxLength: 40 }),
+    units: fc.integer({ min: -MAX_SENT_UNITS, max: MAX_SENT_UNITS }),
+    demand: fc.integer({ min: 0, max: 255 }),
+    levels: fc.uint8Array({ minLength: 1, maxLength: 8 }),
+    windows: fc.array(fc.record({ startedAt: fc.nat(now), present: fc.nat(), before: fc.nat() }), {
+      maxLength: 8,
+    }),
   });
-  assertRejected(() => {
-    const node = nodeStateOf(INSTANCE_A);
-    node.version = 2 * MAX_VERSION;
-    writeRegister(node, { policy: "api", name: "k" });
-    return messageOf([[node, 1]]);
-  });
+  const toAgeUs = (startedAt: number) => Math.ceil((now - startedAt) / 1_000) * 1_000;
+
+  await fc.assert(
+    fc.property(fc.array(register, { maxLength: 20 }), fc.nat(20), (registers, from) => {
+      const node = nodeStateOf(INSTANCE_A);
+      for (const { policy, name, ...rest } of registers) {
+        writeRegister(node, new CountedKey(policy, name), rest);
+      }
+
+      const delta = roundTrip(node, { from: Math.min(from, node.version), now });
+
+      // The first register has version 2, so a receiver with the version `from` has `from - 1` of them.
+      const expected = registers.slice(Math.max(from - 1, 0)).map((sent) => ({
+        ...sent,
+        levels: [...sent.levels],
+        windows: sent.windows.map(({ startedAt, ...counts }) => ({
+          ageUs: toAgeUs(startedAt),
+          ...counts,
+        })),
+      }));
+      const read = delta.registers.map(({ names, units, demand, levels, windows }) => {
+        return {
+          policy: names!.policy,
+          name: names!.key,
+          units,
+          demand,
+          levels: [...levels],
+          windows,
+        };
+      });
+      assert.deepEqual(read, expected);
+    }),
+  );
+});
+
+// Invalid messages
+
+const assertRejected = (message: Uint8Array) =>
+  assert.throws(() => readMessage(message), MalformedMessage);
+
+function messageWithNames(policy: string, key: string): Uint8Array {
+  const node = nodeStateOf(INSTANCE_A);
+  writeRegister(node, { policy, name: key });
+  return messageOf([[node, 0]]);
+}
+
+test("the name of a policy with its unit may have 64 + 1 + 64 characters, and a key 200", () => {
+  readMessage(messageWithNames("p".repeat(64), "k".repeat(200)));
+  readMessage(messageWithNames(`${"p".repeat(64)}/${"u".repeat(64)}`, "k"));
+
+  assertRejected(messageWithNames(`${"p".repeat(65)}/${"u".repeat(64)}`, "k"));
+  assertRejected(messageWithNames("api", "k".repeat(201)));
+});
+
+test("an address of over 512 characters and a region of over 64 are rejected", () => {
+  const longAddress = "a".repeat(513);
+  const longRegion = "r".repeat(65);
+
+  assertRejected(messageOf([[nodeStateOf(INSTANCE_A, longAddress), 0]]));
+  assertRejected(messageOf([[nodeStateOf(INSTANCE_A, "a", longRegion), 0]]));
+  assertRejected(messageOf([], 0, headerOf({ to: longAddress })));
+});
+
+test("a node or a register with a version far above the maximum is rejected", () => {
+  const node = nodeStateOf(INSTANCE_A);
+  node.version = 2 * MAX_VERSION + 1;
+  assertRejected(messageOf([[node, 0]]));
+
+  const nodeWithRegister = nodeStateOf(INSTANCE_A);
+  nodeWithRegister.version = 2 * MAX_VERSION;
+  writeRegister(nodeWithRegister, { policy: "api", name: "k" });
+  assertRejected(messageOf([[nodeWithRegister, 1]]));
 });
 
 test("other versions, unknown kinds and data after the end are rejected", () => {
   const message = messageOf([]);
+
+  // A message begins with "TG" and the version of the format.
   assert.equal(versionOf(message), 5);
   assert.equal(versionOf(new Uint8Array(4)), undefined);
   assert.equal(versionOf(new TextEncoder().encode("TH....")), undefined);
@@ -264,6 +355,7 @@ test("other versions, unknown kinds and data after the end are rejected", () => 
   assert.throws(() => readWithByte(offsets.kind, 3), /unknown kind/);
   assert.throws(() => readWithByte(offsets.endMarker, 3), /no end/);
 
+  // A page of a state transfer may follow the end marker, but nothing may follow the page.
   const emptyPage = [0, 0, 0, 0, 0, 0, 0];
   assert.throws(
     () => readMessage(new Uint8Array([...message, ...emptyPage, 0])),
@@ -280,46 +372,4 @@ test("a truncated message is rejected at every length", () => {
   for (let length = 0; length < message.length; length += 1) {
     assert.throws(() => readMessage(message.subarray(0, length)), MalformedMessage, `${length}`);
   }
-});
-
-test("random registers survive encoding", async () => {
-  const register = fc.record({
-    policy: fc.constantFrom("api", "login", "x"),
-    name: fc.string({ unit: anyCharacter, minLength: 1, maxLength: 40 }),
-    units: fc.integer({ min: -MAX_SENT_UNITS, max: MAX_SENT_UNITS }),
-    demand: fc.integer({ min: 0, max: 255 }),
-    levels: fc.uint8Array({ minLength: 1, maxLength: 8 }),
-    windows: fc.array(
-      fc.record({ startedAt: fc.nat(10 ** 9), present: fc.nat(), before: fc.nat() }),
-      { maxLength: 8 },
-    ),
-  });
-  await fc.assert(
-    fc.property(fc.array(register, { maxLength: 20 }), fc.nat(20), (registers, from) => {
-      const node = nodeStateOf(INSTANCE_A);
-      for (const { policy, name, ...rest } of registers) {
-        writeRegister(node, new CountedKey(policy, name), rest);
-      }
-      const { deltas } = readMessage(messageOf([[node, Math.min(from, node.version)]], 10 ** 9));
-
-      const read = deltas[0]!.registers.map(({ names, units, demand, levels, windows }) => {
-        return {
-          policy: names!.policy,
-          name: names!.key,
-          units,
-          demand,
-          levels: [...levels],
-          windows,
-        };
-      });
-      const written = registers.slice(Math.max(from - 1, 0)).map((sent) => {
-        const { policy, name, units, demand, levels, windows } = sent;
-        const readWindows = windows.map(({ startedAt, present, before }) => {
-          return { ageUs: Math.ceil((10 ** 9 - startedAt) / 1_000) * 1_000, present, before };
-        });
-        return { policy, name, units, demand, levels: [...levels], windows: readWindows };
-      });
-      assert.deepEqual(read, written);
-    }),
-  );
 });

@@ -1,4 +1,6 @@
-// A later version may add flags and fields, as docs/gossip-messages.md describes. This version skips them.
+// Old and new gossip nodes must understand each other during an upgrade. So a later version may set unknown flags, and
+// add fields to the *extension* with which a record ends: a length, and that many bytes. This version skips both.
+// docs/gossip-messages.md describes the format.
 
 import assert from "node:assert/strict";
 import { test, vi } from "vitest";
@@ -7,23 +9,35 @@ import { readMessage } from "../../../../src/coordination/gossip/wire/read-messa
 import { createCluster, MINUTE_MS, remaining, stop, take } from "../quota-cluster.ts";
 
 const INSTANCE = [0, 0, 0, 0, 0, 0, 0, 1];
+/** A string is twice its length, and then its bytes. */
 const string = (text: string) => [2 * text.length, ...Buffer.from(text)];
 
-/** Writes a message with every kind of record, from the tables of that page alone. `added` extends each record. */
-function writeByHand(kind: number, added: readonly number[]): Uint8Array {
-  const extension = [added.length, ...added];
-  const isLater = added.length > 0;
-  const total = [2, 0, 14];
+/** In the header, the lowest bit is set in both versions. The later one sets the upper five as well. */
+const HEADER_FLAGS = { present: 0b0000_0001, later: 0b1111_1001 };
+const REGISTER_FLAGS = { present: 0b0110_1000, later: 0b1110_1000 };
+const FORMAT_VERSION = 5;
+/** A signed number n ≥ 0 is written as 2n. */
+const SEVEN_UNITS = 14;
+
+/**
+ * Writes a message with every kind of record, byte by byte, so that it does not depend on our writer. Most values are
+ * arbitrary. With `addedBytes`, it is a message of a later version, which has them in each extension.
+ */
+function writeByHand(kind: number, addedBytes: readonly number[]): Uint8Array {
+  const extension = [addedBytes.length, ...addedBytes];
+  const version = addedBytes.length > 0 ? "later" : "present";
+  const total = [2, 0, SEVEN_UNITS];
   const records = {
-    start: [0x54, 0x47, 5, kind, isLater ? 0xf9 : 1, INSTANCE],
+    start: [...Buffer.from("TG"), FORMAT_VERSION, kind, HEADER_FLAGS[version], INSTANCE],
     header: [string("a"), string("eu"), string("b"), string(""), 5, 6, 1, 3, extension],
     digest: [1, INSTANCE, 2, 2, 0, 0, extension],
     delta: [1, INSTANCE, 0, string("a"), string("eu"), 0, 0],
-    register: [2, 4, 8 + 32 + 64 + (isLater ? 128 : 0), 0, string("api"), string("k"), 0, 9],
-    values: [0, 14, 0, 50],
+    register: [2, 4, REGISTER_FLAGS[version], 0, string("api"), string("k"), 0, 9],
+    values: [0, SEVEN_UNITS, 0, 50],
     windows: [1, 10, 4, 4],
     reset: [2, 1, INSTANCE, 2, 1, total],
-    endOfRegister: isLater ? extension : [],
+    // A register has an extension only if its highest flag is set.
+    endOfRegister: version === "later" ? extension : [],
     endOfDelta: [0, 2, 1, 0, 0, extension],
     end: [0],
     page: [100, 0, 3, 0, extension],
@@ -47,6 +61,7 @@ for (const [index, kind] of ["syn", "ack", "push"].entries()) {
 }
 
 test("counts, state transfers and files work if their writer adds fields", async () => {
+  // Turns our writer into a later version, which puts 200 bytes into each extension that it would leave empty.
   vi.spyOn(ByteWriter.prototype, "emptyExtension").mockImplementation(function (this: ByteWriter) {
     this.number(200);
     for (let byte = 0; byte < 200; byte += 1) this.byte(byte);
@@ -63,7 +78,9 @@ test("counts, state transfers and files work if their writer adds fields", async
   await take(cluster, 1, 5);
   await cluster.pass(10_000);
 
-  assert.deepEqual(await remaining(cluster), [965, 965, 965]);
+  // The key has a quota of 1,000 units.
+  const left = 1_000 - 30 - 5;
+  assert.deepEqual(await remaining(cluster), [left, left, left]);
   assert.deepEqual(
     cluster.nodes.flatMap(({ warnings }) => warnings),
     [],

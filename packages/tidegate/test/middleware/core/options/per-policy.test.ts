@@ -1,4 +1,7 @@
-// Options that belong to one policy. The middleware contract has the usual cases.
+// Options such as `limits`, `cost` and `plan` are meant for one policy. They must not reach another one by accident,
+// through a list of policies or through a route that names its own. The middleware contract has the usual cases.
+//
+// The policy "api" of createSetup() has 3 units, and "login" has 2.
 
 import assert from "node:assert/strict";
 import Fastify from "fastify";
@@ -8,10 +11,14 @@ import { withRateLimit } from "tidegate/fetch";
 import { test } from "vitest";
 import { createSetup, remaining } from "../../contract-setup.ts";
 
-const limits = () => [fixedWindow({ limit: 100, window: "1h" })];
+const hundredAnHour = () => [fixedWindow({ limit: 100, window: "1h" })];
 
 test("a fixed list with shared limits is rejected at the start, with the remedy", () => {
-  const options = { limiter: createSetup().limiter, policy: ["api", "login"], limits };
+  const options = {
+    limiter: createSetup().limiter,
+    policy: ["api", "login"],
+    limits: hundredAnHour,
+  };
   assert.throws(() => withRateLimit(() => new Response(), options), {
     message: /^limits must be set per policy, .* api and login alike; write limits: { "api": /,
   });
@@ -34,7 +41,9 @@ test("a function with a second parameter is called for each policy", async () =>
 
 test("a route with its own policy does not inherit the limits for the default policy", async () => {
   const app = Fastify();
-  await app.register(rateLimit({ limiter: createSetup().limiter, policy: "api", limits }));
+  await app.register(
+    rateLimit({ limiter: createSetup().limiter, policy: "api", limits: hundredAnHour }),
+  );
   app.get("/report", { config: { tidegate: { cost: 2 } } }, async (request) => request.rateLimit);
   app.get(
     "/login",
@@ -46,13 +55,15 @@ test("a route with its own policy does not inherit the limits for the default po
   assert.equal((await app.inject("/login")).json().limit, 2);
 });
 
-test("nor does it inherit the cost, the plan or the refunds, but it keeps the key", async () => {
+test("a route with its own policy inherits the key, but not the cost, the plan or the refunds", async () => {
   const policy = {
+    // The clock is real, so the window is too long to end during the test.
     limits: [fixedWindow({ limit: 2, window: "36500d" })],
-    plans: { pro: limits() },
+    plans: { pro: hundredAnHour() },
   };
   const limiter = createLimiter({ policies: { api: policy, login: policy } });
 
+  // If the route inherited one of these, its third request would pass. Each has a fresh key.
   for (const option of [{ cost: 0 }, { plan: "pro" }, { refundWhen: () => true }]) {
     const [key] = Object.keys(option);
     const app = Fastify();

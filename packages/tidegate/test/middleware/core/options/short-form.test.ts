@@ -1,4 +1,6 @@
-// `limitRequests()` in every framework that has it.
+// limitRequests() is the short form of the middleware. It takes a limit and a window, and creates its own limiter,
+// where the long form rateLimit() takes a limiter and a policy. The same tests run against a real server of each
+// framework that has the short form.
 
 import assert from "node:assert/strict";
 import type { RequestListener, Server } from "node:http";
@@ -24,6 +26,10 @@ type CreateApplication = (options: Options) => Promise<RequestListener | Server>
 
 const hello = () => new Response("Hello");
 
+/** Serves a fetch handler with node:http, and leaves the global Request and Response as they are. */
+const toListener = (handler: Parameters<typeof getRequestListener>[0]) =>
+  getRequestListener(handler, { overrideGlobalObjects: false });
+
 const FRAMEWORKS: Record<string, CreateApplication> = {
   Express: async (options) =>
     express().use(forExpress.limitRequests(options), (_req, res) => res.end()),
@@ -34,21 +40,29 @@ const FRAMEWORKS: Record<string, CreateApplication> = {
     return app.server;
   },
   Hono: async (options) =>
-    getRequestListener(new Hono().use(forHono.limitRequests(options)).get("/", hello).fetch, {
-      overrideGlobalObjects: false,
-    }),
+    toListener(new Hono().use(forHono.limitRequests(options)).get("/", hello).fetch),
   Koa: async (options) =>
     new Koa()
       .use(forKoa.limitRequests(options))
       .use((ctx) => Object.assign(ctx, { body: "Hello" }))
       .callback(),
-  fetch: async (options) =>
-    getRequestListener(forFetch.limitRequests(hello, options), { overrideGlobalObjects: false }),
+  fetch: async (options) => toListener(forFetch.limitRequests(hello, options)),
   "Next.js": async (options) =>
-    getRequestListener(forNext.limitRequests(hello, { ...options, trustProxy: 1 }), {
-      overrideGlobalObjects: false,
-    }),
+    toListener(forNext.limitRequests(hello, { ...options, trustProxy: 1 })),
 };
+
+const WRONG_OPTIONS: [options: object, field: string, message: RegExp][] = [
+  [{ store: memoryStore() }, "name", /keep the counts of different limits apart/],
+  [{ store: undefined }, "name", /a name such as "login"/],
+  [{ name: "log in" }, "name", /"log in"/],
+  [{ limit: undefined }, "limit", /got nothing/],
+  [{ window: 60_000 }, "window", /60000/],
+  [{ windowMs: 60_000 }, "windowMs", /of limitRequests.*"window"/],
+  [{ policy: "api" }, "policy", /rateLimit\(\)/],
+  [{ plan: "pro" }, "plan", /rateLimit\(\)/],
+  [{ limits: [slidingWindow({ limit: 9, window: "1d" })] }, "limits", /a function/],
+  [{ onWarning: "log" }, "onWarning", /a function/],
+];
 
 for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
   describe(`limitRequests in ${framework}`, () => {
@@ -81,6 +95,7 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
     it("shares a count only between limits with the same store and name", async (t) => {
       const store = memoryStore();
 
+      // Each row starts a new application with a limit of 1, and sends it one request.
       for (const { options, expected } of [
         { options: {}, expected: 200 },
         { options: {}, expected: 200 },
@@ -101,6 +116,7 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
         Object.assign(process, { env });
       });
 
+      // The second start plays the reload.
       for (const expected of [200, 429]) {
         const send = await start(t, { limit: 1, window: "1h", name: `reloaded-${framework}` });
         assert.equal((await send()).status, expected);
@@ -108,20 +124,7 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
     });
 
     it("rejects wrong options at start, by their name", async () => {
-      const wrongOptions: [options: object, field: string, message: RegExp][] = [
-        [{ store: memoryStore() }, "name", /keep the counts of different limits apart/],
-        [{ store: undefined }, "name", /a name such as "login"/],
-        [{ name: "log in" }, "name", /"log in"/],
-        [{ limit: undefined }, "limit", /got nothing/],
-        [{ window: 60_000 }, "window", /60000/],
-        [{ windowMs: 60_000 }, "windowMs", /of limitRequests.*"window"/],
-        [{ policy: "api" }, "policy", /rateLimit\(\)/],
-        [{ plan: "pro" }, "plan", /rateLimit\(\)/],
-        [{ limits: [slidingWindow({ limit: 9, window: "1d" })] }, "limits", /a function/],
-        [{ onWarning: "log" }, "onWarning", /a function/],
-      ];
-
-      for (const [options, field, message] of wrongOptions) {
+      for (const [options, field, message] of WRONG_OPTIONS) {
         const created = createApplication({ limit: 1, window: "1h", ...options });
         await assert.rejects(created, { code: "INVALID_OPTION", field, message });
       }
@@ -130,6 +133,7 @@ for (const [framework, createApplication] of Object.entries(FRAMEWORKS)) {
 }
 
 it("limitRequests sends the warnings of its store to onWarning", async () => {
+  // Nothing listens on this port.
   const store = redisStore({ url: "redis://127.0.0.1:1" });
   const warned = Promise.withResolvers<string>();
   const limited = forFetch.limitRequests(hello, {

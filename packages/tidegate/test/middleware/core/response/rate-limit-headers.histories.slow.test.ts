@@ -1,5 +1,9 @@
-// The header writer over random histories of a real limiter: policies of every algorithm, with soft limits, shadow mode
-// and overrides. Its headers can be parsed, stay in their ranges, and never promise units too early.
+// rateLimitHeaders() over random histories of a real limiter, with every algorithm, soft limits, shadow mode and
+// overrides. After each step, the headers must be well-formed and agree with the decision.
+//
+// Headers also make *promises*: a retry passes after Retry-After, and there are more units after `t`. The test verifies
+// them by moving the clock there and peeking. The other parameters are the quota `q`, its window `w` and the remaining
+// units `r`.
 
 import assert from "node:assert/strict";
 import { type Item, parseList } from "structured-headers";
@@ -32,20 +36,22 @@ const DAY_S = 86_400;
 /** The longest wait that is sent to a client. */
 const MAX_WAIT_S = 20 * DAY_S;
 
-const units = (max: number) => fc.integer({ min: 1, max });
+// Random policies and steps
+
+const upTo = (max: number) => fc.integer({ min: 1, max });
 const rate = fc
-  .record({ units: units(1_000), per: fc.constantFrom("s", "m", "500ms", "h", "7s") })
-  .map(({ units: some, per }) => `${some}/${per}`);
+  .record({ units: upTo(1_000), per: fc.constantFrom("s", "m", "500ms", "h", "7s") })
+  .map(({ units, per }) => `${units}/${per}`);
 const window = fc.record({
-  limit: units(40),
-  window: fc.oneof(units(2_000), units(100_000)).map((ms) => `${ms}ms`),
+  limit: upTo(40),
+  window: fc.oneof(upTo(2_000), upTo(100_000)).map((ms) => `${ms}ms`),
   soft: fc.boolean(),
 });
 
 /** Limits by algorithm. Permits are apart, since they need other calls. */
 const limits: Record<string, fc.Arbitrary<Limit>> = {
   "token bucket": fc
-    .record({ capacity: units(1_000), refill: rate, soft: fc.boolean() })
+    .record({ capacity: upTo(1_000), refill: rate, soft: fc.boolean() })
     .map(tokenBucket),
   "leaky bucket": fc.record({ queue: fc.nat(40), rate }).map(leakyBucket),
   "fixed window": window.map(fixedWindow),
@@ -53,7 +59,7 @@ const limits: Record<string, fc.Arbitrary<Limit>> = {
   "sliding log": window.map(slidingLog),
   calendar: fc
     .record({
-      limit: units(40),
+      limit: upTo(40),
       per: fc.constantFrom("day", "week", "month"),
       timeZone: fc.constantFrom("UTC", "Europe/Berlin"),
       soft: fc.boolean(),
@@ -62,16 +68,16 @@ const limits: Record<string, fc.Arbitrary<Limit>> = {
 };
 const anyLimit = fc.oneof(...Object.values(limits));
 const permits = fc
-  .record({ limit: units(6), ttl: units(60_000).map((ms) => `${ms}ms`) })
+  .record({ limit: upTo(6), ttl: upTo(60_000).map((ms) => `${ms}ms`) })
   .map(concurrency);
 
-/** Policies of a kind, and half of them of that alone, since a decision is about one limit only. */
-function policiesOf(one: fc.Arbitrary<Limit>): fc.Arbitrary<PolicyOptions> {
+/** Policies with a limit of one kind. Half of them have no other, since a decision describes only one limit. */
+function policiesOf(mainLimit: fc.Arbitrary<Limit>): fc.Arbitrary<PolicyOptions> {
   return fc.record({
     limits: fc.oneof(
-      one.map((limit) => [limit]),
+      mainLimit.map((limit) => [limit]),
       fc
-        .tuple(one, fc.array(anyLimit, { minLength: 1, maxLength: 2 }))
+        .tuple(mainLimit, fc.array(anyLimit, { minLength: 1, maxLength: 2 }))
         .map(([first, more]) => nameTwins([first, ...more])),
     ),
     // One in four.
@@ -84,7 +90,7 @@ interface Step {
   readonly call: "check" | "peek" | "settle" | "release";
   readonly cost: number;
   readonly key: string;
-  /** Whether to check the promise when its time has come. */
+  /** Whether to move the clock ahead, and verify the promises of this step's headers. */
   readonly probe: boolean;
 }
 
@@ -93,11 +99,13 @@ const steps: fc.Arbitrary<Step[]> = fc.array(
     gapUs: fc.oneof(fc.nat(3_000), fc.nat(1_000_000), fc.nat(40_000_000)),
     call: fc.constantFrom("check", "check", "check", "peek", "settle", "release"),
     cost: fc.oneof(fc.nat(3), fc.nat(60)),
-    key: fc.constantFrom("k", "k", "k", "vip", "free", "bad", "out"),
+    key: fc.constantFrom("k", "k", "k", "vip", "unlimited", "blocked", "paused"),
     probe: fc.boolean(),
   }),
   { minLength: 1, maxLength: 25 },
 );
+
+// Running a history
 
 /** A limiter with one policy, overrides for four keys, and a clock that the test moves. */
 class History {
@@ -111,9 +119,9 @@ class History {
     this.#hasPermits = policy.limits.some(({ algorithm }) => algorithm === "concurrency");
     const overrides = [
       { key: "vip", limits: this.#hasPermits ? policy.limits : vip, only: true },
-      { key: "free", unlimited: true },
-      { key: "bad", blocked: true },
-      { key: "out", blocked: true, until: START_US / 1_000 + 45_678 },
+      { key: "unlimited", unlimited: true },
+      { key: "blocked", blocked: true },
+      { key: "paused", blocked: true, until: START_US / 1_000 + 45_678 },
     ];
     this.limiter = createLimiter({
       policies: { api: { ...policy, overrides } },
@@ -122,22 +130,29 @@ class History {
     });
   }
 
-  /** Runs a step. Returns its decision and cost. */
-  async step({ call, cost, key }: Step): Promise<{ decision: Decision; cost: number }> {
-    const request = { policy: "api", key };
+  /** Runs a step. Returns its decision, and the cost that a retry would have. */
+  async step(step: Step): Promise<StepResult> {
+    const { call, cost, key } = step;
     if (call === "peek") return { decision: await this.peek(key, cost), cost };
+    return this.#hasPermits ? this.#takePermit(step) : this.#takeUnits(step);
+  }
 
-    if (!this.#hasPermits) {
-      if (call !== "settle")
-        return { decision: await this.limiter.check({ ...request, cost }), cost };
-      const reservation = await this.limiter.reserve({ ...request, cost: 1 });
-      return { decision: await this.limiter.settle(reservation, cost), cost: 0 };
-    }
+  async #takeUnits({ call, cost, key }: Step): Promise<StepResult> {
+    const request = { policy: "api", key };
+    if (call !== "settle")
+      return { decision: await this.limiter.check({ ...request, cost }), cost };
 
+    const reservation = await this.limiter.reserve({ ...request, cost: 1 });
+    return { decision: await this.limiter.settle(reservation, cost), cost: 0 };
+  }
+
+  /** "release" first returns the latest permit. The other calls abandon it, so that it lasts for its ttl. */
+  async #takePermit({ call, cost, key }: Step): Promise<StepResult> {
     const held = this.#held.pop();
     if (call === "release" && held !== undefined) await this.limiter.settle(held);
+
     const permitCost = Math.max(cost, 1);
-    const permit = await this.limiter.reserve({ ...request, cost: permitCost });
+    const permit = await this.limiter.reserve({ policy: "api", key, cost: permitCost });
     if (permit.allowed) this.#held.push(permit);
     return { decision: permit, cost: permitCost };
   }
@@ -156,61 +171,75 @@ class History {
   }
 }
 
-/** The expected result of a peek at `cost` after a while. */
+interface StepResult {
+  readonly decision: Decision;
+  readonly cost: number;
+}
+
+/** A promise of the headers, as the expected result of a peek at `cost` after a while. */
 interface Peek {
   readonly afterUs: number;
   readonly cost: number;
   readonly verify: (then: Decision) => void;
 }
 
-const everyKind: Record<string, fc.Arbitrary<Limit>> = { ...limits, permits };
+/** Runs the steps, and checks the headers of each. Returns the number of steps that had any. */
+async function runHistory(history: History, stepsToRun: readonly Step[]): Promise<number> {
+  let stepsWithHeaders = 0;
+  for (const step of stepsToRun) {
+    history.nowUs += step.gapUs;
+    const description = history.limiter.describe("api", step.key);
+    const result = await history.step(step);
 
-for (const [name, one] of Object.entries(everyKind)) {
+    const headers = rateLimitHeaders(result.decision, description);
+    if (Object.keys(headers).length > 0) stepsWithHeaders += 1;
+
+    const promises = checkHeaders(headers, description, result);
+    if (step.probe) await history.lookAhead(promises, step.key);
+  }
+
+  await history.limiter.close();
+  return stepsWithHeaders;
+}
+
+const everyKind: Record<string, fc.Arbitrary<Limit>> = { ...limits, permits };
+const HISTORIES = 300;
+
+for (const [name, mainLimit] of Object.entries(everyKind)) {
   it(`valid, within their ranges, and never too early: ${name}`, async () => {
-    let told = 0;
+    let stepsWithHeaders = 0;
+
     await fc.assert(
-      fc.property(policiesOf(one), anyLimit, steps, async (policy, vip, all) => {
-        const history = new History(policy, [vip]);
-        for (const step of all) {
-          history.nowUs += step.gapUs;
-          const description = history.limiter.describe("api", step.key);
-          const { decision, cost } = await history.step(step);
-          const headers = rateLimitHeaders(decision, description);
-          if (Object.keys(headers).length > 0) told += 1;
-          const peeks = check(description, decision, cost, headers);
-          if (step.probe) await history.lookAhead(peeks, step.key);
-        }
-        await history.limiter.close();
+      fc.property(policiesOf(mainLimit), anyLimit, steps, async (policy, vipLimit, stepsToRun) => {
+        stepsWithHeaders += await runHistory(new History(policy, [vipLimit]), stepsToRun);
       }),
-      { numRuns: 300 },
+      { numRuns: HISTORIES },
     );
-    assert.ok(told > 300, `${told} times something was told`);
+
+    assert.ok(stepsWithHeaders > HISTORIES, `only ${stepsWithHeaders} steps had headers`);
   });
 }
+
+// Checking the headers
 
 type Headers = ReturnType<typeof rateLimitHeaders>;
 
 /** Checks the headers, and returns their promises. */
-function check(
-  description: PolicyDescription,
-  decision: Decision,
-  cost: number,
+function checkHeaders(
   headers: Headers,
+  description: PolicyDescription,
+  result: StepResult,
 ): Peek[] {
-  const isBlocked = decision.limitName === "blocked";
-  const isTold = !description.shadow && (description.limits.length > 0 || isBlocked);
-  assert.equal("RateLimit" in headers, isTold);
-  assert.equal("RateLimit-Policy" in headers, isTold);
+  const { decision } = result;
+  const hasQuota =
+    !description.shadow && (description.limits.length > 0 || decision.limitName === "blocked");
+  assert.equal("RateLimit" in headers, hasQuota);
+  assert.equal("RateLimit-Policy" in headers, hasQuota);
   assert.equal("Retry-After" in headers, !decision.allowed && decision.retryAfterMs !== null);
-  if (!isTold) return [];
+  if (!hasQuota) return [];
 
   validatePolicy(headers["RateLimit-Policy"]!, description);
-  const [[name, parameters], ...others] = itemsOf(headers.RateLimit!) as [Parsed, ...Parsed[]];
-  const { r, t, ...rest } = Object.fromEntries(parameters);
-  assert.equal(name, decision.limitName);
-  assert.equal(r, decision.remaining);
-  assert.deepEqual(others, [], "no further items");
-  assert.deepEqual(rest, {}, "no further parameters");
+  const t = validateRateLimit(headers.RateLimit!, decision);
 
   const isFutile = (decision.retryAfterMs ?? Number.POSITIVE_INFINITY) > 1_000 * MAX_WAIT_S;
   assert.equal(headers["X-Should-Retry"], isFutile ? "false" : undefined);
@@ -221,24 +250,47 @@ function check(
     return [];
   }
 
-  const peeks = t === undefined ? [] : checkMore(description, decision, t);
+  const promises = t === undefined ? [] : checkTimeUntilMore(description, decision, t);
   const retryAfter = headers["Retry-After"];
-  if (retryAfter === undefined) return peeks;
+  if (retryAfter === undefined) return promises;
 
-  assert.match(retryAfter, /^[1-9]\d{0,14}$/);
   assert.ok(t === undefined || Number(retryAfter) >= Number(t), "Retry-After is never before t");
-  const bound = description.limits.find((limit) => limit.name === name);
-  // The wait of a denied permit is a hint. That of a peek is the end of a ttl.
-  if (bound?.algorithm === "concurrency" && "ttlMs" in decision) {
+  return [...promises, ...checkRetryAfter(retryAfter, description, result)];
+}
+
+/** Checks that RateLimit has only the item of the decision. Returns its `t`. */
+function validateRateLimit(field: string, decision: Decision): unknown {
+  const [[name, parameters], ...others] = itemsOf(field) as [Parsed, ...Parsed[]];
+  const { r, t, ...rest } = Object.fromEntries(parameters);
+  assert.equal(name, decision.limitName);
+  assert.equal(r, decision.remaining);
+  assert.deepEqual(others, [], "no further items");
+  assert.deepEqual(rest, {}, "no further parameters");
+  return t;
+}
+
+/** Retry-After promises that the same request is then allowed. */
+function checkRetryAfter(
+  retryAfter: string,
+  description: PolicyDescription,
+  { decision, cost }: StepResult,
+): Peek[] {
+  assert.match(retryAfter, /^[1-9]\d{0,14}$/, "a positive integer of up to 15 digits");
+
+  // Nobody knows when a permit returns, so a denied reservation gets only a hint. A peek gets the end of a ttl.
+  const decidingLimit = description.limits.find(({ name }) => name === decision.limitName);
+  const isReservation = "ttlMs" in decision;
+  if (decidingLimit?.algorithm === "concurrency" && isReservation) {
     assert.equal(retryAfter, "1");
-    return peeks;
+    return [];
   }
 
   const verify = (then: Decision) => {
     // When a block ends, the policy's own limits apply, and may deny as well.
-    assert.ok(then.allowed || (isBlocked && then.limitName !== "blocked"), "at Retry-After");
+    const hasBlockEnded = decision.limitName === "blocked" && then.limitName !== "blocked";
+    assert.ok(then.allowed || hasBlockEnded, "at Retry-After");
   };
-  return [...peeks, { afterUs: Number(retryAfter) * 1_000_000, cost, verify }];
+  return [{ afterUs: Number(retryAfter) * 1_000_000, cost, verify }];
 }
 
 type Parsed = [name: string, parameters: Map<string, unknown>];
@@ -251,6 +303,7 @@ function itemsOf(field: string): Parsed[] {
   });
 }
 
+/** Checks that RateLimit-Policy lists the limits of the key, with their windows rounded up to seconds. */
 function validatePolicy(field: string, { limits: described }: PolicyDescription): void {
   const items = itemsOf(field);
   if (described.length === 0) {
@@ -280,27 +333,34 @@ function validatePolicy(field: string, { limits: described }: PolicyDescription)
 }
 
 /** After `t` there are more units. If the decision's numbers allow an exact answer, there are none a second earlier. */
-function checkMore(description: PolicyDescription, decision: Decision, t: unknown): Peek[] {
+function checkTimeUntilMore(
+  description: PolicyDescription,
+  decision: Decision,
+  t: unknown,
+): Peek[] {
   validateSeconds(t);
   const { limitName, remaining, resetAfterMs } = decision;
   assert.ok(Number(t) <= Math.ceil(resetAfterMs / 1_000));
-  const bound = description.limits.find((limit) => limit.name === limitName);
-  if (bound === undefined) return [];
+  const decidingLimit = description.limits.find((limit) => limit.name === limitName);
+  if (decidingLimit === undefined) return [];
+
   const peeks: Peek[] = [];
-  const peek = (afterUs: number, verify: (remaining: number) => void) => {
+  const expectAfter = (afterUs: number, verify: (remaining: number) => void) => {
     const verifySame = (then: Decision) => {
+      // If another limit decides by then, the peek says nothing about this one.
       if (then.limitName === limitName) verify(then.remaining);
     };
     if (afterUs > 0) peeks.push({ afterUs, cost: 0, verify: verifySame });
   };
 
-  peek(Number(t) * 1_000_000 + ROUNDING_US, (then) => {
+  expectAfter(Number(t) * 1_000_000 + ROUNDING_US, (then) => {
     assert.ok(then > remaining, "more at t");
   });
-  if (decision.retryAfterMs)
+
+  if (decision.retryAfterMs) {
     assert.equal(t, Math.ceil(Math.min(decision.retryAfterMs / 1_000, MAX_WAIT_S)));
-  else if (EXACT.has(bound.algorithm) || decision.nextUnitAfterMs) {
-    peek((Number(t) - 1) * 1_000_000 - ROUNDING_US, (then) => {
+  } else if (EXACT_ALGORITHMS.has(decidingLimit.algorithm) || decision.nextUnitAfterMs) {
+    expectAfter((Number(t) - 1) * 1_000_000 - ROUNDING_US, (then) => {
       assert.ok(then <= remaining, "no more before t");
     });
   }
@@ -308,7 +368,7 @@ function checkMore(description: PolicyDescription, decision: Decision, t: unknow
 }
 
 /** The algorithms whose decisions tell exactly when the next unit comes. */
-const EXACT: ReadonlySet<string> = new Set([
+const EXACT_ALGORITHMS: ReadonlySet<string> = new Set([
   "token-bucket",
   "leaky-bucket",
   "fixed-window",

@@ -1,4 +1,7 @@
-// The header writer, held against an RFC 9651 parser that is not ours.
+// rateLimitHeaders() turns a decision and the description of its policy into headers. RateLimit-Policy lists each limit
+// with its quota `q` and its window `w`. RateLimit has the deciding limit, with the remaining units `r` and the time
+// `t` until there are more. Times are seconds, rounded up. The tests read these fields with an RFC 9651 parser that is
+// not ours.
 
 import assert from "node:assert/strict";
 import { parseList } from "structured-headers";
@@ -10,12 +13,15 @@ import {
   retryHeaders,
 } from "../../../../src/middleware/core/response/rate-limit-headers.ts";
 
+const DAY_MS = 86_400_000;
+
 const API: PolicyDescription = {
   name: "api",
   limits: [{ name: "api", algorithm: "token-bucket", limit: 100, windowMs: 10_000, soft: false }],
   shadow: false,
 };
 
+/** By default, the first request under API: one unit is used, and returns in 100 ms. */
 function decisionOf(overrides: Partial<Decision> = {}): Decision {
   return {
     allowed: true,
@@ -34,6 +40,8 @@ function decisionOf(overrides: Partial<Decision> = {}): Decision {
     ...overrides,
   };
 }
+
+const BLOCKED = { allowed: false, limitName: "blocked", limit: 0, remaining: 0 };
 
 /** Describes the policy API with changes to its limit. */
 function policyWith(limit: Partial<LimitDescription>): PolicyDescription {
@@ -92,7 +100,7 @@ describe("rateLimitHeaders", () => {
           name: "daily",
           algorithm: "fixed-window",
           limit: 1_000,
-          windowMs: 86_400_000,
+          windowMs: DAY_MS,
           soft: false,
         },
       ],
@@ -109,65 +117,6 @@ describe("rateLimitHeaders", () => {
     ]);
     assert.deepEqual(parseItem(headers.RateLimit), { name: "daily", r: 3, t: 5 });
   });
-
-  // w is the window in RateLimit-Policy, and t the time in RateLimit. Both are in seconds.
-  const table: readonly [
-    algorithm: AlgorithmName,
-    limit: number,
-    windowMs: number,
-    remaining: number,
-    resetAfterMs: number,
-    w: number | undefined,
-    t: number | undefined,
-  ][] = [
-    ["token-bucket", 100, 100_000, 99, 1_000, 100, 1],
-    ["token-bucket", 100, 100_000, 50, 50_000, 100, 1],
-    ["token-bucket", 100, 100_000, 50, 49_001, 100, 1],
-    ["token-bucket", 10, 600_000, 0, 570_000, 600, 30],
-    ["token-bucket", 10, 600_000, 0, 600_000, 600, 60],
-    ["token-bucket", 10, 600_000, 0, 540_001, 600, 1],
-    ["token-bucket", 10, 600_000, 10, 0, 600, undefined],
-    ["token-bucket", 1_000_000, 1_000, 0, 1_000, 1, 1],
-    ["token-bucket", 1, 2_592_000_000, 0, 2_592_000_000, 2_592_000, 2_592_000],
-    // In debt of 5 units.
-    ["token-bucket", 10, 600_000, 0, 900_000, 600, 360],
-    // A queue of 9 and the unit that goes at once.
-    ["leaky-bucket", 10, 10_000, 9, 1_000, 10, 1],
-    ["leaky-bucket", 10, 100_000, 0, 95_000, 100, 5],
-    ["leaky-bucket", 1, 60_000, 0, 60_000, 60, 60],
-    ["fixed-window", 5, 60_000, 4, 59_001, 60, 60],
-    ["fixed-window", 5, 60_000, 4, 59_000, 60, 59],
-    ["fixed-window", 5, 60_000, 0, 1, 60, 1],
-    ["fixed-window", 5, 60_000, 5, 0, 60, undefined],
-    ["fixed-window", 10, 200, 9, 150, 1, 1],
-    ["fixed-window", 10, 1_500, 9, 1_200, 2, 2],
-    // This window ends in 20 s; then one of 4 fades every 15 s.
-    ["sliding-window", 5, 60_000, 1, 80_000, 60, 35],
-    ["sliding-window", 5, 60_000, 4, 80_000, 60, 80],
-    // One of the 4 units of the previous window returns after a quarter of the remaining time at the latest.
-    ["sliding-window", 5, 60_000, 1, 40_000, 60, 10],
-    ["sliding-window", 5, 60_000, 4, 60_000, 60, 60],
-    ["sliding-window", 5, 60_000, 5, 0, 60, undefined],
-    ["sliding-log", 5, 60_000, 3, 45_500, 60, 46],
-    ["sliding-log", 5, 500, 0, 499, 1, 1],
-    ["calendar-window", 5, 86_400_000, 0, 3_600_000, 86_400, 3_600],
-    ["calendar-window", 5, 604_800_000, 4, 604_800_000, 604_800, 604_800],
-    // A month: the header has the length of the shortest one, and the time until the end of the longest.
-    ["calendar-window", 5, 2_419_200_000, 4, 1_000, 2_678_400, 1],
-    ["fixed-window", 5, 2_419_200_000, 4, 1_000, 2_419_200, 1],
-  ];
-  for (const [algorithm, limit, windowMs, remaining, resetAfterMs, w, t] of table) {
-    it(`${algorithm} ${limit} per ${windowMs} ms, ${remaining} left, reset in ${resetAfterMs} ms`, () => {
-      const headers = rateLimitHeaders(
-        decisionOf({ limit, remaining, resetAfterMs }),
-        policyWith({ algorithm, limit, windowMs }),
-      );
-
-      assert.deepEqual(parseItem(headers["RateLimit-Policy"]), { name: "api", q: limit, w });
-      const expected = t === undefined ? { r: remaining } : { r: remaining, t };
-      assert.deepEqual(parseItem(headers.RateLimit), { name: "api", ...expected });
-    });
-  }
 
   it("counts permits in concurrent requests, without a window, and gives only the end of a ttl as a time", () => {
     const permits = policyWith({ algorithm: "concurrency", limit: 3, windowMs: 30_000 });
@@ -210,8 +159,7 @@ describe("rateLimitHeaders", () => {
   });
 
   it("sends the limits and a quota of 0 if a denial has blocked the key", () => {
-    const blocked = { allowed: false, limitName: "blocked", limit: 0, remaining: 0 };
-    const decision = decisionOf({ ...blocked, retryAfterMs: 900_000, resetAfterMs: 900_000 });
+    const decision = decisionOf({ ...BLOCKED, retryAfterMs: 900_000, resetAfterMs: 900_000 });
     assert.deepEqual(rateLimitHeaders(decision, API), {
       "RateLimit-Policy": '"api";q=100;w=10, "blocked";q=0',
       RateLimit: '"blocked";r=0;t=900',
@@ -220,18 +168,20 @@ describe("rateLimitHeaders", () => {
   });
 
   it("omits the quota of an unlimited key, and sends a quota of 0 for a blocked key", () => {
-    const without = { ...API, limits: [] };
+    const withoutLimits = { ...API, limits: [] };
     const unlimited = decisionOf({
       limitName: "unlimited",
       limit: 1e9,
       remaining: 1e9,
       resetAfterMs: 0,
     });
-    assert.deepEqual(rateLimitHeaders(unlimited, without), {});
+    assert.deepEqual(rateLimitHeaders(unlimited, withoutLimits), {});
 
-    const blocked = { allowed: false, limitName: "blocked", limit: 0, remaining: 0 };
     assert.deepEqual(
-      rateLimitHeaders(decisionOf({ ...blocked, retryAfterMs: null, resetAfterMs: 0 }), without),
+      rateLimitHeaders(
+        decisionOf({ ...BLOCKED, retryAfterMs: null, resetAfterMs: 0 }),
+        withoutLimits,
+      ),
       {
         "RateLimit-Policy": '"blocked";q=0',
         RateLimit: '"blocked";r=0',
@@ -240,8 +190,8 @@ describe("rateLimitHeaders", () => {
     );
     assert.deepEqual(
       rateLimitHeaders(
-        decisionOf({ ...blocked, retryAfterMs: 4_001, resetAfterMs: 4_001 }),
-        without,
+        decisionOf({ ...BLOCKED, retryAfterMs: 4_001, resetAfterMs: 4_001 }),
+        withoutLimits,
       ),
       {
         "RateLimit-Policy": '"blocked";q=0',
@@ -251,32 +201,6 @@ describe("rateLimitHeaders", () => {
     );
   });
 
-  // The wait of a denial limits a time t that is otherwise unknown.
-  const bounded: readonly [
-    algorithm: AlgorithmName,
-    soft: boolean,
-    remaining: number,
-    resetAfterMs: number,
-    retryAfterMs: number,
-    t: number,
-  ][] = [
-    ["sliding-log", false, 0, 60_000, 7_000, 7],
-    ["sliding-log", false, 0, 60_000, 90_000, 90],
-    ["sliding-window", false, 0, 80_000, 77_000, 77],
-    ["sliding-window", false, 1, 80_000, 77_000, 77],
-    ["sliding-window", true, 0, 80_000, 0, 80],
-    ["token-bucket", false, 0, 120_000, 70_000, 70],
-  ];
-  for (const [algorithm, soft, remaining, resetAfterMs, retryAfterMs, t] of bounded) {
-    it(`${algorithm}, ${remaining} left, reset in ${resetAfterMs} ms, retry in ${retryAfterMs} ms: t=${t}`, () => {
-      const allowed = retryAfterMs === 0;
-      const numbers = { limit: 5, remaining, resetAfterMs, allowed, retryAfterMs };
-      const description = policyWith({ algorithm, soft, limit: 5, windowMs: 60_000 });
-      const headers = rateLimitHeaders(decisionOf(numbers), description);
-      assert.deepEqual(parseItem(headers.RateLimit), { name: "api", r: remaining, t });
-    });
-  }
-
   it("omits the time to retry if no wait helps", () => {
     const headers = rateLimitHeaders(decisionOf({ allowed: false, retryAfterMs: null }), API);
     assert.equal("Retry-After" in headers, false);
@@ -284,14 +208,15 @@ describe("rateLimitHeaders", () => {
   });
 
   it("trap 40: no wait of a denial overflows a JavaScript timer, even with a fifth more", () => {
-    const monthly = policyWith({ algorithm: "calendar-window", windowMs: 28 * 86_400_000 });
+    const monthly = policyWith({ algorithm: "calendar-window", windowMs: 28 * DAY_MS });
     const maxWaitSeconds = String(20 * 86_400);
 
+    // A wait is cut to 20 days. If the true one is longer, the client is told not to retry.
     for (const { days, shouldRetry } of [
       { days: 20, shouldRetry: undefined },
       { days: 31, shouldRetry: "false" },
     ]) {
-      const waitMs = days * 86_400_000;
+      const waitMs = days * DAY_MS;
       const denial = decisionOf({
         allowed: false,
         remaining: 0,
@@ -351,6 +276,133 @@ describe("rateLimitHeaders", () => {
     assert.deepEqual(parseItem(headers["RateLimit-Policy"]), { name: "api", q: max, w: max });
     assert.deepEqual(parseItem(headers.RateLimit), { name: "api", r: 0, t: max });
   });
+});
+
+/** A limit, and the `w` that is expected for it. */
+type LimitCase = Pick<LimitDescription, "algorithm" | "limit" | "windowMs"> & { w: number };
+/** The numbers of an allowed decision, and the `t` that is expected for them. An unused limit has none. */
+type DecisionCase = Pick<Decision, "remaining" | "resetAfterMs"> & { t: number | undefined };
+
+function testTimes({ algorithm, limit, windowMs, w }: LimitCase, decisions: DecisionCase[]): void {
+  for (const { remaining, resetAfterMs, t } of decisions) {
+    it(`${algorithm} ${limit} per ${windowMs} ms, ${remaining} left, reset in ${resetAfterMs} ms`, () => {
+      const headers = rateLimitHeaders(
+        decisionOf({ limit, remaining, resetAfterMs }),
+        policyWith({ algorithm, limit, windowMs }),
+      );
+
+      assert.deepEqual(parseItem(headers["RateLimit-Policy"]), { name: "api", q: limit, w });
+      const expected = t === undefined ? { r: remaining } : { r: remaining, t };
+      assert.deepEqual(parseItem(headers.RateLimit), { name: "api", ...expected });
+    });
+  }
+}
+
+describe("the window and the time until the next unit", () => {
+  // A bucket returns its used units one by one, so the first comes (used - 1) × window ÷ limit before the reset.
+  testTimes({ algorithm: "token-bucket", limit: 100, windowMs: 100_000, w: 100 }, [
+    { remaining: 99, resetAfterMs: 1_000, t: 1 },
+    { remaining: 50, resetAfterMs: 50_000, t: 1 },
+    { remaining: 50, resetAfterMs: 49_001, t: 1 },
+  ]);
+  testTimes({ algorithm: "token-bucket", limit: 10, windowMs: 600_000, w: 600 }, [
+    { remaining: 0, resetAfterMs: 570_000, t: 30 },
+    { remaining: 0, resetAfterMs: 600_000, t: 60 },
+    { remaining: 0, resetAfterMs: 540_001, t: 1 },
+    { remaining: 10, resetAfterMs: 0, t: undefined },
+    // In debt of 5 units, so six must return before there is one.
+    { remaining: 0, resetAfterMs: 900_000, t: 360 },
+  ]);
+  testTimes({ algorithm: "token-bucket", limit: 1_000_000, windowMs: 1_000, w: 1 }, [
+    { remaining: 0, resetAfterMs: 1_000, t: 1 },
+  ]);
+  testTimes({ algorithm: "token-bucket", limit: 1, windowMs: 2_592_000_000, w: 2_592_000 }, [
+    { remaining: 0, resetAfterMs: 2_592_000_000, t: 2_592_000 },
+  ]);
+  // A queue of 9 and the unit that goes at once.
+  testTimes({ algorithm: "leaky-bucket", limit: 10, windowMs: 10_000, w: 10 }, [
+    { remaining: 9, resetAfterMs: 1_000, t: 1 },
+  ]);
+  testTimes({ algorithm: "leaky-bucket", limit: 10, windowMs: 100_000, w: 100 }, [
+    { remaining: 0, resetAfterMs: 95_000, t: 5 },
+  ]);
+  testTimes({ algorithm: "leaky-bucket", limit: 1, windowMs: 60_000, w: 60 }, [
+    { remaining: 0, resetAfterMs: 60_000, t: 60 },
+  ]);
+
+  // A fixed window returns all units at its end.
+  testTimes({ algorithm: "fixed-window", limit: 5, windowMs: 60_000, w: 60 }, [
+    { remaining: 4, resetAfterMs: 59_001, t: 60 },
+    { remaining: 4, resetAfterMs: 59_000, t: 59 },
+    { remaining: 0, resetAfterMs: 1, t: 1 },
+    { remaining: 5, resetAfterMs: 0, t: undefined },
+  ]);
+  testTimes({ algorithm: "fixed-window", limit: 10, windowMs: 200, w: 1 }, [
+    { remaining: 9, resetAfterMs: 150, t: 1 },
+  ]);
+  testTimes({ algorithm: "fixed-window", limit: 10, windowMs: 1_500, w: 2 }, [
+    { remaining: 9, resetAfterMs: 1_200, t: 2 },
+  ]);
+
+  // A sliding window lets the units of one window fade during the next.
+  // This window ends in 20 s; then one of 4 fades every 15 s.
+  testTimes({ algorithm: "sliding-window", limit: 5, windowMs: 60_000, w: 60 }, [
+    { remaining: 1, resetAfterMs: 80_000, t: 35 },
+    { remaining: 4, resetAfterMs: 80_000, t: 80 },
+    // One of the 4 units of the previous window returns after a quarter of the remaining time at the latest.
+    { remaining: 1, resetAfterMs: 40_000, t: 10 },
+    { remaining: 4, resetAfterMs: 60_000, t: 60 },
+    { remaining: 5, resetAfterMs: 0, t: undefined },
+  ]);
+
+  // For a log and a calendar window, `t` is the reset.
+  testTimes({ algorithm: "sliding-log", limit: 5, windowMs: 60_000, w: 60 }, [
+    { remaining: 3, resetAfterMs: 45_500, t: 46 },
+  ]);
+  testTimes({ algorithm: "sliding-log", limit: 5, windowMs: 500, w: 1 }, [
+    { remaining: 0, resetAfterMs: 499, t: 1 },
+  ]);
+  testTimes({ algorithm: "calendar-window", limit: 5, windowMs: 86_400_000, w: 86_400 }, [
+    { remaining: 0, resetAfterMs: 3_600_000, t: 3_600 },
+  ]);
+  testTimes({ algorithm: "calendar-window", limit: 5, windowMs: 604_800_000, w: 604_800 }, [
+    { remaining: 4, resetAfterMs: 604_800_000, t: 604_800 },
+  ]);
+  // A month is described as 28 days, and its `w` is 31 days. A fixed window of 28 days keeps its length.
+  testTimes({ algorithm: "calendar-window", limit: 5, windowMs: 2_419_200_000, w: 2_678_400 }, [
+    { remaining: 4, resetAfterMs: 1_000, t: 1 },
+  ]);
+  testTimes({ algorithm: "fixed-window", limit: 5, windowMs: 2_419_200_000, w: 2_419_200 }, [
+    { remaining: 4, resetAfterMs: 1_000, t: 1 },
+  ]);
+});
+
+describe("the time of a limit of 5 a minute that is exceeded", () => {
+  // If a decision has a time to retry, that is `t`. A soft limit has none, so it gets the reset.
+  const cases: readonly [
+    algorithm: AlgorithmName,
+    soft: boolean,
+    remaining: number,
+    resetAfterMs: number,
+    retryAfterMs: number,
+    t: number,
+  ][] = [
+    ["sliding-log", false, 0, 60_000, 7_000, 7],
+    ["sliding-log", false, 0, 60_000, 90_000, 90],
+    ["sliding-window", false, 0, 80_000, 77_000, 77],
+    ["sliding-window", false, 1, 80_000, 77_000, 77],
+    ["sliding-window", true, 0, 80_000, 0, 80],
+    ["token-bucket", false, 0, 120_000, 70_000, 70],
+  ];
+  for (const [algorithm, soft, remaining, resetAfterMs, retryAfterMs, t] of cases) {
+    it(`${algorithm}, ${remaining} left, reset in ${resetAfterMs} ms, retry in ${retryAfterMs} ms: t=${t}`, () => {
+      const allowed = retryAfterMs === 0;
+      const numbers = { limit: 5, remaining, resetAfterMs, allowed, retryAfterMs };
+      const description = policyWith({ algorithm, soft, limit: 5, windowMs: 60_000 });
+      const headers = rateLimitHeaders(decisionOf(numbers), description);
+      assert.deepEqual(parseItem(headers.RateLimit), { name: "api", r: remaining, t });
+    });
+  }
 });
 
 describe("retryHeaders", () => {
