@@ -1,4 +1,6 @@
-// A variable that no program has expanded is rejected as a credential, wherever it comes from.
+// A placeholder is a variable that no program has expanded, such as "$MY_SECRET". Taken as a credential, it would be a
+// password that anyone can read in the configuration. So the stores, the client, gossip and the command reject it.
+// Their errors must not show it, because its default value may be a real secret.
 
 import assert from "node:assert/strict";
 import { hasPlaceholder } from "tidegate/internal/options";
@@ -11,19 +13,24 @@ import { inDirectory, POLICIES } from "../../../packages/server/test/config/supp
 import { gossip } from "../../../packages/tidegate/src/coordination/gossip/index.ts";
 import { RotatingPassword } from "../../../packages/tidegate/src/stores/redis/connection/rotating-password.ts";
 
-const VALUE = `\${PASSWORD:-S3CRET-default}`;
-const ENCODED = encodeURIComponent(VALUE);
-/** An error that names the problem, and does not show the secret. */
+const PLACEHOLDER = `\${PASSWORD:-S3CRET-default}`;
+const ENCODED = encodeURIComponent(PLACEHOLDER);
+/** An error that names the problem. The lookahead fails if it shows the secret anywhere. */
 const REJECTED = /^(?!.*S3CRET).*has a placeholder/s;
 
-test("finds the placeholders of Compose, Spring, Kubernetes, Helm, GitHub and shells", () => {
+test("finds the placeholders of Compose, Spring, Kubernetes, GitHub and shells", () => {
   const afterDollar = [
+    // Compose and shells
     "{A}",
     "{A:-x}",
     "{A:?set it}",
+    // Spring
     "{a.b:c}",
+    // Kubernetes
     "(A)",
+    // GitHub
     "{{ secrets.a }}",
+    // Only shells
     "(cat a)",
     "MY_SECRET",
     "K8S_SECRET",
@@ -33,7 +40,9 @@ test("finds the placeholders of Compose, Spring, Kubernetes, Helm, GitHub and sh
       assert.ok(hasPlaceholder(value), value);
     }
   }
+});
 
+test("finds a placeholder inside a word or quotes, and that of Helm", () => {
   for (const value of [`prod-\${SECRET}-1`, '"$(SECRET)"', "{{ .Values.secret }}"])
     assert.ok(hasPlaceholder(value), value);
 });
@@ -50,14 +59,19 @@ test("a random secret may contain a dollar sign", () => {
     assert.ok(!hasPlaceholder(value), value);
 });
 
-test("the stores reject a placeholder, and do not show it", () => {
-  for (const value of [VALUE, ENCODED]) {
+test("the Redis store rejects a placeholder, and does not show it", () => {
+  for (const value of [PLACEHOLDER, ENCODED]) {
     for (const url of [
       `redis://:${value}@h`,
       `redis://${ENCODED}:p@h`,
       `redis+sentinel://h/m?sentinelPassword=${value}`,
     ])
       assert.throws(() => redisStore({ url }), REJECTED);
+  }
+});
+
+test("the PostgreSQL store rejects a placeholder, and does not show it", () => {
+  for (const value of [PLACEHOLDER, ENCODED]) {
     for (const url of [
       `postgres://u:${value}@h/d`,
       `postgres://${ENCODED}@h/d`,
@@ -67,58 +81,64 @@ test("the stores reject a placeholder, and do not show it", () => {
       assert.throws(() => postgresStore({ config: { connectionString: url } }), REJECTED);
     }
   }
-  assert.throws(() => postgresStore({ config: { password: VALUE } }), REJECTED);
+  assert.throws(() => postgresStore({ config: { password: PLACEHOLDER } }), REJECTED);
 });
 
 test("the client rejects a placeholder as its token", () => {
-  assert.throws(() => createClient({ url: "http://h", token: VALUE }), REJECTED);
+  assert.throws(() => createClient({ url: "http://h", token: PLACEHOLDER }), REJECTED);
 });
 
 test("gossip rejects a placeholder among its secrets", () => {
   const transport = { address: "a:1", open() {}, send() {}, members() {}, close() {} } as never;
-  for (const secret of [VALUE, ["0123456789abcdef", VALUE]])
+  for (const secret of [PLACEHOLDER, ["0123456789abcdef", PLACEHOLDER]])
     assert.throws(() => gossip({ transport, secret }), REJECTED);
 });
 
 test("a placeholder from a password function is a failure", async () => {
-  const password = new RotatingPassword(() => VALUE);
+  const password = new RotatingPassword(() => PLACEHOLDER);
   await password.refresh();
   assert.match(password.failure!, REJECTED);
 });
 
 test("the command rejects a placeholder, and does not show it", async () => {
-  const cases: { text?: string; environment?: Record<string, string> }[] = [
-    { text: `peers:\n  secret: ${VALUE}` },
-    { text: `history:\n  secret: ${VALUE}` },
-    { text: `store: redis://:${VALUE}@h` },
-    { text: "store: redis://h\nredis: { passwordFile: password }" },
+  const cases: { yaml?: string; environment?: Record<string, string> }[] = [
+    // In the configuration file, or in the file "password" that it names
+    { yaml: `peers:\n  secret: ${PLACEHOLDER}` },
+    { yaml: `history:\n  secret: ${PLACEHOLDER}` },
+    { yaml: `store: redis://:${PLACEHOLDER}@h` },
+    { yaml: "store: redis://h\nredis: { passwordFile: password }" },
     {
-      text: `envoy: { xds: { url: "http://h:1", headers: { authorization: "Bearer ${VALUE}" } } }`,
+      yaml: `envoy: { xds: { url: "http://h:1", headers: { authorization: "Bearer ${PLACEHOLDER}" } } }`,
+    },
+    // In the environment
+    {
+      yaml: "access: { callers: { shop: { tokenVariable: SHOP, permissions: [check] } } }",
+      environment: { SHOP: PLACEHOLDER },
     },
     {
-      text: "access: { callers: { shop: { tokenVariable: SHOP, permissions: [check] } } }",
-      environment: { SHOP: VALUE },
+      yaml: "tracing: { url: http://h }",
+      environment: { OTEL_EXPORTER_OTLP_HEADERS: `key=${PLACEHOLDER}` },
     },
+    { environment: { TIDEGATE_ADMIN_TOKEN: PLACEHOLDER } },
+    { environment: { TIDEGATE_HISTORY_SECRET: PLACEHOLDER } },
     {
-      text: "tracing: { url: http://h }",
-      environment: { OTEL_EXPORTER_OTLP_HEADERS: `key=${VALUE}` },
-    },
-    { environment: { TIDEGATE_ADMIN_TOKEN: VALUE } },
-    { environment: { TIDEGATE_HISTORY_SECRET: VALUE } },
-    {
-      text: "coordination: gossip",
-      environment: { TIDEGATE_PEERS_SECRET: `0123456789abcdef,${VALUE}` },
+      yaml: "coordination: gossip",
+      environment: { TIDEGATE_PEERS_SECRET: `0123456789abcdef,${PLACEHOLDER}` },
     },
     { environment: { TIDEGATE_STORE: `redis://:${ENCODED}@h` } },
   ];
 
-  for (const { text = "", environment = {} } of cases) {
-    await inDirectory({ "a.yaml": POLICIES + text, password: VALUE }, async (directory) => {
+  for (const { yaml = "", environment = {} } of cases) {
+    await inDirectory({ "a.yaml": POLICIES + yaml, password: PLACEHOLDER }, async (directory) => {
       const { code, stderr } = await runHere(["config", "check", "a.yaml"], environment, directory);
       assert.match(stderr, REJECTED);
-      assert.equal(code, 2);
+      assert.equal(code, 2, "the exit code");
     });
   }
+});
 
-  assert.match((await runHere(["check", "api", "k"], { TIDEGATE_TOKEN: VALUE })).stderr, REJECTED);
+test("the command rejects a placeholder as the token for a service", async () => {
+  const { stderr } = await runHere(["check", "api", "k"], { TIDEGATE_TOKEN: PLACEHOLDER });
+
+  assert.match(stderr, REJECTED);
 });

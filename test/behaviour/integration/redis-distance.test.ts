@@ -1,4 +1,6 @@
-// A real Redis behind a proxy that delays all data.
+// A Redis that is far away: a real one, behind a proxy that delays all data. Opening a connection takes several round
+// trips, and more with TLS and a password. The store must still connect, send few calls at its start, and warn if a
+// round trip is longer than the timeout of a policy.
 // Needs its own process: it replaces the timers, which a limiter of an earlier file may still use.
 
 import assert from "node:assert/strict";
@@ -22,11 +24,28 @@ async function startServer(t: TestContext, args: string[] = []) {
   return server;
 }
 
+const pemPath = (name: string) => `${import.meta.dirname}/../../fixtures/tls/nodes/${name}.pem`;
+
+/** Starts a Redis with the password "secret", and returns its TLS port. */
+async function startWithTlsAndPassword(t: TestContext): Promise<number> {
+  const port = await freePort();
+  const files = ["--tls-cert-file", pemPath("certificate"), "--tls-key-file", pemPath("key")];
+  const server = await startServer(t, [
+    "--tls-port",
+    `${port}`,
+    "--tls-auth-clients",
+    "no",
+    ...files,
+  ]);
+  await server.client.config("SET", "requirepass", "secret");
+  return port;
+}
+
 /** Starts a proxy that delays the data for a port, and returns its address. */
 async function startDelayProxy(
   t: TestContext,
   target: number,
-  roundTripMs: number,
+  { roundTripMs }: { roundTripMs: number },
 ): Promise<string> {
   const proxy = await startFaultProxy({ target });
   t.onTestFinished(() => proxy.stop());
@@ -41,7 +60,11 @@ function slowDownTimers(): void {
   vi.spyOn(systemTimer, "after").mockImplementation(slowly);
 }
 
-function open(t: TestContext, options: Parameters<typeof redisStore>[0], timeout = "1s") {
+function openLimiter(
+  t: TestContext,
+  options: Parameters<typeof redisStore>[0],
+  { timeout = "1s" } = {},
+) {
   const warnings: Warning[] = [];
   const limiter = createLimiter({
     store: redisStore(options),
@@ -55,19 +78,12 @@ function open(t: TestContext, options: Parameters<typeof redisStore>[0], timeout
 describe("a distant Redis", { skip: withoutRedis }, () => {
   test("decides the first check, with TLS and a password", { tags: "long" }, async (t) => {
     slowDownTimers();
-    const pem = (name: string) => `${import.meta.dirname}/../../fixtures/tls/nodes/${name}.pem`;
-    const port = await freePort();
-    const files = ["--tls-cert-file", pem("certificate"), "--tls-key-file", pem("key")];
-    const server = await startServer(t, [
-      "--tls-port",
-      `${port}`,
-      "--tls-auth-clients",
-      "no",
-      ...files,
-    ]);
-    await server.client.config("SET", "requirepass", "secret");
-    const url = `rediss://:secret@${await startDelayProxy(t, port, 220)}`;
-    const { limiter, warnings } = open(t, { url, tls: { ca: readFileSync(pem("ca"), "utf8") } });
+    const port = await startWithTlsAndPassword(t);
+    const url = `rediss://:secret@${await startDelayProxy(t, port, { roundTripMs: 220 })}`;
+    const { limiter, warnings } = openLimiter(t, {
+      url,
+      tls: { ca: readFileSync(pemPath("ca"), "utf8") },
+    });
 
     const { source } = await limiter.check(request);
 
@@ -79,18 +95,20 @@ describe("a distant Redis", { skip: withoutRedis }, () => {
     tags: "long",
   }, async (t) => {
     const { port } = await startServer(t);
-    const { limiter } = open(t, { url: `redis://${await startDelayProxy(t, port, 2 * 270)}` });
+    const address = await startDelayProxy(t, port, { roundTripMs: 2 * 270 });
+    const { limiter } = openLimiter(t, { url: `redis://${address}` });
 
     await eventually(async () => assert.equal((await limiter.check(request)).source, "store"));
   });
 
-  test("is called far in the first warning", async (t) => {
+  test("is named as the cause in the first warning", async (t) => {
     t.onTestFinished(extendTimeouts());
     const { port } = await startServer(t);
-    const { limiter, warnings } = open(
+    const address = await startDelayProxy(t, port, { roundTripMs: 250 });
+    const { limiter, warnings } = openLimiter(
       t,
-      { url: `redis://${await startDelayProxy(t, port, 250)}` },
-      "50ms",
+      { url: `redis://${address}` },
+      { timeout: "50ms" },
     );
 
     await eventually(() => {
@@ -106,19 +124,22 @@ describe("a distant Redis", { skip: withoutRedis }, () => {
     t.onTestFinished(extendTimeouts());
     // After a pause of the process, the store would test its connection with further scripts.
     vi.useFakeTimers({ toFake: ["Date"], now: Date.now() });
-    const { limiter } = open(t, { url });
+    const { limiter } = openLimiter(t, { url });
 
     for (const _ of [1, 2]) await limiter.check(request);
 
-    const stats = await client.info("commandstats");
-    const counts = [...stats.matchAll(/_eval\w*:calls=(\d+)/g)].map(([, count]) => Number(count));
-    const scriptCalls = counts.reduce((sum, count) => sum + count, 0);
-    assert.equal(scriptCalls, 7, "the two checks, and the calls with which the store starts");
+    const scriptCalls = countScriptCalls(await client.info("commandstats"));
+    assert.equal(
+      scriptCalls,
+      2 + 5,
+      "the two checks, and the five calls with which the store starts",
+    );
   });
 
   test("is reported if it has the role of KeyDB's active replicas", async (t) => {
     const { client } = await startServer(t);
-    const { limiter, warnings } = open(t, {
+    const { limiter, warnings } = openLimiter(t, {
+      // Poses as KeyDB, by changing the role in the reply to INFO.
       async send(name, args) {
         const reply = await client.call(name, ...args);
         return typeof reply === "string"
@@ -131,3 +152,9 @@ describe("a distant Redis", { skip: withoutRedis }, () => {
     await eventually(() => assert.equal(warnings[0]?.code, "TIDEGATE_REDIS_ACTIVE_ACTIVE"));
   });
 });
+
+/** Adds up the calls of EVAL and its variants, from lines such as "cmdstat_evalsha:calls=3". */
+function countScriptCalls(stats: string): number {
+  const counts = [...stats.matchAll(/_eval\w*:calls=(\d+)/g)].map(([, count]) => Number(count));
+  return counts.reduce((sum, count) => sum + count, 0);
+}

@@ -1,4 +1,8 @@
 // The warnings about a Redis that has lost its data, or does not save it.
+//
+// Each node has a DataWatch. At each inspection it updates a mark: a Redis key that counts its writes, and lives for a
+// day. If the mark is missing or has gone back, counts are probably lost too. If a policy has a window of a day or
+// more, the watch also warns of a Redis without an append-only file. The tests run each inspection by hand.
 
 import assert from "node:assert/strict";
 import { fixedWindow } from "tidegate";
@@ -20,58 +24,71 @@ const MARK = "t:{ping}:mark";
 const DAY_US = 86_400_000_000;
 const limitsOf = (window: string) => [fixedWindow({ limit: 9, window })];
 
-async function start(context: TestContext, ...args: string[]) {
+/** The settings of Redis, the window of the policy, and the warnings of the first inspection. */
+const PERSISTENCE_CASES = [
+  { name: "no persistence", args: [], window: "1d", expected: [UNSAVED] },
+  { name: "only short windows", args: [], window: "23h", expected: [] },
+  { name: "only snapshots", args: ["--save", "3600", "1"], window: "1d", expected: [UNSAVED] },
+  { name: "an append-only file", args: ["--appendonly", "yes"], window: "1d", expected: [] },
+];
+
+async function startServer(context: TestContext, ...args: string[]) {
   const redis = await startRedis({ args });
   context.onTestFinished(() => redis.stop());
   return redis;
 }
 
-/** Returns a function that inspects a Redis, and returns the codes of the new warnings. */
-async function watch(context: TestContext, url: string, window = "1h") {
+/** Returns the `inspect` of a node with one policy. It takes the node's time, and returns the codes of new warnings. */
+async function startWatch(context: TestContext, url: string, { window = "1h" } = {}) {
   const connection = connectRedis(url);
   context.onTestFinished(() => connection.close?.());
   await eventually(() => connection.send("", ["PING"], 1_000));
   const codes: string[] = [];
-  const data = new DataWatch({
+  const dataWatch = new DataWatch({
     commands: connection,
     shards: { isKnown: true, groupOf: connection.cluster ? slotOf : undefined },
     prefix: "t",
     listeners: { all: [{ onWarning: ({ code }) => void codes.push(code) }] },
   });
 
-  data.use(createPolicy("api", { limits: limitsOf(window) }));
+  dataWatch.use(createPolicy("api", { limits: limitsOf(window) }));
   return async (nowUs = 0) => {
-    await data.inspect(nowUs);
+    await dataWatch.inspect(nowUs);
     return codes.splice(0);
   };
 }
 
 describe("the data of Redis", { skip: withoutRedis, concurrent: true }, () => {
   test("each node reports a loss once, also if another one was first", async (context) => {
-    const { url, client } = await start(context);
-    const [one, other] = [await watch(context, url), await watch(context, url)];
-    assert.deepEqual(await one(), []);
-    assert.deepEqual(await other(), []);
-    assert.deepEqual(await one(), []);
+    const { url, client } = await startServer(context);
+    const [inspectOnA, inspectOnB] = [
+      await startWatch(context, url),
+      await startWatch(context, url),
+    ];
+    assert.deepEqual(await inspectOnA(), []);
+    assert.deepEqual(await inspectOnB(), []);
+    assert.deepEqual(await inspectOnA(), []);
 
     await client.flushall();
-    assert.deepEqual(await one(), [LOST]);
-    assert.deepEqual(await one(), [], "only once");
-    assert.deepEqual(await other(), [LOST]);
+    assert.deepEqual(await inspectOnA(), [LOST]);
+    assert.deepEqual(await inspectOnA(), [], "only once");
+    assert.deepEqual(await inspectOnB(), [LOST]);
 
+    // Restore the mark as it was one write earlier.
     const snapshot = (await client.get(MARK))!;
-    await one();
+    await inspectOnA();
     await client.set(MARK, snapshot);
-    assert.deepEqual(await one(), [LOST], "an older snapshot");
+    assert.deepEqual(await inspectOnA(), [LOST], "an older snapshot");
 
     await client.del(MARK);
-    assert.deepEqual(await one(2 * DAY_US), [], "the mark has expired");
+    // After two days without an inspection, a missing mark is no loss.
+    assert.deepEqual(await inspectOnA(2 * DAY_US), [], "the mark has expired");
   });
 
   test("the warning about a missing mark names eviction as a cause", async (context) => {
-    const { client } = await start(context);
+    const { client } = await startServer(context);
     const messages: string[] = [];
-    const data = new DataWatch({
+    const dataWatch = new DataWatch({
       commands: {
         cluster: false,
         ordered: true,
@@ -82,18 +99,19 @@ describe("the data of Redis", { skip: withoutRedis, concurrent: true }, () => {
       listeners: { all: [{ onWarning: ({ message }) => void messages.push(message) }] },
     });
 
-    await data.inspect(0);
+    await dataWatch.inspect(0);
     await client.del(MARK);
-    await data.inspect(0);
+    await dataWatch.inspect(0);
 
     assert.match(messages.join(), /evicted keys.*noeviction/);
   });
 
   test("an evicted mark is reported as eviction, not as lost data", async (context) => {
-    const { url, client } = await start(context, "--maxmemory-policy", "volatile-lru");
-    const inspect = await watch(context, url);
+    const { url, client } = await startServer(context, "--maxmemory-policy", "volatile-lru");
+    const inspect = await startWatch(context, url);
     await inspect();
 
+    // With room for one byte, Redis evicts every key that has an expiry. 0 lifts the bound again.
     await client.config("SET", "maxmemory", "1");
     await eventually(async () => assert.equal(await client.exists(MARK), 0));
     await client.config("SET", "maxmemory", "0");
@@ -104,7 +122,7 @@ describe("the data of Redis", { skip: withoutRedis, concurrent: true }, () => {
   test("a loss of any master of a Cluster is reported", { tags: "long" }, async (context) => {
     const cluster = await startRedisCluster();
     context.onTestFinished(() => cluster.stop());
-    const inspect = await watch(context, cluster.url, "1d");
+    const inspect = await startWatch(context, cluster.url, { window: "1d" });
     assert.deepEqual(await inspect(), [UNSAVED]);
 
     for (const { client } of cluster.nodes) {
@@ -114,15 +132,10 @@ describe("the data of Redis", { skip: withoutRedis, concurrent: true }, () => {
     }
   });
 
-  for (const { name, args, window, expected } of [
-    { name: "no persistence", args: [], window: "1d", expected: [UNSAVED] },
-    { name: "only short windows", args: [], window: "23h", expected: [] },
-    { name: "only snapshots", args: ["--save", "3600", "1"], window: "1d", expected: [UNSAVED] },
-    { name: "an append-only file", args: ["--appendonly", "yes"], window: "1d", expected: [] },
-  ]) {
+  for (const { name, args, window, expected } of PERSISTENCE_CASES) {
     test(`the warning about persistence, with ${name}`, async (context) => {
-      const { url } = await start(context, ...args);
-      const inspect = await watch(context, url, window);
+      const { url } = await startServer(context, ...args);
+      const inspect = await startWatch(context, url, { window });
 
       assert.deepEqual(await inspect(), expected);
       assert.deepEqual(await inspect(), [], "only once");
@@ -130,9 +143,10 @@ describe("the data of Redis", { skip: withoutRedis, concurrent: true }, () => {
   }
 
   test("without CONFIG and INFO, a loss is still reported", async (context) => {
-    const { url, client } = await start(context);
-    await client.call("ACL", "SETUSER", "ann", "on", ">p", "~*", "+@all", "-config", "-info");
-    const inspect = await watch(context, url.replace("//", "//ann:p@"), "1d");
+    const { url, client } = await startServer(context);
+    const allButConfigAndInfo = ["~*", "+@all", "-config", "-info"];
+    await client.call("ACL", "SETUSER", "ann", "on", ">p", ...allButConfigAndInfo);
+    const inspect = await startWatch(context, url.replace("//", "//ann:p@"), { window: "1d" });
     assert.deepEqual(await inspect(), []);
 
     await client.flushall();

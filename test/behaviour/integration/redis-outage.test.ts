@@ -1,5 +1,7 @@
-// A Redis that hangs, fails over, or cannot be reached, without a failure policy: every call settles within its
-// timeout, the queue is bounded, and calls that timed out do not run later. With one server, a Cluster, and Sentinels.
+// A Redis that cannot be reached, hangs or fails over: every call settles within its timeout, the queue is bounded, and
+// calls that timed out do not run later. The tests use real servers, Clusters and Sentinels, which SIGSTOP freezes and
+// SIGCONT thaws. Most limiters have no failure policy, so the errors of the store reach the caller. Their limit never
+// refills, so `LIMIT - remaining` is what Redis has charged.
 // Needs its own process: it measures the heap.
 
 import assert from "node:assert/strict";
@@ -31,19 +33,26 @@ const LIMIT = 1_000_000;
 const limits = [fixedWindow({ limit: LIMIT, window: "36500d" })];
 const policies = { api: { limits, timeout: "1s" } };
 /** The timeout is one second; the rest is for a busy machine. */
-const TIMEOUT_MS = 2_500;
+const DEADLINE_MS = 2_500;
+const MAX_GROWTH_BYTES = 6e6;
+
 const STEP_MS = 50;
 /** The time for which this process could run its timers. A stall of any length counts as one step. */
 let runningMs = 0;
 // biome-ignore lint/style/noRestrictedGlobals: it measures the real timers, and nothing waits for it.
-const steps = setInterval(() => (runningMs += STEP_MS), STEP_MS).unref();
-afterAll(() => clearInterval(steps));
+const stepTimer = setInterval(() => (runningMs += STEP_MS), STEP_MS).unref();
+afterAll(() => clearInterval(stepTimer));
 
-const open = (store: RedisStoreOptions): Limiter =>
+const freeze = ({ pid }: RedisServer) => process.kill(pid, "SIGSTOP");
+const thaw = ({ pid }: RedisServer) => process.kill(pid, "SIGCONT");
+const codeOf = (error: { code?: string }) => error.code;
+
+/** Opens a limiter without a failure policy. */
+const openBare = (store: RedisStoreOptions): Limiter =>
   createLimiter({ store: wrapStore(bareStore(protocolOf(redisStore(store)))), policies });
 
 /** Asserts that `work` rejects with STORE_UNAVAILABLE and this message within `withinMs`. */
-async function rejectsWithin(work: Promise<unknown>, message: RegExp, withinMs = TIMEOUT_MS) {
+async function rejectsWithin(work: Promise<unknown>, message: RegExp, withinMs = DEADLINE_MS) {
   const started = runningMs;
   await assert.rejects(work, (error: Error & { code?: string }) => {
     assert.equal(error.code, "STORE_UNAVAILABLE", String(error));
@@ -53,7 +62,7 @@ async function rejectsWithin(work: Promise<unknown>, message: RegExp, withinMs =
   assertWithin(started, withinMs);
 }
 
-function assertWithin(started: number, withinMs = TIMEOUT_MS): void {
+function assertWithin(started: number, withinMs = DEADLINE_MS): void {
   const took = runningMs - started;
   assert.ok(took < withinMs, `it took ${took} ms of ${withinMs}`);
 }
@@ -109,14 +118,14 @@ describe("a Redis that cannot be reached", needsRedis, () => {
   for (const kind of ["redis://", "redis+cluster://", "redis+sentinel://"]) {
     test(`${kind} rejects in time, and closes in time`, async () => {
       const name = kind === "redis+sentinel://" ? "/main" : "";
-      const limiter = open({ url: `${kind}127.0.0.1:${await freePort()}${name}` });
+      const limiter = openBare({ url: `${kind}127.0.0.1:${await freePort()}${name}` });
 
       const asked = [check(limiter), limiter.ping(), limiter.reset({ policy: "api", key: "a" })];
       await Promise.all(asked.map((work) => rejectsWithin(work, /no connection \(/)));
 
-      const late = rejectsWithin(check(limiter), /no connection/);
+      const checkDuringClose = rejectsWithin(check(limiter), /no connection/);
       await closesInTime(limiter);
-      await late;
+      await checkDuringClose;
     });
   }
 });
@@ -126,22 +135,22 @@ describe("a Redis that hangs", needsRedis, () => {
     tags: "long",
   }, async () => {
     const server = await startRedis();
-    const limiter = open({ url: server.url });
+    const limiter = openBare({ url: server.url });
     await unhurried(() => check(limiter));
 
-    process.kill(server.pid, "SIGSTOP");
-    // The first load fills reusable memory, the second shows whether it grows. 60,000 checks took 13 MB.
-    const first = await load(limiter, { perSecond: 30_000, forMs: 1_000 });
+    freeze(server);
+    // The first load fills reusable memory, the second shows whether it grows. Keeping its checks would take 13 MB.
+    const warmUp = await sendLoad(limiter, { perSecond: 30_000, forMs: 1_000 });
     const before = heapUsed();
-    const second = await load(limiter, { perSecond: 30_000, forMs: 2_000 });
+    const measured = await sendLoad(limiter, { perSecond: 30_000, forMs: 2_000 });
     // The test runner tracks every promise, and frees settled ones a little later.
     await eventually(() => {
       const grown = heapUsed() - before;
-      assert.ok(grown < 6e6, `the heap grew by ${grown} bytes`);
+      assert.ok(grown < MAX_GROWTH_BYTES, `the heap grew by ${grown} bytes`);
     }, 5_000);
 
-    process.kill(server.pid, "SIGCONT");
-    // Wait until Redis has read the rest of the closed connections.
+    thaw(server);
+    // Wait until Redis has read the rest of the closed connections. Only ours and the limiter's may remain.
     await eventually(async () => {
       assert.match(await server.client.info("clients"), /connected_clients:[12]\r/);
     });
@@ -149,10 +158,11 @@ describe("a Redis that hangs", needsRedis, () => {
       limiter.peek({ policy: "api", key: "a", cost: 0 }),
     );
 
+    // The check before the hang took one unit.
     const charged = LIMIT - 1 - remaining;
-    const asked = first.asked + second.asked;
-    const slowestMs = Math.max(first.slowestMs, second.slowestMs);
-    assert.ok(slowestMs < TIMEOUT_MS, `${slowestMs} ms`);
+    const asked = warmUp.asked + measured.asked;
+    const slowestMs = Math.max(warmUp.slowestMs, measured.slowestMs);
+    assert.ok(slowestMs < DEADLINE_MS, `${slowestMs} ms`);
     assert.ok(charged < asked / 2, `${charged} of ${asked} were charged`);
 
     await limiter.close();
@@ -161,15 +171,15 @@ describe("a Redis that hangs", needsRedis, () => {
 
   test("checks beyond 100,000 waiting ones are rejected at once", { tags: "long" }, async () => {
     const server = await startRedis();
-    const limiter = open({ url: server.url });
+    const limiter = openBare({ url: server.url });
     await unhurried(() => check(limiter));
 
-    process.kill(server.pid, "SIGSTOP");
+    freeze(server);
     const waiting = Array.from({ length: 100_000 }, () => check(limiter).catch(codeOf));
     await assert.rejects(check(limiter), /overloaded: calls are arriving faster/);
     assert.deepEqual(new Set(await Promise.all(waiting)), new Set(["STORE_UNAVAILABLE"]));
 
-    process.kill(server.pid, "SIGCONT");
+    thaw(server);
     assert.equal((await eventually(() => check(limiter))).allowed, true);
     await limiter.close();
     await server.stop();
@@ -177,16 +187,16 @@ describe("a Redis that hangs", needsRedis, () => {
 
   test("a limiter created during the hang rejects and closes in time", async () => {
     const server = await startRedis();
-    process.kill(server.pid, "SIGSTOP");
+    freeze(server);
 
-    const limiter = open({ url: server.url });
+    const limiter = openBare({ url: server.url });
     await rejectsWithin(check(limiter), /no connection (within 1000 ms|\(no data for 1000 ms)/);
 
-    const late = rejectsWithin(check(limiter), /no (connection|answer)/);
+    const checkDuringClose = rejectsWithin(check(limiter), /no (connection|answer)/);
     await closesInTime(limiter);
-    await late;
+    await checkDuringClose;
 
-    process.kill(server.pid, "SIGCONT");
+    thaw(server);
     assert.equal(await eventually(() => server.client.dbsize()), 0);
     await server.stop();
   });
@@ -195,29 +205,30 @@ describe("a Redis that hangs", needsRedis, () => {
     // The other masters must not declare the Cluster down, however long the test takes.
     const cluster = await startRedisCluster(() => ["--cluster-node-timeout", "60000"]);
     const [hung] = cluster.nodes;
-    const fresh = open({ url: cluster.url });
-    const limiter = open({ url: cluster.url });
+    const unusedLimiter = openBare({ url: cluster.url });
+    const limiter = openBare({ url: cluster.url });
     const keys = Array.from({ length: 40 }, (_, index) => `k${index}`);
     await unhurried(() => Promise.all(keys.map((key) => check(limiter, key))));
     // Each master has a third of the 16,384 slots.
     const hungKey = keys.find((key) => slotOfKey("api", key) < 5_461)!;
     const healthyKey = keys.find((key) => slotOfKey("api", key) > 10_923)!;
 
-    process.kill(hung!.pid, "SIGSTOP");
+    freeze(hung!);
     await rejectsWithin(check(limiter, hungKey), /no (answer|connection)/);
     assert.equal((await unhurried(() => check(limiter, healthyKey))).allowed, true);
 
-    // The connection was closed, so the 1,000 checks wait for a new one that comes too late. The other limiter may have
-    // one.
+    // The timeout has closed the connection. So the check of 1,000 units waits for a new one, and must never be sent.
+    // The unused limiter may still have a connection.
     await Promise.all([
       rejectsWithin(check(limiter, hungKey, 1_000), /no (answer|connection)/),
-      rejectsWithin(check(fresh, hungKey), /no (answer|connection)/),
+      rejectsWithin(check(unusedLimiter, hungKey), /no (answer|connection)/),
     ]);
-    await closesInTime(fresh);
+    await closesInTime(unusedLimiter);
 
-    process.kill(hung!.pid, "SIGCONT");
+    thaw(hung!);
     // Without a cost, because an attempt that times out may still be charged.
     const { remaining } = await eventually(() => check(limiter, hungKey, 0));
+    // Three units at most: the first check, and the two that were sent to the frozen master.
     assert.ok(
       remaining >= LIMIT - 3,
       `${LIMIT - remaining} taken: checks that had timed out were sent`,
@@ -229,13 +240,14 @@ describe("a Redis that hangs", needsRedis, () => {
   test("a master behind Sentinels: rejects in time, and recovers", async () => {
     const master = await startRedis();
     const sentinel = await startSentinel(master);
-    const limiter = open({ url: sentinel.url });
+    const limiter = openBare({ url: sentinel.url });
     await eventually(() => check(limiter));
 
-    process.kill(master.pid, "SIGSTOP");
+    freeze(master);
     await rejectsWithin(check(limiter), /no answer within .*1000 ms|no connection/);
 
-    process.kill(master.pid, "SIGCONT");
+    thaw(master);
+    // Three units at most: the checks before, during and after the hang.
     assert.ok((await eventually(() => check(limiter))).remaining >= LIMIT - 3);
     await closesInTime(limiter);
     await sentinel.stop();
@@ -249,21 +261,19 @@ describe("a Redis that hangs", needsRedis, () => {
     const limiter = createLimiter({ store: redisStore({ client }), policies: { api: { limits } } });
     await check(limiter);
 
-    process.kill(server.pid, "SIGSTOP");
+    freeze(server);
     const asked = check(limiter);
     await closesInTime(limiter);
 
     client.disconnect();
-    process.kill(server.pid, "SIGCONT");
+    thaw(server);
     await asked;
     await server.stop();
   });
 });
 
-const codeOf = (error: { code?: string }) => error.code;
-
 /** Sends checks at a steady rate without waiting for responses, then waits for all of them. */
-async function load(limiter: Limiter, rate: { perSecond: number; forMs: number }) {
+async function sendLoad(limiter: Limiter, rate: { perSecond: number; forMs: number }) {
   const started = performance.now();
   let asked = 0;
   let waiting = 0;
@@ -289,22 +299,22 @@ async function load(limiter: Limiter, rate: { perSecond: number; forMs: number }
 
 describe("a replica", needsRedis, () => {
   test("a check that it rejected is not retried on the new master", async () => {
-    const [first, second] = await Promise.all([startRedis(), startRedis()]);
-    const name = await startForwarder(first.port);
-    const limiter = open({ url: name.url });
+    const [oldMaster, newMaster] = await Promise.all([startRedis(), startRedis()]);
+    const host = await startForwarder(oldMaster.port);
+    const limiter = openBare({ url: host.url });
     // Unlike a ping, a check ends only after the test for shards, which would otherwise meet the replica first.
     await check(limiter, "other");
 
-    await first.client.call("REPLICAOF", "127.0.0.1", String(second.port));
-    name.leadTo(second.port);
+    await oldMaster.client.call("REPLICAOF", "127.0.0.1", String(newMaster.port));
+    host.leadTo(newMaster.port);
     await rejectsWithin(check(limiter), /READONLY/);
 
     const { remaining } = await eventually(() => check(limiter));
     assert.equal(remaining, LIMIT - 1);
 
     await limiter.close();
-    name.stop();
-    await Promise.all([first.stop(), second.stop()]);
+    host.stop();
+    await Promise.all([oldMaster.stop(), newMaster.stop()]);
   });
 });
 
@@ -312,10 +322,10 @@ describe("order", needsRedis, () => {
   test("a reset runs in call order with checks, also if Redis has lost the scripts", async (t) => {
     t.onTestFinished(extendTimeouts());
     const server = await startRedis();
-    const limiter = open({ url: server.url });
+    const limiter = openBare({ url: server.url });
     await limiter.ping();
     await server.client.script("FLUSH");
-    await assertOrder(limiter, 1);
+    await assertOrder(limiter, { rounds: 1 });
     await limiter.close();
     await server.stop();
   });
@@ -325,14 +335,15 @@ describe("order", needsRedis, () => {
     const server = await startRedis();
     const client = createClientPool({ url: server.url }, { minimum: 4 });
     await client.connect();
-    const limiter = open({ client });
-    await assertOrder(limiter, 20);
+    const limiter = openBare({ client });
+    await assertOrder(limiter, { rounds: 20 });
     await limiter.close();
     client.destroy();
     await server.stop();
   });
 
-  async function assertOrder(limiter: Limiter, rounds: number): Promise<void> {
+  /** Sends checks and resets at once. A check has room only if the reset before it has run first. */
+  async function assertOrder(limiter: Limiter, { rounds }: { rounds: number }): Promise<void> {
     const reset = () => limiter.reset({ policy: "api", key: "a" });
     for (let round = 0; round < rounds; round += 1) {
       const [first, , second, , third] = await Promise.all([
@@ -367,10 +378,10 @@ describe("a store", needsRedis, () => {
     t.onTestFinished(extendTimeouts());
     const server = await startRedis();
     const store = redisStore({ client: server.client });
-    const told: string[] = [];
+    const reportedTo: string[] = [];
     const telemetry = (name: string): InternalTelemetry => ({
       // The first call fails, because Redis does not have the script yet.
-      storeCalled: (_operation, status) => status === "ok" && told.push(name),
+      storeCalled: (_operation, status) => status === "ok" && reportedTo.push(name),
     });
     const shared = telemetry("shared");
     const first = createLimiter({ store, policies, telemetry: telemetry("first") });
@@ -383,7 +394,8 @@ describe("a store", needsRedis, () => {
     await second.close();
     await third.ping();
 
-    assert.deepEqual(told, ["first", "shared", "shared", "shared"]);
+    // The first ping reaches both telemetries, and each later one only the shared one.
+    assert.deepEqual(reportedTo, ["first", "shared", "shared", "shared"]);
     await third.close();
     await server.stop();
   });
@@ -391,15 +403,18 @@ describe("a store", needsRedis, () => {
   test("for one server of a Cluster names the remedy", { tags: "long" }, async (t) => {
     t.onTestFinished(extendTimeouts());
     const cluster = await startRedisCluster();
-    const limiters = cluster.nodes.map((node) => open({ url: node.url }));
+    const limiters = cluster.nodes.map((node) => openBare({ url: node.url }));
 
     const asked = limiters.map((limiter) => check(limiter).catch((error: Error) => error.message));
     const messages = (await Promise.all(asked)).filter((answer) => typeof answer === "string");
+    // Only one of the three servers has the slot of the key.
     assert.ok(messages.length >= 2);
 
-    const both = open({ url: cluster.nodes[0]!.url });
+    const crossSlotLimiter = openBare({ url: cluster.nodes[0]!.url });
     const keys = ["a", "b", "c"].map((key) => ({ policy: "api", key }));
-    messages.push(await both.checkEach(keys).then(String, (error: Error) => error.message));
+    messages.push(
+      await crossSlotLimiter.checkEach(keys).then(String, (error: Error) => error.message),
+    );
 
     for (const message of messages) {
       assert.match(
@@ -407,7 +422,7 @@ describe("a store", needsRedis, () => {
         /use a redis\+cluster:\/\/ URL or a Cluster client \((MOVED|CROSSSLOT)/,
       );
     }
-    await Promise.all([...limiters, both].map((limiter) => limiter.close()));
+    await Promise.all([...limiters, crossSlotLimiter].map((limiter) => limiter.close()));
     await cluster.stop();
   });
 
@@ -419,7 +434,7 @@ describe("a store", needsRedis, () => {
     const client = createSentinel({ name: "main", sentinelRootNodes });
     client.on("error", () => {});
     await eventually(() => client.connect());
-    const limiter = open({ client });
+    const limiter = openBare({ client });
 
     assert.equal((await check(limiter)).remaining, LIMIT - 1);
     await limiter.close();

@@ -1,4 +1,6 @@
-// A peek writes nothing to a real Redis, and the expiry of a key covers its absent limits and its block.
+// A peek is a call that only reads. In a real Redis it must write nothing, even if it finds other limits, expired
+// entries or a clock that went back. The second test is about expiry: a key must outlive its block, and the counts of
+// limits that its policy no longer has.
 
 import assert from "node:assert/strict";
 import { concurrency, slidingLog, tokenBucket } from "tidegate";
@@ -14,6 +16,7 @@ import { partOf, policyOf } from "./every-store.ts";
 
 const HOUR_MS = 3_600_000;
 const jobs = concurrency({ limit: 5, ttl: "1m" });
+/** One policy for each algorithm. All are called "api", so each finds the key "k" as another has left it. */
 const POLICIES = [
   ...ALGORITHMS.map(({ limitOf }) => limitOf(5)),
   jobs,
@@ -29,11 +32,13 @@ describe("peeks in Redis", { skip: withoutRedis }, () => {
   });
   afterAll(() => server.stop());
 
+  /** Returns the number of changes that Redis has made to its data. */
   const countWrites = async () => {
     return /rdb_changes_since_last_save:(\d+)/.exec(await server.client.info("persistence"))![1];
   };
 
-  async function peekUnderAll(store: StoreProtocol): Promise<void> {
+  /** Sends every kind of call that has nothing to change, under each policy: in a batch, and then alone. */
+  async function peekUnderEachPolicy(store: StoreProtocol): Promise<void> {
     for (const policy of POLICIES) {
       await Promise.all([
         store.peek({ policy, key: "k", cost: 3 }),
@@ -60,10 +65,11 @@ describe("peeks in Redis", { skip: withoutRedis }, () => {
         await store.run({ kind: "take", parts: [partOf(policy, 2)], permit });
       }
 
+      // The takes are 40 s apart and count for about a minute: none has expired, one, both, and the clock goes back.
       for (const ms of [0, 30_000, HOUR_MS, -50 * HOUR_MS]) {
         await passMs(ms);
         const writes = await countWrites();
-        await peekUnderAll(store);
+        await peekUnderEachPolicy(store);
         assert.equal(await countWrites(), writes, `${policy.rules} after ${ms} ms`);
       }
     }
@@ -74,23 +80,23 @@ describe("peeks in Redis", { skip: withoutRedis }, () => {
     store.attach(undefined);
     context.onTestFinished(() => store.detach(undefined));
     await store.ping();
-    const fast = policyOf([tokenBucket({ capacity: 100, refill: "100/s" })]);
+    const fastBucket = policyOf([tokenBucket({ capacity: 100, refill: "100/s" })]);
     /** Returns the time to live of the Redis key with this suffix, in whole hours. */
-    const hoursOf = async (suffix: string) => {
+    const hoursToLive = async (suffix: string) => {
       return Math.round((await server.client.pttl(`life:v3:{api:k}${suffix}`)) / HOUR_MS);
     };
 
-    await store.check({
-      policy: policyOf([slidingLog({ limit: 3, window: "5h" })]),
-      key: "k",
-      cost: 1,
-    });
-    for (let time = 0; time < 2; time += 1) await store.check({ policy: fast, key: "k", cost: 1 });
-    assert.equal(await hoursOf(""), 5, "the key");
-    // The name of a log ends with its window in microseconds.
-    assert.equal(await hoursOf(":sl,18000000000"), 5, "its log");
+    const fiveHourLog = policyOf([slidingLog({ limit: 3, window: "5h" })]);
+    await store.check({ policy: fiveHourLog, key: "k", cost: 1 });
 
-    await store.run({ kind: "block", part: partOf(fast), forUs: 9 * HOUR_MS * 1_000 });
-    assert.equal(await hoursOf(""), 9);
+    // The bucket replaces the log, and alone would keep the key only for seconds.
+    for (let time = 0; time < 2; time += 1)
+      await store.check({ policy: fastBucket, key: "k", cost: 1 });
+    assert.equal(await hoursToLive(""), 5, "the key");
+    // The name of a log ends with its window in microseconds.
+    assert.equal(await hoursToLive(`:sl,${5 * HOUR_MS * 1_000}`), 5, "its log");
+
+    await store.run({ kind: "block", part: partOf(fastBucket), forUs: 9 * HOUR_MS * 1_000 });
+    assert.equal(await hoursToLive(""), 9);
   });
 });

@@ -1,4 +1,8 @@
 // A Redis user with the permissions that SECURITY.md lists can do everything that Tidegate needs.
+//
+// The tests read the ACL rules from that page, and give them to a user of a real Redis. A rule such as "+get" allows a
+// command, and "-get" forbids it. Redis records each rejected command in its ACL LOG, so an empty log proves that no
+// permission was missing, even where Tidegate hides the error.
 
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
@@ -7,6 +11,7 @@ import {
   concurrency,
   createLimiter,
   type Limit,
+  type Limiter,
   leakyBucket,
   slidingLog,
   slidingWindow,
@@ -22,11 +27,11 @@ import {
   startRedisCluster,
   withoutRedis,
 } from "tidegate-test-support/redis-server";
-import { test } from "vitest";
+import { type TestContext, test } from "vitest";
 import { startNode } from "../../../packages/server/test/frontends/admin/support.ts";
 
 const SECURITY = new URL("../../../SECURITY.md", import.meta.url);
-const SCRIPTS = ["tidegate/src", "control/src", "server/src/node/cluster"].map(
+const FOLDERS_WITH_SCRIPTS = ["tidegate/src", "control/src", "server/src/node/cluster"].map(
   (name) => new URL(`../../../packages/${name}/`, import.meta.url),
 );
 
@@ -44,36 +49,34 @@ async function addUser({ client }: RedisServer, rules: string[]): Promise<void> 
 
 const withLogin = (url: string) => url.replace("://", "://tidegate:secret@");
 
-test("a Redis user with the permissions of SECURITY.md can do everything", {
-  skip: withoutRedis,
-}, async (context) => {
-  context.onTestFinished(extendTimeouts());
+/** Starts a Redis whose user "tidegate" has these rules. It stops with the test. */
+async function startWithUser(context: TestContext, rules: string[]): Promise<RedisServer> {
   const redis = await startRedis();
   context.onTestFinished(() => redis.stop());
-  await addUser(redis, documentedRules());
-  const url = withLogin(redis.url);
-  const limiter = createLimiter({
-    store: redisStore({ url }),
-    policies: patient({
-      api: { limits: [tokenBucket({ capacity: 9, refill: "1/h" })] },
-      mixed: {
-        limits: [
-          slidingLog({ limit: 3, window: "50ms" }),
-          slidingWindow({ limit: 90, window: "1h" }),
-          calendarWindow({ limit: 9, per: "day", soft: true }),
-          leakyBucket({ rate: "100/s", queue: 9 }),
-        ],
-      },
-      jobs: { limits: [concurrency({ limit: 3, ttl: "1m" })] },
-      hybrid: {
-        limits: [tokenBucket({ capacity: 20, refill: "1/h" })],
-        coordination: "hybrid",
-        maxOvershoot: 0.1,
-      },
-    }),
-  });
-  context.onTestFinished(() => limiter.close());
+  await addUser(redis, rules);
+  return redis;
+}
 
+const EVERY_KIND_OF_POLICY = patient({
+  api: { limits: [tokenBucket({ capacity: 9, refill: "1/h" })] },
+  mixed: {
+    limits: [
+      slidingLog({ limit: 3, window: "50ms" }),
+      slidingWindow({ limit: 90, window: "1h" }),
+      calendarWindow({ limit: 9, per: "day", soft: true }),
+      leakyBucket({ rate: "100/s", queue: 9 }),
+    ],
+  },
+  jobs: { limits: [concurrency({ limit: 3, ttl: "1m" })] },
+  hybrid: {
+    limits: [tokenBucket({ capacity: 20, refill: "1/h" })],
+    coordination: "hybrid",
+    maxOvershoot: 0.1,
+  },
+});
+
+/** Repeats the calls with varying costs, because new, used and full keys need different Redis commands. */
+async function makeEveryKindOfCall(limiter: Limiter): Promise<void> {
   const key = "k";
   for (let turn = 0; turn < 5; turn += 1) {
     await limiter.check({ policy: "api", key }, { id: `${turn}` });
@@ -87,11 +90,27 @@ test("a Redis user with the permissions of SECURITY.md can do everything", {
     await limiter.refund({ policy: "mixed", key, cost: 1 });
     const permit = await limiter.reserve({ policy: "jobs", key, cost: 1 + (turn % 2) });
     await limiter.extend(permit);
+    // One permit stays held, so later turns find it.
     if (turn !== 2) await limiter.settle(permit);
     await limiter.check({ policy: "hybrid", key, cost: 1 + turn });
   }
   await limiter.reset({ policy: "mixed", key });
   await limiter.ping();
+}
+
+test("a Redis user with the permissions of SECURITY.md can do everything", {
+  skip: withoutRedis,
+}, async (context) => {
+  context.onTestFinished(extendTimeouts());
+  const redis = await startWithUser(context, documentedRules());
+  const url = withLogin(redis.url);
+  const limiter = createLimiter({
+    store: redisStore({ url }),
+    policies: EVERY_KIND_OF_POLICY,
+  });
+  context.onTestFinished(() => limiter.close());
+
+  await makeEveryKindOfCall(limiter);
   await limiter.close();
 
   const log = (await redis.client.call("ACL", "LOG")) as unknown[];
@@ -102,11 +121,10 @@ test("trap 24: a ping fails without a permission that the policies need", {
   skip: withoutRedis,
 }, async (context) => {
   context.onTestFinished(extendTimeouts());
-  const redis = await startRedis();
-  context.onTestFinished(() => redis.stop());
+  // A sliding log needs RPUSH, and a concurrency limit ZADD.
+  const rules = documentedRules().filter((rule) => rule !== "+rpush" && rule !== "+zadd");
+  const redis = await startWithUser(context, rules);
   const url = withLogin(redis.url);
-  const rules = documentedRules().filter((rule) => !/^\+(rpush|zadd)$/.test(rule));
-  await addUser(redis, rules);
 
   const ping = async (limit: Limit) => {
     const limiter = createLimiter({
@@ -133,9 +151,7 @@ test("trap 24: a ping fails without a permission that the policies need", {
 test("a user who may check, but not count the nodes, gets one warning", {
   skip: withoutRedis,
 }, async (context) => {
-  const redis = await startRedis();
-  context.onTestFinished(() => redis.stop());
-  await addUser(redis, [...documentedRules(), "-zcount"]);
+  const redis = await startWithUser(context, [...documentedRules(), "-zcount"]);
   const warnings: string[] = [];
   const limits = [tokenBucket({ capacity: 9, refill: "1/s" })];
   const limiter = createLimiter({
@@ -146,6 +162,7 @@ test("a user who may check, but not count the nodes, gets one warning", {
   context.onTestFinished(() => limiter.close());
 
   await eventually(async () => {
+    // An entry of the log begins with the number of times that its command was rejected.
     const [entry] = (await redis.client.call("ACL", "LOG")) as [field: "count", count: number][];
     assert.ok(entry && entry[1] >= 2, "two announcements were rejected");
   });
@@ -177,20 +194,25 @@ test("in a Redis Cluster the user needs the two commands that SECURITY.md adds",
   });
 });
 
-/** Commands that clients send themselves: script calls and the handshake. */
-const SENT_BY_CLIENTS = ["eval", "evalsha", "ping"];
-
-test("SECURITY.md lists exactly the commands of the scripts", () => {
+/** Returns the command of each `call('NAME'` in the sources, in lower case. */
+function commandsInScripts(): string[] {
   // Short scripts are in the TypeScript files.
-  const files = SCRIPTS.flatMap((folder) =>
+  const files = FOLDERS_WITH_SCRIPTS.flatMap((folder) =>
     readdirSync(folder, { recursive: true })
       .map(String)
       .filter((name) => /\.(lua|ts)$/.test(name))
       .map((name) => readFileSync(new URL(name, folder), "utf8")),
   );
-  const called = files
+  return files
     .flatMap((text) => [...text.matchAll(/\bcall\('([A-Z]+)'/g)])
     .map((match) => match[1]!.toLowerCase());
+}
+
+/** Commands that clients send themselves: script calls and the handshake. */
+const SENT_BY_CLIENTS = ["eval", "evalsha", "ping"];
+
+test("SECURITY.md lists exactly the commands of the scripts", () => {
+  const called = commandsInScripts();
 
   const rules = documentedRules().filter((rule) => rule.startsWith("+"));
   assert.deepEqual(
@@ -203,20 +225,21 @@ test("services with these permissions exchange changes and reports", {
   tags: "long",
   skip: withoutRedis,
 }, async (context) => {
-  const redis = await startRedis();
-  context.onTestFinished(() => redis.stop());
-  await addUser(redis, documentedRules());
+  const redis = await startWithUser(context, documentedRules());
   const store = withLogin(redis.url);
-  const [one, other] = [await startNode(context, { store }), await startNode(context, { store })];
+  const [changedNode, otherNode] = [
+    await startNode(context, { store }),
+    await startNode(context, { store }),
+  ];
 
-  await eventually(() => one.override({ key: "a", blocked: true }));
+  await eventually(() => changedNode.override({ key: "a", blocked: true }));
   await eventually(async () => {
     assert.deepEqual(
-      (await one.status()).nodes.map(({ revision }) => revision),
+      (await changedNode.status()).nodes.map(({ revision }) => revision),
       [1, 1],
     );
   });
-  await other.service.drain();
+  await otherNode.service.drain();
 
   assert.deepEqual(await redis.client.call("ACL", "LOG"), []);
 });
@@ -224,9 +247,7 @@ test("services with these permissions exchange changes and reports", {
 test("an application with these permissions appears on the dashboard", {
   skip: withoutRedis,
 }, async (context) => {
-  const redis = await startRedis();
-  context.onTestFinished(() => redis.stop());
-  await addUser(redis, documentedRules());
+  const redis = await startWithUser(context, documentedRules());
   // The first heartbeat deletes this expired version.
   await redis.client.zadd("tidegate:{admin}:heartbeats", 1, "old");
   const url = withLogin(redis.url);

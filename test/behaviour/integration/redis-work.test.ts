@@ -1,5 +1,8 @@
-// Features of the Redis store alone, beyond plain checks: one call per tick, expiry of every kind of key, differing
-// clocks, and bounded logs.
+// What the Redis store does for calls other than plain checks: reservations, permits, refunds and sliding logs. These
+// need more Redis keys: ":sl" is a log, ":cc" has the permits, and ":id:" is a record, the stored answer to a request
+// with an id. The tests look into a real Redis for the calls, the keys and their expiries. The first suite shares a
+// limiter without a failure policy, and the second sets the clocks by hand. A "trap" is an entry in the list of
+// test/README.md.
 
 import assert from "node:assert/strict";
 import {
@@ -40,6 +43,14 @@ const policies = {
   },
 };
 
+const HOUR_US = 3_600_000_000;
+/** A day, and the two seconds by which a key may outlive its state. */
+const MAX_TTL_MS = 86_402_000;
+
+/** The list of nodes, and the keys with which the store tests its connection. */
+const HOUSEKEEPING_NAME = /^tidegate:(nodes|\{ping\}(:.+)?)$/s;
+/** The key of a policy, or its log, its permits or one of its records. */
+const POLICY_KEY_NAME = /^tidegate:v3:\{(bucket|log|mixed|job):[^}]+\}(:sl,\d+|:cc|:id:.+)?$/s;
 /** The Redis key of a log ends with its window in microseconds. */
 const HOURLY_LOG = ":sl,3600000000";
 
@@ -49,6 +60,7 @@ beforeAll(ignorePauses);
 describe("work in Redis", { skip: withoutRedis }, () => {
   let server: RedisServer;
   let limiter: Limiter;
+  /** Each call of the store to Redis, such as "evalsha ok". */
   const operations: string[] = [];
   beforeAll(async () => {
     server = await startRedis();
@@ -59,7 +71,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
         storeCalled: (operation, status) => operations.push(`${operation} ${status}`),
       } as InternalTelemetry,
     });
-    // Both scripts are loaded after this.
+    // Connects, and loads the script.
     await Promise.all(["log", "bucket"].map((policy) => limiter.check({ policy, key: "warm" })));
   });
   afterAll(async () => {
@@ -86,18 +98,19 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     assert.equal((await limiter.settle(oldest, 1)).remaining, 999 - 100 * 2 - 1);
 
     const stats = await server.client.info("commandstats");
-    assert.ok(Number(/cmdstat_lindex:calls=(\d+)/.exec(stats)![1]) < 20, stats);
+    const logReads = Number(/cmdstat_lindex:calls=(\d+)/.exec(stats)![1]);
+    assert.ok(logReads < 20, stats);
     assert.match(stats, /cmdstat_zrangebyscore/);
   });
 
   test("a reservation that another store denies returns its slot in a leaky bucket", async () => {
     const limits = [leakyBucket({ rate: "1/h", queue: 0 })];
     const paced = { policy: "bucket", key: "k", limits };
-    const own = { policy: "own", key: "k" };
+    const localRequest = { policy: "own", key: "k" };
     limiter.setPolicy("own", { coordination: "local", limits });
-    await limiter.check(own);
+    await limiter.check(localRequest);
 
-    assert.equal((await limiter.reserve([paced, own])).allowed, false);
+    assert.equal((await limiter.reserve([paced, localRequest])).allowed, false);
     assert.equal((await limiter.check(paced)).allowed, true);
   });
 
@@ -127,12 +140,12 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     ]);
     assert.equal(operations.length, 2);
 
-    const every = Array.from({ length: 64 }, (_, index) => ({
+    const listOf64 = Array.from({ length: 64 }, (_, index) => ({
       policy: "bucket",
       key: `e${index}`,
     }));
-    await Promise.all([limiter.check(every), limiter.check(every), limiter.check(every)]);
-    assert.equal(operations.length, 4, "two of 64 keys are a call of 128");
+    await Promise.all([limiter.check(listOf64), limiter.check(listOf64), limiter.check(listOf64)]);
+    assert.equal(operations.length, 4, "a call has 128 keys at most, so three lists need two more");
   });
 
   test("checks and work of one key run in call order", async () => {
@@ -207,45 +220,21 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     });
     context.onTestFinished(() => hybrid.close());
 
-    for (let round = 0; round < 6; round += 1) {
-      for (const key of ["a", "b}%", "\0\n"]) {
-        const held = await limiter.reserve({ policy: "job", key });
-        const reserved = await limiter.reserve({ policy: "bucket", key, cost: 5 }, { ttl: "1d" });
-        const logged = await limiter.reserve({ policy: "mixed", key, cost: 2 }, { ttl: "10s" });
-        await limiter.check({ policy: "log", key }, { id: `id${round}` });
-        await limiter.check(
-          [
-            { policy: "log", key },
-            { policy: "mixed", key: "m" },
-          ],
-          { id: `every${round}` },
-        );
-        await limiter.extend(held);
-        if (round % 2 === 0) await limiter.settle(held);
-        await limiter.settle(reserved, round);
-        await limiter.settle(logged, 3 * round);
-        await limiter.refund({ policy: "log", key, cost: round });
-        if (round === 3) await limiter.reset({ policy: "mixed", key });
-        await hybrid.check({ policy: "bucket", key });
-      }
-    }
+    await writeEveryKindOfKey(limiter, hybrid);
 
     const names = await server.client.keys("*");
     assert.ok(names.length > 20, names.join("\n"));
-    // The limiter of the key "ping" checks the connection.
-    const known =
-      /^tidegate:(nodes|\{ping\}(:.+)?)$|^tidegate:v3:\{(bucket|log|mixed|job):[^}]+\}(:sl,\d+|:cc|:id:.+)?$/s;
     for (const name of names) {
-      assert.match(name, known);
+      assert.ok(HOUSEKEEPING_NAME.test(name) || POLICY_KEY_NAME.test(name), name);
       const ttlMs = await server.client.pttl(name);
       // -1 is no expiry, and -2 a key that has expired since.
-      assert.ok(ttlMs !== -1 && ttlMs <= 86_402_000, `${name} expires in ${ttlMs} ms`);
+      assert.ok(ttlMs !== -1 && ttlMs <= MAX_TTL_MS, `${name} expires in ${ttlMs} ms`);
     }
 
     for (const kind of [":sl,", ":cc", ":id:"]) {
       assert.ok(
         names.some((name) => name.includes(`}${kind}`)),
-        `there are such as ${kind}`,
+        `no key of the kind ${kind} was written`,
       );
     }
   });
@@ -284,7 +273,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
   });
 
   test("acquiring, extending and releasing a permit does not read all held ones", async () => {
-    const several = await limiter.reserve({ policy: "crowd", key: "k", cost: 7 });
+    const largePermit = await limiter.reserve({ policy: "crowd", key: "k", cost: 7 });
     await Promise.all(
       Array.from({ length: 300 }, () => limiter.reserve({ policy: "crowd", key: "k" })),
     );
@@ -295,7 +284,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     const stats = await server.client.info("commandstats");
     assert.doesNotMatch(stats, /cmdstat_z(rev)?range(byscore)?:/);
 
-    for (const held of [permit, several]) {
+    for (const held of [permit, largePermit]) {
       assert.equal(await limiter.extend(held), true);
       assert.equal((await limiter.settle(held)).settled, true);
     }
@@ -307,6 +296,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     const [first, last] = await Promise.all([limiter.reserve(request), limiter.reserve(request)]);
 
     await limiter.settle(first);
+    // The key, and its set of permits.
     assert.equal(await server.client.dbsize(), 2);
     await limiter.settle(last);
     assert.equal(await server.client.dbsize(), 0);
@@ -316,7 +306,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     const held = await limiter.reserve({ policy: "log", key: "k", cost: 2 }, { ttl: "1m" });
 
     const [, again] = await Promise.all([limiter.settle(held, 5), limiter.settle(held, 5)]);
-    assert.equal(again.remaining, 15);
+    assert.equal(again.remaining, 20 - 5);
     const [record] = await server.client.keys("*:id:*");
     assert.ok((await server.client.pttl(record!)) > 0);
   });
@@ -326,6 +316,7 @@ describe("work in Redis", { skip: withoutRedis }, () => {
     for (let index = 0; index < 30; index += 1) await limiter.check({ policy: "log", key: "k" });
     assert.equal(await server.client.llen(`${name}${HOURLY_LOG}`), 20);
 
+    // Make room for three reservations of one unit, and settle each for nine.
     await limiter.refund({ policy: "log", key: "k", cost: 3 });
     for (let index = 0; index < 3; index += 1) {
       const reservation = await limiter.reserve({ policy: "log", key: "k" });
@@ -363,13 +354,13 @@ describe("work on clocks that differ", { skip: withoutRedis }, () => {
   });
 
   test("a calendar window is right near its end, for any difference between the clocks", async () => {
-    const hourUs = 3_600_000_000;
     const midnightUs = Date.UTC(2026, 4, 2) * 1_000;
     const bucket = createPolicy("bucket", policies.bucket);
     const daily = createPolicy("daily", { limits: [calendarWindow({ limit: 5, per: "day" })] });
+    // Whole hours around midnight, and the millisecond before each.
     const offsets = [-3, -2, -1, 0, 1, 2].flatMap((hours) => [
-      hours * hourUs - 1_000,
-      hours * hourUs,
+      hours * HOUR_US - 1_000,
+      hours * HOUR_US,
     ]);
 
     for (const nodeUs of offsets) {
@@ -378,13 +369,13 @@ describe("work on clocks that differ", { skip: withoutRedis }, () => {
         await setRedisClock(server, midnightUs + redisUs);
         const store = openManualRedis(server, clock, `${nodeUs}:${redisUs}`);
         // If the call is repeated with other boundaries, its first key must not be charged twice.
-        const [first, second] = await Promise.all(
+        const [ofBucket, ofDaily] = await Promise.all(
           [bucket, daily].map((policy) => store.check({ policy, key: "k", cost: 1 })),
         );
 
-        const leftUs = redisUs < 0 ? -redisUs : 24 * hourUs - redisUs;
-        assert.equal(first!.remaining, 99);
-        assert.equal(second!.resetAfterMs, leftUs / 1_000);
+        const untilMidnightUs = redisUs < 0 ? -redisUs : 24 * HOUR_US - redisUs;
+        assert.equal(ofBucket!.remaining, 99);
+        assert.equal(ofDaily!.resetAfterMs, untilMidnightUs / 1_000);
       }
     }
   });
@@ -405,13 +396,39 @@ describe("work on clocks that differ", { skip: withoutRedis }, () => {
       const decision = await store.check({ policy, key: "k", cost: 2 });
       assert.partialDeepStrictEqual(decision, { allowed: true, remaining: 3 });
       // The day has 23 hours in Berlin, since clocks go forward: it is 14:00 there, ten hours before midnight.
-      assert.equal(decision.resetAfterMs, 10 * 3_600_000);
+      assert.equal(decision.resetAfterMs, (10 * HOUR_US) / 1_000);
 
-      await setRedisClock(server, redisUs + 10 * 3_600_000_000 - 1);
+      await setRedisClock(server, redisUs + 10 * HOUR_US - 1);
       assert.equal((await store.check({ policy, key: "k", cost: 4 })).allowed, false);
-      await setRedisClock(server, redisUs + 10 * 3_600_000_000);
+      await setRedisClock(server, redisUs + 10 * HOUR_US);
       assert.equal((await store.check({ policy, key: "k", cost: 4 })).allowed, true);
       await setRedisClock(server, redisUs);
     }
   });
 });
+
+/** Makes each kind of call on plain and awkward keys. Some permits stay held, and one round resets a key. */
+async function writeEveryKindOfKey(limiter: Limiter, hybrid: Limiter): Promise<void> {
+  for (let round = 0; round < 6; round += 1) {
+    for (const key of ["a", "b}%", "\0\n"]) {
+      const held = await limiter.reserve({ policy: "job", key });
+      const reserved = await limiter.reserve({ policy: "bucket", key, cost: 5 }, { ttl: "1d" });
+      const logged = await limiter.reserve({ policy: "mixed", key, cost: 2 }, { ttl: "10s" });
+      await limiter.check({ policy: "log", key }, { id: `id${round}` });
+      await limiter.check(
+        [
+          { policy: "log", key },
+          { policy: "mixed", key: "m" },
+        ],
+        { id: `every${round}` },
+      );
+      await limiter.extend(held);
+      if (round % 2 === 0) await limiter.settle(held);
+      await limiter.settle(reserved, round);
+      await limiter.settle(logged, 3 * round);
+      await limiter.refund({ policy: "log", key, cost: round });
+      if (round === 3) await limiter.reset({ policy: "mixed", key });
+      await hybrid.check({ policy: "bucket", key });
+    }
+  }
+}

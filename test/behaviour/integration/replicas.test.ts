@@ -1,5 +1,7 @@
-// A store that waits for replicas, on real servers: a confirmed count is on the replica, and without a replica the
-// failure policy answers.
+// With `replicas: 1`, the store follows its writes with the Redis command WAIT, which blocks until a replica has them.
+// So a check that the store decides (source "store") survives a failover. If no replica confirms it, the failure policy
+// answers, which here denies (source "fail-closed"). The tests use real servers; SIGSTOP freezes one, and SIGCONT thaws
+// it.
 
 import assert from "node:assert/strict";
 import { Redis } from "ioredis";
@@ -23,7 +25,7 @@ import { redisKey } from "../../../packages/tidegate/test/support/redis-key.ts";
 
 const limits = [fixedWindow({ limit: 1_000, window: "24h" })];
 
-function open(options: RedisStoreOptions): Limiter {
+function openLimiter(options: RedisStoreOptions): Limiter {
   return createLimiter({
     store: redisStore({ ...options, replicas: 1 }),
     policies: patient({ api: { limits } }),
@@ -31,16 +33,16 @@ function open(options: RedisStoreOptions): Limiter {
 }
 
 /** Lets a replica start at once. */
-const AT_ONCE = ["--repl-diskless-sync-delay", "0"];
+const SYNC_AT_ONCE = ["--repl-diskless-sync-delay", "0"];
 
 /** The first of a Cluster's three masters has a third of the 16,384 slots. */
 const FIRST_MASTER_SLOTS = 5_461;
 
 /** Starts a server with a replica that has received everything. Both stop with the test. */
-async function startPair(
+async function startWithReplica(
   context: TestContext,
 ): Promise<{ master: RedisServer; replica: RedisServer }> {
-  const master = await startRedis({ args: AT_ONCE });
+  const master = await startRedis({ args: SYNC_AT_ONCE });
   const replica = await startRedis({ args: ["--replicaof", "127.0.0.1", String(master.port)] });
   await eventually(async () => {
     assert.match(await replica.client.info("replication"), /master_link_status:up/);
@@ -66,13 +68,34 @@ async function sourceOf(limiter: Limiter, key = "k"): Promise<string> {
   return (await limiter.check({ policy: "api", key })).source;
 }
 
+async function untilStoreDecides(limiter: Limiter, key = "k"): Promise<void> {
+  await eventually(async () => assert.equal(await sourceOf(limiter, key), "store"));
+}
+
+const slotOfKey = (key: string) => slotOf(redisKey("tidegate", "api", key));
+
+/** Moves the slot of a key. While the move is under way, the origin redirects with ASK, and afterwards with MOVED. */
+async function redirect(
+  key: string,
+  origin: RedisServer,
+  target: RedisServer,
+  redirection: "ASK" | "MOVED",
+): Promise<void> {
+  const setSlot = async (server: RedisServer, state: string, other: RedisServer) =>
+    server.client.call("CLUSTER", "SETSLOT", slotOfKey(key), state, await idOf(other));
+  await setSlot(target, "IMPORTING", origin);
+  await setSlot(origin, "MIGRATING", target);
+  if (redirection === "MOVED")
+    for (const server of [target, origin]) await setSlot(server, "NODE", target);
+}
+
 describe("replicas: 1", { skip: withoutRedis }, () => {
   test("a replica has every count before the check is answered", async (context) => {
-    const { master, replica } = await startPair(context);
-    const limiter = open({ url: master.url });
+    const { master, replica } = await startWithReplica(context);
+    const limiter = openLimiter({ url: master.url });
     context.onTestFinished(() => limiter.close());
     const name = redisKey("tidegate", "api", "k");
-    await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
+    await untilStoreDecides(limiter);
 
     for (let index = 0; index < 50; index += 1) {
       // A busy machine may time out. Then there is no promise.
@@ -83,42 +106,43 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
   });
 
   test("a busy tick stays one call, because a second would wait behind the WAIT of the first", async (context) => {
-    const { master } = await startPair(context);
+    const { master } = await startWithReplica(context);
     const sent = vi.spyOn(master.client, "sendCommand");
-    const limiter = open({ client: master.client });
+    const limiter = openLimiter({ client: master.client });
     context.onTestFinished(() => limiter.close());
     const requests = Array.from({ length: 40 }, (_, key) => ({ policy: "api", key: `${key}` }));
-    await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
+    await untilStoreDecides(limiter);
     await limiter.checkEach(requests);
 
     sent.mockClear();
     await limiter.checkEach(requests);
 
+    // The third argument of EVALSHA is its first key.
     const checks = sent.mock.calls.filter((call) => `${call[0].args[2]}`.includes("{api:"));
     assert.equal(checks.length, 1);
   });
 
   const clients = {
-    "a url": async ({ url }: RedisServer) => ({ options: { url }, end: () => {} }),
+    "a url": async ({ url }: RedisServer) => ({ options: { url }, disconnect: () => {} }),
     ioredis: async ({ port }: RedisServer) => {
       const client = new Redis({ port }).on("error", () => {});
-      return { options: { client }, end: () => client.disconnect() };
+      return { options: { client }, disconnect: () => client.disconnect() };
     },
     redis: async ({ url }: RedisServer) => {
       const client = createClient({ url }).on("error", () => {});
       await client.connect();
-      return { options: { client }, end: () => client.destroy() };
+      return { options: { client }, disconnect: () => client.destroy() };
     },
   };
   for (const [name, connect] of Object.entries(clients)) {
     test(`${name}: while the replica is frozen, the failure policy answers`, {
       tags: "long",
     }, async (context) => {
-      const { master, replica } = await startPair(context);
-      const { options, end } = await connect(master);
-      const limiter = open(options);
-      context.onTestFinished(() => limiter.close().then(end));
-      await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
+      const { master, replica } = await startWithReplica(context);
+      const { options, disconnect } = await connect(master);
+      const limiter = openLimiter(options);
+      context.onTestFinished(() => limiter.close().then(disconnect));
+      await untilStoreDecides(limiter);
 
       process.kill(replica.pid, "SIGSTOP");
       for (let index = 0; index < 10; index += 1) {
@@ -130,17 +154,17 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
       );
 
       process.kill(replica.pid, "SIGCONT");
-      await eventually(async () => assert.equal(await sourceOf(limiter, "new"), "store"));
+      await untilStoreDecides(limiter, "new");
     });
   }
 
   // A new connection has written nothing, so Redis 8 and Valkey would confirm at once.
   test("ioredis does not repeat a WAIT on a new connection", async (context) => {
-    const { master, replica } = await startPair(context);
-    const { options, end } = await clients.ioredis(master);
-    const limiter = open(options);
-    context.onTestFinished(() => limiter.close().then(end));
-    await eventually(async () => assert.equal(await sourceOf(limiter), "store"));
+    const { master, replica } = await startWithReplica(context);
+    const { options, disconnect } = await clients.ioredis(master);
+    const limiter = openLimiter(options);
+    context.onTestFinished(() => limiter.close().then(disconnect));
+    await untilStoreDecides(limiter);
     const sent = vi.spyOn(options.client, "sendCommand");
     const name = redisKey("tidegate", "api", "lost");
 
@@ -152,76 +176,80 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     process.kill(replica.pid, "SIGCONT");
 
     assert.equal(source, "fail-closed");
-    const waits = sent.mock.calls.map((call) => call[0]).filter((one) => one.name === "WAIT");
+    const waits = sent.mock.calls
+      .map((call) => call[0])
+      .filter((command) => command.name === "WAIT");
+    // To repeat a command, ioredis would send the same object again.
     assert.equal(new Set(waits).size, waits.length);
   });
 
   test("in a Cluster, each node waits for its own replica", { tags: "long" }, async (context) => {
-    const cluster = await startRedisCluster(() => AT_ONCE);
+    const cluster = await startRedisCluster(() => SYNC_AT_ONCE);
     context.onTestFinished(() => cluster.stop());
     await addReplica(cluster.nodes[0]!, context);
-    const limiter = open({ url: cluster.url });
+    const limiter = openLimiter({ url: cluster.url });
     context.onTestFinished(() => limiter.close());
     const keys = Array.from({ length: 12 }, (_, index) => `key-${index}`);
-    const isFirst = (key: string) => slotOf(redisKey("tidegate", "api", key)) < FIRST_MASTER_SLOTS;
-    const [replicated, alone] = [keys.filter(isFirst), keys.filter((key) => !isFirst(key))];
-    assert.ok(replicated.length > 0 && alone.length > 0);
+    const isFirst = (key: string) => slotOfKey(key) < FIRST_MASTER_SLOTS;
+    const [replicated, unreplicated] = [keys.filter(isFirst), keys.filter((key) => !isFirst(key))];
+    assert.ok(replicated.length > 0 && unreplicated.length > 0);
 
     await eventually(async () => {
       for (const key of replicated) assert.equal(await sourceOf(limiter, key), "store");
     });
-    for (const key of alone) assert.equal(await sourceOf(limiter, key), "fail-closed");
+    for (const key of unreplicated) assert.equal(await sourceOf(limiter, key), "fail-closed");
   });
 
   test("a check that a Cluster redirects waits for the replica of its new node", {
     tags: "long",
   }, async (context) => {
-    const cluster = await startRedisCluster(() => AT_ONCE);
+    const cluster = await startRedisCluster(() => SYNC_AT_ONCE);
     context.onTestFinished(() => cluster.stop());
-    const [first, replicated, alone] = cluster.nodes as [RedisServer, RedisServer, RedisServer];
-    for (const master of [first, replicated]) await addReplica(master, context);
-    const limiter = open({ url: cluster.url });
+    const [origin, replicated, unreplicated] = cluster.nodes as [
+      RedisServer,
+      RedisServer,
+      RedisServer,
+    ];
+    for (const master of [origin, replicated]) await addReplica(master, context);
+    const limiter = openLimiter({ url: cluster.url });
     context.onTestFinished(() => limiter.close());
-    const slotOfKey = (key: string) => slotOf(redisKey("tidegate", "api", key));
     const keys = Array.from({ length: 60 }, (_, index) => `key-${index}`);
-    const ofFirst = keys.filter((key) => slotOfKey(key) < FIRST_MASTER_SLOTS);
+    const originKeys = keys.filter((key) => slotOfKey(key) < FIRST_MASTER_SLOTS);
     // A key of each master that has a replica.
-    const probes = [ofFirst.pop()!, keys.find((key) => Math.floor(slotOfKey(key) / 5_462) === 1)!];
+    const probes = [
+      originKeys.pop()!,
+      keys.find((key) => Math.floor(slotOfKey(key) / 5_462) === 1)!,
+    ];
 
     for (const { target, expected } of [
       { target: replicated, expected: "store" },
-      { target: alone, expected: "fail-closed" },
+      { target: unreplicated, expected: "fail-closed" },
     ]) {
-      for (const redirection of ["ASK", "MOVED"]) {
+      for (const redirection of ["ASK", "MOVED"] as const) {
         await eventually(async () => {
           for (const key of probes) assert.equal(await sourceOf(limiter, key), "store");
         });
-        const key = ofFirst.pop()!;
-        const setSlot = async (server: RedisServer, state: string, other: RedisServer) =>
-          server.client.call("CLUSTER", "SETSLOT", slotOfKey(key), state, await idOf(other));
-        await setSlot(target, "IMPORTING", first);
-        await setSlot(first, "MIGRATING", target);
-        if (redirection === "MOVED")
-          for (const server of [target, first]) await setSlot(server, "NODE", target);
+        const key = originKeys.pop()!;
+        await redirect(key, origin, target, redirection);
 
         assert.equal(await sourceOf(limiter, key), expected, redirection);
       }
     }
 
     // Without a connection to the old node, ioredis sends a call and its WAIT to any two nodes.
-    const others = Array.from({ length: 16 }, () => open({ url: cluster.url }));
+    // Sixteen limiters try it, so that some pick a node with a replica for the WAIT.
+    const limiters = Array.from({ length: 16 }, () => openLimiter({ url: cluster.url }));
     context.onTestFinished(async () => {
-      await Promise.all(others.map((other) => other.close()));
+      await Promise.all(limiters.map((other) => other.close()));
     });
-    for (const other of others)
-      await eventually(async () => assert.equal(await sourceOf(other, probes[0]), "store"));
-    const key = ofFirst.pop()!;
-    const id = await idOf(alone);
-    for (const { client } of [alone, first, replicated])
+    for (const other of limiters) await untilStoreDecides(other, probes[0]);
+    const key = originKeys.pop()!;
+    const id = await idOf(unreplicated);
+    for (const { client } of [unreplicated, origin, replicated])
       await client.call("CLUSTER", "SETSLOT", slotOfKey(key), "NODE", id);
-    await first.client.call("CLIENT", "KILL", "TYPE", "normal");
+    await origin.client.call("CLIENT", "KILL", "TYPE", "normal");
     await settled();
-    const sources = await Promise.all(others.map((other) => sourceOf(other, key)));
+    const sources = await Promise.all(limiters.map((other) => sourceOf(other, key)));
     assert.deepEqual(new Set(sources), new Set(["fail-closed"]));
   });
 
@@ -229,7 +257,7 @@ describe("replicas: 1", { skip: withoutRedis }, () => {
     const pool = createClientPool({ url: "redis://127.0.0.1:1" });
     const cluster = createCluster({ rootNodes: [{ url: "redis://127.0.0.1:1" }] });
     for (const client of [pool, cluster]) {
-      assert.throws(() => open({ client }), /replicas needs a client with one connection/);
+      assert.throws(() => openLimiter({ client }), /replicas needs a client with one connection/);
     }
   });
 });

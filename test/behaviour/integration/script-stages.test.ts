@@ -1,12 +1,14 @@
-// Both stages of the Redis script give the same answers, and store the same bytes with the same expiries.
-// The differential test compares only answers, and replaces the expiries.
+// The Redis script has two stages. The first is a fast path for plain buckets and windows. The second can run every
+// command, and goes on where the first has stopped. This test sends random calls to the script, and to a copy whose
+// first stage is switched off. Both must give the same answers, and store the same bytes with the same expiries. (The
+// differential test compares only answers.)
 
 import assert from "node:assert/strict";
 import { calendarWindow, fixedWindow, slidingWindow, tokenBucket } from "tidegate";
 import { fc } from "tidegate-test-support/fast-check";
 import { openManualRedis, setRedisClock } from "tidegate-test-support/manual-redis";
 import { nameTwins } from "tidegate-test-support/name-twins";
-import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
+import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { sized } from "tidegate-test-support/size";
 import type { StoreProtocol } from "tidegate-test-support/stores";
 import { test } from "vitest";
@@ -23,39 +25,78 @@ const LIMITS = [
 ];
 
 /** The calls that hold units, repeated so that they are drawn more often. */
-const HOLDING = ["reserve", "reserve", "reserve", "settle", "settle"];
+const RESERVATION_CALLS = ["reserve", "reserve", "reserve", "settle", "settle"];
 
-const steps = fc.array(
+const histories = fc.array(
   fc.record({
+    // Around a whole second, by which expiries move, and beyond the windows of 2 s.
     passUs: fc.constantFrom(0, 1, 300_000, 999_999, 1_000_000, 3_000_000, 6_000_000),
-    call: fc.constantFrom("check", "check", "list", "reset", ...HOLDING),
+    call: fc.constantFrom("check", "check", "list", "reset", ...RESERVATION_CALLS),
+    // Up to one more than a limit of 20.
     units: fc.integer({ min: 0, max: 21 }),
     caller: fc.constantFrom("a", "b"),
   }),
   { minLength: 10, maxLength: 40 },
 );
-type Step = typeof steps extends fc.Arbitrary<(infer One)[]> ? One : never;
+type Step = typeof histories extends fc.Arbitrary<(infer Item)[]> ? Item : never;
 
-function run(store: StoreProtocol, policy: Policy, key: string, { call, units, caller }: Step) {
+const RESERVATION_TTL_US = 2_000_000;
+
+/** Sends the call of a step, and returns its answer. */
+function sendCall(
+  store: StoreProtocol,
+  policy: Policy,
+  key: string,
+  { call, units, caller }: Step,
+) {
   const part = { policy, key, cost: units };
   if (call === "check") return store.check({ policy, key, cost: units });
   if (call === "list") return store.run({ kind: "take", parts: [part] });
   if (call === "reset") return store.run({ kind: "reset", part });
 
+  // Each caller has only two ids, so that retries and settlements often find a reservation.
   const id = `${caller}${units % 2}`;
-  const partsOf = (used?: number) =>
-    (caller === "a" ? [key] : [`${key}-2`, key]).map((own) => ({ ...part, key: own, used }));
+  // Caller "a" reserves one key, and "b" two at once.
+  const keys = caller === "a" ? [key] : [`${key}-2`, key];
+  const partsOf = (used?: number) => keys.map((partKey) => ({ ...part, key: partKey, used }));
   if (call === "settle") return store.run({ kind: "settle", parts: partsOf(1), id });
 
-  const record = { id, ttlUs: 2_000_000, fresh: false, holds: true };
+  const record = { id, ttlUs: RESERVATION_TTL_US, fresh: false, holds: true };
   const reserved = store.run({ kind: "take", parts: partsOf(), record, receiptUs: record.ttlUs });
   // An id may have been used for another cost. Both stages must then give the same error.
   return Promise.resolve(reserved).catch(({ code }) => code);
 }
 
-function replace(text: string, old: string, by: string): string {
-  assert.ok(text.includes(old), `the script has ${old}`);
-  return text.replaceAll(old, by);
+function patch(script: string, original: string, replacement: string): string {
+  assert.ok(script.includes(original), `the script has ${original}`);
+  return script.replaceAll(original, replacement);
+}
+
+/** The manual clock replaces the real expiries. So this copies each to the key "NAME:ends", where it can be read. */
+function withVisibleExpiries(script: string): string {
+  const expire = "call('PEXPIREAT', key, lastExpiryText)";
+  return patch(script, expire, `call('SET', key .. ':ends', lastExpiryText) ${expire}`);
+}
+
+/** Empties the first stage's loop over the keys, and sets `nextKey`, at which the second goes on, to the first key. */
+function withoutFirstStage(script: string): string {
+  return patch(script, "for position = 1, #values do", "nextKey = 1 for position = 1, 0 do");
+}
+
+/** Opens a store with this script. Returns a function that runs a step, and reads what it has left in Redis. */
+function openObserved(
+  server: RedisServer,
+  clock: { now(): number },
+  prefix: string,
+  script: string,
+) {
+  const store = openManualRedis(server, clock, prefix, script);
+  return async (policy: Policy, key: string, step: Step) => {
+    const answer = await sendCall(store, policy, key, step);
+    const name = createKeyNames(prefix, undefined)(policy.name, key);
+    const [value, expiry] = await server.client.mgetBuffer(name, `${name}:ends`);
+    return { answer, value, expiry };
+  };
 }
 
 test("both stages of the script agree", { skip: withoutRedis }, async (context) => {
@@ -63,40 +104,28 @@ test("both stages of the script agree", { skip: withoutRedis }, async (context) 
   context.onTestFinished(() => server.stop());
 
   let nowUs = Date.UTC(2026, 0, 1) * 1_000;
-  // Both scripts copy each expiry to a key of its own, where it can be compared.
-  const expire = "call('PEXPIREAT', key, lastExpiryText)";
-  const both = replace(
-    SCRIPT.text,
-    expire,
-    `call('SET', key .. ':ends', lastExpiryText) ${expire}`,
-  );
-  // This one skips the loop of the first stage, so the second gets all the work.
-  const second = replace(
-    both,
-    "for position = 1, #values do",
-    "nextKey = 1 for position = 1, 0 do",
-  );
-  const open = (prefix: string, text: string) => {
-    return { prefix, store: openManualRedis(server, { now: () => nowUs }, prefix, text) };
-  };
-  const sides = [open("both", both), open("second", second)];
+  const clock = { now: () => nowUs };
+  const script = withVisibleExpiries(SCRIPT.text);
+  const runInBothStages = openObserved(server, clock, "both", script);
+  const runInSecondStage = openObserved(server, clock, "second", withoutFirstStage(script));
 
-  let keys = 0;
-  const limits = fc.shuffledSubarray(LIMITS, { minLength: 1, maxLength: 2 }).map(nameTwins);
-  const policies = limits.map((own) => createPolicy("api", { limits: own }));
-  const property = fc.property(policies, steps, async (policy, history) => {
-    const key = `k${keys}`;
-    keys += 1;
+  const policies = fc
+    .shuffledSubarray(LIMITS, { minLength: 1, maxLength: 2 })
+    .map(nameTwins)
+    .map((limits) => createPolicy("api", { limits }));
+
+  let keyCount = 0;
+  const property = fc.property(policies, histories, async (policy, history) => {
+    const key = `k${keyCount}`;
+    keyCount += 1;
+
     for (const step of history) {
       nowUs += step.passUs;
       await setRedisClock(server, nowUs);
-      const seen = sides.map(async ({ prefix, store }) => {
-        const answer = await run(store, policy, key, step);
-        const name = createKeyNames(prefix, undefined)(policy.name, key);
-        const [value, expiry] = await server.client.mgetBuffer(name, `${name}:ends`);
-        return { answer, value, expiry };
-      });
-      assert.deepEqual(await seen[0], await seen[1]);
+
+      const withFastPath = runInBothStages(policy, key, step);
+      const withoutFastPath = runInSecondStage(policy, key, step);
+      assert.deepEqual(await withFastPath, await withoutFastPath);
     }
   });
 

@@ -1,4 +1,6 @@
-// Runs one contract over every store and every client.
+// Runs the tests of store-contract.ts on the memory store, on one Redis and on a Cluster. Redis is reached in three
+// ways: by a URL, for which the store opens its own connection, and through an application's client of the packages
+// "ioredis" and "redis". Each suite starts its own servers.
 
 import { Cluster, Redis } from "ioredis";
 import { createClient, createCluster } from "redis";
@@ -10,8 +12,8 @@ import { protocolOf } from "tidegate-test-support/stores";
 import { beforeAll } from "vitest";
 import { type StoreUnderTest, storeContract } from "./store-contract.ts";
 
-const byUrl = { skip: withoutRedis };
-const withClient = { tags: "long", skip: withoutRedis };
+const NEEDS_REDIS = { skip: withoutRedis };
+const LONG_AND_NEEDS_REDIS = { tags: "long", skip: withoutRedis };
 
 beforeAll(extendTimeouts);
 
@@ -27,7 +29,7 @@ storeContract(
 storeContract(
   "Redis by URL",
   onServer((url) => ({ url })),
-  byUrl,
+  NEEDS_REDIS,
 );
 
 storeContract(
@@ -36,7 +38,7 @@ storeContract(
     const client = new Redis(url);
     return { client, close: () => client.disconnect() };
   }),
-  withClient,
+  LONG_AND_NEEDS_REDIS,
 );
 
 storeContract(
@@ -46,13 +48,13 @@ storeContract(
     await client.connect();
     return { client, close: () => client.destroy() };
   }),
-  withClient,
+  LONG_AND_NEEDS_REDIS,
 );
 
 storeContract(
   "Redis Cluster by URL",
   onCluster((url) => ({ url })),
-  byUrl,
+  NEEDS_REDIS,
 );
 
 storeContract(
@@ -61,7 +63,7 @@ storeContract(
     const client = new Cluster(ports.map((port) => ({ host: "127.0.0.1", port })));
     return { client, close: () => client.disconnect() };
   }),
-  withClient,
+  LONG_AND_NEEDS_REDIS,
 );
 
 storeContract(
@@ -72,7 +74,7 @@ storeContract(
     await client.connect();
     return { client, close: () => client.destroy() };
   }),
-  withClient,
+  LONG_AND_NEEDS_REDIS,
 );
 
 /** Connection of a test to Redis: a URL, or one client for all its stores. */
@@ -82,10 +84,11 @@ function createStoreFor(access: Access) {
   return "url" in access ? redisStore({ url: access.url }) : redisStore({ client: access.client });
 }
 
-function onServer(accessTo: (url: string) => Access | Promise<Access>) {
+/** Returns the set-up of a suite that starts one Redis, and connects to it. */
+function onServer(connect: (url: string) => Access | Promise<Access>) {
   return async (): Promise<StoreUnderTest> => {
     const server = await startRedis();
-    const access = await accessTo(server.url);
+    const access = await connect(server.url);
     return {
       createStore: () => protocolOf(createStoreFor(access)),
       async close() {
@@ -96,10 +99,11 @@ function onServer(accessTo: (url: string) => Access | Promise<Access>) {
   };
 }
 
-function onCluster(accessTo: (url: string, ports: number[]) => Access | Promise<Access>) {
+/** Returns the set-up of a suite that starts a Cluster, and connects to it. */
+function onCluster(connect: (url: string, ports: number[]) => Access | Promise<Access>) {
   return async (): Promise<StoreUnderTest> => {
     const cluster = await startRedisCluster();
-    const access = await accessTo(
+    const access = await connect(
       cluster.url,
       cluster.nodes.map(({ port }) => port),
     );

@@ -1,4 +1,7 @@
-// The contract of every store. Runs over memory, Redis and Redis Cluster, and over every client.
+// The contract of every store: what a limiter may expect of it, wherever the counts are. This file has the tests of
+// plain checks, and adds the contracts of the other calls. The tests of a suite share one store, so each uses a policy
+// name of its own. They run in real time: a window of AGES, or a refill of one unit a day, returns nothing during a
+// test.
 
 import assert from "node:assert/strict";
 import {
@@ -32,23 +35,49 @@ export interface StoreUnderTest {
 
 /** Keys that collide if they are joined, escaped or cut carelessly. */
 const AWKWARD_KEYS = [
-  ..."a b:c b_c {a} a} {} %7D } % %25 api:a a:b:c * ? [ab] \\ ' \" u\u0308 ü 😀 __proto__".split(
-    " ",
-  ),
+  // Separators, and the braces of a Cluster's hash tags
+  "a",
+  "b:c",
+  "b_c",
+  "{a}",
+  "a}",
+  "{}",
+  // Escapes, and the prefix of a policy
+  "%7D",
+  "}",
+  "%",
+  "%25",
+  "api:a",
+  "a:b:c",
+  // Patterns and quotes
+  "*",
+  "?",
+  "[ab]",
+  "\\",
+  "'",
+  '"',
+  // Two spellings of one letter, a surrogate pair, and a special property
+  "u\u0308",
+  "ü",
+  "😀",
+  "__proto__",
+  // Control characters and white space
   "\0",
   "\n",
   "\r\n",
   " ",
+  // Lone surrogates, and what an encoder may make of them
   "\ud800",
   "\udc00",
   "%uD800",
   "\ufffd",
+  // Long keys, of which two differ only at their end
   "x".repeat(200),
   "x".repeat(5_000),
   "x".repeat(4_999).concat("y"),
 ];
 
-let suites = 0;
+let suiteCount = 0;
 
 /** Runs the contract over one store. */
 export function storeContract(
@@ -59,9 +88,9 @@ export function storeContract(
   describe(`store contract: ${name}`, options, () => {
     let subject: StoreUnderTest;
     let limiters: Limiter[] = [];
-    let runs = 0;
-    suites += 1;
-    const suite = suites;
+    let limiterCount = 0;
+    suiteCount += 1;
+    const suite = suiteCount;
 
     beforeAll(async () => {
       subject = await open();
@@ -83,8 +112,8 @@ export function storeContract(
     };
 
     /** Creates a limiter with one policy, whose name no other test uses. */
-    const limiterWith = (limits: PolicyOptions["limits"], policy = `p${suite}-${runs}`) => {
-      runs += 1;
+    const limiterWith = (limits: PolicyOptions["limits"], policy = `p${suite}-${limiterCount}`) => {
+      limiterCount += 1;
       const limiter = openLimiter({ [policy]: { limits } });
       return {
         limiter,
@@ -131,8 +160,9 @@ export function storeContract(
       const denied = await check("k", 2);
       assert.partialDeepStrictEqual(denied, { allowed: false, limitName: "small", remaining: 1 });
 
-      const seen = await peek("k", 8);
-      assert.equal(seen.retryAfterMs, null);
+      // 8 units never fit into the small limit, so there is no time to retry.
+      const beyondCapacity = await peek("k", 8);
+      assert.equal(beyondCapacity.retryAfterMs, null);
 
       const asks = await Promise.all(Array.from({ length: 5 }, () => check("k")));
       assert.equal(asks.filter(({ allowed }) => allowed).length, 1);
@@ -156,19 +186,19 @@ export function storeContract(
       const requests = AWKWARD_KEYS.map((key) => request(policy, key));
       assert.equal(new Set(AWKWARD_KEYS).size, AWKWARD_KEYS.length);
 
-      const first = await limiter.checkEach(requests);
+      const firstChecks = await limiter.checkEach(requests);
       assert.deepEqual(
-        first.map(({ allowed }) => allowed),
+        firstChecks.map(({ allowed }) => allowed),
         AWKWARD_KEYS.map(() => true),
       );
       assert.deepEqual(
-        first.map(({ key }) => key),
+        firstChecks.map(({ key }) => key),
         AWKWARD_KEYS.map(countedKey),
       );
 
-      const second = await limiter.checkEach(requests);
+      const repeatedChecks = await limiter.checkEach(requests);
       assert.deepEqual(
-        second.map(({ allowed }) => allowed),
+        repeatedChecks.map(({ allowed }) => allowed),
         AWKWARD_KEYS.map(() => false),
       );
     });
@@ -203,30 +233,37 @@ export function storeContract(
 
     test("a changed limit keeps the consumption", async () => {
       const policy = `changed${suite}`;
-      const asked = async (limits: PolicyOptions["limits"], cost: number) => {
+      const remainingAfter = async (limits: PolicyOptions["limits"], cost: number) => {
         return (await limiterWith(limits, policy).check("k", cost)).remaining;
       };
 
-      assert.equal(await asked([tokenBucket({ capacity: 100, refill: "1/1h" })], 60), 40);
-      assert.equal(await asked([tokenBucket({ capacity: 150, refill: "1/1h" })], 0), 90);
-      assert.equal(await asked([tokenBucket({ capacity: 150, refill: "1/2h" })], 0), 90);
-      assert.equal(await asked([fixedWindow({ limit: 70, window: AGES })], 5), 65);
-      assert.equal(await asked([fixedWindow({ limit: 80, window: AGES })], 0), 75);
+      assert.equal(await remainingAfter([tokenBucket({ capacity: 100, refill: "1/1h" })], 60), 40);
+      assert.equal(
+        await remainingAfter([tokenBucket({ capacity: 150, refill: "1/1h" })], 0),
+        150 - 60,
+      );
+      assert.equal(
+        await remainingAfter([tokenBucket({ capacity: 150, refill: "1/2h" })], 0),
+        150 - 60,
+      );
+      // A window does not continue the count of a bucket.
+      assert.equal(await remainingAfter([fixedWindow({ limit: 70, window: AGES })], 5), 70 - 5);
+      assert.equal(await remainingAfter([fixedWindow({ limit: 80, window: AGES })], 0), 80 - 5);
     });
 
     test("a limit keeps its count if others are added before it", async () => {
       const policy = `moved${suite}`;
-      const month = fixedWindow({ limit: 10, window: AGES });
+      const unnamed = fixedWindow({ limit: 10, window: AGES });
       const hour = slidingWindow({ limit: 100, window: "1h" });
       const spend = { limit: 50, window: "36499d" };
-      await limiterWith([fixedWindow({ ...spend, name: "spend" }), month], policy).check("k", 7);
+      await limiterWith([fixedWindow({ ...spend, name: "spend" }), unnamed], policy).check("k", 7);
 
-      // The month is found by its window, the other by its name.
+      // Both still have their 7 units: one is found by its window, the other by its name.
       const named = fixedWindow({ ...spend, name: "spend" });
-      const { check } = limiterWith([hour, month, named], policy);
+      const { check } = limiterWith([hour, unnamed, named], policy);
       const denied = await check("k", 4);
-      assert.partialDeepStrictEqual(denied, { allowed: false, remaining: 3 });
-      assert.equal((await limiterWith([hour, named], policy).check("k", 0)).remaining, 43);
+      assert.partialDeepStrictEqual(denied, { allowed: false, remaining: 10 - 7 });
+      assert.equal((await limiterWith([hour, named], policy).check("k", 0)).remaining, 50 - 7);
     });
 
     test("several buckets at once, as in a rolling deploy, allow no more than the largest", async () => {

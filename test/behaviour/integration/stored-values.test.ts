@@ -1,5 +1,8 @@
 // Nodes of an earlier version share the counts of plain limits with this one. The fixture has the Redis keys, decisions
 // and values of version 0.1. Do not record it again: if a value must change, raise KEY_VERSION.
+//
+// Each test replays the recorded checks of one policy on a real Redis, at their recorded times. After each check, the
+// decision and the stored bytes must equal the recording.
 
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
@@ -11,6 +14,7 @@ import { createPolicy } from "../../../packages/tidegate/src/policy/policy.ts";
 
 const POLICIES = {
   bucket: [tokenBucket({ capacity: 20, refill: "10/s" })],
+  // A seventh of a second is no whole number of microseconds.
   seventh: [tokenBucket({ capacity: 20, refill: "7/s" })],
   leaky: [leakyBucket({ queue: 20, rate: "7/s" })],
   fixed: [fixedWindow({ limit: 20, window: "2s" })],
@@ -32,12 +36,15 @@ type Columns = [
 ];
 
 /** Each line is a check, with its decision and the value that its Redis key had afterwards. */
-const lines = readFileSync(new URL("../../fixtures/stored-values.txt", import.meta.url), "utf8")
+const recordedChecks = readFileSync(
+  new URL("../../fixtures/stored-values.txt", import.meta.url),
+  "utf8",
+)
   .trim()
   .split("\n")
   .map((line) => {
     const [key, atUs, cost, allowed, remaining, hex] = line.split(" ") as Columns;
-    return { key, atUs, cost: Number(cost), expected: { allowed, remaining, hex } };
+    return { redisKey: key, atUs, cost: Number(cost), expected: { allowed, remaining, hex } };
   });
 
 describe("the values of an earlier version", { skip: withoutRedis }, () => {
@@ -50,18 +57,21 @@ describe("the values of an earlier version", { skip: withoutRedis }, () => {
   for (const [name, limits] of Object.entries(POLICIES)) {
     test(`${name}: checks write the same bytes`, async () => {
       const policy = createPolicy(name, { limits });
-      const own = lines.filter(({ key }) => key.includes(`{${name}:`));
-      assert.notEqual(own.length, 0);
+      const checksOfPolicy = recordedChecks.filter(({ redisKey }) =>
+        redisKey.includes(`{${name}:`),
+      );
+      assert.notEqual(checksOfPolicy.length, 0);
       let nowUs = 0;
       const store = openManualRedis(server, { now: () => nowUs }, "tidegate");
 
-      for (const { key, atUs, cost, expected } of own) {
+      for (const { redisKey, atUs, cost, expected } of checksOfPolicy) {
         nowUs = Number(atUs);
         await setRedisClock(server, nowUs);
 
+        // The "%" must be escaped in the name of the Redis key as it was then.
         const { allowed, remaining } = await store.check({ policy, key: "user%1", cost });
 
-        const value = await server.client.getBuffer(key);
+        const value = await server.client.getBuffer(redisKey);
         const actual = {
           allowed: `${allowed}`,
           remaining: `${remaining}`,

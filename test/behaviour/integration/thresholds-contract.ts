@@ -1,4 +1,8 @@
 // The contract of every store for `thresholds`: one decision reports each crossing, whichever call makes it.
+//
+// A threshold is a share of a limit, here mostly 80 % and 100 % of a quota of 100. The call that takes the spent units
+// to it or beyond lists it in `crossed`. Units that a reservation only holds are not spent until it is settled. No
+// limit returns a unit during a test.
 
 import assert from "node:assert/strict";
 import { type Decision, fixedWindow, tokenBucket } from "tidegate";
@@ -7,6 +11,7 @@ import { AGES, limitsOf, type OpenLimiter, policiesOf } from "./contract-policie
 
 const thresholds = { quota: ["80%", "100%"] };
 const quota = fixedWindow({ name: "quota", limit: 100, window: AGES });
+/** A limit of 10 units in each algorithm that is no bucket. */
 const WINDOWS_AND_LOGS = limitsOf(10).filter(({ algorithm }) => !algorithm.endsWith("bucket"));
 
 /** Returns the thresholds that a decision reports as crossed. */
@@ -23,6 +28,7 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
 
       const decisions = await Promise.all(Array.from({ length: 12 }, () => limiter.check(request)));
 
+      // The eighth check reaches 80 % of 10.
       const { periodStart, periodEnd } = decisions[7]!.crossed![0]!;
       assert.ok(Date.parse(periodStart) < Date.parse(periodEnd));
       const crossing = { ...request, limitName: "quota", limit: 10, periodStart, periodEnd };
@@ -44,6 +50,7 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
       await limiter.check(asked);
 
       assert.deepEqual(crossedBy(await limiter.check({ ...request, cost: 11 })), []);
+      // 7 more units do not fit, so each of these is denied.
       const answers = [
         await limiter.peek(asked),
         await limiter.check(asked),
@@ -74,12 +81,13 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
 
     assert.deepEqual(crossedBy(await limiter.settle(estimate, 1)), []);
 
-    const first = await limiter.reserve({ ...request, cost: 69 });
-    const second = await limiter.reserve(request);
-    assert.deepEqual(crossedBy(await limiter.settle(first)), [0.8]);
-    assert.deepEqual(crossedBy(await limiter.settle(first)), []);
+    // 10 + 1 units are spent, so 69 more make 80.
+    const reachesEighty = await limiter.reserve({ ...request, cost: 69 });
+    const overruns = await limiter.reserve(request);
+    assert.deepEqual(crossedBy(await limiter.settle(reachesEighty)), [0.8]);
+    assert.deepEqual(crossedBy(await limiter.settle(reachesEighty)), []);
 
-    const { crossed } = await limiter.settle(second, 500);
+    const { crossed } = await limiter.settle(overruns, 500);
     const { periodStart, periodEnd } = (await limiter.usage(request)).limits[0]!;
     assert.deepEqual(crossed, [
       {
@@ -114,13 +122,21 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
   test("a list reports the crossings of all its keys and units, and none if it is denied", async () => {
     const tokens = { ...quota, name: "tokens", unit: "tokens" };
     const { limiter, policy } = limiterOf([quota, tokens], {
+      // Each entry costs one call, so two entries of a key reach 2 % of its quota.
       thresholds: { quota: [0.02], tokens: [0.8] },
     });
-    const of = (key: string, tokens: number) => ({ policy, key, cost: { tokens } });
+    const requestOf = (key: string, tokens: number) => ({ policy, key, cost: { tokens } });
 
-    assert.equal((await limiter.check([of("a", 80), of("b", 101)])).crossed, undefined);
+    assert.equal(
+      (await limiter.check([requestOf("a", 80), requestOf("b", 101)])).crossed,
+      undefined,
+    );
 
-    const { crossed, parts } = await limiter.check([of("a", 40), of("a", 40), of("b", 80)]);
+    const { crossed, parts } = await limiter.check([
+      requestOf("a", 40),
+      requestOf("a", 40),
+      requestOf("b", 80),
+    ]);
     for (const crossing of crossed!) assert.equal(crossing.policy, policy);
     const names = crossed!.map(({ key, limitName }) => `${key} ${limitName}`);
     assert.deepEqual(names.sort(), ["a quota", "a tokens", "b tokens"]);
@@ -132,10 +148,10 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
 
   test("a settlement reports no limit that is no longer in force", async () => {
     const { limiter, policy, request } = limiterOf([{ ...quota, unit: "tokens" }], { thresholds });
-    const held = await limiter.reserve({ ...request, cost: { tokens: 90 } });
+    const reservation = await limiter.reserve({ ...request, cost: { tokens: 90 } });
     limiter.setOverride(policy, "k", { limits: [{ ...quota, name: "calls" }], only: true });
 
-    assert.deepEqual(crossedBy(await limiter.settle(held)), []);
+    assert.deepEqual(crossedBy(await limiter.settle(reservation)), []);
   });
 
   test("a threshold is crossed again after a refund or a raise", async () => {
@@ -146,6 +162,7 @@ export function thresholdsContract(open: OpenLimiter, suite: number): void {
     assert.deepEqual(crossedBy(await limiter.refund(request)), []);
     assert.deepEqual(crossedBy(await limiter.check(request)), [0.8]);
 
+    // 80 + 80 units are 80 % of the larger limit.
     assert.deepEqual(crossedBy(await limiter.check({ ...request, plan: "pro", cost: 80 })), [0.8]);
   });
 }

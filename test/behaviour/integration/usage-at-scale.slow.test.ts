@@ -1,4 +1,6 @@
-// `usage` on a real Redis and through a service: it answers many keys at once, or rejects.
+// `usage` reads the counts of keys, as a billing job does for all customers at once. On a real Redis and through a
+// service, 20,000 such reads must all be answered, without crowding out the checks. If the store is gone, `usage` must
+// reject: a guess of the failure policy would end up on an invoice. "Trap 44" is in the list of test/README.md.
 
 import assert from "node:assert/strict";
 import { createLimiter, fixedWindow, type KeyUsage, type Limiter } from "tidegate";
@@ -10,37 +12,44 @@ import { type RedisServer, startRedis, withoutRedis } from "tidegate-test-suppor
 import { afterAll, beforeAll, describe, test } from "vitest";
 import { startTestService } from "../../../packages/server/test/service-support.ts";
 
-const quota = { limits: [fixedWindow({ limit: 10_000, window: "36500d" })] };
-const requests = Array.from({ length: 20_000 }, (_, index) => ({
+const LIMIT = 10_000;
+const USED_EACH = 100;
+const BATCH_SIZE = 200;
+
+const quota = { limits: [fixedWindow({ limit: LIMIT, window: "36500d" })] };
+const customers = Array.from({ length: 20_000 }, (_, index) => ({
   policy: "api",
   key: `c${index}`,
 }));
-const usedIn = (usages: readonly KeyUsage[]) =>
+const distinctUsed = (usages: readonly KeyUsage[]) =>
   new Set(usages.map(({ limits }) => limits[0]!.used));
 
-/** Uses 100 units of each key. */
-async function charge(limiter: Limiter): Promise<void> {
-  for (let from = 0; from < requests.length; from += 200) {
-    const batch = requests.slice(from, from + 200);
-    await limiter.checkEach(batch.map((one) => ({ ...one, cost: 100 })));
+async function chargeAllCustomers(limiter: Limiter): Promise<void> {
+  for (let from = 0; from < customers.length; from += BATCH_SIZE) {
+    const batch = customers.slice(from, from + BATCH_SIZE);
+    await limiter.checkEach(batch.map((request) => ({ ...request, cost: USED_EACH })));
   }
 }
 
 /** Reads all keys at once, one by one and as a list. Meanwhile no check may be shed. */
-async function readAll(limiter: Limiter): Promise<void> {
-  const reads = [Promise.all(requests.map((one) => limiter.usage(one))), limiter.usage(requests)];
+async function assertAllAreRead(limiter: Limiter): Promise<void> {
+  const reads = [
+    Promise.all(customers.map((request) => limiter.usage(request))),
+    limiter.usage(customers),
+  ];
   let isDone = false;
   const all = Promise.all(reads).finally(() => {
     isDone = true;
   });
 
+  // Check a new key in each turn of the event loop, until the reads are done.
   const decisions = [];
   while (!isDone) {
     decisions.push(await limiter.check({ policy: "api", key: `other${decisions.length}` }));
     await new Promise(setImmediate);
   }
 
-  assert.deepEqual(usedIn((await all).flat()), new Set([100]));
+  assert.deepEqual(distinctUsed((await all).flat()), new Set([USED_EACH]));
   assert.ok(decisions.length >= 10, `${decisions.length} checks had a turn`);
   assert.deepEqual(
     decisions.filter(({ allowed }) => !allowed),
@@ -61,8 +70,8 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
     const limiter = createLimiter({ store, policies: patient({ api: quota }) });
     context.onTestFinished(() => limiter.close());
 
-    await charge(limiter);
-    await readAll(limiter);
+    await chargeAllCustomers(limiter);
+    await assertAllAreRead(limiter);
   });
 
   test("trap 44: without Redis it rejects, whatever a check would answer", async (context) => {
@@ -73,19 +82,20 @@ describe("usage on Redis", { skip: withoutRedis }, () => {
       return createLimiter({ store, coordination, policies, telemetry: { onWarning() {} } });
     });
     context.onTestFinished(async () => {
-      await Promise.all(limiters.map((one) => one.close()));
+      await Promise.all(limiters.map((limiter) => limiter.close()));
     });
 
+    // Exhaust a key, so that a limiter may know its denial without Redis.
     const request = { policy: "api", key: "k" };
     for (const limiter of limiters) {
-      await limiter.check({ ...request, cost: 10_000 });
+      await limiter.check({ ...request, cost: LIMIT });
       await eventually(async () => assert.equal((await limiter.check(request)).allowed, false));
     }
 
     await server.stop();
 
     for (const limiter of limiters)
-      await assert.rejects(limiter.usage([request, ...requests]), { code: "STORE_UNAVAILABLE" });
+      await assert.rejects(limiter.usage([request, ...customers]), { code: "STORE_UNAVAILABLE" });
   });
 });
 
@@ -97,10 +107,11 @@ test("trap 44: a client reads 20,000 customers at once, and rejects without the 
   const client = createClient({ url, timeout: "5s", telemetry: { onWarning() {} } });
   context.onTestFinished(() => client.close());
 
-  await charge(client);
-  await readAll(client);
+  await chargeAllCustomers(client);
+  await assertAllAreRead(client);
 
   await service.drain();
-  await assert.rejects(client.usage(requests[0]!), { code: "STORE_UNAVAILABLE" });
-  assert.deepEqual((await client.peek(requests[0]!)).limits, []);
+  await assert.rejects(client.usage(customers[0]!), { code: "STORE_UNAVAILABLE" });
+  // A peek still gets an answer from the failure policy, without counts.
+  assert.deepEqual((await client.peek(customers[0]!)).limits, []);
 });

@@ -1,4 +1,7 @@
-// `usage`, and the waits for units that are only held: in memory and on a real Redis, with a manual clock.
+// `usage` reports the counts of a key: `used` units are spent, `held` ones belong to open reservations and may come
+// back, and `remaining` is the limit less both. The second suite is about denials that only held units cause. They have
+// `onlyHeld`, and a short hint for the retry instead of the exact wait. Each test runs in two worlds, memory and a real
+// Redis, on a manual clock that `world.pass` moves.
 
 import assert from "node:assert/strict";
 import {
@@ -15,10 +18,12 @@ import {
 import { test } from "vitest";
 import { ALGORITHMS, inEveryWorld, type World } from "../traps/worlds.ts";
 
+/** The wait that a denial suggests if only held units are in its way. */
+const HINT_MS = 1_000;
 const DAY_MS = 86_400_000;
 const key = { policy: "api", key: "k" };
 const month = (limit: number) => calendarWindow({ name: "month", limit, per: "month" });
-const open = (world: World, ...limits: Limit[]) => world.open({ api: { limits } });
+const openWith = (world: World, ...limits: Limit[]) => world.open({ api: { limits } });
 
 async function countsOf(limiter: Limiter) {
   const { used, held, remaining } = (await limiter.usage(key)).limits[0]!;
@@ -31,10 +36,14 @@ async function totalsOf(limiter: Limiter) {
   return { used, previous };
 }
 
-/** Moves the clock to some milliseconds after the end of the key's period. */
-async function passEnd(world: World, limiter: Limiter, afterMs: number): Promise<void> {
+/** Moves the clock to the end of the key's period, plus an offset. */
+async function passPeriodEnd(
+  world: World,
+  limiter: Limiter,
+  { offsetMs }: { offsetMs: number },
+): Promise<void> {
   const { periodEnd } = (await limiter.usage(key)).limits[0]!;
-  await world.pass(Date.parse(periodEnd!) - world.nowMs() + afterMs);
+  await world.pass(Date.parse(periodEnd!) - world.nowMs() + offsetMs);
 }
 
 inEveryWorld("usage", (world) => {
@@ -47,7 +56,7 @@ inEveryWorld("usage", (world) => {
     assert.deepEqual(peeked, await limiter.check(key));
     assert.deepEqual(await countsOf(limiter), { used: 20, held: 0, remaining: 980 });
 
-    await passEnd(world, limiter, 1);
+    await passPeriodEnd(world, limiter, { offsetMs: 1 });
     assert.equal((await limiter.usage(key)).plan, undefined);
     assert.deepEqual(await countsOf(limiter), { used: 0, held: 0, remaining: 10 });
   });
@@ -69,7 +78,7 @@ inEveryWorld("usage", (world) => {
     const limiter = world.open({ api: { limits: [month(10)], plans: { daily, tokens } } });
 
     await limiter.check({ ...key, plan: "daily" });
-    await passEnd(world, limiter, 1);
+    await passPeriodEnd(world, limiter, { offsetMs: 1 });
     await limiter.check({ ...key, plan: "tokens", cost: { tokens: 7 } });
 
     assert.equal((await limiter.usage(key)).plan, "tokens");
@@ -121,22 +130,22 @@ inEveryWorld("usage", (world) => {
   });
 
   test("a blocked key shows its counts, and an unlimited one none", async () => {
-    const limiter = open(world, month(10));
+    const limiter = openWith(world, month(10));
     await limiter.check({ ...key, cost: 4 });
-    const seen = async () => {
+    const readState = async () => {
       const { blocked, limits } = await limiter.usage(key);
       return { blocked, used: limits.map(({ used }) => used) };
     };
 
     limiter.setOverride("api", "k", { blocked: true });
-    assert.deepEqual(await seen(), { blocked: true, used: [4] });
+    assert.deepEqual(await readState(), { blocked: true, used: [4] });
 
     limiter.setOverride("api", "k", { unlimited: true });
-    assert.deepEqual(await seen(), { blocked: false, used: [] });
+    assert.deepEqual(await readState(), { blocked: false, used: [] });
 
     limiter.setOverride("api", "k", undefined);
     await limiter.block(key, "1s");
-    assert.deepEqual(await seen(), { blocked: true, used: [4] });
+    assert.deepEqual(await readState(), { blocked: true, used: [4] });
   });
 
   for (const limit of [
@@ -146,9 +155,10 @@ inEveryWorld("usage", (world) => {
     month(4),
   ])
     test(`a ${limit.algorithm} in debt has room again at availableAt, and is unused at resetAt`, async () => {
-      const limiter = open(world, limit);
+      const limiter = openWith(world, limit);
       const read = async () => (await limiter.usage(key)).limits[0]!;
 
+      // The last check is denied but charged, so 5 units of 4 are in use.
       for (const cost of [1, 2, 2]) {
         assert.equal((await read()).availableAt, undefined);
         await limiter.check({ ...key, cost }, { chargeDenied: true });
@@ -170,27 +180,27 @@ inEveryWorld("usage", (world) => {
     });
 
   test("blockedUntil is the later end of a block and an override", async () => {
-    const limiter = open(world, month(10));
+    const limiter = openWith(world, month(10));
     const after = (ms: number) => new Date(world.nowMs() + ms).toISOString();
-    const until = async () => (await limiter.usage(key)).blockedUntil;
+    const readBlockedUntil = async () => (await limiter.usage(key)).blockedUntil;
 
     await limiter.block(key, "1m");
-    assert.equal(await until(), after(60_000));
+    assert.equal(await readBlockedUntil(), after(60_000));
 
     for (const ms of [1_000, DAY_MS]) {
       limiter.setOverride("api", "k", { blocked: true, until: after(ms) });
-      assert.equal(await until(), after(Math.max(ms, 60_000)));
+      assert.equal(await readBlockedUntil(), after(Math.max(ms, 60_000)));
     }
 
     limiter.setOverride("api", "k", { blocked: true });
-    assert.equal(await until(), undefined);
+    assert.equal(await readBlockedUntil(), undefined);
   });
 
   test("a list is answered in order, and a mistake names its place", async () => {
-    const limiter = open(world, month(1_000));
+    const limiter = openWith(world, month(1_000));
     const requests = Array.from({ length: 250 }, (_, index) => ({ ...key, key: `k${index}` }));
 
-    await limiter.checkEach(requests.map((one, cost) => ({ ...one, cost })));
+    await limiter.checkEach(requests.map((request, cost) => ({ ...request, cost })));
     const used = (await limiter.usage(requests)).map(({ limits }) => limits[0]!.used);
     assert.deepEqual(used, [...requests.keys()]);
 
@@ -201,23 +211,23 @@ inEveryWorld("usage", (world) => {
   });
 
   test("units are held until they are settled, and a check with an id is spent at once", async () => {
-    const limiter = open(world, month(100));
-    const first = await limiter.reserve({ ...key, cost: 30 });
-    const second = await limiter.reserve({ ...key, cost: 20 });
+    const limiter = openWith(world, month(100));
+    const reservedThirty = await limiter.reserve({ ...key, cost: 30 });
+    const reservedTwenty = await limiter.reserve({ ...key, cost: 20 });
 
     await limiter.check({ ...key, cost: 5 }, { id: "c" });
     assert.deepEqual(await countsOf(limiter), { used: 5, held: 50, remaining: 45 });
 
     await limiter.settle({ ...key, cost: 5, id: "c" }, 4);
-    for (let time = 0; time < 2; time += 1) await limiter.settle(first, 10);
-    assert.deepEqual(await countsOf(limiter), { used: 14, held: 20, remaining: 66 });
+    for (let time = 0; time < 2; time += 1) await limiter.settle(reservedThirty, 10);
+    assert.deepEqual(await countsOf(limiter), { used: 4 + 10, held: 20, remaining: 66 });
 
-    await limiter.settle(second);
-    assert.deepEqual(await countsOf(limiter), { used: 34, held: 0, remaining: 66 });
+    await limiter.settle(reservedTwenty);
+    assert.deepEqual(await countsOf(limiter), { used: 4 + 10 + 20, held: 0, remaining: 66 });
   });
 
   test("an extended reservation stays held, and an abandoned one is spent within two ttls", async () => {
-    const limiter = open(world, month(100));
+    const limiter = openWith(world, month(100));
     const kept = await limiter.reserve({ ...key, cost: 30 }, { ttl: "10s" });
     await limiter.reserve({ ...key, cost: 7 }, { ttl: "10s" });
 
@@ -233,8 +243,8 @@ inEveryWorld("usage", (world) => {
   });
 
   test("a reservation from before a reset or the period hides no spent units", async () => {
-    const limiter = open(world, fixedWindow({ limit: 100, window: "1h" }));
-    await passEnd(world, limiter, -1_000);
+    const limiter = openWith(world, fixedWindow({ limit: 100, window: "1h" }));
+    await passPeriodEnd(world, limiter, { offsetMs: -1_000 });
     const early = await limiter.reserve({ ...key, cost: 30 });
 
     await world.pass(2_000);
@@ -253,17 +263,20 @@ inEveryWorld("usage", (world) => {
   });
 
   test("keepPrevious shows the total of the period before, also if the key is idle", async () => {
-    const limiter = open(world, calendarWindow({ limit: 100, per: "month", keepPrevious: true }));
+    const limiter = openWith(
+      world,
+      calendarWindow({ limit: 100, per: "month", keepPrevious: true }),
+    );
 
     await limiter.check({ ...key, cost: 40 });
-    await passEnd(world, limiter, 0);
+    await passPeriodEnd(world, limiter, { offsetMs: 0 });
     assert.deepEqual(await totalsOf(limiter), { used: 0, previous: 40 });
 
     await limiter.check({ ...key, cost: 3 });
     assert.deepEqual(await totalsOf(limiter), { used: 3, previous: 40 });
 
-    await passEnd(world, limiter, 0);
-    await passEnd(world, limiter, -1);
+    await passPeriodEnd(world, limiter, { offsetMs: 0 });
+    await passPeriodEnd(world, limiter, { offsetMs: -1 });
     // New keys sweep the memory store.
     for (let index = 0; index < 5; index += 1)
       await limiter.check({ ...key, key: `other${index}` });
@@ -273,29 +286,32 @@ inEveryWorld("usage", (world) => {
   });
 
   test("an estimate that is settled after its period leaves the total of that period, and no other", async () => {
-    const limiter = open(world, calendarWindow({ limit: 100, per: "day", keepPrevious: true }));
+    const limiter = openWith(world, calendarWindow({ limit: 100, per: "day", keepPrevious: true }));
     const reserve = () => limiter.reserve({ ...key, cost: 48 }, { ttl: "1d" });
 
-    await passEnd(world, limiter, -1);
+    await passPeriodEnd(world, limiter, { offsetMs: -1 });
     const [early, late] = [await reserve(), await reserve()];
 
     await world.pass(DAY_MS / 2);
     await limiter.check({ ...key, cost: 7 });
     await limiter.settle(early, 1);
-    assert.deepEqual(await totalsOf(limiter), { used: 7, previous: 49 });
+    assert.deepEqual(await totalsOf(limiter), { used: 7, previous: 1 + 48 });
 
     await limiter.extend(late);
-    await passEnd(world, limiter, 0);
+    await passPeriodEnd(world, limiter, { offsetMs: 0 });
     assert.equal((await limiter.settle(late, 1)).settled, true);
     assert.deepEqual(await totalsOf(limiter), { used: 0, previous: 7 });
   });
 });
 
 inEveryWorld("held units", (world) => {
-  for (const { name, limitOf } of ALGORITHMS.filter((one) => one.name !== "leaky-bucket")) {
+  for (const { name, limitOf } of ALGORITHMS.filter(
+    (algorithm) => algorithm.name !== "leaky-bucket",
+  )) {
     test(`trap 45: ${name}: the wait is a hint while units are held, and exact once they are spent`, async () => {
+      // Start a new window of one minute. Two reservations of 48 then leave no room for a third.
       await world.pass(60_000 - (world.nowMs() % 60_000));
-      const limiter = open(world, limitOf(100));
+      const limiter = openWith(world, limitOf(100));
       const asked = { ...key, cost: 48 };
       const held = [await limiter.reserve(asked), await limiter.reserve(asked)];
       const askInEveryWay = async (): Promise<Decision[]> => [
@@ -306,10 +322,10 @@ inEveryWorld("held units", (world) => {
       ];
 
       for (const decision of await askInEveryWay()) {
-        assert.partialDeepStrictEqual(decision, { onlyHeld: true, retryAfterMs: 1_000 });
+        assert.partialDeepStrictEqual(decision, { onlyHeld: true, retryAfterMs: HINT_MS });
       }
 
-      for (const one of held) await limiter.settle(one);
+      for (const reservation of held) await limiter.settle(reservation);
       for (const { onlyHeld, retryAfterMs } of await askInEveryWay()) {
         assert.ok(!onlyHeld);
         assert.ok(retryAfterMs! > 20_000, `${retryAfterMs} ms`);
@@ -318,17 +334,18 @@ inEveryWorld("held units", (world) => {
   }
 
   test("an expired reservation holds nothing, although a longer one is still open", async () => {
-    const limiter = open(world, month(100));
+    const limiter = openWith(world, month(100));
     await limiter.reserve({ ...key, cost: 10 }, { ttl: "1h" });
     await limiter.reserve({ ...key, cost: 60 }, { ttl: "1s" });
     await world.pass(5_000);
 
+    // 60 units count as spent now. Without the 10 held ones, 40 would fit.
     assert.equal((await limiter.peek({ ...key, cost: 40 })).onlyHeld, true);
     assert.equal((await limiter.peek({ ...key, cost: 41 })).onlyHeld, undefined);
   });
 
   test("a cost that would not fit without the held units gets the exact wait", async () => {
-    const limiter = open(world, month(100));
+    const limiter = openWith(world, month(100));
     await limiter.check({ ...key, cost: 60 });
     await limiter.reserve({ ...key, cost: 30 });
 
@@ -339,7 +356,7 @@ inEveryWorld("held units", (world) => {
   });
 
   test("a spent limit or a block beside held units keeps its exact wait", async () => {
-    const limiter = open(
+    const limiter = openWith(
       world,
       month(2),
       tokenBucket({ name: "rate", capacity: 1, refill: "1/30s" }),
@@ -357,19 +374,19 @@ inEveryWorld("held units", (world) => {
   });
 
   test("a denial under an id is decided anew after its hint", async () => {
-    const limiter = open(world, month(100));
+    const limiter = openWith(world, month(100));
     const held = await limiter.reserve({ ...key, cost: 60 });
     const ask = () => limiter.check({ ...key, cost: 60 }, { id: "a" });
     assert.equal((await ask()).onlyHeld, true);
     assert.equal((await ask()).onlyHeld, true, "when repeated");
 
     await limiter.settle(held, 1);
-    await world.pass(1_000);
+    await world.pass(HINT_MS);
     assert.equal((await ask()).allowed, true);
   });
 
   test("schedule waits for held units within maxWait, and spends its own when the work ends", async () => {
-    const limiter = open(world, month(100));
+    const limiter = openWith(world, month(100));
     const held = await limiter.reserve({ ...key, cost: 60 });
 
     const job = limiter.schedule({ ...key, cost: 60 }, () => "done", { maxWait: "5m" });
@@ -379,7 +396,7 @@ inEveryWorld("held units", (world) => {
     await limiter.settle(held, 1);
 
     assert.equal((await job).allowed, true);
-    assert.deepEqual(await countsOf(limiter), { used: 61, held: 0, remaining: 39 });
+    assert.deepEqual(await countsOf(limiter), { used: 1 + 60, held: 0, remaining: 39 });
   });
 
   test("a list that another store denies holds nothing", async () => {

@@ -1,4 +1,6 @@
-// Outgoing calls under "hybrid", which rejects block() and so cannot share a pause.
+// When an API asks for a pause, limitFetch shares it with other processes by blocking the key. The coordination
+// "hybrid" rejects block(), so it cannot share a pause. Such a policy must be refused before a call is sent, with an
+// error that names the remedy. A budget for a model needs no block, and works. USER is a key of the policy "user".
 
 import assert from "node:assert/strict";
 import { createLimiter, tokenBucket } from "tidegate";
@@ -8,14 +10,20 @@ import { eventually } from "tidegate-test-support/eventually";
 import { startRedis, withoutRedis } from "tidegate-test-support/redis-server";
 import { describe, type TestContext, test, vi } from "vitest";
 import { connect, serve } from "../../../packages/client/test/support.ts";
-import { setUp, USER, usage } from "../../../packages/tidegate/test/outgoing/ai/support.ts";
+import {
+  setUp,
+  USER,
+  usage as usageReport,
+} from "../../../packages/tidegate/test/outgoing/ai/support.ts";
 
 const limits = [tokenBucket({ name: "tokens", unit: "tokens", capacity: 100_000, refill: "1/h" })];
 const policies = { user: { limits, timeout: "1s" } };
+const PROMPT_TOKENS = 7;
+const COMPLETION_TOKENS = 20;
 const API = "http://api.test";
 const REMEDY = /has the coordination "hybrid".*"central"/;
 
-async function createHybrid(t: TestContext) {
+async function openHybridLimiter(t: TestContext) {
   const redis = await startRedis();
   const store = redisStore({ url: redis.url });
   const limiter = createLimiter({
@@ -31,7 +39,11 @@ async function createHybrid(t: TestContext) {
 
 describe("under hybrid", { skip: withoutRedis }, () => {
   test("limitFetch rejects the policy before it sends a call", async (t) => {
-    const options = { limiter: await createHybrid(t), key: "us", fetch: () => assert.fail("sent") };
+    const options = {
+      limiter: await openHybridLimiter(t),
+      key: "us",
+      fetch: () => assert.fail("sent"),
+    };
 
     assert.throws(() => limitFetch({ ...options, policy: "user" }), REMEDY);
 
@@ -53,7 +65,7 @@ describe("under hybrid", { skip: withoutRedis }, () => {
       async () => new Response(null, { status: 429, headers: { "Retry-After": "600" } }),
     );
     const onError = (error: unknown) => causes.push((error as Error).cause);
-    const limited = limitFetch({
+    const limitedFetch = limitFetch({
       limiter: await connect(t, { url }),
       ...USER,
       maxWait: "1m",
@@ -61,25 +73,28 @@ describe("under hybrid", { skip: withoutRedis }, () => {
       onError,
     });
 
-    await limited(API);
-    await limited(API);
+    // The pause of 600 s is longer than maxWait, so neither a retry nor the second call is sent.
+    await limitedFetch(API);
+    await limitedFetch(API);
 
     assert.equal(fetch.mock.calls.length, 1);
     assert.match(causes.join(), /hybrid.*central/);
   });
 
   test("a model budget counts every token", async (t) => {
-    const { call, inUse, reports } = setUp(t, { limiter: await createHybrid(t) });
+    const { call, inUse, reports } = setUp(t, { limiter: await openHybridLimiter(t) });
 
-    const response = await call(() => Response.json(usage(7, 20)));
+    const response = await call(() => Response.json(usageReport(PROMPT_TOKENS, COMPLETION_TOKENS)));
     await response.text();
 
-    await eventually(async () => assert.deepEqual(await inUse(), { tokens: 7 + 20 }));
+    await eventually(async () =>
+      assert.deepEqual(await inUse(), { tokens: PROMPT_TOKENS + COMPLETION_TOKENS }),
+    );
     assert.deepEqual(reports, []);
   });
 
   test("the policy of a provider is rejected before a call is sent", async (t) => {
-    const limiter = await createHybrid(t);
+    const limiter = await openHybridLimiter(t);
     const provider = { ...USER, key: "us" };
 
     assert.throws(() => setUp(t, { limiter, provider }).call(assert.fail), REMEDY);

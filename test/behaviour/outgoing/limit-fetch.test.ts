@@ -1,4 +1,7 @@
-// limitFetch against a real HTTP server, with the library and with clients of the service.
+// limitFetch wraps fetch for calls to an API with a rate limit. Each call waits for the policy, and holds a permit
+// until its body has ended. If the API denies a call, or its headers show that its quota is used up, the wrapper pauses
+// all processes by blocking the key. By default it retries a denial twice, and pauses for an hour at most. The tests
+// use a real HTTP server as the API, and either the library or a client of the service as the limiter.
 
 import assert from "node:assert/strict";
 import { createServer, type OutgoingHttpHeaders, type ServerResponse } from "node:http";
@@ -12,6 +15,8 @@ import { describe, type TestContext, test, vi } from "vitest";
 import { connect, serve } from "../../../packages/client/test/support.ts";
 import { CLIENTS, listen } from "../ai/clients.ts";
 
+/** Twice what limitFetch reads ahead. Once its buffer is full, `readTimeout` runs. */
+const OVERFLOWING_BYTES = 2 ** 21;
 const PERMITS = 3;
 const limits = [
   concurrency({ name: "open", limit: PERMITS, ttl: "10m" }),
@@ -20,8 +25,10 @@ const limits = [
 const policies = { api: { limits } };
 const KEY = { policy: "api", key: "us" };
 
+const QUOTA_RESET_MS = 600_000;
+
 /** The headers by which the API reports its remaining quota. */
-const left = (remaining: number, resetSeconds = 600) => ({
+const quotaHeaders = (remaining: number, { resetSeconds = QUOTA_RESET_MS / 1_000 } = {}) => ({
   "X-RateLimit-Remaining": remaining,
   "X-RateLimit-Reset": resetSeconds,
 });
@@ -31,6 +38,7 @@ const LIMITERS: Record<string, (t: TestContext) => Promise<() => Limiter | Promi
   async library(t) {
     const limiter = createLimiter({ policies });
     t.onTestFinished(() => limiter.close());
+    // limitFetch keeps its state for each limiter object. A new object on the same counts acts as another process.
     return () => Object.create(limiter);
   },
   async client(t) {
@@ -52,9 +60,9 @@ async function setUp(t: TestContext, kind: string, options: Partial<LimitFetchOp
   });
   const url = `${await listen(t, server)}/`;
 
-  const join = await LIMITERS[kind]!(t);
-  const limiter = await join();
-  const other = await join();
+  const connectProcess = await LIMITERS[kind]!(t);
+  const limiter = await connectProcess();
+  const otherLimiter = await connectProcess();
 
   const pauses: unknown[] = [];
   const { block } = limiter;
@@ -82,17 +90,17 @@ async function setUp(t: TestContext, kind: string, options: Partial<LimitFetchOp
     reports,
     limiter,
     /** The limiter of another process. */
-    other,
+    otherLimiter,
     fetch,
     answerAll(status: number, headers = {}) {
       answer = { status, headers };
     },
     /** Waits until a call has reached the API, and returns its open response. */
-    received: (index: number) => eventually(() => calls[index]!.response),
+    untilReceived: (index: number) => eventually(() => calls[index]!.response),
     /** Waits until exactly so many permits are held. */
-    holds: (permits: number) =>
+    untilPermitsHeld: (permits: number) =>
       eventually(async () => {
-        const [open] = (await other.peek(KEY)).limits;
+        const [open] = (await otherLimiter.peek(KEY)).limits;
         assert.equal(PERMITS - open!.remaining, permits);
       }),
   };
@@ -102,20 +110,22 @@ for (const kind of Object.keys(LIMITERS)) {
   describe(`permits of limitFetch: ${kind}`, { concurrent: true }, () => {
     for (const ending of ["read", "cancelled", "aborted", "cut", "never read"])
       test(`a permit is held until the body is ${ending}`, async (t) => {
-        const { fetch, url, received, holds } = await setUp(t, kind, { readTimeout: "1ms" });
+        const { fetch, url, untilReceived, untilPermitsHeld } = await setUp(t, kind, {
+          readTimeout: "1ms",
+        });
         const abort = new AbortController();
         const pending = fetch(new Request(url), { signal: abort.signal });
-        const served = await received(0);
+        const served = await untilReceived(0);
         served.write("a");
         const response = await pending;
-        await holds(1);
+        await untilPermitsHeld(1);
 
         if (ending === "read") served.end("b");
         if (ending === "cancelled") await response.body!.cancel();
         if (ending === "aborted") abort.abort();
         if (ending === "cut") served.destroy();
-        if (ending === "never read") served.write(Buffer.alloc(2 ** 21));
-        await holds(0);
+        if (ending === "never read") served.write(Buffer.alloc(OVERFLOWING_BYTES));
+        await untilPermitsHeld(0);
 
         if (ending === "read") {
           assert.equal(response.clone().url, url);
@@ -126,15 +136,15 @@ for (const kind of Object.keys(LIMITERS)) {
       });
 
     test("a failed call rejects, and a response without a body needs no reader", async (t) => {
-      const { fetch, url, received, holds, answerAll } = await setUp(t, kind);
+      const { fetch, url, untilReceived, untilPermitsHeld, answerAll } = await setUp(t, kind);
 
       const failed = assert.rejects(fetch(url), /fetch failed/);
-      (await received(0)).destroy();
+      (await untilReceived(0)).destroy();
       await failed;
 
       answerAll(204);
       assert.equal((await fetch(url)).body, null);
-      await holds(0);
+      await untilPermitsHeld(0);
     });
 
     test("headers never allow more than the policy, whose key and cost may depend on the request", async (t) => {
@@ -143,10 +153,10 @@ for (const kind of Object.keys(LIMITERS)) {
         cost: async (request) => Number(await request.text()),
         maxWait: "1m",
       });
-      answerAll(200, left(5_000));
+      answerAll(200, quotaHeaders(5_000));
 
       const statuses = [];
-      for (const account of "aaaaaaab") {
+      for (const account of [...Array<string>(7).fill("a"), "b"]) {
         const response = await fetch(url, { method: "POST", body: "3", headers: { account } });
         statuses.push(response.status);
       }
@@ -159,22 +169,31 @@ for (const kind of Object.keys(LIMITERS)) {
 
   describe(`pauses of limitFetch: ${kind}`, { concurrent: true }, () => {
     test("all processes pause once the calls in flight use up the quota, whatever a late response says", async (t) => {
-      const { fetch, url, received, other, pauses, answerAll, holds, calls } = await setUp(t, kind);
-      const elsewhere = limitFetch({ limiter: other, ...KEY, maxWait: "1m" });
+      const {
+        fetch,
+        url,
+        untilReceived,
+        otherLimiter,
+        pauses,
+        answerAll,
+        untilPermitsHeld,
+        calls,
+      } = await setUp(t, kind);
+      const elsewhere = limitFetch({ limiter: otherLimiter, ...KEY, maxWait: "1m" });
       const late = elsewhere(url);
-      const served = await received(0);
+      const served = await untilReceived(0);
 
       // One call is still in flight, so a quota of 2 leaves room and a quota of 1 does not.
-      answerAll(200, left(2));
+      answerAll(200, quotaHeaders(2));
       await fetch(url);
-      await holds(1);
+      await untilPermitsHeld(1);
       assert.deepEqual(pauses, []);
 
-      answerAll(200, left(1));
+      answerAll(200, quotaHeaders(1));
       await fetch(url);
-      assert.deepEqual(pauses, [600_000]);
+      assert.deepEqual(pauses, [QUOTA_RESET_MS]);
 
-      served.writeHead(200, left(50)).end();
+      served.writeHead(200, quotaHeaders(50)).end();
       await late;
       const openAi = new OpenAI({ apiKey: "key", baseURL: url, fetch: elsewhere });
       await assert.rejects(openAi.models.list(), /429 Tidegate did not send the request/);
@@ -182,15 +201,16 @@ for (const kind of Object.keys(LIMITERS)) {
     });
 
     test("a late response of the window before does not pause the new one", async (t) => {
-      const { fetch, url, received, pauses, answerAll } = await setUp(t, kind);
+      const { fetch, url, untilReceived, pauses, answerAll } = await setUp(t, kind);
       const late = fetch(url);
-      const served = await received(0);
+      const served = await untilReceived(0);
+      // The late response will name a reset one second after its call. Let that pass.
       const resetAt = Date.now() + 1_000;
       await eventually(() => assert.ok(Date.now() > resetAt));
 
-      answerAll(200, left(50));
+      answerAll(200, quotaHeaders(50));
       await fetch(url);
-      served.writeHead(200, left(0, 1)).end();
+      served.writeHead(200, quotaHeaders(0, { resetSeconds: 1 })).end();
       await late;
 
       assert.deepEqual(pauses, []);
@@ -212,7 +232,7 @@ for (const kind of Object.keys(LIMITERS)) {
         maxWait: "1m",
       });
       blocks.mockImplementation(() => Promise.reject(new Error("down")));
-      answerAll(200, left(0));
+      answerAll(200, quotaHeaders(0));
 
       const responses = await Promise.all([1, 2, 3, 4].map(() => fetch(url)));
 
@@ -230,7 +250,7 @@ for (const kind of Object.keys(LIMITERS)) {
     test("close() ends the calls that wait in a pause of this process", async (t) => {
       const { fetch, url, blocks, answerAll, limiter } = await setUp(t, kind);
       blocks.mockImplementation(() => Promise.reject(new Error("down")));
-      answerAll(200, left(0));
+      answerAll(200, quotaHeaders(0));
       await fetch(url);
 
       const rejects = () =>
@@ -246,6 +266,7 @@ for (const kind of Object.keys(LIMITERS)) {
       const readQuota = (headers: Headers) => JSON.parse(headers.get("quota")!);
       const { fetch, url, pauses, reports, answerAll } = await setUp(t, kind, { readQuota });
 
+      // Two quotas cannot be read and are reported. The third asks for a pause.
       for (const quota of ["{", "{}", '{ "remaining": 0, "resetAfterMs": 7 }']) {
         answerAll(200, { quota });
         assert.equal((await fetch(url)).status, 200);
@@ -266,6 +287,7 @@ describe("retries of limitFetch", { concurrent: true }, () => {
 
     assert.equal(response.status, 429);
     assert.equal(await response.text(), "{}");
+    // Three attempts, and the backoff doubles from one second.
     assert.equal(calls.map(({ body }) => body).join(""), "xxx");
     assert.deepEqual(pauses, [1_000, 2_000, 4_000]);
   });
@@ -277,6 +299,7 @@ describe("retries of limitFetch", { concurrent: true }, () => {
     await fetch(url);
     await fetch(url);
 
+    // Each of the two calls is sent twice.
     assert.equal(calls.length, 4);
   });
 
@@ -285,12 +308,12 @@ describe("retries of limitFetch", { concurrent: true }, () => {
     { method: "GET", expected: "GET GET GET" },
   ])
     test(`a ${method} with a denial after its redirect sends ${expected}`, async (t) => {
-      const { fetch, url, calls, pauses, received, answerAll } = await setUp(t, "library", {
+      const { fetch, url, calls, pauses, untilReceived, answerAll } = await setUp(t, "library", {
         retries: 1,
       });
 
       const pending = fetch(url, { method });
-      (await received(0)).writeHead(303, { Location: "/result" }).end();
+      (await untilReceived(0)).writeHead(303, { Location: "/result" }).end();
       answerAll(429, { "Retry-After-Ms": 5 });
 
       assert.equal((await pending).status, 429);
@@ -304,8 +327,8 @@ describe("retries of limitFetch", { concurrent: true }, () => {
 
     await fetch(new Request(url, { method: "POST", body: "x", headers: { account: "a" } }));
 
-    const seen = calls.map(({ body, response }) => ({ body, ...response.req.headers }));
-    assert.deepEqual(seen, Array(3).fill({ ...seen[0], body: "x", account: "a" }));
+    const requests = calls.map(({ body, response }) => ({ body, ...response.req.headers }));
+    assert.deepEqual(requests, Array(3).fill({ ...requests[0], body: "x", account: "a" }));
   });
 
   test("a retry keeps the method and headers of options that are a Request too", async (t) => {
@@ -315,12 +338,12 @@ describe("retries of limitFetch", { concurrent: true }, () => {
 
     await fetch(new Request(url, { method: "POST", body: "x" }), options);
 
-    const seen = calls.map(({ body, response: { req } }) => ({
+    const requests = calls.map(({ body, response: { req } }) => ({
       method: req.method,
       account: req.headers.account,
       body,
     }));
-    assert.deepEqual(seen, Array(2).fill({ method: "PUT", account: "a", body: "x" }));
+    assert.deepEqual(requests, Array(2).fill({ method: "PUT", account: "a", body: "x" }));
   });
 
   test("with deniedStatus, nginx's bare 503 is a denial", async (t) => {
@@ -353,10 +376,15 @@ describe("retries of limitFetch", { concurrent: true }, () => {
     body: new Blob(["x"]).stream(),
     duplex: "half" as const,
   });
-  const oldStream = new Stream() as unknown as string;
+  const legacyStream = new Stream() as unknown as string;
   const cases = [
-    { name: "GitHub's 403", status: 403, headers: left(0, 1), attempts: 2 },
-    { name: "a 403 for a missing permission", status: 403, headers: left(50), attempts: 1 },
+    {
+      name: "GitHub's 403",
+      status: 403,
+      headers: quotaHeaders(0, { resetSeconds: 1 }),
+      attempts: 2,
+    },
+    { name: "a 403 for a missing permission", status: 403, headers: quotaHeaders(50), attempts: 1 },
     { name: "a 503, which may have run", status: 503, headers: { "Retry-After": 1 }, attempts: 1 },
     { name: "a wait beyond maxWait", status: 429, headers: { "Retry-After": 600 }, attempts: 1 },
     { name: "a stream", status: 429, headers: {}, attempts: 1, init: stream() },
@@ -365,7 +393,7 @@ describe("retries of limitFetch", { concurrent: true }, () => {
       status: 429,
       headers: {},
       attempts: 1,
-      init: { method: "POST", body: oldStream },
+      init: { method: "POST", body: legacyStream },
     },
   ];
   for (const { name, status, headers, attempts, init } of cases)
@@ -410,8 +438,10 @@ test("a caller may change the URL, headers and parameters of a call that waits",
 
   await Promise.all(["1", "2"].map(getPage));
 
-  const seen = calls.map(({ body, response: { req } }) => `${req.url} ${req.headers.page} ${body}`);
-  assert.deepEqual(seen.sort(), ["/1 1 page=1", "/2 2 page=2"]);
+  const requests = calls.map(
+    ({ body, response: { req } }) => `${req.url} ${req.headers.page} ${body}`,
+  );
+  assert.deepEqual(requests.sort(), ["/1 1 page=1", "/2 2 page=2"]);
 });
 
 test("without a policy, limitFetch uses and pauses the defaultPolicy", async () => {
@@ -450,10 +480,11 @@ test("a wrong option of limitFetch is rejected by name", () => {
 test("if nearly all permits are taken, the free one counts as a call in flight", async (t) => {
   const { limiter, fetch, url, pauses, answerAll } = await setUp(t, "library");
   limiter.setPolicy("api", { limits: [concurrency({ limit: 5, ttl: "10m" })] });
+  // With this call, 4 of 5 permits are taken. Three others and the free one use up a quota of 4.
   await limiter.reserve({ ...KEY, cost: 3 });
-  answerAll(200, left(4));
+  answerAll(200, quotaHeaders(4));
 
   await fetch(url);
 
-  assert.deepEqual(pauses, [600_000]);
+  assert.deepEqual(pauses, [QUOTA_RESET_MS]);
 });

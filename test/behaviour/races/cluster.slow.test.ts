@@ -1,5 +1,10 @@
 // Eight processes send groups of keys in different slots to a Redis Cluster at once. Some are killed meanwhile. If one
 // slot denies a group, the units taken in the others are refunded.
+//
+// The fleet is those processes, each at a position. In a round, race() repeats an action in many lanes of each, and
+// kills a few of them unless `kills` is 0. A ledger tracks the least and the most units that each key can have in use,
+// and askFor() throws if a decision contradicts it. A sum is exact if both are equal. "Traps" are listed in
+// test/README.md.
 
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -17,6 +22,7 @@ import type { SeededRandom } from "tidegate-test-support/seeded-random";
 import { afterAll, beforeAll, describe, test } from "vitest";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
+const CALLS_PER_ROUND = 4_000;
 /** After this many groups the keys change to ones that have room. */
 const GROUPS_EACH = 500;
 
@@ -41,7 +47,9 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
 
   /** Sends a group to two workers at once under one id. */
   function askTwice(position: number, entries: readonly Entry[], id: string) {
-    return askSeveral([position, position + 3], (at) => fleet.call(at, "check", entries, { id }));
+    return askSeveral([position, position + 3], (worker) =>
+      fleet.call(worker, "check", entries, { id }),
+    );
   }
 
   /**
@@ -50,17 +58,17 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
    */
   async function raceGroups(round: Round, { repeated }: { readonly repeated: boolean }) {
     const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
-    const seen = { allowed: 0, denied: 0 };
-    let count = 0;
+    const outcomes = { allowed: 0, denied: 0 };
+    let groupCount = 0;
 
     await race(fleet, round, async (random, position) => {
-      count += 1;
-      const id = `${round.seed}-${count}`;
-      const entries = groupOf(random, `${round.seed}-${Math.floor(count / GROUPS_EACH)}`);
+      groupCount += 1;
+      const id = `${round.seed}-${groupCount}`;
+      const entries = drawGroup(random, `${round.seed}-${Math.floor(groupCount / GROUPS_EACH)}`);
       const { allowed } = await askFor(ledger, entries, () => {
         return repeated ? askTwice(position, entries, id) : fleet.call(position, "check", entries);
       });
-      seen[allowed ? "allowed" : "denied"] += 1;
+      outcomes[allowed ? "allowed" : "denied"] += 1;
 
       // Now and then, look into Redis in the middle of the race.
       if (random.below(10) > 0) return;
@@ -69,12 +77,13 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
       assert.ok(units <= LIMITS[policy as PolicyName], `${units} of ${policy}:${key} in use`);
     });
 
-    assert.ok(seen.allowed > 100 && seen.denied > 100, JSON.stringify(seen));
+    // A round proves little unless it had plenty of both.
+    assert.ok(outcomes.allowed > 100 && outcomes.denied > 100, JSON.stringify(outcomes));
     return ledger;
   }
 
   test("traps 2, 3: no limit is ever exceeded, and denied groups are refunded exactly", async () => {
-    await runRounds(fleet, 4_000, async (round) => {
+    await runRounds(fleet, CALLS_PER_ROUND, async (round) => {
       const ledger = await raceGroups({ ...round, kills: 0 }, { repeated: false });
 
       const { exact } = await checkAccounts(ledger, fleet, client);
@@ -83,7 +92,7 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
   });
 
   test("trap 2: processes killed before a refund leave no limit exceeded", async () => {
-    await runRounds(fleet, 4_000, async (round) => {
+    await runRounds(fleet, CALLS_PER_ROUND, async (round) => {
       const ledger = await raceGroups(round, { repeated: false });
 
       await checkAccounts(ledger, fleet, client);
@@ -91,7 +100,8 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
   });
 
   test("trap 4: a group retried under its id, also after a kill, is charged once or refunded in full", async () => {
-    await runRounds(fleet, 4_000, async (round) => {
+    await runRounds(fleet, CALLS_PER_ROUND, async (round) => {
+      // Each group takes two calls, so double them to get as many groups.
       const twice = { ...round, calls: 2 * round.calls };
       const ledger = await raceGroups(twice, { repeated: true });
 
@@ -102,9 +112,9 @@ describe("lists over the slots of a Cluster, in 8 processes at once", {
 });
 
 /** Returns a user, an organisation and an endpoint, each in a slot of its own. */
-function groupOf(random: SeededRandom, phase: string): Entry[] {
-  const entry = (policy: PolicyName, keys: number): Entry => {
-    return { policy, key: `${phase}-${random.below(keys)}`, cost: random.between(0, 4) };
+function drawGroup(random: SeededRandom, phase: string): Entry[] {
+  const entry = (policy: PolicyName, keyCount: number): Entry => {
+    return { policy, key: `${phase}-${random.below(keyCount)}`, cost: random.between(0, 4) };
   };
   return [entry("user", 4), entry("organisation", 2), entry("endpoint", 1)];
 }

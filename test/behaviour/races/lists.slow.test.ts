@@ -1,4 +1,9 @@
 // Eight processes send groups of checks for several policies and keys to one Redis at once. Some are killed meanwhile.
+//
+// The fleet is those processes, each at a position. In a round, race() repeats an action in many lanes of each, and
+// kills a few of them unless `kills` is 0. A ledger tracks the least and the most units that each key can have in use,
+// and askFor() throws if a decision contradicts it. A sum is exact if both are equal. "Traps" are listed in
+// test/README.md.
 
 import assert from "node:assert/strict";
 import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
@@ -10,6 +15,7 @@ import type { SeededRandom } from "tidegate-test-support/seeded-random";
 import { describe, test } from "vitest";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
+const CALLS_PER_ROUND = 6_000;
 /** After this many groups the keys change, so that some groups always have room and others have none. */
 const GROUPS_EACH = 1_000;
 
@@ -21,24 +27,25 @@ describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
   /** Runs a round. Returns its ledger, and the numbers of allowed and denied groups. */
   async function raceGroups(round: Round) {
     const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
-    const seen = { allowed: 0, denied: 0 };
+    const outcomes = { allowed: 0, denied: 0 };
     let groups = 0;
 
     await race(fleet, round, async (random, position) => {
       groups += 1;
-      const entries = groupOf(random, `${round.seed}-${Math.floor(groups / GROUPS_EACH)}`);
+      const entries = drawGroup(random, `${round.seed}-${Math.floor(groups / GROUPS_EACH)}`);
       const { allowed } = await askFor(ledger, entries, () => {
         return fleet.call(position, "check", entries);
       });
-      seen[allowed ? "allowed" : "denied"] += 1;
+      outcomes[allowed ? "allowed" : "denied"] += 1;
 
+      // Now and then, compare Redis with the ledger in the middle of the race.
       if (random.below(20) === 0) await readAccount(ledger, redis.client, random.pick(entries));
     });
-    return { ledger, ...seen };
+    return { ledger, ...outcomes };
   }
 
   test("traps 2, 3: check and add are atomic, and a denied group takes nothing", async () => {
-    await runRounds(fleet, 6_000, async (round) => {
+    await runRounds(fleet, CALLS_PER_ROUND, async (round) => {
       const { ledger, allowed, denied } = await raceGroups({ ...round, kills: 0 });
 
       const { units, exact } = await checkAccounts(ledger, fleet, redis.client);
@@ -52,7 +59,7 @@ describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
   test("traps 2, 12: killed processes leave no limit exceeded and no key without expiry", {
     tags: "long",
   }, async () => {
-    await runRounds(fleet, 6_000, async (round) => {
+    await runRounds(fleet, CALLS_PER_ROUND, async (round) => {
       const { ledger } = await raceGroups(round);
 
       await checkAccounts(ledger, fleet, redis.client);
@@ -68,22 +75,22 @@ describe("lists, in 8 processes at once", { skip: withoutRedis }, () => {
   });
 
   test("a round gets no cached denial of the round before", async () => {
-    const all = { policy: "user", key: "same", cost: LIMITS.user };
+    const wholeLimit = { policy: "user", key: "same", cost: LIMITS.user };
     for (let rounds = 0; rounds < 2; rounds += 1) {
       await fleet.clear();
-      assert.equal((await fleet.call(0, "check", all)).allowed, true);
-      assert.equal((await fleet.call(0, "check", all)).allowed, false);
+      assert.equal((await fleet.call(0, "check", wholeLimit)).allowed, true);
+      assert.equal((await fleet.call(0, "check", wholeLimit)).allowed, false);
     }
   });
 });
 
 /** Returns a user, an organisation and an endpoint in any order, sometimes without one of them. */
-function groupOf(random: SeededRandom, phase: string): Entry[] {
-  const entry = (policy: PolicyName, keys: number): Entry => {
-    return { policy, key: `${phase}-${random.below(keys)}`, cost: random.between(0, 4) };
+function drawGroup(random: SeededRandom, phase: string): Entry[] {
+  const entry = (policy: PolicyName, keyCount: number): Entry => {
+    return { policy, key: `${phase}-${random.below(keyCount)}`, cost: random.between(0, 4) };
   };
   const all = [entry("user", 6), entry("organisation", 2), entry("endpoint", 2)];
   const from = random.below(3);
-  const turned = [...all.slice(from), ...all.slice(0, from)];
-  return turned.slice(0, random.below(8) === 0 ? 2 : 3);
+  const rotated = [...all.slice(from), ...all.slice(0, from)];
+  return rotated.slice(0, random.below(8) === 0 ? 2 : 3);
 }

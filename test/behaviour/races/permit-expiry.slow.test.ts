@@ -1,4 +1,8 @@
 // Permits of processes that work for longer than a ttl, or are killed. Eight processes compete for a few permits.
+//
+// A permit ends after its ttl, unless its holder extends it. "reserve" never does; "beginWork" runs a job in
+// schedule(), which keeps extending it until "endWork". The processes of the fleet are addressed by their positions, 0
+// to 7. All times are read from the clock of Redis, because that decides when a permit ends.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -8,7 +12,9 @@ import { nowMs } from "tidegate-test-support/units-in-redis";
 import { describe, test } from "vitest";
 import { LIMITS, TTL_MS } from "./policies.ts";
 
-const guarded = { policy: "guarded", key: "work" };
+/** The processes whose jobs take all permits. */
+const WORKERS = [0, 1, 2];
+const JOB = { policy: "jobs", key: "work" };
 
 describe("ttls of 8 processes", { skip: withoutRedis }, () => {
   let redis: RedisServer;
@@ -34,21 +40,21 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
 
   /** Kills the holders of all permits of a key. Returns the number of denials until the permits have returned. */
   async function denialsUntilReturn(key: string): Promise<number> {
-    const positions = [0, 1, 2, 3];
-    const asked = { policy: "expiring", key, cost: LIMITS.expiring / positions.length };
+    const holders = [0, 1, 2, 3];
+    const asked = { policy: "expiring", key, cost: LIMITS.expiring / holders.length };
     const beforeMs = await nowMs(redis.client);
     const permits = await Promise.all(
-      positions.map((position) => fleet.call(position, "reserve", asked)),
+      holders.map((position) => fleet.call(position, "reserve", asked)),
     );
     const afterMs = await nowMs(redis.client);
     assert.ok(permits.every(({ allowed }) => allowed));
 
-    await Promise.all(positions.map((position) => fleet.kill(position)));
-    const all = { ...asked, cost: LIMITS.expiring };
+    await Promise.all(holders.map((position) => fleet.kill(position)));
+    const allPermits = { ...asked, cost: LIMITS.expiring };
     const denials: { readonly askedMs: number; readonly retryAfterMs: number | null }[] = [];
     const allowedMs = await untilAllowed(async () => {
       const askedMs = await nowMs(redis.client);
-      const { allowed, retryAfterMs } = await fleet.call(4, "reserve", all);
+      const { allowed, retryAfterMs } = await fleet.call(4, "reserve", allPermits);
       if (!allowed) denials.push({ askedMs, retryAfterMs });
       return allowed;
     });
@@ -65,57 +71,69 @@ describe("ttls of 8 processes", { skip: withoutRedis }, () => {
     return denials.length;
   }
 
-  test("trap 10: work that takes longer than its ttl keeps its permit, until its process is killed", {
-    tags: "long",
-  }, async () => {
-    const workers = [0, 1, 2];
-    assert.equal(workers.length, LIMITS.guarded);
-    const works = workers.map((position) =>
-      fleet.call(position, "beginWork", guarded, `work-${position}`),
+  /** Each process without a job asks for a permit once. */
+  const countGrantsToOthers = async () => {
+    const others = Array.from(
+      { length: FLEET_SIZE - WORKERS.length },
+      (_, index) => index + WORKERS.length,
     );
-    const killed = assert.rejects(works[0]!, /killed/);
-    await eventually(async () => {
-      for (const position of workers) {
-        assert.ok(await fleet.call(position, "isWorking", `work-${position}`));
-      }
-    });
+    const asks = others.map((position) => fleet.call(position, "reserve", JOB));
+    return (await Promise.all(asks)).filter(({ allowed }) => allowed).length;
+  };
 
-    // The other processes keep asking for more than two ttls.
+  /** The other processes keep asking for more than two ttls. */
+  async function assertOthersAreDenied(): Promise<void> {
     const begunMs = await nowMs(redis.client);
-    const countGrantsToOthers = async () => {
-      const others = Array.from(
-        { length: FLEET_SIZE - workers.length },
-        (_, index) => index + workers.length,
-      );
-      const asks = others.map((position) => fleet.call(position, "reserve", guarded));
-      return (await Promise.all(asks)).filter(({ allowed }) => allowed).length;
-    };
     let allowed = 0;
     await eventually(async () => {
       allowed += await countGrantsToOthers();
       assert.ok((await nowMs(redis.client)) > begunMs + 2.2 * TTL_MS);
     });
     assert.equal(allowed, 0, "no other holder was allowed for more than two ttls");
+  }
 
-    await fleet.kill(0);
+  /** Call it right after the kill of one worker. */
+  async function assertOnePermitReturns(): Promise<void> {
     const killedMs = await nowMs(redis.client);
-    let deniedMs = 0;
+    let allowed = 0;
+    let lastDeniedMs = 0;
     await untilAllowed(async () => {
       const askedMs = await nowMs(redis.client);
       allowed = await countGrantsToOthers();
-      if (allowed === 0) deniedMs = askedMs;
+      if (allowed === 0) lastDeniedMs = askedMs;
       return allowed > 0;
     });
     assert.equal(allowed, 1, "the permit of the one that was killed, and no other");
-    assert.ok(deniedMs < killedMs + 2 * TTL_MS, "the permit returns within two ttls");
+    assert.ok(lastDeniedMs < killedMs + 2 * TTL_MS, "the permit returns within two ttls");
+  }
+
+  test("trap 10: work that takes longer than its ttl keeps its permit, until its process is killed", {
+    tags: "long",
+  }, async () => {
+    assert.equal(WORKERS.length, LIMITS.jobs);
+    const jobs = WORKERS.map((position) =>
+      fleet.call(position, "beginWork", JOB, `work-${position}`),
+    );
+    const killed = assert.rejects(jobs[0]!, /killed/);
+    await eventually(async () => {
+      for (const position of WORKERS) {
+        assert.ok(await fleet.call(position, "isWorking", `work-${position}`));
+      }
+    });
+
+    await assertOthersAreDenied();
+
+    await fleet.kill(0);
+    await assertOnePermitReturns();
     await killed;
 
     for (const position of [1, 2]) {
       await fleet.call(position, "endWork", `work-${position}`);
-      const result = await works[position]!;
+      const result = await jobs[position]!;
       assert.partialDeepStrictEqual(result, { allowed: true, value: "done" });
     }
-    const { remaining } = await fleet.call(3, "peek", guarded);
-    assert.equal(remaining, LIMITS.guarded - 1, "permits are given back when the work is done");
+    // Another process still holds the permit of the killed one.
+    const { remaining } = await fleet.call(3, "peek", JOB);
+    assert.equal(remaining, LIMITS.jobs - 1, "permits are given back when the work is done");
   });
 });

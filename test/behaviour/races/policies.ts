@@ -1,5 +1,6 @@
-// Policies that the racing processes share. Their windows are so long that no unit returns during a run. So the units
-// in use are exactly the sum of the allowed ones.
+// The policies of the race tests, in which several processes use the same keys at once. worker.ts loads all of them.
+// Their windows and refills are so slow that no unit returns during a run. So the units in use are exactly the sum of
+// the allowed ones. Only permits end sooner.
 
 import {
   concurrency,
@@ -14,27 +15,31 @@ import {
 const CENTURY = "36500d";
 
 /**
- * Ttl of the permits of `expiring` and `guarded`, if they are not extended. A third of it, after which a holder extends
- * its permit, must not be 1 s: see extendTimeouts().
+ * The ttl of permits that are meant to expire during a test. A holder extends its permit after a third of it. That must
+ * not be exactly 1 s, because the workers stretch every timer of 1 s to 30 s (extendTimeouts).
  */
 export const TTL_MS = 3_300;
 
 /** The limit of each policy; the tightest one if it has several. */
 export const LIMITS = {
+  // For checks. A list takes from the first three at once; the others add more kinds of limits.
   user: 120,
   organisation: 350,
   endpoint: 500,
   bucket: 350,
   counter: 400,
   pair: 300,
+  // For reservations, which may be settled for more than their estimate.
   estimate: 400,
   "estimate-log": 250,
   "estimate-bucket": 300,
   "estimate-few": 6,
-  contest: 100,
-  held: 24,
+  // For calls that compete for one id.
+  "shared-id": 100,
+  // For permits: those that outlast a test, those that expire, and those that schedule() keeps extending.
+  "lasting-permits": 24,
   expiring: 12,
-  guarded: 3,
+  jobs: 3,
 } as const;
 
 export type PolicyName = keyof typeof LIMITS;
@@ -43,12 +48,12 @@ export const policies: Readonly<Record<PolicyName, PolicyOptions>> = {
   user: { limits: [tokenBucket({ capacity: LIMITS.user, refill: `${LIMITS.user}/${CENTURY}` })] },
   organisation: { limits: [slidingLog({ limit: LIMITS.organisation, window: CENTURY })] },
   endpoint: { limits: [fixedWindow({ limit: LIMITS.endpoint, window: CENTURY })] },
-  // 350 units make the refill time of a unit a fraction of a microsecond: 350 has a factor of 7, and 36500 days have
-  // none.
+  // A century is no multiple of 350 microseconds, so this bucket has to count with fractions.
   bucket: {
     limits: [tokenBucket({ capacity: LIMITS.bucket, refill: `${LIMITS.bucket}/${CENTURY}` })],
   },
   counter: { limits: [slidingWindow({ limit: LIMITS.counter, window: CENTURY })] },
+  // Two limits, of which the bucket runs out first.
   pair: {
     limits: [
       fixedWindow({ limit: LIMITS.pair + 150, window: CENTURY, name: "wide" }),
@@ -66,23 +71,24 @@ export const policies: Readonly<Record<PolicyName, PolicyOptions>> = {
       }),
     ],
   },
-  // One entry per unit: a log in debt is full.
+  // So small that reservations of one unit fill all its entries, and debts are then charged to a full log.
   "estimate-few": { limits: [slidingLog({ limit: LIMITS["estimate-few"], window: CENTURY })] },
-  contest: { limits: [fixedWindow({ limit: LIMITS.contest, window: CENTURY })] },
-  held: { limits: [concurrency({ limit: LIMITS.held, ttl: "10m" })] },
+  "shared-id": { limits: [fixedWindow({ limit: LIMITS["shared-id"], window: CENTURY })] },
+  "lasting-permits": { limits: [concurrency({ limit: LIMITS["lasting-permits"], ttl: "10m" })] },
   expiring: { limits: [concurrency({ limit: LIMITS.expiring, ttl: `${TTL_MS}ms` })] },
-  guarded: {
-    limits: [concurrency({ limit: LIMITS.guarded, ttl: `${TTL_MS}ms` })],
-    plans: { pro: [concurrency({ limit: LIMITS.guarded + 1, ttl: `${TTL_MS}ms` })] },
+  jobs: {
+    limits: [concurrency({ limit: LIMITS.jobs, ttl: `${TTL_MS}ms` })],
+    plans: { pro: [concurrency({ limit: LIMITS.jobs + 1, ttl: `${TTL_MS}ms` })] },
   },
 };
 
 export const QUOTA_UNITS = 1_000;
-const quotaOf = (soft: boolean) => ({
+const quotaOf = ({ soft }: { soft: boolean }) => ({
   limits: [fixedWindow({ name: "quota", limit: QUOTA_UNITS, window: CENTURY, soft })],
   thresholds: { quota: ["25%", "50%", "80%", "100%"] },
 });
-export const QUOTAS = { quota: quotaOf(false), "soft-quota": quotaOf(true) };
+/** For the reports of crossed thresholds. A soft quota counts, but never denies. */
+export const QUOTAS = { quota: quotaOf({ soft: false }), "soft-quota": quotaOf({ soft: true }) };
 
 /** Seven budgets of an AI gateway. */
 export const BUDGETS = {

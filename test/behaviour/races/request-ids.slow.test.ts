@@ -1,5 +1,10 @@
 // Several of eight processes send the same request at once, like a caller that retries on another node after a timeout.
 // Some are killed meanwhile.
+//
+// A request with an id must be charged once, however often it arrives. The fleet is those processes, each at a
+// position. In a round, race() repeats an action in many lanes of each, and kills a few of them unless `kills` is 0. A
+// ledger tracks the least and the most units that each key can have in use, and askFor() throws if a decision
+// contradicts it. A sum is exact if both are equal. "Traps" are listed in test/README.md.
 
 import assert from "node:assert/strict";
 import { askFor, checkAccounts } from "tidegate-test-support/account";
@@ -12,6 +17,7 @@ import { unitsInRedis } from "tidegate-test-support/units-in-redis";
 import { describe, test } from "vitest";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
+const CALLS_PER_ROUND = 8_000;
 /** After this many requests the keys change to ones that have room. */
 const REQUESTS_EACH = 700;
 
@@ -31,15 +37,15 @@ describe("request ids, in 8 processes at once", { tags: "long", skip: withoutRed
   }
 
   test("trap 4: an id sent by several processes at once is charged once, with the same decision for all", async () => {
-    await runRounds(fleet, 8_000, async (round) => {
+    await runRounds(fleet, CALLS_PER_ROUND, async (round) => {
       const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
-      const seen = { allowed: 0, denied: 0 };
-      let count = 0;
+      const outcomes = { allowed: 0, denied: 0 };
+      let requestCount = 0;
 
       await race(fleet, round, async (random) => {
-        count += 1;
-        const id = `${round.seed}-${count}`;
-        const key = `${round.seed}-${Math.floor(count / REQUESTS_EACH)}-${random.below(2)}`;
+        requestCount += 1;
+        const id = `${round.seed}-${requestCount}`;
+        const key = `${round.seed}-${Math.floor(requestCount / REQUESTS_EACH)}-${random.below(2)}`;
         const entries = (["user", "organisation", "endpoint"] as const).map((policy): Entry => {
           return { policy, key, cost: random.between(0, 4) };
         });
@@ -54,43 +60,44 @@ describe("request ids, in 8 processes at once", { tags: "long", skip: withoutRed
               : fleet.call(position, kind, { ...entry, id });
           });
         });
-        seen[allowed ? "allowed" : "denied"] += 1;
+        outcomes[allowed ? "allowed" : "denied"] += 1;
 
         // Refund about every third allowed request, again from several processes at once.
         if (!allowed || random.below(3) > 0) return;
         const refund = { ...entry, id: `${id}-back` };
-        const done = ledger.give(entry);
+        const confirmRefund = ledger.give(entry);
         await askFromSeveral(random, (position) => fleet.call(position, "refund", refund));
-        done();
+        confirmRefund();
       });
 
       const { exact } = await checkAccounts(ledger, fleet, redis.client);
       assert.equal(exact, ledger.accounts.length, "all sums are exact");
-      assert.ok(seen.allowed > 100, `${seen.allowed} were allowed`);
-      assert.ok(seen.denied > 100, `${seen.denied} were denied`);
+      assert.ok(outcomes.allowed > 100, `${outcomes.allowed} were allowed`);
+      assert.ok(outcomes.denied > 100, `${outcomes.denied} were denied`);
     });
   });
 
   test("trap 4: if different requests use one id at once, one is decided and the others are rejected", async () => {
     await runRounds(fleet, 1_500, async (round) => {
-      let count = 0;
+      let requestCount = 0;
       await race(fleet, { ...round, kills: 0 }, async () => {
-        count += 1;
-        const asked = { policy: "contest", key: `${round.seed}-${count}`, id: "same" };
+        requestCount += 1;
+        const asked = { policy: "shared-id", key: `${round.seed}-${requestCount}`, id: "same" };
+        // Each process sends another cost, so the count in Redis tells which request was decided.
         const costs = Array.from({ length: FLEET_SIZE }, (_, index) => 1 + index);
 
         const answers = await Promise.allSettled(
           costs.map((cost, position) => fleet.call(position, "check", { ...asked, cost })),
         );
 
-        const decided = costs.filter(
+        const decidedCosts = costs.filter(
           (_cost, position) => answers[position]!.status === "fulfilled",
         );
-        assert.equal(decided.length, 1);
+        assert.equal(decidedCosts.length, 1);
         for (const answer of answers) {
           if (answer.status === "rejected") assert.match(String(answer.reason), /\bid\b.*"same"/);
         }
-        assert.equal(await unitsInRedis(redis.client, asked.policy, asked.key), decided[0]);
+        assert.equal(await unitsInRedis(redis.client, asked.policy, asked.key), decidedCosts[0]);
       });
     });
   });

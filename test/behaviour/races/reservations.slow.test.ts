@@ -1,4 +1,9 @@
 // Eight processes reserve estimates of the same keys and settle them at once. Some are killed meanwhile.
+//
+// A settlement replaces the estimate by the actual cost, which may put the key into debt. The fleet is those processes,
+// each at a position. In a round, race() repeats an action in many lanes of each, and kills a few of them unless
+// `kills` is 0. A ledger tracks the least and the most units that each key can have in use, and askFor() throws if a
+// decision contradicts it. A sum is exact if both are equal. "Traps" are listed in test/README.md.
 
 import assert from "node:assert/strict";
 import { askFor, checkAccounts, readAccount } from "tidegate-test-support/account";
@@ -12,24 +17,25 @@ import { checkEntries, nowMs, unitsInRedis } from "tidegate-test-support/units-i
 import { describe, test } from "vitest";
 import { LIMITS, type PolicyName } from "./policies.ts";
 
+const CALLS_PER_ROUND = 5_000;
+
 /** The estimates of a round. */
-interface Kind {
+interface Workload {
   readonly name: string;
-  /** The largest estimate. */
-  readonly max: number;
+  readonly maxEstimate: number;
   /** Number of keys in use at a time, by policy. */
-  readonly keysOf: Partial<Record<PolicyName, number>>;
+  readonly keyCounts: Partial<Record<PolicyName, number>>;
 }
 
-const FEW_KEYS: Kind = {
+const FEW_KEYS: Workload = {
   name: "many units of few keys",
-  max: 8,
-  keysOf: { estimate: 1, "estimate-log": 1, "estimate-bucket": 1 },
+  maxEstimate: 8,
+  keyCounts: { estimate: 1, "estimate-log": 1, "estimate-bucket": 1 },
 };
 const DEBT_POLICIES = ["estimate", "estimate-log", "estimate-bucket"] as const;
-const KINDS = [
+const WORKLOADS = [
   FEW_KEYS,
-  { name: "few units of many keys", max: 1, keysOf: { "estimate-few": 100 } },
+  { name: "few units of many keys", maxEstimate: 1, keyCounts: { "estimate-few": 100 } },
 ];
 
 describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, () => {
@@ -37,23 +43,24 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
   let fleet: Fleet;
   useFleet((started) => ({ redis, fleet } = started));
 
-  /** Runs a round with `keysOf` keys of each policy at a time, and estimates up to `max`. */
-  async function raceReservations(round: Round, { max, keysOf }: Kind) {
+  /** Runs a round with `keyCounts` keys of each policy at a time, and estimates up to `maxEstimate`. */
+  async function raceReservations(round: Round, { maxEstimate, keyCounts }: Workload) {
     const ledger = new Ledger((policy) => LIMITS[policy as PolicyName]);
-    const estimated = Object.keys(keysOf) as PolicyName[];
+    const policies = Object.keys(keyCounts) as PolicyName[];
     const unsettled = new Map<string, number>();
-    const room = estimated.reduce((sum, policy) => sum + LIMITS[policy] * keysOf[policy]!, 0);
-    let asked = 0;
-    let count = 0;
+    const room = policies.reduce((sum, policy) => sum + LIMITS[policy] * keyCounts[policy]!, 0);
+    let askedUnits = 0;
+    let requestCount = 0;
 
     await race(fleet, round, async (random, position) => {
-      count += 1;
-      const policy = random.pick(estimated);
-      const cost = random.between(1, max);
-      asked += cost;
+      requestCount += 1;
+      const policy = random.pick(policies);
+      const cost = random.between(1, maxEstimate);
+      askedUnits += cost;
       // The keys change so often that half of the requested units fit.
-      const key = `${round.seed}-${Math.floor(asked / (2 * room))}-${random.below(keysOf[policy]!)}`;
-      const held = { policy, key, id: `${round.seed}-${count}` };
+      const phase = Math.floor(askedUnits / (2 * room));
+      const key = `${round.seed}-${phase}-${random.below(keyCounts[policy]!)}`;
+      const held = { policy, key, id: `${round.seed}-${requestCount}` };
       const entry = { ...held, cost };
       const { allowed } = await askFor(ledger, [entry], () =>
         fleet.call(position, "reserve", entry),
@@ -61,9 +68,12 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
       if (!allowed) return;
 
       const name = `${policy}:${key}`;
-      const open = (unsettled.get(name) ?? 0) + cost;
-      unsettled.set(name, open);
-      assert.ok(open <= LIMITS[policy], `${open} units of ${name} are reserved and not settled`);
+      const unsettledUnits = (unsettled.get(name) ?? 0) + cost;
+      unsettled.set(name, unsettledUnits);
+      assert.ok(
+        unsettledUnits <= LIMITS[policy],
+        `${unsettledUnits} units of ${name} are reserved and not settled`,
+      );
 
       // The work takes time, and some reservations are never settled.
       for (let wait = random.below(4); wait > 0; wait -= 1) {
@@ -73,23 +83,29 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
 
       unsettled.set(name, unsettled.get(name)! - cost);
       const actual = random.between(0, 2 * cost);
-      const done = ledger.settle(entry, actual);
-      assert.ok((await fleet.call(somewhere(random, position), "settle", held, actual)).settled);
-      done();
+      const confirmSettlement = ledger.settle(entry, actual);
+      assert.ok((await fleet.call(drawSettler(random, position), "settle", held, actual)).settled);
+      confirmSettlement();
 
+      // Settle every third one again, for another cost.
       if (random.below(3) > 0) return;
-      const again = await fleet.call(somewhere(random, position), "settle", held, random.below(20));
+      const again = await fleet.call(
+        drawSettler(random, position),
+        "settle",
+        held,
+        random.below(20),
+      );
       assert.ok(again.settled, "a second settlement changes nothing");
     });
     return ledger;
   }
 
-  for (const kind of KINDS) {
-    test(`trap 2: estimates never exceed a limit, and the settled costs add up: ${kind.name}`, {
+  for (const workload of WORKLOADS) {
+    test(`trap 2: estimates never exceed a limit, and the settled costs add up: ${workload.name}`, {
       tags: "long",
     }, async () => {
-      await runRounds(fleet, 5_000, async (round) => {
-        const ledger = await raceReservations({ ...round, kills: 0 }, kind);
+      await runRounds(fleet, CALLS_PER_ROUND, async (round) => {
+        const ledger = await raceReservations({ ...round, kills: 0 }, workload);
 
         const { exact, units } = await checkAccounts(ledger, fleet, redis.client);
         assert.equal(exact, ledger.accounts.length, "all sums are exact");
@@ -101,7 +117,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
   test("trap 2: processes killed between reserve and settle leave only their reservations", {
     tags: "long",
   }, async () => {
-    await runRounds(fleet, 5_000, async (round) => {
+    await runRounds(fleet, CALLS_PER_ROUND, async (round) => {
       const ledger = await raceReservations(round, FEW_KEYS);
 
       await checkAccounts(ledger, fleet, redis.client);
@@ -117,7 +133,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
         const possible: number[] = [];
         contests.push({ key, possible });
         const estimate = random.between(1, 50);
-        const reserve = { policy: "contest", key, id: "r", cost: estimate };
+        const reserve = { policy: "shared-id", key, id: "r", cost: estimate };
         assert.ok((await fleet.call(position, "reserve", reserve)).allowed);
 
         const from = random.below(FLEET_SIZE);
@@ -131,7 +147,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
           }),
         );
 
-        const answered = settlements.filter((one) => one.status === "fulfilled");
+        const answered = settlements.filter((settlement) => settlement.status === "fulfilled");
         assert.ok(answered.every(({ value }) => value.settled));
         possible.push(...actuals);
         // If all these processes were killed, none may have reached Redis.
@@ -140,7 +156,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
 
       for (const { key, possible } of contests) {
         if (possible.length === 0) continue;
-        const units = await unitsInRedis(redis.client, "contest", key);
+        const units = await unitsInRedis(redis.client, "shared-id", key);
         assert.ok(
           possible.includes(units),
           `${units} are in use, and not ${possible.join(" or ")}`,
@@ -152,6 +168,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
   for (const policy of DEBT_POLICIES) {
     test(`concurrent debts count in full, and stop at the floor of a bucket: ${policy}`, async () => {
       const limit = LIMITS[policy];
+      // Reservations of 5 units fill the limit. Their actual costs are 10 to 20.
       const asks = Array.from({ length: Math.floor(limit / 5) }, (_, index) => {
         return { policy, key: "floor", id: `r${index}`, cost: 5 };
       });
@@ -193,7 +210,7 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     const reservations = await Promise.all(
       positions.map((position) => {
         return fleet.call(position, "reserve", {
-          policy: "contest",
+          policy: "shared-id",
           key,
           cost: 10,
           ttl: `${ttlMs}ms`,
@@ -208,16 +225,16 @@ describe("reserve and settle, in 8 processes at once", { skip: withoutRedis }, (
     });
 
     for (const { id } of reservations) {
-      const { settled } = await fleet.call(1, "settle", { policy: "contest", key, id }, 0);
+      const { settled } = await fleet.call(1, "settle", { policy: "shared-id", key, id }, 0);
       assert.equal(settled, false);
     }
-    assert.equal(await unitsInRedis(redis.client, "contest", key), 10 * FLEET_SIZE);
-    const { remaining } = await fleet.call(0, "peek", { policy: "contest", key });
-    assert.equal(remaining, LIMITS.contest - 10 * FLEET_SIZE);
+    assert.equal(await unitsInRedis(redis.client, "shared-id", key), 10 * FLEET_SIZE);
+    const { remaining } = await fleet.call(0, "peek", { policy: "shared-id", key });
+    assert.equal(remaining, LIMITS["shared-id"] - 10 * FLEET_SIZE);
   });
 });
 
 /** Returns the worker that made the reservation, or any other. */
-function somewhere(random: SeededRandom, position: number): number {
+function drawSettler(random: SeededRandom, position: number): number {
   return random.below(2) === 0 ? position : random.below(FLEET_SIZE);
 }

@@ -1,4 +1,7 @@
-// Trap 48: processes that wait in schedule take turns, although the one that releases a permit asks for it first.
+// Processes that wait in schedule() take turns, although the one that releases a permit can ask for it first (trap 48
+// in test/README.md). Redis stores the oldest waiter of a key, and much younger waiters of other processes yield to it.
+// In each test, process 0 holds all permits and has more jobs waiting. A job begins with "beginWork", and holds its
+// permits until the test ends it.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -9,7 +12,7 @@ import { describe, test } from "vitest";
 import { LIMITS } from "./policies.ts";
 
 /** Later jobs of the busy process. On a busy machine, a waiter may lose its position to some of them. */
-const LATER = 10;
+const LATER_JOBS = 10;
 
 describe("turns of four processes", { skip: withoutRedis }, () => {
   let redis: RedisServer;
@@ -17,15 +20,15 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
   useFleet((started) => ({ redis, fleet } = started));
 
   /** Returns the steps of a test on one key. `costOfLater` is that of the later jobs of process 0. */
-  function useKey(key: string, costOfLater: number) {
+  function stepsFor(key: string, costOfLater: number) {
     /** The process of each job that has not ended, by the job's name. */
-    const open = new Map<string, number>();
+    const openJobs = new Map<string, number>();
     const begin = (position: number, name: string, cost: number) => {
-      open.set(`${key} ${name}`, position);
+      openJobs.set(`${key} ${name}`, position);
       const job = fleet.call(
         position,
         "beginWork",
-        { policy: "guarded", key, cost },
+        { policy: "jobs", key, cost },
         `${key} ${name}`,
       );
       // The job of a killed process rejects.
@@ -35,38 +38,39 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
     /** Resolves with the name of a job that holds its permits. */
     const untilRunning = () =>
       eventually(async () => {
-        for (const [name, position] of open) {
+        for (const [name, position] of openJobs) {
           if (await fleet.call(position, "isWorking", name)) return name;
         }
         throw new Error("no job runs");
       });
 
     /** Resolves when Redis has recorded a waiter that came more than a second ago. */
-    const untilOld = () =>
+    const untilWaiterIsOld = () =>
       eventually(async () => {
-        const entry = await redis.client.getBuffer(`tidegate:v3:{guarded:${key}}:waiter`);
+        const entry = await redis.client.getBuffer(`tidegate:v3:{jobs:${key}}:waiter`);
+        // The entry begins with the start of the wait, as a double in microseconds.
         const waitsSinceMs = entry!.readDoubleLE(0) / 1_000;
         assert.ok(waitsSinceMs < (await nowMs(redis.client)) - 1_000);
       });
 
     return {
-      open,
+      openJobs,
       /** Process 0 holds all permits. The others then wait, and after them its later jobs. */
-      async fill(positions: number[]) {
-        begin(0, "first", LIMITS.guarded);
+      async queueJobs(positions: number[]) {
+        begin(0, "first", LIMITS.jobs);
         await untilRunning();
-        for (const position of positions) begin(position, `other ${position}`, LIMITS.guarded);
-        await untilOld();
-        for (let count = 0; count < LATER; count += 1) begin(0, `later ${count}`, costOfLater);
+        for (const position of positions) begin(position, `other ${position}`, LIMITS.jobs);
+        await untilWaiterIsOld();
+        for (let count = 0; count < LATER_JOBS; count += 1) begin(0, `later ${count}`, costOfLater);
       },
       /** Ends one job after the other. Returns their processes. */
-      async drain() {
+      async finishAllJobs() {
         const order: number[] = [];
-        while (open.size > 0) {
+        while (openJobs.size > 0) {
           const name = await untilRunning();
-          const position = open.get(name)!;
+          const position = openJobs.get(name)!;
           order.push(position);
-          open.delete(name);
+          openJobs.delete(name);
           await fleet.call(position, "endWork", name);
         }
         return order;
@@ -74,36 +78,37 @@ describe("turns of four processes", { skip: withoutRedis }, () => {
     };
   }
 
-  for (const cost of [LIMITS.guarded, 1]) {
+  for (const cost of [LIMITS.jobs, 1]) {
     test(`trap 48: three jobs for all permits go before later ones with a cost of ${cost}`, async () => {
-      const { fill, drain } = useKey(`cost ${cost}`, cost);
-      await fill([1, 2, 3]);
+      const { queueJobs, finishAllJobs } = stepsFor(`cost ${cost}`, cost);
+      await queueJobs([1, 2, 3]);
 
-      const order = await drain();
+      const order = await finishAllJobs();
 
+      // Without turns, process 0 would run all its jobs first, and another would be last.
       assert.equal(order.at(-1), 0, order.join());
     });
   }
 
   test("a job with a larger plan passes the waiters of its own process and of another", async () => {
-    const { fill, drain } = useKey("upgraded", LIMITS.guarded);
-    await fill([1]);
+    const { queueJobs, finishAllJobs } = stepsFor("upgraded", LIMITS.jobs);
+    await queueJobs([1]);
 
-    const request = { policy: "guarded", key: "upgraded", plan: "pro" };
+    const request = { policy: "jobs", key: "upgraded", plan: "pro" };
     fleet.call(0, "beginWork", request, "pro").catch(() => undefined);
 
     await eventually(async () => assert.ok(await fleet.call(0, "isWorking", "pro")));
     await fleet.call(0, "endWork", "pro");
-    await drain();
+    await finishAllJobs();
   });
 
   test("the jobs behind a waiter that was killed get their turns", async () => {
-    const { open, fill, drain } = useKey("killed", LIMITS.guarded);
-    await fill([1]);
+    const { openJobs, queueJobs, finishAllJobs } = stepsFor("killed", LIMITS.jobs);
+    await queueJobs([1]);
 
     await fleet.kill(1);
-    open.delete("killed other 1");
+    openJobs.delete("killed other 1");
 
-    assert.deepEqual(await drain(), Array(1 + LATER).fill(0));
+    assert.deepEqual(await finishAllJobs(), Array(1 + LATER_JOBS).fill(0));
   });
 });

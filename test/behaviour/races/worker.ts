@@ -20,7 +20,7 @@ process.on("disconnect", () => process.exit());
 extendTimeouts();
 let limiter = await connect();
 /** Functions that end the running work, by its name. */
-const endings = new Map<string, () => void>();
+const endWorkByName = new Map<string, () => void>();
 
 /** The argument is the URL of Redis or PostgreSQL, or else the directory of SQLite. */
 async function openStore(url: string): Promise<Store> {
@@ -32,12 +32,12 @@ async function openStore(url: string): Promise<Store> {
 /** Returns a limiter that is connected, so that all calls of a race are in flight at once. */
 async function connect(): Promise<Limiter> {
   // On a busy machine, a retry may wait for a new worker for longer than the default idTtl.
-  const all = Object.entries({ ...policies, ...BUDGETS, ...QUOTAS }).map(
+  const patientPolicies = Object.entries({ ...policies, ...BUDGETS, ...QUOTAS }).map(
     ([name, options]) => [name, patiently({ idTtl: "1h", ...options })] as const,
   );
   const opened = createLimiter({
     store: await openStore(process.argv[2]!),
-    policies: Object.fromEntries(all),
+    policies: Object.fromEntries(patientPolicies),
   });
 
   // Eight processes that start together keep a busy machine so busy that a connection may be late. In a Cluster, the
@@ -63,6 +63,7 @@ function withInlineOptions<Name extends "check" | "reserve" | "refund">(
   };
 }
 
+/** A pending settlement has not reached the store yet. For the race, that is a call without an answer. */
 const settle: WorkerCalls["settle"] = async (...args) => {
   const settlement = await limiter.settle(...args);
   if (settlement.pending) throw new TidegateError("STORE_UNAVAILABLE", "the settlement is pending");
@@ -78,17 +79,19 @@ const calls: WorkerCalls = {
   refund: withInlineOptions("refund"),
   settle,
   release: async (held) => (await settle(held)).settled,
+  // Runs a job that holds its permits until endWork() is called ("done"), or until it loses them ("lost").
   beginWork(request, name) {
     return limiter.schedule(request, async (_permit, signal) => {
       const ended = new Promise<"done" | "lost">((resolve) => {
-        endings.set(name, () => resolve("done"));
+        endWorkByName.set(name, () => resolve("done"));
         signal.addEventListener("abort", () => resolve("lost"), { once: true });
       });
-      return ended.finally(() => endings.delete(name));
+      return ended.finally(() => endWorkByName.delete(name));
     });
   },
-  isWorking: async (name) => endings.has(name),
-  endWork: async (name) => endings.get(name)?.(),
+  isWorking: async (name) => endWorkByName.has(name),
+  endWork: async (name) => endWorkByName.get(name)?.(),
+  // A new limiter has no cached denials of the round before.
   async renew() {
     await limiter.close();
     limiter = await connect();
@@ -98,14 +101,15 @@ const calls: WorkerCalls = {
 /** The answers that have not been sent yet. Those of one turn of the event loop share a message. */
 let answers: Answer[] = [];
 
+/** Runs a call of the parent, and queues its result or error for the next message. */
 async function answer({ id, method, args }: Ask): Promise<void> {
   const call = calls[method] as (...args: readonly unknown[]) => Promise<unknown>;
-  const one = await call(...args).then(
+  const result = await call(...args).then(
     (value): Answer => ({ id, value }),
-    (error: unknown): Answer => ({ id, error: describe(error) }),
+    (error: unknown): Answer => ({ id, error: describeError(error) }),
   );
 
-  answers.push(one);
+  answers.push(result);
   const isSendScheduled = answers.length > 1;
   if (isSendScheduled) return;
   setImmediate(() => {
@@ -114,7 +118,7 @@ async function answer({ id, method, args }: Ask): Promise<void> {
   });
 }
 
-function describe(error: unknown): NonNullable<Answer["error"]> {
+function describeError(error: unknown): NonNullable<Answer["error"]> {
   const code = error instanceof TidegateError ? error.code : "";
   return { code, message: String(error) };
 }
@@ -126,5 +130,5 @@ process.on("message", (asks: Ask[]) => {
 
 // An empty message tells the parent that this worker is ready.
 process.send!([]);
-// Write the cache now, since a killed process cannot.
+// Write Node's compile cache now, so that the next worker starts faster, since a killed process cannot.
 flushCompileCache();

@@ -1,5 +1,6 @@
-// Random scenarios for `hybrid` alone: longer ones, in which nodes allow requests on credit, restart,
-// and set their policy again.
+// Draws random scenarios of the simulator for the coordination "hybrid" alone, in which nodes allow requests on credit:
+// without asking the store first. There are three kinds. With turnover, nodes keep leaving and joining under a slow
+// limit. A faulty scenario has a bad network and faults of any kind. The others have at most restarts and reloads.
 
 import {
   calendarWindow,
@@ -47,6 +48,7 @@ export function drawCredit(seed: number, random: SeededRandom): Scenario {
   const perSecond = Math.min(
     ...limits.map(numbersOf).map(({ limit, windowUs }) => (limit * 1e6) / windowUs),
   );
+  // The load is a multiple of what the tightest limit allows, within bounds in requests a second for each key.
   const load = hasTurnover
     ? { minRatio: 2, maxRatio: 6, minRate: 0.1, maxRate: 50 }
     : { minRatio: 0.3, maxRatio: 30, minRate: 20, maxRate: 3_000 };
@@ -61,6 +63,7 @@ export function drawCredit(seed: number, random: SeededRandom): Scenario {
     nodes: { count: nodes, clockSkewMs: 3_600_000 },
     network: drawNetwork(random, isFaulty),
     traffic: [
+      // A trickle from the start, while the nodes discover each other.
       { rate: 0.5, keys: { count: keys } },
       ...drawTraffic(random, { rate, keys, nodes, seconds, hasTurnover }),
     ],
@@ -85,7 +88,7 @@ function drawFaults(
 ): FaultOptions[] {
   const { nodes, seconds, hasTurnover, isFaulty } = shape;
   const faults: FaultOptions[] = [];
-  const add = (perSecond: number, draw: () => FaultOptions) => {
+  const addFaults = (perSecond: number, draw: () => FaultOptions) => {
     for (let turn = 0; turn < perSecond * seconds; turn += 1) {
       const fault = draw();
       // Two faults of one kind must not overlap, which needs no check if they happen at an instant.
@@ -101,21 +104,29 @@ function drawFaults(
   });
 
   // Nodes receive the number of nodes late.
-  add(hasTurnover ? random.pick([0, 0.1]) : 0, () => ({
+  const delaysPerSecond = hasTurnover ? random.pick([0, 0.1]) : 0;
+  addFaults(delaysPerSecond, () => ({
     fault: "network",
     at: random.below(seconds * 1_000),
     for: 500,
     latencyMs: random.between(100, 3_000),
   }));
-  add(hasTurnover ? random.pick([0, 0.1, 0.3]) : 0, () => ({
+
+  const crashesPerSecond = hasTurnover ? random.pick([0, 0.1, 0.3]) : 0;
+  addFaults(crashesPerSecond, () => ({
     fault: "crash",
     for: 1,
     ...anyNode(),
   }));
-  add(isFaulty ? random.pick([0.2, 1, 3]) : 0, () => drawFault(random, seconds, nodes));
-  const restarts = hasTurnover || chance(random) < 0.3 ? random.pick([0.1, 0.3]) : 0;
-  add(restarts, () => ({ fault: "restart", ...anyNode() }));
-  add(random.pick([0, 0, 0, 0.1, hasTurnover ? 1 : 10]), () => ({ fault: "reload", ...anyNode() }));
+
+  const anyFaultsPerSecond = isFaulty ? random.pick([0.2, 1, 3]) : 0;
+  addFaults(anyFaultsPerSecond, () => drawFault(random, seconds, nodes));
+
+  const restartsPerSecond = hasTurnover || chance(random) < 0.3 ? random.pick([0.1, 0.3]) : 0;
+  addFaults(restartsPerSecond, () => ({ fault: "restart", ...anyNode() }));
+
+  const reloadsPerSecond = random.pick([0, 0, 0, 0.1, hasTurnover ? 1 : 10]);
+  addFaults(reloadsPerSecond, () => ({ fault: "reload", ...anyNode() }));
   return faults;
 }
 
@@ -162,10 +173,12 @@ function drawTraffic(
 ): TrafficOptions[] {
   const { rate, nodes, seconds, hasTurnover } = load;
   const distribution = random.pick(["even", "zipf"] as const);
+  // If the load is skewed, the first node gets about nine tenths of it.
   const weights = Array.from({ length: nodes }, (_, node) => (node === 0 ? 9 * nodes : 1));
   const isSkewed = nodes > 1 && chance(random) < 0.3;
   const costs = random.pick(hasTurnover ? [[1], [2], [5]] : [[1], [1], [1, 2, 5], [1, 3, 10, 40]]);
   return costs.map((cost, index) => {
+    // The first stream lasts to the end. The others begin in the first nine tenths of the time.
     const startMs = index === 0 ? 0 : random.below((seconds - QUIET_S) * 900);
     const restMs = (seconds - QUIET_S) * 1_000 - startMs;
     return {

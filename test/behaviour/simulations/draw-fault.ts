@@ -1,4 +1,5 @@
-// Draws the network and the faults of a scenario.
+// Draws the network and the faults of a random scenario for the simulator. Times are in milliseconds, and nodes are
+// numbered from 1. A value that a list repeats is drawn more often. Recorded seeds depend on the order of all draws.
 
 import type { FaultOptions, NetworkOptions } from "tidegate-simulator";
 import { chance, ratioBetween, type SeededRandom } from "tidegate-test-support/seeded-random";
@@ -23,34 +24,39 @@ export function drawFault(random: SeededRandom, seconds: number, nodes: number):
   };
   const allNodes = Array.from({ length: nodes }, (_, node) => node + 1);
   const picked = allNodes.filter(() => chance(random) < 0.4);
-  const hit = picked.length === 0 ? [random.between(1, nodes)] : picked;
+  const affected = picked.length === 0 ? [random.between(1, nodes)] : picked;
   const forgets = chance(random) < 0.3;
 
   const draws: readonly (() => FaultOptions)[] = [
+    // Outages of the store, after which it may have forgotten everything
     () => ({ ...time, fault: "store-refuses", forgets }),
     () => ({ ...time, fault: "store-hangs", forgets }),
     () => ({ ...time, fault: "store-freezes", forgets }),
+    // Outages in which it loses its latest writes
     () => ({ ...time, fault: "store-refuses", loses: Math.ceil(ratioBetween(random, 1, 3_000)) }),
     () => ({ ...time, fault: "store-hangs", loses: Math.ceil(ratioBetween(random, 1, 3_000)) }),
-    () => ({ ...time, fault: "crash", nodes: hit }),
-    () => ({ ...time, fault: "pause", nodes: hit }),
-    () => ({ fault: random.pick(["restart", "reload"]), at: time.at, nodes: hit }),
+    // Faults of nodes
+    () => ({ ...time, fault: "crash", nodes: affected }),
+    () => ({ ...time, fault: "pause", nodes: affected }),
+    () => ({ fault: random.pick(["restart", "reload"]), at: time.at, nodes: affected }),
+    // Faults of the network
     () => {
       const lost = random.pick(["both", "questions", "answers"] as const);
-      return { ...time, fault: "partition", nodes: hit, lost };
+      return { ...time, fault: "partition", nodes: affected, lost };
     },
-    () => drawSides(random, time, nodes),
-    () => ({ ...time, fault: "network", ...drawNetwork(random, false), loss: 0.3 }),
+    () => drawSplit(random, time, nodes),
+    () => ({ ...time, fault: "network", ...drawLossyNetwork(random) }),
+    // A clock that jumps
     () => {
       const stepMs = random.pick([-3_600_000, -500, 20, 3_600_000]);
-      return { fault: "clock-step", at: time.at, nodes: hit, stepMs };
+      return { fault: "clock-step", at: time.at, nodes: affected, stepMs };
     },
   ];
   return random.pick(draws)();
 }
 
 /** A partition into two or three sides, of which some nodes may be on none. */
-function drawSides(
+function drawSplit(
   random: SeededRandom,
   time: { readonly at: number; readonly for: number },
   nodes: number,
@@ -62,12 +68,17 @@ function drawSides(
   }
 
   const lost = random.pick(["both", "both", "forward", "back"] as const);
-  const filled = sides.filter((side) => side.length > 0);
+  const nonEmptySides = sides.filter((side) => side.length > 0);
   return {
     ...time,
     fault: "partition",
-    sides: filled,
+    sides: nonEmptySides,
     lost,
     ...(chance(random) < 0.5 ? { store: 1 } : {}),
   };
+}
+
+function drawLossyNetwork(random: SeededRandom): NetworkOptions {
+  const isCalm = false;
+  return { ...drawNetwork(random, isCalm), loss: 0.3 };
 }

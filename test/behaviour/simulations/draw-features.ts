@@ -1,29 +1,33 @@
 // Adds the features of a request to a scenario: units, plans, overrides, permits and settlements.
+//
+// Every request gets a cost in the unit "tokens". If the scenario has a backend, requests take time, so they can hold
+// permits and be settled for what they used. Recorded seeds depend on the order of all draws.
 
 import { concurrency, type Limit, tokenBucket } from "tidegate";
 import { readLimitId } from "tidegate/internal/options";
 import { type ConfigurationOptions, type Scenario, validateScenario } from "tidegate-simulator";
 import { chance, type SeededRandom } from "tidegate-test-support/seeded-random";
 
-/** Leaves out the configurations whose coordination rejects a feature. */
+/** Returns the scenario with random features. Leaves out the configurations whose coordination rejects a feature. */
 export function withFeatures(scenario: Scenario, random: SeededRandom): Scenario {
   const hasBackend = chance(random) < 0.7;
   /** Returns a list with the value, or an empty one. The value's own draws happen in either case. */
-  const maybe = <Value>(share: number, value: Value) => (chance(random) < share ? [value] : []);
-  const bucket = () => ({
+  const maybe = <Value>(probability: number, value: Value) =>
+    chance(random) < probability ? [value] : [];
+  const drawBucket = () => ({
     capacity: random.between(10, 900),
     refill: `${random.between(10, 900)}/s`,
   });
 
-  const added: Limit[] = [
-    ...maybe(0.5, tokenBucket({ ...bucket(), unit: "tokens" })),
+  const addedLimits: Limit[] = [
+    ...maybe(0.5, tokenBucket({ ...drawBucket(), unit: "tokens" })),
     ...maybe(
       hasBackend ? 0.4 : 0,
       concurrency({ limit: random.between(1, 20), ttl: random.pick(["50ms", "2s"]) }),
     ),
   ];
-  const pro = [tokenBucket(bucket())];
-  const raised = tokenBucket(bucket());
+  const pro = [tokenBucket(drawBucket())];
+  const overridingLimit = tokenBucket(drawBucket());
 
   const traffic = scenario.traffic.map((stream) => ({
     ...stream,
@@ -41,17 +45,19 @@ export function withFeatures(scenario: Scenario, random: SeededRandom): Scenario
   };
 
   const configurations = Object.entries(scenario.configurations).flatMap(([name, given]) => {
-    const one: ConfigurationOptions = {
+    const configuration: ConfigurationOptions = {
       ...given,
-      limits: [...given.limits, ...added],
+      limits: [...given.limits, ...addedLimits],
       plans: { pro },
       overrides: overriddenKeys.map((key) => ({
         key,
-        limits: [{ ...raised, name: readLimitId(given.limits[0]!) }],
+        // With the name of the first limit, the override replaces it.
+        limits: [{ ...overridingLimit, name: readLimitId(given.limits[0]!) }],
       })),
     };
-    const isValid = "checked" in validateScenario({ ...extended, configurations: { one } });
-    return isValid ? [[name, one]] : [];
+    const isValid =
+      "checked" in validateScenario({ ...extended, configurations: { configuration } });
+    return isValid ? [[name, configuration]] : [];
   });
   return { ...extended, configurations: Object.fromEntries(configurations) };
 }

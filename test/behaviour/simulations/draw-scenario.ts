@@ -1,4 +1,8 @@
 // Draws a scenario of the simulator from a seed. Most are short, with many faults and every coordination side by side.
+//
+// A scenario has nodes, traffic and faults, and configurations: policies that each get the same traffic. The last digit
+// of the seed chooses its kind. A value that a list repeats is drawn more often. Recorded seeds depend on the order of
+// all draws.
 
 import {
   calendarWindow,
@@ -44,6 +48,7 @@ export function drawScenario(seed: number): Scenario {
   const { gossip } = scenario.configurations;
   if (gossip === undefined || chance(random) < 0.5) return scenario;
 
+  // Half of the scenarios with gossip run it a second time, with credit.
   const credit = {
     ...gossip,
     maxOvershoot: random.pick([0.1, 0.25, 1]),
@@ -56,17 +61,23 @@ export function drawScenario(seed: number): Scenario {
 }
 
 function drawByKind(seed: number, random: SeededRandom): Scenario {
-  if (seed % 10 === 7) return drawChurn(seed, random);
-  if (seed % 10 === 3) return drawWithin(seed, random);
+  const lastDigit = seed % 10;
+  if (lastDigit === 7) return drawChurn(seed, random);
+  if (lastDigit === 3) return drawWithinLimit(seed, random);
+  // The digits 0, 1, 5 and 6.
   if (seed % 5 < 2) return drawCredit(seed, random);
   if (chance(random) < 0.1) return drawSteady(seed, random);
-  return seed % 5 === 4 ? withFeatures(drawAny(seed, random), random) : drawAny(seed, random);
+
+  const scenario = drawAny(seed, random);
+  const hasFeatures = seed % 5 === 4;
+  return hasFeatures ? withFeatures(scenario, random) : scenario;
 }
 
 /** A few users above their limit on all nodes alike, and at most one partition, with time to heal. */
 function drawSteady(seed: number, random: SeededRandom): Scenario {
   const count = random.between(2, 5);
   const units = random.between(50, 200);
+  // All keys together allow at least 750 to 1,000 units a second.
   const fewestKeys = Math.ceil(random.between(750, 1_000) / units);
   const limits = [tokenBucket({ capacity: units, refill: `${units}/s` })];
   const half = Math.ceil(count / 2);
@@ -90,7 +101,7 @@ function drawSteady(seed: number, random: SeededRandom): Scenario {
 }
 
 /** Callers near their limit but mostly within it. Half of these scenarios have an outage of the store. */
-function drawWithin(seed: number, random: SeededRandom): Scenario {
+function drawWithinLimit(seed: number, random: SeededRandom): Scenario {
   const nodes = { count: random.pick([2, 3, 5, 5, 12]) };
   const limits = drawSmallLimits(random);
   const { limit, rule } = numbersOf(limits[0]!);
@@ -175,8 +186,8 @@ function drawConfigurations(
   nodes: ScenarioNodesOptions,
 ): Record<string, ConfigurationOptions> {
   const regions = Object.keys(nodes.regions ?? {});
-  const isSplit = regions.length > 0 && chance(random) < 0.3;
-  const weights = isSplit ? { regions: weightsOf(random, regions) } : {};
+  const isSplitByRegion = regions.length > 0 && chance(random) < 0.3;
+  const weights = isSplitByRegion ? { regions: drawRegionWeights(random, regions) } : {};
   const store = {
     limits,
     ...weights,
@@ -209,7 +220,7 @@ function drawConfigurations(
     return "problems" in validateScenario({ ...PROBE, nodes, configurations: { configuration } });
   };
   return Object.fromEntries(
-    Object.entries({ ...all, gossip }).filter(([, one]) => !isRejected(one)),
+    Object.entries({ ...all, gossip }).filter(([, configuration]) => !isRejected(configuration)),
   );
 }
 
@@ -220,10 +231,14 @@ const PROBE: Omit<Scenario, "configurations" | "nodes"> = {
   traffic: [{ rate: 1, keys: ["a"] }],
 };
 
-function weightsOf(random: SeededRandom, regions: readonly string[]): Record<string, number> {
+function drawRegionWeights(
+  random: SeededRandom,
+  regions: readonly string[],
+): Record<string, number> {
   return Object.fromEntries(regions.map((region) => [region, random.between(1, 3)]));
 }
 
+/** Draws one stream of requests, at 0.3 to 20 times the rate that the tightest limit allows. */
 function drawTraffic(
   random: SeededRandom,
   limits: readonly Limit[],
@@ -234,12 +249,12 @@ function drawTraffic(
   const allowedPerSecond = Math.min(
     ...limits.map(numbersOf).map(({ limit, windowUs }) => (limit * 1e6) / windowUs),
   );
-  const asked = allowedPerSecond * ratioBetween(random, 0.3, 20) * count;
+  const wantedRate = allowedPerSecond * ratioBetween(random, 0.3, 20) * count;
   const from = random.between(0, seconds - 1);
   const spread = random.pick(["random", "random", "round-robin", "by-key"] as const);
 
   return {
-    rate: Math.min(Math.max(asked, 5), MAX_RATE),
+    rate: Math.min(Math.max(wantedRate, 5), MAX_RATE),
     arrivals: random.pick(["poisson", "constant"]),
     ...(chance(random) < 0.3
       ? { burst: { every: random.pick(["300ms", "2s"]), requests: random.between(1, 100) } }

@@ -1,4 +1,8 @@
 // Simulates the scenario of a seed, and reports broken promises with the command that replays them.
+//
+// The simulator judges its own promises, and gives a verdict for each. This file adds four checks: a seed always gives
+// the same report, gossip exceeds no limit by more than usual, answers come within their timeout, and every request is
+// accounted for.
 
 import { type ConfigurationReport, type Report, type Scenario, simulate } from "tidegate-simulator";
 import { drawScenario } from "./draw-scenario.ts";
@@ -36,17 +40,8 @@ export async function runSeed(seed: number): Promise<Finding> {
     throw new Error(`${replay}  (${scenario.name})`, { cause: error });
   }
 
-  for (const { name, verdicts, requests, ...counts } of report.configurations) {
-    for (const { check, held, detail, atMs } of verdicts) {
-      const when = atMs === undefined ? "" : `, ${atMs} ms after the start`;
-      if (!held) wrong.push(`${name}, ${check}: ${detail}${when}`);
-    }
-    wrong.push(...unusualExcesses(scenario, name, verdicts));
-    wrong.push(...timeoutProblems(scenario, name, counts));
-
-    const answered = Object.values(counts.sources).reduce((sum, count) => sum + count, 0);
-    const known = answered + counts.lostRequests + counts.unansweredRequests;
-    if (known !== requests) wrong.push(`${name}: of ${requests} requests ${known} are known`);
+  for (const configuration of report.configurations) {
+    wrong.push(...problemsOf(scenario, configuration));
   }
 
   return {
@@ -56,6 +51,25 @@ export async function runSeed(seed: number): Promise<Finding> {
     }),
     wrong: wrong.length === 0 ? undefined : `${replay}  (${scenario.name}): ${wrong.join("; ")}`,
   };
+}
+
+/** Returns a sentence for each check that one configuration has failed. */
+function problemsOf(
+  scenario: Scenario,
+  { name, verdicts, requests, ...counts }: ConfigurationReport,
+): string[] {
+  const problems: string[] = [];
+  for (const { check, held, detail, atMs } of verdicts) {
+    const when = atMs === undefined ? "" : `, ${atMs} ms after the start`;
+    if (!held) problems.push(`${name}, ${check}: ${detail}${when}`);
+  }
+  problems.push(...unusualExcesses(scenario, name, verdicts));
+  problems.push(...timeoutProblems(scenario, name, counts));
+
+  const answered = Object.values(counts.sources).reduce((sum, count) => sum + count, 0);
+  const known = answered + counts.lostRequests + counts.unansweredRequests;
+  if (known !== requests) problems.push(`${name}: of ${requests} requests ${known} are known`);
+  return problems;
 }
 
 /** Checks that no request waits longer than the timeout, and that a store in time answers all of them. */
@@ -75,7 +89,7 @@ function timeoutProblems(
   }
 
   const degraded = (["fail-open", "fail-closed", "fallback"] as const).filter(
-    (one) => sources[one],
+    (source) => sources[source],
   );
   if (isStoreInTime(scenario, timeout) && degraded.length > 0) {
     problems.push(`${name}: not in time: ${degraded.join(", ")}`);

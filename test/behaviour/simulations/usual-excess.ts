@@ -1,6 +1,7 @@
-// Checks that gossip exceeds a limit by no more than is usual in the random scenarios. That is no promise: a flood
-// exceeds it. But the promised bound, in docs/measurements/bounds.md, grows with the allowed units, so only this check
-// fails if early reports or thinning stop.
+// Under gossip, nodes decide alone and tell each other their counts later, so together they can exceed a limit. The
+// promised bound (docs/measurements/bounds.md) grows with the allowed units, and would still hold if nodes stopped
+// reporting early or thinning their traffic. So this file estimates a tighter bound: the excess that is usual in the
+// random scenarios. That is no promise, and a flood exceeds it.
 
 import type { CompiledLimit } from "tidegate/internal";
 import type { CheckResult, Scenario } from "tidegate-simulator";
@@ -13,10 +14,12 @@ import {
 } from "../../../packages/simulator/src/scenario/network.ts";
 import { validateScenario } from "../../../packages/simulator/src/scenario/scenario.ts";
 
-type Numbers = Pick<CompiledLimit, "limit" | "windowUs"> & { readonly algorithm: string };
+type LimitNumbers = Pick<CompiledLimit, "limit" | "windowUs"> & { readonly algorithm: string };
 
 /** Gossip rounds until an update has reached all nodes, for up to 200 nodes. */
 const ROUNDS = 5;
+
+const ROUNDING_TOLERANCE = 1e-3;
 
 /** From this loss rate on, any node can be as good as cut off. */
 const MAX_LOSS = 0.5;
@@ -37,39 +40,43 @@ export function unusualExcesses(
   if (!("checked" in result)) return [];
 
   const { checked: scenario } = result;
-  const configuration = scenario.configurations.find((one) => one.name === name)!;
+  const configuration = scenario.configurations.find((candidate) => candidate.name === name)!;
   return excesses.flatMap(({ algorithm, limit, windowMs, units }) => {
     const numbers = { algorithm, limit, windowUs: 1_000 * windowMs };
     const usual = gossipAllowance({ scenario, configuration, startUs: 0 }, numbers);
-    return units > usual + 1e-3
+    return units > usual + ROUNDING_TOLERANCE
       ? `${name}: ${units} units over a limit of ${limit}, usually ${usual} at most`
       : [];
   });
 }
 
 /** Returns the units by which all nodes together may exceed a limit at any time. */
-function gossipAllowance(subject: RunSetup, limit: Numbers): number {
-  const { scenario, configuration } = subject;
-  const detectedUs = Math.max(SILENT_ROUNDS * roundUs(subject), MIN_SILENCE_US);
-  const spreadUs = spreadTimeUs(subject);
-  const whole = (spanUs: number) => limit.limit + refilled(limit, spanUs);
+function gossipAllowance(setup: RunSetup, limit: LimitNumbers): number {
+  const { scenario, configuration } = setup;
+  const detectedUs = Math.max(SILENT_ROUNDS * roundUs(setup), MIN_SILENCE_US);
+  const spreadUs = spreadTimeUs(setup);
+  const usableAlone = (spanUs: number) => limit.limit + refilled(limit, spanUs);
 
   // During a fault, and until updates have spread after it, some nodes may apply the whole limit alone.
   const duringFaults = scenario.faults.reduce((sum, fault) => {
     const lastsUs = Math.min(fault.untilUs, scenario.durationUs) - fault.atUs;
+    // With "share", the sides of a partition divide the limit once they have detected it.
     const isDivided = fault.fault === "partition" && configuration.policy.partition === "share";
     const aloneUs = isDivided ? Math.min(lastsUs, detectedUs) : lastsUs;
-    return sum + soloNodes(fault, subject) * whole(aloneUs + spreadUs);
+    return sum + soloNodes(fault, setup) * usableAlone(aloneUs + spreadUs);
   }, 0);
 
-  const fromClockSkew = isBucket(limit) ? 0 : shiftedWindows(subject, limit) * limit.limit;
-  const largestCost = Math.max(...scenario.traffic.map(costOf));
+  const fromClockSkew = isBucket(limit) ? 0 : shiftedWindows(setup, limit) * limit.limit;
+  const largestCost = Math.max(...scenario.traffic.map(largestCostOf));
   const fromRounding = scenario.nodes * largestCost;
 
   // If a window ends before updates have spread, each node applies the whole limit alone.
   const isTooShort = !isBucket(limit) && spreadUs >= limit.windowUs;
-  const beforeSpread = isTooShort ? (scenario.nodes - 1) * limit.limit : burst(limit, spreadUs);
+  const beforeSpread = isTooShort
+    ? (scenario.nodes - 1) * limit.limit
+    : excessBeforeSpread(limit, spreadUs);
 
+  // Credit lets nodes exceed the limit on purpose: once at the start, and again as the limit returns units.
   const { maxOvershoot, minCredit } = configuration.policy;
   const credit = Math.max(maxOvershoot * limit.limit, minCredit * scenario.nodes);
   const renewedCredit =
@@ -82,8 +89,9 @@ function gossipAllowance(subject: RunSetup, limit: Numbers): number {
  * Returns the number of additional windows that can overlap with one, because each node's windows follow its own clock.
  * If clocks differ a little, this is the next window; if they differ a lot, one window of each other node.
  */
-function shiftedWindows({ scenario }: RunSetup, { windowUs }: Numbers): number {
-  const apartUs = 2_000 * scenario.clockSkewMs;
+function shiftedWindows({ scenario }: RunSetup, { windowUs }: LimitNumbers): number {
+  // Two clocks can be off in opposite directions.
+  const apartUs = 2 * 1_000 * scenario.clockSkewMs;
   if (apartUs === 0) return 0;
   return apartUs < windowUs / 4 ? 1 : Math.max(scenario.nodes - 1, 1);
 }
@@ -93,7 +101,7 @@ function spreadTimeUs({ scenario, configuration }: RunSetup): number {
   const { intervalMs, regionIntervalMs } = configuration.gossip!;
   const hasRegions = new Set(scenario.regions).size > 1;
   const networks = scenario.faults.map(({ network }) => completeNetwork(scenario.network, network));
-  const travelMs = [scenario.network, ...networks].map((one) => slowestMs(one, hasRegions));
+  const travelMs = [scenario.network, ...networks].map((network) => slowestMs(network, hasRegions));
   const roundMs = hasRegions ? intervalMs + regionIntervalMs : intervalMs;
   return 1_000 * (ROUNDS * roundMs + 3 * Math.max(...travelMs));
 }
@@ -101,10 +109,12 @@ function spreadTimeUs({ scenario, configuration }: RunSetup): number {
 /** Returns a travel time that hardly any message exceeds. */
 function slowestMs(network: CheckedNetwork, hasRegions: boolean): number {
   const { reordering, reorderingMs, betweenRegions } = network;
-  const slow = (link: { readonly latencyMs: number; readonly jitterMs: number }) => {
+  const slowTravelMs = (link: { readonly latencyMs: number; readonly jitterMs: number }) => {
     return link.latencyMs + 10 * link.jitterMs;
   };
-  const link = hasRegions ? Math.max(slow(network), slow(betweenRegions)) : slow(network);
+  const link = hasRegions
+    ? Math.max(slowTravelMs(network), slowTravelMs(betweenRegions))
+    : slowTravelMs(network);
   return link + (reordering > 0 ? reorderingMs : 0);
 }
 
@@ -131,20 +141,20 @@ function soloNodes(fault: CheckedFault, { scenario }: RunSetup): number {
  * Returns the units that nodes may allow beyond the limit before updates have spread: half a bucket and its refill, or
  * the limit of a whole window.
  */
-function burst(limit: Numbers, spreadUs: number): number {
+function excessBeforeSpread(limit: LimitNumbers, spreadUs: number): number {
   return isBucket(limit) ? limit.limit / 2 + refilled(limit, spreadUs) : limit.limit;
 }
 
 /** Returns the units that a bucket refills in `spanUs`; 0 for windows. */
-function refilled(limit: Numbers, spanUs: number): number {
+function refilled(limit: LimitNumbers, spanUs: number): number {
   return isBucket(limit) ? (limit.limit * spanUs) / limit.windowUs : 0;
 }
 
-function isBucket({ algorithm }: Numbers): boolean {
+function isBucket({ algorithm }: LimitNumbers): boolean {
   return algorithm === "token-bucket";
 }
 
-function costOf({ cost, replay }: RunSetup["scenario"]["traffic"][number]): number {
+function largestCostOf({ cost, replay }: RunSetup["scenario"]["traffic"][number]): number {
   const costs = replay?.costs ?? (typeof cost === "number" ? [cost] : Object.values(cost));
-  return Array.from(costs).reduce((max, one) => Math.max(max, one), 1);
+  return Array.from(costs).reduce((max, units) => Math.max(max, units), 1);
 }

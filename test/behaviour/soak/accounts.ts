@@ -1,8 +1,11 @@
-// The callers' own count of each key, and the bounds that the documentation states for it. No clock and no server.
+// The soak runs traffic for a long time, while nodes are killed and stores fail over. Its callers book every call in an
+// account for its key. This file calculates from those bookings which counts the nodes may show, and whether more was
+// allowed than the documentation permits. A round is the time between two audits, with one such event.
 
 /** Units that one call has taken, or given back if negative. */
 export interface Booking {
   readonly units: number;
+  /** The node that got the call. */
   readonly position: number;
   readonly sentMs: number;
   readonly endedMs: number;
@@ -56,36 +59,42 @@ function isDuringFailover(booking: Booking, { failover }: Disturbance): boolean 
 
 /** Returns the count that the callers saw, and the least and the most that `usage` may show. */
 export function rangeOf(account: KeyAccount, round: Disturbance) {
-  const counted = account.base + sumOf(account.bookings.filter((one) => one.outcome === "done"));
+  const counted =
+    account.base + sumOf(account.bookings.filter((booking) => booking.outcome === "done"));
 
   let min = account.base;
   let max = account.base;
   for (const booking of account.bookings) {
     if (booking.outcome === "denied") continue;
     const isSure = booking.outcome === "done" && !mayBeLost(account, booking, round);
+    // An unsure take can only raise the count, and an unsure refund only lower it.
     min += isSure ? booking.units : Math.min(booking.units, 0);
     max += isSure ? booking.units : Math.max(booking.units, 0);
   }
   return { counted, min, max };
 }
 
-/** Holds the allowed requests of a new key, which gets only checks, against its limit. Returns the first breach. */
+/** Compares the allowed requests of a new key, which gets only checks, with its limit. Returns the first breach. */
 export function findExcess(account: KeyAccount, limit: number, round: Disturbance) {
   const allowed = account.bookings.filter(({ outcome }) => outcome === "done");
-  const kept = allowed.filter((booking) => !mayBeLost(account, booking, round));
-  const isUnseen = (other: Booking, by: Booking) =>
+  const sureBookings = allowed.filter((booking) => !mayBeLost(account, booking, round));
+  // Under gossip, a node cannot be blamed for the units of a peer that it has not heard of yet.
+  const isUnseenBy = (other: Booking, by: Booking) =>
     account.coordination === "gossip" &&
     other.position !== by.position &&
     other.endedMs >= (by.knowsUntilMs ?? Number.NEGATIVE_INFINITY);
 
-  for (const booking of kept) {
-    const known = kept.filter((one) => one.endedMs <= booking.endedMs && !isUnseen(one, booking));
+  for (const booking of sureBookings) {
+    const known = sureBookings.filter(
+      (other) => other.endedMs <= booking.endedMs && !isUnseenBy(other, booking),
+    );
     const units = sumOf(known);
     if (units > limit) return `${units} units were allowed, and the bound is ${limit}`;
   }
   return undefined;
 }
 
+/** A bucket under "hybrid", whose nodes may together run up a debt of `maxOvershoot` times its capacity. */
 export interface CreditBucket {
   readonly capacity: number;
   readonly perSecond: number;
@@ -93,7 +102,7 @@ export interface CreditBucket {
   readonly nodes: number;
 }
 
-/** Holds each span of a key's allowed requests against the bound of a bucket on credit. Returns the first breach. */
+/** Compares each span of a key's allowed requests with the bound of a bucket on credit. Returns the first breach. */
 export function findCreditExcess(
   bookings: readonly Booking[],
   { capacity, perSecond, maxOvershoot, nodes }: CreditBucket,

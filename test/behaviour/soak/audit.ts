@@ -1,4 +1,7 @@
-// Runs one event after the other under traffic. After each, it holds the callers' count against `usage` on every node.
+// The auditor of the soak. It runs one event after the other under traffic, such as a kill or a failover; each has a
+// round of its own. Afterwards it compares what the callers have counted with `usage` on every node. A round has "sum"
+// keys, which never run out and whose counts carry over, and a new "small" key, which runs out and must not exceed its
+// limit by more than accounts.ts allows.
 
 import assert from "node:assert/strict";
 import { eventually } from "tidegate-test-support/eventually";
@@ -44,6 +47,7 @@ export async function changeOverride(
     assert.match(error.message, /^503 .*no answer within/);
     await eventually(async () => {
       const { revision } = await admin.overrides();
+      // A removal that was stored after all finds no override any more.
       await change(revision).catch(({ message }) => assert.match(message, /^404 /));
     });
   });
@@ -86,19 +90,13 @@ export class Auditor {
     await this.#awaitTraffic(round);
     if (this.#nodes.store) await this.#awaitCredit(round);
 
+    // New calls go to the next round, so this one can come to rest.
     this.#rounds += 1;
     this.traffic.round = new Round(this.#rounds);
     await eventually(() => assert.equal(round.busy, 0, "calls are in flight"));
 
     const disturbance = { ...effects, slowestMs: round.slowestMs };
-    for (const policy of AUDITED) {
-      for (const key of round.sumKeys) await this.#audit(round, policy, key, disturbance);
-      const small = await this.#audit(round, policy, round.smallKey, disturbance);
-      const excess = findExcess(small.account, SMALL_LIMIT, disturbance);
-      assert.equal(excess, undefined, `${policy} ${round.smallKey}: ${excess}`);
-      if (small.used >= SMALL_LIMIT) this.totals.exhausted += 1;
-      this.totals.overshoot = Math.max(this.totals.overshoot, small.counted - SMALL_LIMIT);
-    }
+    for (const policy of AUDITED) await this.#auditPolicy(round, policy, disturbance);
 
     if (this.#nodes.store) this.#auditCredit(round, disturbance);
     assert.deepEqual([...this.traffic.problems, ...this.#nodes.errors].slice(0, 5), []);
@@ -112,6 +110,7 @@ export class Auditor {
     const { admin } = random.pick(this.#nodes.running);
 
     const name = `${policy} ${key}`;
+    // Differs from the limit in the file and from those of earlier rounds, so a stale limit shows.
     const limit = 2 * LARGE_LIMIT + this.#rounds;
     const isRemoval = this.#overrides.delete(name);
     if (!isRemoval) this.#overrides.set(name, limit);
@@ -131,11 +130,13 @@ export class Auditor {
   async #awaitTraffic(round: Round): Promise<void> {
     const enough = round.finished + VISITS;
     const sinceMs = monotonicMs();
-    const names = AUDITED.flatMap((policy) => POSITIONS.map((position) => `${policy} ${position}`));
+    const policyNodePairs = AUDITED.flatMap((policy) =>
+      POSITIONS.map((position) => `${policy} ${position}`),
+    );
 
     await eventually(() => {
       assert.ok(round.finished >= enough, "the traffic stands still");
-      for (const name of names) {
+      for (const name of policyNodePairs) {
         assert.ok(round.allowedMs.get(name)! > sinceMs, `policy and node ${name} allow nothing`);
       }
     });
@@ -150,6 +151,16 @@ export class Auditor {
         assert.ok(creditMs > sinceMs, `node ${position} gives no credit`);
       }
     });
+  }
+
+  async #auditPolicy(round: Round, policy: string, disturbance: Disturbance): Promise<void> {
+    for (const key of round.sumKeys) await this.#audit(round, policy, key, disturbance);
+
+    const small = await this.#audit(round, policy, round.smallKey, disturbance);
+    const excess = findExcess(small.account, SMALL_LIMIT, disturbance);
+    assert.equal(excess, undefined, `${policy} ${round.smallKey}: ${excess}`);
+    if (small.used >= SMALL_LIMIT) this.totals.exhausted += 1;
+    this.totals.overshoot = Math.max(this.totals.overshoot, small.counted - SMALL_LIMIT);
   }
 
   #auditCredit(round: Round, disturbance: Disturbance): void {
@@ -179,16 +190,16 @@ export class Auditor {
       const usages = await Promise.all(
         running.map(({ frontends }) => frontends[0]!.usage!({ policy, key })),
       );
-      const shown = usages.map(({ limits }) => limits[0]!);
-      const { used } = shown[0]!;
+      const shownLimits = usages.map(({ limits }) => limits[0]!);
+      const { used } = shownLimits[0]!;
       const expected = `${min} to ${max} of ${limit} after ${JSON.stringify(disturbance)}`;
       const isInRange = min <= used && used <= max;
-      const allAgree = shown.every(
-        (one) => one.used === used && one.held === 0 && one.limit === limit,
+      const allAgree = shownLimits.every(
+        (usage) => usage.used === used && usage.held === 0 && usage.limit === limit,
       );
       assert.ok(
         isInRange && allAgree,
-        `${name}: the callers counted ${expected}, and the nodes show ${JSON.stringify(shown)}`,
+        `${name}: the callers counted ${expected}, and the nodes show ${JSON.stringify(shownLimits)}`,
       );
       return used;
     };

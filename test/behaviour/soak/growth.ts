@@ -1,4 +1,8 @@
 // Measures the memory, the handles and the files of the nodes, and finds those that grow.
+//
+// The soak takes a sample of all gauges again and again. A leak shows as a gauge whose median still rises after the
+// nodes have warmed up. To read the heap of another process, that process is started with a handler of SIGUSR2, which
+// collects its garbage and logs its sizes.
 
 import { readdirSync, statSync } from "node:fs";
 import { join } from "node:path";
@@ -8,7 +12,7 @@ import type { TidegateProcess } from "tidegate-test-support/tidegate-process";
 export const MIB = 2 ** 20;
 
 /** The growth that is no leak, from the second quarter of a run to the last. */
-const NOISE = {
+const ALLOWED_GROWTH = {
   "heap, MiB": 4,
   "heap less code, MiB": 4,
   "resident memory, MiB": 48,
@@ -22,7 +26,7 @@ const NOISE = {
   connections: 4,
 };
 
-export type Gauges = Partial<Record<keyof typeof NOISE, number>>;
+export type Gauges = Partial<Record<keyof typeof ALLOWED_GROWTH, number>>;
 
 /** The options of Node for `readProcess`. Only a collected heap shows a leak. */
 export const COLLECT_ON_SIGNAL = [
@@ -38,11 +42,11 @@ export const COLLECT_ON_SIGNAL = [
 
 /** Reads a process after a garbage collection. */
 export async function readProcess({ pid, log }: TidegateProcess): Promise<Gauges> {
-  const from = log().length;
+  const logLengthBefore = log().length;
   process.kill(pid, "SIGUSR2");
   const { heapUsed, external, code, rss, handles } = await eventually(() => {
     // Throws until the process has logged its line.
-    const line = /^\{"collected":.*/m.exec(log().slice(from))![0];
+    const line = /^\{"collected":.*/m.exec(log().slice(logLengthBefore))![0];
     return JSON.parse(line).collected;
   });
 
@@ -66,8 +70,9 @@ export function readFolders(directory: string): Gauges {
   };
 }
 
-const sumOf = (numbers: readonly number[]) => numbers.reduce((sum, one) => sum + one, 0);
+const sumOf = (numbers: readonly number[]) => numbers.reduce((sum, number) => sum + number, 0);
 
+/** Skips a file that a running node deletes after the listing. */
 function fileSizesIn(folder: string): number[] {
   return readdirSync(folder, { recursive: true, encoding: "utf8" })
     .map((path) => statSync(join(folder, path), { throwIfNoEntry: false }))
@@ -84,14 +89,19 @@ export const MIN_SAMPLES = 40;
 export function trendsOf(samples: readonly Gauges[]) {
   return (Object.keys(samples[0]!) as (keyof Gauges)[]).map((name) => {
     const values = samples.map((sample) => sample[name]!);
-    const [, early, , late] = mediansOf(values, 4);
-    return { name, sixths: mediansOf(values, 6), isFlat: late! <= early! + NOISE[name] };
+    const [, secondQuarter, , lastQuarter] = mediansOf(values, 4);
+    return {
+      name,
+      sixths: mediansOf(values, 6),
+      isFlat: lastQuarter! <= secondQuarter! + ALLOWED_GROWTH[name],
+    };
   });
 }
 
-function mediansOf(values: readonly number[], parts: number): number[] {
-  const length = values.length / parts;
-  return Array.from({ length: parts }, (_, index) => {
+/** Cuts the values into parts of equal length, and returns the median of each. */
+function mediansOf(values: readonly number[], partCount: number): number[] {
+  const length = values.length / partCount;
+  return Array.from({ length: partCount }, (_, index) => {
     const part = values.slice(Math.floor(index * length), Math.ceil((index + 1) * length));
     part.sort((a, b) => a - b);
     return part[Math.floor(part.length / 2)]!;

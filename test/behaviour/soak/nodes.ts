@@ -1,4 +1,6 @@
-// Three processes that share their counts through a store or by gossip: services, or applications.
+// The nodes of the soak, the long test under faults: three services or applications, which share their counts through a
+// store or by gossip. This file starts and ends their processes, and writes their configuration. A node keeps its
+// position, its HTTP port and its data directory across restarts; a Member is one life of its process.
 
 import { hash } from "node:crypto";
 import { renameSync, writeFileSync } from "node:fs";
@@ -132,6 +134,7 @@ export class Nodes {
   reload(): void {
     this.fileLimit += 1;
     for (const { position, process } of this.running) {
+      // Rename it into place, so that no node reads half a file.
       writeFileSync(`${process.file}.new`, this.#configOf(position));
       renameSync(`${process.file}.new`, process.file);
     }
@@ -146,7 +149,7 @@ export class Nodes {
 
   #collectErrors({ log }: TidegateProcess): void {
     const lines = log().split("\n");
-    this.errors.push(...lines.filter((line) => /^[^{]|"level":"(error|fatal)"/.test(line)));
+    this.errors.push(...lines.filter(isErrorLine));
   }
 
   /** Returns the configuration file of a node. */
@@ -154,11 +157,11 @@ export class Nodes {
     const { store } = this;
     const members = this.#ports.map(({ peers }) => `127.0.0.1:${peers}`);
     const peers = { port: this.#ports[position]!.peers, members, secret: TOKEN };
-    const endpoint = (cost: number) => [
+    const forwardAuthEndpoint = (cost: number) => [
       `cost-${cost}`,
       { policy: "web", key: "header:X-Key", cost },
     ];
-    const rule = { key: "rule", value: "own", descriptors: [{ key: "key", policy: "web" }] };
+    const envoyRule = { key: "rule", value: "own", descriptors: [{ key: "key", policy: "web" }] };
 
     return JSON.stringify({
       ...(store ? { store } : { coordination: "gossip", peers }),
@@ -166,13 +169,13 @@ export class Nodes {
       resp: { port: this.#respPorts[position], throttlePolicy: store && "api" },
       access: ACCESS,
       policies: this.#policies(),
-      forwardAuth: Object.fromEntries([1, 2, 3].map(endpoint)),
-      envoy: { domains: { edge: { descriptors: [rule] } } },
+      forwardAuth: Object.fromEntries([1, 2, 3].map(forwardAuthEndpoint)),
+      envoy: { domains: { edge: { descriptors: [envoyRule] } } },
     });
   }
 
   #policies(): object {
-    const audited = (coordination: string) => ({
+    const auditedPolicy = (coordination: string) => ({
       ...(this.store && { coordination, timeout: "1s", onStoreFailure: "deny" }),
       limits: totalOf(SMALL_LIMIT),
       overrides: [{ key: "sum:*", limits: totalOf(this.fileLimit) }],
@@ -181,22 +184,22 @@ export class Nodes {
       { name: "bucket", algorithm: "token-bucket", capacity: 5, refill: "5/s" },
       { name: "window", algorithm: "sliding-window", limit: 10, window: "2s" },
     ];
-    const lists = [
+    const limitsWithEntries = [
       { name: "log", algorithm: "sliding-log", limit: 10, window: "2s" },
       { name: "permits", algorithm: "concurrency", limit: 2, ttl: "2s" },
     ];
 
     return {
-      api: audited("central"),
+      api: auditedPolicy("central"),
       // With thresholds, the store counts every unit, so that `usage` can audit them.
-      web: { ...audited("hybrid"), thresholds: { total: ["100%"] } },
+      web: { ...auditedPolicy("hybrid"), thresholds: { total: ["100%"] } },
       ...(this.store && { credit: creditPolicy() }),
       // Each key of these two comes once, and must leave no trace.
       visitors: {
         ...(this.store && { coordination: "hybrid", maxOvershoot: 1, onStoreFailure: "share" }),
         limits,
       },
-      jobs: { limits: this.store ? lists : limits },
+      jobs: { limits: this.store ? limitsWithEntries : limits },
     };
   }
 }
@@ -215,4 +218,9 @@ function creditPolicy(): object {
     // This limit is long, so the soak meets both kinds of credit. A node earns its base credit at once.
     overrides: [{ key: "sum:*", limits: bucketOf(100_000, 1_000) }],
   };
+}
+
+function isErrorLine(line: string): boolean {
+  const isPlainText = line !== "" && !line.startsWith("{");
+  return isPlainText || /"level":"(error|fatal)"/.test(line);
 }
