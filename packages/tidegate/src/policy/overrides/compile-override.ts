@@ -67,7 +67,7 @@ function forEveryRequest(limits: LimitSet): OverrideLimits {
   return { limits, limitsFor: () => limits };
 }
 
-/** The plan of an override wins limitsFor the choice of a request, so all requests get the same limits. */
+/** The plan of an override wins over the choice of a request, so all requests get the same limits. */
 function replaceInPlan(replacements: Replacements, plan: LimitSet): OverrideLimits {
   const limits = applyTo(plan, replacements);
   return {

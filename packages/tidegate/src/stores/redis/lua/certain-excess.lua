@@ -6,7 +6,7 @@
 -- alone is above the limit. tallies.lua stores them.
 --
 -- Example: under a limit of 100, a reservation holds 100 units that it may never use. The first 100 requests that it
--- keeps out are only denied. The next one starts a block.
+-- keeps out within one second are only denied. The next one starts a block.
 
 local Holds = require('holds')
 local Tallies = require('tallies')
