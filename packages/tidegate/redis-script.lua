@@ -3933,7 +3933,7 @@ if nextKey or list and list[commandAt] then
       if n <= 137 then
         if n <= 136 then
           F[136] = function(first, second) -- SameLimit.hasSamePace
-            return F[135](first, second) and first.periodUs == second.periodUs and first.units == second.units -- SameLimit.hasSameFamily
+            return F[135](first, second) and first.periodUs == second.periodUs and first.rate == second.rate -- SameLimit.hasSameFamily
           end
         else
           F[137] = function(limit) -- hasName
@@ -4085,4 +4085,4 @@ end
 return items
 
 -- Written by `npm run generate`. Do not edit. This note stands last so that each line keeps its number.
--- If an error of Redis names the script ad9e392f7609d0bf210097fe17ff3733c5e99d15 and "user_script:12", see line 12.
+-- If an error of Redis names the script 49853b4e1e30a84a845a4e7647ee28af2de9ca42 and "user_script:12", see line 12.

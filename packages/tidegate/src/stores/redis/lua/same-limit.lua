@@ -33,7 +33,7 @@ end
 
 -- Whether units return under both limits in the same time. Only buckets have the two fields of a rate.
 function SameLimit.hasSamePace(first, second)
-  return SameLimit.hasSameFamily(first, second) and first.periodUs == second.periodUs and first.units == second.units
+  return SameLimit.hasSameFamily(first, second) and first.periodUs == second.periodUs and first.rate == second.rate
 end
 
 -- The limits of one Redis key all count the same unit, so only permits differ.
