@@ -111,6 +111,16 @@ inEveryStore("absent limits", ({ check, peek, run, pass }) => {
     );
   });
 
+  test("beside other limits, a bucket that gains a name keeps its count only at the same rate", async () => {
+    const unnamed = tokenBucket({ capacity: 10, refill: "3/s" });
+    const namedAt = (refill: string) => tokenBucket({ name: "burst", capacity: 10, refill });
+
+    await check(policyOf([unnamed, daily]), 6);
+
+    assert.deepEqual(await remainingOf(policyOf([namedAt("3/s"), daily])), [10 - 6, 1_000 - 6]);
+    assert.deepEqual(await remainingOf(policyOf([namedAt("7/s"), daily])), [10, 1_000 - 6]);
+  });
+
   for (const { name, limitOf } of ALGORITHMS) {
     test(`a change to a faster limit and its undo hand out nothing: ${name}`, async () => {
       // Under one name, a faster bucket only has new numbers, so it refills the same count.
