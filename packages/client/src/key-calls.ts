@@ -4,6 +4,7 @@
 //            after a success   if the service is unavailable
 //   refund   -                 the fallback refunds instead (*)
 //   reset    repeated there    the fallback resets instead (*)
+//            A reset with the option `limit` is not repeated, and rejects in an outage.
 //   block    repeated there    the fallback blocks too, and the call rejects
 //   unblock  repeated there    the call rejects
 //

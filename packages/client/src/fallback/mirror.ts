@@ -3,7 +3,7 @@
 //
 //   nothing about the policy        allows or denies all requests, as `onServiceFailure` says
 //   the policy                      the same, but by default as the policy's `onStoreFailure` says
-//   the policy and `localFallback`  counts the requests in a limiter in memory
+//   the policy and `localFallback`  the same, but "local" and "share" count the requests in a limiter in memory
 
 import type {
   CheckRequest,

@@ -4,6 +4,7 @@
 // A Redis without our secret is either foreign, or is ours and has lost its data. At our usual address, it is ours if:
 //   - it is the very server that we last used, or
 //   - it has replaced that server: it did not run beside it, and has no log from before our last contact.
+// A dashboard accepts only the very same server.
 
 import { toMs } from "../../base/dates.ts";
 import { type LogPage, NO_LOG, type RedisIdentity } from "../../cluster/cluster.ts";
