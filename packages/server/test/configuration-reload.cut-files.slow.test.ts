@@ -126,6 +126,15 @@ test("TIDEGATE_ADMIN_TOKEN does not hide that access is missing", async () => {
   assert.deepEqual(await rejectionsOf(open, open), []);
 });
 
+test("TIDEGATE_ADMIN_TOKEN does not hide it in a configuration from a worker thread either", async () => {
+  const environment = { TIDEGATE_ADMIN_TOKEN: "0123456789abcdef" };
+  const closed = accepted(await load(RULES + ACCESS, environment));
+  // A running service loads each new file in a worker, and receives a copy of the result.
+  const open = structuredClone(accepted(await load(RULES, environment)));
+
+  assert.match((await rejectionsOf(closed, open)).join(), /^access is missing/);
+});
+
 test("a reload never removes TLS", async () => {
   const plain = accepted(await load(POLICIES));
   const secure: Configuration = { ...plain, tls: { ...plain.tls, cert: "a", key: "b" } };

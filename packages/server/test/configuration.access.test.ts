@@ -44,8 +44,15 @@ test("TIDEGATE_ADMIN_TOKEN leaves checks open, unless the file has `access`", as
   };
   const anonymous = { permissions: ["check", "hold"] };
 
-  assert.deepEqual(accepted(await load(undefined, environment)).access, { anonymous, callers });
-  assert.deepEqual(accepted(await load(`access:\n${POLICIES}`, environment)).access, { callers });
+  assert.deepEqual(accepted(await load(undefined, environment)).access, {
+    anonymous,
+    callers,
+    isDefault: true,
+  });
+  assert.deepEqual(accepted(await load(`access:\n${POLICIES}`, environment)).access, {
+    callers,
+    isDefault: false,
+  });
 });
 
 const VALID_FIELDS = `tokenHash: ${HASH}, permissions: [check]`;

@@ -26,8 +26,7 @@ import {
 } from "./caller.ts";
 import { addVariableTokens, readAdminToken } from "./environment-tokens.ts";
 
-// If the file has no `access`, the load gives anonymous callers one of the next two grants. Never copy them:
-// hasOwnAccess() tells them from an equal grant in the file by their identity.
+// If the file has no `access`, the load gives anonymous callers one of the next two grants.
 
 /** It lacks the permissions by which a stranger could lift a limit or lock a key out. */
 export const OPEN_GRANT: Grant = { permissions: ["check", "hold"] };
@@ -107,13 +106,15 @@ const schema = {
 };
 
 /** After the load, `tokenHash` also has the hashes of the tokens of `tokenVariable`. */
-export type AccessSettings = SectionOf<typeof schema>;
+export type AccessSettings = SectionOf<typeof schema> & {
+  /** `isDefault` is set by the load: it is true if the file has no `access`, and the load has supplied one. */
+  readonly access?: { readonly isDefault?: boolean } | undefined;
+};
 type Callers = SectionOf<typeof entries>["callers"];
 
 /** Whether the file has the section `access`. TIDEGATE_ADMIN_TOKEN alone does not count. */
 export function hasOwnAccess({ access }: AccessSettings): boolean {
-  if (access === undefined) return false;
-  return access.anonymous !== OPEN_GRANT && access.anonymous !== CHECK_GRANT;
+  return access !== undefined && access.isDefault !== true;
 }
 
 export const accessFeature = {
@@ -134,12 +135,13 @@ function completeAccess({ access }: AccessSettings, loading: Loading): Partial<A
   const admin = readAdminToken(callers, loading);
   const allCallers = { ...callers, ...admin };
 
-  if (access !== undefined) return { access: { ...access, callers: allCallers } };
+  if (access !== undefined) return { access: { ...access, callers: allCallers, isDefault: false } };
 
   const isRatelimitCommand = loading.sources.translated !== undefined;
-  if (isRatelimitCommand) return { access: { anonymous: CHECK_GRANT, callers: allCallers } };
-  if (admin !== undefined) return { access: { anonymous: OPEN_GRANT, callers: allCallers } };
-  return {};
+  if (!isRatelimitCommand && admin === undefined) return {};
+
+  const anonymous = isRatelimitCommand ? CHECK_GRANT : OPEN_GRANT;
+  return { access: { anonymous, callers: allCallers, isDefault: true } };
 }
 
 function checkCertificateCallers(callers: Callers, loading: Loading): void {

@@ -6,7 +6,7 @@ import { hashToken, isSameSecret } from "./token.ts";
 
 type AccessSection = NonNullable<AccessSettings["access"]>;
 
-const OPEN: AccessSection = { anonymous: OPEN_GRANT, callers: {} };
+const OPEN: AccessSection = { anonymous: OPEN_GRANT, callers: {}, isDefault: true };
 
 export class CallerIndex {
   /** Whether access is not configured. Then tokens are not read, and admin calls must come from this machine. */
