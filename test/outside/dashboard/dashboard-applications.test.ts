@@ -1,17 +1,20 @@
-// `tidegate dashboard` with an application, in the browser and on the command line.
+// `tidegate dashboard` runs the dashboard without a service, for applications that use the library. An application
+// joins with `joinDashboard()`, and the two then meet in Redis, under the application's prefix. The tests look at the
+// result in the browser and on the command line.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { promisify } from "node:util";
+import type { Page } from "playwright-core";
 import { createLimiter, tokenBucket } from "tidegate";
 import { redisStore } from "tidegate/redis";
 import { unpack } from "tidegate-control";
 import { joinDashboard } from "tidegate-dashboard-agent";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
-import { startRedis } from "tidegate-test-support/redis-server";
+import { type RedisServer, startRedis } from "tidegate-test-support/redis-server";
 import { startDashboard, TIDEGATE_COMMAND } from "tidegate-test-support/tidegate-process";
 import { type TestContext, test } from "vitest";
 import { assertUsable, openDashboard, press, save, see, visit } from "./dashboard-browser.ts";
@@ -36,7 +39,8 @@ async function joinBlog(t: TestContext, url: string) {
 
 const scrape = async (port: number) => (await fetch(`http://127.0.0.1:${port}/metrics`)).text();
 
-async function assertOnlyApplicationsWrote({ client }: Awaited<ReturnType<typeof startRedis>>) {
+/** The history in Redis names the node that recorded each span of time. None is the dashboard. */
+async function assertOnlyApplicationsWrote({ client }: RedisServer) {
   const records = await client.mget(await client.keys("*:history:*"));
   for (const record of records) {
     const { spans } = await unpack(record);
@@ -44,54 +48,55 @@ async function assertOnlyApplicationsWrote({ client }: Awaited<ReturnType<typeof
   }
 }
 
-test("an application appears, a key is blocked, and a policy returns to its code", async (t) => {
-  const redis = await startRedis();
-  const adminPort = await freePort();
-  const running = tidegate(`${COMMAND} ${redis.url} --port ${adminPort} --prefix shop --banner`);
-  const limiter = createLimiter({
-    store: redisStore({ url: redis.url, prefix: "shop" }),
+function createShop(url: string) {
+  return createLimiter({
+    store: redisStore({ url, prefix: "shop" }),
     policies: {
       login: { limits: [tokenBucket({ capacity: 5, refill: "1/m" })], onStoreFailure: "share" },
       api: { limits: [tokenBucket({ capacity: 3, refill: "1/d" })], coordination: "local" },
     },
   });
-  t.onTestFinished(async () => {
-    running.child.kill();
-    await limiter.close();
-    await redis.stop();
-  });
+}
 
-  const ask = async (line: string) =>
-    (await tidegate(`${line} --url http://127.0.0.1:${adminPort}`)).stdout;
-  await eventually(() => ask("nodes"));
+type Shop = ReturnType<typeof createShop>;
 
-  const page = await openDashboard(t, { adminPort });
-  await see(page, "No application has joined yet");
-  await assertUsable(page);
+/** Runs a command of `tidegate` against the dashboard, and returns its output. */
+async function runCommand(adminPort: number, line: string): Promise<string> {
+  return (await tidegate(`${line} --url http://127.0.0.1:${adminPort}`)).stdout;
+}
 
-  // The application joins. It keeps the counts of `api` in its memory, where the dashboard cannot read them.
+/** The application joins. It keeps the counts of `api` in its memory, where the dashboard cannot read them. */
+async function joinShop(page: Page, limiter: Shop): Promise<void> {
   await joinDashboard(limiter, { name: "shop" });
   await see(page, "burst of 3");
   await see(page, /last minute on 1 node$/);
   await visit(page, "search?key=eve");
   await see(page, /^Unknown$/);
+}
 
+/** Five checks against a capacity of 3 show as two denials. A block then reaches the application. */
+async function denyAndBlockKey(page: Page, limiter: Shop, adminPort: number): Promise<void> {
   const check = () => limiter.check({ policy: "api", key: "eve" });
   for (let sent = 0; sent < 5; sent += 1) await check();
   await visit(page, "key?policy=api&key=eve");
   await see(page, "Unknown: the counts are in the memory of the application");
   await see(page, /2 denials|2 requests/);
   await assertUsable(page);
-  assert.match(await ask("explain eve"), /Unknown: /);
+  assert.match(await runCommand(adminPort, "explain eve"), /Unknown: /);
 
   await press(page, "Block");
   await see(page, "Changes reach only the processes of shop that have joined");
   await save(page);
   await eventually(async () => assert.equal((await check()).limit, 0));
+}
 
-  // A change on the command line shows in the browser, which reverts it.
-  await ask("policy set api --shadow --reason trial");
-  assert.match(await ask("policy list"), /shadow: true, until `tidegate policy revert api`/);
+/** A change on the command line shows in the browser, which reverts it. */
+async function changeAndRevertPolicy(page: Page, adminPort: number): Promise<void> {
+  await runCommand(adminPort, "policy set api --shadow --reason trial");
+  assert.match(
+    await runCommand(adminPort, "policy list"),
+    /shadow: true, until `tidegate policy revert api`/,
+  );
   await visit(page, "");
   await see(page, "differs from the code");
   await assertUsable(page);
@@ -102,27 +107,54 @@ test("an application appears, a key is blocked, and a policy returns to its code
   await press(page, "Revert to code");
   await save(page);
   await see(page, "From the code of shop");
+}
 
-  // The dashboard is listed apart from the applications, and reports no traffic of its own.
+/** The dashboard is listed apart from the applications, and reports no traffic of its own. */
+async function assertDashboardIsNoNode(page: Page, adminPort: number): Promise<void> {
   await visit(page, "nodes");
   await see(page.getByRole("region", { name: "shop" }), /^shop@/);
   await see(page, /^1 node, as seen by/);
-  const dashboards = page.getByRole("region", { name: "Dashboards" });
   assert.doesNotMatch(await scrape(adminPort), /policy="|active_clients/);
   const history = await fetch(`http://127.0.0.1:${adminPort}/admin/v1/history`);
   assert.doesNotMatch(await history.text(), /Node (?!shop@)\S+ started/);
-  assert.match(await ask("nodes"), /revision \d+, dashboard\n/);
+  assert.match(await runCommand(adminPort, "nodes"), /revision \d+, dashboard\n/);
   await assertUsable(page);
+}
+
+test("an application appears, a key is blocked, and a policy returns to its code", async (t) => {
+  const redis = await startRedis();
+  const adminPort = await freePort();
+  const dashboardProcess = tidegate(
+    `${COMMAND} ${redis.url} --port ${adminPort} --prefix shop --banner`,
+  );
+  const limiter = createShop(redis.url);
+  t.onTestFinished(async () => {
+    dashboardProcess.child.kill();
+    await limiter.close();
+    await redis.stop();
+  });
+
+  await eventually(() => runCommand(adminPort, "nodes"));
+
+  const page = await openDashboard(t, { adminPort });
+  await see(page, "No application has joined yet");
+  await assertUsable(page);
+
+  await joinShop(page, limiter);
+  await denyAndBlockKey(page, limiter, adminPort);
+  await changeAndRevertPolicy(page, adminPort);
+  await assertDashboardIsNoNode(page, adminPort);
+
   // The dashboard takes no share of the limits in an outage.
   await eventually(async () => assert.equal(await redis.client.zcount("shop:nodes", 0, "+inf"), 1));
 
-  const other = await joinBlog(t, redis.url);
-  await see(dashboards, "define login differently");
-  await other.close();
+  const blog = await joinBlog(t, redis.url);
+  await see(page.getByRole("region", { name: "Dashboards" }), "define login differently");
+  await blog.close();
 
   await page.close();
-  running.child.kill();
-  const { stdout, stderr } = await running;
+  dashboardProcess.child.kill();
+  const { stdout, stderr } = await dashboardProcess;
   await assertOnlyApplicationsWrote(redis);
   assert.match(stdout, /Prefix +shop\n.*joinDashboard/s);
   assert.match(stderr, /"addresses":\{"admin":\{[^}]*\}\}/);
@@ -155,6 +187,7 @@ test("if Redis is a full cache, the dashboard says why denials are missing", asy
   }
 
   const job = await joinBlog(t, redis.url);
+  // The capacity is 9, so 20 of these are denied.
   for (let sent = 0; sent < 29; sent += 1) await job.check({ policy: "login", key: "eve" });
   await job.close();
 

@@ -8,7 +8,7 @@ import { launchChromium } from "tidegate-test-support/launch-chromium";
 import { startTidegate, type TidegateProcess } from "tidegate-test-support/tidegate-process";
 import { afterAll, beforeAll, type TestContext } from "vitest";
 
-/** No unit comes back during a test. */
+/** A key has 3 units, and none comes back during a test. Tests append settings to this text. */
 export const POLICIES = `
 policies:
   api:
@@ -23,13 +23,17 @@ beforeAll(async () => {
 });
 afterAll(() => browser.close());
 
+/** Starts a service with this configuration file, until the end of the test. */
 export async function startNode(t: TestContext, yaml = POLICIES): Promise<TidegateProcess> {
   const node = await startTidegate(yaml);
   t.onTestFinished(() => node.stop());
   return node;
 }
 
-/** Call it after the start of the service. The page then closes first, and does not log the end of the service. */
+/**
+ * Opens the page at `#/path`. With `now`, the clock of the browser stands at that time.
+ * Call it after the start of the service: the page then closes first, and logs no lost connection.
+ */
 export async function openDashboard(
   t: TestContext,
   node: Pick<TidegateProcess, "adminPort">,
@@ -41,6 +45,18 @@ export async function openDashboard(
   page.setDefaultTimeout(60_000);
 
   const base = `http://127.0.0.1:${node.adminPort}/`;
+  const problems = collectProblems(page, base);
+  t.onTestFinished(async () => {
+    await page.close();
+    assert.deepEqual(problems, []);
+  });
+
+  await page.goto(`${base}#/${path}`);
+  return page;
+}
+
+/** Returns a list that grows by each error of the page, and by each request that leaves `base`. */
+function collectProblems(page: Page, base: string): string[] {
   const problems: string[] = [];
   page.on("pageerror", (error) => problems.push(String(error.stack)));
   page.on("request", (request) => {
@@ -51,27 +67,23 @@ export async function openDashboard(
     const isRejection = message.location().url.startsWith(`${base}admin/v1/`);
     if (message.type() === "error" && !isRejection) problems.push(message.text());
   });
-
-  t.onTestFinished(async () => {
-    await page.close();
-    assert.deepEqual(problems, []);
-  });
-
-  await page.goto(`${base}#/${path}`);
-  return page;
+  return problems;
 }
 
+/** Goes to another page of the dashboard, without a reload. */
 export const visit = (page: Page, path: string) => page.goto(new URL(`#/${path}`, page.url()).href);
 
 /** Waits for a text. */
 export const see = (within: Page | Locator, text: string | RegExp) =>
   within.getByText(text).first().waitFor();
 
+/** Clicks the first button with exactly this name. */
 export const press = (within: Page | Locator, name: string) =>
   within.getByRole("button", { name, exact: true }).first().click();
 
 /** Moves the cursor to the end of the first chart. */
 export async function pointAtLastStep(page: Page): Promise<void> {
+  // The charts are drawn by uPlot, whose plotting area has this class.
   const chart = page.locator(".u-over").first();
   await chart.hover();
   await chart.hover({ position: { x: (await chart.boundingBox())!.width - 2, y: 20 } });

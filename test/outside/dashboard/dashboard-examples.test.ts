@@ -1,4 +1,5 @@
-// The dashboard of a service that runs the example policies, and its header on a phone.
+// A service without a configuration file runs example policies. The dashboard must call them examples, and speak of a
+// file only once there is one. The last test is about the dashboard's header on a phone.
 
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
@@ -23,6 +24,7 @@ async function serveExamples(t: TestContext, directory: string): Promise<number>
   });
 
   return eventually(() => {
+    // The banner names the port that the system chose.
     const found = /:(\d+) \(dashboard\)/.exec(service.stdout());
     assert.ok(found, service.stderr());
     return Number(found[1]);
@@ -45,8 +47,10 @@ test("a policy is labelled as an example until there is a configuration file", a
   await save(page);
 
   const url = `http://127.0.0.1:${adminPort}`;
-  const again = await runHere(["policy", "revert", "api", "--reason", "again", "--url", url]);
-  assert.match(again.stderr, /The policy api is an unchanged example/);
+  // The command line uses the same word, when there is nothing left to revert.
+  const revert = ["policy", "revert", "api", "--reason", "again", "--url", url];
+  const secondRevert = await runHere(revert);
+  assert.match(secondRevert.stderr, /The policy api is an unchanged example/);
 
   writeFileSync(join(directory, "tidegate.yaml"), POLICIES);
   await see(page, "From the configuration file");
@@ -59,5 +63,6 @@ test("on a phone, the status stays beside the logo", async (t) => {
 
   const logo = (await page.locator(".brand").boundingBox())!;
   const badge = (await page.getByText("live", { exact: true }).boundingBox())!;
+  // On a line of its own, the badge would begin below the logo.
   assert.ok(badge.y < logo.y + logo.height);
 });

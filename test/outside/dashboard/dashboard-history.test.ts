@@ -1,4 +1,7 @@
-// The past in the dashboard: time ranges, events, the history of a key, and a caller who may only read.
+// The past in the dashboard: time ranges, events, the history of a key, and a caller who may only read. Nodes from
+// `startRecording` run on a manual clock, and record their traffic when a test calls `jump`; `at("03:00")` is a time on
+// 2 February 2027. Nodes from `startNode` run in real time. By default their policy `api` allows a key 3 units, so the
+// cost of 9 in `check(node, key, 9)` is always denied.
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
@@ -26,6 +29,7 @@ import {
 
 extendTimeouts();
 
+/** The recorded day passes in steps of ten minutes. */
 const STEP_MS = 600_000;
 const STEPS_PER_DAY = 144;
 
@@ -42,7 +46,7 @@ function openAt(
 const card = (page: Page, name: string) =>
   page.locator(".card", { has: page.getByRole("heading", { name, exact: true }) });
 
-/** Three nodes record a day. A key is denied at 03:00, and Redis is down from 04:00. Returns a new node. */
+/** Three nodes record a day. A key is denied at 03:00, and Redis is down from 04:00 to 04:20. Returns a new node. */
 async function recordDay(t: TestContext) {
   const redis = await startRedis();
   const proxy = await startFaultProxy({ target: redis.port });
@@ -97,6 +101,33 @@ async function recordDay(t: TestContext) {
   return start();
 }
 
+/** Selects a time of the early morning in the chart of the recorded day. */
+async function dragAcrossChart(
+  page: Page,
+  { fromHour, toHour }: { fromHour: number; toHour: number },
+) {
+  const box = (await page.locator(".u-over").first().boundingBox())!;
+  // The chart begins at 09:00, 15 hours before midnight, and is ten minutes longer than a day.
+  const xOf = (hour: number) => box.x + (box.width * (hour + 15)) / (24 + 1 / 6);
+  await page.mouse.move(xOf(fromHour), box.y + 50);
+  await page.mouse.down();
+  await page.mouse.move(xOf(toHour), box.y + 50, { steps: 5 });
+  await page.mouse.up();
+}
+
+/** On the page of a policy, a range around the outage shows its length. The policy `login` denied because of it. */
+async function inspectOutage(page: Page): Promise<void> {
+  await page.getByLabel("From", { exact: true }).fill("2027-02-02T04:00");
+  await page.getByLabel("To", { exact: true }).fill("2027-02-02T04:30");
+  await press(page, "Show");
+  await see(card(page, "Events"), "for 20 min");
+  await pointAtLastStep(page);
+  await see(card(page, "Requests").locator(".u-legend"), /04:29:00 UTC$/);
+
+  await visit(page, `policy?name=login&at=${Date.parse(at("04:05")) / 1_000}`);
+  await see(page, "store outage: ");
+}
+
 test("three clicks find who was denied at 03:00, by which limit, and whether Redis was down", async (t) => {
   const node = await recordDay(t);
   const page = await openAt(t, node, at("09:05"));
@@ -104,14 +135,7 @@ test("three clicks find who was denied at 03:00, by which limit, and whether Red
   await see(card(page, "Events"), "Redis did not answer");
   await assertUsable(page);
 
-  // Drags across the chart from 02:45 to 03:30.
-  const box = (await page.locator(".u-over").first().boundingBox())!;
-  // The chart begins at 09:00, and is ten minutes longer than a day.
-  const xOf = (hour: number) => box.x + (box.width * (hour + 15)) / (24 + 1 / 6);
-  await page.mouse.move(xOf(2.75), box.y + 50);
-  await page.mouse.down();
-  await page.mouse.move(xOf(3.5), box.y + 50, { steps: 5 });
-  await page.mouse.up();
+  await dragAcrossChart(page, { fromHour: 2.75, toHour: 3.5 });
   await see(page, /Traffic from 2 Feb, 02:4.* to 2 Feb, 03:[234]/);
   const rows = card(page, "Most denied").getByRole("listitem");
   assert.deepEqual(await rows.allInnerTexts(), ["customer:42\napi\nby daily\n40"]);
@@ -128,15 +152,8 @@ test("three clicks find who was denied at 03:00, by which limit, and whether Red
   await see(page, "daily: 40 denials");
   await assertUsable(page);
 
-  await page.getByLabel("From", { exact: true }).fill("2027-02-02T04:00");
-  await page.getByLabel("To", { exact: true }).fill("2027-02-02T04:30");
-  await press(page, "Show");
-  await see(card(page, "Events"), "for 20 min");
-  await pointAtLastStep(page);
-  await see(card(page, "Requests").locator(".u-legend"), /04:29:00 UTC$/);
+  await inspectOutage(page);
 
-  await visit(page, `policy?name=login&at=${Date.parse(at("04:05")) / 1_000}`);
-  await see(page, "store outage: ");
   await visit(page, "key?policy=api&key=nobody&last=24h");
   await see(page, "This key has no history in this range");
 });
@@ -145,6 +162,7 @@ test("a first visit fills the chart with the traffic so far, and leads with numb
   const { timers, jump } = createClock(at("09:00"));
   const limits = [{ algorithm: "sliding-log", limit: 3, window: "1d" }] as const;
   const node = await startRecording(t, { policies: { api: { limits } } }, timers);
+  // Ann has 3 checks allowed and 2 denied. With that of Bob, 70 s later, the totals are 4 and 2.
   for (let sent = 0; sent < 5; sent += 1) await node.check("ann");
   jump(70_000);
   await node.check("bob");
@@ -174,10 +192,21 @@ test("a first visit fills the chart with the traffic so far, and leads with numb
   await assertUsable(page);
 });
 
+/** Makes the latest chart that is drawn from now on available as `window.plot`. */
+async function exposeNextChart(page: Page): Promise<void> {
+  // The bundle does not expose its charts. uPlot assigns `posToVal` to each new one, so a setter can capture it.
+  await page.evaluate(`void Object.defineProperty(Object.prototype, "posToVal", {
+    set(value) {
+      window.plot = Object.defineProperty(this, "posToVal", { value, writable: true });
+    },
+  })`);
+}
+
 test("steady traffic is a level line up to now, and a bucket shows its sustained rate", async (t) => {
   const { timers, jump } = createClock(at("09:00"));
   const limits = [{ algorithm: "token-bucket", capacity: 50, refill: "5/m" }] as const;
   const node = await startRecording(t, { policies: { api: { limits } } }, timers);
+  // One check in each step of ten seconds.
   for (let sent = 0; sent < 15; sent += 1) {
     await node.check("ann");
     jump(10_000);
@@ -187,12 +216,7 @@ test("steady traffic is a level line up to now, and a bucket shows its sustained
   await see(page, "Policy hash");
   await see(page.locator(".brand"), /^Deployment: \w{8}$/);
 
-  // The bundle does not expose its charts. uPlot assigns `posToVal` to each new one, so a setter can capture it.
-  await page.evaluate(`void Object.defineProperty(Object.prototype, "posToVal", {
-    set(value) {
-      window.plot = Object.defineProperty(this, "posToVal", { value, writable: true });
-    },
-  })`);
+  await exposeNextChart(page);
   await visit(page, "");
   await eventually(async () => {
     const [times, allowed] = await page.evaluate<number[][]>("window.plot?.data ?? []");
@@ -204,12 +228,14 @@ test("steady traffic is a level line up to now, and a bucket shows its sustained
   await visit(page, "?last=1h");
   await see(page.locator(".u-legend"), /^15$/);
   await visit(page, "key?policy=api&key=ann");
+  // A step refills 5 / 6 of a unit, which makes about 51 with the capacity.
   await page.getByRole("img", { name: "burst + refill 51, Sustained rate 0.8" }).waitFor();
   await assertUsable(page);
 });
 
 test("a key whose costly requests are denied is not green, and its form opens with the limit in force", async (t) => {
   const node = await startNode(t);
+  // The first check takes 2 of the 3 units. The other two are denied, although a cost of 1 would fit.
   for (let round = 0; round < 3; round += 1) await check(node, "costly", 2);
   const page = await openDashboard(t, node, "key?policy=api&key=costly&cost=1");
 
@@ -239,6 +265,7 @@ test("the page of a denied or blocked key highlights no button", async (t) => {
 
 test("a past range shows who shadow mode would deny, and the denials without a key", async (t) => {
   const node = await startNode(t);
+  // 22 keys are denied once each, which is two more than the ranking lists.
   for (let key = 0; key < 22; key += 1) await check(node, `user:${key}`, 9);
   const limits = [{ algorithm: "token-bucket", capacity: 5, refill: "1/d" }];
   await admin(node, "policies/api", { definition: { limits, shadow: true } });
@@ -256,13 +283,14 @@ test("a past range shows who shadow mode would deny, and the denials without a k
   );
 });
 
-for (const { history, text } of [
+for (const { history, text, rankedKeys } of [
   {
     history: "{ keys: hashed, secret: the-secret-of-this-test }",
     text: "keeps hashes instead of keys",
+    rankedKeys: 1,
   },
-  { history: "{ keys: off }", text: "keeps no keys" },
-  { history: "{ enabled: false }", text: "switched off" },
+  { history: "{ keys: off }", text: "keeps no keys", rankedKeys: 0 },
+  { history: "{ enabled: false }", text: "switched off", rankedKeys: 0 },
 ]) {
   test(`history: ${history} is explained, and no hash is a link`, async (t) => {
     const node = await startNode(t, `${POLICIES}history: ${history}`);
@@ -278,7 +306,7 @@ for (const { history, text } of [
 
     await page.getByRole("link", { name: "1h" }).click();
     await see(page, text);
-    assert.equal(await page.locator(".ranking li").count(), history.includes("hashed") ? 1 : 0);
+    assert.equal(await page.locator(".ranking li").count(), rankedKeys);
     assert.equal(await page.locator(".ranking a").count(), 0);
   });
 }
@@ -289,6 +317,8 @@ test("with the permission read alone, no page has a button that changes somethin
   const limits = [{ algorithm: "token-bucket", capacity: 5, refill: "1/d" }];
   await admin(node, "policies/api", { definition: { limits } });
   await admin(node, "policies/api/overrides", { key: "vip", limits });
+
+  // The service reloads its file, and from then on asks for a token.
   const hash = createHash("sha256").update(token).digest("hex");
   writeFileSync(
     node.file,

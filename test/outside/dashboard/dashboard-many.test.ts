@@ -1,6 +1,8 @@
-// The dashboard of a service with 100,000 overrides, in Chromium.
+// The dashboard of a service with 100,000 overrides, in Chromium. Its lists come from the admin API a page at a time,
+// and the service does the filtering, so no response may be large.
 
 import assert from "node:assert/strict";
+import type { Page } from "playwright-core";
 import { test } from "vitest";
 import { openDashboard, press, save, see, startNode, visit } from "./dashboard-browser.ts";
 
@@ -9,6 +11,7 @@ const POLICIES = `policies: { api: { limits: ${LIMITS}, plans: { pro: ${LIMITS} 
 
 const OVERRIDES = 100_000;
 const BATCH_SIZE = 1_000;
+const MAX_RESPONSE_BYTES = 50_000;
 
 /** Gives the plan `pro` to the keys from org:0 on. */
 async function addOverrides(adminPort: number): Promise<void> {
@@ -27,35 +30,18 @@ async function addOverrides(adminPort: number): Promise<void> {
   }
 }
 
-test("one of 100,000 overrides is found and removed, and no page loads them all", async (t) => {
-  const node = await startNode(t, POLICIES);
-  await addOverrides(node.adminPort);
-  const page = await openDashboard(t, node);
+/** Returns a list that grows by the size of each response of the admin API. */
+function recordResponseSizes(page: Page): number[] {
   const responseBytes: number[] = [];
   page.on("response", (response) => {
     if (response.url().includes("/admin/v1/"))
       responseBytes.push(Number(response.headers()["content-length"]));
   });
+  return responseBytes;
+}
 
-  // The list grows by 25 at a time.
-  await see(page, "100,000 overrides");
-  await visit(page, "policy?name=api");
-  await press(page, "Show more (99,975 left)");
-  await see(page, "Show more (99,950 left)");
-
-  await page.getByLabel("Filter overrides").fill("ORG:7777");
-  await see(page, "org:77779");
-  await press(page, "Remove");
-  await save(page);
-
-  await visit(page, "changes");
-  await see(page, "100,001 changes");
-  await page.getByLabel("Filter changes").fill("removed");
-  await see(page, /^1 change$/);
-  await see(page, "org:7777");
-  assert.ok(Math.max(...responseBytes) < 50_000, `${responseBytes}`);
-
-  await visit(page, "");
+/** Presses the button for the download, and returns the names of the files. */
+async function downloadTwoFiles(page: Page): Promise<string[]> {
   const names: string[] = [];
   const bothDownloads = page.waitForEvent("download", (file) => {
     names.push(file.suggestedFilename());
@@ -63,5 +49,36 @@ test("one of 100,000 overrides is found and removed, and no page loads them all"
   });
   await press(page, "Download as YAML");
   await bothDownloads;
+  return names;
+}
+
+test("one of 100,000 overrides is found and removed, and no page loads them all", async (t) => {
+  const node = await startNode(t, POLICIES);
+  await addOverrides(node.adminPort);
+  const page = await openDashboard(t, node);
+  const responseBytes = recordResponseSizes(page);
+
+  // The list grows by 25 at a time.
+  await see(page, "100,000 overrides");
+  await visit(page, "policy?name=api");
+  await press(page, "Show more (99,975 left)");
+  await see(page, "Show more (99,950 left)");
+
+  // The filter ignores case, and finds org:7777 and org:77770 to org:77779. The first is removed.
+  await page.getByLabel("Filter overrides").fill("ORG:7777");
+  await see(page, "org:77779");
+  await press(page, "Remove");
+  await save(page);
+
+  // Each override was a change, and so was the removal.
+  await visit(page, "changes");
+  await see(page, "100,001 changes");
+  await page.getByLabel("Filter changes").fill("removed");
+  await see(page, /^1 change$/);
+  await see(page, "org:7777");
+  assert.ok(Math.max(...responseBytes) < MAX_RESPONSE_BYTES, `${responseBytes}`);
+
+  await visit(page, "");
+  const names = await downloadTwoFiles(page);
   assert.deepEqual(names, ["policies.yaml", "api.overrides.csv"]);
 });

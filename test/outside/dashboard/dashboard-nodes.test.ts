@@ -1,6 +1,9 @@
-// The dashboard with several nodes, and while Redis is down.
+// The dashboard with several nodes, and while Redis is down. Each node is a real service and serves a dashboard of its
+// own, which must show the changes and the traffic of all nodes, or say what it cannot know. Unless a test has its own
+// file, the policy `api` allows a key 3 units, and allows all requests in an outage.
 
 import assert from "node:assert/strict";
+import type { Page } from "playwright-core";
 import { eventually } from "tidegate-test-support/eventually";
 import { freePort } from "tidegate-test-support/free-port";
 import { startRedis } from "tidegate-test-support/redis-server";
@@ -20,11 +23,11 @@ import {
   visit,
 } from "./dashboard-browser.ts";
 
-/** The timeout continues the policy `api`, with which POLICIES ends. */
+/** POLICIES ends within the policy `api`, so the indented line gives that a timeout which suits a busy machine. */
 const onRedis = (url: string) => `${POLICIES}    timeout: 1s\nstore: ${url}\n`;
 
 /** Each function returns the files of three nodes. */
-const FILES = {
+const CLUSTERS = {
   async "one Redis"(t: TestContext) {
     const redis = await startRedis();
     t.onTestFinished(() => redis.stop());
@@ -41,7 +44,17 @@ const FILES = {
   },
 };
 
-for (const [name, createFiles] of Object.entries(FILES)) {
+/** The override and its undo show in the last hour, but not in a range of the past or the future. */
+async function assertRangeFiltersChanges(page: Page): Promise<void> {
+  for (const range of ["from=2020-01-01T00:00Z&to=2020-01-02T00:00Z", "from=2099-01-01T00:00Z"]) {
+    await visit(page, `changes?${range}`);
+    await see(page, "No changes");
+    await page.getByRole("link", { name: "1h" }).click();
+    await see(page, "2 changes");
+  }
+}
+
+for (const [name, createFiles] of Object.entries(CLUSTERS)) {
   test(`three nodes with ${name} follow an undo in the dashboard`, async (t) => {
     const nodes = await Promise.all((await createFiles(t)).map((yaml) => startNode(t, yaml)));
     const allEnforce = (limit: number) =>
@@ -65,13 +78,9 @@ for (const [name, createFiles] of Object.entries(FILES)) {
     await allEnforce(3);
     await see(page, /^undone$/);
 
-    for (const range of ["from=2020-01-01T00:00Z&to=2020-01-02T00:00Z", "from=2099-01-01T00:00Z"]) {
-      await visit(page, `changes?${range}`);
-      await see(page, "No changes");
-      await page.getByRole("link", { name: "1h" }).click();
-      await see(page, "2 changes");
-    }
+    await assertRangeFiltersChanges(page);
 
+    // Each node denies one request, and the page adds them up.
     for (const node of nodes) await check(node, "greedy", 99);
     await visit(page, "key?policy=api&key=greedy");
     await see(page, "3 requests were denied");
@@ -82,6 +91,7 @@ test("while Redis is down, a warning is on top and a rejected form can be sent a
   let redis = await startRedis();
   t.onTestFinished(() => redis.stop());
   const node = await startNode(t, onRedis(redis.url));
+  // Use up a key, so that the node has denied it before the outage.
   await eventually(async () => assert.equal((await check(node, "spent")).allowed, false));
 
   await redis.stop();
@@ -97,6 +107,7 @@ test("while Redis is down, a warning is on top and a rejected form can be sent a
   await see(page.getByRole("dialog").getByRole("alert"), "Nothing was changed");
   await see(page.getByRole("dialog"), '- { key: "a", blocked: true, until: "20');
 
+  // The form is still open when Redis returns, empty.
   redis = await startRedis({ port: redis.port });
   await see(page, "0 of 3 used");
   await save(page);
@@ -108,6 +119,21 @@ function assertExplainsOutageOnce(text: string): void {
   const causes = text.match(/ECONNREFUSED|no connection \((?!connect ECONNREFUSED)/g);
   assert.equal(causes?.length, 1, text);
   assert.doesNotMatch(text, /fail-(open|closed)|gave no answer|Failure (decides|applies)|by login/);
+}
+
+/** The warning links to the policy `login` and to the nodes, each with a range that has a start time. */
+async function followLinksOfWarning(page: Page): Promise<void> {
+  const alert = page.getByRole("alert");
+  await alert.getByRole("link", { name: "login" }).click();
+  assert.match(page.url(), /#\/policy\?name=login&from=20/);
+
+  await visit(page, "key?policy=login&key=a");
+  await see(page.locator(".verdict"), "the policy denies requests while");
+  assert.doesNotMatch(await page.locator(".verdict").innerText(), /wait ends/);
+
+  await alert.getByRole("link", { name: "See the nodes" }).first().click();
+  assert.match(page.url(), /#\/nodes\?from=20/);
+  await see(page, /^unknown$/);
 }
 
 test("in an outage, the other node is unknown, and the warning links to its policy and time", async (t) => {
@@ -137,16 +163,7 @@ test("in an outage, the other node is unknown, and the warning links to its poli
   await see(page, "Redis is still down.");
   const warning = (await alert.first().boundingBox())!;
   assert.ok(warning.y + warning.height < 900, "the outage is on the first screen");
-  await alert.getByRole("link", { name: "login" }).click();
-  assert.match(page.url(), /#\/policy\?name=login&from=20/);
-
-  await visit(page, "key?policy=login&key=a");
-  await see(page.locator(".verdict"), "the policy denies requests while");
-  assert.doesNotMatch(await page.locator(".verdict").innerText(), /wait ends/);
-
-  await alert.getByRole("link", { name: "See the nodes" }).first().click();
-  assert.match(page.url(), /#\/nodes\?from=20/);
-  await see(page, /^unknown$/);
+  await followLinksOfWarning(page);
 
   await check(node, "a", 1, "login");
   for (const path of ["", "policy?name=login", "key?policy=login&key=a", "search?key=a", "nodes"]) {
@@ -161,13 +178,13 @@ test("a grant on the page of a key reaches another service, and is undone there"
   t.onTestFinished(() => redis.stop());
   const limits = "[{ name: month, algorithm: calendar-window, limit: 1000, per: month }]";
   const yaml = `store: ${redis.url}\npolicies: { api: { timeout: 1s, limits: ${limits} } }\n`;
-  const [shown, other] = await Promise.all([startNode(t, yaml), startNode(t, yaml)]);
+  const [shownNode, otherNode] = await Promise.all([startNode(t, yaml), startNode(t, yaml)]);
   const otherDecides = ({ allowed }: { allowed: boolean }) =>
-    eventually(async () => assert.equal((await check(other, "acme")).allowed, allowed));
+    eventually(async () => assert.equal((await check(otherNode, "acme")).allowed, allowed));
 
-  await check(other, "acme", 1_000);
+  await check(otherNode, "acme", 1_000);
   await otherDecides({ allowed: false });
-  const page = await openDashboard(t, shown, "key?policy=api&key=acme");
+  const page = await openDashboard(t, shownNode, "key?policy=api&key=acme");
 
   await press(page, "Grant units");
   await page.getByRole("spinbutton", { name: "Units" }).fill("500");
@@ -180,6 +197,7 @@ test("a grant on the page of a key reaches another service, and is undone there"
   await save(page);
   await see(page, /4:56.*; 500 left/);
   await otherDecides({ allowed: true });
+  // The quota of 1,000 and the grant of 500. The check that was just allowed took one more unit.
   await see(page, "1,001 of 1,500 used");
 
   await press(page.locator(".entry"), "Undo");

@@ -1,4 +1,6 @@
-// An override from the dashboard stays with its limit. The screenshots go to node_modules/.cache/screenshots.
+// An override from the dashboard stays with its limit, even if a deployment reorders the limits of the policy. A limit
+// with another window has no counts yet, so the form warns that it hands out a fresh limit. Screenshots go to
+// node_modules/.cache/screenshots.
 
 import assert from "node:assert/strict";
 import { join } from "node:path";
@@ -35,6 +37,7 @@ test("a raised burst does not replace the daily limit that a deployment lists fi
   await screenshot(page, "form");
   await save(page);
 
+  // A deployment swaps the limits. The daily one stays at 100, and the burst keeps its override of 40.
   await service.reload({ configuration: await createConfiguration(withLimits(daily, burst)) });
 
   const { limits } = await explain({ policy: "api", key: "ada" });
@@ -44,13 +47,14 @@ test("a raised burst does not replace the daily limit that a deployment lists fi
   );
 
   // The burst refills at once, so the key spends until the daily limit denies it.
-  let units = 0;
+  const cost = 25;
+  let spentUnits = 0;
   await eventually(async () => {
-    const { allowed, limitName } = await check("ada", 25);
-    if (allowed) units += 25;
+    const { allowed, limitName } = await check("ada", cost);
+    if (allowed) spentUnits += cost;
     assert.deepEqual({ allowed, limitName }, { allowed: false, limitName: "api-1d" });
   });
-  assert.equal(units, 100);
+  assert.equal(spentUnits, 100);
 
   await page.reload();
   await see(page, /still in force: 100 in any 1d/);

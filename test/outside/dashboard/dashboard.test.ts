@@ -1,4 +1,7 @@
-// The pages and forms of the dashboard, on a single node.
+// The pages and forms of the dashboard, in Chromium. Each test starts a single service, acts in the browser, and
+// confirms the effect through `check` (a request of a client) or `admin` (the admin API). The policy `api` allows a key
+// 3 units, and none comes back during a test. `save` submits the open form with the reason "ticket 7" and waits until
+// it closes; `submit` does not wait.
 
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
@@ -37,6 +40,7 @@ async function exhaust(node: TidegateProcess, key = KEY) {
   return check(node, key);
 }
 
+/** Presses Tab until the target has the focus. */
 async function tabTo(target: Locator): Promise<void> {
   await target.waitFor();
   for (let presses = 0; presses < 40; presses += 1) {
@@ -51,6 +55,7 @@ const hasFocus = (target: Locator) => target.evaluate((element) => element.match
 test("a denied customer is found and gets a higher limit, by keyboard alone", async (t) => {
   const node = await startNode(t);
   const page = await openDashboard(t, node);
+  // A "\n" presses Enter, which also follows a link or presses a button.
   const typeInto = async (target: Locator, text: string) => {
     await tabTo(target);
     await page.keyboard.type(text);
@@ -82,6 +87,7 @@ test("a denied customer is found and gets a higher limit, by keyboard alone", as
 
 test("every page is accessible, fits a phone, and shows an odd key as text", async (t) => {
   const node = await startNode(t);
+  // Markup, characters with a meaning in URLs, a line break, and a word too wide for a phone.
   const key = `<i>a&b=#?+%</i>\n${"W".repeat(170)}`;
   const shown = key.replace("\n", "\\u{a}");
   const { limits } = (await policyOf(node)).definition;
@@ -136,6 +142,7 @@ test("the id of a denial finds its key, with and without its prefix", async (t) 
 test("a key that is counted by its hash is explained and overridden from a ranking", async (t) => {
   const node = await startNode(t);
   const page = await openDashboard(t, node);
+  // So long a key is counted by its hash.
   const key = "long".repeat(100);
   await exhaust(node, key);
 
@@ -159,17 +166,18 @@ test("a key is reset, blocked and unblocked", async (t) => {
   await save(page);
   await see(page, "0 of 3 used");
 
-  for (const unblock of ["Unblock", "Undo"]) {
+  for (const unblockButton of ["Unblock", "Undo"]) {
     await press(page, "Block");
     await save(page);
     await see(page, /^Denied/);
     assert.equal((await check(node, KEY)).allowed, false);
-    await press(page, unblock);
+    await press(page, unblockButton);
     await save(page);
     await see(page, "of 3 used");
     assert.equal((await check(node, KEY)).allowed, true);
   }
 
+  // The two allowed checks have left 1 of the 3 units.
   await page.getByLabel("Cost").fill("2");
   await press(page, "Apply");
   await see(page, /^Denied/);
@@ -186,6 +194,7 @@ test("an override for more than one key needs a confirmation", async (t) => {
 
   await visit(page, "policy?name=api");
   await press(page, "Add override");
+  // A key with a slash needs no confirmation, but a range of addresses does.
   for (const range of ["2001:db8::/32", "10.0.0.0/8"]) {
     await page.getByLabel("Key, pattern").fill("orders/8");
     await confirmation.waitFor({ state: "detached" });
@@ -252,6 +261,7 @@ test("a raised bucket is saved alone, so the other limits follow a new plan", as
     await save(page);
   }
 
+  // The plan and the two edits were the revisions 1 to 3.
   await admin(node, "policies/api/overrides", { key: KEY, plan: "pro", revision: 3 });
   for (const text of ["3 of 40 used", "3 of 100,000 used"]) await see(page, text);
 });
@@ -262,6 +272,7 @@ test("limits are edited, downloaded and reverted", async (t) => {
   const page = await openDashboard(t, node, "policy?name=api");
 
   await press(page, "Edit limits");
+  // Replace the bucket by a sliding log, at first with a wrong window.
   await press(page, "Add a limit");
   await page.getByLabel("Algorithm").last().selectOption("sliding-log");
   await page.getByLabel("Limit", { exact: true }).fill("1");
@@ -293,35 +304,38 @@ test("limits are edited, downloaded and reverted", async (t) => {
   assert.deepEqual((await policyOf(node)).definition, before);
 });
 
+const WINDOW_ALGORITHMS = ["fixed-window", "sliding-window", "sliding-log"];
+/** The limits of two policies, which together use every algorithm. */
+const LIMITS_WITH_ALL_OPTIONS = [
+  [
+    { algorithm: "token-bucket", capacity: 5, refill: "2/s", soft: true, name: "7" },
+    {
+      algorithm: "calendar-window",
+      limit: 9,
+      per: "month",
+      startsOn: 15,
+      startsAt: "14:30",
+      timeZone: "Asia/Tokyo",
+    },
+    { algorithm: "concurrency", limit: 2, ttl: "30s" },
+    ...WINDOW_ALGORITHMS.map((algorithm) => ({
+      algorithm,
+      name: algorithm,
+      limit: 4,
+      window: "1h",
+      soft: true,
+    })),
+  ],
+  [
+    { algorithm: "leaky-bucket", rate: "5/m", queue: 0 },
+    { algorithm: "burst", rate: "10/s", upTo: "20/s", for: "5s" },
+  ],
+];
+
 test("the form of a policy keeps every option of every algorithm", async (t) => {
   const node = await startNode(t);
   const page = await openDashboard(t, node, "policy?name=api");
-  const windows = ["fixed-window", "sliding-window", "sliding-log"];
-  for (const limits of [
-    [
-      { algorithm: "token-bucket", capacity: 5, refill: "2/s", soft: true, name: "7" },
-      {
-        algorithm: "calendar-window",
-        limit: 9,
-        per: "month",
-        startsOn: 15,
-        startsAt: "14:30",
-        timeZone: "Asia/Tokyo",
-      },
-      { algorithm: "concurrency", limit: 2, ttl: "30s" },
-      ...windows.map((algorithm) => ({
-        algorithm,
-        name: algorithm,
-        limit: 4,
-        window: "1h",
-        soft: true,
-      })),
-    ],
-    [
-      { algorithm: "leaky-bucket", rate: "5/m", queue: 0 },
-      { algorithm: "burst", rate: "10/s", upTo: "20/s", for: "5s" },
-    ],
-  ]) {
+  for (const limits of LIMITS_WITH_ALL_OPTIONS) {
     const { revision } = await admin<PolicyList>(node, "policies");
     await admin(node, "policies/api", { definition: { limits, shadow: true }, revision });
     const { definition, summary } = await policyOf(node);
@@ -364,6 +378,7 @@ test("a ranking pauses while it has the focus", async (t) => {
   await page.getByRole("link", { name: KEY }).focus();
 
   await exhaust(node, "newcomer");
+  // The total of 4 checks, two for each key, shows that the page has the new data.
   await see(page.locator(".tiles"), /^4$/);
   assert.deepEqual(await page.locator(".ranking a").allTextContents(), [KEY]);
 
@@ -395,6 +410,7 @@ test("only a token with the admin permission signs in", async (t) => {
   await press(page, "Block");
   await save(page);
   await see(page, "“ticket 7” · team-admin");
+  // The token is neither in a cookie nor in the local storage.
   assert.deepEqual(await page.context().storageState(), { cookies: [], origins: [] });
 
   await press(page, "Sign out");
@@ -412,6 +428,7 @@ test("a wrong file and a lost connection show on top until they end", async (t) 
   const place = await alert.getByRole("link", { name: "api" }).getAttribute("href");
   assert.match(place!, /^#\/policy\?name=api&from=20/);
 
+  // An error outside any policy links to the nodes instead.
   writeFileSync(node.file, `${POLICIES}colour: red`);
   await alert.getByRole("link", { name: "See the nodes" }).click();
   assert.match(page.url(), /#\/nodes\?from=20/);

@@ -1,4 +1,6 @@
-// Support cases that an operator solves on the dashboard. Screenshots go to node_modules/.cache/screenshots.
+// Support cases that an operator solves on the dashboard, each as one story with a real Redis. The first two use
+// `tidegate dashboard` for an application with the library, and the last uses two services. `checkAndCapture` checks
+// that a page is accessible, and saves a screenshot in node_modules/.cache/screenshots.
 
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
@@ -35,6 +37,7 @@ extendTimeouts();
 
 const TOKEN = "support-0123456789abcdef0123456789abcdef";
 const policies = {
+  // A login counts twice: for the pair of IP address and mail address, and for the IP address alone.
   pair: { limits: [slidingLog({ limit: 5, window: "15m" })] },
   address: { limits: [slidingLog({ limit: 100, window: "1d" })] },
   api: {
@@ -71,7 +74,7 @@ async function deploy(t: TestContext, name: string, processes = 1) {
 }
 
 /** Starts `tidegate dashboard` for the Redis on `port`, and opens it. */
-async function watch(t: TestContext, port: number, ...args: string[]) {
+async function startAndOpenDashboard(t: TestContext, port: number, ...args: string[]) {
   const adminPort = await freePort();
   const { child } = tidegate(
     "dashboard",
@@ -85,6 +88,54 @@ async function watch(t: TestContext, port: number, ...args: string[]) {
   });
   await eventually(() => fetch(`http://127.0.0.1:${adminPort}/`));
   return openDashboard(t, { adminPort });
+}
+
+const ANNA = { ip: "198.51.100.7", mail: "anna@example.com" };
+
+/** Returns whether the login is allowed. */
+type LogIn = (ip: string, mail: string) => Promise<boolean>;
+
+/** 60 attackers try 80 times each, while Anna tries too. Returns the attacker Joanna. */
+async function runAttack(logIn: LogIn) {
+  // A search for Anna's mail also matches Joanna's. Anna tries 61 times, so her limit of 5 denies 56.
+  const attackers = Array.from({ length: 60 }, (_, index) => ({
+    ip: `203.0.113.${index}`,
+    mail: index === 0 ? "joanna@example.com" : `user${index}@example.com`,
+  }));
+  for (let round = 0; round < 80; round += 1) {
+    await Promise.all(attackers.map(({ ip, mail }) => logIn(ip, mail)));
+    if (round < 61) await logIn(ANNA.ip, ANNA.mail);
+  }
+  return attackers[0]!;
+}
+
+/** Opens a dashboard as a caller who may only read and reset. */
+async function signInAsSupport(t: TestContext, port: number): Promise<Page> {
+  const file = join(temporaryFolder("admin"), "tidegate.yaml");
+  writeFileSync(
+    file,
+    `access: { callers: { support: { tokenHash: "${hashToken(TOKEN)}", permissions: [read, reset] } } }`,
+  );
+  const page = await startAndOpenDashboard(t, port, "--config", file);
+  await page.getByLabel("Token").fill(TOKEN);
+  await press(page, "Sign in");
+  return page;
+}
+
+async function findAndResetAnna(page: Page): Promise<void> {
+  await page.getByLabel("Key, or a part of it").fill(ANNA.mail);
+  await press(page, "Explain");
+  const firstResult = page.getByRole("listitem").first();
+  await see(firstResult, '. 56 requests were denied by the limit "pair"');
+  await see(page, /^No counts$/);
+  await checkAndCapture(page, "1-search");
+
+  await press(firstResult, "Reset");
+  await page.getByLabel("Reason").fill("ticket 4711");
+  await checkAndCapture(page, "2-reset");
+  await press(page.getByRole("dialog"), "Reset");
+  await see(firstResult, /^Was denied$/);
+  await checkAndCapture(page, "3-done");
 }
 
 test("during an attack, support gets from a mail address to a working login in three clicks", {
@@ -102,42 +153,13 @@ test("during an attack, support gets from a mail address to a working login in t
     return (await limiter.check(keys)).allowed;
   };
 
-  // A search for Anna's mail also matches Joanna's. Anna tries 61 times, so her limit of 5 denies 56.
-  const attackers = Array.from({ length: 60 }, (_, index) => ({
-    ip: `203.0.113.${index}`,
-    mail: index === 0 ? "joanna@example.com" : `user${index}@example.com`,
-  }));
-  for (let round = 0; round < 80; round += 1) {
-    await Promise.all(attackers.map(({ ip, mail }) => logIn(ip, mail)));
-    if (round < 61) await logIn("198.51.100.7", "anna@example.com");
-  }
+  const joanna = await runAttack(logIn);
+  const page = await signInAsSupport(t, port);
+  await findAndResetAnna(page);
 
-  const file = join(temporaryFolder("admin"), "tidegate.yaml");
-  writeFileSync(
-    file,
-    `access: { callers: { support: { tokenHash: "${hashToken(TOKEN)}", permissions: [read, reset] } } }`,
-  );
-  const page = await watch(t, port, "--config", file);
-  await page.getByLabel("Token").fill(TOKEN);
-  await press(page, "Sign in");
-
-  await page.getByLabel("Key, or a part of it").fill("anna@example.com");
-  await press(page, "Explain");
-  const first = page.getByRole("listitem").first();
-  await see(first, '. 56 requests were denied by the limit "pair"');
-  await see(page, /^No counts$/);
-  await checkAndCapture(page, "1-search");
-
-  await press(first, "Reset");
-  await page.getByLabel("Reason").fill("ticket 4711");
-  await checkAndCapture(page, "2-reset");
-  await press(page.getByRole("dialog"), "Reset");
-  await see(first, /^Was denied$/);
-  await checkAndCapture(page, "3-done");
-
+  // Anna has her 5 logins back, and Joanna is still denied.
   for (let login = 0; login < 5; login += 1)
-    await eventually(async () => assert.ok(await logIn("198.51.100.7", "anna@example.com")));
-  const joanna = attackers[0]!;
+    await eventually(async () => assert.ok(await logIn(ANNA.ip, ANNA.mail)));
   assert.equal(await logIn(joanna.ip, joanna.mail), false);
 
   await visit(page, "nodes");
@@ -156,7 +178,7 @@ test("a dashboard whose tunnel moves to production leaves the changes of staging
   const production = await deploy(t, "shop");
   const tunnel = await startFaultProxy({ target: staging.port });
   t.onTestFinished(() => tunnel.stop());
-  const page = await watch(t, tunnel.port);
+  const page = await startAndOpenDashboard(t, tunnel.port);
   const eve = { policy: "api", key: "eve" } as const;
   await see(page.locator("header"), "shop-staging");
 
@@ -191,6 +213,7 @@ test("a dashboard whose tunnel moves to production leaves the changes of staging
   await checkAndCapture(page, "tunnel");
   assert.equal(await production.client.zcard("tidegate:{admin}:log"), 0);
 
+  // Only on request does the block of staging reach production.
   await tidegate("copy-changes", "--reason", "on purpose", "--url", new URL(page.url()).origin);
   await eventually(async () => assert.equal((await production.limiters[0]!.peek(eve)).limit, 0));
   await see(page.locator("header"), /^Deployment: shop · /);
@@ -201,15 +224,17 @@ test("an unblock reaches two services, and the paid quota stays", {
 }, async (t) => {
   const redis = await startRedis();
   t.onTestFinished(redis.stop);
+  // The policy `api` counts in Redis. Under `own`, each node counts in its own memory.
   const api = { ...policies.api, blockFor: "1h" };
   const yaml = `store: "${redis.url}"
 policies: ${JSON.stringify({ api: { ...api, timeout: "1s" }, own: { ...api, coordination: "local" } })}`;
   const nodes = await Promise.all([startNode(t, yaml), startNode(t, yaml)]);
-  const [first, second] = nodes;
-  const page = await openDashboard(t, first);
+  const [shownNode, otherNode] = nodes;
+  const page = await openDashboard(t, shownNode);
 
   for (const policy of ["own", "api"]) {
-    const allows = async (cost: number) => (await check(second, "eve", cost, policy)).allowed;
+    const allows = async (cost: number) => (await check(otherNode, "eve", cost, policy)).allowed;
+    // The first 8 units fit the burst of 10. A denial after that blocks the key for an hour, on both nodes.
     for (const node of [...nodes, ...nodes]) await check(node, "eve", 8, policy);
     assert.equal(await allows(0), false);
 
@@ -226,16 +251,16 @@ policies: ${JSON.stringify({ api: { ...api, timeout: "1s" }, own: { ...api, coor
   await checkAndCapture(page, "reset-limit");
   await save(page);
 
-  const run = (...args: string[]) =>
-    tidegate(...args, "api", "eve", "--json", `--url=http://127.0.0.1:${second.adminPort}`);
+  const commandForEve = (...args: string[]) =>
+    tidegate(...args, "api", "eve", "--json", `--url=http://127.0.0.1:${otherNode.adminPort}`);
   const remaining = async () =>
-    JSON.parse((await run("explain")).stdout).limits.map(
+    JSON.parse((await commandForEve("explain")).stdout).limits.map(
       (limit: { remaining: number }) => limit.remaining,
     );
   // The burst is full again. The month still counts the 8 units before the block, and the one after it.
   assert.deepEqual(await remaining(), [10, 991]);
 
-  const reset = await run("reset", "--limit=month", "--previous", "--reason=r");
+  const reset = await commandForEve("reset", "--limit=month", "--previous", "--reason=r");
   assert.match(reset.stdout, /month.*previous total/);
   assert.deepEqual(await remaining(), [10, 1_000]);
 });

@@ -1,4 +1,6 @@
-// compose.yaml and the settings that it mounts: Compose accepts them, and all that they name exists.
+// compose.yaml and the settings that it mounts: Compose accepts them, and all that they name exists. The file describes
+// two Tidegate nodes, their Valkey, Prometheus, Grafana and a load generator. No container starts here: the tests read
+// the services as Compose resolves them, with absolute paths and in the long syntax.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -18,16 +20,20 @@ interface Service {
   readonly [key: string]: unknown;
 }
 
-// `cmd` is the command of compose-go, the library with which Docker Compose reads its files.
-const { status, stdout, stderr } = spawnSync("cmd", ["-format", "json", "compose.yaml"], {
-  cwd: ROOT,
-  encoding: "utf8",
-});
-assert.equal(status, 0, `Compose rejects the file: ${stderr}`);
-const services: Record<string, Service> = JSON.parse(stdout).services;
+/** Runs `cmd`, the command of compose-go: the library with which Docker Compose reads its files. */
+function readServices(): Record<string, Service> {
+  const { status, stdout, stderr } = spawnSync("cmd", ["-format", "json", "compose.yaml"], {
+    cwd: ROOT,
+    encoding: "utf8",
+  });
+  assert.equal(status, 0, `Compose rejects the file: ${stderr}`);
+  return JSON.parse(stdout).services;
+}
+
+const services = readServices();
 
 /** The mounted files. Of the service's folder, only the configuration counts. */
-const files = Object.values(services)
+const mountedFiles = Object.values(services)
   .flatMap(({ volumes = [] }) => volumes.filter(({ type }) => type === "bind"))
   .map(({ source, target }) => {
     return { source: target === "/etc/tidegate" ? `${source}/tidegate.yaml` : source, target };
@@ -46,22 +52,31 @@ const PORTS: Readonly<Record<string, readonly number[]>> = {
   load: [],
 };
 
-test("each service is limited in privileges and memory, and watched", () => {
+test("each service is limited in privileges and memory, and has a fixed version", () => {
   assert.deepEqual(Object.keys(services).sort(), Object.keys(PORTS).sort());
-  assert.match(dockerfile, /^HEALTHCHECK /m);
 
   for (const [name, service] of Object.entries(services)) {
     assert.match(service.image, /^[a-z/]+:v?\d+\.\d+\.\d+$/, name);
     assert.equal(service.read_only, true, name);
     assert.deepEqual(service.cap_drop, ["ALL"], name);
     assert.ok(service.mem_limit, name);
+  }
+});
+
+test("each service is watched, and all but the load are restarted", () => {
+  assert.match(dockerfile, /^HEALTHCHECK /m);
+
+  for (const [name, service] of Object.entries(services)) {
     assert.equal(service.restart, name === "load" ? undefined : "unless-stopped", name);
 
     // The nodes have the health check of the Dockerfile.
     const hasOwnCheck = service.healthcheck !== undefined;
     assert.equal(hasOwnCheck, !name.startsWith("tidegate"), `${name} has one health check`);
+  }
+});
 
-    // The first node builds our image, and the others use it.
+test("the first node builds our image, and no service downloads it", () => {
+  for (const [name, service] of Object.entries(services)) {
     const isOurs = service.image.startsWith("tidegate:");
     const policy = name === "tidegate-1" ? "build" : "never";
     assert.equal(service.pull_policy, isOurs ? policy : undefined, `${name} is never downloaded`);
@@ -70,9 +85,9 @@ test("each service is limited in privileges and memory, and watched", () => {
 });
 
 test("each mounted file exists, and settings name mounted files only", () => {
-  for (const { source } of files) assert.ok(existsSync(source), source);
+  for (const { source } of mountedFiles) assert.ok(existsSync(source), source);
 
-  const targets = files.map(({ target }) => target);
+  const targets = mountedFiles.map(({ target }) => target);
   const { rule_files: rules } = parse(read("deploy/compose/prometheus.yaml"));
   const { providers } = parse(read("deploy/compose/grafana-dashboards.yaml"));
   assert.ok(targets.includes(`/etc/prometheus/${rules[0]}`));
@@ -93,7 +108,7 @@ test("published ports are those of the service, and only this machine reaches th
 });
 
 test("each address in the settings is a port of a service", () => {
-  const texts = files.map(({ source }) => read(source.slice(ROOT.length)));
+  const texts = mountedFiles.map(({ source }) => read(source.slice(ROOT.length)));
   const commands = Object.values(services).map(({ command = "" }) => command);
   const names = Object.keys(PORTS).join("|");
   const addresses = [...texts, ...commands].flatMap((text) => [

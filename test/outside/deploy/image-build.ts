@@ -45,18 +45,20 @@ const SETTINGS: Readonly<Record<string, { option: string; read: (text: string) =
 export function buildImage(directory: string): Image {
   const { rootCommand, options, healthCheck } = readDockerfile();
 
-  const made = join(directory, "made");
+  const builtRoot = join(directory, "made");
   const layout = join(directory, "layout");
-  const image = ["--image", `${layout}:tidegate`];
-  const run = (file: string, ...args: string[]) => {
+  const imageOption = ["--image", `${layout}:tidegate`];
+  const execute = (file: string, ...args: string[]) => {
     execFileSync(file, args, { cwd: REPOSITORY, stdio: ["ignore", "ignore", "inherit"] });
   };
-  run("bash", "-c", rootCommand.replace("/image", made));
-  run("umoci", "init", "--layout", layout);
-  run("umoci", "new", ...image);
-  run("umoci", "insert", ...image, made, "/");
-  run("umoci", "config", ...image, ...options);
-  run("umoci", "unpack", ...image, join(directory, "bundle"));
+
+  // Make the root directory, pack it as the only layer, and unpack the image as a runtime would.
+  execute("bash", "-c", rootCommand.replace("/image", builtRoot));
+  execute("umoci", "init", "--layout", layout);
+  execute("umoci", "new", ...imageOption);
+  execute("umoci", "insert", ...imageOption, builtRoot, "/");
+  execute("umoci", "config", ...imageOption, ...options);
+  execute("umoci", "unpack", ...imageOption, join(directory, "bundle"));
 
   const blobs = join(layout, "blobs", "sha256");
   const sizes = readdirSync(blobs).map((name) => statSync(join(blobs, name)).size);
@@ -81,9 +83,9 @@ function readDockerfile() {
   assert.deepEqual(copyRoot, { name: "COPY", text: "--from=build /image /" });
 
   // An OCI image has no health check, so the tests run that command themselves.
-  const health = settings.find(({ name }) => name === "HEALTHCHECK")!;
+  const healthInstruction = settings.find(({ name }) => name === "HEALTHCHECK")!;
   const options = settings
-    .filter((instruction) => instruction !== health)
+    .filter((instruction) => instruction !== healthInstruction)
     .flatMap(({ name, text }) => {
       const { option, read } = SETTINGS[name]!;
       return read(text).flatMap((value) => [`--config.${option}`, value]);
@@ -92,7 +94,7 @@ function readDockerfile() {
   return {
     rootCommand: makeRoot.text,
     options,
-    healthCheck: asJsonArray(health.text.replace(/^.*CMD /, "")),
+    healthCheck: asJsonArray(healthInstruction.text.replace(/^.*CMD /, "")),
   };
 }
 
@@ -105,7 +107,8 @@ interface Instruction {
 function readStages(): Instruction[][] {
   const lines = readFileSync(join(REPOSITORY, "Dockerfile"), "utf8").split("\n");
   const stages: Instruction[][] = [];
-  for (const line of lines.filter((text) => /^[^#]/.test(text))) {
+  const isInstruction = (line: string) => /^[^#]/.test(line);
+  for (const line of lines.filter(isInstruction)) {
     const [, name, text] = /^(\S+) (.+)$/.exec(line)!;
     if (name === "FROM") stages.push([]);
     else stages.at(-1)!.push({ name: name!, text: text! });

@@ -1,5 +1,5 @@
 // Runs commands of the image as a container runtime would: as its user, without capabilities, on a read-only root, and
-// in a network that has only a loopback.
+// in a network that has only a loopback. The sandbox is bubblewrap (`bwrap`), which needs neither a daemon nor root.
 
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
@@ -11,8 +11,8 @@ import type { Image } from "./image-build.ts";
 
 /** Returns the beginning of a command that runs the rest in a network of its own. Throws if this machine cannot. */
 export function ownNetworkCommand(): string[] {
-  const root = ["--unshare-user", "--uid", "0", "--gid", "0", "--cap-add", "ALL"];
-  const options = [...root, "--unshare-net", "--die-with-parent", "--dev-bind", "/", "/"];
+  const asRoot = ["--unshare-user", "--uid", "0", "--gid", "0", "--cap-add", "ALL"];
+  const options = [...asRoot, "--unshare-net", "--die-with-parent", "--dev-bind", "/", "/"];
   const probe = spawnSync("bwrap", [...options, "true"], { encoding: "utf8" });
   if (probe.status !== 0) {
     const reason = probe.error?.message ?? probe.stderr;
@@ -49,7 +49,7 @@ export async function startContainer(
   command: readonly string[] = image.process.args,
   options: ContainerOptions = {},
 ): Promise<Container> {
-  // Runtimes make the places of mounted files.
+  // A mount needs a file to cover, and the root is read-only later. So create it now, as a runtime does.
   for (const place of Object.keys(options.mounts ?? {}).map((name) => join(image.root, name))) {
     if (!existsSync(place)) writeFileSync(place, "");
   }
@@ -79,16 +79,22 @@ function bwrapOptions(
   { mounts = {}, environment = {}, volume }: ContainerOptions,
 ): string[] {
   const { user, env, cwd } = image.process;
-  const variables = [...env.map((pair) => pair.split("=")), ...Object.entries(environment)];
+  const variables = [
+    ...env.map((assignment) => assignment.split("=")),
+    ...Object.entries(environment),
+  ];
   const dataDirectory = "/var/lib/tidegate";
 
   return [
+    // The process: isolated but for the network, and without privileges.
     ["--unshare-all", "--share-net", "--as-pid-1", "--cap-drop", "ALL"],
     ["--die-with-parent", "--info-fd", "3"],
     ["--uid", String(user.uid), "--gid", String(user.gid)],
+    // Its files.
     ["--ro-bind", image.root, "/", "--proc", "/proc", "--dev", "/dev"],
     volume === undefined ? ["--tmpfs", dataDirectory] : ["--bind", volume, dataDirectory],
     Object.entries(mounts).flatMap(([place, file]) => ["--ro-bind", file, place]),
+    // Its variables and its working directory.
     ["--clearenv", ...variables.flatMap(([name, value]) => ["--setenv", name!, value!])],
     ["--chdir", cwd],
   ].flat();

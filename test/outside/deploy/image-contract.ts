@@ -1,5 +1,6 @@
-// The container image: its size, its files, and that it works isolated, with all commands and all protocols.
-// These tests use fixed ports, so image.test.ts starts this file in a network of its own.
+// The container image: its size, its files, and that it works isolated, with all commands and all protocols. The image
+// is built once, and each container runs in a sandbox (image-container.ts). A service listens on its default ports,
+// which are fixed, so image.test.ts starts this file in a network of its own.
 
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
@@ -18,6 +19,10 @@ import { createGrpcClient } from "../../../packages/server/test/service-support.
 import { buildImage, REPOSITORY } from "./image-build.ts";
 import { type ContainerOptions, startContainer } from "./image-container.ts";
 
+const HTTP_PORT = 8080;
+const GRPC_PORT = 8081;
+const ADMIN_PORT = 8082;
+
 const directory = temporaryFolder("image");
 const image = buildImage(directory);
 /** Makes `find` print the path, size and mode of all but directories. */
@@ -34,17 +39,20 @@ const READABLE_BY_OTHERS = 0o004;
 
 /** Every file of the image fits one of these. */
 const EXPECTED = [
+  // The programs, and what they need of a system.
   /^usr\/bin\/(node|tidegate)$/,
   /^bin\/ratelimit$/,
   /^lib(64)?\/.*\.so\.\d+$/,
   /^etc\/(passwd|group)$/,
   /^usr\/share\/doc\/[^/]+\/copyright$/,
+  // Our two packages.
   /^opt\/tidegate\/packages\/(tidegate|server)\/(package\.json|LICENSE)$/,
   /^opt\/tidegate\/packages\/(tidegate|server)\/dist\/.*\.(js|lua)$/,
   /^opt\/tidegate\/packages\/(tidegate|server)\/dist\/LICENSES\.txt$/,
   /^opt\/tidegate\/packages\/server\/(bin|proto)\/.*\.(js|proto)$/,
   /^opt\/tidegate\/packages\/server\/dist\/(scenarios\/.*\.yaml|scenario\.schema\.json)$/,
   /^opt\/tidegate\/packages\/server\/(tidegate\.(example\.yaml|schema\.json)|(admin-)?openapi\.json)$/,
+  // Their dependencies, with only code, data and licences.
   /^opt\/tidegate\/node_modules\/tidegate$/,
   /^opt\/tidegate\/.*node_modules\/.*(\.([cm]?js|json|proto)|\/licen[cs]e[^/]*)$/i,
 ];
@@ -69,7 +77,7 @@ test("the image has no unexpected file, and its user can read all", () => {
 });
 
 test("the image has public certificate authorities", async () => {
-  const { output } = await run(["node", "-p", "require('node:tls').rootCertificates.length"]);
+  const { output } = await runToEnd(["node", "-p", "require('node:tls').rootCertificates.length"]);
   assert.ok(Number(output) > 100, output);
 });
 
@@ -87,7 +95,8 @@ test("the image has the versions of package-lock.json", () => {
   }
 });
 
-async function run(command: readonly string[], options?: ContainerOptions) {
+/** Runs a command in a new container, and returns its exit code and output. */
+async function runToEnd(command: readonly string[], options?: ContainerOptions) {
   return (await startContainer(image, command, options)).ended;
 }
 
@@ -98,7 +107,7 @@ async function serve(t: TestContext, options?: ContainerOptions) {
     await service.stop();
   });
   const check = async () => {
-    const { code, output } = await run(image.healthCheck, options);
+    const { code, output } = await runToEnd(image.healthCheck, options);
     assert.equal(code, 0, output);
   };
   await eventually(check, 60_000).catch(async (cause) => {
@@ -107,7 +116,12 @@ async function serve(t: TestContext, options?: ContainerOptions) {
   return service;
 }
 
-async function ask(port: number, path: string, body?: object): Promise<Record<string, unknown>> {
+/** Sends a POST if there is a body, and else a GET. Requires the status 200. */
+async function fetchJson(
+  port: number,
+  path: string,
+  body?: object,
+): Promise<Record<string, unknown>> {
   const response = await fetch(`http://127.0.0.1:${port}${path}`, {
     method: body === undefined ? "GET" : "POST",
     headers: { "content-type": "application/json" },
@@ -117,65 +131,81 @@ async function ask(port: number, path: string, body?: object): Promise<Record<st
   return (await response.json()) as Record<string, unknown>;
 }
 
-test("a container serves examples over HTTP and gRPC, and SIGTERM ends it with 0", async (t) => {
-  const service = await serve(t);
-  const grpc = createGrpcClient(8081);
-  t.onTestFinished(() => grpc.close());
+type GrpcClient = ReturnType<typeof createGrpcClient>;
 
-  const request = { policy: "login", key: "user:42" };
-  assert.equal((await ask(8080, "/v1/check", request)).remaining, 4);
-  assert.equal((await grpc.call("CheckLimit", request)).remaining, 3);
+/** Stands in for a codec: the calls of the two standard services below use raw Protobuf. */
+const asBytes = (bytes: Buffer) => bytes;
 
-  assert.ok((await ask(8080, "/openapi.json")).paths);
-  assert.equal((await fetch("http://[::1]:8080/readyz")).status, 200);
-  const metrics = await fetch("http://127.0.0.1:8082/metrics");
-  assert.match(await metrics.text(), /^rate_limiter_/m);
-  await assertServesDashboard(8082);
-
-  const asBytes = (bytes: Buffer) => bytes;
+async function assertGrpcIsHealthy(grpc: GrpcClient): Promise<void> {
   const health = await new Promise<Buffer | undefined>((resolve, reject) => {
     const path = "/grpc.health.v1.Health/Check";
     grpc.channel.makeUnaryRequest(path, asBytes, asBytes, Buffer.alloc(0), (error, answer) => {
       return error === null ? resolve(answer) : reject(error);
     });
   });
+  // Field 1, `status`, with the value 1.
   assert.deepEqual(health, Buffer.from([8, 1]), "the status is SERVING");
+}
 
+async function assertReflectionListsService(grpc: GrpcClient): Promise<void> {
   const reflection = grpc.channel.makeBidiStreamRequest(
     "/grpc.reflection.v1.ServerReflection/ServerReflectionInfo",
     asBytes,
     asBytes,
   );
-  // Asks for the list of services.
+  // Field 7, `list_services`, with an empty value.
   reflection.end(Buffer.from([0x3a, 0]));
   const [services] = await once(reflection, "data");
   assert.match(String(services), /tidegate\.v1\.RateLimiter/);
+}
+
+test("a container serves examples over HTTP and gRPC, and SIGTERM ends it with 0", async (t) => {
+  const service = await serve(t);
+  const grpc = createGrpcClient(GRPC_PORT);
+  t.onTestFinished(() => grpc.close());
+
+  // The example policy `login` has a capacity of 5, which both protocols share.
+  const request = { policy: "login", key: "user:42" };
+  assert.equal((await fetchJson(HTTP_PORT, "/v1/check", request)).remaining, 4);
+  assert.equal((await grpc.call("CheckLimit", request)).remaining, 3);
+
+  assert.ok((await fetchJson(HTTP_PORT, "/openapi.json")).paths);
+  assert.equal((await fetch(`http://[::1]:${HTTP_PORT}/readyz`)).status, 200);
+  const metrics = await fetch(`http://127.0.0.1:${ADMIN_PORT}/metrics`);
+  assert.match(await metrics.text(), /^rate_limiter_/m);
+  await assertServesDashboard(ADMIN_PORT);
+
+  await assertGrpcIsHealthy(grpc);
+  await assertReflectionListsService(grpc);
 
   const { code, output } = await service.stop();
   assert.equal(code, 0);
   for (const line of output.trimEnd().split("\n"))
     assert.equal(JSON.parse(line).service, "tidegate");
-  assert.equal((await run(image.healthCheck)).code, 1);
+  assert.equal((await runToEnd(image.healthCheck)).code, 1);
 });
 
 test("the volume keeps a block for the next container, also with a token and tracing", async (t) => {
-  const token = (await run(["tidegate", "token", "new"])).output.split("\n", 1)[0]!;
+  const token = (await runToEnd(["tidegate", "token", "new"])).output.split("\n", 1)[0]!;
   const environment = {
     TIDEGATE_ADMIN_TOKEN: token,
     TIDEGATE_TRACING_URL: "http://127.0.0.1:4318",
   };
   const options = { environment, volume: mkdtempSync(join(directory, "volume-")) };
 
-  const first = await serve(t, options);
+  const firstService = await serve(t, options);
   const block = ["tidegate", "block", "api", "user:7", "--reason", "test"];
-  const withoutToken = await run(block);
+  const withoutToken = await runToEnd(block);
   assert.equal(withoutToken.code, 2);
-  const withToken = await run(block, { environment: { TIDEGATE_TOKEN: token } });
+  const withToken = await runToEnd(block, { environment: { TIDEGATE_TOKEN: token } });
   assert.equal(withToken.code, 0);
 
-  await first.stop();
+  await firstService.stop();
   await serve(t, options);
-  assert.equal((await ask(8080, "/v1/check", { policy: "api", key: "user:7" })).allowed, false);
+  assert.equal(
+    (await fetchJson(HTTP_PORT, "/v1/check", { policy: "api", key: "user:7" })).allowed,
+    false,
+  );
 });
 
 test("every command works", async (t) => {
@@ -189,7 +219,7 @@ test("every command works", async (t) => {
   ];
 
   for (const command of commands) {
-    const { code, output } = await run([image.process.args[0]!, ...command.split(" ")]);
+    const { code, output } = await runToEnd([image.process.args[0]!, ...command.split(" ")]);
     assert.equal(code, 0, `${command}: ${output}`);
   }
 });
@@ -253,8 +283,9 @@ test("a mounted file is served: Redis by DNS and TLS, and days of a time zone", 
 
   await serve(t, { mounts, environment: { NODE_EXTRA_CA_CERTS: "/tmp/authority.pem" } });
   await eventually(async () => {
-    const decision = await ask(8080, "/v1/check", { policy: "daily", key: "user:42" });
+    const decision = await fetchJson(HTTP_PORT, "/v1/check", { policy: "daily", key: "user:42" });
     assert.equal(decision.source, "store");
+    // The window ends at midnight in Berlin, so the image knows the time zones.
     const end = new Date(Date.now() + Number(decision.resetAfterMs));
     assert.match(end.toLocaleTimeString("en-GB", { timeZone: "Europe/Berlin" }), /^00:0/);
   });
@@ -269,7 +300,7 @@ test("two containers share their counts by gossip", async (t) => {
     TIDEGATE_HOST: "127.0.0.1",
     TIDEGATE_PEERS_SECRET: "a secret of this test alone",
   };
-  const ports = {
+  const portsOfSecondNode = {
     TIDEGATE_HTTP_PORT: "8090",
     TIDEGATE_GRPC_PORT: "8091",
     TIDEGATE_ADMIN_PORT: "8092",
@@ -278,33 +309,41 @@ test("two containers share their counts by gossip", async (t) => {
 
   await Promise.all([
     serve(t, { mounts, environment }),
-    serve(t, { mounts, environment: { ...environment, ...ports } }),
+    serve(t, { mounts, environment: { ...environment, ...portsOfSecondNode } }),
   ]);
 
-  await ask(8080, "/v1/check", { policy: "api", key: "user:42", cost: 10 });
+  // The first node takes 10 of the 100 units, and the second learns of it.
+  await fetchJson(HTTP_PORT, "/v1/check", { policy: "api", key: "user:42", cost: 10 });
   await eventually(async () => {
-    assert.equal((await ask(8090, "/v1/status?policy=api&key=user:42")).remaining, 90);
+    assert.equal((await fetchJson(8090, "/v1/status?policy=api&key=user:42")).remaining, 90);
   });
 });
+
+/** Returns read-only mounts: Envoy's limits at `mountPath`, a hosts file, and an empty data directory. */
+function prepareReadOnlyMounts(mountPath: string): Record<string, string> {
+  const folder = mkdtempSync(join(directory, "limits-"));
+  const limit = "{ unit: day, requests_per_unit: 1000 }";
+  const rules = `{ domain: edge, descriptors: [{ key: user, rate_limit: ${limit} }] }`;
+  writeFileSync(join(folder, "config.yaml"), rules);
+  writeFileSync(join(directory, "hosts"), "127.0.0.1 localhost\n");
+
+  mkdirSync(join(image.root, mountPath), { recursive: true });
+  return {
+    [mountPath]: folder,
+    "/etc/hosts": join(directory, "hosts"),
+    "/var/lib/tidegate": mkdtempSync(join(directory, "read-only-")),
+  };
+}
 
 test("/bin/ratelimit runs the container of the page as user 65534, with nothing writable", async (t) => {
   const container = parse(codeBlocks("docs/coming-from/envoy-ratelimit.md")[0]!.code);
   const redis = await startRedis({ port: 6379 });
   t.onTestFinished(() => redis.stop());
 
-  const folder = mkdtempSync(join(directory, "limits-"));
-  const limit = "{ unit: day, requests_per_unit: 1000 }";
-  const rules = `{ domain: edge, descriptors: [{ key: user, rate_limit: ${limit} }] }`;
-  writeFileSync(join(folder, "config.yaml"), rules);
-  writeFileSync(join(directory, "hosts"), "127.0.0.1 localhost\n");
   const [{ mountPath }] = container.volumeMounts;
-  mkdirSync(join(image.root, mountPath), { recursive: true });
   const options = {
-    mounts: {
-      [mountPath]: folder,
-      "/etc/hosts": join(directory, "hosts"),
-      "/var/lib/tidegate": mkdtempSync(join(directory, "read-only-")),
-    },
+    mounts: prepareReadOnlyMounts(mountPath),
+    // Each entry of `env` is { name, value }.
     environment: Object.fromEntries(container.env.map(Object.values)),
   };
   const asNobody = { ...image, process: { ...image.process, user: { uid: 65534, gid: 65534 } } };
@@ -319,7 +358,10 @@ test("/bin/ratelimit runs the container of the page as user 65534, with nothing 
     await eventually(async () => {
       assert.equal(await (await fetch(`http://127.0.0.1:${port}${path}`)).text(), "OK");
       const descriptors = [{ entries: [{ key: "user", value: "ann" }] }];
-      assert.equal((await ask(8080, "/json", { domain: "edge", descriptors })).overallCode, "OK");
+      assert.equal(
+        (await fetchJson(HTTP_PORT, "/json", { domain: "edge", descriptors })).overallCode,
+        "OK",
+      );
     });
 
     const metrics = await (await fetch("http://127.0.0.1:9090/metrics")).text();
@@ -329,7 +371,7 @@ test("/bin/ratelimit runs the container of the page as user 65534, with nothing 
     );
     assert.match(metrics, /^process_resident_memory_bytes /m);
 
-    assert.equal((await run(image.healthCheck)).code, 0);
+    assert.equal((await runToEnd(image.healthCheck)).code, 0);
     const { code, output } = await service.stop();
     assert.equal(code, 0);
     assert.doesNotMatch(output, /"level":"error"|cannot be written|check the configuration/);

@@ -1,4 +1,6 @@
-// Follows docs/kubernetes.md on a real API server. It has no nodes, so it stores the objects and starts no pod.
+// Follows docs/kubernetes.md on a real API server. It has no nodes, so it stores the objects and starts no pod. Before
+// an upgrade, the chart runs a Job that checks the new settings and pings Redis; job-runner.ts runs that Job as a local
+// process. The terminal replaces ports such as 8090 by free ones.
 
 import assert from "node:assert/strict";
 import { codeBlocks } from "tidegate-test-support/code-blocks";
@@ -11,9 +13,10 @@ import { TLS, withJobs } from "./job-runner.ts";
 
 const PAGE = "docs/kubernetes.md";
 /** Keeps Helm and kubectl away from the settings and clusters of whoever runs the test. */
-const OWN_CLUSTER = 'unset $(compgen -e HELM_); export HOME="$PWD" KUBECONFIG="$PWD/kubeconfig"\n';
+const ISOLATE_SETTINGS =
+  'unset $(compgen -e HELM_); export HOME="$PWD" KUBECONFIG="$PWD/kubeconfig"\n';
 /** Points kubectl at a new API server, and starts that with its etcd. */
-const START = `
+const START_API_SERVER = `
 cp "${TLS}/certificate.pem" server.pem
 cp "${TLS}/key.pem" server-key.pem
 echo secret,admin,1,system:masters > tokens.csv
@@ -30,14 +33,19 @@ kube-apiserver --etcd-servers $etcd --bind-address 127.0.0.1 --secure-port=8090 
 
 /** Keeps the calls of Helm and kubectl, without redirects. kubectl only parses a call that would wait for a pod. */
 function withoutPods(code: string): string {
-  const calls = code.replaceAll("\\\n", "").match(/^(helm|kubectl) .*?(?= >|$)/gm) ?? [];
-  return calls.join("\n").replace(/(rollout status|port-forward|--watch).*/g, "$& --help");
+  const joinedLines = code.replaceAll("\\\n", "");
+  const callUpToRedirect = /^(helm|kubectl) .*?(?= >|$)/gm;
+  const callThatWaits = /(rollout status|port-forward|--watch).*/g;
+
+  const calls = joinedLines.match(callUpToRedirect) ?? [];
+  return calls.join("\n").replace(callThatWaits, "$& --help");
 }
 
+/** Starts an API server, and gives `work` a function that runs shell commands against it. */
 async function inCluster(terminal: Terminal, work: (run: Terminal["run"]) => Promise<void>) {
-  const run = (code: string) => terminal.run(OWN_CLUSTER + code);
+  const run = (code: string) => terminal.run(ISOLATE_SETTINGS + code);
   terminal.linkRepository();
-  await terminal.start(OWN_CLUSTER + START, "8090");
+  await terminal.start(ISOLATE_SETTINGS + START_API_SERVER, "8090");
   await eventually(() => run("kubectl get service kubernetes"), undefined, 500);
   await withJobs(terminal.ports[8090]!, () => work(run));
 }
@@ -74,6 +82,7 @@ test("an upgrade with wrong settings fails with the reason, and changes nothing"
     const objects = () => run("kubectl get deployment,configmap,secret tidegate -o yaml");
     const assertFailsUnchanged = async (command: string, reason: RegExp) => {
       const before = await objects();
+      // The shell's `!` succeeds only if the command fails.
       const output = await run(`! ${command} --wait 2>&1`);
       assert.match(output, reason);
       assert.doesNotMatch(output, /hunter/);
@@ -82,6 +91,7 @@ test("an upgrade with wrong settings fails with the reason, and changes nothing"
 
     await run(upgrade);
 
+    // A wrong password, a wrong host and wrong limits each stop the upgrade.
     await assertFailsUnchanged(upgrade.replace("hunter2", "hunter3"), /WRONGPASS/);
     await assertFailsUnchanged(
       upgrade.replace("127.0.0.1", "typo.invalid"),
@@ -92,9 +102,11 @@ test("an upgrade with wrong settings fails with the reason, and changes nothing"
       /tidegate.yaml:1:\d+: policies.api.limits\[0\] must be/,
     );
 
+    // An upgrade that succeeds leaves no object of the check behind.
     await run(`${upgrade} --set image.tag=second`);
     assert.doesNotMatch(await run("kubectl get job,configmap,secret"), /tidegate-check/);
 
+    // While Redis is down, the ping must be switched off. The limits are still checked then.
     await redis.stop();
     await assertFailsUnchanged(upgrade, /ECONNREFUSED.*upgradeCheck.redis=false/s);
     await assertFailsUnchanged(`${wrongConfig} --set upgradeCheck.redis=false`, /must be a map/);

@@ -15,31 +15,39 @@ export function brokenReferences(
   objects: readonly KubernetesObject[],
   secrets: readonly string[],
 ): string[] {
-  const fields = objects.flatMap((one) => fieldsOf(one, `${one.kind}/${one.metadata.name}`));
-  const valuesOf = (key: string) => fields.filter((one) => one.key === key).map((one) => one.value);
+  const fields = objects.flatMap((object) =>
+    fieldsOf(object, `${object.kind}/${object.metadata.name}`),
+  );
+  const valuesOf = (key: string) =>
+    fields.filter((field) => field.key === key).map(({ value }) => value);
 
-  const has = (kind: string, name: string) => {
-    return objects.some((one) => one.kind === kind && one.metadata.name === name);
-  };
+  const find = (kind: string, name: string) =>
+    objects.find((object) => object.kind === kind && object.metadata.name === name);
+  const has = (kind: string, name: string) => find(kind, name) !== undefined;
 
-  const ports = (valuesOf("ports").flat() as Value[]).filter((one) => one.containerPort > 0);
+  // Only a port that is given by name refers to a port of a container.
+  const containerPorts = (valuesOf("ports").flat() as Value[]).filter(
+    (port) => port.containerPort > 0,
+  );
   const hasPort = (name: Value) =>
-    typeof name === "number" || ports.some((one) => one.name === name);
+    typeof name === "number" || containerPorts.some((port) => port.name === name);
 
   // A selector whose values are no labels only wraps `matchLabels`, which is checked by itself.
-  const isSelector = (value: Value) =>
+  const selectsSomething = (value: Value) =>
     typeof Object.values(value)[0] !== "string" ||
     valuesOf("labels").some((labels) => isWithin(value, labels));
 
   // A value that is no address of the form host:port refers to nothing.
   const hasService = (address: string) => {
     const [, host = "", port] = /^(?:redis:\/\/)?([\w-]+):(\d+)$/.exec(address) ?? [];
-    const service = objects.find((one) => one.kind === "Service" && one.metadata.name === host);
-    return host === "" || service?.spec.ports.some((one: Value) => one.port === Number(port));
+    const service = find("Service", host);
+    return (
+      host === "" || service?.spec.ports.some((offered: Value) => offered.port === Number(port))
+    );
   };
 
   // By the name of a field: whether its target exists.
-  const rules: Record<string, (value: Value) => boolean> = {
+  const targetExists: Record<string, (value: Value) => boolean> = {
     scaleTargetRef: ({ kind, name }) => has(kind, name),
     serviceAccountName: (name) => has("ServiceAccount", name),
     configMap: ({ name }) => has("ConfigMap", name),
@@ -52,14 +60,16 @@ export function brokenReferences(
         .map(({ name }) => name);
       return mounts.every(({ name }: Value) => names.includes(name));
     },
-    selector: isSelector,
-    matchLabels: isSelector,
+    selector: selectsSomething,
+    matchLabels: selectsSomething,
     port: hasPort,
     targetPort: hasPort,
     value: hasService,
   };
 
-  return fields.filter(({ key, value }) => rules[key]?.(value) === false).map(({ path }) => path);
+  return fields
+    .filter(({ key, value }) => targetExists[key]?.(value) === false)
+    .map(({ path }) => path);
 }
 
 /** Returns all fields of a value, at any depth. */
@@ -71,6 +81,7 @@ function fieldsOf(value: Value, path: string): { key: string; value: Value; path
   ]);
 }
 
+/** Whether `whole` has each label of `part`, with the same value. */
 function isWithin(part: Value, whole: Value): boolean {
   return Object.entries(part).every(([key, value]) => whole[key] === value);
 }

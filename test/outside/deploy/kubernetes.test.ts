@@ -1,4 +1,7 @@
-// The Helm chart and deploy/kubernetes.yaml: Helm and kubeconform accept them, and their parts fit each other.
+// The Helm chart and deploy/kubernetes.yaml: Helm and kubeconform accept them, and their parts fit each other. No
+// cluster takes part: the tests render the chart with `helm template`, and read the objects. The value `config` is the
+// text of tidegate.yaml, and `counts` says where the pods keep their counts. Secrets named my-... stand for those that
+// a user creates.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -14,30 +17,34 @@ const REDIS = ["--set", "counts.redisSecret=my-redis"];
 const POLICIES =
   "policies: { api: { limits: [{ algorithm: fixed-window, limit: 1, window: 1s }] } }\n";
 const CALLERS = "access: { callers: { shop: { tokenVariable: SHOP_TOKEN, permissions: check } } }";
-const config = (text: string) => ["--set-json", `config=${JSON.stringify(POLICIES + text)}`];
+/** The arguments that set `config` to POLICIES and `text`. */
+const withConfig = (text: string) => ["--set-json", `config=${JSON.stringify(POLICIES + text)}`];
 const SECURE = [
   "--set",
   "counts.gossipSecret=my-peers,data.volumeClaim=my-claim,monitoring.serviceMonitor=true",
   "--set",
   "access.tokenSecret=my-tokens,access.tlsSecret=my-tls,access.clientCaSecret=my-tls",
-  ...config(`${CALLERS}\ntls: { clientCertificate: optional }`),
+  ...withConfig(`${CALLERS}\ntls: { clientCertificate: optional }`),
 ];
 /** Files for the keys of the Secret my-tls. */
 const TLS_FILES = { "tls.crt": "certificate.pem", "tls.key": "key.pem", "ca.crt": "ca.pem" };
 
 /** Ways to install the chart. */
-const OPTIONS: Readonly<Record<string, readonly string[]>> = {
+const INSTALLATIONS = {
+  // Places for the counts.
   "a Redis whose URL is in a Secret": REDIS,
   "the URL of a Redis": ["--set", "counts.redisUrl=redis://:hunter2@redis:6379"],
   gossip: ["--set", "counts.gossipSecret=my-peers"],
   "a trial Valkey": ["--set", "counts.trialValkey=true"],
+  // Security and protocols.
   "tokens, mutual TLS and a volume for changes": SECURE,
-  "the Redis protocol": [...REDIS, ...config("resp: { port: 8084 }")],
+  "the Redis protocol": [...REDIS, ...withConfig("resp: { port: 8084 }")],
   "a Redis with mutual TLS": [
     ...REDIS,
     "--set",
     "counts.redisCaSecret=my-tls,counts.redisTlsSecret=my-tls",
   ],
+  // Settings of the pods, and of what surrounds them.
   "variables, annotations and no user id": [
     ...REDIS,
     "--set-json",
@@ -66,7 +73,7 @@ const OPTIONS: Readonly<Record<string, readonly string[]>> = {
   ],
 };
 
-function run(command: string, args: readonly string[], input = "", env = process.env) {
+function execute(command: string, args: readonly string[], input = "", env = process.env) {
   const result = spawnSync(command, args, { cwd: ROOT, encoding: "utf8", input, env });
   assert.equal(result.error, undefined);
   return result;
@@ -74,7 +81,7 @@ function run(command: string, args: readonly string[], input = "", env = process
 
 /** Renders the chart as Helm would install it. */
 function render(args: readonly string[], release = "tidegate"): string {
-  const { status, stdout, stderr } = run("helm", ["template", release, "deploy/helm", ...args]);
+  const { status, stdout, stderr } = execute("helm", ["template", release, "deploy/helm", ...args]);
   assert.equal(status, 0, stderr);
   return stdout;
 }
@@ -83,15 +90,23 @@ function objectsOf(yaml: string): KubernetesObject[] {
   return parseAllDocuments(yaml).map((document) => document.toJS() as KubernetesObject);
 }
 
-function find(objects: readonly KubernetesObject[], kind: string, name = "tidegate") {
-  const found = objects.find((one) => one.kind === kind && one.metadata.name === name);
+function renderObjects(args: readonly string[], release?: string): KubernetesObject[] {
+  return objectsOf(render(args, release));
+}
+
+/** Fails if there is no such object. */
+function getObject(objects: readonly KubernetesObject[], kind: string, name = "tidegate") {
+  const found = objects.find((object) => object.kind === kind && object.metadata.name === name);
   assert.ok(found, `there is a ${kind} ${name}`);
   return found;
 }
 
 function podSpecOf(objects: readonly KubernetesObject[]) {
-  return find(objects, "Deployment").spec.template.spec;
+  return getObject(objects, "Deployment").spec.template.spec;
 }
+
+/** Stands in for a value that comes from a field of the pod. */
+const POD_IP = "10.0.0.1";
 
 interface Variable {
   readonly name: string;
@@ -107,34 +122,37 @@ function environmentOf(objects: readonly KubernetesObject[]): Record<string, str
   };
   const { env, envFrom, volumeMounts } = podSpecOf(objects).containers[0]!;
 
+  // A variable that names a file of a mounted Secret gets the path of a fixture instead.
   const mounted = new Map<string | undefined, string>();
   for (const [key, file] of Object.entries(TLS_FILES)) {
     for (const { mountPath } of volumeMounts)
       mounted.set(`${mountPath}/${key}`, `test/fixtures/tls/nodes/${file}`);
   }
 
-  const own = Object.fromEntries(
+  const ofDeployment = Object.fromEntries(
     env.map(({ name, value, valueFrom }: Variable) => [
       name,
-      mounted.get(value) ?? value ?? secrets[valueFrom?.secretKeyRef?.key ?? ""] ?? "10.0.0.1",
+      mounted.get(value) ?? value ?? secrets[valueFrom?.secretKeyRef?.key ?? ""] ?? POD_IP,
     ]),
   );
-  return { TIDEGATE_HOST: "::", ...(envFrom && { SHOP_TOKEN: secrets.secret }), ...own };
+  return { TIDEGATE_HOST: "::", ...(envFrom && { SHOP_TOKEN: secrets.secret }), ...ofDeployment };
 }
 
 test("clients reach resp.port through the Service and the NetworkPolicy", () => {
-  const objects = objectsOf(render(OPTIONS["the Redis protocol"]!));
+  const objects = renderObjects(INSTALLATIONS["the Redis protocol"]);
 
-  assert.match(JSON.stringify(find(objects, "Service")), /"port":8084,"targetPort":"resp"/);
-  assert.match(JSON.stringify(find(objects, "NetworkPolicy")), /"port":"resp"/);
+  assert.match(JSON.stringify(getObject(objects, "Service")), /"port":8084,"targetPort":"resp"/);
+  assert.match(JSON.stringify(getObject(objects, "NetworkPolicy")), /"port":"resp"/);
 });
 
-test("the files for Redis, variables, annotations and the user id reach the pods", () => {
-  const secure = environmentOf(objectsOf(render(OPTIONS["a Redis with mutual TLS"]!)));
+test("the files for Redis reach the pods", () => {
+  const secure = environmentOf(renderObjects(INSTALLATIONS["a Redis with mutual TLS"]));
   const files = ["CA", "CERT", "KEY"].map((name) => secure[`TIDEGATE_REDIS_TLS_${name}`]);
   assert.match(files.join(), /nodes\/ca\.pem,.*nodes\/certificate\.pem,.*nodes\/key\.pem$/);
+});
 
-  const yaml = render(OPTIONS["variables, annotations and no user id"]!);
+test("variables, annotations and the user id reach the pods", () => {
+  const yaml = render(INSTALLATIONS["variables, annotations and no user id"]);
   assert.equal(environmentOf(objectsOf(yaml)).TIDEGATE_LOG_LEVEL, "warn");
   assert.match(yaml, /prometheus.io\/scrape: "false"\n +team: edge\n/);
   assert.doesNotMatch(yaml, /runAsUser|runAsGroup|fsGroup/);
@@ -155,10 +173,11 @@ test("a drain delay in `env` replaces that of the chart", () => {
 });
 
 test("the check before an upgrade is no peer, and leaves the data of the pods alone", () => {
-  const objects = objectsOf(render(SECURE));
-  const { metadata, spec } = find(objects, "Job", "tidegate-check").spec.template;
-  const { selector } = find(objects, "Service", "tidegate-peers").spec;
+  const objects = renderObjects(SECURE);
+  const { metadata, spec } = getObject(objects, "Job", "tidegate-check").spec.template;
+  const { selector } = getObject(objects, "Service", "tidegate-peers").spec;
 
+  // If the selector of the peers matched the pod, adding it to the labels would change nothing.
   assert.notDeepEqual({ ...metadata.labels, ...selector }, metadata.labels);
   assert.doesNotMatch(JSON.stringify(spec), /my-claim/);
 });
@@ -166,27 +185,29 @@ test("the check before an upgrade is no peer, and leaves the data of the pods al
 test("the check before an upgrade pings only a Redis of the operator", () => {
   const counts = ["redisSecret=a", "redisUrl=redis://a", "gossipSecret=a", "trialValkey=true"];
 
-  const pinged = counts.filter((one) => render(["--set", `counts.${one}`]).includes("--ping"));
+  const pinged = counts.filter((setting) =>
+    render(["--set", `counts.${setting}`]).includes("--ping"),
+  );
 
   assert.deepEqual(pinged, ["redisSecret=a", "redisUrl=redis://a"]);
 });
 
 test("a chart that is not enabled creates nothing, and needs no settings", () => {
-  assert.equal(render([...OPTIONS["all monitoring"]!, "--set", "enabled=false"]).trim(), "");
+  assert.equal(render([...INSTALLATIONS["all monitoring"], "--set", "enabled=false"]).trim(), "");
   assert.equal(render(["--set", "enabled=false"]).trim(), "");
 });
 
 test("helm lint has no complaint", () => {
-  const { status, stdout, stderr } = run("helm", ["lint", "--strict", "deploy/helm"]);
+  const { status, stdout, stderr } = execute("helm", ["lint", "--strict", "deploy/helm"]);
   assert.equal(status, 0, stdout + stderr);
   assert.doesNotMatch(stdout, /WARNING|ERROR/);
 });
 
-for (const [name, args] of Object.entries(OPTIONS)) {
+for (const [name, args] of Object.entries(INSTALLATIONS)) {
   test(`with ${name}: all objects are valid, and refer to each other correctly`, () => {
     const yaml = render(args);
     const check = ["-strict", "-schema-location", SCHEMAS];
-    const { status, stdout } = run("kubeconform", check, yaml);
+    const { status, stdout } = execute("kubeconform", check, yaml);
     assert.equal(status, 0, stdout);
 
     const usersSecrets = ["my-redis", "my-peers", "my-tokens", "my-tls"];
@@ -194,20 +215,21 @@ for (const [name, args] of Object.entries(OPTIONS)) {
   });
 
   test(`with ${name}: pods accept their settings`, async () => {
-    const objects = objectsOf(render(args));
-    const { "tidegate.yaml": text = "" } = find(objects, "ConfigMap").data!;
+    const objects = renderObjects(args);
+    const { "tidegate.yaml": text = "" } = getObject(objects, "ConfigMap").data!;
 
     await inDirectory({ "tidegate.yaml": text }, async (directory) => {
       const command = [TIDEGATE_COMMAND, "config", "check", `${directory}/tidegate.yaml`];
       const env = { PATH: process.env.PATH, ...environmentOf(objects) };
-      const { status, stderr } = run(process.execPath, command, "", env);
+      const { status, stderr } = execute(process.execPath, command, "", env);
       assert.deepEqual({ status, stderr }, { status: 0, stderr: "" });
     });
   });
 }
 
 test("a reference without a target is found", () => {
-  const yaml = render([...OPTIONS["a trial Valkey"]!, "--set", "upgradeCheck.enabled=false"])
+  // Breaks the name of a port, an address, the name of an account and a selector. The `#` hides the rest of a line.
+  const yaml = render([...INSTALLATIONS["a trial Valkey"], "--set", "upgradeCheck.enabled=false"])
     .replace("name: grpc, containerPort", "name: rpc, containerPort")
     .replace("valkey:6379", "valkey:6380")
     .replace("serviceAccountName: tidegate", "serviceAccountName: other")
@@ -233,7 +255,7 @@ test("deploy/kubernetes.yaml is what `npm run generate` writes", async () => {
 
 test("a long release name makes no name that Kubernetes rejects", () => {
   const longestThatHelmAllows = "r".repeat(53);
-  const objects = objectsOf(render(OPTIONS.gossip!, longestThatHelmAllows));
+  const objects = renderObjects(INSTALLATIONS.gossip, longestThatHelmAllows);
 
   const names = objects.map(({ metadata }) => metadata.name);
   const rejected = names.filter((name) => !/^[a-z][a-z0-9-]{0,61}[a-z0-9]$/.test(name));
@@ -247,13 +269,13 @@ test("the settings in docs/kubernetes.md are accepted", async () => {
     const objects = objectsOf(
       render(Object.keys(files).flatMap((name) => ["-f", `${directory}/${name}`])),
     );
-    find(objects, "Deployment", "tidegate-valkey");
-    find(objects, "ServiceMonitor");
+    getObject(objects, "Deployment", "tidegate-valkey");
+    getObject(objects, "ServiceMonitor");
   });
 });
 
 test("the autoscaler has a metric, a target and a range", () => {
-  const { spec } = find(objectsOf(render(REDIS)), "HorizontalPodAutoscaler");
+  const { spec } = getObject(renderObjects(REDIS), "HorizontalPodAutoscaler");
   const target = { type: "AverageValue", averageValue: "700m" };
 
   assert.deepEqual(spec.metrics, [{ type: "Resource", resource: { name: "cpu", target } }]);
@@ -262,8 +284,8 @@ test("the autoscaler has a metric, a target and a range", () => {
 });
 
 test("the URL of a Redis stands only in Secrets: that of the pods, and that of the check", () => {
-  const objects = objectsOf(render(OPTIONS["the URL of a Redis"]!));
-  const holders = objects.filter((one) => JSON.stringify(one).includes("hunter2"));
+  const objects = renderObjects(INSTALLATIONS["the URL of a Redis"]);
+  const holders = objects.filter((object) => JSON.stringify(object).includes("hunter2"));
   assert.deepEqual(
     holders.map(({ kind }) => kind),
     ["Secret", "Secret"],
@@ -271,40 +293,42 @@ test("the URL of a Redis stands only in Secrets: that of the pods, and that of t
 });
 
 test("new limits and callers keep the pods; other settings and variables start new ones", () => {
-  const pods = (...args: string[]) => {
+  // Kubernetes starts new pods whenever their template changes.
+  const podTemplate = (...args: string[]) => {
     const all = ["--set", "counts.redisUrl=redis://a,access.tokenSecret=my-tokens", ...args];
-    return JSON.stringify(find(objectsOf(render(all)), "Deployment").spec.template);
+    return JSON.stringify(getObject(renderObjects(all), "Deployment").spec.template);
   };
-  const before = pods();
+  const before = podTemplate();
 
-  assert.equal(pods(...config(CALLERS.replace("tokenVariable", "tokenHash"))), before);
-  assert.notEqual(pods(...config(CALLERS)), before);
-  assert.notEqual(pods(...config("defaultPolicy: api")), before);
-  assert.notEqual(pods("--set", "counts.redisUrl=redis://b"), before);
+  assert.equal(podTemplate(...withConfig(CALLERS.replace("tokenVariable", "tokenHash"))), before);
+  assert.notEqual(podTemplate(...withConfig(CALLERS)), before);
+  assert.notEqual(podTemplate(...withConfig("defaultPolicy: api")), before);
+  assert.notEqual(podTemplate("--set", "counts.redisUrl=redis://b"), before);
 });
 
 test("with TLS, probes and scrapes use HTTPS", () => {
-  const objects = objectsOf(render(SECURE));
+  const objects = renderObjects(SECURE);
   const [container] = podSpecOf(objects).containers;
 
   for (const probe of ["startup", "liveness", "readiness"])
     assert.equal(container[`${probe}Probe`].httpGet.scheme, "HTTPS");
-  assert.equal(find(objects, "ServiceMonitor").spec.endpoints[0].scheme, "https");
+  assert.equal(getObject(objects, "ServiceMonitor").spec.endpoints[0].scheme, "https");
 });
 
 test("pods can write the data directory that the image names", () => {
   const mountPath = /^ENV TIDEGATE_DATA_DIRECTORY=(.*)$/m.exec(read("Dockerfile"))![1];
-  const { containers } = podSpecOf(objectsOf(render(OPTIONS.gossip!)));
+  const { containers } = podSpecOf(renderObjects(INSTALLATIONS.gossip));
   assert.deepEqual(containers[0].volumeMounts[1], { name: "data", mountPath });
 });
 
 test("a service that starts while Redis is down answers the probes, and has time to stop", async () => {
-  const objects = objectsOf(render(REDIS));
+  const objects = renderObjects(REDIS);
   const { terminationGracePeriodSeconds, containers } = podSpecOf(objects);
   const { startupProbe, livenessProbe, readinessProbe, lifecycle } = containers[0]!;
 
+  // Nothing listens on port 1.
   const service = await startTidegate(
-    `store: redis://127.0.0.1:1\n${find(objects, "ConfigMap").data!["tidegate.yaml"]}`,
+    `store: redis://127.0.0.1:1\n${getObject(objects, "ConfigMap").data!["tidegate.yaml"]}`,
   );
   for (const { httpGet } of [startupProbe, livenessProbe, readinessProbe]) {
     assert.equal(httpGet.port, "metrics");
@@ -320,17 +344,24 @@ test("a service that starts while Redis is down answers the probes, and has time
 });
 
 test("the alerts and the dashboard are those of deploy/helm/monitoring", () => {
-  const objects = objectsOf(render(OPTIONS["all monitoring"]!));
+  const objects = renderObjects(INSTALLATIONS["all monitoring"]);
   assert.deepEqual(
-    find(objects, "PrometheusRule").spec,
+    getObject(objects, "PrometheusRule").spec,
     parse(read("deploy/helm/monitoring/alerts.yaml")),
   );
-  const { data } = find(objects, "ConfigMap", "tidegate-dashboard");
+  const { data } = getObject(objects, "ConfigMap", "tidegate-dashboard");
   assert.equal(data!["tidegate.json"], read("deploy/helm/monitoring/dashboard.json"));
+});
+
+test("limits that come by xDS need no policies", () => {
+  const args = [...REDIS, "--set-json", 'config="envoy: { xds: { url: http://a:1, nodeId: a } }"'];
+  const { status, stderr } = execute("helm", ["template", "tidegate", "deploy/helm", ...args]);
+  assert.equal(status, 0, stderr);
 });
 
 /** Arguments of Helm that the chart rejects. */
 const REJECTED = [
+  // Settings that are missing, or do not fit each other.
   {
     name: "no place for the counts",
     args: [],
@@ -343,7 +374,7 @@ const REJECTED = [
   },
   {
     name: "a token without its Secret",
-    args: [...REDIS, ...config(CALLERS)],
+    args: [...REDIS, ...withConfig(CALLERS)],
     message: /set access.tokenSecret/,
   },
   {
@@ -353,7 +384,7 @@ const REJECTED = [
   },
   {
     name: "files of TLS in the limits",
-    args: [...SECURE, ...config("tls: { cert: a }")],
+    args: [...SECURE, ...withConfig("tls: { cert: a }")],
     message: /must not name files/,
   },
   {
@@ -361,6 +392,7 @@ const REJECTED = [
     args: ["--set", "counts.redisUrl=redis://a,counts.redisCaSecret=a"],
     message: /need a Redis with TLS/,
   },
+  // Values that the schema rejects.
   {
     name: "a misspelt value",
     args: [...REDIS, "--set", "replica=5"],
@@ -371,6 +403,7 @@ const REJECTED = [
     args: [...REDIS, "--set", "replicas=many"],
     message: /'\/replicas': got string, want integer/,
   },
+  // A wrong `config`.
   {
     name: "a store in the limits",
     args: [...REDIS, "--set", "config=store: redis://x"],
@@ -388,15 +421,9 @@ const REJECTED = [
   },
 ];
 
-test("limits that come by xDS need no policies", () => {
-  const args = [...REDIS, "--set-json", 'config="envoy: { xds: { url: http://a:1, nodeId: a } }"'];
-  const { status, stderr } = run("helm", ["template", "tidegate", "deploy/helm", ...args]);
-  assert.equal(status, 0, stderr);
-});
-
 for (const { name, args, message } of REJECTED) {
   test(`${name}: rejected with the remedy`, () => {
-    const { status, stderr } = run("helm", ["template", "tidegate", "deploy/helm", ...args]);
+    const { status, stderr } = execute("helm", ["template", "tidegate", "deploy/helm", ...args]);
     assert.equal(status, 1);
     assert.match(stderr, message);
   });

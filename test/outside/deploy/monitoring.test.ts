@@ -1,4 +1,6 @@
-// The dashboard and the alert rules, with a real Prometheus that watches two services under load.
+// The Grafana dashboard and the alert rules that we ship. The first tests only read the files. The others share a real
+// Prometheus, which watches two services on one Redis, and whose alerts wait seconds instead of minutes. Their order
+// matters: the last two stop Redis and then the services.
 
 import assert from "node:assert/strict";
 import { type ChildProcess, spawnSync } from "node:child_process";
@@ -47,6 +49,18 @@ interface RuleGroup {
   readonly rules: { name: string; health: string }[];
 }
 
+/** Returns the queries of all panels, and those of docs/monitoring.md. */
+function collectQueries(): { title: string; query: string }[] {
+  const queries = panels.flatMap(({ title, targets = [] }) =>
+    targets.map(({ expr }) => ({ title, query: fillIn(expr) })),
+  );
+  assert.ok(queries.length >= 20);
+  for (const { language, code, line } of codeBlocks("docs/monitoring.md")) {
+    if (language === "promql") queries.push({ title: `docs/monitoring.md:${line}`, query: code });
+  }
+  return queries;
+}
+
 describe("with a Prometheus", () => {
   const directory = temporaryFolder("monitoring");
   let redis: RedisServer;
@@ -58,7 +72,7 @@ describe("with a Prometheus", () => {
     redis = await startRedis();
     const peers = [await freePort(), await freePort()];
     services = await Promise.all(
-      peers.map((port) => startTidegate(limits(redis.url, port, peers))),
+      peers.map((port) => startTidegate(configurationOf(redis.url, port, peers))),
     );
     ({ prometheus, api } = await startPrometheus(directory, services));
   });
@@ -67,7 +81,7 @@ describe("with a Prometheus", () => {
     await Promise.all([...services.map((service) => service.stop()), redis.stop()]);
   });
 
-  async function get<T>(path: string, query: Record<string, string> = {}): Promise<T> {
+  async function askPrometheus<T>(path: string, query: Record<string, string> = {}): Promise<T> {
     const response = await fetch(`${api}/${path}?${new URLSearchParams(query)}`);
     const answer = (await response.json()) as { data: T; error?: string };
     assert.equal(answer.error, undefined, query.query);
@@ -75,20 +89,14 @@ describe("with a Prometheus", () => {
   }
 
   test("each query of the panels and the docs returns data", async () => {
-    const queries = panels.flatMap(({ title, targets = [] }) =>
-      targets.map(({ expr }) => ({ title, query: fillIn(expr) })),
-    );
-    assert.ok(queries.length >= 20);
-    for (const { language, code, line } of codeBlocks("docs/monitoring.md")) {
-      if (language === "promql") queries.push({ title: `docs/monitoring.md:${line}`, query: code });
-    }
+    const queries = collectQueries();
 
     await eventually(
       async () => {
         await sendChecks(services);
         const missing: string[] = [];
         for (const { title, query } of queries) {
-          const { result } = await get<{ result: Series[] }>("query", { query });
+          const { result } = await askPrometheus<{ result: Series[] }>("query", { query });
           const hasData = result.some(({ value: [, value] }) => Number.isFinite(Number(value)));
           if (!hasData) missing.push(`${title}: ${query}`);
         }
@@ -108,18 +116,21 @@ describe("with a Prometheus", () => {
 
   test("each variable has values, and the query of the alerts is right", async () => {
     for (const { name, query } of variables) {
+      // Only a variable whose query is an object asks Prometheus: label_values(METRIC, LABEL).
       if (typeof query === "string") continue;
       const [, metric, label] = /^label_values\((.+), (\w+)\)$/.exec(fillIn(query.query))!;
-      const values = await get<string[]>(`label/${label}/values`, { "match[]": metric! });
+      const values = await askPrometheus<string[]>(`label/${label}/values`, { "match[]": metric! });
       assert.ok(values.length > 0, name);
     }
+
+    // These queries may find nothing, but Prometheus must accept them.
     for (const { target } of dashboard.annotations.list)
-      await get("query", { query: fillIn(target.expr) });
+      await askPrometheus("query", { query: fillIn(target.expr) });
   });
 
   test("Prometheus evaluates all alert rules", async () => {
     await eventually(async () => {
-      const { groups } = await get<{ groups: RuleGroup[] }>("rules");
+      const { groups } = await askPrometheus<{ groups: RuleGroup[] }>("rules");
 
       const loaded = groups.flatMap((group) => group.rules);
       assert.equal(loaded.length, rules.length);
@@ -130,7 +141,8 @@ describe("with a Prometheus", () => {
 
   test("the load of Compose has a client that is limited", () => {
     const urls = services.map(({ httpPort }) => `http://127.0.0.1:${httpPort}`);
-    const args = [`${ROOT}deploy/compose/load.mjs`, "6", ...urls];
+    const seconds = "6";
+    const args = [`${ROOT}deploy/compose/load.mjs`, seconds, ...urls];
 
     const { stdout, stderr } = spawnSync(process.execPath, args, { encoding: "utf8" });
 
@@ -140,36 +152,38 @@ describe("with a Prometheus", () => {
     assert.ok(denied > 0);
   });
 
-  const count = async (query: string) =>
-    (await get<{ result: unknown[] }>("query", { query })).result.length;
-  const fires = (alert: string) =>
+  const countSeries = async (query: string) =>
+    (await askPrometheus<{ result: unknown[] }>("query", { query })).result.length;
+  const waitForAlert = (alert: string) =>
     eventually(
-      async () => assert.equal(await count(`ALERTS{alertname="${alert}", alertstate="firing"}`), 1),
+      async () =>
+        assert.equal(await countSeries(`ALERTS{alertname="${alert}", alertstate="firing"}`), 1),
       90_000,
     );
 
   test("an alert fires if Redis comes back empty", async () => {
-    assert.equal(await count('ALERTS{alertname="TidegateLostData"}'), 0);
+    assert.equal(await countSeries('ALERTS{alertname="TidegateLostData"}'), 0);
 
     await redis.stop();
     await eventually(() => assert.match(services[0]!.log(), /the store is unavailable/));
     redis = await startRedis({ port: redis.port });
 
-    await fires("TidegateLostData");
+    await waitForAlert("TidegateLostData");
   });
 
   test("an alert fires when the last service is down", async () => {
     await services[0]!.stop();
-    await eventually(async () => assert.equal(await count("max_over_time(up[3s]) == 0"), 1));
-    assert.equal(await count('ALERTS{alertname="TidegateDown"}'), 0);
+    // Wait until Prometheus has missed that service for three seconds.
+    await eventually(async () => assert.equal(await countSeries("max_over_time(up[3s]) == 0"), 1));
+    assert.equal(await countSeries('ALERTS{alertname="TidegateDown"}'), 0);
 
     await services[1]!.stop();
-    await fires("TidegateDown");
+    await waitForAlert("TidegateDown");
   });
 });
 
 /** The limits of Compose, one policy that gossips and a quota, so that every panel has data. */
-function limits(redisUrl: string, peersPort: number, peers: readonly number[]): string {
+function configurationOf(redisUrl: string, peersPort: number, peers: readonly number[]): string {
   const settings = parse(read("deploy/compose/tidegate.yaml"));
   settings.store = redisUrl;
   // A busy machine may be late, and the policy would allow all.

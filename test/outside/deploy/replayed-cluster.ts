@@ -15,12 +15,15 @@ import { parse } from "yaml";
 import { systemTimer } from "../../../packages/tidegate/src/runtime/system.ts";
 import { ROOT } from "../../tidy/repository-files.ts";
 
+/** The DNS name of the headless Service, which has the addresses of the ready pods. */
 export const HEADLESS = "headless.test";
+/** The DNS name under which the pods find each other. It has all pods, ready or not. */
 const PEERS = "peers.test";
+/** A module that makes a pod resolve names from the file in its variable HOSTS_FILE. */
 const HOSTS_FILE = `${ROOT}packages/server/test/node/peers/hosts-file.ts`;
 
-/** DNS caches and the clients of other languages have no manual clock. */
-export const pass = (seconds: number) =>
+/** Waits in real time, because DNS caches and the clients of other languages have no manual clock. */
+export const waitSeconds = (seconds: number) =>
   new Promise<void>((resolve) => systemTimer.after(1_000 * seconds, resolve));
 
 let clusters = 0;
@@ -54,11 +57,12 @@ export class ReplayedCluster {
       this.#env[name] = value ?? redisUrl ?? "the-secret-of-the-peers";
     }
 
-    this.#publish();
+    this.#updateDns();
     this.#startCoreDns();
     if (redisUrl === undefined) void this.#relayPeers();
   }
 
+  /** Asks the cluster's DNS, which then caches the answer for up to 30 seconds. */
   lookUp(name: string): Promise<string[]> {
     const resolver = new Resolver();
     resolver.setServers([`${this.dns.address}:${this.dns.port}`]);
@@ -79,18 +83,19 @@ export class ReplayedCluster {
     return (server.address() as AddressInfo).port;
   }
 
+  /** Starts pods or stops the newest ones, until `replicas` are ready. */
   async scale(replicas: number): Promise<void> {
-    const added = Array.from({ length: replicas - this.ready.length }, () => this.#add());
-    await Promise.all([...added, ...this.ready.slice(replicas).map((ip) => this.#remove(ip))]);
+    const added = Array.from({ length: replicas - this.ready.length }, () => this.#startPod());
+    await Promise.all([...added, ...this.ready.slice(replicas).map((ip) => this.#stopPod(ip))]);
   }
 
   /** Replaces the pods one by one. */
   async update(): Promise<void> {
     const removals = [];
     for (const ip of [...this.ready]) {
-      await this.#add();
-      await pass(this.#deployment.minReadySeconds ?? 0);
-      removals.push(this.#remove(ip));
+      await this.#startPod();
+      await waitSeconds(this.#deployment.minReadySeconds ?? 0);
+      removals.push(this.#stopPod(ip));
     }
     await Promise.all(removals);
   }
@@ -101,7 +106,8 @@ export class ReplayedCluster {
     this.#spawn("coredns", ["-conf", this.#write("Corefile", server)], process.env);
   }
 
-  async #add(): Promise<void> {
+  /** Starts a pod, and makes it ready once its probe passes. */
+  async #startPod(): Promise<void> {
     this.#lastPod += 1;
     const ip = `${this.#subnet}.${this.#lastPod}`;
     const env = {
@@ -113,29 +119,30 @@ export class ReplayedCluster {
     };
     const args = ["--import", HOSTS_FILE, TIDEGATE_COMMAND, "serve"];
     this.#pods.set(ip, this.#spawn(process.execPath, args, env));
-    this.#publish();
+    this.#updateDns();
 
     const probe = async () =>
       assert.ok((await fetch(`http://${ip}:8082/readyz`).catch(() => undefined))?.ok, this.log);
     await eventually(probe, 180_000, 1_000 * this.#container.readinessProbe.periodSeconds);
     this.ready.push(ip);
-    this.#publish();
+    this.#updateDns();
   }
 
-  async #remove(ip: string): Promise<void> {
+  /** As Kubernetes does: takes the pod out of the Services, waits for its preStop hook, and sends SIGTERM. */
+  async #stopPod(ip: string): Promise<void> {
     const pod = this.#pods.get(ip)!;
     this.ready = this.ready.filter((other) => other !== ip);
-    this.#publish();
+    this.#updateDns();
 
-    await pass(this.#container.lifecycle.preStop.sleep.seconds);
+    await waitSeconds(this.#container.lifecycle.preStop.sleep.seconds);
     assert.ok(pod.kill("SIGTERM"), this.log);
     await once(pod, "exit");
     this.#pods.delete(ip);
-    this.#publish();
+    this.#updateDns();
   }
 
-  /** Updates DNS: the peers' name has all pods, and the headless Service only the ready ones. */
-  #publish(): void {
+  /** Writes the records for CoreDNS: the peers' name has all pods, and the headless Service only the ready ones. */
+  #updateDns(): void {
     const peers = [...this.#pods.keys()].map((ip) => `${ip} ${PEERS}\n`);
     this.#write("hosts", [...peers, ...this.ready.map((ip) => `${ip} ${HEADLESS}\n`)].join(""));
   }
@@ -148,7 +155,7 @@ export class ReplayedCluster {
     });
 
     while (!hasEnded) {
-      await pass(1);
+      await waitSeconds(1);
       const addresses = await this.lookUp(PEERS).catch(() => undefined);
       if (addresses) this.#write("peers", addresses.join(" "));
     }

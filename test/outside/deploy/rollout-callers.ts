@@ -1,4 +1,6 @@
-// Real clients that keep their connections to a replayed cluster. Each uses the policy of its own name.
+// Real clients that keep their connections to a replayed cluster, whose pods serve HTTP on 8080 and gRPC on 8081. Each
+// exported function connects one kind of client, and returns it as a `Caller`. Each kind uses the policy of its own
+// name, so that the pods' metrics tell the kinds apart.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -28,7 +30,8 @@ const PROTO = `${ROOT}packages/server/proto/tidegate/v1/rate_limiter.proto`;
 const METHODS = loadSync(PROTO, { enums: String })[SERVICE] as ServiceDefinition;
 const TIMEOUT_MS = 10_000;
 
-const targetOf = ({ dns }: ReplayedCluster) => `dns://${dns.address}:${dns.port}/${HEADLESS}:8081`;
+const dnsTargetOf = ({ dns }: ReplayedCluster) =>
+  `dns://${dns.address}:${dns.port}/${HEADLESS}:8081`;
 
 /** Throws if the decision has no source, or stands in for one that failed. */
 function isAllowed(decision: Fields): boolean {
@@ -36,9 +39,10 @@ function isAllowed(decision: Fields): boolean {
   return decision.allowed === true;
 }
 
+/** Finds the pods by DNS, and sends its calls to them in turn. */
 export function grpcJs(context: TestContext, cluster: ReplayedCluster): Caller {
   const Client = makeClientConstructor(METHODS, SERVICE);
-  const client = new Client(targetOf(cluster), credentials.createInsecure(), {
+  const client = new Client(dnsTargetOf(cluster), credentials.createInsecure(), {
     "grpc.service_config": '{"loadBalancingConfig":[{"round_robin":{}}]}',
   });
   context.onTestFinished(() => client.close());
@@ -63,7 +67,8 @@ export async function nodeHttp(cluster: ReplayedCluster): Promise<Caller> {
   };
 }
 
-export async function ownClient(cluster: ReplayedCluster, driver: Driver): Promise<Caller> {
+/** One of Tidegate's own client libraries, over HTTP through the Service. */
+export async function tidegateClient(cluster: ReplayedCluster, driver: Driver): Promise<Caller> {
   const url = [`http://127.0.0.1:${await cluster.openService(8080)}`];
   await driver.ask("open", { url, timeoutMs: TIMEOUT_MS });
   return async (key) => isAllowed(await driver.ask("check", { policy: driver.name, key }));
@@ -106,7 +111,7 @@ export async function grpcGo(context: TestContext, cluster: ReplayedCluster): Pr
   );
 
   const { path, requestSerialize, responseDeserialize } = METHODS.CheckLimit!;
-  const child = spawn(program, [targetOf(cluster), path]);
+  const child = spawn(program, [dnsTargetOf(cluster), path]);
   context.onTestFinished(() => {
     child.kill("SIGKILL");
   });

@@ -1,52 +1,72 @@
-// Scaling and rolling updates under load, in real time.
+// Scaling and rolling updates under load, in real time, on a replayed cluster (replayed-cluster.ts). Several kinds of
+// clients call all the time, each under a policy of its own that allows a key LIMIT calls. While pods come and go,
+// no call may fail, and no key may get a fresh limit.
 
 import assert from "node:assert/strict";
 import { startRedis } from "tidegate-test-support/redis-server";
 import { describe, type TestContext, test } from "vitest";
-import { startDrivers } from "../clients/drivers.ts";
+import { type Driver, startDrivers } from "../clients/drivers.ts";
 import { startQuotaEnvoy } from "../proxies/quota-envoy.ts";
-import { HEADLESS, pass, ReplayedCluster } from "./replayed-cluster.ts";
-import { type Caller, envoy, grpcGo, grpcJs, nodeHttp, ownClient } from "./rollout-callers.ts";
+import { HEADLESS, ReplayedCluster, waitSeconds } from "./replayed-cluster.ts";
+import { type Caller, envoy, grpcGo, grpcJs, nodeHttp, tidegateClient } from "./rollout-callers.ts";
 
 const LIMIT = 50;
 /** The callers with a connection to each pod. The others have only one. */
 const BALANCED = ["grpc-js", "grpc-go", "http"];
 
-/** Starts three pods and all callers. `finish` stops the callers, and checks that none failed or got too much. */
-async function start(context: TestContext, store: string) {
-  const redis = store === "Redis" ? await startRedis() : undefined;
-  const drivers = startDrivers();
-  context.onTestFinished(async () => {
-    await Promise.all([redis, ...drivers].map((running) => running?.stop()));
-  });
-
+/** Returns the settings of the pods, with a policy for each kind of caller. */
+function configurationOf(drivers: readonly Driver[], { hasRedis }: { hasRedis: boolean }) {
   const limits = [{ algorithm: "token-bucket", capacity: LIMIT, refill: "1/d" }];
   const names = [...BALANCED, "envoy", "quota", ...drivers.map(({ name }) => name)];
-  const config = {
-    policies: Object.fromEntries(names.map((name) => [name, { limits, timeout: redis && "1s" }])),
+  return {
+    policies: Object.fromEntries(
+      names.map((name) => [name, { limits, timeout: hasRedis ? "1s" : undefined }]),
+    ),
     // Six pods may share two cores here.
-    gossip: redis ? undefined : { interval: "500ms" },
+    gossip: hasRedis ? undefined : { interval: "500ms" },
     envoy: {
       domains: { edge: { descriptors: [{ key: "key", policy: "envoy" }] } },
       quotas: [{ domain: "edge", bucket: { name: "api" }, policy: "quota" }],
     },
   };
-  const cluster = new ReplayedCluster(context, `${JSON.stringify(config)}\n`, redis?.url);
-  await cluster.scale(3);
+}
 
+async function connectCallers(
+  context: TestContext,
+  cluster: ReplayedCluster,
+  drivers: readonly Driver[],
+) {
   const callers: Record<string, Caller> = {
     envoy: await envoy(context, cluster),
     http: await nodeHttp(cluster),
     "grpc-go": await grpcGo(context, cluster),
     "grpc-js": grpcJs(context, cluster),
   };
-  for (const driver of drivers) callers[driver.name] = await ownClient(cluster, driver);
-  await pass(1);
+  for (const driver of drivers) callers[driver.name] = await tidegateClient(cluster, driver);
+  return callers;
+}
+
+/** Starts three pods and all callers. `finish` stops the callers, and checks that none failed or got too much. */
+async function startUnderLoad(context: TestContext, store: string) {
+  const redis = store === "Redis" ? await startRedis() : undefined;
+  const drivers = startDrivers();
+  context.onTestFinished(async () => {
+    await Promise.all([redis, ...drivers].map((running) => running?.stop()));
+  });
+
+  const config = configurationOf(drivers, { hasRedis: redis !== undefined });
+  const cluster = new ReplayedCluster(context, `${JSON.stringify(config)}\n`, redis?.url);
+  await cluster.scale(3);
+
+  const callers = await connectCallers(context, cluster, drivers);
+  await waitSeconds(1);
 
   const stopping = new AbortController();
   context.onTestFinished(() => stopping.abort());
   const { signal } = stopping;
-  const loads = Object.entries(callers).map(([name, caller]) => load(name, caller, signal));
+  const loads = Object.entries(callers).map(([name, caller]) =>
+    callUntilAborted(name, caller, signal),
+  );
 
   async function finish(): Promise<void> {
     stopping.abort();
@@ -65,16 +85,16 @@ async function start(context: TestContext, store: string) {
 }
 
 /** Every fourth call has the same key. The others use a key for three times its limit, and then the next one. */
-async function load(name: string, caller: Caller, signal: AbortSignal) {
+async function callUntilAborted(name: string, caller: Caller, signal: AbortSignal) {
   const result = { name, calls: 0, allowed: 0, overLimit: 0, failed: 0, lastError: "" };
-  const used = new Map<string, number>();
+  const allowedByKey = new Map<string, number>();
   while (!signal.aborted) {
     const key = result.calls % 4 === 0 ? "same" : `key-${Math.floor(result.calls / (4 * LIMIT))}`;
-    await pass(BALANCED.includes(name) ? 0.05 : 0.2);
+    await waitSeconds(BALANCED.includes(name) ? 0.05 : 0.2);
     try {
       if (await caller(key)) {
-        const allowedOfKey = (used.get(key) ?? 0) + 1;
-        used.set(key, allowedOfKey);
+        const allowedOfKey = (allowedByKey.get(key) ?? 0) + 1;
+        allowedByKey.set(key, allowedOfKey);
         result.allowed += 1;
         if (allowedOfKey > LIMIT) result.overLimit += 1;
       }
@@ -97,7 +117,7 @@ async function watchCalls(context: TestContext, { ready }: ReplayedCluster): Pro
       .filter((line) => line.startsWith(`rate_limiter_request_total{policy="${name}"`))
       .reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0);
 
-  const [before, after] = await Promise.all([scrape(), pass(30).then(scrape)]);
+  const [before, after] = await Promise.all([scrape(), waitSeconds(30).then(scrape)]);
   const calls = BALANCED.map((name) =>
     after.map((page, pod) => count(page, name) - count(before[pod]!, name)),
   );
@@ -111,7 +131,8 @@ async function watchCalls(context: TestContext, { ready }: ReplayedCluster): Pro
 describe("pods under load", { tags: "release" }, () => {
   for (const store of ["Redis", "gossip"]) {
     test(`${store}: from 3 to 6 pods and back, the calls spread and none fails`, async (context) => {
-      const { cluster, finish } = await start(context, store);
+      const { cluster, finish } = await startUnderLoad(context, store);
+      // An Envoy with the quota filter keeps one stream open to a pod, which the scaling must not break.
       const quota = await startQuotaEnvoy([await cluster.openService(8081)]);
       context.onTestFinished(quota.stop);
       await fetch(quota.url);
@@ -130,6 +151,7 @@ describe("pods under load", { tags: "release" }, () => {
       await watchCalls(context, cluster);
       await finish();
 
+      // Each of the six pods got more than half of an even share.
       for (const byPod of calls) {
         const evenShare = byPod.reduce((sum, count) => sum + count) / 6;
         assert.ok(Math.min(...byPod) > evenShare / 2, String(byPod));
@@ -139,8 +161,9 @@ describe("pods under load", { tags: "release" }, () => {
     });
 
     test(`${store}: a rolling update with a warm DNS cache loses no call`, async (context) => {
-      const { cluster, finish } = await start(context, store);
-      await pass(35);
+      const { cluster, finish } = await startUnderLoad(context, store);
+      // Let the DNS cache of 30 seconds expire, and fill it anew just before the update.
+      await waitSeconds(35);
       await cluster.lookUp(HEADLESS);
       await cluster.update();
       await watchCalls(context, cluster);

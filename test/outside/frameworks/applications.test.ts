@@ -1,5 +1,7 @@
 // examples/nextjs and examples/sveltekit in Chromium, and the tabs SvelteKit and Nuxt of docs/start/http.md. All use
-// the packed library. Screenshots go to node_modules/.cache/screenshots.
+// the packed library. Both examples are the same shop, which allows a visitor 3 calls of its API and 2 messages an
+// hour, and 1,000 pages in five minutes. The tabs allow 3 requests a minute. Screenshots go to
+// node_modules/.cache/screenshots.
 
 import assert from "node:assert/strict";
 import { cpSync, mkdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -21,19 +23,20 @@ const ENV =
   "PLAN=retired NEXT_TELEMETRY_DISABLED=1 NUXT_TELEMETRY_DISABLED=1 ORIGIN=http://localhost:3000";
 const SHOPS = {
   nextjs: {
-    policies: "limiter.js",
+    policiesFile: "limiter.js",
     dev: "node_modules/.bin/next dev --hostname localhost",
     start: "node_modules/.bin/next start --hostname localhost",
     deniedForm: "Not sent. Try again later.",
   },
   sveltekit: {
-    policies: "src/lib/server/limiter.js",
+    policiesFile: "src/lib/server/limiter.js",
     dev: "node_modules/.bin/vite dev --port=3000",
     start: "HOST=localhost node build",
     deniedForm: "Too many requests. Try again in",
   },
 };
 
+/** Runs an `npm install`, with the packed library in place of the name tidegate. */
 async function install(terminal: Terminal, command = "npm install tidegate"): Promise<void> {
   const tarballs = await packPackages(terminal.directory, ["tidegate"]);
   await terminal.run(command.replace("tidegate", `--ignore-scripts ${tarballs.get("tidegate")}`));
@@ -45,6 +48,7 @@ async function serve(
   command: string,
   visit: (page: Page) => Promise<void>,
 ): Promise<string> {
+  // The server runs in the background of a shell, which saves its process id and reports its end.
   const output = await terminal.start(
     `${ENV} ${command} & echo $! >pid; wait; echo "has exited"`,
     "3000",
@@ -129,7 +133,7 @@ async function raiseLimitWhileRunning(t: TestContext, page: Page, file: string):
   }
 }
 
-for (const [name, { policies, dev, start, deniedForm }] of Object.entries(SHOPS)) {
+for (const [name, { policiesFile, dev, start, deniedForm }] of Object.entries(SHOPS)) {
   describe(`examples/${name}`, SLOW, () => {
     const scope = suiteScope();
     let terminal: Terminal;
@@ -153,9 +157,9 @@ for (const [name, { policies, dev, start, deniedForm }] of Object.entries(SHOPS)
     });
 
     function testShop(
-      mode: string,
+      mode: "development" | "production",
       store: keyof typeof stores,
-      more?: (page: Page, t: TestContext) => Promise<void>,
+      afterVisit?: (page: Page, t: TestContext) => Promise<void>,
     ): void {
       test(`in ${mode}, with ${store}`, async (t) => {
         await redis.client.flushall();
@@ -163,8 +167,8 @@ for (const [name, { policies, dev, start, deniedForm }] of Object.entries(SHOPS)
 
         const output = await serve(terminal, command, async (page) => {
           await visitShop(page, `${name}-${mode}`);
-          await more?.(page, t);
-          // One connection is that of this test.
+          await afterVisit?.(page, t);
+          // The shop keeps to one connection. The other is that of this test.
           if (store === "redis") {
             assert.match(await redis.client.info("clients"), /connected_clients:2\b/);
           }
@@ -176,13 +180,13 @@ for (const [name, { policies, dev, start, deniedForm }] of Object.entries(SHOPS)
 
     for (const store of ["memory", "redis"] as const) {
       testShop("development", store, (page, t) =>
-        raiseLimitWhileRunning(t, page, join(terminal.directory, policies)),
+        raiseLimitWhileRunning(t, page, join(terminal.directory, policiesFile)),
       );
     }
 
     describe("after a build", () => {
       beforeAll(async () => {
-        // While a file is in its place, the directory cannot be created.
+        // A build must not open the store. A file in place of its directory would make that fail.
         writeFileSync(volume, "");
         await terminal.run(`${ENV} ${stores.sqlite} npm run build`);
         rmSync(volume);
@@ -193,42 +197,48 @@ for (const [name, { policies, dev, start, deniedForm }] of Object.entries(SHOPS)
 
       test("SQLite keeps the counts, and a visitor over the limit of pages can read why", async () => {
         await serve(terminal, `${stores.sqlite} ${start}`, async (page) => {
+          // The test before has used up the API, and its server has ended.
           assert.equal(await statusOf(page, "/api/price"), 429);
-          await open(page, "/");
-          const other = await browser.newPage();
-          await open(other, page.url());
-
-          // Use up the limit of pages.
-          for (let sent = 0; (await statusOf(page, "/")) === 200; sent++) assert.ok(sent < 2_000);
-
-          await sendForm(page, "four", deniedForm);
-          await screenshot(page, `${name}-flood-form`);
-
-          await click(other, "Usage");
-          await see(other, "Too many requests. Try again in");
-          await screenshot(other, `${name}-flood-page`);
-          await other.close();
+          await exceedLimitOfPages(page, name, deniedForm);
         });
       });
 
       if (name === "sveltekit") {
         test("a page that loads from the API is charged once", async () => {
-          await serve(terminal, start, chargesLoadOnce);
+          await serve(terminal, start, assertLoadIsChargedOnce);
         });
       }
     });
   });
 }
 
-async function chargesLoadOnce(page: Page): Promise<void> {
+/** Opens two tabs, and uses up the limit of pages. Both a form and a link must then show the reason. */
+async function exceedLimitOfPages(page: Page, name: string, deniedForm: string): Promise<void> {
+  await open(page, "/");
+  const secondTab = await browser.newPage();
+  await open(secondTab, page.url());
+
+  for (let sent = 0; (await statusOf(page, "/")) === 200; sent++) assert.ok(sent < 2_000);
+
+  await sendForm(page, "four", deniedForm);
+  await screenshot(page, `${name}-flood-form`);
+
+  await click(secondTab, "Usage");
+  await see(secondTab, "Too many requests. Try again in");
+  await screenshot(secondTab, `${name}-flood-page`);
+  await secondTab.close();
+}
+
+async function assertLoadIsChargedOnce(page: Page): Promise<void> {
   assert.match(await (await page.request.get("/catalog")).text(), /List price: 42/);
   assert.equal(await statusOf(page, "/offer"), 200);
   const usage = await page.request.get("/usage");
   assert.match(await usage.text(), /1 of 3 API calls used/);
+  // Of the 1,000 pages, /offer and /usage took one each.
   assert.match(usage.headers().ratelimit!, /^"pages";r=998;/);
 }
 
-/** Requests a page that fetches the price from the application's own API. */
+/** Requests a page that fetches from the application's own API. It costs one unit, so the fourth request is denied. */
 async function seeDenial(page: Page): Promise<void> {
   // A dev server answers 503 until it is ready.
   await eventually(async () => assert.equal(await statusOf(page, "/offer"), 200));

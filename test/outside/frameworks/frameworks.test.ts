@@ -1,5 +1,6 @@
-// The middleware contracts on the oldest supported version of each framework, and on Next.js. `npm test` runs them on
-// the newest versions.
+// A middleware contract is the suite of tests that every adapter for a framework must pass. `npm test` runs the
+// contracts on the newest versions. This file installs the oldest supported version of each framework, and two of
+// Next.js, in folders of their own, and runs the contracts there in a nested Vitest.
 
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
@@ -24,22 +25,23 @@ const OLDEST = {
   "@grpc/grpc-js": "1.10.0",
 };
 const NEST_PLATFORMS = ["@nestjs/platform-express@10.3.0", "@nestjs/platform-fastify@10.3.0"];
-/** Versions of Next.js, and their name for the proxy. */
-const NEXT = { "15.0.8": "middleware", "16.5.3": "proxy" };
+/** Next.js has renamed the file whose code runs before each request. */
+const PROXY_FILE_BY_NEXT_VERSION = { "15.0.8": "middleware", "16.5.3": "proxy" };
+/** A route that passes each request to the handler that next-contract.ts has registered for its host. */
 const CATCH_ALL_ROUTE = `
 const route = (request) => globalThis.handlers.get(request.headers.get("host"))(request);
 export { route as GET, route as POST, route as OPTIONS };
 `;
 const NEXT_ENV = { NEXT_TELEMETRY_DISABLED: "1" };
 
-function run(cwd: string, [command, ...args]: readonly string[]): string {
+function execute(cwd: string, [command, ...args]: readonly string[]): string {
   const env = { ...userEnvironment, ...NEXT_ENV };
   const { status, stdout, stderr } = spawnSync(command!, args, { cwd, env, encoding: "utf8" });
   assert.equal(status, 0, stdout + stderr);
   return stdout + stderr;
 }
 
-async function runTests(t: TestContext, nested: NestedRun): Promise<void> {
+async function runContracts(t: TestContext, nested: NestedRun): Promise<void> {
   const passed = await runNested(nested);
   // A filter that matches too few tests would pass as well.
   assert.ok(passed > 80, `only ${passed} tests ran`);
@@ -54,12 +56,13 @@ test("the oldest supported versions keep the contracts", {
   const directory = install(...pins, ...NEST_PLATFORMS).folder;
   const names = ["express", "fastify", "hono", "koa", "nest.slow", "socket-io", "ws", "grpc"];
   const files = names.map((name) => `packages/tidegate/test/middleware/${name}.test.ts`);
+  // These make the nested run load the frameworks from that folder, and list them in loaded-versions.txt.
   const hooks = ["./resolve-from-cwd.ts", "./record-versions.ts"];
   const imports = hooks.map((hook) => import.meta.resolve(hook));
 
-  await runTests(t, { cwd: directory, files, imports });
+  await runContracts(t, { cwd: directory, files, imports });
 
-  // The contracts would also pass on the repository's own versions.
+  // The contracts would also pass on the repository's own versions, so make sure that the old ones were loaded.
   const expected = [...pins, ...NEST_PLATFORMS];
   const nameOf = (pin: string) => pin.slice(0, pin.lastIndexOf("@"));
   const loaded = new Set(readFileSync(join(directory, "loaded-versions.txt"), "utf8").split("\n"));
@@ -69,7 +72,7 @@ test("the oldest supported versions keep the contracts", {
 
 function copyBuiltLibrary(directory: string): void {
   const library = join(ROOT, "packages/tidegate");
-  run(library, ["npm", "run", "prepack"]);
+  execute(library, ["npm", "run", "prepack"]);
   for (const name of ["package.json", "dist"]) {
     cpSync(join(library, name), join(directory, "node_modules/tidegate", name), {
       recursive: true,
@@ -89,7 +92,7 @@ function writeStartPage(directory: string, proxyName: string): void {
   write("app/[[...path]]/route.js", CATCH_ALL_ROUTE);
 }
 
-for (const [version, proxy] of Object.entries(NEXT)) {
+for (const [version, proxy] of Object.entries(PROXY_FILE_BY_NEXT_VERSION)) {
   test(`Next.js ${version} keeps the contract, and runs its start page`, {
     tags: proxy === "middleware" ? "release" : [],
     timeout: 600_000,
@@ -98,10 +101,14 @@ for (const [version, proxy] of Object.entries(NEXT)) {
     copyBuiltLibrary(directory);
     writeStartPage(directory, proxy);
 
-    const output = run(directory, [process.execPath, "node_modules/next/dist/bin/next", "build"]);
+    const output = execute(directory, [
+      process.execPath,
+      "node_modules/next/dist/bin/next",
+      "build",
+    ]);
 
     assert.doesNotMatch(output, /not supported in the Edge Runtime/);
-    await runTests(t, {
+    await runContracts(t, {
       cwd: directory,
       files: ["test/outside/frameworks/next-contract.ts"],
       // Otherwise Vitest sets it to "test".

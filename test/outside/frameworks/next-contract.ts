@@ -1,4 +1,6 @@
-// Tests the built Next.js application in the working directory. frameworks.test.ts creates it and starts this file.
+// Tests the built Next.js application in the working directory. frameworks.test.ts creates it from the files of
+// docs/start/http.md and starts this file. Next.js runs in this process, so a test can supply a route handler without a
+// new build. The page allows 3 requests a minute to /api/hello, and 1,000 pages with a refill of 5 a second.
 
 import assert from "node:assert/strict";
 import { createRequire } from "node:module";
@@ -18,10 +20,11 @@ const app = require("next")({ dev: false, quiet: true });
 await app.prepare();
 const { NextResponse } = require("next/server");
 
-/** The application's catch-all route calls the handler for its Host header. */
+/** The application's catch-all route finds this map as a global, and calls the handler for its Host header. */
 const handlers = new Map<string, Handler>();
 Object.assign(globalThis, { handlers });
 
+/** Serves the application on a new port, where its catch-all route calls `handler`. */
 async function serve(handler: Handler) {
   const server = await listen(app.getRequestHandler());
   handlers.set(new URL(server.url).host, handler);
@@ -44,6 +47,7 @@ test("the start page limits a route strictly, and pages generously", async (t) =
   for (let link = 0; link < 12; link++) {
     const { status, headers } = await get(server, {}, `/shop/${link}`);
     assert.equal(status, 200);
+    // An empty bucket of 1,000 refills in 200 seconds.
     assert.equal(headers.get("ratelimit-policy"), '"pages";q=1000;w=200');
   }
 
@@ -59,6 +63,7 @@ test("refundWhen receives the status of redirect() and notFound()", async () => 
   const { redirect, notFound } = require("next/navigation");
   const statuses: number[] = [];
 
+  // Both functions work by throwing an error, which Next.js turns into a response.
   for (const handler of [() => redirect("/new"), notFound]) {
     const limited: Handler = withRateLimit(handler, {
       limiter: createSetup().limiter,
@@ -76,6 +81,7 @@ test("refundWhen receives the status of redirect() and notFound()", async () => 
 });
 
 test("rejects a permit in a proxy, and options without a source for the key", async () => {
+  // `exports` limits concurrency. A proxy returns before the route has run, so it cannot hold the permit.
   const options = { limiter: createSetup().limiter, policy: "exports" };
   const proxy = () => NextResponse.next();
 

@@ -1,4 +1,6 @@
-// Follows the pages about other packages word for word, with those packages. One installation serves all pages.
+// Follows the pages about other packages word for word, with those packages. One installation serves all pages. Most
+// pages have a program try.ts and show its output; `block(text)` returns the first code block of the page that contains
+// the text. The programs in claims/ check what the pages say about the other packages themselves.
 
 import assert from "node:assert/strict";
 import { copyFileSync, symlinkSync } from "node:fs";
@@ -31,8 +33,9 @@ const VERSIONS = {
   "graphql-yoga": "6.2.0",
   ioredis: "6.2.0",
 };
+/** The condition makes Node load the library's sources, so that it needs no build. */
 const NODE = "node --conditions=@tidegate/source";
-const TSC =
+const CHECK_TYPES =
   "tsc --noEmit --strict --skipLibCheck --allowImportingTsExtensions --module nodenext --types node " +
   `--typeRoots "${ROOT}node_modules/@types" --customConditions @tidegate/source *.ts`;
 /** Makes the calls of the page's try.ts, with version 1 of the SDK of MCP. */
@@ -48,36 +51,46 @@ for (const name of ["radar", "radar", "forecast", "forecast", "forecast", "outlo
   console.log(name, content[0].text, _meta?.retryAfterMs > 0);
 }`;
 
-const installed = new Terminal();
+const installation = new Terminal();
 let redis: RedisServer;
 beforeAll(async () => {
   redis = await startRedis();
   const pins = Object.entries(VERSIONS).map((pin) => pin.join("@"));
-  await installed.run(`npm install --prefix . --ignore-scripts ${pins.join(" ")}`);
-  symlinkSync(join(ROOT, "packages/tidegate"), join(installed.directory, "node_modules/tidegate"));
+  await installation.run(`npm install --prefix . --ignore-scripts ${pins.join(" ")}`);
+  symlinkSync(
+    join(ROOT, "packages/tidegate"),
+    join(installation.directory, "node_modules/tidegate"),
+  );
 });
-afterAll(() => Promise.all([installed.stop(), redis.stop()]));
+afterAll(() => Promise.all([installation.stop(), redis.stop()]));
 
 /** Gives an empty folder the packages that the page installs, saves its files, and checks their types. */
-async function setUp(page: string, terminal: Terminal, block: (text: string) => string, more = "") {
+async function preparePage(
+  page: string,
+  terminal: Terminal,
+  block: (text: string) => string,
+  extraPackages = "",
+) {
   terminal.ports[6379] = redis.port;
   await terminal.write("package.json", '{ "type": "module" }');
   // The first two words are "npm install".
-  const packages = `${block("npm install")} ${more}`.trim().split(/\s+/).slice(2);
+  const packages = `${block("npm install")} ${extraPackages}`.trim().split(/\s+/).slice(2);
   for (const name of packages) {
     const path = `node_modules/${name}`;
-    await terminal.run(`mkdir -p $(dirname ${path}); ln -s ${installed.directory}/${path} ${path}`);
+    await terminal.run(
+      `mkdir -p $(dirname ${path}); ln -s ${installation.directory}/${path} ${path}`,
+    );
   }
 
   for (const { flags, code } of codeBlocks(page)) {
     if (flags.file !== undefined) await terminal.write(flags.file, block(code));
   }
-  await terminal.run(TSC);
+  await terminal.run(CHECK_TYPES);
 }
 
 test("better-auth.md leads to its output, with Redis and without", () =>
   followPage("docs/recipes/better-auth.md", async (terminal, block) => {
-    await setUp("docs/recipes/better-auth.md", terminal, block);
+    await preparePage("docs/recipes/better-auth.md", terminal, block);
 
     assert.equal(await terminal.run(`${NODE} try.ts`), block("429 true"));
     const keys = await terminal.run(`redis-cli -p 6379 keys '*better-auth*'`);
@@ -91,13 +104,13 @@ test("better-auth.md leads to its output, with Redis and without", () =>
 
 test("trpc.md leads to its output", () =>
   followPage("docs/recipes/trpc.md", async (terminal, block) => {
-    await setUp("docs/recipes/trpc.md", terminal, block);
+    await preparePage("docs/recipes/trpc.md", terminal, block);
     assert.equal(await terminal.run(`${NODE} try.ts`), block("TOO_MANY_REQUESTS true"));
   }));
 
 test("bullmq.md leads to its output, and its workers pause and stop as it describes", () =>
   followPage("docs/recipes/bullmq.md", async (terminal, block) => {
-    await setUp("docs/recipes/bullmq.md", terminal, block);
+    await preparePage("docs/recipes/bullmq.md", terminal, block);
     assert.equal(await terminal.run(`${NODE} try.ts`), block("ada delayed"));
 
     // A report ends when the test allows it, however slow the machine is.
@@ -110,37 +123,42 @@ test("bullmq.md leads to its output, and its workers pause and stop as it descri
 
 test("mcp.md leads to its output, with both versions of the SDK", () =>
   followPage("docs/recipes/mcp.md", async (terminal, block) => {
-    await setUp("docs/recipes/mcp.md", terminal, block, "@modelcontextprotocol/sdk");
+    await preparePage("docs/recipes/mcp.md", terminal, block, "@modelcontextprotocol/sdk");
     await terminal.write("version-1.mjs", CALL_VERSION_1);
 
     for (const file of ["try.ts", "version-1.mjs"]) {
       const output = await terminal.run(`${NODE} ${file}`);
-      // The wait has shrunk since the first call.
+      // The page shows a wait of 60 seconds, of which some may have passed since the first call.
       assert.equal(output.replace(/in [345]\d /g, "in 60 "), block("Sunny. false"));
     }
   }));
 
+/** Returns a function that runs one operation of a fixed document, and returns its first error, if any. */
+async function createGraphqlCaller(terminal: Terminal) {
+  const introspection = await terminal.run(`node -p 'require("graphql").getIntrospectionQuery()'`);
+  const query = `${introspection} query Mixed { __schema { description } books(first: 500) { title } }
+      query Cheap { __typename } query Books($n: Int!) { ...books }
+      fragment books on Query { books(first: $n) { title } }`;
+
+  return async (operationName: string, variables: object | null) => {
+    const response = await fetch(`http://127.0.0.1:${terminal.ports[3000]}/graphql`, {
+      method: "POST",
+      headers: { "content-type": "application/json" },
+      body: JSON.stringify({ query, operationName, variables }),
+    });
+    return JSON.parse(await response.text()).errors?.[0];
+  };
+}
+
 test("graphql.md leads to its output, and charges variables, fragments and the chosen operation", () =>
   followPage("docs/recipes/graphql.md", async (terminal, block) => {
-    await setUp("docs/recipes/graphql.md", terminal, block);
+    await preparePage("docs/recipes/graphql.md", terminal, block);
     await terminal.start(`${NODE} server.ts`, "3000");
     assert.equal(await terminal.run(`${NODE} try.ts`), block("200 null"));
 
-    const introspection = await terminal.run(
-      `node -p 'require("graphql").getIntrospectionQuery()'`,
-    );
-    const query = `${introspection} query Mixed { __schema { description } books(first: 500) { title } }
-      query Cheap { __typename } query Books($n: Int!) { ...books }
-      fragment books on Query { books(first: $n) { title } }`;
-    const errorOf = async (operationName: string, variables: object | null) => {
-      const response = await fetch(`http://127.0.0.1:${terminal.ports[3000]}/graphql`, {
-        method: "POST",
-        headers: { "content-type": "application/json" },
-        body: JSON.stringify({ query, operationName, variables }),
-      });
-      return JSON.parse(await response.text()).errors?.[0];
-    };
+    const errorOf = await createGraphqlCaller(terminal);
 
+    // The limit is 100 points an hour. A list costs one point, and one more for each item.
     const neverFits = { code: "RATE_LIMITED", retryAfterMs: null };
     assert.deepEqual((await errorOf("Books", { n: 2e9 })).extensions, neverFits);
     assert.match((await errorOf("Books", { n: "ten" })).message, /Int cannot represent/);
@@ -157,14 +175,16 @@ test("graphql.md leads to its output, and charges variables, fragments and the c
 for (const name of ["better-auth", "bullmq", "mcp", "socket-io", "trpc"]) {
   test(`the claims of the recipes about ${name} are true`, async () => {
     const file = `${name}.mjs`;
-    copyFileSync(join(import.meta.dirname, "claims", file), join(installed.directory, file));
-    await installed.run(`REDIS_PORT=${redis.port} NODE_PATH="${ROOT}node_modules" ${NODE} ${file}`);
+    copyFileSync(join(import.meta.dirname, "claims", file), join(installation.directory, file));
+    await installation.run(
+      `REDIS_PORT=${redis.port} NODE_PATH="${ROOT}node_modules" ${NODE} ${file}`,
+    );
   });
 }
 
 test("opentelemetry.md leads to its output", () =>
   followPage("docs/opentelemetry.md", async (terminal, block) => {
-    await setUp("docs/opentelemetry.md", terminal, block);
+    await preparePage("docs/opentelemetry.md", terminal, block);
     await terminal.start(`${NODE} metrics.ts`, "8082");
     await eventually(async () =>
       assert.equal(await terminal.run(block("curl")), block('allowed="true"')),
@@ -172,7 +192,7 @@ test("opentelemetry.md leads to its output", () =>
   }));
 
 test("the dashboard and the alerts work for an application, as opentelemetry.md describes", async (t) => {
-  const require = createRequire(join(installed.directory, "package.json"));
+  const require = createRequire(join(installation.directory, "package.json"));
   const { PrometheusExporter } = require("@opentelemetry/exporter-prometheus");
   const { MeterProvider } = require("@opentelemetry/sdk-metrics");
   const port = await freePort();

@@ -1,4 +1,6 @@
-// A real Prometheus watches an application that has each coordination, and a client whose service is down.
+// Checks that the Grafana dashboard and the alerts also work for an application, which exports its metrics through
+// OpenTelemetry. The application has a policy for each coordination, and a client whose service is down. A real
+// Prometheus watches it.
 
 import assert from "node:assert/strict";
 import { createLimiter, tokenBucket } from "tidegate";
@@ -21,8 +23,11 @@ interface Application {
   readonly url: string;
 }
 
-/** Returns a function that sends a request to each policy. */
-async function start(t: TestContext, { meter, url }: Application): Promise<() => Promise<void>> {
+/** Starts the limiter and the client. Returns a function that sends a request to each policy. */
+async function startApplication(
+  t: TestContext,
+  { meter, url }: Application,
+): Promise<() => Promise<void>> {
   const telemetry = openTelemetry({ meter, onWarning() {} });
   const listen = `127.0.0.1:${await freePort()}`;
   const transport = await httpTransport({ listen, members: [listen] });
@@ -40,6 +45,7 @@ async function start(t: TestContext, { meter, url }: Application): Promise<() =>
   });
   const client = createClient({
     telemetry,
+    // Nothing listens there.
     url: `http://127.0.0.1:${await freePort()}`,
     localFallback,
     initialPolicies: { remote: { limits } },
@@ -57,9 +63,39 @@ async function start(t: TestContext, { meter, url }: Application): Promise<() =>
   };
 }
 
+/** Whether a query of Prometheus returns a number. */
+type HasData = (query: string) => Promise<boolean>;
+
+/** The page has a table of the panels that stay empty for an application. Its first column lists their titles. */
+function readPanelsListedAsEmpty(): string[] {
+  const rows = read("docs/opentelemetry.md").matchAll(/^\| ([A-Z\d].*?) \|/gm);
+  return [...rows].flatMap(([, titles]) => titles!.split(", "));
+}
+
+/** Returns the titles of the panels with a query that has no data. "Nodes" is partly filled, and checked here. */
+async function findEmptyPanels(hasData: HasData): Promise<string[]> {
+  const empty: string[] = [];
+  for (const { title, targets = [] } of panels) {
+    const found = await Promise.all(targets.map(({ expr }) => hasData(expr)));
+    // Its columns: version, uptime, the store's circuit, gossip peers, memory, and the certificate's expiry.
+    if (title === "Nodes") assert.deepEqual(found, [false, false, true, true, false, false]);
+    else if (found.includes(false)) empty.push(title);
+  }
+  return empty;
+}
+
+/** A variable that asks Prometheus has a query of the form label_values(SERIES, LABEL). */
+async function assertVariablesHaveValues(hasData: HasData): Promise<void> {
+  for (const { name, query } of variables) {
+    if (typeof query === "string") continue;
+    const series = /^label_values\((.+), \w+\)$/.exec(query.query)![1]!;
+    assert.ok(await hasData(series), name);
+  }
+}
+
 /** Asserts which panels of the dashboard have data, which alerts fire, and that each variable has values. */
 export async function watchApplication(t: TestContext, application: Application): Promise<void> {
-  const sendRequests = await start(t, application);
+  const sendRequests = await startApplication(t, application);
   const directory = temporaryFolder("application");
   const { prometheus, api } = await startPrometheus(directory, [{ adminPort: application.port }]);
   t.onTestFinished(() => {
@@ -70,20 +106,13 @@ export async function watchApplication(t: TestContext, application: Application)
     const { data } = (await response.json()) as { data: { result: { value: string[] }[] } };
     return data.result.some(({ value }) => Number.isFinite(Number(value[1])));
   };
-  // The page has a table of the panels that stay empty for an application.
-  const rows = read("docs/opentelemetry.md").matchAll(/^\| ([A-Z\d].*?) \|/gm);
-  const listedAsEmpty = [...rows].flatMap(([, titles]) => titles!.split(", "));
+  const listedAsEmpty = readPanelsListedAsEmpty();
 
   await eventually(
     async () => {
       await sendRequests();
 
-      const empty: string[] = [];
-      for (const { title, targets = [] } of panels) {
-        const found = await Promise.all(targets.map(({ expr }) => hasData(expr)));
-        if (title === "Nodes") assert.deepEqual(found, [false, false, true, true, false, false]);
-        else if (found.includes(false)) empty.push(title);
-      }
+      const empty = await findEmptyPanels(hasData);
       assert.deepEqual(empty, listedAsEmpty);
 
       const firing: string[] = [];
@@ -94,9 +123,5 @@ export async function watchApplication(t: TestContext, application: Application)
     200,
   );
 
-  for (const { name, query } of variables) {
-    if (typeof query === "string") continue;
-    const series = /^label_values\((.+), \w+\)$/.exec(query.query)![1]!;
-    assert.ok(await hasData(series), name);
-  }
+  await assertVariablesHaveValues(hasData);
 }

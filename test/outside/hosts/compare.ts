@@ -1,11 +1,20 @@
-// Promise 12: with limits that are never reached, everything but our headers is as without the middleware.
+// While no limit is reached, a middleware must change nothing but add our headers. To check that, an application runs
+// twice on a host (a web framework with its server): plain, and limited by the middleware. `compare` sends each request
+// of features.ts to both, and compares all that a caller can see.
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { eventually } from "tidegate-test-support/eventually";
 import { launchChromium } from "tidegate-test-support/launch-chromium";
 import { test } from "vitest";
-import { FEATURES, type FeatureName, ORIGIN, type Seen, send } from "./features.ts";
+import {
+  FEATURES,
+  type Feature,
+  type FeatureName,
+  type ObservedResponse,
+  ORIGIN,
+  send,
+} from "./features.ts";
 import type { Upstream } from "./upstream.ts";
 
 const PERMITS = 3;
@@ -47,20 +56,20 @@ const OUR_HEADER = /^(?:x-)?ratelimit/;
 /** Adds a test for each feature, which sends its request to both applications. No permit may stay held after it. */
 export function compare(host: Host, limited: Limited): void {
   const { upstream, plain, lacks = [] } = host;
-  for (const [name, feature] of Object.entries(FEATURES) as [FeatureName, typeof FEATURES.HEAD][]) {
+  for (const [name, feature] of Object.entries(FEATURES) as [FeatureName, Feature][]) {
     if (lacks.includes(name)) continue;
 
     test(name, { timeout: TIMEOUT_MS }, async () => {
       const expected = await feature.run(plain(), upstream);
-      const seen = await feature.run(limited.url(), upstream);
+      const actual = await feature.run(limited.url(), upstream);
 
       const usualStatuses = [feature.status].flat();
       assert.ok(usualStatuses.includes(expected.status), `${expected.status} ${expected.body}`);
 
       const ignored = ["date", ...(limited.mayDiffer?.[name] ?? [])];
-      assert.deepEqual(withoutHeaders(seen, ignored), withoutHeaders(expected, ignored));
+      assert.deepEqual(withoutHeaders(actual, ignored), withoutHeaders(expected, ignored));
 
-      const hasOurs = seen.headers.some((line) => OUR_HEADER.test(line));
+      const hasOurs = actual.headers.some((line) => OUR_HEADER.test(line));
       assert.equal(
         hasOurs,
         !limited.notLimited?.includes(name),
@@ -74,13 +83,13 @@ export function compare(host: Host, limited: Limited): void {
 }
 
 /** Returns the response without our headers, and without the ignored ones. */
-function withoutHeaders(seen: Seen, ignored: readonly string[]): Seen {
+function withoutHeaders(response: ObservedResponse, ignored: readonly string[]): ObservedResponse {
   const isCompared = (line: string) =>
     !OUR_HEADER.test(line) && !ignored.includes(line.split(":")[0]!);
-  return { ...seen, headers: seen.headers.filter(isCompared) };
+  return { ...response, headers: response.headers.filter(isCompared) };
 }
 
-/** The request itself holds one permit. */
+/** Waits until all permits are free, but for the one that the probing request itself holds. */
 function assertNothingHeld(url: string): Promise<void> {
   const free = new RegExp(`^ratelimit: "permits";r=${PERMITS - 1}\\b`, "m");
   return eventually(
@@ -93,17 +102,7 @@ function assertNothingHeld(url: string): Promise<void> {
 async function reachLimit(limited: Limited, upstream: Upstream): Promise<void> {
   const url = limited.url();
   const ids = Array.from({ length: PERMITS }, () => randomUUID());
-  const streams: Promise<Seen>[] = [];
-  for (const id of ids) {
-    // The permit of the request before may still be on its way back.
-    const begin = () =>
-      new Promise<number | undefined>((resolve) => {
-        streams.push(
-          send(`${url}/stream/${id}`, { onChunk: ({ statusCode }) => resolve(statusCode) }),
-        );
-      });
-    await eventually(async () => assert.equal(await begin(), 200), TIMEOUT_MS);
-  }
+  const streams = await startStreams(url, ids);
 
   try {
     if (limited.isOutsideCors) {
@@ -118,6 +117,25 @@ async function reachLimit(limited: Limited, upstream: Upstream): Promise<void> {
 
   await Promise.all(streams);
   await assertNothingHeld(url);
+}
+
+/** Starts a stream for each id, which holds a permit until the upstream opens its gate. Returns their responses. */
+async function startStreams(
+  url: string,
+  ids: readonly string[],
+): Promise<Promise<ObservedResponse>[]> {
+  const streams: Promise<ObservedResponse>[] = [];
+  for (const id of ids) {
+    // The permit of the request before may still be on its way back.
+    const begin = () =>
+      new Promise<number | undefined>((resolve) => {
+        streams.push(
+          send(`${url}/stream/${id}`, { onChunk: ({ statusCode }) => resolve(statusCode) }),
+        );
+      });
+    await eventually(async () => assert.equal(await begin(), 200), TIMEOUT_MS);
+  }
+  return streams;
 }
 
 /** Sends a request with a preflight. Returns its status, that in its body, and whether `Retry-After` is readable. */

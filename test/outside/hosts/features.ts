@@ -1,4 +1,6 @@
-// The requests that each application gets. README.md has the routes that answer them.
+// A feature is a kind of request that a middleware could disturb, such as an upload or a stream. compare.ts sends each
+// one to each application; README.md has the routes that answer them. A slow route waits at a gate of upstream.ts
+// until the feature opens it.
 
 import { createHash, randomUUID } from "node:crypto";
 import { once } from "node:events";
@@ -8,7 +10,7 @@ import { WebSocket } from "ws";
 import type { Upstream } from "./upstream.ts";
 
 /** Everything that a caller can see of a response. */
-export interface Seen {
+export interface ObservedResponse {
   readonly status: number;
   /** In lower case, sorted, each as "name: value". */
   readonly headers: readonly string[];
@@ -19,7 +21,7 @@ export interface Seen {
   readonly interim: readonly number[];
 }
 
-interface Sent {
+interface RequestOptions {
   readonly method?: string;
   readonly headers?: Record<string, string>;
   readonly body?: string | Buffer;
@@ -38,23 +40,23 @@ const headersOf = ({ rawHeaders }: IncomingMessage) =>
 /** Sends a request on a connection of its own, and waits until the response has ended or is broken. */
 export async function send(
   url: string,
-  { method, headers = {}, body, onChunk }: Sent = {},
-): Promise<Seen> {
+  { method, headers = {}, body, onChunk }: RequestOptions = {},
+): Promise<ObservedResponse> {
   const length = body === undefined ? {} : { "content-length": Buffer.byteLength(body) };
-  const sent = request(url, {
+  const outgoing = request(url, {
     method,
     headers: { origin: ORIGIN, ...length, ...headers },
     agent: false,
   });
   const interim: number[] = [];
-  sent.on("information", ({ statusCode }) => interim.push(statusCode));
-  if (headers.expect) sent.once("continue", () => sent.end(body));
-  else sent.end(body);
+  outgoing.on("information", ({ statusCode }) => interim.push(statusCode));
+  if (headers.expect) outgoing.once("continue", () => outgoing.end(body));
+  else outgoing.end(body);
 
-  const [response] = (await once(sent, "response")) as [IncomingMessage];
+  const [response] = (await once(outgoing, "response")) as [IncomingMessage];
   const chunks: Buffer[] = [];
   // Some features break the connection on purpose. `isComplete` reports that.
-  sent.on("error", () => {});
+  outgoing.on("error", () => {});
   response.on("data", (chunk) => {
     chunks.push(chunk);
     if (chunks.length === 1) onChunk?.(response);
@@ -87,15 +89,15 @@ const FORM = {
   ]),
 };
 
-interface Feature {
+export interface Feature {
   /** The status without a middleware, so that a broken application does not pass as equal. */
   readonly status: number | readonly number[];
-  run(url: string, upstream: Upstream): Promise<Seen>;
+  run(url: string, upstream: Upstream): Promise<ObservedResponse>;
 }
 
-const simple = (status: Feature["status"], path: string, sent?: Sent): Feature => ({
+const simple = (status: Feature["status"], path: string, options?: RequestOptions): Feature => ({
   status,
-  run: (url) => send(url + path, sent),
+  run: (url) => send(url + path, options),
 });
 
 /** The last chunk is sent only when the first has arrived, so a stream that is buffered never ends. */
@@ -108,11 +110,14 @@ const gated = (route: string): Feature => ({
 });
 
 export const FEATURES = {
+  // Plain responses.
   "text and cookies": simple(200, "/plain"),
   HEAD: simple(200, "/plain", { method: "HEAD" }),
   "route and context": simple(200, "/items/7?unit=m"),
   "no content": simple(204, "/empty"),
   redirect: simple(302, "/redirect"),
+
+  // Requests with a body.
   JSON: simple(200, "/echo", { method: "POST", headers: JSON_TYPE, body: '{"tide":"high"}' }),
   "wrong JSON": simple([400, 422], "/echo", { method: "POST", headers: JSON_TYPE, body: "{" }),
   upload: simple(200, "/upload", FORM),
@@ -120,6 +125,8 @@ export const FEATURES = {
     ...FORM,
     headers: { ...FORM.headers, ...CONTINUE },
   }),
+
+  // Streams, and what other middleware does: CORS and compression.
   stream: gated("/stream"),
   "broken stream": gated("/broken"),
   preflight: simple([200, 204], "/echo", {
@@ -131,6 +138,8 @@ export const FEATURES = {
   }),
   compressed: simple(200, "/long", { headers: GZIP }),
   "compressed by the handler": simple(200, "/gzip", { headers: GZIP }),
+
+  // Answers of the upstream, which the application passes on.
   proxied: simple(200, "/proxy/text"),
   "proxied and compressed": simple(200, "/proxy/gzip", { headers: GZIP }),
   "proxied stream": gated("/proxy/stream"),
@@ -139,6 +148,8 @@ export const FEATURES = {
     headers: { "content-type": "text/plain", ...CONTINUE },
     body: "tide",
   }),
+
+  // Failures, and callers that give up.
   error: simple(500, "/error"),
   "unknown route": simple(404, "/missing"),
   timeout: {
@@ -152,25 +163,28 @@ export const FEATURES = {
     status: 200,
     async run(url, upstream) {
       const id = randomUUID();
-      const seen = await send(`${url}/endless/${id}`, {
-        onChunk: (response) => response.destroy(),
+      const response = await send(`${url}/endless/${id}`, {
+        onChunk: (incoming) => incoming.destroy(),
       });
       await upstream.arrived(`left/${id}`);
-      return { ...seen, body: "" };
+      // How much of the body had arrived is a matter of chance.
+      return { ...response, body: "" };
     },
   },
   "the caller leaves before the response": {
     status: 200,
     async run(url, upstream) {
       const id = randomUUID();
-      const sent = request(`${url}/timeout/${id}`, { agent: false }).on("error", () => {});
-      sent.end();
+      const outgoing = request(`${url}/timeout/${id}`, { agent: false }).on("error", () => {});
+      outgoing.end();
       await upstream.arrived(`gate/${id}`);
-      sent.destroy();
+      outgoing.destroy();
       upstream.open(id);
       return send(`${url}/plain`);
     },
   },
+
+  // Another protocol.
   WebSocket: {
     status: 101,
     async run(url) {
@@ -182,6 +196,7 @@ export const FEATURES = {
       ]);
       socket.close(1000);
       const [code] = await once(socket, "close");
+      // This header depends on a random key of the client.
       const headers = headersOf(response).filter(
         (line) => !line.startsWith("sec-websocket-accept"),
       );

@@ -1,4 +1,6 @@
-// net/http with clients/go, under the race detector.
+// The middleware of clients/go must not change how an application on net/http behaves (see compare.ts). The application
+// is go/app.go, built with the race detector. One process serves it on a port for each policy, and on one more without
+// the middleware.
 
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -16,8 +18,9 @@ import { compare, POLICIES } from "./compare.ts";
 import { startUpstream } from "./upstream.ts";
 
 const MODULE = "test/outside/hosts/go";
-/** The program serves the application once for each of these policies, and under "" without a middleware. */
-const KINDS = ["rate", "queue", "permits"];
+/** The name under which the program serves the application without a middleware. */
+const NO_POLICY = "";
+const POLICY_NAMES = ["rate", "queue", "permits"];
 
 const directory = temporaryFolder("go");
 const [upstream, service] = await Promise.all([startUpstream(), startTidegate(POLICIES)]);
@@ -36,21 +39,23 @@ describe("net/http", () => {
   beforeAll(async () => {
     await runInModule(MODULE, `go build -race -o ${directory} .`);
     mkdirSync(uploads);
-    const app = spawn(join(directory, "hosts"), ["", ...KINDS], {
+    const app = spawn(join(directory, "hosts"), [NO_POLICY, ...POLICY_NAMES], {
+      // Go keeps a large upload in a temporary file, which must be gone after the request.
       env: { ...variables, TMPDIR: uploads },
     });
     scope.onTestFinished(() => app.kill("SIGKILL"));
     app.stderr.on("data", (text) => (log += text));
 
+    // The program prints its URLs by policy.
     const [firstLine] = await once(createInterface(app.stdout), "line");
     urls = JSON.parse(firstLine);
   });
 
-  for (const kind of KINDS) {
-    describe(kind, () => {
+  for (const policy of POLICY_NAMES) {
+    describe(policy, () => {
       compare(
-        { upstream, plain: () => urls[""]! },
-        { url: () => urls[kind]!, holdsPermits: kind === "permits", notLimited: ["preflight"] },
+        { upstream, plain: () => urls[NO_POLICY]! },
+        { url: () => urls[policy]!, holdsPermits: policy === "permits", notLimited: ["preflight"] },
       );
     });
   }

@@ -1,4 +1,6 @@
-// Express, Fastify, and Hono in workerd, from the packed packages.
+// Our middleware must not change how an application behaves on Express, on Fastify, or on Hono in workerd (see
+// compare.ts). The applications are in javascript/, and use the packed packages. Each runs once without a middleware,
+// and once for each way to mount it and each entry of SETUPS.
 
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
@@ -17,7 +19,10 @@ const LIBRARIES = [
   "@fastify/compress@9.2.1 @fastify/multipart@10.1.10 @fastify/websocket@11.3.8 @fastify/reply-from@12.9.2",
 ].flatMap((line) => line.split(" "));
 
-/** A limiter in memory decides at once, and a client of the service later. `npm run test:release` runs all. */
+/**
+ * A limiter in memory decides at once, and a client of the service later. `kind` names a policy, but "refund" is the
+ * policy `rate` with a refund of each request. `npm run test:release` runs all.
+ */
 const SETUPS = [
   { limiter: "memory", kind: "refund" },
   { limiter: "client", kind: "permits" },
@@ -48,26 +53,38 @@ const [upstream, service] = await Promise.all([
 afterAll(() => Promise.all([upstream.stop(), service.stop()]));
 cpSync(new URL("javascript", import.meta.url), project, { recursive: true });
 
-for (const [host, mounts] of Object.entries(HOSTS)) {
-  const file = `${host}-app.mjs`;
-  /** An application takes the service's address, with its other settings as the query. */
-  const settingsOf = (own: Record<string, string>) => {
-    const query = new URLSearchParams({ upstream: upstream.url, key: randomUUID(), ...own });
-    return `http://127.0.0.1:${service.httpPort}?${query}`;
-  };
-  const start = async (scope: Scope, settings: string) => {
-    if (host === "hono") return (await serveWorker(scope, file, settings)).url;
-    return (await serve(scope, process.execPath, (port) => [file, `${port}`, settings])).url;
-  };
+/** An application takes the service's address, with its other settings as the query. */
+function settingsOf(choices: Record<string, string>): string {
+  const query = new URLSearchParams({ upstream: upstream.url, key: randomUUID(), ...choices });
+  return `http://127.0.0.1:${service.httpPort}?${query}`;
+}
 
+/** Returns the URL of the application. */
+async function startApplication(scope: Scope, host: string, settings: string): Promise<string> {
+  const file = `${host}-app.mjs`;
+  if (host === "hono") return (await serveWorker(scope, file, settings)).url;
+  return (await serve(scope, process.execPath, (port) => [file, `${port}`, settings])).url;
+}
+
+/** Makes the application call itself with its framework's test client. Unread responses must not keep their permits. */
+async function runTestClient(host: string, url: string, settings: string): Promise<void> {
+  if (host === "hono") {
+    const response = await fetch(`${url}/test`);
+    assert.equal(await response.text(), "passed");
+  } else {
+    await run(process.execPath, `${host}-app.mjs`, "test", settings);
+  }
+}
+
+for (const [host, mounts] of Object.entries(HOSTS)) {
   describe(host, () => {
     const hostScope = suiteScope();
     let plain: string;
     beforeAll(async () => {
-      plain = await start(hostScope, settingsOf({}));
+      plain = await startApplication(hostScope, host, settingsOf({}));
     });
 
-    for (const [mount, expected] of Object.entries(mounts)) {
+    for (const [mount, exceptions] of Object.entries(mounts)) {
       for (const { limiter, kind } of SETUPS) {
         describe(`${mount}: ${limiter} ${kind}`, () => {
           const settings = settingsOf({ mount, limiter, kind });
@@ -76,19 +93,17 @@ for (const [host, mounts] of Object.entries(HOSTS)) {
           const scope = suiteScope();
           let url: string;
           beforeAll(async () => {
-            url = await start(scope, settings);
+            url = await startApplication(scope, host, settings);
           });
 
-          compare({ upstream, plain: () => plain }, { url: () => url, holdsPermits, ...expected });
+          compare(
+            { upstream, plain: () => plain },
+            { url: () => url, holdsPermits, ...exceptions },
+          );
 
           if (holdsPermits) {
             test("the test client", async () => {
-              if (host === "hono") {
-                const response = await fetch(`${url}/test`);
-                assert.equal(await response.text(), "passed");
-              } else {
-                await run(process.execPath, file, "test", settings);
-              }
+              await runTestClient(host, url, settings);
             });
           }
         });

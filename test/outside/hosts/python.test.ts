@@ -1,4 +1,6 @@
-// FastAPI, Flask and Django with clients/python. `npm run test:release` adds kinds of limits, and versions of Python.
+// The middleware of clients/python must not change how an application behaves on FastAPI, Flask or Django (see
+// compare.ts). The applications are in python/. Each runs under a real server: once without a middleware, and once for
+// each way to mount it. `npm run test:release` adds the other mounts, policies and versions of Python.
 
 import { execFile } from "node:child_process";
 import { join } from "node:path";
@@ -15,8 +17,15 @@ import { compare, type Limited, POLICIES } from "./compare.ts";
 import { type FeatureName, send } from "./features.ts";
 import { startUpstream } from "./upstream.ts";
 
+interface Python {
+  readonly name: string;
+  readonly program: string;
+  /** Where its packages are. */
+  readonly directory: string | undefined;
+}
+
 const releasePythons = isRelease ? process.env.TIDEGATE_TEST_PYTHONS : undefined;
-const PYTHONS: { name: string; program: string; directory: string | undefined }[] = releasePythons
+const PYTHONS: Python[] = releasePythons
   ? JSON.parse(releasePythons)
   : [{ name: "python", program: "python3", directory: process.env.PYTHONPATH }];
 
@@ -85,72 +94,88 @@ const DEPLOYMENTS: Deployment[] = [
 const [upstream, service] = await Promise.all([startUpstream(), startTidegate(POLICIES)]);
 afterAll(() => Promise.all([upstream.stop(), service.stop()]));
 
-for (const { name, program, directory } of PYTHONS) {
-  for (const { host, server, mounts, inCi } of DEPLOYMENTS) {
+/** How an application mounts the middleware. Without these settings it has none. */
+interface Limit {
+  readonly mount?: string;
+  readonly policy?: string;
+}
+
+/** Returns the folder and the variables of an application's process. python/common.py reads SETTINGS. */
+function processOptionsOf({ directory }: Python, { server }: Deployment, limit: Limit) {
+  const settings = {
+    upstream: upstream.url,
+    service: `http://127.0.0.1:${service.httpPort}`,
+    server,
+    ...limit,
+  };
+  const PYTHONPATH = `${join(ROOT, "clients/python/src")}:${directory}`;
+  return {
+    cwd: join(import.meta.dirname, "python"),
+    // The fixed seed gives sets the same order in the two processes that are compared.
+    env: { ...process.env, PYTHONPATH, PYTHONHASHSEED: "0", SETTINGS: JSON.stringify(settings) },
+  };
+}
+
+/** Returns the URL of the application, once it answers. */
+async function startApplication(
+  scope: Scope,
+  python: Python,
+  deployment: Deployment,
+  limit: Limit,
+) {
+  const port = await freePort();
+  const args = `-m ${SERVERS[deployment.server](port)} ${deployment.host}-app:app`.split(" ");
+  const options = processOptionsOf(python, deployment, limit);
+  scope.onTestFinished(startGroup(python.program, args, options).stop);
+
+  await eventually(() => send(`http://127.0.0.1:${port}/plain`), 60_000);
+  return `http://127.0.0.1:${port}`;
+}
+
+/** As a program, an application calls itself with its framework's test client, and fails if a request is denied. */
+async function runTestClient(python: Python, deployment: Deployment, limit: Limit): Promise<void> {
+  const options = processOptionsOf(python, deployment, limit);
+  await promisify(execFile)(python.program, [`${deployment.host}-app.py`], options);
+}
+
+function testDeployment(python: Python, deployment: Deployment): void {
+  const { host, mounts, inCi } = deployment;
+  const lacks: FeatureName[] =
+    host === "fastapi" ? [] : ["timeout", "the caller leaves before the response", "WebSocket"];
+
+  const hostScope = suiteScope();
+  let plain: string;
+  beforeAll(async () => {
+    plain = await startApplication(hostScope, python, deployment, {});
+  });
+
+  for (const mount of releasePythons ? Object.keys(mounts) : inCi) {
+    for (const policy of releasePythons ? ["rate", "queue", "permits"] : ["permits"]) {
+      describe(`${mount}: ${policy}`, () => {
+        const scope = suiteScope();
+        let url: string;
+        beforeAll(async () => {
+          url = await startApplication(scope, python, deployment, { mount, policy });
+        });
+
+        const holdsPermits = policy === "permits";
+        compare(
+          { upstream, plain: () => plain, lacks },
+          { url: () => url, holdsPermits, ...mounts[mount] },
+        );
+        if (holdsPermits) {
+          test("the test client", () => runTestClient(python, deployment, { mount, policy }));
+        }
+      });
+    }
+  }
+}
+
+for (const python of PYTHONS) {
+  for (const deployment of DEPLOYMENTS) {
+    const { host, server, inCi } = deployment;
     if (!releasePythons && inCi.length === 0) continue;
 
-    const optionsOf = (own: object) => {
-      const settings = {
-        upstream: upstream.url,
-        service: `http://127.0.0.1:${service.httpPort}`,
-        server,
-        ...own,
-      };
-      const PYTHONPATH = `${join(ROOT, "clients/python/src")}:${directory}`;
-      return {
-        cwd: join(import.meta.dirname, "python"),
-        env: {
-          ...process.env,
-          PYTHONPATH,
-          PYTHONHASHSEED: "0",
-          SETTINGS: JSON.stringify(settings),
-        },
-      };
-    };
-    const serve = async (scope: Scope, own: object) => {
-      const port = await freePort();
-      const command = `-m ${SERVERS[server](port)} ${host}-app:app`.split(" ");
-      scope.onTestFinished(startGroup(program, command, optionsOf(own)).stop);
-      await eventually(() => send(`http://127.0.0.1:${port}/plain`), 60_000);
-      return `http://127.0.0.1:${port}`;
-    };
-
-    describe(`${name}, ${host}, ${server}`, () => {
-      const lacks: FeatureName[] =
-        host === "fastapi" ? [] : ["timeout", "the caller leaves before the response", "WebSocket"];
-
-      const hostScope = suiteScope();
-      let plain: string;
-      beforeAll(async () => {
-        plain = await serve(hostScope, {});
-      });
-
-      for (const mount of releasePythons ? Object.keys(mounts) : inCi) {
-        for (const policy of releasePythons ? ["rate", "queue", "permits"] : ["permits"]) {
-          describe(`${mount}: ${policy}`, () => {
-            const scope = suiteScope();
-            let url: string;
-            beforeAll(async () => {
-              url = await serve(scope, { mount, policy });
-            });
-
-            compare(
-              { upstream, plain: () => plain, lacks },
-              { url: () => url, holdsPermits: policy === "permits", ...mounts[mount] },
-            );
-
-            if (policy === "permits") {
-              test("the test client", async () => {
-                await promisify(execFile)(
-                  program,
-                  [`${host}-app.py`],
-                  optionsOf({ mount, policy }),
-                );
-              });
-            }
-          });
-        }
-      }
-    });
+    describe(`${python.name}, ${host}, ${server}`, () => testDeployment(python, deployment));
   }
 }

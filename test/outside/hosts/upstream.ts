@@ -1,4 +1,6 @@
-// The server behind the applications. They proxy its answers, wait at its gates, and send it notes.
+// The server behind the applications of README.md. They proxy its answers, and it lets a test control their timing: an
+// application that requests /gate/ID waits until the test calls `open(ID)`. A test can also wait for a request, such as
+// /left/ID, by which an application reports that its caller has left.
 
 import { once } from "node:events";
 import { createServer } from "node:http";
@@ -21,7 +23,7 @@ export interface Upstream {
 export async function startUpstream(): Promise<Upstream> {
   // Each event is created by whoever names it first, so it may happen before or after someone waits for it.
   const events = new Map<string, PromiseWithResolvers<void>>();
-  const event = (name: string) => {
+  const eventNamed = (name: string) => {
     if (!events.has(name)) events.set(name, Promise.withResolvers());
     return events.get(name)!;
   };
@@ -29,7 +31,7 @@ export async function startUpstream(): Promise<Upstream> {
   const server = createServer(async (request, response) => {
     const path = request.url!.slice(1);
     const [route, id] = path.split("/");
-    event(path).resolve();
+    eventNamed(path).resolve();
     const received = await buffer(request);
     const send = (body: string | Buffer, headers = {}) => {
       const length = Buffer.byteLength(body);
@@ -48,12 +50,13 @@ export async function startUpstream(): Promise<Upstream> {
         return send(gzipSync(TEXT), { "content-encoding": "gzip" });
       case "stream":
         response.writeHead(200, { "content-type": "text/event-stream" }).write("first\n");
-        await event(`open/${id}`).promise;
+        await eventNamed(`open/${id}`).promise;
         return response.end("last\n");
       case "gate":
-        await event(`open/${id}`).promise;
+        await eventNamed(`open/${id}`).promise;
         return send(`${received.length}`);
       default:
+        // /count needs the size of the body, and /left/ID any answer.
         return send(`${received.length}`);
     }
   });
@@ -63,8 +66,8 @@ export async function startUpstream(): Promise<Upstream> {
   await once(server.listen(0, "127.0.0.1"), "listening");
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,
-    arrived: (name) => event(name).promise,
-    open: (id) => event(`open/${id}`).resolve(),
+    arrived: (name) => eventNamed(name).promise,
+    open: (id) => eventNamed(`open/${id}`).resolve(),
     stop: () => server.close().closeAllConnections(),
   };
 }

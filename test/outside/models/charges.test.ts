@@ -1,5 +1,7 @@
-// What the real llama.cpp and Ollama make, and what tidegate/ai charges. The tables in
-// docs/measurements/model-servers.md must equal the results; TIDEGATE_WRITE_TABLES=1 writes them.
+// tidegate/ai charges a budget for the tokens of each call to a model. These tests compare that charge with the tokens
+// that the real llama.cpp and Ollama made, for each client library and each way in which a call can end. Most tests add
+// a row to a table, and the last one requires that docs/measurements/model-servers.md has exactly these rows.
+// TIDEGATE_WRITE_TABLES=1 writes them there.
 
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
@@ -29,6 +31,7 @@ let llama: LlamaCpp;
 let ollama: ModelServer;
 beforeAll(async () => {
   [llama, ollama] = await Promise.all([startLlamaCpp(), startOllama({ context: 32 })]);
+  // Ollama needs the model under the name that the clients ask for.
   await post(`${ollama.url}/api/copy`, { source: MODEL, destination: model });
 });
 afterAll(() => [llama, ollama].map((server) => server?.stop()));
@@ -44,6 +47,7 @@ async function usageOf({ url }: ModelServer, fields: object): Promise<OpenAI.Com
   return ((await response.json()) as OpenAI.ChatCompletion).usage!;
 }
 
+/** Reads an answer to its end, if it is a stream. */
 async function drain(answer: object): Promise<void> {
   if (Symbol.asyncIterator in answer) for await (const _ of answer as AsyncIterable<unknown>);
 }
@@ -84,17 +88,24 @@ function setUp(t: TestContext, options: Partial<BudgetOptions> = {}) {
 }
 
 /** Passes on the first 12 lines of a server's answer. Then it breaks the connection, or stays silent. */
-function startRelay(t: TestContext, upstream: string, breaks: boolean): Promise<string> {
+function startRelay(
+  t: TestContext,
+  upstream: string,
+  { breaks }: { breaks: boolean },
+): Promise<string> {
   const relay = createServer(async (request, response) => {
     const answer = await post(upstream + request.url, JSON.parse(await text(request)));
-    const start = /^(?:.+\n+){12}/.exec(await answer.text())![0];
-    response.writeHead(200, { "content-type": answer.headers.get("content-type")! }).write(start);
+    const firstLines = /^(?:.+\n+){12}/.exec(await answer.text())![0];
+    response
+      .writeHead(200, { "content-type": answer.headers.get("content-type")! })
+      .write(firstLines);
     if (breaks) response.socket?.end();
   });
   return listen(t, relay);
 }
 
-async function read(client: Client, aborts = false): Promise<string> {
+/** Returns the text of a streamed answer. With `aborts`, it aborts the call at the first word. */
+async function readStream(client: Client, { aborts = false } = {}): Promise<string> {
   const abort = new AbortController();
   let answer = "";
   for await (const word of client.stream(PROMPT, abort.signal)) {
@@ -104,7 +115,10 @@ async function read(client: Client, aborts = false): Promise<string> {
   return answer;
 }
 
-/** Returns the cells of a client's row, each with the tokens that were made and charged. */
+/**
+ * Makes four calls: two that end normally, one whose connection breaks, and one that the client aborts. Returns a cell
+ * for each, as "input + output made → input + output charged", and adds the warnings of the first two to `warned`.
+ */
 async function runEndings(
   t: TestContext,
   server: ModelServer,
@@ -116,23 +130,23 @@ async function runEndings(
   let output = 0;
   for (const ending of ["no stream", "stream", "broken", "aborted"]) {
     const { budget, charged, warnings } = setUp(t);
-    const isWhole = ending.endsWith("stream");
+    const isWhole = ending === "no stream" || ending === "stream";
     const client = connect(
-      isWhole ? server.url : await startRelay(t, server.url, ending === "broken"),
+      isWhole ? server.url : await startRelay(t, server.url, { breaks: ending === "broken" }),
       budget,
     );
-    const earlier = await llama.metric("tokens_predicted_total");
+    const countBefore = await llama.metric("tokens_predicted_total");
 
     if (isWhole) {
-      output = wordsIn(ending === "stream" ? await read(client) : await client.ask(PROMPT));
+      output = wordsIn(ending === "stream" ? await readStream(client) : await client.ask(PROMPT));
     } else {
       // The relay reads the server's whole answer, so `output` stays as it was.
-      await read(client, ending === "aborted").catch(() => undefined);
+      await readStream(client, { aborts: ending === "aborted" }).catch(() => undefined);
     }
 
     const charge = await charged();
     if (server === llama) {
-      assert.equal((await llama.metric("tokens_predicted_total")) - earlier, output);
+      assert.equal((await llama.metric("tokens_predicted_total")) - countBefore, output);
     }
     if (isWhole) {
       assert.equal(charge.output, output, ending);
@@ -167,21 +181,26 @@ for (const { table, serverOf, clients } of [
 
 type Setup = ReturnType<typeof setUp>;
 
-/** Adds a case. `run` returns the output that the server made. */
-function otherCase(name: string, run: (setup: Setup) => Promise<number>, options = {}): void {
+/** Adds a test and a row. `makeCalls` returns the output tokens that the server made; no fewer may be charged. */
+function testOtherCase(
+  name: string,
+  makeCalls: (setup: Setup) => Promise<number>,
+  options = {},
+): void {
   it(name, async (t) => {
     const setup = setUp(t, options);
-    const made = await run(setup);
+    const made = await makeCalls(setup);
     const { input, output } = await setup.charged();
     assert.ok(output >= made, `${output} of ${made}`);
     addRow("Other cases", [name, `${made}`, `${output}`, `${input}`], setup.warnings);
   });
 }
 
-async function madeByLlama(run: () => Promise<unknown>): Promise<number> {
-  const earlier = await llama.metric("tokens_predicted_total");
-  await run();
-  return (await llama.metric("tokens_predicted_total")) - earlier;
+/** Returns the output tokens that llama.cpp counted during the calls. */
+async function madeByLlama(makeCalls: () => Promise<unknown>): Promise<number> {
+  const countBefore = await llama.metric("tokens_predicted_total");
+  await makeCalls();
+  return (await llama.metric("tokens_predicted_total")) - countBefore;
 }
 
 describe("other cases", () => {
@@ -189,7 +208,7 @@ describe("other cases", () => {
     { name: "llama.cpp", serverOf: () => llama },
     { name: "Ollama", serverOf: () => ollama },
   ])
-    otherCase(
+    testOtherCase(
       `${name}: 20 short streams without a maximum or \`include_usage\`, under 20,000 tokens a minute`,
       async ({ openAi }) => {
         const body = { model, messages, stop: [" li"] };
@@ -204,14 +223,14 @@ describe("other cases", () => {
 
   for (const stream of [false, true]) {
     const form = stream ? "a stream" : "no stream";
-    otherCase(`llama.cpp: \`n: 4\`, ${form}`, ({ openAi }) =>
+    testOtherCase(`llama.cpp: \`n: 4\`, ${form}`, ({ openAi }) =>
       madeByLlama(() =>
         openAi(llama)
           .chat.completions.create({ model, messages, max_tokens: 100, n: 4, stream })
           .then(drain),
       ),
     );
-    otherCase(`llama.cpp: a list of four prompts, ${form}`, ({ openAi }) =>
+    testOtherCase(`llama.cpp: a list of four prompts, ${form}`, ({ openAi }) =>
       madeByLlama(() =>
         openAi(llama)
           .completions.create({
@@ -225,22 +244,25 @@ describe("other cases", () => {
     );
   }
 
-  otherCase("Ollama: twelve calls at once with `max_completion_tokens: 10`", async ({ openAi }) => {
-    const ask = () =>
-      openAi(ollama).chat.completions.create({ model, messages, max_completion_tokens: 10 });
-    const answers = await Promise.all(Array.from({ length: 12 }, ask));
-    return answers.reduce((sum, { usage }) => sum + usage!.completion_tokens, 0);
-  });
+  testOtherCase(
+    "Ollama: twelve calls at once with `max_completion_tokens: 10`",
+    async ({ openAi }) => {
+      const ask = () =>
+        openAi(ollama).chat.completions.create({ model, messages, max_completion_tokens: 10 });
+      const answers = await Promise.all(Array.from({ length: 12 }, ask));
+      return answers.reduce((sum, { usage }) => sum + usage!.completion_tokens, 0);
+    },
+  );
 
   it("embeddings are charged as each server reports them", async (t) => {
     const { openAi, budget, charged, warnings } = setUp(t);
     const body = { model, input: ["Hi", "there"] };
-    const own = new (require("ollama").Ollama)({
+    const ollamaClient = new (require("ollama").Ollama)({
       host: ollama.url,
       fetch: limitModelFetch(budget),
     });
 
-    let input = (await own.embed(body)).prompt_eval_count;
+    let input = (await ollamaClient.embed(body)).prompt_eval_count;
     for (const server of [llama, ollama]) {
       input += (await openAi(server).embeddings.create(body)).usage.prompt_tokens;
     }
@@ -263,7 +285,7 @@ describe("other cases", () => {
 
   it("an aborted stream pays no less than llama.cpp made", async (t) => {
     const { openAi, charged } = setUp(t);
-    const earlier = await llama.metric("n_decode_total");
+    const countBefore = await llama.metric("n_decode_total");
     const body = { model, messages, max_tokens: 8_000, stream: true } as const;
 
     for await (const chunk of await openAi(llama).chat.completions.create(body)) {
@@ -272,7 +294,7 @@ describe("other cases", () => {
     await eventually(async () => assert.equal(await llama.metric("requests_processing"), 0));
 
     const { output } = await charged();
-    const made = (await llama.metric("n_decode_total")) - earlier;
+    const made = (await llama.metric("n_decode_total")) - countBefore;
     assert.ok(output >= made, `${output} of ${made}`);
   });
 
@@ -285,7 +307,7 @@ describe("other cases", () => {
       options: { unansweredCost: "input" },
     },
   ] as const)
-    otherCase(
+    testOtherCase(
       `llama.cpp: three ${name} time out before any byte`,
       async ({ openAi }) => {
         // A stopped server is busy for certain, however fast this machine is.

@@ -1,4 +1,6 @@
-// The clients of the short tests, and those that only a real server can answer.
+// The client libraries that charges.test.ts measures, by the name of their row in its tables. Each entry is a
+// `Connect`: it takes the URL of a server and a budget, and returns a client that can ask and stream through
+// `limitModelFetch`. This file adds to the clients of the quick tests those that only a real server can answer.
 
 import { limitModelFetch } from "tidegate/ai";
 import { usePackages } from "tidegate-test-support/side-by-side";
@@ -11,6 +13,7 @@ import {
   model,
 } from "../../behaviour/ai/clients.ts";
 
+/** Loads these packages, which are no dependencies of the repository. */
 export const require = usePackages(
   "ollama@0.6.4",
   "@langchain/core@1.5.1",
@@ -24,6 +27,7 @@ interface LangChainModel {
   stream(prompt: string, options: object): Promise<AsyncIterable<{ text: string }>>;
 }
 
+/** Adapts one of LangChain's chat models. `create` gets the `fetch` that charges the budget. */
 function langChain(create: (url: string, send: typeof fetch) => LangChainModel): Connect {
   return (url, budget) => {
     const chat = create(url, limitModelFetch(budget!));
@@ -36,6 +40,7 @@ function langChain(create: (url: string, send: typeof fetch) => LangChainModel):
   };
 }
 
+/** Adapts Ollama's own library. Its two methods differ in the fields of the prompt and of the answer. */
 function ollama(method: "chat" | "generate"): Connect {
   return (host, budget) => {
     const client = new (require("ollama").Ollama)({ host, fetch: limitModelFetch(budget!) });
@@ -56,6 +61,7 @@ function ollama(method: "chat" | "generate"): Connect {
   };
 }
 
+/** Clients that both llama.cpp and Ollama can answer. */
 export const FOR_BOTH: Record<string, Connect> = {
   ...CLIENTS,
   "OpenAI, chat, `max_tokens`, no `include_usage`": chatWith({ max_tokens: MAX_TOKENS }, {}),
@@ -71,6 +77,7 @@ export const FOR_BOTH: Record<string, Connect> = {
   }),
 };
 
+/** Clients of Ollama's own API. */
 export const FOR_OLLAMA: Record<string, Connect> = {
   "`ollama`, chat": ollama("chat"),
   "`ollama`, generate": ollama("generate"),

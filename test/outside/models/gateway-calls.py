@@ -1,4 +1,9 @@
-"""Makes the default calls of each library. After each call it prints a line, and waits for one."""
+"""Makes the usual calls of five libraries, with their default settings, for gateway.test.ts.
+
+The variables OPENAI_BASE_URL and ANTHROPIC_BASE_URL lead the libraries to the gateway. After each call this program
+prints its name and any error as a line of JSON. It then waits for a line, so that the test can check the charge.
+Each function `..._calls` returns calls by name; the test tells their kind from words such as "embeddings".
+"""
 
 import asyncio
 import json
@@ -12,7 +17,9 @@ from langchain_openai import ChatOpenAI, OpenAIEmbeddings
 from pydantic import BaseModel
 
 # Libraries choose their fields by the name of the model. llama.cpp answers to any name.
-MODEL, CLAUDE, PROMPT = "gpt-5.6-luna", "claude-sonnet-5", "Hello"
+MODEL = "gpt-5.6-luna"
+CLAUDE = "claude-sonnet-5"
+PROMPT = "Hello"
 MESSAGES = [{"role": "user", "content": PROMPT}]
 
 
@@ -27,7 +34,7 @@ def weather(today: bool) -> str:
     return "cloudless"
 
 
-async def last(events):
+async def last_event(events):
     return [event async for event in events][-1]
 
 
@@ -38,7 +45,7 @@ def openai_calls():
     return {
         "models": lambda: [model.id for model in client.models.list()],
         "chat": lambda: chat.create(model=MODEL, messages=MESSAGES),
-        # This usual loop fails at a chunk with the usage.
+        # This usual loop would fail at a chunk with only the usage, so the gateway must not pass one on unasked.
         "chat stream": lambda: [c.choices[0].delta for c in chat.create(model=MODEL, messages=MESSAGES, stream=True)],
         "chat tools": lambda: chat.create(model=MODEL, messages=MESSAGES, tools=tools),
         "chat structured": lambda: chat.parse(model=MODEL, messages=MESSAGES, response_format=Verdict),
@@ -100,13 +107,13 @@ def agents_calls(model):
 
     return {
         "plain": lambda: agents.Runner.run(agent(), PROMPT),
-        "stream": lambda: last(agents.Runner.run_streamed(agent(), PROMPT).stream_events()),
+        "stream": lambda: last_event(agents.Runner.run_streamed(agent(), PROMPT).stream_events()),
         "tools": lambda: agents.Runner.run(agent(tools=[agents.function_tool(weather)]), PROMPT),
         "structured": lambda: agents.Runner.run(agent(output_type=Verdict), PROMPT),
     }
 
 
-def two_turns():
+def two_turn_calls():
     """The first answer calls the tool, and the second request has its result. These models are in tool-caller.ts."""
     gpt, claude = "gpt-5.6-sol", "claude-opus-5"
 
@@ -134,10 +141,10 @@ def two_turns():
     }
 
 
-async def main():
+def calls_by_library():
     # By default LangChain downloads a tokenizer, and sends its tokens, as in "embeddings of tokens".
     embeddings = OpenAIEmbeddings(model=MODEL, check_embedding_ctx_length=False)
-    libraries = {
+    return {
         "openai": openai_calls(),
         "anthropic": anthropic_calls(),
         "LangChain, OpenAI": langchain_calls(ChatOpenAI(model=MODEL))
@@ -149,9 +156,12 @@ async def main():
         "Pydantic AI, Anthropic": pydantic_ai_calls(f"anthropic:{CLAUDE}"),
         "Agents SDK, responses": agents_calls(MODEL),
         "Agents SDK, chat": agents_calls(agents.OpenAIChatCompletionsModel(MODEL, openai.AsyncOpenAI())),
-        "two turns": two_turns(),
+        "two turns": two_turn_calls(),
     }
-    for library, calls in libraries.items():
+
+
+async def main():
+    for library, calls in calls_by_library().items():
         for name, call in calls.items():
             report = {"name": f"{library}: {name}"}
             try:

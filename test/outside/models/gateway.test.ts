@@ -1,4 +1,6 @@
-// examples/ai-gateway between the libraries of its users and real servers. The server's own count is the truth.
+// examples/ai-gateway is a proxy in front of model servers, which charges each user for the tokens of their calls. Here
+// it stands between real client libraries and the real llama.cpp or Ollama. What it charges must equal what the server
+// itself has counted. The tiny model calls no tools, so tool-caller.ts stands in for a model that does.
 
 import assert from "node:assert/strict";
 import { execFile, spawn } from "node:child_process";
@@ -42,6 +44,7 @@ interface Tokens {
 
 /** Starts the gateway in front of a real server and of the stand-in that calls tools. */
 async function startGateway(context: TestContext, origin: string) {
+  // These limits only count: they are never reached, and their window of a century does not end during a test.
   const limits = ["uncachedInput", "output"].map((unit) =>
     fixedWindow({ name: unit, unit, limit: 1_000_000, window: "36500d" }),
   );
@@ -72,7 +75,7 @@ async function startGateway(context: TestContext, origin: string) {
 }
 
 /** Returns llama.cpp's own count since its start. */
-async function counted(): Promise<Tokens> {
+async function countedByLlama(): Promise<Tokens> {
   const [input, output] = await Promise.all([
     llama.metric("prompt_tokens_total"),
     llama.metric("tokens_predicted_total"),
@@ -85,10 +88,15 @@ const minus = (now: Tokens, before: Tokens): Tokens => ({
   output: now.output - before.output,
 });
 
-/** Runs a program that reports each call, and compares the charge of each with the count of llama.cpp. */
-async function assertChargesMatchCount(context: TestContext, program: string, file: string) {
-  const { url, statuses, charged } = await startGateway(context, llama.url);
-  const env = {
+/** Returns the tokens that a call really used. llama.cpp counts neither embeddings nor the stand-in's turns. */
+function tokensOfCall(name: string, counted: Tokens): Tokens {
+  if (name.includes("two turns")) return { input: 2 * TURN.input, output: 2 * TURN.output };
+  return name.includes("embeddings") ? EMBEDDED : counted;
+}
+
+/** Returns the variables that lead the libraries to the gateway, as the user ada. */
+function environmentFor(url: string) {
+  return {
     PATH: process.env.PATH,
     PYTHONPATH,
     OPENAI_BASE_URL: `${url}/v1`,
@@ -97,7 +105,13 @@ async function assertChargesMatchCount(context: TestContext, program: string, fi
     ANTHROPIC_API_KEY: "key-of-ada",
     OPENAI_AGENTS_DISABLE_TRACING: "1",
   };
-  let before = { charged: await charged(), counted: await counted() };
+}
+
+/** Runs a program that reports each call, and compares the charge of each with the count of llama.cpp. */
+async function assertChargesMatchCount(context: TestContext, program: string, file: string) {
+  const { url, statuses, charged } = await startGateway(context, llama.url);
+  const env = environmentFor(url);
+  let before = { charged: await charged(), counted: await countedByLlama() };
   const child = spawn(program, [file], { env, stdio: ["pipe", "pipe", "inherit"] });
   context.onTestFinished(() => {
     child.kill("SIGKILL");
@@ -109,10 +123,9 @@ async function assertChargesMatchCount(context: TestContext, program: string, fi
     // The tiny model follows a schema only if the server forces it to, so a library may reject its answer.
     if (!name.endsWith("structured")) assert.equal(error, undefined, name);
     await eventually(async () => {
-      const now = { charged: await charged(), counted: await counted() };
+      const now = { charged: await charged(), counted: await countedByLlama() };
+      const truth = tokensOfCall(name, minus(now.counted, before.counted));
       const hasTwoTurns = name.includes("two turns");
-      let truth = name.includes("embeddings") ? EMBEDDED : minus(now.counted, before.counted);
-      if (hasTwoTurns) truth = { input: 2 * TURN.input, output: 2 * TURN.output };
 
       assert.deepEqual(
         { name, statuses, charge: minus(now.charged, before.charged) },
@@ -150,12 +163,12 @@ test("llama.cpp's answer is paid for inside an error, and a supplied start of it
   const { completions } = new OpenAI({ baseURL: `${url}/v1`, apiKey: "key-of-ada", maxRetries: 0 })
     .chat;
   const question = { role: "user" as const, content: "Hello" };
-  const start = { role: "assistant" as const, content: "a b c d e f g h" };
+  const startOfAnswer = { role: "assistant" as const, content: "a b c d e f g h" };
 
-  await completions.create({ model: MODEL, messages: [question, start], max_tokens: 2 });
+  await completions.create({ model: MODEL, messages: [question, startOfAnswer], max_tokens: 2 });
   assert.equal((await charged()).output, 2);
 
-  // That token is no text in UTF-8.
+  // The bias forces a token that is no text in UTF-8. The server makes a whole answer, and then reports an error.
   const unreadable = { model: MODEL, messages: [question], logit_bias: { 258: 100 } };
   await assert.rejects(completions.create(unreadable), /500 Failed to parse/);
   assert.ok((await charged()).output >= 2 + MAX_OUTPUT);

@@ -12,12 +12,13 @@ import { temporaryFolder } from "tidegate-test-support/temporary-folder";
 
 export const MODEL = "tiny";
 
-// After a stream, llama.cpp closes a connection that it has promised to keep. The next request could be on it already.
-const send = fetch;
+// After a stream, llama.cpp closes a connection that it has promised to keep, and the next request could be on it
+// already. So every request of this process, also those of the client libraries, asks for a connection of its own.
+const originalFetch = fetch;
 globalThis.fetch = (input, init) => {
   const headers = new Headers(init?.headers ?? (input as Request).headers);
   headers.set("connection", "close");
-  return send(input, { ...init, headers });
+  return originalFetch(input, { ...init, headers });
 };
 
 export interface ModelServer {
@@ -32,14 +33,14 @@ export interface LlamaCpp extends ModelServer {
   metric(name: string): Promise<number>;
 }
 
-/** @param context in tokens, for each slot. */
+/** The server answers `slots` calls at once, each with a context of `context` tokens. */
 export async function startLlamaCpp({ slots = 4, context = 8_192 } = {}): Promise<LlamaCpp> {
   const port = await freePort();
+  // -t is the number of threads, -c the context of all slots together, and -np the number of slots.
   const args = `-m tiny.gguf --alias ${MODEL} --port ${port} -t 1 -c ${context * slots} -np ${slots} --metrics`;
   const embeddings = ["--embeddings", "--pooling", "mean"];
-  const server = await start("llama-server", [...args.split(" "), ...embeddings], port, "/health", {
-    cwd: writeModel(),
-  });
+  const allArgs = [...args.split(" "), ...embeddings];
+  const server = await startServer("llama-server", allArgs, port, "/health", { cwd: writeModel() });
 
   const metric = async (name: string) => {
     const text = await (await fetch(`${server.url}/metrics`)).text();
@@ -48,12 +49,12 @@ export async function startLlamaCpp({ slots = 4, context = 8_192 } = {}): Promis
   return { ...server, metric };
 }
 
-/** @param context in tokens. Without a maximum, Ollama ends an answer at ten times as many. */
+/** `context` is in tokens. Without a maximum, Ollama ends an answer at ten times as many. */
 export async function startOllama({ context = 512 } = {}): Promise<ModelServer> {
   const port = await freePort();
   const cwd = writeModel();
   const env = { ...process.env, HOME: cwd, OLLAMA_HOST: `127.0.0.1:${port}`, OLLAMA_NO_CLOUD: "1" };
-  const server = await start("ollama", ["serve"], port, "/", { cwd, env });
+  const server = await startServer("ollama", ["serve"], port, "/", { cwd, env });
 
   const settings = `FROM ./tiny.gguf\nPARAMETER num_thread 1\nPARAMETER num_ctx ${context}\n`;
   writeFileSync(join(cwd, "Modelfile"), settings);
@@ -61,13 +62,14 @@ export async function startOllama({ context = 512 } = {}): Promise<ModelServer> 
   return server;
 }
 
+/** Writes tiny.gguf to a new folder, and returns the folder. */
 function writeModel(): string {
   const folder = temporaryFolder("model");
   execFileSync("python3", [join(import.meta.dirname, "tiny-model.py"), join(folder, "tiny.gguf")]);
   return folder;
 }
 
-async function start(
+async function startServer(
   program: string,
   args: string[],
   port: number,

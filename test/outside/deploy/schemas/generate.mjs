@@ -26,7 +26,16 @@ const KINDS = {
 const CUSTOM_KINDS = { ServiceMonitor: "servicemonitors", PrometheusRule: "prometheusrules" };
 
 /** The keywords that are copied as they are. */
-const KEPT = ["type", "required", "enum", "pattern", "minimum", "maximum", "minLength", "minItems"];
+const KEPT_KEYWORDS = [
+  "type",
+  "required",
+  "enum",
+  "pattern",
+  "minimum",
+  "maximum",
+  "minLength",
+  "minItems",
+];
 
 /** Schemas by the name under which others refer to them. */
 const definitions = {};
@@ -38,7 +47,7 @@ addCustomKinds();
 writeSchema();
 
 function addBuiltInKinds() {
-  const specifications = join(directoryOf(MODULES.kubernetes), "api", "openapi-spec", "v3");
+  const specifications = join(downloadModule(MODULES.kubernetes), "api", "openapi-spec", "v3");
   for (const [part, names] of Object.entries(KINDS)) {
     const { schemas } = readJson(join(specifications, `${part}_openapi.json`)).components;
     for (const kind of names) {
@@ -53,11 +62,11 @@ function addBuiltInKinds() {
 
 function addCustomKinds() {
   for (const [kind, plural] of Object.entries(CUSTOM_KINDS)) {
-    const folder = join(directoryOf(MODULES.operator), "jsonnet", "prometheus-operator");
+    const folder = join(downloadModule(MODULES.operator), "jsonnet", "prometheus-operator");
     const { group, versions } = readJson(join(folder, `${plural}-crd.json`)).spec;
     const [{ name: version, schema }] = versions;
-    definitions[kind] = reduce(schema.openAPIV3Schema, {});
-    definitions[kind].properties.metadata = { $ref: `#/definitions/${nameOf("ObjectMeta")}` };
+    definitions[kind] = toStrictSchema(schema.openAPIV3Schema, {});
+    definitions[kind].properties.metadata = { $ref: `#/definitions/${fullNameOf("ObjectMeta")}` };
     kinds[kind] = { apiVersion: `${group}/${version}`, name: kind };
   }
 }
@@ -84,7 +93,8 @@ function writeSchema() {
   writeFileSync(file, text);
 }
 
-function directoryOf(module) {
+/** Returns the directory of a Go module in the cache of Go. */
+function downloadModule(module) {
   // In a directory without a go.mod, so that the module is no dependency of anything.
   const options = { cwd: tmpdir(), encoding: "utf8" };
   return JSON.parse(execFileSync("go", ["mod", "download", "-json", module], options)).Dir;
@@ -99,37 +109,39 @@ function define(name, schemas) {
   if (definitions[name] !== undefined) return;
   // The placeholder ends the recursion of a schema that refers to itself.
   definitions[name] = {};
-  definitions[name] = reduce(schemas[name], schemas);
+  definitions[name] = toStrictSchema(schemas[name], schemas);
 }
 
-function nameOf(ending) {
+/** Finds a definition by the last part of its dotted name. */
+function fullNameOf(ending) {
   return Object.keys(definitions).find((name) => name.endsWith(`.${ending}`));
 }
 
 /** Leaves out descriptions, and forbids fields that the schema does not have. */
-function reduce(schema, schemas) {
+function toStrictSchema(schema, schemas) {
   const reference = (schema.$ref ?? schema.allOf?.[0].$ref)?.split("/").at(-1);
   if (reference !== undefined) {
     define(reference, schemas);
     return { $ref: `#/definitions/${reference}` };
   }
 
-  const reduced = Object.fromEntries(
-    KEPT.filter((key) => schema[key] !== undefined).map((key) => [key, schema[key]]),
+  const strict = Object.fromEntries(
+    KEPT_KEYWORDS.filter((key) => schema[key] !== undefined).map((key) => [key, schema[key]]),
   );
   for (const key of ["oneOf", "anyOf"]) {
-    if (schema[key] !== undefined) reduced[key] = schema[key].map((one) => reduce(one, schemas));
+    if (schema[key] !== undefined)
+      strict[key] = schema[key].map((choice) => toStrictSchema(choice, schemas));
   }
-  if (schema.items !== undefined) reduced.items = reduce(schema.items, schemas);
+  if (schema.items !== undefined) strict.items = toStrictSchema(schema.items, schemas);
 
   if (schema.properties !== undefined) {
     const properties = Object.entries(schema.properties).filter(([name]) => name !== "status");
-    reduced.properties = Object.fromEntries(
-      properties.map(([name, property]) => [name, reduce(property, schemas)]),
+    strict.properties = Object.fromEntries(
+      properties.map(([name, property]) => [name, toStrictSchema(property, schemas)]),
     );
-    reduced.additionalProperties = false;
+    strict.additionalProperties = false;
   } else if (schema.additionalProperties !== undefined) {
-    reduced.additionalProperties = reduce(schema.additionalProperties, schemas);
+    strict.additionalProperties = toStrictSchema(schema.additionalProperties, schemas);
   }
-  return reduced;
+  return strict;
 }

@@ -1,4 +1,6 @@
-// The application of ../README.md for net/http. It prints its address for each policy of its arguments; "" is no limit.
+// The application of ../README.md for net/http, which ../go.test.ts compares with and without a rate limit. Each
+// argument names a policy, and "" means no limit. The program serves the application once for each, and prints the URLs
+// by policy as one line of JSON.
 package main
 
 import (
@@ -28,6 +30,7 @@ var (
 	text     = strings.Repeat("the tide is high\n", 4_000)
 )
 
+// tenantKey names a value of the server's context, which /items must still see behind the limit.
 type tenantKey struct{}
 
 func main() {
@@ -47,6 +50,7 @@ func main() {
 	io.Copy(io.Discard, os.Stdin)
 }
 
+// limit puts our middleware in front of next, unless the policy is "".
 func limit(policy string, next http.Handler) http.Handler {
 	if policy == "" {
 		return next
@@ -55,9 +59,12 @@ func limit(policy string, next http.Handler) http.Handler {
 	return client.Middleware(tidegate.MiddlewareOptions{Policy: policy})(next)
 }
 
+// application wraps the routes in the limit, and that in the usual middleware of other packages.
 func application(policy string, routes http.Handler) http.Handler {
 	origins := cors.New(cors.Options{AllowedHeaders: []string{"*"}, ExposedHeaders: []string{"Retry-After"}})
-	return origins.Handler(middleware.Compress(5, "text/html")(middleware.Recoverer(logRoute(limit(policy, routes)))))
+	compress := middleware.Compress(5, "text/html")
+	limited := limit(policy, routes)
+	return origins.Handler(compress(middleware.Recoverer(logRoute(limited))))
 }
 
 // logRoute is an outer logger, which reads the request after the handler.
@@ -105,18 +112,21 @@ func routes() *http.ServeMux {
 		defer packer.Close()
 		io.WriteString(packer, text)
 	})
+
 	proxy := http.StripPrefix("/proxy", httputil.NewSingleHostReverseProxy(must(url.Parse(upstream))))
 	mux.HandleFunc("/proxy/", func(w http.ResponseWriter, r *http.Request) {
-		// The server now sends its own 100 Continue. Otherwise that races with the one of the upstream.
+		// An empty read makes the server send its own 100 Continue now. Otherwise that races with the upstream's.
 		r.Body.Read(nil)
 		proxy.ServeHTTP(w, r)
 	})
+
 	addLongRoutes(mux)
 	return mux
 }
 
 // addLongRoutes adds the routes that stay open until the test, a timeout or the caller ends them.
 func addLongRoutes(mux *http.ServeMux) {
+	// gate waits until the test opens the gate with the request's id.
 	gate := func(_ http.ResponseWriter, r *http.Request) { visit("/gate/" + r.PathValue("id")) }
 	mux.HandleFunc("GET /stream/{id}", func(w http.ResponseWriter, r *http.Request) {
 		sendLine(w, "first")

@@ -1,6 +1,8 @@
 package main
 
-// The features that only Go has, with httptest: a recorder, HTTP/1.1 and HTTP/2.
+// Our middleware must not change what a handler can do in Go. Each feature is a handler that uses something of
+// net/http. It is called with and without the middleware, through a recorder, HTTP/1.1 and HTTP/2, and the two
+// responses must be equal but for our headers. ../go.test.ts starts the service, and runs this test.
 
 import (
 	"fmt"
@@ -13,6 +15,7 @@ import (
 	"time"
 )
 
+// has reports whether the writer implements an optional interface.
 func has[T any](w http.ResponseWriter) bool {
 	_, ok := w.(T)
 	return ok
@@ -61,16 +64,18 @@ func newRequest(url, feature string) *http.Request {
 // A caller sends the request of a feature to a handler. It returns nil if the handler has aborted.
 type caller func(handler http.Handler, feature string) *http.Response
 
-func serve(hasHTTP2 bool) caller {
+// overNetwork calls through a real server with TLS, which speaks "h1" or "h2".
+func overNetwork(protocol string) caller {
 	return func(handler http.Handler, feature string) *http.Response {
 		server := httptest.NewUnstartedServer(handler)
-		server.EnableHTTP2 = hasHTTP2
+		server.EnableHTTP2 = protocol == "h2"
 		server.StartTLS()
 		defer server.Close()
 		response, err := server.Client().Do(newRequest(server.URL, feature))
 		if err != nil {
 			return nil
 		}
+		// Read the body before the server closes.
 		response.Body = io.NopCloser(strings.NewReader(string(must(io.ReadAll(response.Body)))))
 		return response
 	}
@@ -97,25 +102,27 @@ func describe(response *http.Response) (string, bool) {
 	return fmt.Sprint(response.Status, response.Header, body, response.Trailer), lacksOurs
 }
 
-func TestFeatures(t *testing.T) {
-	callers := map[string]caller{"recorder": record, "h1": serve(false), "h2": serve(true)}
-	outside := map[string]func(http.Handler) http.Handler{
-		"a logger": func(next http.Handler) http.Handler {
-			return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-				next.ServeHTTP(w, r)
-				if r.RemoteAddr == "192.0.2.1" {
-					fmt.Fprint(w, r.Host)
-				}
-			})
-		},
-		"TimeoutHandler": func(next http.Handler) http.Handler { return http.TimeoutHandler(next, time.Hour, "") },
-	}
+var callers = map[string]caller{"recorder": record, "h1": overNetwork("h1"), "h2": overNetwork("h2")}
 
+// outerMiddleware runs around ours. The logger must see what "a changed request" did to the request.
+var outerMiddleware = map[string]func(http.Handler) http.Handler{
+	"a logger": func(next http.Handler) http.Handler {
+		return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+			next.ServeHTTP(w, r)
+			if r.RemoteAddr == "192.0.2.1" {
+				fmt.Fprint(w, r.Host)
+			}
+		})
+	},
+	"TimeoutHandler": func(next http.Handler) http.Handler { return http.TimeoutHandler(next, time.Hour, "") },
+}
+
+func TestFeatures(t *testing.T) {
 	for _, policy := range []string{"rate", "permits"} {
 		for name, feature := range features {
 			limited := limit(policy, feature)
 			for caller, call := range callers {
-				for wrapper, wrap := range outside {
+				for wrapper, wrap := range outerMiddleware {
 					want, _ := describe(call(wrap(feature), name))
 					if (want == "aborted") != (name == "a panic") {
 						t.Errorf("%s, %s, in %s: without a limit, got %.300s", name, caller, wrapper, want)

@@ -1,4 +1,8 @@
-"""The application of ../README.md in Django, with sync or async views. As a program, it runs the test clients."""
+"""The application of ../README.md in Django, which ../python.test.ts compares with and without a rate limit.
+
+MOUNT says where the limit is: in a Django middleware, in a decorator of each view, around the WSGI or ASGI application,
+or nowhere. The views are async under uvicorn, and else sync. As a program, this file runs Django's test clients.
+"""
 
 import json
 
@@ -47,7 +51,7 @@ def ask_database():
 
 @sync_and_async_middleware
 def read_user(get_response):
-    """A session that is read adds `Vary: Cookie`, so this reads it without a limit too."""
+    """The key of the limit reads the session, which adds `Vary: Cookie`. This adds it to the plain application too."""
 
     def read(request):
         str(request.user)
@@ -56,6 +60,7 @@ def read_user(get_response):
     return markcoroutinefunction(read) if iscoroutinefunction(get_response) else read
 
 
+# The key reads the user and the database, which Django forbids in async code. The limit must cope with that.
 limit = rate_limit(Client(**CLIENT), key=lambda request: f"{request.user} {ask_database()}", **OPTIONS)
 
 
@@ -74,6 +79,8 @@ def echo(request):
 
 
 def streamed(chunks, headers=None):
+    """Streams a blocking iterator. Under ASGI, each chunk is fetched in a thread."""
+
     async def async_chunks():
         while chunk := await sync_to_async(next)(chunks, None):
             yield chunk
@@ -87,8 +94,8 @@ def mounted(view):
     async def async_view(request, **parameters):
         return await sync_to_async(view)(request, **parameters)
 
-    own = async_view if IS_ASYNC else view
-    return limit(own) if MOUNT == "decorator" else own
+    chosen_view = async_view if IS_ASYNC else view
+    return limit(chosen_view) if MOUNT == "decorator" else chosen_view
 
 
 VIEWS = {
@@ -103,9 +110,11 @@ VIEWS = {
     "gzip": lambda _: HttpResponse(PACKED, headers={"Content-Encoding": "gzip"}),
     "proxy/<path:rest>": lambda request, rest: streamed(*proxy(rest, request.body)),
     "endless/<id>": lambda _, id: StreamingHttpResponse(async_endless(id) if IS_ASYNC else stream("endless", id)),
+    # /stream and /broken.
     "<kind>/<id>": lambda _, kind, id: streamed(stream(kind, id)),
 }
 urlpatterns = [path(route, mounted(view)) for route, view in VIEWS.items()]
+
 app = get_asgi_application() if IS_ASYNC else get_wsgi_application()
 if MOUNT == "wsgi":
     app = wsgi.RateLimitMiddleware(app, client=Client(**CLIENT), **OPTIONS)

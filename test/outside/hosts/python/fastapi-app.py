@@ -1,4 +1,8 @@
-"""The application of ../README.md in FastAPI. As a program, it runs the test client."""
+"""The application of ../README.md in FastAPI, which ../python.test.ts compares with and without a rate limit.
+
+MOUNT says where the limit is: in an ASGI middleware, in a dependency of all routes, or nowhere. As a program, this file
+runs FastAPI's test client.
+"""
 
 import asyncio
 from contextvars import ContextVar
@@ -12,7 +16,9 @@ from tidegate_client import AsyncClient
 from tidegate_client.asgi import RateLimitMiddleware
 from tidegate_client.fastapi import DeniedError, rate_limit, send_denial
 
-client, trace = AsyncClient(**CLIENT), ContextVar("trace")
+client = AsyncClient(**CLIENT)
+trace = ContextVar("trace")
+
 app = FastAPI(exception_handlers={DeniedError: send_denial})
 routes = APIRouter(dependencies=[Depends(rate_limit(client, **OPTIONS))] if MOUNT == "dependency" else [])
 if MOUNT == "asgi":
@@ -20,7 +26,8 @@ if MOUNT == "asgi":
 
 
 @app.middleware("http")
-async def outer(request, call_next):
+async def outer_middleware(request, call_next):
+    """Runs around the limit. It sets values that /items must still see, ends /timeout, and reports the route."""
     trace.set("t1")
     request.state.user = "ada"
     try:
@@ -71,13 +78,39 @@ async def timeout(id: str):
     await asyncio.to_thread(urlopen, f"{UP}/gate/{id}")
 
 
-routes.get("/endless/{id}")(lambda id: StreamingResponse(async_endless(id)))
-routes.get("/{kind}/{id}")(lambda kind, id: StreamingResponse(stream(kind, id)))
-routes.get("/empty", status_code=204)(lambda: None)
-routes.get("/redirect", status_code=302, response_class=RedirectResponse)(lambda: "/plain")
-routes.get("/error")(lambda: 1 / 0)
-routes.get("/long")(lambda: TEXT)
-routes.get("/gzip")(lambda: Response(PACKED, headers={"content-encoding": "gzip"}))
+@routes.get("/endless/{id}")
+def endless(id):
+    return StreamingResponse(async_endless(id))
+
+
+@routes.get("/{kind}/{id}")
+def stream_or_broken(kind, id):
+    return StreamingResponse(stream(kind, id))
+
+
+@routes.get("/empty", status_code=204)
+def empty():
+    return None
+
+
+@routes.get("/redirect", status_code=302, response_class=RedirectResponse)
+def redirect():
+    return "/plain"
+
+
+@routes.get("/error")
+def error():
+    return 1 / 0
+
+
+@routes.get("/long")
+def long_text():
+    return TEXT
+
+
+@routes.get("/gzip")
+def compressed():
+    return Response(PACKED, headers={"content-encoding": "gzip"})
 
 
 @routes.websocket("/socket")
